@@ -1,8 +1,9 @@
 // What can be wrong with a node. Conditions are to a node what drop reasons are to a packet: one table, whose key is what
-// programs compare, and whose messages and remedies are for people. State, health, `status`, doctor, metrics and
-// docs/conditions.md are rendered from it, and the log by condition-log.ts. No code compares a message.
+// programs compare, and whose messages and remedies are for people. State, health, `status`, doctor, metrics, the
+// log and docs/conditions.md are rendered from it. No code compares a message.
 //
 // Longer than 400 lines: all that is known of a condition stands in its row.
+import type { LogLevel } from '../base/log-line.ts'
 import { pluralize } from '../base/text.ts'
 import type { HostFailure } from '../host/command.ts'
 
@@ -27,6 +28,18 @@ export type ConditionAbout =
   | 'source'
   | 'driver'
 
+/** The log lines of a condition: one when it begins, one when it ends. */
+export interface ConditionLines {
+  /** Level of the first line; default: `warn`. */
+  readonly level?: LogLevel
+  /** Logged again only when one of the two changes. */
+  readonly begins: readonly [event: string, sentence: string]
+  /** `null` if another log line reports the end. */
+  readonly ends: readonly [event: string, sentence: string] | null
+  /** The end is not logged while the subnet is pending for another reason. */
+  readonly isPending?: true
+}
+
 interface Kind<Data> {
   readonly severity: ConditionSeverity
   readonly about: ConditionAbout
@@ -34,19 +47,14 @@ interface Kind<Data> {
   readonly example: readonly [subject: string, data: Data]
   /** One clause. */
   readonly message: (data: Data, subject: string) => string
-  /** What to do or to type, as a clause; `null` where the message says it, or nothing is to be done. */
-  readonly remedy: ((data: Data, subject: string) => string | null) | null
+  /** What to do or to type, as a clause; absent where the message says it, or nothing is to be done. */
+  readonly remedy?: (data: Data, subject: string) => string | null
+  /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */
+  readonly log?: (data: NoInfer<Data>, subject: string, message: string) => ConditionLines
 }
 
-function kind<Data>(
-  severity: ConditionSeverity,
-  about: ConditionAbout,
-  example: Kind<Data>['example'],
-  message: Kind<Data>['message'],
-  remedy: Kind<Data>['remedy'] = null,
-): Kind<Data> {
-  return { severity, about, example, message, remedy }
-}
+/** Infers the type of a row's data from its example. */
+const kind = <Data>(row: Kind<Data>): Kind<Data> => row
 
 type NoData = Readonly<Record<string, never>>
 /** An answer of another program, or a message of the operating system. */
@@ -78,366 +86,429 @@ const NO_IPTABLES = {
   remedy: 'install it: apt-get install iptables',
 }
 
+const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
+  begins: ['peer-pending', `cannot send to ${subnet}: ${message}`],
+  ends: ['peer-programmed', `programmed ${subnet}`],
+  isPending: true,
+})
+
+const conflictingRoute = ({ route }: Route, subnet: string): ConditionLines => ({
+  begins: ['foreign-route', `found a conflicting route to ${subnet}: ${route}`],
+  ends: ['foreign-route-gone', `no conflicting route to ${subnet} is left`],
+})
+
+/** One event for both conditions: either of them may be raised first when the address is gone. */
+const lostAddress = ({ interface: name, address }: typeof UNDERLAY): ConditionLines => ({
+  begins: ['underlay-lost', `${name} is down or has lost its address ${address}`],
+  ends: ['underlay-back', 'the underlay has a usable address again'],
+})
+
+/** Events of `host-unreadable`, by the part of the host that cannot be read. */
+const UNREADABLE = {
+  device: ['device-unseen', 'device-readable'],
+  routes: ['routes-unreadable', 'routes-readable'],
+  tables: ['kernel-tables-unreadable', 'kernel-tables-readable'],
+} as const
+
 export const CONDITIONS = {
   // the node as a whole
-  'event-loop-late': kind(
-    'not-ready',
-    'event-loop',
-    ['event loop', { lagMs: 6000 }],
-    ({ lagMs }) => `the main thread was late by ${lagMs} ms within the last 10 s`,
-    () => 'is the host overloaded? else keep the log and restart the daemon',
-  ),
-  'node-not-running': kind('not-ready', 'node', ['node', { stage: 'starting' }], ({ stage }) => `the node is ${stage}`),
-  'workers-restarted': kind(
-    'notice',
-    'driver',
-    ['workers', { times: 3 }],
-    ({ times }) => `workers died and were replaced ${times} times`,
-  ),
-  'feature-unused': kind(
-    'notice',
-    'driver',
-    ['udp-gso', { said: 'refused by the kernel at work' }],
-    ({ said }, feature) => `${feature} is not used: ${said}`,
-  ),
-  'source-ports-missing': kind(
-    'notice',
-    'driver',
-    ['source ports', { count: 4 }],
-    ({ count }) => `${count} source ports are missing`,
-  ),
-  'source-refused': kind(
-    'notice',
-    'source',
-    ['192.0.2.66', { innerSource: '10.244.9.9', reason: 'unknown-peer' }],
-    ({ innerSource, reason }, outerSource) => `refused ${innerSource} from ${outerSource} (${reason})`,
-  ),
+  'event-loop-late': kind({
+    severity: 'not-ready',
+    about: 'event-loop',
+    example: ['event loop', { lagMs: 6000 }],
+    message: ({ lagMs }) => `the main thread was late by ${lagMs} ms within the last 10 s`,
+    remedy: () => 'is the host overloaded? else keep the log and restart the daemon',
+    log: () => ({
+      begins: ['event-loop-late', 'the main thread is delayed by seconds'],
+      ends: ['event-loop-in-time', 'the main thread is on time again'],
+    }),
+  }),
+  'node-not-running': kind({
+    severity: 'not-ready',
+    about: 'node',
+    example: ['node', { stage: 'starting' }],
+    message: ({ stage }) => `the node is ${stage}`,
+  }),
+  'workers-restarted': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['workers', { times: 3 }],
+    message: ({ times }) => `workers died and were replaced ${times} times`,
+  }),
+  'feature-unused': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['udp-gso', { said: 'refused by the kernel at work' }],
+    message: ({ said }, feature) => `${feature} is not used: ${said}`,
+  }),
+  'source-ports-missing': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['source ports', { count: 4 }],
+    message: ({ count }) => `${count} source ports are missing`,
+  }),
+  'source-refused': kind({
+    severity: 'notice',
+    about: 'source',
+    example: ['192.0.2.66', { innerSource: '10.244.9.9', reason: 'unknown-peer' }],
+    message: ({ innerSource, reason }, outerSource) => `refused ${innerSource} from ${outerSource} (${reason})`,
+  }),
   // store and leases
-  'store-waiting': kind(
-    'not-ready',
-    'store',
-    ['etcd', { said: 'there is no network config' }],
-    ({ said }) => `waiting for the store: ${said}`,
-  ),
-  'store-unreachable': kind(
-    'degraded',
-    'store',
-    ['etcd', { said: 'store etcd cannot be reached (refused)' }],
-    ({ said }) => `the store is unreachable, forwarding continues with the last table: ${said}`,
-    () => 'start it or restore the connection; the daemon reconnects by itself',
-  ),
-  'lease-missing': kind<NoData>('not-ready', 'lease', ['lease', {}], () => 'this node has no lease yet'),
-  'lease-unconfirmed': kind<NoData>(
-    'degraded',
-    'lease',
-    ['10.244.1.0/24', {}],
-    () => 'the lease is not confirmed by the store',
-    () => 'does the store answer? the daemon tries again every 30 s',
-  ),
-  'lease-expired': kind<NoData>(
-    'not-ready',
-    'lease',
-    ['10.244.1.0/24', {}],
-    (_, subnet) => `the lease ${subnet} has expired`,
-    () => 'is the store reachable? restart the daemon when it is',
-  ),
-  'lease-lost': kind<NoData>(
-    'not-ready',
-    'lease',
-    ['10.244.1.0/24', {}],
-    (_, subnet) => `the lease ${subnet} belongs to another node`,
-    () => 'start the daemon again: it takes another subnet',
-  ),
-  'leases-conflict': kind(
-    'degraded',
-    'leases',
-    [
+  'store-waiting': kind({
+    severity: 'not-ready',
+    about: 'store',
+    example: ['etcd', { said: 'there is no network config' }],
+    message: ({ said }) => `waiting for the store: ${said}`,
+  }),
+  'store-unreachable': kind({
+    severity: 'degraded',
+    about: 'store',
+    example: ['etcd', { said: 'store etcd cannot be reached (refused)' }],
+    message: ({ said }) => `the store is unreachable, forwarding continues with the last table: ${said}`,
+    remedy: () => 'start it or restore the connection; the daemon reconnects by itself',
+  }),
+  'lease-missing': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['lease', {}],
+    message: () => 'this node has no lease yet',
+  }),
+  'lease-unconfirmed': kind<NoData>({
+    severity: 'degraded',
+    about: 'lease',
+    example: ['10.244.1.0/24', {}],
+    message: () => 'the lease is not confirmed by the store',
+    remedy: () => 'does the store answer? the daemon tries again every 30 s',
+    log: (_, subnet) => ({
+      begins: ['lease-unconfirmed', `the lease ${subnet} is not confirmed by the store, forwarding continues`],
+      ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],
+    }),
+  }),
+  'lease-expired': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['10.244.1.0/24', {}],
+    message: (_, subnet) => `the lease ${subnet} has expired`,
+    remedy: () => 'is the store reachable? restart the daemon when it is',
+  }),
+  'lease-lost': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['10.244.1.0/24', {}],
+    message: (_, subnet) => `the lease ${subnet} belongs to another node`,
+    remedy: () => 'start the daemon again: it takes another subnet',
+  }),
+  'leases-conflict': kind({
+    severity: 'degraded',
+    about: 'leases',
+    example: [
       'leases',
-      {
-        count: 1,
-        example: '10.244.2.0/24 of 192.0.2.2 and 10.244.2.0/24 of 192.0.2.3 are the same subnet',
-      },
+      { count: 1, example: '10.244.2.0/24 of 192.0.2.2 and 10.244.2.0/24 of 192.0.2.3 are the same subnet' },
     ],
-    ({ count, example }) =>
+    message: ({ count, example }) =>
       count === 1 ? `leases conflict: ${example}` : `${count} pairs of leases conflict, such as ${example}`,
-    deleteLease,
-  ),
-  'leases-unreadable': kind(
-    'notice',
-    'leases',
-    ['/net/subnets/x', { count: 1, said: 'its name is not a lease key' }],
-    ({ count, said }, key) =>
+    remedy: deleteLease,
+  }),
+  'leases-unreadable': kind({
+    severity: 'notice',
+    about: 'leases',
+    example: ['/net/subnets/x', { count: 1, said: 'its name is not a lease key' }],
+    message: ({ count, said }, key) =>
       count === 1
         ? `the lease ${key} in the store cannot be read: ${said}`
         : `${count} leases in the store cannot be read, such as ${key}: ${said}`,
-  ),
+  }),
   // device, engine and underlay
-  'dataplane-not-started': kind<NoData>(
-    'not-ready',
-    'device',
-    ['dataplane', {}],
-    () => 'the dataplane has not started yet',
-  ),
-  'device-lost': kind<NoData>(
-    'not-ready',
-    'device',
-    ['flannel.1', {}],
-    (_, device) => `the overlay device ${device} is gone`,
-    () => 'the daemon makes it again within seconds; else its log says what prevents that',
-  ),
-  'device-incomplete': kind<NoData>(
-    'not-ready',
-    'device',
-    ['flannel.1', {}],
-    (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
-    () => 'the daemon repairs it within seconds; else its log says what prevents that',
-  ),
-  'network-route-conflict': kind(
-    'not-ready',
-    'device',
-    ['10.244.0.0/16', { route: '10.244.0.0/16 dev eth1' }],
-    ({ route }, network) => `a conflicting route takes the packets to ${network}: ${route}`,
-    deleteRoute,
-  ),
-  'engine-stopped': kind<NoData>(
-    'not-ready',
-    'device',
-    ['flannel.1', {}],
-    () => 'the engine is stopped: it could not be restarted on another underlay address',
-    () => 'the daemon tries again by itself; its log says what failed',
-  ),
-  'underlay-gone': kind(
-    'not-ready',
-    'device',
-    [UNDERLAY.address, UNDERLAY],
-    ({ address, interface: name }) => `the underlay address ${address} is gone from ${name}`,
-    awaitAddress,
-  ),
-  'underlay-missing': kind(
-    'degraded',
-    'underlay',
-    [UNDERLAY.address, UNDERLAY],
-    ({ address, interface: name }) => `peers cannot send to this node: ${address} is gone from ${name}`,
-    awaitAddress,
-  ),
-  'underlay-fixed': kind(
-    'degraded',
-    'underlay',
-    [UNDERLAY.address, { flag: '--public-ip' }],
-    ({ flag }, address) => `${address} was fixed by ${flag}: no other address is taken`,
-    ({ flag }) => `restart the daemon with another ${flag}`,
-  ),
-  'underlay-unfollowed': kind(
-    'notice',
-    'underlay',
-    ['eth0', { said: 'UDP 192.0.2.77:8472 is in use' }],
-    ({ said }) => `the underlay cannot be followed: ${said}`,
-  ),
+  'dataplane-not-started': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['dataplane', {}],
+    message: () => 'the dataplane has not started yet',
+  }),
+  'device-lost': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', {}],
+    message: (_, device) => `the overlay device ${device} is gone`,
+    remedy: () => 'the daemon makes it again within seconds; else its log says what prevents that',
+  }),
+  'device-incomplete': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', {}],
+    message: (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
+    remedy: () => 'the daemon repairs it within seconds; else its log says what prevents that',
+  }),
+  'network-route-conflict': kind({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['10.244.0.0/16', { route: '10.244.0.0/16 dev eth1' }],
+    message: ({ route }, network) => `a conflicting route takes the packets to ${network}: ${route}`,
+    remedy: deleteRoute,
+  }),
+  'engine-stopped': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', {}],
+    message: () => 'the engine is stopped: it could not be restarted on another underlay address',
+    remedy: () => 'the daemon tries again by itself; its log says what failed',
+    log: (_, device, message) => ({
+      level: 'error',
+      begins: ['engine-stopped', message],
+      ends: ['engine-restarted', `restarted the engine of ${device}`],
+    }),
+  }),
+  'underlay-gone': kind({
+    severity: 'not-ready',
+    about: 'device',
+    example: [UNDERLAY.address, UNDERLAY],
+    message: ({ address, interface: name }) => `the underlay address ${address} is gone from ${name}`,
+    remedy: awaitAddress,
+    log: lostAddress,
+  }),
+  'underlay-missing': kind({
+    severity: 'degraded',
+    about: 'underlay',
+    example: [UNDERLAY.address, UNDERLAY],
+    message: ({ address, interface: name }) => `peers cannot send to this node: ${address} is gone from ${name}`,
+    remedy: awaitAddress,
+    log: lostAddress,
+  }),
+  'underlay-fixed': kind({
+    severity: 'degraded',
+    about: 'underlay',
+    example: [UNDERLAY.address, { flag: '--public-ip' }],
+    message: ({ flag }, address) => `${address} was fixed by ${flag}: no other address is taken`,
+    remedy: ({ flag }) => `restart the daemon with another ${flag}`,
+    log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
+  }),
+  'underlay-unfollowed': kind({
+    severity: 'notice',
+    about: 'underlay',
+    example: ['eth0', { said: 'UDP 192.0.2.77:8472 is in use' }],
+    message: ({ said }) => `the underlay cannot be followed: ${said}`,
+    log: (_data, _subject, message) => ({
+      begins: ['underlay-unfollowed', message],
+      ends: ['underlay-followed', 'the underlay is followed again'],
+    }),
+  }),
   // what the daemon reads and keeps on its host
-  'host-unreadable': kind<HostUnreadable>(
-    'degraded',
-    'host',
-    ["the kernel's routes", { what: 'routes', pid: 4242, ...NO_IP }],
-    ({ said }) => `device and routes cannot be read, and changes by other processes are not repaired: ${said}`,
-    unreadableRemedy,
-  ),
-  'masquerade-missing': kind<Failed>(
-    'degraded',
-    'host',
-    ['iptables', NO_IPTABLES],
-    ({ said }) => `pods are not masqueraded: ${said}`,
-    ({ remedy }) => remedy,
-  ),
-  'forward-rules-missing': kind<Failed>(
-    'notice',
-    'host',
-    ['iptables', NO_IPTABLES],
-    ({ said }) => `cannot write forward rules: ${said}`,
-    ({ remedy }) => remedy,
-  ),
-  'blackhole-route-missing': kind<Failed>(
-    'degraded',
-    'host',
-    [
-      '10.244.1.0/24',
-      {
-        said: 'Operation not permitted',
-        remedy: 'run as root or with CAP_NET_ADMIN',
-      },
-    ],
-    ({ said }) => `the blackhole route is missing: ${said}`,
-    ({ remedy }) => remedy,
-  ),
+  'host-unreadable': kind<HostUnreadable>({
+    severity: 'degraded',
+    about: 'host',
+    example: ["the kernel's routes", { what: 'routes', pid: 4242, ...NO_IP }],
+    message: ({ said }) => `device and routes cannot be read, and changes by other processes are not repaired: ${said}`,
+    remedy: unreadableRemedy,
+    log: ({ what, said }, subject) => ({
+      begins: [UNREADABLE[what][0], `cannot read ${subject}: ${said}`],
+      ends: [UNREADABLE[what][1], `${subject} can be read again`],
+    }),
+  }),
+  'masquerade-missing': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: ['iptables', NO_IPTABLES],
+    message: ({ said }) => `pods are not masqueraded: ${said}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, program, message) => ({
+      level: 'error',
+      begins: ['firewall-failed', withRemedy(message, remedy)],
+      ends: ['firewall-recovered', `pods are masqueraded by ${program} again`],
+    }),
+  }),
+  'forward-rules-missing': kind<Failed>({
+    severity: 'notice',
+    about: 'host',
+    example: ['iptables', NO_IPTABLES],
+    message: ({ said }) => `cannot write forward rules: ${said}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, program, message) => ({
+      begins: ['firewall-failed', withRemedy(message, remedy)],
+      ends: ['firewall-recovered', `the forward rules of ${program} are in place again`],
+    }),
+  }),
+  'blackhole-route-missing': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: ['10.244.1.0/24', { said: 'Operation not permitted', remedy: 'run as root or with CAP_NET_ADMIN' }],
+    message: ({ said }) => `the blackhole route is missing: ${said}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, subnets, message) => ({
+      level: 'error',
+      begins: ['blackhole-route-failed', withRemedy(message, remedy)],
+      ends: ['blackhole-route-recovered', `the blackhole route of ${subnets} is in place again`],
+    }),
+  }),
   // all peers
-  'table-missing': kind<NoData>('not-ready', 'peers', ['table', {}], () => 'the first table is not in force'),
-  'peers-incomplete': kind(
-    'not-ready',
-    'peers',
-    ['peers', { known: 5, pending: 2 }],
-    ({ known, pending }) => `${pending} of ${known} peers are not programmed yet`,
-  ),
-  'peers-pending': kind(
-    'degraded',
-    'peers',
-    ['peers', { count: 3 }],
-    ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
-    () => 'flannelette status names them and why',
-  ),
-  'peers-not-programmed': kind(
-    'degraded',
-    'peers',
-    ['peers', { said: 'no buffer space' }],
-    ({ said }) => `cannot program peers, trying again: ${said}`,
-  ),
+  'table-missing': kind<NoData>({
+    severity: 'not-ready',
+    about: 'peers',
+    example: ['table', {}],
+    message: () => 'the first table is not in force',
+  }),
+  'peers-incomplete': kind({
+    severity: 'not-ready',
+    about: 'peers',
+    example: ['peers', { known: 5, pending: 2 }],
+    message: ({ known, pending }) => `${pending} of ${known} peers are not programmed yet`,
+  }),
+  'peers-pending': kind({
+    severity: 'degraded',
+    about: 'peers',
+    example: ['peers', { count: 3 }],
+    message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
+    remedy: () => 'flannelette status names them and why',
+  }),
+  'peers-not-programmed': kind({
+    severity: 'degraded',
+    about: 'peers',
+    example: ['peers', { said: 'no buffer space' }],
+    message: ({ said }) => `cannot program peers, trying again: ${said}`,
+    log: (_data, _subject, message) => ({
+      level: 'error',
+      begins: ['peers-not-replaced', message],
+      ends: null,
+    }),
+  }),
   // one subnet of a peer: why it is pending, or reached as it is
-  'route-conflict': kind(
-    'degraded',
-    'peer',
-    [SUBNET, { route: ROUTE }],
-    ({ route }) => `a conflicting route takes its packets: ${route}`,
-    deleteRoute,
-  ),
-  'route-conflict-partial': kind(
-    'notice',
-    'peer',
-    [
-      SUBNET,
-      {
-        route: '10.244.2.128/25 dev eth1 proto static',
-        others: 2,
-      },
-    ],
-    ({ route, others }) => {
+  'route-conflict': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { route: ROUTE }],
+    message: ({ route }) => `a conflicting route takes its packets: ${route}`,
+    remedy: deleteRoute,
+    log: conflictingRoute,
+  }),
+  'route-conflict-partial': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { route: '10.244.2.128/25 dev eth1 proto static', others: 2 }],
+    message: ({ route, others }) => {
       const more = others === 0 ? '' : `, and ${pluralize(others, 'other')}`
       return `a conflicting route takes a part of its packets: ${route}${more}`
     },
-    ({ route, others }, subnet) => {
+    remedy: ({ route, others }, subnet) => {
       const family = subnet.includes(':') ? '-6 ' : ''
       return deleteRoute({ route }) + (others === 0 ? '' : `; all of them: ip ${family}route show root ${subnet}`)
     },
-  ),
-  'direct-route-conflict': kind(
-    'notice',
-    'peer',
-    [SUBNET, { route: ROUTE }],
-    ({ route }) => `a conflicting route keeps it from being reached directly: ${route}`,
-    deleteRoute,
-  ),
-  'direct-route-refused': kind(
-    'notice',
-    'peer',
-    [SUBNET, { said: 'No buffer space available' }],
-    ({ said }) => `it cannot be reached directly: ${said}`,
-    retried,
-  ),
-  'route-of-another-process': kind<NoData>(
-    'normal',
-    'peer',
-    [SUBNET, {}],
-    () => 'by a route that another process made',
-  ),
-  'neighbour-missing': kind(
-    'degraded',
-    'peer',
-    [
-      SUBNET,
-      {
-        gateway: '192.0.2.2',
-        device: 'eth0',
-        said: 'Nexthop has invalid gateway.',
-      },
-    ],
-    ({ gateway, device, said }) => `${gateway} is no neighbour on ${device} (${said})`,
-    ({ gateway }) =>
+    log: conflictingRoute,
+  }),
+  'direct-route-conflict': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { route: ROUTE }],
+    message: ({ route }) => `a conflicting route keeps it from being reached directly: ${route}`,
+    remedy: deleteRoute,
+    log: conflictingRoute,
+  }),
+  'direct-route-refused': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { said: 'No buffer space available' }],
+    message: ({ said }) => `it cannot be reached directly: ${said}`,
+    remedy: retried,
+    log: ({ said }, subnet) => ({
+      begins: ['direct-route-refused', `cannot reach ${subnet} directly: ${said}`],
+      ends: ['direct-route-accepted', `no direct route to ${subnet} is refused any more`],
+    }),
+  }),
+  'route-of-another-process': kind<NoData>({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, {}],
+    message: () => 'by a route that another process made',
+  }),
+  'neighbour-missing': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }],
+    message: ({ gateway, device, said }) => `${gateway} is no neighbour on ${device} (${said})`,
+    remedy: ({ gateway }) =>
       `is ${gateway} on the same link? ip route get ${gateway}; nodes behind routers need a tunnel: Backend.Type "vxlan", with DirectRouting for neighbours`,
-  ),
-  'peer-refused-by-kernel': kind(
-    'degraded',
-    'peer',
-    [SUBNET, { said: 'No buffer space available' }],
-    ({ said }) => `the kernel refused it: ${said}`,
-    retried,
-  ),
-  'peer-not-programmed': kind(
-    'degraded',
-    'peer',
-    [SUBNET, { said: 'the program `ip` is missing' }],
-    ({ said }) => `it cannot be programmed while routes cannot be read: ${said}`,
-    retried,
-  ),
-  'mac-duplicate': kind(
-    'degraded',
-    'peer',
-    [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
-    ({ mac, holder }) => `its VTEP has the MAC of ${holder}, ${mac}`,
-    () => 'each node needs its own state directory',
-  ),
-  'gateway-duplicate': kind(
-    'degraded',
-    'peer',
-    [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
-    ({ gateway, holder }) => `its first address ${gateway} is that of ${holder} too`,
-    deleteLease,
-  ),
-  'extension-command-running': kind(
-    'degraded',
-    'peer',
-    [SUBNET, { command: 'SubnetAddCommand' }],
-    ({ command }) => `${command} has not ended yet`,
-  ),
-  'extension-command-failed': kind(
-    'degraded',
-    'peer',
-    [
-      SUBNET,
-      {
-        command: 'SubnetAddCommand',
-        failures: 3,
-        said: 'exit code 2',
-      },
-    ],
-    ({ command, failures, said }) => `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${said}`,
-    () => 'correct what the command needs; the command itself stands in the network config',
-  ),
-  'peer-unroutable': kind<NoData>('normal', 'peer', [SUBNET, {}], () => 'the kernel has no route to its address'),
-  'peer-behind-router': kind(
-    'normal',
-    'peer',
-    [SUBNET, { gateway: '192.0.2.254' }],
-    ({ gateway }) => `its address is behind ${gateway}`,
-  ),
-  'peer-on-other-interface': kind(
-    'normal',
-    'peer',
-    [SUBNET, { found: 'eth1', expected: 'eth0' }],
-    ({ found, expected }) => `its address is on ${found}, not on ${expected}`,
-  ),
-  'peer-address-missing': kind<NoData>(
-    'normal',
-    'peer',
-    [SUBNET, {}],
-    () => 'its lease names no address of that family',
-  ),
-  'peer-silent': kind(
-    'notice',
-    'peer',
-    [SUBNET, { publicIp: '192.0.2.2' }],
-    ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but no packets are received`,
-    ({ publicIp }) => `flannelette ping ${publicIp}`,
-  ),
-  'peer-left-out': kind(
-    'notice',
-    'peer',
-    [
-      SUBNET,
-      {
-        publicIp: '192.0.2.2',
-        reason: 'incompatible-backend',
-        detail: 'incompatible: host-gw',
-      },
-    ],
-    ({ publicIp, detail }, subnet) => `no forwarding to ${subnet} (${publicIp}): ${detail}`,
-  ),
+    log: pendingPeer,
+  }),
+  'peer-refused-by-kernel': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { said: 'No buffer space available' }],
+    message: ({ said }) => `the kernel refused it: ${said}`,
+    remedy: retried,
+    log: pendingPeer,
+  }),
+  'peer-not-programmed': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { said: 'the program `ip` is missing' }],
+    message: ({ said }) => `it cannot be programmed while routes cannot be read: ${said}`,
+    remedy: retried,
+    log: pendingPeer,
+  }),
+  'mac-duplicate': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
+    message: ({ mac, holder }) => `its VTEP has the MAC of ${holder}, ${mac}`,
+    remedy: () => 'each node needs its own state directory',
+    log: pendingPeer,
+  }),
+  'gateway-duplicate': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
+    message: ({ gateway, holder }) => `its first address ${gateway} is that of ${holder} too`,
+    remedy: deleteLease,
+    log: pendingPeer,
+  }),
+  'extension-command-running': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { command: 'SubnetAddCommand' }],
+    message: ({ command }) => `${command} has not ended yet`,
+  }),
+  'extension-command-failed': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, said: 'exit code 2' }],
+    message: ({ command, failures, said }) => `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${said}`,
+    remedy: () => 'correct what the command needs; the command itself stands in the network config',
+  }),
+  'peer-unroutable': kind<NoData>({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, {}],
+    message: () => 'the kernel has no route to its address',
+  }),
+  'peer-behind-router': kind({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, { gateway: '192.0.2.254' }],
+    message: ({ gateway }) => `its address is behind ${gateway}`,
+  }),
+  'peer-on-other-interface': kind({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, { found: 'eth1', expected: 'eth0' }],
+    message: ({ found, expected }) => `its address is on ${found}, not on ${expected}`,
+  }),
+  'peer-address-missing': kind<NoData>({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, {}],
+    message: () => 'its lease names no address of that family',
+  }),
+  'peer-silent': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2' }],
+    message: ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but no packets are received`,
+    remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+  }),
+  'peer-left-out': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2', reason: 'incompatible-backend', detail: 'incompatible: host-gw' }],
+    message: ({ publicIp, detail }, subnet) => `no forwarding to ${subnet} (${publicIp}): ${detail}`,
+  }),
 }
 
 function unreadableRemedy({ failure, program, pid }: HostUnreadable): string {
@@ -482,6 +553,10 @@ export function messageOf({ code, subject, data }: Condition): string {
 
 export function remedyOf({ code, subject, data }: Condition): string | null {
   return (CONDITIONS[code] as Kind<unknown>).remedy?.(data, subject) ?? null
+}
+
+export function logLinesOf(one: Condition): ConditionLines | null {
+  return (CONDITIONS[one.code] as Kind<unknown>).log?.(one.data, one.subject, messageOf(one)) ?? null
 }
 
 export function severityOf({ code }: Pick<Condition, 'code'>): ConditionSeverity {

@@ -1,82 +1,55 @@
-// How Vitest finds and runs the tests. `npm test` runs the projects unit and netns, `npm run test:all` the others as
-// well: measured (first, while the machine is at its quietest), uml and long.
-import { defineConfig } from 'vitest/config'
+// How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
+// as well: measured (first, while the machine is at its quietest), uml and long.
+import { readdirSync, readFileSync } from 'node:fs'
+import { defineConfig, type TestUserConfig } from 'vitest/config'
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const NETNS = 'test/netns/**/*.test.ts'
 const UML = 'test/uml/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
-/** What is waited for comes within milliseconds; a busy machine may take seconds. */
-const PATIENT = { poll: { timeout: 10_000 } }
+const NOT_UNIT = [NETNS, UML, MEASURED, ...LONG]
+
+/** A file cannot share its process if it replaces modules or timers, or measures memory. */
+const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
+const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
+  .map((path) => `test/${path}`)
+  .filter((path) => path.endsWith('.test.ts') && NEEDS_OWN_PROCESS.test(readFileSync(path, 'utf8')))
+
+/** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
+const PROJECTS: Record<string, TestUserConfig> = {
+  // Needs no privilege. Files share their process, whose start would take longer than most of them do.
+  unit: { include: ['test/**/*.test.ts'], exclude: [...NOT_UNIT, ...ISOLATED], maxWorkers: 2, isolate: false },
+  // Unit tests with a process for each file.
+  isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },
+  // Ratios, garbage collections, deadlines of large tables: alone on the machine.
+  measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
+  // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
+  netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
+  // A second kernel as a process, which is slow.
+  uml: { include: [UML], maxWorkers: 1, testTimeout: 240_000, hookTimeout: 120_000 },
+  // Minutes each: gigabytes, millions of packets, outages, whole matrices.
+  long: { include: LONG, maxWorkers: 2, testTimeout: 1_200_000, hookTimeout: 120_000 },
+}
+
+/** What a test polls for comes within milliseconds; a busy machine may take seconds. */
+const DEFAULTS = { testTimeout: 30_000, hookTimeout: 30_000, expect: { poll: { timeout: 10_000 } } }
+
+/** In a fresh clone Vitest starts the largest files first. Files that run scenarios are small but slow. */
+class ScenariosFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isSlow = ({ moduleId }: TestSpecification) =>
+      /support\/(scenarios|uml)\//.test(readFileSync(moduleId, 'utf8'))
+    const sorted = await super.sort(files)
+    return [...sorted.filter(isSlow), ...sorted.filter((file) => !isSlow(file))]
+  }
+}
 
 export default defineConfig({
   test: {
-    passWithNoTests: false,
-    projects: [
-      {
-        // Needs no privilege; files run side by side, one for each core of a small machine.
-        test: {
-          name: 'unit',
-          include: ['test/**/*.test.ts'],
-          exclude: [NETNS, UML, MEASURED, ...LONG],
-          maxWorkers: 2,
-          testTimeout: 30_000,
-          hookTimeout: 30_000,
-          expect: PATIENT,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        // Ratios, garbage collections, deadlines of large tables: alone on the machine.
-        test: {
-          name: 'measured',
-          include: [MEASURED],
-          maxWorkers: 1,
-          testTimeout: 1_200_000,
-          hookTimeout: 120_000,
-          expect: PATIENT,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        // Real devices and kernel peers in network namespaces; each file makes its own namespaces. The tests mostly
-        // wait, so three files run at a time on two cores. The time limits catch hangs: a busy machine alone never
-        // reaches them.
-        test: {
-          name: 'netns',
-          include: [NETNS],
-          exclude: LONG,
-          maxWorkers: 3,
-          testTimeout: 180_000,
-          hookTimeout: 180_000,
-          expect: PATIENT,
-          sequence: { groupOrder: 2 },
-        },
-      },
-      {
-        // A second kernel as a process: slow, because nothing of it runs on bare hardware.
-        test: {
-          name: 'uml',
-          include: [UML],
-          maxWorkers: 1,
-          testTimeout: 240_000,
-          hookTimeout: 120_000,
-          expect: PATIENT,
-          sequence: { groupOrder: 3 },
-        },
-      },
-      {
-        // Minutes each: gigabytes, millions of packets, outages, whole matrices. Two at a time.
-        test: {
-          name: 'long',
-          include: LONG,
-          maxWorkers: 2,
-          testTimeout: 1_200_000,
-          hookTimeout: 120_000,
-          expect: PATIENT,
-          sequence: { groupOrder: 4 },
-        },
-      },
-    ],
+    sequence: { sequencer: ScenariosFirst },
+    projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
+      test: { ...DEFAULTS, ...project, name, sequence: { groupOrder } },
+    })),
   },
 })

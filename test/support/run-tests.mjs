@@ -1,6 +1,6 @@
 // `npm test`: runs Vitest and ends with the line `N passed, N failed, N skipped`.
 //
-//   node test/support/run-tests.mjs [--all | --project NAME] [--root DIR] [--minutes N] [FILTER…]
+//   node test/support/run-tests.mjs [--all | --project NAME…] [--root DIR] [--minutes N] [FILTER…]
 //
 // `--root` runs the *.test.mjs of another folder with Vitest's globals: test/long/test-runner.long.test.ts tests this
 // file so.
@@ -18,6 +18,8 @@ import { startVitest } from 'vitest/node'
 const SELF = fileURLToPath(import.meta.url)
 const CONFIG = fileURLToPath(new URL('../vitest.config.ts', import.meta.url))
 const INSIDE = 'FLANNELETTE_TEST_RUN'
+/** The projects that need no privilege. */
+const UNIT = ['unit', 'isolated']
 /** Programs of the run itself, as seen at its end; every other process that still runs was started by a test. */
 const OWN = new Set([1, process.pid])
 
@@ -31,17 +33,17 @@ function parse(argv) {
     allowPositionals: true,
     options: {
       all: { type: 'boolean', default: false },
-      project: { type: 'string' },
+      project: { type: 'string', multiple: true },
       root: { type: 'string' },
       minutes: { type: 'string' },
     },
   })
-  const usual = values.all ? ['unit', 'measured', 'netns', 'uml', 'long'] : ['unit', 'netns']
+  const usual = values.all ? [...UNIT, 'measured', 'netns', 'uml', 'long'] : [...UNIT, 'netns']
   return {
     filters: positionals,
     root: values.root,
     minutes: Number(values.minutes ?? (values.all ? 90 : 10)),
-    projects: values.project === undefined ? usual : [values.project],
+    projects: values.project ?? usual,
   }
 }
 
@@ -50,7 +52,7 @@ async function outside() {
   const isolate = ['--mount', '--propagation', 'private', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
   if (spawnSync('unshare', [...isolate, 'true']).status !== 0) {
     console.log('not privileged: the netns tests are left out (run as root, with the right to make namespaces)')
-    options.projects = options.projects.filter((name) => name === 'unit')
+    options.projects = options.projects.filter((name) => UNIT.includes(name))
     return await inside({ leftOut: ['netns: needs root and the right to make namespaces'] })
   }
   // All of /run: a mount on a directory in it would vanish when a process outside removes that directory.
@@ -58,10 +60,12 @@ async function outside() {
   const script = `ip link set lo up
     mount -t tmpfs tmpfs /run && mkdir /run/netns /run/flannelette && mount -t sysfs sysfs /sys
     "$@" & wait $!`
+  // With extra certificates every Node process parses all certificates at its start, for a network that the run lacks.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, [INSIDE]: String(process.pid) }
   const child = spawn(
     'unshare',
     [...isolate, 'bash', '-c', script, 'run-tests', process.execPath, SELF, ...process.argv.slice(2)],
-    { stdio: ['ignore', 'inherit', 'inherit'], env: { ...process.env, [INSIDE]: String(process.pid) } },
+    { stdio: ['ignore', 'inherit', 'inherit'], env },
   )
   let killed = ''
   const kill = (why) => {

@@ -2,7 +2,7 @@
 // there. Its dependencies come from this tree, at the versions of the lock file.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { basename, delimiter, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
@@ -32,83 +32,45 @@ function whereIs(program: string): string {
   return found
 }
 
-interface Packed {
-  readonly name: string
-  readonly filename: string
-  readonly files: readonly { readonly path: string }[]
-}
-
-/** Packs folders into `place` as they are: a build now would pull what runs in other files from under their feet. */
-function pack(folders: readonly string[], ...flags: string[]): Packed[] {
-  const command = [
-    'pack',
-    '--json',
-    '--loglevel=error',
-    '--ignore-scripts',
-    '--pack-destination',
-    place,
-    ...flags,
-    ...folders,
-  ]
+/** Packs this package as it is, because a build would replace files that other tests run. */
+function pack(): { readonly filename: string; readonly files: readonly { readonly path: string }[] } {
+  const command = ['pack', '--json', '--loglevel=error', '--ignore-scripts', '--pack-destination', place]
   const output = execFileSync('npm', command, { cwd: ROOT, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
-  return JSON.parse(output.slice(output.indexOf('[\n')))
+  return JSON.parse(output.slice(output.indexOf('[\n')))[0]
 }
 
-/** Folders of the packages that the lock file installs with this one. */
-function dependencies(wanted: 'needed' | 'optional'): string[] {
-  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as {
-    packages: Record<string, { dev?: boolean; optional?: boolean }>
+/** Returns a manifest with a tarball for each package that the lock file installs with this one. */
+function manifestWith(ownTarball: string) {
+  const dependencies: Record<string, string> = { flannelette: `file:${ownTarball}` }
+  const optionalDependencies: Record<string, string> = {}
+  const overrides: Record<string, Record<string, string>> = {}
+  const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
+  for (const [path, { dev, optional }] of Object.entries<{ dev?: true; optional?: true }>(packages)) {
+    if (path === '' || dev || !existsSync(join(ROOT, path))) continue
+    // tar is much faster than `npm pack`. build/Release is the work of this machine's compiler.
+    const tarball = join(place, `${path.replaceAll('/', '-')}.tar`)
+    const excluded = ['--exclude=node_modules', '--exclude=build/Release']
+    execFileSync('tar', ['-cf', tarball, '--hard-dereference', ...excluded, basename(path)], {
+      cwd: join(ROOT, path, '..'),
+    })
+    // A second version of a package is installed below the package that needs it.
+    const [, name = '', nested] = path.split(/\/?node_modules\//)
+    if (nested !== undefined) overrides[name] = { ...overrides[name], [nested]: `file:${tarball}` }
+    else if (optional) optionalDependencies[name] = `file:${tarball}`
+    else dependencies[name] = `file:${tarball}`
   }
-  const found = Object.entries(packages).filter(([path, { dev, optional }]) => {
-    const isWanted = path !== '' && dev !== true && (optional === true) === (wanted === 'optional')
-    return isWanted && existsSync(join(ROOT, path))
-  })
-  return found.map(([path]) => path)
+  return { private: true, dependencies, optionalDependencies, overrides }
 }
-
-const packFolders = (paths: readonly string[]): Packed[] =>
-  paths.length === 0
-    ? []
-    : pack(
-        paths.map((path) => `./${path}`),
-        '--ignore-scripts',
-      )
-
-/**
- * A second version of a dependency, which npm installs below the package that needs it:
- * `node_modules/PARENT/node_modules/CHILD`.
- */
-const NESTED = /^node_modules\/(.+)\/node_modules\//
-
-/** Overrides for those versions, for which npm would ask the registry otherwise. */
-function overrides(paths: readonly string[]): Record<string, Record<string, string>> {
-  const entries = paths.map((path) => [NESTED.exec(path)![1]!, byName(packFolders([path]))] as const)
-  return Object.fromEntries(entries)
-}
-
-const byName = (tarballs: readonly Packed[]): Record<string, string> =>
-  Object.fromEntries(tarballs.map(({ name, filename }) => [name, `file:${join(place, filename)}`]))
 
 beforeAll(() => {
   for (const folder of [bin, prefix]) mkdirSync(folder)
   for (const program of PROGRAMS)
     symlinkSync(program === 'node' ? process.execPath : whereIs(program), join(bin, program))
-  const own = pack([])
-  packed = own.flatMap(({ files }) => files.map(({ path }) => path))
-  const [nested, direct] = [true, false].map((below) =>
-    dependencies('needed').filter((path) => NESTED.test(path) === below),
-  )
-  const manifest = {
-    private: true,
-    dependencies: byName([...own, ...packFolders(direct!)]),
-    optionalDependencies: byName(packFolders(dependencies('optional'))),
-    overrides: overrides(nested!),
-  }
-  writeFileSync(join(prefix, 'package.json'), JSON.stringify(manifest))
-  const quiet = ['--no-audit', '--no-fund', '--loglevel=error']
-  const installed = run(whereIs('npm'), 'install', '--offline', ...quiet)
-  expect(installed.stderr).toBe('')
-  expect(installed.status).toBe(0)
+  const { filename, files } = pack()
+  packed = files.map(({ path }) => path)
+  writeFileSync(join(prefix, 'package.json'), JSON.stringify(manifestWith(join(place, filename))))
+  const installed = run(whereIs('npm'), 'install', '--offline', '--no-audit', '--no-fund', '--loglevel=error')
+  expect(installed).toMatchObject({ stderr: '', status: 0 })
 }, 300_000)
 
 afterAll(() => rmSync(place, { recursive: true, force: true }))
@@ -150,13 +112,7 @@ test('it prints help with examples and exit codes', () => {
 })
 
 test('a start that fails prints one line with the remedy', () => {
-  const { status, stdout, stderr } = flannelette(
-    'run',
-    '--store',
-    `file:${place}/none`,
-    '--state-dir',
-    `${place}/state`,
-  )
+  const { status, stdout, stderr } = flannelette('run', `--store=file:${place}/none`, `--state-dir=${place}/state`)
   expect([status, stdout]).toEqual([1, ''])
   expect(stderr).toMatch(/^\{"level":"fatal"[^\n]*none does not exist[^\n]*--store"\}\n$/)
 })

@@ -1,11 +1,13 @@
 // What a command does when it is interrupted, and when its output finds no taker.
 import { EventEmitter } from 'node:events'
-import { expect, test } from 'vitest'
-import { interrupt, interruption, outputLoss, surviveLostOutput } from '../../../src/cli/interruption.ts'
+import { expect, test, vi } from 'vitest'
+import { outputLoss, surviveLostOutput } from '../../../src/cli/interruption.ts'
 
 const failure = (code: string) => Object.assign(new Error(`${code}: write`), { code })
 
-test('there is no listener until a command listens, which then gets the reason', () => {
+test('there is no listener until a command listens, which then gets the reason', async () => {
+  vi.resetModules() // other tests run commands that listen
+  const { interrupt, interruption } = await import('../../../src/cli/interruption.ts')
   const reason = new Error('enough')
   expect(interrupt(reason)).toBe(false)
   const signal = interruption()

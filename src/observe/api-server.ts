@@ -55,7 +55,7 @@ export class ApiServer {
         this.#listen(path, resolve)
       })
     } catch (error) {
-      const message = `the socket ${path} cannot be made: ${(error as Error).message}`
+      const message = `cannot create the socket ${path}: ${(error as Error).message}`
       throw new FlanneletteError('usage', message, { remedy: 'choose another with --api-socket', cause: error })
     }
   }
@@ -81,7 +81,7 @@ export class ApiServer {
     else if (url.pathname === '/counters') give(response, status().counters)
     else if (url.pathname === '/health') give(response, status().health)
     else if (url.pathname === '/trace') this.#trace(url.searchParams.get('steps'), response)
-    else refuse(response, 404, 'there are /status, /counters, /health and /trace?steps=N')
+    else refuse(response, 404, 'not found; the paths are /status, /counters, /health and /trace?steps=N')
   }
 
   #trace(wanted: string | null, response: ServerResponse): void {
@@ -92,7 +92,7 @@ export class ApiServer {
     } else if (!tracer.isStarted) {
       refuse(response, 409, 'the node has not started to forward')
     } else if (!Number.isInteger(steps) || steps < 1 || steps > MAX_STEPS) {
-      refuse(response, 400, `steps is a whole number from 1 to ${MAX_STEPS}`)
+      refuse(response, 400, `steps must be an integer from 1 to ${MAX_STEPS}`)
     } else {
       this.#stream(tracer, steps, response)
     }

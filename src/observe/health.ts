@@ -98,7 +98,7 @@ export class HealthWatch {
     if (name === 'start') return 'subnet.env is written'
     if (name === 'device') {
       const device = node?.tunnels[0].deviceName
-      return device === '' ? 'the backend has none' : `${device} is up`
+      return device === '' ? 'the backend needs no device' : `${device} is up`
     }
     if (name === 'peers') {
       const { pendingCount, changedWallMs } = peers

@@ -28,7 +28,7 @@ export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMIT
     request.resume()
     const url = urlOf(request.url)
     if (url === null) {
-      response.writeHead(400, PLAIN_TEXT).end('this is no path\n')
+      response.writeHead(400, PLAIN_TEXT).end('invalid path\n')
       return
     }
     // Wrapped in a promise, which handles synchronous and asynchronous exceptions in one place.

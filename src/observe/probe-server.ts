@@ -67,7 +67,7 @@ export class ProbeServer {
       response.writeHead(200, { 'content-type': type }).end(text)
     } else {
       const there = listener.metrics ? '/healthz, /readyz and /metrics' : '/healthz and /readyz'
-      response.writeHead(404, PLAIN_TEXT).end(`there are ${there} here\n`)
+      response.writeHead(404, PLAIN_TEXT).end(`not found; the paths are ${there}\n`)
     }
   }
 }
@@ -90,8 +90,8 @@ function tell(url: URL, response: ServerResponse, good: boolean, words: string, 
 function listen(server: Server, { host, port }: ListenAddress): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause) => {
-      const message = `${host}:${port} cannot be listened on: ${cause.message}`
-      const remedy = 'choose others with --healthz-ip, --healthz-port and --metrics-address'
+      const message = `cannot listen on ${host}:${port}: ${cause.message}`
+      const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
       reject(new FlanneletteError('port-busy', message, { remedy, cause }))
     })
     server.listen(port, host, resolve)

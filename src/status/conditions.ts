@@ -74,7 +74,7 @@ export type HostUnreadable = HostFailure & { readonly what: 'device' | 'routes' 
 
 const deleteRoute = ({ route }: Route) => `if no program needs it: ip route delete ${route}`
 const deleteLease = () => 'delete the lease that no running node holds'
-const retried = () => 'the daemon tries again by itself; its log tells of each change'
+const retried = () => 'the daemon tries again by itself; its log shows each change'
 const awaitAddress = () => 'the daemon resumes when the address returns or another becomes usable: ip address show'
 
 const SUBNET = '10.244.2.0/24'
@@ -116,8 +116,8 @@ export const CONDITIONS = {
     severity: 'not-ready',
     about: 'event-loop',
     example: ['event loop', { lagMs: 6000 }],
-    message: ({ lagMs }) => `the main thread was late by ${lagMs} ms within the last 10 s`,
-    remedy: () => 'is the host overloaded? else keep the log and restart the daemon',
+    message: ({ lagMs }) => `the main thread stalled for ${lagMs} ms in the last 10 s`,
+    remedy: () => 'check the host for CPU load and swapping; if it is idle, save the log and restart the daemon',
     log: () => ({
       begins: ['event-loop-late', 'the main thread is delayed by seconds'],
       ends: ['event-loop-in-time', 'the main thread is on time again'],
@@ -133,7 +133,8 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'driver',
     example: ['workers', { times: 3 }],
-    message: ({ times }) => `workers died and were replaced ${times} times`,
+    message: ({ times }) => `worker threads died and were restarted ${pluralize(times, 'time')}`,
+    remedy: () => "the daemon's log has the cause",
   }),
   'feature-unused': kind({
     severity: 'notice',
@@ -145,13 +146,14 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'driver',
     example: ['source ports', { count: 4 }],
-    message: ({ count }) => `${count} source ports are missing`,
+    message: ({ count }) => `cannot open ${pluralize(count, 'source port')}: flows spread less over the underlay`,
   }),
   'source-refused': kind({
     severity: 'notice',
     about: 'source',
     example: ['192.0.2.66', { innerSource: '10.244.9.9', reason: 'unknown-peer' }],
-    message: ({ innerSource, reason }, outerSource) => `refused ${innerSource} from ${outerSource} (${reason})`,
+    message: ({ innerSource, reason }, outerSource) =>
+      `rejected packets from ${outerSource} with inner source ${innerSource} (${reason})`,
   }),
   // store and leases
   'store-waiting': kind({
@@ -165,7 +167,7 @@ export const CONDITIONS = {
     about: 'store',
     example: ['etcd', { said: 'store etcd cannot be reached (refused)' }],
     message: ({ said }) => `the store is unreachable, forwarding continues with the last table: ${said}`,
-    remedy: () => 'start it or restore the connection; the daemon reconnects by itself',
+    remedy: () => 'start the store or restore the connection; the daemon reconnects by itself',
   }),
   'lease-missing': kind<NoData>({
     severity: 'not-ready',
@@ -178,7 +180,7 @@ export const CONDITIONS = {
     about: 'lease',
     example: ['10.244.1.0/24', {}],
     message: () => 'the lease is not confirmed by the store',
-    remedy: () => 'does the store answer? the daemon tries again every 30 s',
+    remedy: () => 'check that the store is reachable; the daemon tries again every 30 s',
     log: (_, subnet) => ({
       begins: ['lease-unconfirmed', `the lease ${subnet} is not confirmed by the store, forwarding continues`],
       ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],
@@ -189,14 +191,14 @@ export const CONDITIONS = {
     about: 'lease',
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} has expired`,
-    remedy: () => 'is the store reachable? restart the daemon when it is',
+    remedy: () => 'restore the connection to the store, then restart the daemon',
   }),
   'lease-lost': kind<NoData>({
     severity: 'not-ready',
     about: 'lease',
     example: ['10.244.1.0/24', {}],
     message: (_, subnet) => `the lease ${subnet} belongs to another node`,
-    remedy: () => 'start the daemon again: it takes another subnet',
+    remedy: () => 'restart the daemon to acquire another subnet, then recreate the pods of this node',
   }),
   'leases-conflict': kind({
     severity: 'degraded',
@@ -230,14 +232,14 @@ export const CONDITIONS = {
     about: 'device',
     example: ['flannel.1', {}],
     message: (_, device) => `the overlay device ${device} is gone`,
-    remedy: () => 'the daemon makes it again within seconds; else its log says what prevents that',
+    remedy: () => 'the daemon recreates it within seconds; if not, its log has the cause',
   }),
   'device-incomplete': kind<NoData>({
     severity: 'not-ready',
     about: 'device',
     example: ['flannel.1', {}],
     message: (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
-    remedy: () => 'the daemon repairs it within seconds; else its log says what prevents that',
+    remedy: () => 'the daemon repairs it within seconds; if not, its log has the cause',
   }),
   'network-route-conflict': kind({
     severity: 'not-ready',
@@ -251,7 +253,7 @@ export const CONDITIONS = {
     about: 'device',
     example: ['flannel.1', {}],
     message: () => 'the engine is stopped: it could not be restarted on another underlay address',
-    remedy: () => 'the daemon tries again by itself; its log says what failed',
+    remedy: () => 'the daemon tries again by itself; its log has the cause',
     log: (_, device, message) => ({
       level: 'error',
       begins: ['engine-stopped', message],
@@ -278,7 +280,7 @@ export const CONDITIONS = {
     severity: 'degraded',
     about: 'underlay',
     example: [UNDERLAY.address, { flag: '--public-ip' }],
-    message: ({ flag }, address) => `${address} was fixed by ${flag}: no other address is taken`,
+    message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
     remedy: ({ flag }) => `restart the daemon with another ${flag}`,
     log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
   }),
@@ -286,10 +288,10 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'underlay',
     example: ['eth0', { said: 'UDP 192.0.2.77:8472 is in use' }],
-    message: ({ said }) => `the underlay cannot be followed: ${said}`,
+    message: ({ said }) => `cannot apply a change of the underlay: ${said}`,
     log: (_data, _subject, message) => ({
       begins: ['underlay-unfollowed', message],
-      ends: ['underlay-followed', 'the underlay is followed again'],
+      ends: ['underlay-followed', 'changes of the underlay are applied again'],
     }),
   }),
   // what the daemon reads and keeps on its host
@@ -344,7 +346,7 @@ export const CONDITIONS = {
     severity: 'not-ready',
     about: 'peers',
     example: ['table', {}],
-    message: () => 'the first table is not in force',
+    message: () => 'the forwarding table is not programmed yet',
   }),
   'peers-incomplete': kind({
     severity: 'not-ready',
@@ -357,7 +359,7 @@ export const CONDITIONS = {
     about: 'peers',
     example: ['peers', { count: 3 }],
     message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
-    remedy: () => 'flannelette status names them and why',
+    remedy: () => 'flannelette status lists each one with its reason',
   }),
   'peers-not-programmed': kind({
     severity: 'degraded',
@@ -389,7 +391,7 @@ export const CONDITIONS = {
     },
     remedy: ({ route, others }, subnet) => {
       const family = subnet.includes(':') ? '-6 ' : ''
-      return deleteRoute({ route }) + (others === 0 ? '' : `; all of them: ip ${family}route show root ${subnet}`)
+      return deleteRoute({ route }) + (others === 0 ? '' : `; list them: ip ${family}route show root ${subnet}`)
     },
     log: conflictingRoute,
   }),
@@ -397,7 +399,7 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { route: ROUTE }],
-    message: ({ route }) => `a conflicting route keeps it from being reached directly: ${route}`,
+    message: ({ route }) => `a conflicting route prevents direct routing: ${route}`,
     remedy: deleteRoute,
     log: conflictingRoute,
   }),
@@ -405,33 +407,33 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { said: 'No buffer space available' }],
-    message: ({ said }) => `it cannot be reached directly: ${said}`,
+    message: ({ said }) => `cannot add a direct route: ${said}`,
     remedy: retried,
     log: ({ said }, subnet) => ({
       begins: ['direct-route-refused', `cannot reach ${subnet} directly: ${said}`],
-      ends: ['direct-route-accepted', `no direct route to ${subnet} is refused any more`],
+      ends: ['direct-route-accepted', `the direct route to ${subnet} is no longer refused`],
     }),
   }),
   'route-of-another-process': kind<NoData>({
     severity: 'normal',
     about: 'peer',
     example: [SUBNET, {}],
-    message: () => 'by a route that another process made',
+    message: () => 'reached by a route that another process added',
   }),
   'neighbour-missing': kind({
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }],
-    message: ({ gateway, device, said }) => `${gateway} is no neighbour on ${device} (${said})`,
+    message: ({ gateway, device, said }) => `${gateway} is not on the link of ${device} (${said})`,
     remedy: ({ gateway }) =>
-      `is ${gateway} on the same link? ip route get ${gateway}; nodes behind routers need a tunnel: Backend.Type "vxlan", with DirectRouting for neighbours`,
+      `check the route: ip route get ${gateway}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
     log: pendingPeer,
   }),
   'peer-refused-by-kernel': kind({
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { said: 'No buffer space available' }],
-    message: ({ said }) => `the kernel refused it: ${said}`,
+    message: ({ said }) => `the kernel refused its route or entry: ${said}`,
     remedy: retried,
     log: pendingPeer,
   }),
@@ -439,7 +441,7 @@ export const CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { said: 'the program `ip` is missing' }],
-    message: ({ said }) => `it cannot be programmed while routes cannot be read: ${said}`,
+    message: ({ said }) => `cannot program the peer while routes are unreadable: ${said}`,
     remedy: retried,
     log: pendingPeer,
   }),
@@ -447,15 +449,15 @@ export const CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
-    message: ({ mac, holder }) => `its VTEP has the MAC of ${holder}, ${mac}`,
-    remedy: () => 'each node needs its own state directory',
+    message: ({ mac, holder }) => `its VTEP MAC ${mac} is also used by ${holder}`,
+    remedy: () => 'give each node its own state directory: the MAC is stored there, and a cloned disk duplicates it',
     log: pendingPeer,
   }),
   'gateway-duplicate': kind({
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
-    message: ({ gateway, holder }) => `its first address ${gateway} is that of ${holder} too`,
+    message: ({ gateway, holder }) => `its gateway address ${gateway} is also used by ${holder}`,
     remedy: deleteLease,
     log: pendingPeer,
   }),
@@ -463,14 +465,14 @@ export const CONDITIONS = {
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { command: 'SubnetAddCommand' }],
-    message: ({ command }) => `${command} has not ended yet`,
+    message: ({ command }) => `${command} is still running`,
   }),
   'extension-command-failed': kind({
     severity: 'degraded',
     about: 'peer',
     example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, said: 'exit code 2' }],
     message: ({ command, failures, said }) => `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${said}`,
-    remedy: () => 'correct what the command needs; the command itself stands in the network config',
+    remedy: ({ command }) => `fix the cause on this host, or Backend.${command} in the network config`,
   }),
   'peer-unroutable': kind<NoData>({
     severity: 'normal',
@@ -494,7 +496,7 @@ export const CONDITIONS = {
     severity: 'normal',
     about: 'peer',
     example: [SUBNET, {}],
-    message: () => 'its lease names no address of that family',
+    message: () => 'its lease has no public address of this address family',
   }),
   'peer-silent': kind({
     severity: 'notice',
@@ -513,15 +515,15 @@ export const CONDITIONS = {
 
 function unreadableRemedy({ failure, program, pid }: HostUnreadable): string {
   if (failure === 'program-missing') {
-    return `install what brings \`${program}\` (Debian: iproute2); if it is there, add its directory to the daemon's PATH: tr '\\0' '\\n' < /proc/${pid}/environ | grep ^PATH=`
+    return `install \`${program}\` (Debian: iproute2); if it is installed, add its directory to the daemon's PATH: tr '\\0' '\\n' < /proc/${pid}/environ | grep ^PATH=`
   }
   if (failure === 'files-exhausted') {
-    return `it has no files left to open: grep files /proc/${pid}/limits; raise LimitNOFILE=`
+    return `the daemon is out of file descriptors: grep files /proc/${pid}/limits; raise LimitNOFILE=`
   }
   if (failure === 'not-permitted') {
-    return 'may the daemon run it? ls -l "$(command -v ip)"; its unit, AppArmor and SELinux as well'
+    return 'check that the daemon may run `ip`: ls -l "$(command -v ip)", then the systemd unit, AppArmor and SELinux'
   }
-  return `does it work by hand? nsenter -t ${pid} -n ip -json route show; the daemon tries it again by itself`
+  return `run the command by hand: nsenter -t ${pid} -n ip -json route show; the daemon tries again by itself`
 }
 
 type Table = typeof CONDITIONS
@@ -570,9 +572,4 @@ export function aboutOf({ code }: Pick<Condition, 'code'>): ConditionAbout {
 /** A message with its remedy, as one line for people. */
 export function withRemedy(message: string, remedy: string | null): string {
   return remedy === null ? message : `${message}; ${remedy}`
-}
-
-/** Where the docs say more. */
-export function docsOfCondition(code: ConditionCode): string {
-  return `docs/conditions.md#${code}`
 }

@@ -94,7 +94,7 @@ export function pendingGroups(
 /** Largest group whose subnets are named, each in a sentence; larger ones are counted. */
 const MOST_NAMED = 8
 
-/** `10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is no neighbour on eth0` */
+/** `10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0` */
 export function pendingSentences({ why, subnets }: PendingGroup): string[] {
   if (subnets.length > MOST_NAMED) return [`${subnets.length} subnets of peers are pending: ${why}`]
   return subnets.map(({ subnet, publicIp }) => `${subnet} (${publicIp}) is pending: ${why}`)

@@ -22,7 +22,7 @@ function store({ view }: Facts): Finding[] {
   if (store.reachable) return [ok(`the store ${store.name} answers`)]
   const then = own === null ? 'the start waits for it' : 'forwarding continues with the last leases'
   const message = `the store is ${unreachableInWords(store)}; ${then}`
-  return [warning(message, 'start it or restore the connection; the daemon reconnects by itself')]
+  return [warning(message, 'start the store or restore the connection; the daemon reconnects by itself')]
 }
 
 function lease(facts: Facts): Finding[] {
@@ -54,7 +54,7 @@ const LATE_MS = 30 * 60_000
 function judgeExpiry({ subnet, expiresAt }: { subnet: string; expiresAt: string | null }, now: number): Finding {
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
-  const remedy = 'is the store reachable? restart the daemon when it is'
+  const remedy = 'restore the connection to the store, then restart the daemon'
   if (left <= 0) return error(`the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`, remedy)
   if (left < LATE_MS) return warning(`the lease ${subnet} ends in ${formatSpan(left)} and was not renewed`, remedy)
   return ok(`lease ${subnet} for ${formatSpan(left)} more`)

@@ -136,6 +136,6 @@ test('a health port that is in use ends the start', async () => {
   await expect.poll(() => request(other, 'http://127.0.0.1:8081/healthz').code, { timeout: LIMIT_MS }).toBe(200)
   const second = new RunningDaemon(other, daemonArguments({ ...host, namespace: other.namespace }, PORTS))
   expect(await second.exited()).toBe(1)
-  expect(second.messages.join()).toMatch(/127\.0\.0\.1:\d+ cannot be listened on.*--healthz-port/)
+  expect(second.messages.join()).toMatch(/cannot listen on 127\.0\.0\.1:\d+.*--healthz-port/)
   await first.end('SIGTERM')
 })

@@ -110,7 +110,7 @@ describe('one screen', () => {
     const route = '10.244.2.0/24 dev eth1 proto static'
     const hidden = textOf({ ...HEALTHY, peers: [by('tunnel', condition('direct-route-conflict', subnet, { route }))] })
     expect(hidden).toContain(
-      `warning: 10.244.2.0/24 (192.0.2.2): a conflicting route keeps it from being reached directly: ${route}; if`,
+      `warning: 10.244.2.0/24 (192.0.2.2): a conflicting route prevents direct routing: ${route}; if`,
     )
     const partial = (others: number) => condition('route-conflict-partial', subnet, { route: PART, others })
     const halved = textOf({ ...HEALTHY, peers: [by('tunnel', partial(0))] })
@@ -122,7 +122,7 @@ describe('one screen', () => {
     const missing = condition('neighbour-missing', subnet, { gateway: '192.0.2.2', device: 'eth0', said: 'no route' })
     const lost = textOf({ ...HEALTHY, dataplane: 'routes', driver: 'none', node, peers: [by('none', missing)] })
     expect(lost).toContain(
-      'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is no neighbour on eth0 (no route); is',
+      'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route); check',
     )
     expect(textOf({ ...HEALTHY, peers: [by('none', condition('route-conflict', subnet, { route }))] })).toContain(
       `is pending: a conflicting route takes its packets: ${route}; if no program needs it: ip route delete ${route}\n`,
@@ -156,7 +156,7 @@ describe('one screen', () => {
     expect(text).toMatch(
       /SUBNET +PATH .*\n192\.0\.2\.2 +10\.244\.2\.0\/24 +pending .*\n192\.0\.2\.4 +10\.244\.4\.0\/24 +- /,
     )
-    expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}; correct what`)
+    expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}; fix the cause`)
   })
 
   test('tells of drops no more than is counted', () => {
@@ -194,7 +194,7 @@ describe('one screen', () => {
     for (const words of [
       'the store is unreachable',
       'incompatible: host-gw',
-      'refused 10.244.9.9 from 192.0.2.66',
+      'rejected packets from 192.0.2.66 with inner source 10.244.9.9',
       'udp-gso',
     ]) {
       expect(text).toContain(words)

@@ -104,7 +104,7 @@ describe('its underlay', () => {
     node.carry([OLD_TEXT, '2001:db8::9'])
     await node.clock.advance(60_000)
     expect([node.revision(), node.said('underlay-fixed').length]).toEqual([node.written, 1])
-    expect(node.said('underlay-fixed')[0]?.message).toContain('2001:db8::1 was fixed by --public-ipv6')
+    expect(node.said('underlay-fixed')[0]?.message).toContain('2001:db8::1 is pinned by --public-ipv6')
   })
 
   test('with another MTU is followed by both devices', async () => {

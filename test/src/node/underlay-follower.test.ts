@@ -76,7 +76,7 @@ describe('nothing moves', () => {
     expect([node.revision(), node.said('underlay-moved')]).toEqual([node.written, []])
   })
 
-  test('when the address was fixed by --public-ip; that is said once, and the node degraded until it is back', async () => {
+  test('when the address is pinned by --public-ip; that is said once, and the node degraded until it is back', async () => {
     const node = await following({ publicAddresses: [ETH0.addresses[0]] })
     node.choose(NEW)
     node.carry([NEW_TEXT])
@@ -92,7 +92,7 @@ describe('nothing moves', () => {
       ready: true,
       notes: [
         'peers cannot send to this node: 192.0.2.1 is gone from eth0',
-        '192.0.2.1 was fixed by --public-ip: no other address is taken',
+        '192.0.2.1 is pinned by --public-ip: the daemon does not switch to another address',
       ],
     })
     node.carry([OLD_TEXT])

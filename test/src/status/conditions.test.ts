@@ -5,7 +5,6 @@ import {
   CONDITION_CODES,
   type Condition,
   condition,
-  docsOfCondition,
   messageOf,
   remedyOf,
   severityOf,
@@ -14,17 +13,16 @@ import {
 import { CONDITION_EXAMPLES } from '../../support/docs/conditions-page.ts'
 
 test.each(CONDITION_EXAMPLES.map((one) => [one.code, one] as const))(
-  '%s is a clause, with what it is about',
+  '%s has a message and a remedy that are clauses, and not questions',
   (_, one) => {
     const message = messageOf(one)
     expect(message).not.toBe('')
     for (const text of [message, remedyOf(one) ?? 'none']) {
       expect(text).toMatch(/^[^\n]+[^\s.;]$/)
-      expect(text).not.toMatch(/undefined|null|\[object/)
+      expect(text).not.toMatch(/undefined|null|\[object|\?/)
     }
     expect(['not-ready', 'degraded', 'notice', 'normal']).toContain(severityOf(one))
     expect(aboutOf(one)).not.toBe('')
-    expect(docsOfCondition(one.code)).toBe(`docs/conditions.md#${one.code}`)
   },
 )
 

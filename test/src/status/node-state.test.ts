@@ -98,7 +98,7 @@ test('a list has each condition once, by severity, and counts those beyond its l
     about: 'device',
     subject: 'flannel.1',
     message: 'the overlay device flannel.1 is gone',
-    remedy: expect.stringContaining('makes it again'),
+    remedy: expect.stringContaining('recreates it'),
     data: {},
   })
   expect(JSON.stringify(conditions).length).toBeLessThan(60_000)

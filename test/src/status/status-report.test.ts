@@ -55,6 +55,8 @@ test('an unknown condition of a later version is shown with its message and reme
 
 test('conditions of the node are shown with their remedies, before notices', () => {
   const { warnings } = reportOf({ isLive: true, status: TROUBLED })
-  expect(warnings[0]).toMatch(/^the store is unreachable, .*: store file:\/store cannot be used: gone; start it or/)
+  expect(warnings[0]).toMatch(
+    /^the store is unreachable, .*: store file:\/store cannot be used: gone; start the store or/,
+  )
   expect(warnings.at(-1)).toMatch(/^udp-gso is not used/)
 })

@@ -135,7 +135,7 @@ describe('routes to peers', () => {
     table.ways.set('192.0.2.3', null)
     await routes.keep([route(2), route(3)])
     const data = { route: '10.244.2.0/24 via 192.0.2.9 dev eth0 proto static' }
-    const said = '192.0.2.3 is no neighbour on eth0 (Nexthop has invalid gateway.)'
+    const said = '192.0.2.3 is not on the link of eth0 (Nexthop has invalid gateway.)'
     expect([...routes.paths.values()].map(({ reason }) => reason)).toEqual([
       condition('direct-route-conflict', '10.244.2.0/24', data),
       condition('direct-route-refused', '10.244.3.0/24', { said }),

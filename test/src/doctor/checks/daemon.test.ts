@@ -218,7 +218,7 @@ test.each(ROWS)('%s: %s', (id, _what, facts, severity, message) => expectFinding
 
 test.each([
   [new MissingProgramError('ip'), /Debian: iproute2.*\/proc\/\d+\/environ/],
-  [couldNotRun('EACCES'), /may the daemon run it\?/],
+  [couldNotRun('EACCES'), /check that the daemon may run `ip`/],
   [couldNotRun('EMFILE'), /raise LimitNOFILE=/],
   [Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' }), /raise LimitNOFILE=/],
   [new Error('`ip -json route show` failed: Dump terminated'), /nsenter -t \d+ -n ip -json route show/],

@@ -121,14 +121,14 @@ const ROWS: readonly Row[] = [
     'no neighbour',
     withPath('none', NO_NEIGHBOUR),
     'error',
-    /10\.244\.2\.0\/24 \(192\.0\.2\.2\) is pending: 192\.0\.2\.2 is no neighbour/,
+    /10\.244\.2\.0\/24 \(192\.0\.2\.2\) is pending: 192\.0\.2\.2 is not on the link/,
   ],
   [
     'peer-routes',
     'a conflicting route',
     withPath('tunnel', condition('direct-route-conflict', SUBNET, { route: '10.244.2.0/24 dev br-1' })),
     'warning',
-    /10\.244\.2\.0\/24 \(192\.0\.2\.2\): a conflicting route keeps it from being reached directly: 10/,
+    /10\.244\.2\.0\/24 \(192\.0\.2\.2\): a conflicting route prevents direct routing: 10/,
   ],
   [
     'peer-routes',
@@ -171,5 +171,5 @@ test('of many routes that take parts of a subnet one is named, the others are co
     '10.244.2.0/24 (192.0.2.2): a conflicting route takes a part of its packets: 10.244.2.128/25 dev br-1, and 300 others',
   )
   expect(found?.remedy).toMatch(/ip route delete 10\.244\.2\.128\/25 dev br-1;/)
-  expect(found?.remedy).toMatch(/; all of them: ip route show root 10\.244\.2\.0\/24$/)
+  expect(found?.remedy).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
 })

@@ -102,8 +102,8 @@ describe('without a tunnel', () => {
       'pod-side good',
     ])
     expect(steps[3]).toMatchObject({
-      text: 'fd00:0:0:2::/64 is pending: 2001:db8::2 is no neighbour on eth0 (No route to host)',
-      next: expect.stringMatching(/is 2001:db8::2 on the same link\?/),
+      text: 'fd00:0:0:2::/64 is pending: 2001:db8::2 is not on the link of eth0 (No route to host)',
+      next: expect.stringMatching(/check the route: ip route get 2001:db8::2/),
     })
   })
 
@@ -122,9 +122,14 @@ describe('without a tunnel', () => {
 
   test.each([
     ['conflicts', CONFLICT, /a conflicting route takes its packets/, /ip route delete 10\.244\.2\.0\/24/],
-    ['has no neighbour', noNeighbour(SUBNET, HOST), /no neighbour/, /on the same link\? ip route get 192\.0\.2\.2/],
+    ['has no neighbour', noNeighbour(SUBNET, HOST), /not on the link/, /check the route: ip route get 192\.0\.2\.2/],
     ['cannot start', UNDERLAY_GONE, /is pending: the underlay address 192\.0\.2\.1 is gone/, /ip address show/],
-    ['the host refuses', refused(SUBNET, 'No buffer space'), /refused it: No buffer space/, /tries again by itself/],
+    [
+      'the host refuses',
+      refused(SUBNET, 'No buffer space'),
+      /route or entry: No buffer space/,
+      /tries again by itself/,
+    ],
   ])(
     'a route that %s is reported with its remedy, and nothing is asked along it',
     async (_what, reason, text, next) => {
@@ -234,7 +239,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
       { ipv6Way: 'none', ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host) },
       ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped'],
       1,
-      /is 2001:db8::2 on the same link\? ip route get 2001:db8::2/,
+      /check the route: ip route get 2001:db8::2/,
     ],
     [
       'the link takes less',
@@ -253,7 +258,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
     const situation = { ipv6Host: null, ipv6Reason: refused(IPV6.subnet, 'no more memory') }
     const { verdicts, steps } = await ping({ ...situation, ipv6Way: 'none' }, DUAL)
     expect(verdicts).toEqual([...IPV4_WELL, 'route-ipv6 bad'])
-    expect(steps.at(-1)?.text).toBe('fd00:0:0:2::/64 is pending: the kernel refused it: no more memory')
+    expect(steps.at(-1)?.text).toBe('fd00:0:0:2::/64 is pending: the kernel refused its route or entry: no more memory')
     expect((await ping({ ...situation, ipv6Way: 'direct' }, DUAL)).verdicts).toEqual(IPV4_WELL)
   })
 

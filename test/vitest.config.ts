@@ -19,7 +19,13 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
   // Needs no privilege. Files share their process, whose start would take longer than most of them do.
-  unit: { include: ['test/**/*.test.ts'], exclude: [...NOT_UNIT, ...ISOLATED], maxWorkers: 2, isolate: false },
+  unit: {
+    include: ['test/**/*.test.ts'],
+    exclude: [...NOT_UNIT, ...ISOLATED],
+    maxWorkers: 2,
+    isolate: false,
+    setupFiles: ['test/support/equal-bytes.ts'],
+  },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },
   // Ratios, garbage collections, deadlines of large tables: alone on the machine.

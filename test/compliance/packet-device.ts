@@ -2,9 +2,14 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { EINVAL, EIO } from '../../dataplane/driver/errno.ts'
 import type { PacketDevice } from '../../dataplane/driver/packet-device.ts'
-import { IOVEC_BYTES, type PacketMemory } from '../../dataplane/memory/packet-memory.ts'
+import { gather, MemoryDevice } from '../../dataplane/io/memory/memory-device.ts'
+import { IOVEC_BYTES, PacketMemory } from '../../dataplane/memory/packet-memory.ts'
+import * as ipv4 from '../../dataplane/wire/ipv4.ts'
+import * as udp from '../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../dataplane/wire/virtio-net.ts'
+import { toWritten, type Written } from '../support/engine/engine-pair.ts'
 import { countingBytes, fromTun, udpPacket } from '../support/engine/packets.ts'
+import { resplit } from '../support/engine/resplit.ts'
 
 /** A device that is up, the host behind it, and the memory of the device. */
 export interface DeviceHarness {
@@ -29,8 +34,31 @@ const outgoing = (bytes: number, n = 0): Uint8Array =>
 const incoming = (payload: Uint8Array, checksum?: 'partial'): Uint8Array =>
   udpPacket({ source: REMOTE, destination: HOST, destinationPort: HOST_PORT, payload, ...(checksum && { checksum }) })
 
+/** The harness of a memory device, whose host segments super-packets as a kernel does. */
+export function memoryDeviceHarness() {
+  const memory = new PacketMemory(1024 * 1024)
+  const written: Written[] = []
+  const device = new MemoryDevice(memory, (iovecs, count) => {
+    written.push(toWritten(gather(memory, iovecs, count)))
+    return 0
+  })
+  return {
+    memory,
+    device,
+    hostSends: async (packet: Uint8Array) => device.queue(fromTun(packet)),
+    hostReceives: async () => written.flatMap(resplit).map((packet) => packet.slice(ipv4.HEADER_LEN + udp.HEADER_LEN)),
+    setUp: (up: boolean) => {
+      device.isUp = up
+    },
+  }
+}
+
 /** Writes bytes that are gathered from parts of these sizes in memory; default one part. */
-export function writeGathered(harness: DeviceHarness, bytes: Uint8Array, sizes: readonly number[] = []): number {
+export function writeGathered(
+  harness: Pick<DeviceHarness, 'memory' | 'device'>,
+  bytes: Uint8Array,
+  sizes: readonly number[] = [],
+): number {
   const { memory, device } = harness
   const iovecs = memory.reserve((sizes.length + 1) * IOVEC_BYTES)
   let done = 0

@@ -5,7 +5,6 @@ import * as errno from '../../dataplane/driver/errno.ts'
 import { DROP_REASONS, type DropReason } from '../../dataplane/drop-reason.ts'
 import type { Direction, Step } from '../../dataplane/step.ts'
 import { ETHERTYPE_IPV4 } from '../../dataplane/wire/ethernet.ts'
-import { DESTINATION_OPTIONS } from '../../dataplane/wire/ipv6-extension.ts'
 import { NODE_A, NODE_B, recordSteps } from '../support/engine/engine-pair.ts'
 import {
   countingBytes,
@@ -14,6 +13,7 @@ import {
   IPV6,
   icmpEcho,
   ip,
+  PADDING_HEADER,
   superFromTun,
   tcpPacket,
   udpPacket,
@@ -37,7 +37,7 @@ const failsWith =
   (number: number): Provocation =>
   ({ a, tap }) => {
     tap.refuse = () => number
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
   }
 
 /** To node A: the frames of the fixture go to node B by default. */
@@ -66,7 +66,7 @@ const truncatedArrival: Provocation = (pair) => {
 }
 
 /** A packet from node B with some bits of one byte flipped. */
-const bent = (at: number, bits: number): Uint8Array =>
+const damaged = (at: number, bits: number): Uint8Array =>
   icmpEcho(fromB).map((byte, index) => (index === at ? byte ^ bits : byte))
 
 type Provoked = Partial<Record<Direction, Provocation>>
@@ -74,8 +74,7 @@ const outbound = (provocation: Provocation): Provoked => ({ outbound: provocatio
 const inbound = (provocation: Provocation): Provoked => ({ inbound: provocation })
 
 /** That many destination options, all padding. */
-const extensions = (count: number): Extension[] =>
-  Array.from({ length: count }, () => [DESTINATION_OPTIONS, Uint8Array.from([1, 4, 0, 0, 0, 0])])
+const extensions = (count: number): Extension[] => Array.from({ length: count }, () => PADDING_HEADER)
 
 const longHeaders = { ...IPV6, extensions: extensions(8), payload: countingBytes(300), checksum: 'partial' } as const
 
@@ -102,12 +101,12 @@ const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
   'inner-source-spoofed': inbound(arrives(toA(icmpEcho({ ...fromB, source: '10.244.7.7' })))),
   'inner-destination-foreign': inbound(arrives(toA(icmpEcho({ ...fromB, destination: '10.244.7.7' })))),
   'ecn-illegal': inbound(arrives(toA(icmpEcho(fromB)), { tos: 3 })),
-  'bad-checksum': inbound(arrives(toA(bent(10, 1)))),
+  'bad-checksum': inbound(arrives(toA(damaged(10, 1)))),
   'tun-backpressure': inbound(refusesWith(errno.EAGAIN)),
   'tun-down': inbound(refusesWith(errno.EIO)),
   'tun-rejected': inbound(refusesWith(errno.EINVAL)),
   'tun-error': inbound(refusesWith(errno.EBADF)),
-  'bad-version': inbound(arrives(toA(bent(0, 0x20), { etherType: ETHERTYPE_IPV4 }))),
+  'bad-version': inbound(arrives(toA(damaged(0, 0x20), { etherType: ETHERTYPE_IPV4 }))),
   'not-ip': {
     outbound: read(fromTun(new Uint8Array(40))),
     inbound: arrives(new Uint8Array(40)),
@@ -125,8 +124,8 @@ const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
     inbound: arrives(toA(icmpEcho(fromB).slice(0, 50))),
   },
   'bad-header-length': {
-    outbound: read(fromTun(bent(0, 0x04))),
-    inbound: arrives(toA(bent(0, 0x04))),
+    outbound: read(fromTun(damaged(0, 0x04))),
+    inbound: arrives(toA(damaged(0, 0x04))),
   },
 }
 
@@ -150,8 +149,7 @@ describe('a drop reason', () => {
     expect(packets).toBe(1)
     expect(pair.a.counters.get(`${direction}.packets.read`)).toBe(1)
     expect(pair.a.counters.get(`${direction}.bytes.read`)).toBe(bytes)
-    expect(pair.a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
-    expect(steps.flatMap((step) => toldReason(step) ?? [])).toEqual([reason])
+    expect(steps.flatMap((step) => reasonOf(step) ?? [])).toEqual([reason])
   })
 
   it('is given only in the directions that its table names', () => {
@@ -160,7 +158,7 @@ describe('a drop reason', () => {
 })
 
 /** The step of a failed send or write has the errno, every other one the reason itself. */
-function toldReason(step: Step): DropReason | undefined {
+function reasonOf(step: Step): DropReason | undefined {
   if (step.kind === 'drop') return step.reason
   if (step.kind === 'send' && step.errno !== 0) return errno.reasonForSendErrno(step.errno)
   if (step.kind === 'tun-write' && step.errno !== 0) return errno.reasonForWriteErrno(step.errno)

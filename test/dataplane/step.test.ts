@@ -59,7 +59,7 @@ describe('steps', () => {
     const { a } = enginePair()
     const steps = recordSteps(a)
     a.engine.setSink(null)
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     expect(steps).toEqual([])
   })
 })
@@ -120,7 +120,7 @@ describe('a step contains', () => {
         if (step.kind === 'encap') frames.push(memory.bytes.slice(step.at, step.at + ENCAP_BYTES + 84))
       },
     })
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     expect(frames).toEqual([vxlanFrame(icmpEcho())])
   })
 

@@ -1,4 +1,4 @@
-// The engine's benchmark moves what it says it moves; a short run, so that it never rots.
+// A short run of the engine benchmark: every scenario forwards the packets that it counts.
 import { expect, test } from 'vitest'
 import { runScenario, SCENARIOS, watchHeap } from '../../../bench/engine/scenario.ts'
 

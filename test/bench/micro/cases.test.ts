@@ -1,4 +1,4 @@
-// The micro-benchmarks run what they say they run; a short look, so that they never rot.
+// A short run of the micro-benchmarks: every case handles the packets that it counts.
 import { expect, test } from 'vitest'
 import { CASES } from '../../../bench/micro/cases.ts'
 import { measure } from '../../../bench/micro/measure.ts'

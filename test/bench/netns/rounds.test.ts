@@ -26,7 +26,7 @@ describe('median', () => {
   })
 })
 
-test('a summary tells the spread and the cost of a unit', () => {
+test('a summary has the spread and the cost of a unit', () => {
   const summary = summarize([sample(5, 8, 2), sample(7, 9, 3), sample(6, 10, 1)])
   expect(summary).toEqual({ median: 6, lowest: 5, highest: 7, cpuPerMoved: 4, rounds: [5, 7, 6] })
 })

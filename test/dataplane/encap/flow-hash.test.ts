@@ -70,17 +70,17 @@ describe('flows over a pool of 16 ports', () => {
 
 describe('the hash', () => {
   it('differs between protocols and between directions', () => {
-    const ways = [hashOf(1, 2, 3, 4, TCP), hashOf(1, 2, 3, 4, UDP), hashOf(2, 1, 4, 3, UDP)]
-    expect(new Set(ways).size).toBe(3)
+    const hashes = [hashOf(1, 2, 3, 4, TCP), hashOf(1, 2, 3, 4, UDP), hashOf(2, 1, 4, 3, UDP)]
+    expect(new Set(hashes).size).toBe(3)
   })
 
   it('does not depend on where the packet is in memory', () => {
-    const wide = new DataView(new ArrayBuffer(128))
+    const larger = new DataView(new ArrayBuffer(128))
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 12, maxLength: 12 }), fc.integer({ min: 0, max: 100 }), (bytes, at) => {
         new Uint8Array(view.buffer).set(bytes)
-        new Uint8Array(wide.buffer).set(bytes, at)
-        expect(flowHash(wide, at, 8, UDP, at + 8)).toBe(flowHash(view, 0, 8, UDP, 8))
+        new Uint8Array(larger.buffer).set(bytes, at)
+        expect(flowHash(larger, at, 8, UDP, at + 8)).toBe(flowHash(view, 0, 8, UDP, 8))
       }),
     )
   })
@@ -121,6 +121,6 @@ it.each([
   [ICMP, false],
   [50, false],
   [44, false],
-])('protocol %i has ports: %s', (protocol, shows) => {
-  expect(hasPorts(protocol)).toBe(shows)
+])('protocol %i has ports: %s', (protocol, expected) => {
+  expect(hasPorts(protocol)).toBe(expected)
 })

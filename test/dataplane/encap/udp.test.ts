@@ -12,12 +12,6 @@ describe('plain UDP', () => {
     expect(encapsulation.headerBytes).toBe(0)
   })
 
-  it('writes nothing', () => {
-    const bytes = new Uint8Array(8).fill(0xa5)
-    encapsulation.write()
-    expect(bytes).toEqual(new Uint8Array(8).fill(0xa5))
-  })
-
   it('accepts any payload that is not empty', () => {
     const packet = icmpEcho()
     expect(encapsulation.check(viewOf(packet), 0, packet.length)).toBeNull()

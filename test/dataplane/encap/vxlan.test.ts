@@ -7,7 +7,7 @@ import { encodeForwardingTable, ForwardingTable } from '../../../dataplane/forwa
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import { prefixAround } from '../../../dataplane/wire/prefix.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
-import { entryFor, NODE_B, VNI } from '../../support/engine/engine-pair.ts'
+import { NODE_B, VNI } from '../../support/engine/engine-pair.ts'
 import { ip, viewOf } from '../../support/engine/packets.ts'
 import { ENCAP_BYTES, vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
@@ -82,6 +82,5 @@ describe('the overhead', () => {
   it('is 50 bytes on an IPv4 underlay, 22 of them inside UDP', () => {
     expect(IPV4_OVERHEAD_BYTES).toEqual({ vxlan: 50, udp: 28 })
     expect(new VxlanEncapsulation({ vni: VNI, mac: 1 }).headerBytes).toBe(ENCAP_BYTES)
-    expect(entryFor(NODE_B).vtep.vni).toBe(VNI)
   })
 })

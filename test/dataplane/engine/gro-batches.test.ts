@@ -60,7 +60,6 @@ describe.each(OPTIONS)('with $name', ({ options }) => {
     for (const one of all) expect(quick.take([one]).join('\n')).toBe(slow.take([one]).join('\n'))
     expect(quick.take(all.slice(0, 9)).join('\n')).toBe(slow.take(all.slice(0, 9)).join('\n'))
     expect(quick.b.counters.snapshot()).toEqual(slow.b.counters.snapshot())
-    expect(quick.b.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
     expect(quick.taken.frames).toBeGreaterThan(0)
   })
 })

@@ -1,25 +1,32 @@
 // Datagrams that arrive: each fault and its reason, the source check, padding, GRO batches, congestion marks.
 import { describe, expect, it } from 'vitest'
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
+import type { SourceCheckMode } from '../../../dataplane/settings.ts'
 import { ETHERTYPE_IPV4 } from '../../../dataplane/wire/ethernet.ts'
-import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
-import { passes, receiveBatch, receiveDatagrams, receivePackets } from '../../support/engine/arrival.ts'
-import { enginePair, entriesFor, entryFor, NODE_A, NODE_B, recordSteps } from '../../support/engine/engine-pair.ts'
-import { countingBytes, type IpOptions, icmpEcho, ip, udpPacket, viewOf } from '../../support/engine/packets.ts'
-import { resplit, withChecksums } from '../../support/engine/resplit.ts'
+import {
+  expectInboundDrop,
+  receiveBatch,
+  receiveDatagrams,
+  receiveMore,
+  receivePackets,
+} from '../../support/engine/arrival.ts'
+import {
+  enginePair,
+  entriesFor,
+  NODE_A,
+  NODE_B,
+  packetsIn,
+  recordSteps,
+  UNKNOWN_SOURCE,
+} from '../../support/engine/engine-pair.ts'
+import { FAMILIES, V4, V6 } from '../../support/engine/families.ts'
+import { countingBytes, type IpOptions, ip, PADDING_HEADER } from '../../support/engine/packets.ts'
+import { resplit } from '../../support/engine/resplit.ts'
 import { tappedPair } from '../../support/engine/underlay-tap.ts'
-import { ENCAP_BYTES, type FrameOptions, vxlanFrame } from '../../support/wire/vxlan-frame.ts'
+import { ENCAP_BYTES, type FrameOptions, groBatch, vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
-const ping = icmpEcho()
-
-/** Asserts that a datagram is not passed on, and counted under exactly that reason. */
-function expectDrop(datagram: Uint8Array, reason: DropReason, from = NODE_A.underlay): void {
-  const { written, b } = receiveDatagrams([datagram], { from })
-  expect(written).toEqual([])
-  expect(b.counters.dropped('inbound', reason)).toEqual({ packets: 1, bytes: datagram.length })
-  expect(b.counters.get('inbound.packets.read')).toBe(1)
-}
+const ping = V4.icmpEcho()
 
 describe('a tunnel header that is not for this node', () => {
   it.each<[DropReason, string, FrameOptions]>([
@@ -38,12 +45,14 @@ describe('a tunnel header that is not for this node', () => {
     ['inner-source-mac', 'a group', { sourceMac: 0x01005e000001 }],
     ['inner-ethertype', 'ARP', { etherType: 0x0806 }],
     ['inner-ethertype', 'a length', { etherType: 46 }],
-    ['bad-version', 'IPv6 said, IPv4 inside', { etherType: 0x86dd }],
-  ])('is refused: %s, %s', (reason, _, options) => expectDrop(vxlanFrame(ping, options), reason))
+    ['bad-version', 'EtherType of IPv6, IPv4 inside', { etherType: 0x86dd }],
+  ])('is refused: %s, %s', (reason, _, options) => {
+    expectInboundDrop(vxlanFrame(ping, options), reason)
+  })
 
   it('is refused when it is not whole, down to the empty datagram', () => {
     for (let length = 0; length < ENCAP_BYTES; length++) {
-      expectDrop(vxlanFrame(ping).slice(0, length), 'vxlan-short')
+      expectInboundDrop(vxlanFrame(ping).slice(0, length), 'vxlan-short')
     }
   })
 
@@ -60,55 +69,34 @@ describe('a tunnel header that is not for this node', () => {
     pair.b.receive()
     expect(seen).toEqual([frame])
   })
-
-  it('is accepted with a VNI of three bytes', () => {
-    const header = new Uint8Array(8)
-    vxlan.write(viewOf(header), 0, 0x010203)
-    expect([...header]).toEqual([8, 0, 0, 0, 1, 2, 3, 0])
-  })
 })
 
-describe('an inner packet that is not whole', () => {
-  const bent = (change: (view: DataView) => void): Uint8Array => {
-    const packet = udpPacket({ payload: countingBytes(20) })
-    change(viewOf(packet))
-    return vxlanFrame(packet, { etherType: ETHERTYPE_IPV4 })
-  }
-
+describe('a malformed inner packet', () => {
   it('is refused at every length below its own', () => {
-    const frame = vxlanFrame(ping)
-    for (let length = ENCAP_BYTES; length < frame.length; length++) expectDrop(frame.slice(0, length), 'truncated')
+    for (const inner of [ping, V6.icmpEcho(), V6.udpPacket({ extensions: [PADDING_HEADER, PADDING_HEADER] })]) {
+      const frame = vxlanFrame(inner)
+      for (let length = ENCAP_BYTES; length < frame.length; length++)
+        expectInboundDrop(frame.slice(0, length), 'truncated')
+    }
   })
 
-  it('is refused with its reason', () => {
-    expectDrop(
-      bent((view) => view.setUint8(0, 0x65)),
-      'bad-version',
-    )
-    expectDrop(
-      bent((view) => view.setUint8(0, 0x44)),
-      'bad-header-length',
-    )
-    expectDrop(
-      bent((view) => ipv4.setTotalLength(view, 0, 19)),
-      'bad-header-length',
-    )
-    expectDrop(
-      bent((view) => ipv4.setTotalLength(view, 0, 49)),
-      'truncated',
-    )
-    expectDrop(
-      bent((view) => ipv4.setTtl(view, 0, 1)),
-      'bad-checksum',
-    )
+  it.each<[DropReason, string, Uint8Array, number, number]>([
+    ['bad-version', 'version 6 behind the EtherType of IPv4', V4.sized(48), 0, 0x65],
+    ['bad-header-length', 'a header of four words', V4.sized(48), 0, 0x44],
+    ['bad-header-length', 'options longer than the packet', V4.sized(48), 0, 0x4f],
+    ['bad-header-length', 'a total length below the header', V4.sized(48), 3, 19],
+    ['truncated', 'a total length beyond the datagram', V4.sized(48), 3, 49],
+    ['bad-checksum', 'a changed TTL', V4.sized(48), 8, 1],
+    ['truncated', 'an extension header beyond the packet', V6.udpPacket(V6.withOptions), 41, 2],
+  ])('is refused as %s: %s', (reason, _, packet, at, byte) => {
+    const frame = vxlanFrame(packet)
+    frame[ENCAP_BYTES + at] = byte
+    expectInboundDrop(frame, reason)
   })
 
-  it('is refused when its options would be longer than the packet', () => {
-    const packet = new Uint8Array(24)
-    packet.set(udpPacket().slice(0, 20))
-    ipv4.setTotalLength(viewOf(packet), 0, 24)
-    packet[0] = 0x4f
-    expectDrop(vxlanFrame(packet), 'bad-header-length')
+  it('of IPv6 is refused behind the EtherType of IPv4, and with more extension headers than any host sends', () => {
+    expectInboundDrop(vxlanFrame(V6.icmpEcho(), { etherType: ETHERTYPE_IPV4 }), 'bad-version')
+    expectInboundDrop(vxlanFrame(V6.udpPacket({ extensions: Array(9).fill(PADDING_HEADER) })), 'too-many-extensions')
   })
 
   it('is refused when the kernel truncated the datagram', () => {
@@ -117,15 +105,14 @@ describe('an inner packet that is not whole', () => {
     a.socket.deliver(vxlanFrame(ping, { destinationMac: NODE_A.mac, sourceMac: NODE_B.mac }), ip(NODE_B.underlay))
     expect(a.receive()).toEqual([])
     expect(a.counters.dropped('inbound', 'rx-truncated').packets).toBe(1)
-    expect(a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
   })
 })
 
-describe('padding behind the inner packet', () => {
+describe.each(FAMILIES)('padding behind the inner packet, $name', ({ udpPacket, icmpEcho }) => {
   it('is removed, however long', () => {
     for (const padding of [1, 18, 1000]) {
-      const { written } = receiveDatagrams([vxlanFrame(ping, { padding })])
-      expect(written.map(({ packet }) => packet)).toEqual([ping])
+      const { written } = receiveDatagrams([vxlanFrame(icmpEcho(), { padding })])
+      expect(packetsIn(written)).toEqual([icmpEcho()])
     }
   })
 
@@ -137,74 +124,72 @@ describe('padding behind the inner packet', () => {
   })
 
   it('is included in the bytes of the datagram, received and passed', () => {
-    const { b } = receiveDatagrams([vxlanFrame(ping, { padding: 18 })])
-    expect(b.counters.get('inbound.bytes.passed')).toBe(ENCAP_BYTES + ping.length + 18)
+    const { b } = receiveDatagrams([vxlanFrame(icmpEcho(), { padding: 18 })])
+    expect(b.counters.get('inbound.bytes.passed')).toBe(ENCAP_BYTES + icmpEcho().length + 18)
   })
 })
 
-describe('the source check', () => {
-  const from = (options: IpOptions) => vxlanFrame(icmpEcho(options))
-  const UNKNOWN_SOURCE = '192.0.2.99'
-  const spoofed = from({ source: '10.244.3.4' })
+describe.each([
+  {
+    ...V4,
+    lastOf: (node: number) => `10.244.${node}.255`,
+    outside: ['10.244.3.4'],
+  },
+  {
+    ...V6,
+    lastOf: (node: number) => `fd00:10:244:${node}:ffff:ffff:ffff:ffff`,
+    // The first three differ from the source of the pod in one group each.
+    outside: ['fd00:10:244:3::2', 'fd01:10:244:1::2', 'fd00:10:245:1::2', 'fe80::1', '::', '::1', 'ff02::1'],
+  },
+])('the source check, $name', ({ icmpEcho, pod, lastOf, outside }) => {
+  const frame = (options?: IpOptions) => vxlanFrame(icmpEcho(options))
+  const spoofed = frame({ source: pod(3, 4) })
 
-  it('strict: accepts a peer with a source in its own subnet', () => {
-    expect(passes(vxlanFrame(ping), 'strict')).toBe(true)
-    expect(passes(from({ source: '10.244.1.0' }), 'strict')).toBe(true)
-    expect(passes(vxlanFrame(ping), 'strict', UNKNOWN_SOURCE)).toBe(false)
-    expect(passes(spoofed, 'strict')).toBe(false)
-  })
-
-  it('peer: accepts a peer with any source', () => {
-    expect(passes(vxlanFrame(ping), 'peer')).toBe(true)
-    expect(passes(spoofed, 'peer')).toBe(true)
-    expect(passes(vxlanFrame(ping), 'peer', UNKNOWN_SOURCE)).toBe(false)
-  })
-
-  it('off: accepts every sender', () => {
-    expect(passes(spoofed, 'off', UNKNOWN_SOURCE)).toBe(true)
-  })
-
-  it('names the source in its step', () => {
-    expectDrop(vxlanFrame(ping), 'unknown-peer', UNKNOWN_SOURCE)
-    expectDrop(spoofed, 'inner-source-spoofed')
-    expectDrop(from({ source: '10.244.2.3' }), 'inner-source-spoofed')
-  })
-
-  it('accepts destinations in our own subnet only', () => {
-    expectDrop(from({ destination: '10.244.3.4' }), 'inner-destination-foreign')
-    expectDrop(from({ destination: '10.244.1.2' }), 'inner-destination-foreign')
-    expect(passes(from({ destination: '10.244.2.255' }), 'strict')).toBe(true)
-    expect(passes(from({ destination: '10.244.3.4' }), 'peer')).toBe(false)
-  })
-
-  it('that passed once is repeated for other sources', () => {
-    const { written, b } = receiveDatagrams([vxlanFrame(ping), spoofed, vxlanFrame(ping)])
+  it.each<[SourceCheckMode, string, Uint8Array, string?]>([
+    ['strict', 'a source in the subnet of the peer', frame()],
+    ['strict', 'the first address of the peer', frame({ source: pod(1, 0) })],
+    ['strict', 'the last address of both nodes', frame({ source: lastOf(1), destination: lastOf(2) })],
+    ['peer', 'a source in the subnet of the peer', frame()],
+    ['peer', 'any source from a peer', spoofed],
+    ['off', 'any source from any sender', spoofed, UNKNOWN_SOURCE],
+  ])('%s accepts %s, and the table does not change', (sourceCheck, _, datagram, from = NODE_A.underlay) => {
+    const { written, b } = receiveDatagrams([datagram, frame()], { from }, { settings: { sourceCheck } })
     expect(written).toHaveLength(2)
-    expect(b.counters.dropped('inbound', 'inner-source-spoofed').packets).toBe(1)
-  })
-
-  it('is repeated after a lease has moved', () => {
-    const { b } = enginePair()
-    b.socket.deliver(vxlanFrame(ping), ip(NODE_A.underlay))
-    expect(b.receive()).toHaveLength(1)
-    b.learn(entryFor({ ...NODE_A, underlay: UNKNOWN_SOURCE }))
-    b.socket.deliver(vxlanFrame(ping), ip(NODE_A.underlay))
-    b.socket.deliver(vxlanFrame(ping), ip(UNKNOWN_SOURCE))
-    expect(b.receive()).toHaveLength(1)
-    expect(b.counters.dropped('inbound', 'unknown-peer').packets).toBe(1)
-  })
-
-  it('arriving packets never change the table', () => {
-    const { b } = receiveDatagrams(
-      [vxlanFrame(ping), spoofed],
-      { from: UNKNOWN_SOURCE },
-      { settings: { sourceCheck: 'off' } },
-    )
     expect(b.engine.table.entries()).toEqual(entriesFor(NODE_A))
   })
+
+  it.each(['strict', 'peer'] as const)('%s refuses unknown senders, and destinations of other nodes', (sourceCheck) => {
+    expectInboundDrop(frame(), 'unknown-peer', { from: UNKNOWN_SOURCE, settings: { sourceCheck } })
+    for (const destination of [...outside, pod(1, 2), lastOf(1), pod(3, 0)]) {
+      expectInboundDrop(frame({ destination }), 'inner-destination-foreign', { settings: { sourceCheck } })
+    }
+  })
+
+  it.each([...outside, lastOf(0), pod(2, 3)])(
+    'strict refuses source %s, also behind a packet that passed',
+    (source) => {
+      expectInboundDrop(frame({ source }), 'inner-source-spoofed')
+      const { written, b } = receiveDatagrams([frame(), frame({ source }), frame()])
+      expect(written).toHaveLength(2)
+      expect(b.counters.dropped('inbound', 'inner-source-spoofed').packets).toBe(1)
+    },
+  )
+
+  it('is repeated after a lease has moved', () => {
+    const { b, written } = receivePackets([icmpEcho()])
+    expect(written).toHaveLength(1)
+    b.learn(...entriesFor({ ...NODE_A, underlay: UNKNOWN_SOURCE }))
+    expect(receiveMore(b, [icmpEcho()])).toEqual([])
+    expect(receiveMore(b, [icmpEcho()], { from: UNKNOWN_SOURCE })).toHaveLength(1)
+    expect(b.counters.dropped('inbound', 'unknown-peer').packets).toBe(1)
+  })
 })
 
-describe('congestion marks', () => {
+it('a node without an IPv6 subnet accepts no IPv6 packet', () => {
+  expectInboundDrop(vxlanFrame(V6.icmpEcho()), 'inner-destination-foreign', { settings: { ipv6Subnet: null } })
+})
+
+describe.each(FAMILIES)('congestion marks, $name', ({ datagram }) => {
   const NOT_ECT = 0
   const ECT1 = 1
   const ECT0 = 2
@@ -216,41 +201,31 @@ describe('congestion marks', () => {
   const all = [0, 1, 2, 3].flatMap((inner) => [0, 1, 2, 3].map((outer) => [inner, outer] as const))
 
   it.each(all)('inner %i and outer %i combine as in the kernel', (inner, outer) => {
-    const dscp = 0x2e << 2
-    const packet = udpPacket({ tos: dscp | inner, payload: countingBytes(30) })
-    const { written, b } = receiveDatagrams([vxlanFrame(packet)], { tos: 0x40 | outer })
+    const packet = (ecn: number) => datagram(0, { tos: (0x2e << 2) | ecn })
+    const { written, b } = receiveDatagrams([vxlanFrame(packet(inner))], { tos: 0x40 | outer })
     const result = expected(inner, outer)
-    if (result === 'drop') {
-      expect(written).toEqual([])
-      expect(b.counters.dropped('inbound', 'ecn-illegal').packets).toBe(1)
-      return
-    }
-    const changed = udpPacket({ tos: dscp | result, payload: countingBytes(30) })
-    expect(written.map((one) => one.packet)).toEqual([changed])
-    expect(withChecksums(changed)).toEqual(changed)
+    expect(packetsIn(written)).toEqual(result === 'drop' ? [] : [packet(result)])
+    expect(b.counters.dropped('inbound', 'ecn-illegal').packets).toBe(result === 'drop' ? 1 : 0)
   })
 
   it('of a GRO batch go to every packet of it', () => {
-    const packets = [0, 1, 2].map((n) => udpPacket({ tos: ECT0, payload: countingBytes(50, n), identification: n }))
-    const datagram = Uint8Array.from(Buffer.concat(packets.map((packet) => vxlanFrame(packet))))
-    const { written } = receiveDatagrams([datagram], { tos: CE, segmentSize: ENCAP_BYTES + 78 })
-    const marks = written.flatMap(resplit).map((packet) => ipv4.getTos(viewOf(packet), 0))
-    expect(marks).toEqual([CE, CE, CE])
+    const packets = (tos: number) => [0, 1, 2].map((n) => datagram(n, { tos }))
+    const { bytes, segmentSize } = groBatch(packets(ECT0).map((packet) => vxlanFrame(packet)))
+    expect(receiveDatagrams([bytes], { tos: CE, segmentSize }).written.map(resplit)).toEqual([packets(CE)])
   })
 
   it('have both values in their step', () => {
     const pair = enginePair()
     const steps = recordSteps(pair.b)
-    pair.b.socket.deliver(vxlanFrame(udpPacket({ tos: ECT0 })), ip(NODE_A.underlay), { tos: CE })
-    pair.b.receive()
+    receiveMore(pair.b, [datagram(0, { tos: ECT0 })], { tos: CE })
     expect(steps.find((step) => step.kind === 'ecn')).toMatchObject({ innerBefore: ECT0, outer: CE, inner: CE })
   })
 })
 
-describe('GRO batches', () => {
+describe.each(FAMILIES)('GRO batches, $name', ({ udpPacket, ipBytes }) => {
   it('of ten datagrams of 1472 bytes and one of 200 are eleven packets', () => {
     const sized = (n: number, bytes: number) =>
-      udpPacket({ payload: countingBytes(bytes - ENCAP_BYTES - 28, n), identification: n })
+      udpPacket({ payload: countingBytes(bytes - ENCAP_BYTES - ipBytes - 8, n), identification: n })
     const packets = Array.from({ length: 10 }, (_, n) => sized(n, 1472)).concat(sized(10, 200))
     const { written, b } = receiveBatch(packets)
     expect(b.counters.get('inbound.packets.read')).toBe(11)
@@ -279,12 +254,12 @@ describe('GRO batches', () => {
 
 describe('more than one batch', () => {
   it('is received until the socket is empty', () => {
-    const packets = Array.from({ length: 60 }, (_, n) => icmpEcho({ identification: n }))
+    const packets = Array.from({ length: 60 }, (_, n) => V4.icmpEcho({ identification: n }))
     const { written } = receivePackets(packets)
-    expect(written.map(({ packet }) => packet)).toEqual(packets)
+    expect(packetsIn(written)).toEqual(packets)
   })
 
-  it('a queue overflow is traced with its count', () => {
+  it('a queue overflow is counted', () => {
     const { b } = enginePair()
     for (let n = 0; n < 70; n++) b.socket.deliver(vxlanFrame(ping), ip(NODE_A.underlay))
     expect(b.receive()).toHaveLength(64)

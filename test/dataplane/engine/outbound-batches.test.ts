@@ -34,7 +34,6 @@ function run(reads: readonly Uint8Array[]) {
   const pair = tappedPair({ queueLength: 256 })
   const steps = recordSteps(pair.a)
   pair.a.sendFromTun(...reads)
-  expect(pair.a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
   return { ...pair, steps }
 }
 

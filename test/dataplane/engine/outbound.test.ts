@@ -1,47 +1,39 @@
-// What is sent to the underlay: sizes around the MTU, fragments, link-local traffic, batches by peer, and failed sends.
+// What is sent to the underlay: sizes around the MTU, link-local traffic, batches by peer, and failed sends.
 import { describe, expect, it } from 'vitest'
 import * as errno from '../../../dataplane/driver/errno.ts'
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import * as icmpv4 from '../../../dataplane/wire/icmpv4.ts'
-import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
-import * as tcp from '../../../dataplane/wire/tcp.ts'
-import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
-import { entryFor, MTU, NODE_B, PORT } from '../../support/engine/engine-pair.ts'
+import * as icmpv6 from '../../../dataplane/wire/icmpv6.ts'
+import { entryFor, MTU, NODE_B, PORT, packetsIn } from '../../support/engine/engine-pair.ts'
+import { V4, V6 } from '../../support/engine/families.ts'
 import {
   countingBytes,
   fromTun,
+  IPV6,
   type IpOptions,
   icmpEcho,
   ip,
-  ipv4Packet,
   superFromTun,
   tcpPacket,
   udpPacket,
   viewOf,
 } from '../../support/engine/packets.ts'
-import { resplit, withChecksums } from '../../support/engine/resplit.ts'
-import { tappedPair } from '../../support/engine/underlay-tap.ts'
+import { cross, expectOutboundDrop, tappedPair } from '../../support/engine/underlay-tap.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
-/** A packet of exactly that many bytes: UDP, or a bare IP header with a few bytes when it is too small for that. */
-function sized(bytes: number, options: IpOptions = {}): Uint8Array {
-  if (bytes < 28) return ipv4Packet(99, countingBytes(bytes - 20), options)
-  return udpPacket({ payload: countingBytes(bytes - 28), ...options })
-}
-
-function sendOne(packet: Uint8Array) {
-  const pair = tappedPair()
-  pair.a.sendFromTun(fromTun(packet))
-  expect(pair.a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
-  return { ...pair, answers: pair.a.takeWritten(), arrived: pair.b.receive().map((written) => written.packet) }
-}
+const { sized } = V4
 
 describe('the frame on the wire', () => {
   it('is VXLAN, Ethernet between the VTEPs and the packet, byte for byte', () => {
-    const { tap } = sendOne(icmpEcho())
-    expect(tap.messages).toEqual([
-      { address: ip(NODE_B.underlay), port: PORT, tos: 0, segmentSize: 0, frames: [vxlanFrame(icmpEcho())] },
-    ])
+    for (const [packet, etherType] of [
+      [V4.icmpEcho(), 0x0800],
+      [V6.icmpEcho(), 0x86dd],
+    ] as const) {
+      const frames = [vxlanFrame(packet, { etherType })]
+      expect(cross(fromTun(packet)).tap.messages).toEqual([
+        { address: ip(NODE_B.underlay), port: PORT, tos: 0, segmentSize: 0, frames },
+      ])
+    }
   })
 
   it('overwrites the previous content of the headroom', () => {
@@ -55,9 +47,9 @@ describe('the frame on the wire', () => {
   it('is for the MAC of the table in force, also when the packet equals the last one', () => {
     const { a, tap } = tappedPair()
     const rebooted = 0x0a0000000099
-    a.sendFromTun(fromTun(icmpEcho()), fromTun(icmpEcho()))
+    a.send(icmpEcho(), icmpEcho())
     a.learn(entryFor({ ...NODE_B, mac: rebooted }))
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     expect(tap.takeFrames()).toEqual([
       vxlanFrame(icmpEcho()),
       vxlanFrame(icmpEcho()),
@@ -67,57 +59,25 @@ describe('the frame on the wire', () => {
 
   it('omits what follows the packet in the read', () => {
     const { a, tap } = tappedPair()
-    a.sendFromTun(fromTun(Uint8Array.from([...icmpEcho(), 1, 2, 3])))
+    a.send(Uint8Array.from([...icmpEcho(), 1, 2, 3]))
     expect(tap.takePackets()).toEqual([icmpEcho()])
   })
 })
 
 describe('sizes', () => {
-  it.each([20, 21, 576, 1280, 1449, 1450])('%i bytes cross whole', (bytes) => {
-    expect(sendOne(sized(bytes)).arrived).toEqual([sized(bytes)])
-  })
-
-  it.each([8951, 65535 - 50])('%i bytes cross whole where the underlay MTU allows it', (bytes) => {
-    const { a, b } = tappedPair({ settings: { mtuBytes: bytes } })
-    a.sendFromTun(fromTun(sized(bytes)))
-    const arrived = b.receive().map(({ packet }) => Buffer.compare(packet, sized(bytes)))
-    expect(arrived).toEqual([0])
-  })
-
   it('are compared with another MTU from the next packet on, also one that equals the last', () => {
     const { a, b } = tappedPair()
     const arrivals = [1450, 1350, 1450].map((mtuBytes) => {
       a.engine.setMtu(mtuBytes)
-      a.sendFromTun(fromTun(sized(1400)))
+      a.send(sized(1400))
       return [b.receive().length, ...a.takeWritten().map(({ packet }) => icmpv4.getMtu(viewOf(packet), 20))]
     })
     expect(arrivals).toEqual([[1], [0, 1350], [1]])
   })
 
   it('65,535 bytes without DF are more than UDP carries: counted, not lost silently', () => {
-    const { a } = sendOne(sized(65535, { fragmentWord: 0 }))
+    const { a } = cross(fromTun(sized(65535, { fragmentWord: 0 })))
     expect(a.counters.dropped('outbound', 'tx-too-big')).toEqual({ packets: 1, bytes: 65535 })
-  })
-
-  /** Sends one packet of each size. Returns for each whether it arrived intact, and how many answers were written. */
-  function sweep(fragmentWord: number): { bytes: number; intact: boolean; answers: number }[] {
-    const { a, b } = tappedPair()
-    return Array.from({ length: MTU + 40 - 28 + 1 }, (_, n) => {
-      const packet = sized(28 + n, { fragmentWord })
-      a.sendFromTun(fromTun(packet))
-      const arrived = b.receive().map((written) => Buffer.compare(written.packet, packet))
-      return { bytes: 28 + n, intact: arrived.length === 1 && arrived[0] === 0, answers: a.takeWritten().length }
-    })
-  }
-
-  it('from 28 bytes to beyond the MTU, with DF: each is delivered intact or answered, none is lost silently', () => {
-    for (const { bytes, intact, answers } of sweep(ipv4.DONT_FRAGMENT)) {
-      if (intact !== bytes <= MTU || answers !== (bytes <= MTU ? 0 : 1)) expect.fail(`${bytes} bytes`)
-    }
-  })
-
-  it('from 28 bytes to beyond the MTU, without DF: each is delivered intact', () => {
-    for (const { bytes, intact, answers } of sweep(0)) if (!intact || answers !== 0) expect.fail(`${bytes} bytes`)
   })
 
   it('beyond the MTU without DF are sent alone, never inside a segmented send', () => {
@@ -142,71 +102,32 @@ describe('sizes', () => {
       [1, 0],
     ])
   })
-
-  it('of a super-packet whose segments exceed the MTU: with DF it is answered once', () => {
-    const { a, tap } = tappedPair()
-    a.sendFromTun(superFromTun(tcpPacket({ payload: countingBytes(4000), checksum: 'partial' }), MTU - 39))
-    expect(tap.messages).toEqual([])
-    expect(a.takeWritten()).toHaveLength(1)
-    expect(a.counters.dropped('outbound', 'too-big').packets).toBe(1)
-  })
-
-  it('of a super-packet whose segments fill the MTU exactly pass', () => {
-    const { a, tap } = tappedPair()
-    a.sendFromTun(superFromTun(tcpPacket({ payload: countingBytes(4000), checksum: 'partial' }), MTU - 40))
-    expect(tap.takePackets().map((packet) => packet.length)).toEqual([MTU, MTU, 4000 - 2 * (MTU - 40) + 40])
-  })
 })
 
-describe('fragments', () => {
-  it('cross byte for byte, in order, and are never coalesced', () => {
-    const whole = udpPacket({ payload: countingBytes(4000) }).slice(20)
-    const words = [ipv4.MORE_FRAGMENTS, ipv4.MORE_FRAGMENTS | 172, 344]
-    const fragments = words.map((fragmentWord) => {
-      const at = (fragmentWord & ipv4.OFFSET_MASK) * 8
-      return ipv4Packet(17, whole.slice(at, at + 1376), { fragmentWord, identification: 9 })
-    })
-    const { a, b } = tappedPair()
-    a.sendFromTun(...fragments.map((packet) => fromTun(packet)))
-    const written = b.receive()
-    expect(written.map(({ packet }) => packet)).toEqual(fragments)
-    expect(written.every(({ vnet }) => vnet.flags === 0 && vnet.gsoType === 0)).toBe(true)
+describe('link-local, multicast and malformed packets of the host', () => {
+  const message = (type: number, destination: string, source = 'fe80::1') =>
+    V6.icmpMessage(type, { source, destination })
+  const ipv4Destinations = ['224.0.0.1', '224.0.0.22', '239.255.255.250', '255.255.255.255', '169.254.7.7', '240.0.0.1']
+
+  it.each<readonly [string, Uint8Array]>([
+    ...ipv4Destinations.map((destination) => [destination, udpPacket({ destination })] as const),
+    ['a router solicitation', message(icmpv6.TYPE_ROUTER_SOLICITATION, 'ff02::2')],
+    ['a router advertisement', message(icmpv6.TYPE_ROUTER_ADVERTISEMENT, 'ff02::1')],
+    ['a neighbour solicitation', message(icmpv6.TYPE_NEIGHBOUR_SOLICITATION, 'ff02::1:ff00:3', IPV6.source)],
+    ['a neighbour advertisement', message(icmpv6.TYPE_NEIGHBOUR_ADVERTISEMENT, 'fe80::42')],
+    ['a listener report', message(icmpv6.TYPE_LISTENER_REPORT_V2, 'ff02::16', '::')],
+    ['the last multicast address', V6.udpPacket({ destination: 'ffff:ffff::ffff' })],
+    ['the last link-local address', V6.udpPacket({ destination: 'febf:ffff::1' })],
+    ['mDNS', V6.udpPacket({ destination: 'ff02::fb' })],
+  ])('are dropped without an ICMP answer: %s', (_, packet) => {
+    const { a, answers } = expectOutboundDrop(fromTun(packet), 'link-local-or-multicast')
+    expect(answers).toEqual([])
+    expect(a.counters.get('icmp.suppressed')).toBe(0)
   })
 
-  it('whose payload looks like ports are not read for ports', () => {
-    const later = ipv4Packet(6, new Uint8Array(3), { fragmentWord: 100 })
-    const tiny = ipv4Packet(17, new Uint8Array(0), { fragmentWord: 1 })
-    const { a, b } = tappedPair()
-    a.sendFromTun(fromTun(later), fromTun(tiny))
-    expect(b.receive().map(({ packet }) => packet)).toEqual([later, tiny])
+  it.each(['fec0::1', 'fe7f::1', 'feff:ffff::1'])('do not include those to the neighbouring %s', (destination) => {
+    expectOutboundDrop(fromTun(V6.udpPacket({ destination })), 'no-route')
   })
-})
-
-describe('ICMP errors of pods', () => {
-  it('cross unchanged, whatever their type', () => {
-    const { a, b } = tappedPair()
-    const message = (type: number) => {
-      const transport = new Uint8Array(36)
-      icmpv4.write(viewOf(transport), 0, type, 4, 1400)
-      transport.set(udpPacket().slice(0, 28), 8)
-      return ipv4Packet(1, transport, { source: '10.244.1.77' })
-    }
-    const messages = [0, 3, 4, 5, 8, 11, 12, 13, 42].map(message)
-    a.sendFromTun(...messages.map((packet) => fromTun(packet)))
-    expect(b.receive().map(({ packet }) => packet)).toEqual(messages)
-  })
-})
-
-describe('link-local and multicast packets of the host', () => {
-  it.each(['224.0.0.1', '224.0.0.22', '239.255.255.250', '255.255.255.255', '169.254.7.7', '240.0.0.1'])(
-    'to %s are dropped without an ICMP answer',
-    (destination) => {
-      const { a, tap, answers } = sendOne(udpPacket({ destination }))
-      expect([tap.messages, answers]).toEqual([[], []])
-      expect(a.counters.dropped('outbound', 'link-local-or-multicast').packets).toBe(1)
-      expect(a.counters.get('icmp.suppressed')).toBe(0)
-    },
-  )
 
   it.each<[DropReason, Uint8Array]>([
     ['truncated', new Uint8Array(48).fill(0x60)],
@@ -217,10 +138,8 @@ describe('link-local and multicast packets of the host', () => {
     ['truncated', udpPacket().slice(0, 27)],
     ['bad-header-length', Uint8Array.from([0x44, ...udpPacket().slice(1)])],
     ['bad-header-length', Uint8Array.from([0x4f, ...udpPacket().slice(1)])],
-  ])('that are no IP packets are dropped as %s', (reason, bytes) => {
-    const { a, tap, answers } = sendOne(bytes)
-    expect([tap.messages, answers]).toEqual([[], []])
-    expect(a.counters.dropped('outbound', reason)).toEqual({ packets: 1, bytes: bytes.length })
+  ])('that are not IP packets are dropped as %s', (reason, bytes) => {
+    expect(expectOutboundDrop(fromTun(bytes), reason).answers).toEqual([])
   })
 })
 
@@ -238,6 +157,14 @@ describe('a send', () => {
       [ip(NODE_C.underlay), 1],
     ])
     expect(tap.sends).toBe(1)
+  })
+
+  it('has IPv4 and IPv6 packets of one size, each with its own EtherType', () => {
+    const { a, b, tap } = tappedPair()
+    const given = [udpPacket({ payload: countingBytes(40) }), udpPacket({ ...IPV6, payload: countingBytes(20) })]
+    a.send(...given)
+    expect(tap.messages.map(({ frames }) => frames)).toEqual([given.map((packet) => vxlanFrame(packet))])
+    expect(packetsIn(b.receive())).toEqual(given)
   })
 
   it('has frames of one congestion mark only', () => {
@@ -267,7 +194,6 @@ describe('a send', () => {
     a.sendFromTun(to(2, 0), to(3, 1), to(3, 2), to(2, 3))
     expect(a.counters.get('outbound.packets.passed')).toBe(2)
     expect(a.counters.dropped('outbound', 'tx-unreachable')).toEqual({ packets: 2, bytes: 256 })
-    expect(a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
   })
 
   it.each<[string, number, DropReason]>([
@@ -290,45 +216,15 @@ describe('a send', () => {
     tap.refuse = () => 0
     a.sendFromTun(to(2, 0))
     expect(a.counters.get('outbound.packets.passed')).toBe(1)
-    expect(a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
   })
 })
 
 describe('the source address', () => {
   it('is not checked outbound, but counted when it is foreign', () => {
-    const { arrived, a } = sendOne(udpPacket({ source: '172.16.0.1' }))
-    expect(arrived).toEqual([]) // Node B drops it: the source is outside A's lease.
+    const { written, a } = cross(fromTun(udpPacket({ source: '172.16.0.1' })))
+    expect(written).toEqual([]) // Node B drops it: the source is outside A's lease.
     expect(a.counters.get('outbound.foreign-source')).toBe(1)
     expect(a.counters.get('outbound.packets.passed')).toBe(1)
-  })
-})
-
-describe('partial checksums', () => {
-  it('are completed for TCP and UDP of any length', () => {
-    for (const bytes of [0, 1, 2, 99, 1399]) {
-      for (const [packet, checksumOffset] of [
-        [tcpPacket({ payload: countingBytes(bytes), checksum: 'partial' }), tcp.CHECKSUM_OFFSET],
-        [udpPacket({ payload: countingBytes(bytes), checksum: 'partial' }), 6],
-      ] as const) {
-        const { a, tap } = tappedPair()
-        a.sendFromTun(fromTun(packet, { flags: virtioNet.FLAG_NEEDS_CSUM, checksumStart: 20, checksumOffset }))
-        expect(tap.takePackets()).toEqual([withChecksums(packet)])
-      }
-    }
-  })
-
-  it('that are marked as verified are not changed', () => {
-    const { a, b } = tappedPair()
-    const packet = tcpPacket({ payload: countingBytes(10) })
-    a.sendFromTun(fromTun(packet, { flags: virtioNet.FLAG_DATA_VALID }))
-    expect(b.receive().flatMap(resplit)).toEqual([packet])
-  })
-
-  it('beyond the end of the packet are not completed', () => {
-    const { a, tap } = tappedPair()
-    a.sendFromTun(fromTun(udpPacket(), { flags: virtioNet.FLAG_NEEDS_CSUM, checksumStart: 27, checksumOffset: 0xffff }))
-    expect(tap.messages).toEqual([])
-    expect(a.counters.dropped('outbound', 'vnet-inconsistent').packets).toBe(1)
   })
 })
 

@@ -4,8 +4,8 @@ import { EINPROGRESS, EMSGSIZE, ENETUNREACH } from '../../../dataplane/driver/er
 import type { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import type { SendBatch } from '../../../dataplane/driver/send-batch.ts'
 import type { CompletedSend, UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
-import { enginePair, recordSteps } from '../../support/engine/engine-pair.ts'
-import { countingBytes, fromTun, superFromTun, tcpPacket, udpPacket } from '../../support/engine/packets.ts'
+import { recordSteps, wrappedPair } from '../../support/engine/engine-pair.ts'
+import { countingBytes, superFromTun, tcpPacket, udpPacket } from '../../support/engine/packets.ts'
 
 const NOTHING = { packets: 0, bytes: 0 }
 
@@ -13,7 +13,7 @@ const NOTHING = { packets: 0, bytes: 0 }
 class SlowSocket implements UnderlaySocket {
   readonly maxSegments = 1
   readonly pending: CompletedSend[] = []
-  #tell: (completed: CompletedSend) => void = () => undefined
+  #listener: (completed: CompletedSend) => void = () => undefined
 
   receive(_slots: ReceiveSlots): number {
     return 0
@@ -28,32 +28,21 @@ class SlowSocket implements UnderlaySocket {
   }
 
   onSendCompleted(listener: (completed: CompletedSend) => void): void {
-    this.#tell = listener
+    this.#listener = listener
   }
 
   settle(errno = 0): void {
-    this.#tell({ ...this.pending.shift()!, errno })
+    this.#listener({ ...this.pending.shift()!, errno })
   }
 }
 
-function slowNode() {
-  const sockets: SlowSocket[] = []
-  const { a } = enginePair({
-    wrapSocket: () => {
-      const socket = new SlowSocket()
-      sockets.push(socket)
-      return socket
-    },
-  })
-  return { a, socket: sockets[0]! }
-}
-
+const slowNode = () => wrappedPair(() => new SlowSocket())
 const packet = (n = 0) => udpPacket({ payload: countingBytes(100 + n, n) })
 
 describe('a pending datagram', () => {
   test('is counted when it is known to be sent, not before', () => {
     const { a, socket } = slowNode()
-    a.sendFromTun(fromTun(packet()))
+    a.send(packet())
     expect(a.counters.get('outbound.packets.read')).toBe(0)
     expect(a.counters.imbalance()).toEqual(NOTHING)
     socket.settle()
@@ -69,7 +58,7 @@ describe('a pending datagram', () => {
     [99, 'tx-error'],
   ] as const)('that fails with errno %i is dropped as %s', (errno, reason) => {
     const { a, socket } = slowNode()
-    a.sendFromTun(fromTun(packet()))
+    a.send(packet())
     socket.settle(errno)
     expect(a.counters.get('outbound.packets.passed')).toBe(0)
     expect(a.counters.dropped('outbound', reason)).toEqual({ packets: 1, bytes: packet().length })
@@ -79,8 +68,8 @@ describe('a pending datagram', () => {
   test('is traced as sent when it is, with the number that its frame was given', () => {
     const { a, socket } = slowNode()
     const steps = recordSteps(a)
-    a.sendFromTun(fromTun(packet(0)), fromTun(packet(1)))
-    a.sendFromTun(fromTun(packet(2)))
+    a.send(packet(0), packet(1))
+    a.send(packet(2))
     expect(steps.filter(({ kind }) => kind === 'send')).toEqual([])
     const messages = steps.flatMap((step) => (step.kind === 'encap' ? [step.message] : []))
     for (const errno of [0, ENETUNREACH, 0]) socket.settle(errno)

@@ -1,13 +1,11 @@
 // The engine in flannel's plain UDP mode: the bytes on the wire, the hop counted on both sides, and everything that works
-// as it does for VXLAN.
+// as it does for VXLAN. The bytes of its ICMP errors are tested in icmp/icmp-answer.test.ts.
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
-import { finish, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
-import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
-import { receiveBatch, receiveDatagrams, receivePackets } from '../../support/engine/arrival.ts'
-import { NODE_A, NODE_B, recordSteps, UDP_MTU } from '../../support/engine/engine-pair.ts'
+import { expectInboundDrop, receiveBatch, receiveDatagrams, receivePackets } from '../../support/engine/arrival.ts'
+import { NODE_A, NODE_B, packetsIn, recordSteps } from '../../support/engine/engine-pair.ts'
 import {
   countingBytes,
   fromTun,
@@ -15,7 +13,6 @@ import {
   type IpOptions,
   icmpEcho,
   ip,
-  ip6,
   ipv4Packet,
   partialFromTun,
   sameBytes,
@@ -23,21 +20,17 @@ import {
   tcpPacket,
   type UdpOptions,
   udpPacket,
-  viewOf,
 } from '../../support/engine/packets.ts'
 import { packetsOf, resplit, withChecksums } from '../../support/engine/resplit.ts'
-import { tappedPair } from '../../support/engine/underlay-tap.ts'
+import { expectOutboundDrop, tappedPair } from '../../support/engine/underlay-tap.ts'
 
 const PLAIN = { encapsulation: 'udp' } as const
 
-/** Sends reads of A's TUN. Returns what was on the wire, what arrived and the answers to A's pods. */
+/** Sends reads of A's TUN. Returns what was on the wire and what B wrote. */
 function send(...reads: Uint8Array[]) {
   const pair = tappedPair(PLAIN)
   pair.a.sendFromTun(...reads)
-  const answers = pair.a.takeWritten().map(({ packet }) => packet)
-  const written = pair.b.receive()
-  for (const node of [pair.a, pair.b]) expect(node.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
-  return { ...pair, answers, written }
+  return { ...pair, written: pair.b.receive() }
 }
 
 describe('a datagram of plain UDP', () => {
@@ -56,39 +49,21 @@ describe('a datagram of plain UDP', () => {
     const packet = (ttl: number) => udpPacket({ ...options, payload: countingBytes(50), ttl })
     const { tap, written } = send(fromTun(packet(63)))
     expect(tap.takePackets()).toEqual([packet(62)])
-    expect(written.map((one) => one.packet)).toEqual([packet(61)])
-  })
-
-  it('may fill an MTU of 1472 bytes; one byte more is answered with that MTU, TTL not decremented', () => {
-    const fits = udpPacket({ payload: countingBytes(UDP_MTU - 28), ttl: 9 })
-    const large = udpPacket({ payload: countingBytes(UDP_MTU - 27), ttl: 9 })
-    expect(UDP_MTU).toBe(1472)
-    const { tap, answers } = send(fromTun(fits), fromTun(large))
-    expect(tap.takePackets().map((packet) => packet.length)).toEqual([UDP_MTU])
-    expect(answers).toHaveLength(1)
-    expect([...answers[0]!.slice(20, 22), ...answers[0]!.slice(24, 28)]).toEqual([
-      3,
-      4,
-      0,
-      0,
-      UDP_MTU >> 8,
-      UDP_MTU & 255,
-    ])
-    expect(answers[0]!.slice(28)).toEqual(large.slice(0, 28))
+    expect(packetsIn(written)).toEqual([packet(61)])
   })
 
   it('carries the congestion mark of the packet, and that of the underlay is copied inwards', () => {
     const { tap } = send(fromTun(udpPacket({ tos: 0xba })))
     expect(tap.messages.map(({ tos }) => tos)).toEqual([2])
     const { written } = receiveDatagrams([udpPacket({ tos: 2 })], { tos: 3 }, PLAIN)
-    expect(written.map(({ packet }) => packet)).toEqual([udpPacket({ tos: 3, ttl: 62 })])
+    expect(packetsIn(written)).toEqual([udpPacket({ tos: 3, ttl: 62 })])
   })
 
   it('has the same id on both nodes, although it has no tunnel header', () => {
     const { a, b } = tappedPair(PLAIN)
     const out = recordSteps(a)
     const back = recordSteps(b)
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     b.receive()
     expect(out.find((step) => step.kind === 'encap')).toMatchObject({ headerLength: 0 })
     expect(new Set([...out, ...back].flatMap((step) => ('id' in step ? [step.id] : []))).size).toBe(1)
@@ -96,31 +71,9 @@ describe('a datagram of plain UDP', () => {
 })
 
 describe('the last hop', () => {
-  const ANSWER_4 = { type: 11, icmpAt: 20, quoteAt: 28 }
-  const ANSWER_6 = { type: 3, icmpAt: 40, quoteAt: 48 }
-  it.each([
-    ['TTL 1', udpPacket({ ttl: 1 }), ANSWER_4],
-    ['TTL 0', udpPacket({ ttl: 0 }), ANSWER_4],
-    ['an echo request', icmpEcho({ ttl: 1 }), ANSWER_4],
-    ['hop limit 1', udpPacket({ ...IPV6, ttl: 1 }), ANSWER_6],
-    ['an echo request of IPv6', icmpEcho({ ...IPV6, ttl: 1 }), ANSWER_6],
-  ])('outbound is answered with time exceeded, code 0, the packet quoted as it was: %s', (_, packet, answer) => {
-    const { a, tap, answers } = send(fromTun(packet))
-    expect(tap.messages).toEqual([])
-    expect(a.counters.dropped('outbound', 'ttl-expired')).toEqual({ packets: 1, bytes: packet.length })
-    expect(answers).toHaveLength(1)
-    const [answered] = answers
-    expect([...answered!.slice(answer.icmpAt, answer.icmpAt + 2)]).toEqual([answer.type, 0])
-    expect([...answered!.slice(answer.icmpAt + 4, answer.icmpAt + 8)]).toEqual([0, 0, 0, 0])
-    expect(answered!.slice(answer.quoteAt)).toEqual(packet.slice(0, answered!.length - answer.quoteAt))
-  })
-
   it('of a super-packet outbound is answered once', () => {
-    const { a, answers } = send(
-      superFromTun(tcpPacket({ payload: countingBytes(3000), ttl: 1, checksum: 'partial' }), 100),
-    )
-    expect(answers).toHaveLength(1)
-    expect(a.counters.dropped('outbound', 'ttl-expired').packets).toBe(1)
+    const read = superFromTun(tcpPacket({ payload: countingBytes(3000), ttl: 1, checksum: 'partial' }), 100)
+    expect(expectOutboundDrop(read, 'ttl-expired', PLAIN).answers).toHaveLength(1)
   })
 
   it.each([
@@ -128,44 +81,14 @@ describe('the last hop', () => {
     ['TTL 0', udpPacket({ ttl: 0 })],
     ['hop limit 1', udpPacket({ ...IPV6, ttl: 1 })],
   ])('inbound drops the packet without an ICMP answer: %s', (_, packet) => {
-    const { b, written } = receiveDatagrams([packet], {}, PLAIN)
-    expect(written).toEqual([])
-    expect(b.counters.dropped('inbound', 'ttl-expired')).toEqual({ packets: 1, bytes: packet.length })
-    expect(b.counters.get('icmp.sent')).toBe(0)
+    expect(expectInboundDrop(packet, 'ttl-expired', PLAIN).b.counters.get('icmp.sent')).toBe(0)
   })
 
   it('TTL 2 reaches the wire with 1 and is dropped there; TTL 3 reaches the pod with 1', () => {
     const { tap, written, b } = send(fromTun(udpPacket({ ttl: 2 })), fromTun(udpPacket({ ttl: 3 })))
     expect(tap.takePackets()).toEqual([udpPacket({ ttl: 1 }), udpPacket({ ttl: 2 })])
-    expect(written.map(({ packet }) => packet)).toEqual([udpPacket({ ttl: 1 })])
+    expect(packetsIn(written)).toEqual([udpPacket({ ttl: 1 })])
     expect(b.counters.dropped('inbound', 'ttl-expired').packets).toBe(1)
-  })
-})
-
-describe('a destination that no lease covers', () => {
-  it.each<[string, Uint8Array]>([
-    ['UDP', udpPacket({ destination: '10.244.9.9' })],
-    ['an echo request', icmpEcho({ destination: '10.244.9.9' })],
-  ])('is answered with net unreachable, TTL not decremented: %s', (_, packet) => {
-    const [answer] = send(fromTun(packet)).answers
-    expect(ipv4.parse(answer!, 0, answer!.length)).toMatchObject({
-      dscp: 0,
-      identification: 0,
-      flags: 0,
-      ttl: 8,
-      protocol: 1,
-      source: ip(NODE_A.subnet),
-      destination: ip('10.244.1.2'),
-    })
-    expect([...answer!.slice(20, 22), ...answer!.slice(24, 28)]).toEqual([3, 0, 0, 0, 0, 0])
-    expect(answer!.slice(28)).toEqual(packet.slice(0, 28))
-    expect(finish(sumWords(answer!, 20, answer!.length))).toBe(0)
-  })
-
-  it('is answered with no route over IPv6', () => {
-    const [answer] = send(fromTun(icmpEcho({ ...IPV6, destination: 'fd00:10:244:9::9' }))).answers
-    expect([...answer!.slice(40, 42)]).toEqual([1, 0])
-    expect(ipv6.getSource(viewOf(answer!), 0)).toBe(ip6(NODE_A.ipv6Subnet))
   })
 })
 
@@ -179,7 +102,7 @@ describe('offloads', () => {
       const { tap, written } = send(superFromTun(build(ttls(63)), 1400))
       expect(tap.messages).toHaveLength(1)
       expect(tap.takePackets()).toEqual(packetsOf(superFromTun(build(ttls(62)), 1400)))
-      expect(written.map(({ packet }) => packet)).toEqual([build(ttls(61))])
+      expect(packetsIn(written)).toEqual([build(ttls(61))])
     }
   })
 
@@ -218,7 +141,7 @@ describe('offloads', () => {
   })
 })
 
-describe('a datagram that is no packet for this node', () => {
+describe('a datagram that is not a packet for this node', () => {
   const damaged = icmpEcho()
   damaged[10]! ^= 1
   it.each<[DropReason, Uint8Array, string?]>([
@@ -233,14 +156,12 @@ describe('a datagram that is no packet for this node', () => {
     ['inner-source-spoofed', icmpEcho({ source: '10.244.3.4' })],
     ['inner-destination-foreign', icmpEcho({ destination: '10.244.3.4' })],
   ])('is dropped as %s', (reason, datagram, from = NODE_A.underlay) => {
-    const { written, b } = receiveDatagrams([datagram], { from }, PLAIN)
-    expect(written).toEqual([])
-    expect(b.counters.dropped('inbound', reason)).toEqual({ packets: 1, bytes: datagram.length })
+    expectInboundDrop(datagram, reason, { ...PLAIN, from })
   })
 
   it('bytes behind the packet are removed', () => {
     const { written } = receiveDatagrams([Uint8Array.from([...icmpEcho(), 1, 2, 3])], {}, PLAIN)
-    expect(written.map(({ packet }) => packet)).toEqual([icmpEcho({ ttl: 62 })])
+    expect(packetsIn(written)).toEqual([icmpEcho({ ttl: 62 })])
   })
 
   it('fragments cross with their TTL decremented', () => {

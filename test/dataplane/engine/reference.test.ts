@@ -8,7 +8,7 @@ const SEED = Number(process.env.FLANNELETTE_SEED ?? 30)
 const FRAMES = 25_000
 
 /** Results that the load must produce. */
-const ENDS = {
+const RESULTS = {
   outbound: ['passed', 'not-ip', 'vnet-inconsistent', 'no-route', 'too-big', 'link-local-or-multicast', 'truncated'],
   inbound: [
     'passed',
@@ -19,7 +19,7 @@ const ENDS = {
     'bad-checksum',
   ],
 } as const
-const ONLY = {
+const RESULTS_OF = {
   vxlan: {
     outbound: ['bad-header-length', 'headers-too-long'],
     inbound: [
@@ -38,8 +38,8 @@ describe.each(['vxlan', 'udp'] as const)('%s', (encapsulation) => {
   test(`engine and reference engine agree on every packet, drop and count (seed ${SEED})`, () => {
     const comparison = compareEngines(encapsulation, SEED, FRAMES)
     for (const direction of ['outbound', 'inbound'] as const) {
-      for (const end of [...ENDS[direction], ...ONLY[encapsulation][direction]]) {
-        expect(comparison.seen(direction, end), `${direction} ${end}`).toBeGreaterThan(0)
+      for (const result of [...RESULTS[direction], ...RESULTS_OF[encapsulation][direction]]) {
+        expect(comparison.seen(direction, result), `${direction} ${result}`).toBeGreaterThan(0)
       }
     }
     expect(comparison.pair.a.counters.get('outbound.super-packets')).toBeGreaterThan(FRAMES / 100)

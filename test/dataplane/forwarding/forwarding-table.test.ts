@@ -53,7 +53,7 @@ const lookupIpv6 = (table: ForwardingTable, address: bigint): number =>
 describe('forwarding table of both families', () => {
   it('agrees with a linear search on nested, touching and repeated prefixes', () => {
     fc.assert(
-      fc.property(mixedEntries, fc.array(crowdedIpv6), fc.array(crowdedAddress), (entries, ipv6Addresses, narrow) => {
+      fc.property(mixedEntries, fc.array(crowdedIpv6), fc.array(crowdedAddress), (entries, ipv6Addresses, ipv4) => {
         const table = tableOf(entries)
         const edges = entries.flatMap(({ prefix }) =>
           typeof prefix.address === 'bigint'
@@ -64,7 +64,7 @@ describe('forwarding table of both families', () => {
         for (const address of [...ipv6Addresses, ...around, 0n, LAST_IPV6]) {
           expect(lookupIpv6(table, address)).toBe(linearLookup(entries, address))
         }
-        for (const address of [...narrow, 0, 0xffffffff]) {
+        for (const address of [...ipv4, 0, 0xffffffff]) {
           expect(table.lookup(address)).toBe(linearLookup(entries, address))
         }
         expect(table.entries()).toEqual(entries)
@@ -74,8 +74,8 @@ describe('forwarding table of both families', () => {
   })
 
   it('knows no IPv6 address when it is empty or holds IPv4 alone', () => {
-    const narrow = [{ prefix: prefixAround(0, 0), vtep: vtepFor(1) }]
-    for (const entries of [[], narrow]) {
+    const ipv4 = [{ prefix: prefixAround(0, 0), vtep: vtepFor(1) }]
+    for (const entries of [[], ipv4]) {
       for (const address of [0n, 1n, LAST_IPV6]) expect(lookupIpv6(tableOf(entries), address)).toBe(NO_ENTRY)
     }
   })

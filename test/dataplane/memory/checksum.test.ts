@@ -65,7 +65,6 @@ describe('the checksum kernel', () => {
   })
 
   it('gives 0xffff, not zero, for bytes whose sum wraps to zero', () => {
-    memory.bytes.fill(0, base, base + 200)
     for (const length of [4, 20, 64, 100, 200]) {
       memory.bytes.fill(0, base, base + 200)
       memory.bytes.set([0x12, 0x34, 0xed, 0xcb], base + length - 4)

@@ -6,9 +6,16 @@ import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import { identicalHeadersReference } from '../../support/engine/identical-headers-reference.ts'
-import { countingBytes, IPV6, type TcpOptions, tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
+import {
+  countingBytes,
+  IPV6,
+  type TcpOptions,
+  tcpPacket,
+  transportOf,
+  udpPacket,
+  viewOf,
+} from '../../support/engine/packets.ts'
 import { withChecksums } from '../../support/engine/resplit.ts'
-import { transportOf } from '../../support/engine/transport-of.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 
 const memory = new PacketMemory(1 << 20)
@@ -87,7 +94,7 @@ describe('frames of a GRO batch', () => {
     }
   })
 
-  it('are none when none is asked for', () => {
+  it('are not counted behind a single frame', () => {
     expect(countOf(batchOf({}, false, 1, 22, 0, 64))).toBe(0)
   })
 
@@ -105,30 +112,27 @@ describe('frames of a GRO batch', () => {
     expect(countOf({ ...batch, frames }), 'padding').toBe(2)
   })
 
-  it.each(EVERY)(
-    'may differ where the reference allows it, checksums corrected: $options, TCP $isTcp',
-    ({ options, isTcp }) => {
-      const random = seededRandom(5)
-      const batch = batchOf(options, isTcp, 4, 22, 0, 40)
-      const seen = new Set<number>()
-      for (let headerByte = 0; headerByte < batch.headerBytes; headerByte++) {
-        const frames = batch.frames.map((frame) => frame.slice())
-        const changed = frames[2]!
-        changed[batch.ipAt + headerByte]! ^= 1 + Math.floor(random() * 255)
-        const isWhole = headerByte !== 0 && headerByte !== 9 && headerByte !== 6
-        if (isWhole) changed.set(withChecksums(changed.slice(batch.ipAt)).subarray(0, batch.length), batch.ipAt)
-        seen.add(countOf({ ...batch, frames }))
-      }
-      // 3: only what may differ was changed, or the checksum corrected.
-      expect([...seen].sort()).toEqual([1, 3])
-    },
-  )
+  it.each(EVERY)('may differ where the reference allows it: $options, TCP $isTcp', ({ options, isTcp }) => {
+    const random = seededRandom(5)
+    const batch = batchOf(options, isTcp, 4, 22, 0, 40)
+    const seen = new Set<number>()
+    for (let headerByte = 0; headerByte < batch.headerBytes; headerByte++) {
+      const frames = batch.frames.map((frame) => frame.slice())
+      const changed = frames[2]!
+      changed[batch.ipAt + headerByte]! ^= 1 + Math.floor(random() * 255)
+      const isWhole = headerByte !== 0 && headerByte !== 9 && headerByte !== 6
+      if (isWhole) changed.set(withChecksums(changed.slice(batch.ipAt)).subarray(0, batch.length), batch.ipAt)
+      seen.add(countOf({ ...batch, frames }))
+    }
+    // 3: only what may differ was changed, or the checksum corrected.
+    expect([...seen].sort()).toEqual([1, 3])
+  })
 
   it('end before a UDP datagram without a checksum, and before one with a partial one', () => {
     for (const checksum of ['unused', 'partial'] as const) {
       const batch = batchOf({}, false, 3, 22, 0, 64)
       const other = udpPacket({ payload: countingBytes(64, 2), checksum })
-      const frames = batch.frames.map((frame) => frame.slice())
+      const { frames } = batch
       frames[2]!.set(other, batch.ipAt)
       expect(countOf({ ...batch, frames })).toBe(1)
     }
@@ -136,7 +140,7 @@ describe('frames of a GRO batch', () => {
 
   it('end before a UDP datagram without a checksum, also when its sum is zero', () => {
     const batch = batchOf({}, false, 3, 22, 0, 64)
-    const frames = batch.frames.map((frame) => frame.slice())
+    const { frames } = batch
     const field = batch.ipAt + batch.ipBytes + udp.CHECKSUM_OFFSET
     const view = viewOf(frames[2]!)
     const last = frames[2]!.length - 2
@@ -151,7 +155,7 @@ describe('frames of a GRO batch', () => {
 
   it.each([{}, IPV6])('end before one whose addresses are exchanged, which no sum shows: %j', (options) => {
     const batch = batchOf(options, false, 3, 22, 0, 64)
-    const frames = batch.frames.map((frame) => frame.slice())
+    const { frames } = batch
     const source = batch.ipAt + (batch.ipBytes === 20 ? 12 : 8)
     const width = batch.ipBytes === 20 ? 4 : 16
     const addresses = batch.frames[2]!.slice(source, source + 2 * width)
@@ -162,7 +166,7 @@ describe('frames of a GRO batch', () => {
 
   it('end before an identification that does not follow, without DF', () => {
     const batch = batchOf({ fragmentWord: 0 }, false, 3, 22, 0, 64)
-    const frames = batch.frames.map((frame) => frame.slice())
+    const { frames } = batch
     const view = viewOf(frames[2]!)
     ipv4.setIdentification(view, batch.ipAt, 5)
     ipv4.setChecksum(view, batch.ipAt, 0)

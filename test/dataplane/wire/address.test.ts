@@ -46,30 +46,8 @@ const byNodeAndIpaddr = (text: string) =>
     .reduce((address, byte) => (address << 8n) | BigInt(byte), 0n)
 
 /** Parts of which addresses are made, valid and invalid. */
-const nearlyIpv6 = fc
-  .array(
-    fc.constantFrom(
-      '0',
-      '00',
-      '1',
-      'ffff',
-      'FD00',
-      '0001',
-      ':',
-      ':',
-      ':',
-      '::',
-      '1.2.3.4',
-      '01.2.3.4',
-      '12345',
-      'g',
-      '.',
-    ),
-    {
-      maxLength: 18,
-    },
-  )
-  .map((parts) => parts.join(''))
+const PARTS = ['0', '00', '1', 'ffff', 'FD00', '0001', ':', ':', ':', '::', '1.2.3.4', '01.2.3.4', '12345', 'g', '.']
+const nearlyIpv6 = fc.array(fc.constantFrom(...PARTS), { maxLength: 18 }).map((parts) => parts.join(''))
 
 /** Groups and colons only: often a valid address. */
 const groupsAndColons = fc

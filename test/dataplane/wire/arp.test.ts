@@ -7,19 +7,13 @@ import { checkWireFormat, fieldValues } from '../../support/wire/wire-properties
 
 const REQUEST = '0001 0800 06 04 0001 0e5a00000001 0af40100 000000000000 0af40200'
 
-checkWireFormat<arp.ArpPacket>('ARP', {
-  fields: arp.FIELDS,
-  headerLength: arp.HEADER_LEN,
-  parse: arp.parse,
-  emit: arp.emit,
-  describe: arp.describe,
+checkWireFormat<arp.ArpPacket>('ARP', arp, {
   valid: fieldValues<arp.ArpPacket>(arp.FIELDS, {
     hardwareType: fc.constant(1),
     protocolType: fc.constant(0x0800),
     hardwareLength: fc.constant(6),
     protocolLength: fc.constant(4),
   }),
-  tail: () => 0,
   golden: [
     {
       header: {
@@ -44,7 +38,6 @@ checkWireFormat<arp.ArpPacket>('ARP', {
     { name: 'operation', get: arp.getOperation, of: (packet) => packet.operation },
     { name: 'target address', get: arp.getTargetAddress, of: (packet) => packet.targetAddress },
   ],
-  setters: [],
 })
 
 it.each([

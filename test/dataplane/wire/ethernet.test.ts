@@ -3,14 +3,8 @@ import { describe, expect, it } from 'vitest'
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import { checkWireFormat, fieldValues } from '../../support/wire/wire-properties.ts'
 
-checkWireFormat<ethernet.EthernetHeader>('Ethernet', {
-  fields: ethernet.FIELDS,
-  headerLength: ethernet.HEADER_LEN,
-  parse: ethernet.parse,
-  emit: ethernet.emit,
-  describe: ethernet.describe,
+checkWireFormat<ethernet.EthernetHeader>('Ethernet', ethernet, {
   valid: fieldValues<ethernet.EthernetHeader>(ethernet.FIELDS),
-  tail: () => 0,
   golden: [
     {
       header: { destination: 0x0e5a00000002, source: 0xfe5a80000001, etherType: ethernet.ETHERTYPE_IPV4 },

@@ -13,12 +13,7 @@ import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
 import { GOLDEN_FILES, GOLDEN_FRAMES, goldenFrame } from '../../support/wire/golden-frames.ts'
-
-/** `parse` of a frame that is known to be valid. */
-function taken<H extends object>(parsed: H | DropReason): H {
-  if (typeof parsed === 'string') throw new Error(`refused: ${parsed}`)
-  return parsed
-}
+import { problems, route, walk } from '../../support/wire/layer-walk.ts'
 
 /** Parses headers from the front of `from` and writes them to the front of `to`. */
 class Rebuilder {
@@ -37,7 +32,8 @@ class Rebuilder {
     },
     lengthOf: (header: H) => number,
   ): H {
-    const header = taken(wire.parse(this.from, this.at, this.from.length))
+    const header = wire.parse(this.from, this.at, this.from.length)
+    if (typeof header === 'string') throw new Error(`refused: ${header}`)
     wire.emit(header, this.to, this.at)
     this.at += lengthOf(header)
     return header
@@ -138,10 +134,8 @@ describe('the golden frames', () => {
   })
 
   it.each(named)('%s is described without a problem, down to the inner packet', (name, bytes) => {
-    const notes = describeLayers(bytes, 0, bytes.length, 'ethernet')
-    expect(notes.filter((note) => note.problem !== undefined)).toEqual([])
-    const layers = notes.map((note) => note.layer).filter((layer, index, all) => layer !== all[index - 1])
-    expect(layers.slice(0, 6), name).toEqual(['Ethernet', 'IPv4', 'UDP', 'VXLAN', 'Ethernet', innerOf(name).layer])
+    expect(problems(walk(bytes))).toEqual([])
+    expect(route(walk(bytes))).toMatch(new RegExp(`^Ethernet IPv4 UDP VXLAN Ethernet ${innerOf(name).layer}`))
   })
 
   it('show how the kernel sets the outer ECN field: copied, but CE as ECT(0)', () => {
@@ -174,9 +168,7 @@ describe('a fault in a golden frame', () => {
     for (const { at } of covered) {
       const changed = bytes.slice()
       changed[at] = (changed[at] ?? 0) ^ 0x10
-      expect(describeLayers(changed, 0, changed.length, 'ethernet').some((note) => note.problem !== undefined)).toBe(
-        true,
-      )
+      expect(problems(walk(changed))).not.toEqual([])
     }
   })
 })

@@ -1,4 +1,4 @@
-// ICMP header: property suite, golden bytes, the meanings of its second half, and which messages are errors.
+// ICMP header: property suite, golden bytes, the meanings of its second word, and which messages are errors.
 import { describe, expect, it } from 'vitest'
 import * as icmpv4 from '../../../dataplane/wire/icmpv4.ts'
 import { finish, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
@@ -12,14 +12,8 @@ function withRightChecksum(header: icmpv4.Icmpv4Header): icmpv4.Icmpv4Header {
   return { ...header, checksum: finish(sumWords(buf, 0, buf.length)) }
 }
 
-checkWireFormat<icmpv4.Icmpv4Header>('ICMP', {
-  fields: icmpv4.FIELDS,
-  headerLength: icmpv4.HEADER_LEN,
-  parse: icmpv4.parse,
-  emit: icmpv4.emit,
-  describe: icmpv4.describe,
+checkWireFormat<icmpv4.Icmpv4Header>('ICMP', icmpv4, {
   valid: fieldValues<icmpv4.Icmpv4Header>(icmpv4.FIELDS).map(withRightChecksum),
-  tail: () => 0,
   golden: [
     { header: { type: 8, code: 0, checksum: 0xf7fd, rest: 0x00010001 }, hex: '08 00 f7 fd 00 01 00 01' },
     { header: { type: 3, code: 4, checksum: 0xf751, rest: 0x000005aa }, hex: '03 04 f7 51 00 00 05 aa' },
@@ -54,7 +48,7 @@ describe('an ICMP message', () => {
     return Object.fromEntries(icmpv4.describe(buf, 0, buf.length).map((note) => [note.name, note.value]))
   }
 
-  it('is described by what its second half means for its type', () => {
+  it('is described by what its second word means for its type', () => {
     expect(values('08 00 f7 f2 00 07 00 06')).toMatchObject({ identifier: '7', sequence: '6' })
     expect(values('03 04 f7 51 00 00 05 aa')).toMatchObject({ mtu: '1450' })
     expect(values('03 00 fc ff 00 00 00 00')).toMatchObject({ rest: '0x00000000' })

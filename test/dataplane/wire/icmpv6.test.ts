@@ -6,12 +6,7 @@ import { PROTOCOL_ICMPV6 } from '../../../dataplane/wire/ipv6.ts'
 import { bytesFrom } from '../../support/wire/hex-bytes.ts'
 import { checkWireFormat, expectTiled, fieldValues } from '../../support/wire/wire-properties.ts'
 
-checkWireFormat<icmpv6.Icmpv6Header>('ICMPv6', {
-  fields: icmpv6.FIELDS,
-  headerLength: icmpv6.HEADER_LEN,
-  parse: icmpv6.parse,
-  emit: icmpv6.emit,
-  describe: icmpv6.describe,
+checkWireFormat<icmpv6.Icmpv6Header>('ICMPv6', icmpv6, {
   valid: fieldValues<icmpv6.Icmpv6Header>(icmpv6.FIELDS),
   tail: ({ type }) => (icmpv6.isNeighbour(type) ? icmpv6.NEIGHBOUR_LEN - icmpv6.HEADER_LEN : 0),
   golden: [
@@ -49,7 +44,7 @@ describe('an ICMPv6 message', () => {
     return Object.fromEntries(icmpv6.describe(buf, 0, buf.length).map((note) => [note.name, note.value]))
   }
 
-  it('is described by what its second half means for its type', () => {
+  it('is described by what its second word means for its type', () => {
     expect(values('81 00 00 00 00 07 00 06')).toMatchObject({ identifier: '7', sequence: '6' })
     expect(values('02 00 00 00 00 01 00 00')).toMatchObject({ mtu: '65536' })
     expect(values('01 00 00 00 00 00 00 00')).toMatchObject({ rest: '0x00000000' })
@@ -80,7 +75,7 @@ describe('the ICMPv6 checksum in a description', () => {
   const carriage = { source: 0xfd00n << 112n, destination: (0xfd00n << 112n) | 2n, partial: false, pending: false }
   const message = bytesFrom('80 00 00 00 00 07 00 06 aa bb cc')
   const pseudo = sumPseudoHeader6(carriage.source, carriage.destination, PROTOCOL_ICMPV6, message.length)
-  const judged = (checksum: number, how = {}) => {
+  const problemOf = (checksum: number, how = {}) => {
     const buf = message.slice()
     icmpv6.setChecksum(new DataView(buf.buffer), 0, checksum)
     return icmpv6.describe(buf, 0, buf.length, { ...carriage, ...how }).flatMap(({ problem }) => problem ?? [])
@@ -88,14 +83,14 @@ describe('the ICMPv6 checksum in a description', () => {
 
   it('covers the addresses of the packet', () => {
     const right = finish(sumWords(message, 0, message.length, pseudo))
-    expect(judged(right)).toEqual([])
-    expect(judged(right, { destination: 1n })).toEqual([expect.stringMatching(/^wrong, should be 0x/)])
-    expect(judged(finish(sumWords(message, 0, message.length)))).toHaveLength(1)
+    expect(problemOf(right)).toEqual([])
+    expect(problemOf(right, { destination: 1n })).toEqual([expect.stringMatching(/^wrong, should be 0x/)])
+    expect(problemOf(finish(sumWords(message, 0, message.length)))).toHaveLength(1)
   })
 
-  it('is not judged in a part of a message, nor where it is still to be completed', () => {
-    expect(judged(0xbeef, { partial: true })).toEqual([])
-    expect(judged(fold(pseudo), { pending: true })).toEqual([])
-    expect(judged(fold(pseudo))).toEqual([expect.stringMatching(/only the pseudo-header sum/)])
+  it('is not verified in a part of a message, nor where it is still to be completed', () => {
+    expect(problemOf(0xbeef, { partial: true })).toEqual([])
+    expect(problemOf(fold(pseudo), { pending: true })).toEqual([])
+    expect(problemOf(fold(pseudo))).toEqual([expect.stringMatching(/only the pseudo-header sum/)])
   })
 })

@@ -43,11 +43,11 @@ describe('the Internet checksum', () => {
         const view = new DataView(buf.buffer)
         view.setUint16(0, found)
         const right = correctChecksum(found, sumWords(buf, 0, buf.length))
-        const judged = checksumProblem(found, sumWords(buf, 0, buf.length))
+        const problem = checksumProblem(found, sumWords(buf, 0, buf.length))
         view.setUint16(0, right)
         expect(fold(sumWords(buf, 0, buf.length))).toBe(0xffff)
         expect(checksumProblem(right, sumWords(buf, 0, buf.length))).toBeUndefined()
-        if (judged !== undefined) expect(found).not.toBe(right)
+        if (problem !== undefined) expect(found).not.toBe(right)
         // 0 and 0xffff are the same number in one's complement: both are accepted for each other.
         else expect(found % 0xffff).toBe(right % 0xffff)
       }),

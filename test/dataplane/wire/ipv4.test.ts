@@ -30,12 +30,7 @@ const valid = fc
     }),
   )
 
-checkWireFormat<ipv4.Ipv4Header>('IPv4', {
-  fields: ipv4.FIELDS,
-  headerLength: ipv4.HEADER_LEN,
-  parse: ipv4.parse,
-  emit: ipv4.emit,
-  describe: ipv4.describe,
+checkWireFormat<ipv4.Ipv4Header>('IPv4', ipv4, {
   valid,
   tail: (header) => header.totalLength - header.headerWords * 4,
   golden: [
@@ -156,8 +151,7 @@ describe('an IPv4 header', () => {
   it('with one flipped bit has a wrong checksum or worse, and the description names the right checksum', () => {
     for (let bit = 0; bit < ipv4.HEADER_LEN * 8; bit++) {
       const buf = bytesFrom(good)
-      const index = Math.floor(bit / 8)
-      buf[index] = (buf[index] ?? 0) ^ (0x80 >> (bit % 8))
+      buf[bit >> 3]! ^= 0x80 >> (bit % 8)
       expect(ipv4.parse(buf, 0, buf.length), `bit ${bit}`).toBeTypeOf('string')
       expect(problemsOf(buf), `bit ${bit}`).not.toEqual({})
     }

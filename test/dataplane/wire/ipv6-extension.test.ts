@@ -17,14 +17,8 @@ const headers = fc.tuple(fc.nat(255), fc.integer({ min: 0, max: 5 })).map(([next
   options: new Uint8Array(6 + 8 * length),
 }))
 
-checkWireFormat<extension.Ipv6ExtensionHeader>('An IPv6 extension header', {
-  fields: extension.FIELDS,
-  headerLength: extension.HEADER_LEN,
-  parse: extension.parse,
-  emit: extension.emit,
-  describe: extension.describe,
+checkWireFormat<extension.Ipv6ExtensionHeader>('An IPv6 extension header', extension, {
   valid: headers,
-  tail: () => 0,
   golden: [
     { header: { nextHeader: 17, length: 0, options: bytesFrom('01 04 00 00 00 00') }, hex: '11 00 01 04 00 00 00 00' },
     {
@@ -34,7 +28,6 @@ checkWireFormat<extension.Ipv6ExtensionHeader>('An IPv6 extension header', {
   ],
   refused: { truncated: '11 01 01 04 00 00 00 00 00 00 00 00 00 00 00' },
   getters: [{ name: 'next header', get: extension.getNext, of: (header) => header.nextHeader }],
-  setters: [],
 })
 
 /** A header of that kind and size, and `next` behind it. AH counts in words, the fragment header does not count. */
@@ -190,14 +183,8 @@ describe('an extension header in a description', () => {
   })
 })
 
-checkWireFormat<fragment.Ipv6FragmentHeader>('IPv6 fragment', {
-  fields: fragment.FIELDS,
-  headerLength: fragment.HEADER_LEN,
-  parse: fragment.parse,
-  emit: fragment.emit,
-  describe: fragment.describe,
+checkWireFormat<fragment.Ipv6FragmentHeader>('IPv6 fragment', fragment, {
   valid: fieldValues<fragment.Ipv6FragmentHeader>(fragment.FIELDS),
-  tail: () => 0,
   golden: [
     {
       header: {
@@ -217,7 +204,6 @@ checkWireFormat<fragment.Ipv6FragmentHeader>('IPv6 fragment', {
     { name: 'M', get: fragment.getMoreFragments, of: (header) => header.moreFragments },
     { name: 'identification', get: fragment.getIdentification, of: (header) => header.identification },
   ],
-  setters: [],
 })
 
 describe('the fragments that the kernel makes of a datagram of 3000 bytes', () => {

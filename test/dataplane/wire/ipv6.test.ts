@@ -9,12 +9,7 @@ const WORDS = [0, 1, 2, 3]
 const wordOf = (address: bigint, index: number) => Number((address >> BigInt(96 - 32 * index)) & 0xffff_ffffn)
 const viewOf = (buf: Uint8Array) => new DataView(buf.buffer)
 
-checkWireFormat<ipv6.Ipv6Header>('IPv6', {
-  fields: ipv6.FIELDS,
-  headerLength: ipv6.HEADER_LEN,
-  parse: ipv6.parse,
-  emit: ipv6.emit,
-  describe: ipv6.describe,
+checkWireFormat<ipv6.Ipv6Header>('IPv6', ipv6, {
   valid: fieldValues<ipv6.Ipv6Header>(ipv6.FIELDS, {
     version: fc.constant(6),
     payloadLength: fc.integer({ min: 0, max: 1500 }),

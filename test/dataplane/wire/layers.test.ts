@@ -2,39 +2,31 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import * as icmpv4 from '../../../dataplane/wire/icmpv4.ts'
+import * as icmpv6 from '../../../dataplane/wire/icmpv6.ts'
 import { finish, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
+import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import { describeLayers, hexDump, type Layer } from '../../../dataplane/wire/layers.ts'
+import { fromTun, partialFromTun } from '../../support/engine/packets.ts'
 import { GOLDEN_FRAMES, goldenFrame } from '../../support/wire/golden-frames.ts'
 import { bytesFrom } from '../../support/wire/hex-bytes.ts'
 import { INNER_AT, problems, route, value, walk } from '../../support/wire/layer-walk.ts'
 
-const LAYERS: readonly Layer[] = [
-  'virtio-net',
-  'ethernet',
-  'arp',
-  'ipv4',
-  'ipv6',
-  'icmpv4',
-  'icmpv6',
-  'udp',
-  'tcp',
-  'vxlan',
-]
+const LAYERS: Layer[] = ['virtio-net', 'ethernet', 'arp', 'ipv4', 'ipv6', 'icmpv4', 'icmpv6', 'udp', 'tcp', 'vxlan']
 
-const OUTER = 'Ethernet IPv4 UDP VXLAN Ethernet IPv4'
+const OUTER = 'Ethernet IPv4 UDP VXLAN Ethernet'
 
 describe('the walk through the layers', () => {
   it.each([
-    ['icmp-echo-request', `${OUTER} ICMP payload`],
-    ['ipv4-options', `${OUTER} ICMP payload`],
-    ['tcp-syn', `${OUTER} TCP`],
-    ['tcp-data', `${OUTER} TCP payload`],
-    ['udp', `${OUTER} UDP payload`],
-    ['udp-first-fragment', `${OUTER} UDP payload`],
-    ['udp-middle-fragment', `${OUTER} payload`],
-    ['icmp-port-unreachable', `${OUTER} ICMP IPv4 UDP payload`],
-  ])('of %s meets %s', (name, expected) => {
+    ['icmp-echo-request', `${OUTER} IPv4 ICMP payload`],
+    ['ipv4-options', `${OUTER} IPv4 ICMP payload`],
+    ['tcp-syn', `${OUTER} IPv4 TCP`],
+    ['tcp-data', `${OUTER} IPv4 TCP payload`],
+    ['udp', `${OUTER} IPv4 UDP payload`],
+    ['udp-first-fragment', `${OUTER} IPv4 UDP payload`],
+    ['udp-middle-fragment', `${OUTER} IPv4 payload`],
+    ['icmp-port-unreachable', `${OUTER} IPv4 ICMP IPv4 UDP payload`],
+  ])('of %s finds %s', (name, expected) => {
     expect(route(walk(goldenFrame(`vxlan-udpcsum/${name}`)))).toBe(expected)
   })
 
@@ -85,6 +77,79 @@ describe('the walk through the layers', () => {
   })
 })
 
+describe('the walk through IPv6', () => {
+  it.each([
+    ['icmpv6-echo-request', `${OUTER} IPv6 ICMPv6 payload`],
+    ['tcp-syn', `${OUTER} IPv6 TCP`],
+    ['udp', `${OUTER} IPv6 UDP payload`],
+    ['destination-options', `${OUTER} IPv6 IPv6 destination UDP payload`],
+    ['hop-by-hop', `${OUTER} IPv6 IPv6 hop-by-hop ICMPv6 payload`],
+    ['udp-first-fragment', `${OUTER} IPv6 IPv6 fragment UDP payload`],
+    ['udp-last-fragment', `${OUTER} IPv6 IPv6 fragment payload`],
+    ['icmpv6-port-unreachable', `${OUTER} IPv6 ICMPv6 IPv6 UDP payload`],
+    ['neighbour-solicitation', `${OUTER} IPv6 ICMPv6 payload`],
+  ])('of %s finds %s', (name, expected) => {
+    expect(route(walk(goldenFrame(`vxlan-ipv6/${name}`)))).toBe(expected)
+  })
+
+  it('begins at any layer', () => {
+    const frame = goldenFrame('vxlan-ipv6/icmpv6-echo-reply')
+    expect(route(walk(frame.subarray(INNER_AT), 'ipv6'))).toBe('IPv6 ICMPv6 payload')
+    expect(route(walk(frame.subarray(INNER_AT + 40), 'icmpv6'))).toBe('ICMPv6 payload')
+    const withVnet = fromTun(frame.subarray(INNER_AT))
+    expect(route(walk(withVnet, 'virtio-net'))).toBe('virtio-net IPv6 ICMPv6 payload')
+  })
+
+  it('passes several extension headers, AH too, and stops at the one that is truncated', () => {
+    const packet = bytesFrom(
+      `60000000 002c 3c 40 ${'00'.repeat(32)} 3300 0104 00000000 2b01 0000 00000000 00000000 0600 0400 00000000`,
+    )
+    const tcp = bytesFrom('c8001389 c6f642e9 00000000 5002fd5c 50dc0000')
+    const whole = Uint8Array.of(...packet, ...tcp)
+    expect(packet.length).toBe(40 + 8 + 12 + 8)
+    ipv6.setPayloadLength(new DataView(whole.buffer), 0, whole.length - 40)
+    expect(route(walk(whole, 'ipv6'))).toBe('IPv6 IPv6 destination AH IPv6 routing TCP')
+    ipv6.setPayloadLength(new DataView(whole.buffer), 0, 16)
+    const truncated = walk(whole.subarray(0, 56), 'ipv6')
+    expect(route(truncated)).toBe('IPv6 IPv6 destination AH')
+    expect(problems(truncated)).toContain('AH length: the header reaches beyond the packet')
+  })
+
+  it('does not verify a checksum whose last address lies in a routing header', () => {
+    const segments = (left: string) =>
+      bytesFrom(`60000000 0010 2b 40 ${'00'.repeat(32)} 1100 04 ${left} 00000000 0fa0 1388 0008 beef`)
+    expect(problems(walk(segments('01'), 'ipv6'))).toEqual([])
+    expect(problems(walk(segments('00'), 'ipv6'))).toEqual([expect.stringMatching(/^UDP checksum: wrong/)])
+  })
+
+  it('handles an atomic fragment as the whole packet that it is', () => {
+    const packet = bytesFrom(`60000000 0010 2c 40 ${'00'.repeat(32)} 1100 0000 00000007 0fa0 1388 0008 beef`)
+    expect(route(walk(packet, 'ipv6'))).toBe('IPv6 IPv6 fragment UDP')
+    expect(problems(walk(packet, 'ipv6'))).toEqual([expect.stringMatching(/^UDP checksum: wrong/)])
+  })
+
+  it('does not parse the ICMP of the other family', () => {
+    expect(route(walk(bytesFrom(`60000000 0008 01 40 ${'00'.repeat(32)} 0800f7ff 00000000`), 'ipv6'))).toBe(
+      'IPv6 payload',
+    )
+    expect(route(walk(bytesFrom('4500001c 00010000 403a0000 0af40100 0af40200 8000f7ff 00000000'), 'ipv4'))).toBe(
+      'IPv4 payload',
+    )
+  })
+
+  it('finds nothing wrong with a packet that a router quotes, however short the quote', () => {
+    const inner = goldenFrame('vxlan-ipv6/destination-options').subarray(INNER_AT)
+    for (let quoted = 40; quoted <= inner.length; quoted++) {
+      const message = new Uint8Array(8 + quoted)
+      icmpv6.write(new DataView(message.buffer), 0, icmpv6.TYPE_PACKET_TOO_BIG, 0, 1400)
+      message.set(inner.subarray(0, quoted), 8)
+      const notes = walk(message, 'icmpv6')
+      expect(problems(notes), `${quoted} bytes`).toEqual([])
+      expect(value(notes, 'ICMPv6', 'mtu')).toEqual(['1400'])
+    }
+  })
+})
+
 describe('the walk through ARP', () => {
   it('ends there, padding shown as padding', () => {
     const request = '0001 0800 06 04 0001 0e5a00000001 0af40100 000000000000 0af40200'
@@ -98,20 +163,18 @@ describe('the walk through ARP', () => {
 describe('what is wrong with a packet', () => {
   it('is reported at the field: a wrong inner TCP checksum', () => {
     const buf = goldenFrame('vxlan-noudpcsum/tcp-data').slice()
-    const last = buf.length - 1
-    buf[last] = (buf[last] ?? 0) ^ 1
+    buf[buf.length - 1]! ^= 1
     expect(problems(walk(buf))).toEqual([expect.stringMatching(/^TCP checksum: wrong, should be 0x/)])
   })
 
   it('is reported for each checksum that covers it: the outer UDP checksum covers the inner payload too', () => {
     const buf = goldenFrame('vxlan-udpcsum/udp').slice()
-    const last = buf.length - 1
-    buf[last] = (buf[last] ?? 0) ^ 1
+    buf[buf.length - 1]! ^= 1
     expect(problems(walk(buf))).toHaveLength(2)
   })
 
-  it('is not Ethernet padding: it is shown as padding', () => {
-    const frame = goldenFrame('vxlan-noudpcsum/udp').subarray(INNER_AT - 14)
+  it.each(['vxlan-noudpcsum/udp', 'vxlan-ipv6/udp'])('is not the Ethernet padding behind %s', (name) => {
+    const frame = goldenFrame(name).subarray(INNER_AT - 14)
     const buf = new Uint8Array(frame.length + 9)
     buf.set(frame)
     const notes = walk(buf)
@@ -161,19 +224,20 @@ describe('what is wrong with a packet', () => {
     expect(text).toEqual([])
     // The pseudo-header sum alone: 0af4 + 0100 + 0af4 + 0200 + 6 + 58 bytes.
     packet.set(bytesFrom('1928'), 20 + 16)
-    const withVnet = new Uint8Array(10 + packet.length)
-    withVnet.set(bytesFrom('01 00 0000 0000 1400 1000'))
-    withVnet.set(packet, 10)
+    const withVnet = partialFromTun(packet)
     expect(problems(walk(withVnet, 'virtio-net'))).toEqual([])
     expect(problems(walk(packet, 'ipv4'))).toEqual([expect.stringMatching(/only the pseudo-header sum/)])
   })
 
-  it('is found wherever a packet is truncated, and the walk ends there', () => {
-    const frame = goldenFrame('vxlan-udpcsum/tcp-syn')
+  it.each([
+    'vxlan-udpcsum/tcp-syn',
+    ...['tcp-syn', 'destination-options', 'hop-by-hop', 'neighbour-solicitation'].map((name) => `vxlan-ipv6/${name}`),
+  ])('is found wherever %s is truncated, and the walk ends there', (name) => {
+    const frame = goldenFrame(name)
     for (let length = 0; length < frame.length; length++) {
       const notes = describeLayers(frame, 0, length, 'ethernet')
-      expect(problems(notes).length, `cut at ${length}`).toBeGreaterThan(0)
-      for (const note of notes) if (note.value !== '') expect(note.at).toBeLessThan(length)
+      expect(problems(notes).length, `${length} bytes`).toBeGreaterThan(0)
+      expect(notes.filter((note) => note.value !== '' && note.at >= length)).toEqual([])
     }
   })
 
@@ -188,11 +252,9 @@ describe('what is wrong with a packet', () => {
     fc.assert(
       fc.property(anything, fc.constantFrom(...LAYERS), fc.nat(320), fc.nat(20), (buf, first, end, at) => {
         const notes = describeLayers(buf, at, end, first)
-        for (const note of notes) {
-          expect(note.length).toBeGreaterThanOrEqual(0)
-          if (note.value !== '' && note.problem !== 'truncated')
-            expect(note.at + note.length).toBeLessThanOrEqual(buf.length)
-        }
+        expect(notes.every((note) => note.length >= 0)).toBe(true)
+        const read = notes.filter((note) => note.value !== '' && note.problem !== 'truncated')
+        expect(read.every((note) => note.at + note.length <= buf.length)).toBe(true)
       }),
       { numRuns: 3000 },
     )

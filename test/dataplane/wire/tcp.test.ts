@@ -15,16 +15,10 @@ const SYN = {
   options: '02 04 05 82 04 02 08 0a 00 00 00 07 00 00 00 00 01 03 03 0a',
 }
 
-checkWireFormat<tcp.TcpHeader>('TCP', {
-  fields: tcp.FIELDS,
-  headerLength: tcp.HEADER_LEN,
-  parse: tcp.parse,
-  emit: tcp.emit,
-  describe: tcp.describe,
+checkWireFormat<tcp.TcpHeader>('TCP', tcp, {
   valid: fc
     .tuple(fieldValues<Fields>(tcp.FIELDS, { reserved: fc.constant(0) }), optionBytes)
     .map(([fields, options]) => ({ ...fields, headerWords: 5 + options.length / 4, options })),
-  tail: () => 0,
   golden: [
     {
       header: {

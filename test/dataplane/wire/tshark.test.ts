@@ -78,6 +78,7 @@ const SAME_TEXT: readonly (readonly [layer: string, name: string, tshark: string
   ['ICMPv6', 'target', 'icmpv6.nd.ns.target_address'],
 ]
 
+const FRAMES = GOLDEN_FRAMES.map(({ bytes }) => bytes)
 const STATUS = ['ip', 'udp', 'tcp', 'icmp', 'icmpv6'].map((protocol) => `${protocol}.checksum.status`)
 const BAD = '0'
 const GOOD = '1'
@@ -100,7 +101,7 @@ describe('tshark', () => {
   it('reads in the golden frames what describe returns', (context) => {
     needTshark(context)
     const dissected = dissect(
-      GOLDEN_FRAMES.map((frame) => frame.bytes),
+      FRAMES,
       [...SAME, ...FIRST, ...SAME_TEXT].map(([, , field]) => field),
     )
     expect(dissected).toHaveLength(GOLDEN_FRAMES.length)
@@ -128,10 +129,7 @@ describe('tshark', () => {
 
   it('finds every checksum in the golden frames correct, as describe does', (context) => {
     needTshark(context)
-    const dissected = dissect(
-      GOLDEN_FRAMES.map((frame) => frame.bytes),
-      STATUS,
-    )
+    const dissected = dissect(FRAMES, STATUS)
     for (const [index, frame] of dissected.entries()) {
       const statuses = STATUS.flatMap((field) => frame.get(field) ?? [])
       expect(statuses, GOLDEN_FRAMES[index]?.name).toContain(GOOD)
@@ -144,8 +142,7 @@ describe('tshark', () => {
     const names = ['tcp-data', 'udp', 'icmp-echo-request'].map((name) => `vxlan-noudpcsum/${name}`)
     const flipped = [...names, 'vxlan-ipv6/icmpv6-echo-request'].map((name) => {
       const frame = goldenFrame(name).slice()
-      const last = frame.length - 1
-      frame[last] = (frame[last] ?? 0) ^ 0x01
+      frame[frame.length - 1]! ^= 1
       return frame
     })
     const bad = dissect(flipped, STATUS).map((frame) => STATUS.filter((field) => frame.get(field)?.includes(BAD)))

@@ -7,12 +7,7 @@ import * as udp from '../../../dataplane/wire/udp.ts'
 import { bytesFrom } from '../../support/wire/hex-bytes.ts'
 import { checkWireFormat, fieldValues } from '../../support/wire/wire-properties.ts'
 
-checkWireFormat<udp.UdpHeader>('UDP', {
-  fields: udp.FIELDS,
-  headerLength: udp.HEADER_LEN,
-  parse: udp.parse,
-  emit: udp.emit,
-  describe: udp.describe,
+checkWireFormat<udp.UdpHeader>('UDP', udp, {
   valid: fieldValues<udp.UdpHeader>(udp.FIELDS, { length: fc.integer({ min: 8, max: 2000 }) }),
   tail: (header) => header.length - udp.HEADER_LEN,
   golden: [
@@ -36,7 +31,7 @@ checkWireFormat<udp.UdpHeader>('UDP', {
 const CARRIAGE = { source: 0x0af40107, destination: 0x0af40209, partial: false, pending: false }
 
 /** The description of the checksum of a datagram with `payload` that carries `checksum`. */
-function judged(payload: Uint8Array, checksum: (right: number, pseudo: number) => number, carriage = CARRIAGE) {
+function problemOf(payload: Uint8Array, checksum: (right: number, pseudo: number) => number, carriage = CARRIAGE) {
   const buf = new Uint8Array(udp.HEADER_LEN + payload.length)
   udp.emit({ sourcePort: 4000, destinationPort: 5000, length: buf.length, checksum: 0 }, buf, 0)
   buf.set(payload, udp.HEADER_LEN)
@@ -49,9 +44,9 @@ describe('the UDP checksum in a description', () => {
   const odd = bytesFrom('01 02 03')
 
   it('is right, absent, or wrong with the right value in the text', () => {
-    expect(judged(odd, (right) => right)).toBeUndefined()
-    expect(judged(odd, () => 0)).toBeUndefined()
-    expect(judged(odd, () => 0xbeef)).toMatch(/^wrong, should be 0x[0-9a-f]{4}$/)
+    expect(problemOf(odd, (right) => right)).toBeUndefined()
+    expect(problemOf(odd, () => 0)).toBeUndefined()
+    expect(problemOf(odd, () => 0xbeef)).toMatch(/^wrong, should be 0x[0-9a-f]{4}$/)
   })
 
   it('is required over IPv6, except for a part of a datagram', () => {
@@ -65,12 +60,12 @@ describe('the UDP checksum in a description', () => {
   })
 
   it('is recognized when it holds only the pseudo-header sum, which is right where the kernel completes it', () => {
-    expect(judged(odd, (_, pseudo) => pseudo)).toMatch(/only the pseudo-header sum/)
-    expect(judged(odd, (_, pseudo) => pseudo, { ...CARRIAGE, pending: true })).toBeUndefined()
-    expect(judged(odd, () => 0xbeef, { ...CARRIAGE, pending: true })).toMatch(/wrong/)
+    expect(problemOf(odd, (_, pseudo) => pseudo)).toMatch(/only the pseudo-header sum/)
+    expect(problemOf(odd, (_, pseudo) => pseudo, { ...CARRIAGE, pending: true })).toBeUndefined()
+    expect(problemOf(odd, () => 0xbeef, { ...CARRIAGE, pending: true })).toMatch(/wrong/)
   })
 
-  it('is not judged in a fragment, which lacks most of what it covers', () => {
-    expect(judged(odd, () => 0xbeef, { ...CARRIAGE, partial: true })).toBeUndefined()
+  it('is not verified in a fragment, which lacks most of what it covers', () => {
+    expect(problemOf(odd, () => 0xbeef, { ...CARRIAGE, partial: true })).toBeUndefined()
   })
 })

@@ -8,12 +8,7 @@ import { checkWireFormat, fieldValues } from '../../support/wire/wire-properties
 const PACKET_BYTES = 3040
 const gsoTypes = [0x00, 0x01, 0x03, 0x04, 0x05, 0x81, 0x84]
 
-checkWireFormat<virtioNet.VirtioNetHeader>('virtio-net', {
-  fields: virtioNet.FIELDS,
-  headerLength: virtioNet.HEADER_LEN,
-  parse: virtioNet.parse,
-  emit: virtioNet.emit,
-  describe: virtioNet.describe,
+checkWireFormat<virtioNet.VirtioNetHeader>('virtio-net', virtioNet, {
   valid: fieldValues<virtioNet.VirtioNetHeader>(virtioNet.FIELDS, {
     gsoType: fc.constantFrom(...gsoTypes),
     gsoSize: fc.integer({ min: 1, max: 65535 }),
@@ -50,7 +45,6 @@ checkWireFormat<virtioNet.VirtioNetHeader>('virtio-net', {
     { name: 'checksum start', get: virtioNet.getChecksumStart, of: (header) => header.checksumStart },
     { name: 'checksum offset', get: virtioNet.getChecksumOffset, of: (header) => header.checksumOffset },
   ],
-  setters: [],
 })
 
 describe('a virtio-net header', () => {
@@ -93,7 +87,7 @@ describe('a virtio-net header', () => {
     }
   })
 
-  it('is not judged by its header length, which the kernel does not keep exact', () => {
+  it('is not refused for its header length, which the kernel does not keep exact', () => {
     expect(parse('00 01 ffff 7605 0000 0000', 100)).toMatchObject({ headerLength: 65535 })
   })
 })

@@ -9,12 +9,7 @@ import { checkWireFormat } from '../../support/wire/wire-properties.ts'
 const FRAME = '00'.repeat(ETHERNET_HEADER_LEN)
 const header = (vni: number): vxlan.VxlanHeader => ({ flags: 0x08, reserved1: 0, vni, reserved2: 0 })
 
-checkWireFormat<vxlan.VxlanHeader>('VXLAN', {
-  fields: vxlan.FIELDS,
-  headerLength: vxlan.HEADER_LEN,
-  parse: vxlan.parse,
-  emit: vxlan.emit,
-  describe: vxlan.describe,
+checkWireFormat<vxlan.VxlanHeader>('VXLAN', vxlan, {
   valid: fc.integer({ min: 0, max: 0xffffff }).map(header),
   tail: () => ETHERNET_HEADER_LEN,
   golden: [
@@ -62,8 +57,7 @@ describe('a received VXLAN header', () => {
     const vniBits = Array.from({ length: 24 }, (_, index) => 32 + index)
     for (let bit = 0; bit < vxlan.HEADER_LEN * 8; bit++) {
       const buf = withFrame('08 000000 000000 00')
-      const index = Math.floor(bit / 8)
-      buf[index] = (buf[index] ?? 0) ^ (0x80 >> (bit % 8))
+      buf[bit >> 3]! ^= 0x80 >> (bit % 8)
       const expected = vniBits.includes(bit)
         ? header(2 ** (55 - bit))
         : bit === 4

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { StepRecorder } from '../../../dataplane/worker/step-recorder.ts'
 import { enginePair } from '../../support/engine/engine-pair.ts'
-import { fromTun, icmpEcho } from '../../support/engine/packets.ts'
+import { icmpEcho } from '../../support/engine/packets.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
@@ -18,7 +18,7 @@ function recording(steps: number) {
 describe('a recorder', () => {
   it('keeps steps in order, with the time of each', () => {
     const { a, recorder } = recording(100)
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     const steps = recorder.take()
     expect(steps.map(({ step }) => step.kind)).toEqual(['tun-read', 'lookup', 'fit', 'encap', 'send'])
     expect(steps.map(({ timeNs }) => timeNs)).toEqual([1n, 2n, 3n, 4n, 5n])
@@ -27,7 +27,7 @@ describe('a recorder', () => {
 
   it('keeps the bytes of what was read and of what was made from it', () => {
     const { a, recorder } = recording(100)
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     const [read, lookup, , encap] = recorder.take()
     expect(read!.snap).toBe(hex(icmpEcho()))
     expect(lookup!.snap).toBe('')
@@ -36,20 +36,20 @@ describe('a recorder', () => {
 
   it('truncates the bytes of large packets', () => {
     const { a, recorder } = recording(1)
-    a.sendFromTun(fromTun(icmpEcho({ payload: new Uint8Array(1000) })))
+    a.send(icmpEcho({ payload: new Uint8Array(1000) }))
     expect(recorder.take()[0]!.snap).toBe(hex(icmpEcho({ payload: new Uint8Array(1000) }).slice(0, 192)))
   })
 
   it('stops at the requested number', () => {
     const { a, recorder } = recording(3)
-    a.sendFromTun(fromTun(icmpEcho()), fromTun(icmpEcho()))
+    a.send(icmpEcho(), icmpEcho())
     expect(recorder.isFull).toBe(true)
     expect(recorder.take()).toHaveLength(3)
   })
 
   it('returns each step once', () => {
     const { a, recorder } = recording(100)
-    a.sendFromTun(fromTun(icmpEcho()))
+    a.send(icmpEcho())
     recorder.take()
     expect(recorder.take()).toEqual([])
   })

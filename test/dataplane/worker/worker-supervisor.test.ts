@@ -7,7 +7,6 @@ const { Thread } = await vi.hoisted(async () => {
   const { EventEmitter } = await import('node:events')
   class Thread extends EventEmitter {
     static all: Thread[] = []
-    said: unknown[] = []
     terminated = false
 
     constructor() {
@@ -15,10 +14,7 @@ const { Thread } = await vi.hoisted(async () => {
       Thread.all.push(this)
     }
 
-    postMessage(command: unknown): void {
-      this.said.push(command)
-    }
-
+    postMessage(): void {}
     async terminate(): Promise<void> {
       this.terminated = true
     }
@@ -39,41 +35,39 @@ beforeEach(() => {
 })
 afterEach(() => vi.useRealTimers())
 
-function born() {
+function supervised() {
   const deaths: [string, number][] = []
-  let starts = 0
-  const life = new WorkerSupervisor({
+  const onStart = vi.fn()
+  const supervisor = new WorkerSupervisor({
     setup: () => ({}) as never,
-    onStart: () => {
-      starts += 1
-    },
+    onStart,
     onReport: () => undefined,
     onWorkerDeath: ({ message }, delayMs) => deaths.push([message, delayMs]),
   })
-  life.start()
-  return { life, deaths, starts: () => starts, last: () => Thread.all.at(-1)! }
+  supervisor.start()
+  return { supervisor, deaths, onStart, last: () => Thread.all.at(-1)! }
 }
 
-const ASK = () => undefined
+const requestExit = () => undefined
 
-test('a death is reported with its cause and the delay before the next thread, which gets the same messages first', () => {
-  const { deaths, starts, last } = born()
+test('a death is reported with its cause and the delay before the next thread', () => {
+  const { deaths, onStart, last } = supervised()
   last().die('boom')
   expect(deaths).toEqual([['boom', 0]])
-  expect(starts()).toBe(1)
+  expect(onStart).toHaveBeenCalledTimes(1)
   vi.advanceTimersByTime(0)
-  expect(starts()).toBe(2)
+  expect(onStart).toHaveBeenCalledTimes(2)
   expect(Thread.all).toHaveLength(2)
 })
 
 test('a thread that ends without an error has died too', () => {
-  const { deaths, last } = born()
+  const { deaths, last } = supervised()
   last().emit('exit', 3)
   expect(deaths).toEqual([['the thread ended with code 3', 0]])
 })
 
 test('deaths in a row have increasing delays, at most five seconds', () => {
-  const { deaths, last } = born()
+  const { deaths, last } = supervised()
   for (let n = 0; n < 9; n++) {
     last().die('boom')
     vi.advanceTimersByTime(restartDelayMs(n))
@@ -83,7 +77,7 @@ test('deaths in a row have increasing delays, at most five seconds', () => {
 })
 
 test('a thread that ran for ten seconds has recovered', () => {
-  const { deaths, last } = born()
+  const { deaths, last } = supervised()
   last().die('boom')
   vi.advanceTimersByTime(0)
   vi.advanceTimersByTime(10_001)
@@ -92,8 +86,8 @@ test('a thread that ran for ten seconds has recovered', () => {
 })
 
 test('a thread that exits on request is not replaced', async () => {
-  const { life, deaths, last } = born()
-  const stopped = life.stop(() => last().emit('exit', 0))
+  const { supervisor, deaths, last } = supervised()
+  const stopped = supervisor.stop(() => last().emit('exit', 0))
   await stopped
   await vi.advanceTimersByTimeAsync(60_000)
   expect(Thread.all).toHaveLength(1)
@@ -101,9 +95,9 @@ test('a thread that exits on request is not replaced', async () => {
 })
 
 test('a thread that does not exit is terminated after 1.2 s, and the stop returns after 1.4 s at the latest', async () => {
-  const { life, last } = born()
+  const { supervisor, last } = supervised()
   let stopped = false
-  const stopping = life.stop(ASK).then(() => {
+  const stopping = supervisor.stop(requestExit).then(() => {
     stopped = true
   })
   await vi.advanceTimersByTimeAsync(1199)
@@ -117,15 +111,15 @@ test('a thread that does not exit is terminated after 1.2 s, and the stop return
 })
 
 test('a stop between two threads returns at once, and no thread follows', async () => {
-  const { life, last } = born()
+  const { supervisor, last } = supervised()
   last().die('boom')
-  await life.stop(ASK)
+  await supervisor.stop(requestExit)
   await vi.advanceTimersByTimeAsync(60_000)
   expect(Thread.all).toHaveLength(1)
-  life.post({ type: 'stop' }) // no thread runs
+  supervisor.post({ type: 'stop' }) // no thread runs
 })
 
 test('a second stop returns the promise of the first', () => {
-  const { life } = born()
-  expect(life.stop(ASK)).toBe(life.stop(ASK))
+  const { supervisor } = supervised()
+  expect(supervisor.stop(requestExit)).toBe(supervisor.stop(requestExit))
 })

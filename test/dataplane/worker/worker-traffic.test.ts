@@ -6,7 +6,7 @@ import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { enginePair, entriesFor, entryFor, type MemoryNode, NODE_B } from '../../support/engine/engine-pair.ts'
 import { countingBytes, fromTun, ip, superFromTun, tcpPacket, udpPacket } from '../../support/engine/packets.ts'
 
-const THERE = ip(NODE_B.underlay)
+const PEER = ip(NODE_B.underlay)
 const OTHER = { ...NODE_B, underlay: '192.0.2.9', subnet: '10.244.9.0', mac: 0x0a0000000009 }
 
 function pairWithTraffic() {
@@ -26,11 +26,11 @@ function pairWithTraffic() {
   return { ...pair, traffic, learn, advance }
 }
 
-const there = (bytes = 100) => fromTun(udpPacket({ payload: countingBytes(bytes) }))
-const back = (source = '10.244.2.3') =>
+const toPeer = (bytes = 100) => fromTun(udpPacket({ payload: countingBytes(bytes) }))
+const fromPeer = (source = '10.244.2.3') =>
   fromTun(udpPacket({ source, destination: '10.244.1.2', payload: countingBytes(100) }))
 
-test('of a peer that has not sent yet is all zero, as are its times', () => {
+test('a peer without traffic has zero counts and times', () => {
   const { traffic } = pairWithTraffic()
   const nothing = {
     sentPackets: 0,
@@ -40,29 +40,29 @@ test('of a peer that has not sent yet is all zero, as are its times', () => {
     receivedBytes: 0,
     lastReceivedMs: 0,
   }
-  expect(traffic.traffic()).toEqual(new Map([THERE, ip(OTHER.underlay)].map((address) => [address, nothing])))
+  expect(traffic.traffic()).toEqual(new Map([PEER, ip(OTHER.underlay)].map((address) => [address, nothing])))
 })
 
 test('what is sent is counted for its peer alone, packets and inner bytes, with the time', () => {
   const { a, traffic, advance } = pairWithTraffic()
   advance(500)
-  a.sendFromTun(there(), there(), there())
-  expect(traffic.traffic().get(THERE)).toMatchObject({ sentPackets: 3, sentBytes: 3 * 128, lastSentMs: 1500 })
+  a.sendFromTun(toPeer(), toPeer(), toPeer())
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 3, sentBytes: 3 * 128, lastSentMs: 1500 })
   expect(traffic.traffic().get(ip(OTHER.underlay))).toMatchObject({ sentPackets: 0, lastSentMs: 0 })
 })
 
 test('a super-packet counts as the packets that it stands for', () => {
   const { a, traffic } = pairWithTraffic()
   a.sendFromTun(superFromTun(tcpPacket({ checksum: 'partial', payload: countingBytes(10 * 1000) }), 1000))
-  expect(traffic.traffic().get(THERE)).toMatchObject({ sentPackets: 10, sentBytes: 10 * 1040 })
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 10, sentBytes: 10 * 1040 })
 })
 
 test('received packets count once they passed the source check, each packet also when the kernel merged them', () => {
   const { a, b, traffic, advance } = pairWithTraffic()
-  b.sendFromTun(back(), back(), back())
+  b.sendFromTun(fromPeer(), fromPeer(), fromPeer())
   advance(250)
   a.receive()
-  expect(traffic.traffic().get(THERE)).toMatchObject({
+  expect(traffic.traffic().get(PEER)).toMatchObject({
     receivedPackets: 3,
     receivedBytes: 3 * 128,
     lastReceivedMs: 1250,
@@ -70,39 +70,39 @@ test('received packets count once they passed the source check, each packet also
   })
 })
 
-test('a packet with a foreign source is no sign of life of its sender', () => {
+test('a packet with a foreign source does not count for its sender', () => {
   const { a, b, traffic } = pairWithTraffic()
-  b.sendFromTun(back('10.244.77.3'))
+  b.sendFromTun(fromPeer('10.244.77.3'))
   a.receive()
-  expect(traffic.traffic().get(THERE)).toMatchObject({ receivedPackets: 0, lastReceivedMs: 0 })
+  expect(traffic.traffic().get(PEER)).toMatchObject({ receivedPackets: 0, lastReceivedMs: 0 })
 })
 
 test('a new table keeps the counts of the peers that stay, and drops those of the others', () => {
   const { a, traffic, learn } = pairWithTraffic()
-  a.sendFromTun(there(), there())
+  a.sendFromTun(toPeer(), toPeer())
   const generation = learn(a, ...entriesFor(NODE_B))
-  expect(traffic.traffic().get(THERE)).toMatchObject({ sentPackets: 2 })
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 2 })
   traffic.settle(generation)
-  a.sendFromTun(there())
-  expect([...traffic.traffic().keys()]).toEqual([THERE])
-  expect(traffic.traffic().get(THERE)).toMatchObject({ sentPackets: 3, lastSentMs: 1000 })
+  a.sendFromTun(toPeer())
+  expect([...traffic.traffic().keys()]).toEqual([PEER])
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 3, lastSentMs: 1000 })
 })
 
 test('what an engine counts by the old table until it switches to the new one is not lost', () => {
   const { a, traffic } = pairWithTraffic()
   const table = encodeForwardingTable(entriesFor(NODE_B), 200)
   const memory = traffic.open(table).activity
-  a.sendFromTun(there())
+  a.sendFromTun(toPeer())
   a.engine.replaceTable(table, memory)
   traffic.settle(200)
-  a.sendFromTun(there())
-  expect(traffic.traffic().get(THERE)).toMatchObject({ sentPackets: 2 })
+  a.sendFromTun(toPeer())
+  expect(traffic.traffic().get(PEER)).toMatchObject({ sentPackets: 2 })
 })
 
 test('messages are counted by their size', () => {
   const { a } = pairWithTraffic()
-  a.sendFromTun(there(), there(), there(), there(), there())
-  a.sendFromTun(there())
+  a.sendFromTun(toPeer(), toPeer(), toPeer(), toPeer(), toPeer())
+  a.sendFromTun(toPeer())
   const counters = a.counters.snapshot()
   expect(counters).toMatchObject({
     'outbound.messages.up-to-1': 1,

@@ -10,8 +10,7 @@ import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
 import { ENCAP_BYTES } from '../wire/vxlan-frame.ts'
 import { type EncapsulationName, NODE_A, NODE_B, type Written } from './engine-pair.ts'
-import { viewOf } from './packets.ts'
-import { transportOf } from './transport-of.ts'
+import { transportOf, viewOf } from './packets.ts'
 
 /** Null for one whole IP packet, of either family, without a byte behind it. */
 export function complaintAboutPacket(packet: Uint8Array): string | null {

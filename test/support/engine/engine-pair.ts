@@ -16,7 +16,7 @@ import { DEFAULT_ENGINE_SETTINGS, type EngineSettings } from '../../../dataplane
 import type { Step } from '../../../dataplane/step.ts'
 import { prefixAround } from '../../../dataplane/wire/prefix.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
-import { ip, ip6 } from './packets.ts'
+import { fromTun, ip, ip6 } from './packets.ts'
 
 export type EncapsulationName = keyof typeof IPV4_OVERHEAD_BYTES
 
@@ -25,7 +25,7 @@ export const PORTS = { vxlan: 8472, udp: 8285 } as const
 export const PORT = PORTS.vxlan
 export const MTU = 1500 - IPV4_OVERHEAD_BYTES.vxlan
 /** MTU over plain UDP. */
-export const UDP_MTU = 1500 - IPV4_OVERHEAD_BYTES.udp
+const UDP_MTU = 1500 - IPV4_OVERHEAD_BYTES.udp
 
 export interface NodeFacts {
   readonly underlay: string
@@ -47,6 +47,9 @@ export const NODE_B: NodeFacts = {
   ipv6Subnet: 'fd00:10:244:2::',
   mac: 0x0a0000000002,
 }
+
+/** An underlay address that belongs to no lease. */
+export const UNKNOWN_SOURCE = '192.0.2.99'
 
 /** The forwarding entry by which peers reach the IPv4 subnet of a node. */
 export function entryFor(node: Omit<NodeFacts, 'ipv6Subnet'>, prefixLength = 24): ForwardingEntry {
@@ -77,16 +80,15 @@ export interface NodeOptions {
   readonly settings?: Partial<EngineSettings>
   readonly receivesMerged?: boolean
   readonly queueLength?: number
-  /** Wraps the socket, or replaces it. */
+  /** Wraps the socket of node A, or replaces it. */
   readonly wrapSocket?: (socket: UnderlaySocket, memory: PacketMemory) => UnderlaySocket
   readonly nowMs?: () => number
   /** Errno with which the TUN refuses a write, 0 to accept it. */
   readonly refuseWrite?: (written: Written) => number
 }
 
-/** An engine with a memory TUN and a memory socket. */
+/** An engine with a memory TUN and a memory socket. Sending and receiving throw if its counters do not balance. */
 export class MemoryNode {
-  readonly facts: NodeFacts
   readonly device: MemoryDevice
   readonly socket: MemorySocket
   readonly counters = new Counters()
@@ -98,7 +100,6 @@ export class MemoryNode {
 
   constructor(underlay: MemoryUnderlay, facts: NodeFacts, options: NodeOptions = {}) {
     const { memory } = underlay
-    this.facts = facts
     this.device = new MemoryDevice(memory, (iovecs, count) => {
       const write = toWritten(gather(memory, iovecs, count))
       const errno = this.writeErrno || (options.refuseWrite?.(write) ?? 0)
@@ -137,17 +138,29 @@ export class MemoryNode {
   sendFromTun(...packets: Uint8Array[]): void {
     for (const packet of packets) this.device.queue(packet)
     while (this.engine.outbound() > 0);
+    this.#checkBalance()
+  }
+
+  /** Sends IP packets that request no offload. */
+  send(...packets: Uint8Array[]): void {
+    this.sendFromTun(...packets.map((packet) => fromTun(packet)))
   }
 
   /** Receives everything that has arrived. Returns the writes to the TUN since the last call. */
   receive(): Written[] {
     while (this.engine.inbound() > 0);
+    this.#checkBalance()
     return this.written.splice(0)
   }
 
   /** Returns what was written to the TUN without a receive: ICMP answers. */
   takeWritten(): Written[] {
     return this.written.splice(0)
+  }
+
+  #checkBalance(): void {
+    const { packets, bytes } = this.counters.imbalance()
+    if (packets !== 0 || bytes !== 0) throw new Error(`the counters are off by ${packets} packets, ${bytes} bytes`)
   }
 }
 
@@ -164,10 +177,20 @@ export function enginePair(options: NodeOptions = {}): EnginePair {
   const memory = new PacketMemory(4 * ENGINE_MEMORY_BYTES + rings + 4 * 1024 * 1024)
   const underlay = new MemoryUnderlay(memory)
   const a = new MemoryNode(underlay, NODE_A, options)
-  const b = new MemoryNode(underlay, NODE_B, options)
+  const b = new MemoryNode(underlay, NODE_B, { ...options, wrapSocket: (socket) => socket })
   a.learn(...entriesFor(NODE_B, options.encapsulation))
   b.learn(...entriesFor(NODE_A, options.encapsulation))
   return { memory, underlay, a, b }
+}
+
+/** Nodes A and B, and the socket that `wrap` made for node A. */
+export function wrappedPair<S extends UnderlaySocket>(
+  wrap: (socket: UnderlaySocket, memory: PacketMemory) => S,
+  options: NodeOptions = {},
+): EnginePair & { readonly socket: S } {
+  let socket!: S
+  const pair = enginePair({ ...options, wrapSocket: (inner, memory) => (socket = wrap(inner, memory)) })
+  return { ...pair, socket }
 }
 
 /** The steps of a node from here on. */
@@ -188,3 +211,9 @@ export function toWritten(bytes: Uint8Array): Written {
 export function isPlain({ vnet }: Written): boolean {
   return Object.values(vnet).every((value) => value === 0)
 }
+
+/** The write of a packet without offloads. */
+export const plainWrite = (packet: Uint8Array): Written => toWritten(fromTun(packet))
+
+/** The packets of some writes, without their virtio-net headers. */
+export const packetsIn = (written: readonly Written[]): Uint8Array[] => written.map(({ packet }) => packet)

@@ -11,18 +11,20 @@ export interface ErrorRow {
   check(): void | Promise<void>
 }
 
-/** Rows of one call that differ in the error alone. */
+/** Rows of one call that differ in the error alone. `subject` says what the call was made for; it may be empty. */
 export function rowsOf(
   call: string,
-  what: string,
+  subject: string,
   errors: Readonly<Record<string, number>>,
   reaction: string,
   check: (errno: number) => void | Promise<void>,
 ): ErrorRow[] {
-  return Object.entries(errors).map(([name, errno]) => ({
-    call,
-    error: what === '' ? name : `${name} for ${what}`,
-    reaction,
-    check: () => check(errno),
-  }))
+  return Object.entries(errors).map(([name, errno]) =>
+    row(call, subject === '' ? name : `${name} (${subject})`, reaction, () => check(errno)),
+  )
+}
+
+/** A row for a single fault. */
+export function row(call: string, error: string, reaction: string, check: ErrorRow['check']): ErrorRow {
+  return { call, error, reaction, check }
 }

@@ -16,7 +16,7 @@ import { openPathSockets } from '../../../dataplane/io/linux/udp-open.ts'
 import { UdpSocket } from '../../../dataplane/io/linux/udp-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
-import { type ErrorRow, rowsOf } from './error-row.ts'
+import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
 
 const { EPERM, EINTR, EIO, EAGAIN, EACCES, EINVAL, EBADFD, EMSGSIZE, ENETDOWN, ENETUNREACH } = errno
@@ -76,7 +76,7 @@ const TUN_ROWS: readonly ErrorRow[] = [
     scripted.give('read', -error)
     expect(tun.read(at, PACKET_BYTES)).toBe(0)
   }),
-  ...rowsOf('read', 'the TUN', { EIO, EBADFD, EBADF, EFAULT, EINVAL }, 'is told once, by value', (error) => {
+  ...rowsOf('read', 'the TUN', { EIO, EBADFD, EBADF, EFAULT, EINVAL }, 'is returned, without a retry', (error) => {
     scripted.give('read', -error)
     expect(tun.read(at, PACKET_BYTES)).toBe(-error)
     expect(scripted.made).toEqual(['read'])
@@ -85,13 +85,13 @@ const TUN_ROWS: readonly ErrorRow[] = [
     scripted.give('writev', -error, -error, WRITE_BYTES)
     expect(write().get('inbound.packets.passed')).toBe(1)
   }),
-  ...rowsOf('writev', 'a moment', { EAGAIN }, 'waits for room once, and goes on', (error) => {
+  ...rowsOf('writev', 'once', { EAGAIN }, 'waits for room once, and continues', (error) => {
     scripted.give('writev', -error, WRITE_BYTES)
     scripted.give('poll', 1)
     expect(write().get('inbound.packets.passed')).toBe(1)
     expect(scripted.made).toEqual(['writev', 'poll', 'writev'])
   }),
-  ...rowsOf('writev', 'good', { EAGAIN }, 'tun-backpressure', (error) => {
+  ...rowsOf('writev', 'persistent', { EAGAIN }, 'tun-backpressure', (error) => {
     scripted.give('writev', -error, -error)
     scripted.give('poll', 0)
     expect(write().dropped('inbound', 'tun-backpressure').packets).toBe(1)
@@ -109,24 +109,19 @@ const TUN_ROWS: readonly ErrorRow[] = [
       expect(scripted.made).toEqual(['writev'])
     }),
   ),
-  {
-    call: 'writev',
-    error: 'fewer bytes than given',
-    reaction: 'tun-error: the rest would be a separate packet',
-    check: () => {
-      scripted.give('writev', WRITE_BYTES - 1)
-      expect(write().dropped('inbound', 'tun-error').packets).toBe(1)
-      expect(scripted.made).toEqual(['writev'])
-    },
-  },
-  ...rowsOf('poll', 'room in the TUN', { EINTR, ENOMEM }, 'the write is tried all the same', (error) => {
+  row('writev', 'fewer bytes than given', 'tun-error: the rest would be a separate packet', () => {
+    scripted.give('writev', WRITE_BYTES - 1)
+    expect(write().dropped('inbound', 'tun-error').packets).toBe(1)
+    expect(scripted.made).toEqual(['writev'])
+  }),
+  ...rowsOf('poll', 'room in the TUN', { EINTR, ENOMEM }, 'the write is tried anyway', (error) => {
     scripted.give('writev', -EAGAIN, WRITE_BYTES)
     scripted.give('poll', -error)
     expect(write().get('inbound.packets.passed')).toBe(1)
   }),
 ]
 
-const NAMED = [
+const SEND_REASONS = [
   [{ EPERM, EACCES, ENETDOWN, ENETUNREACH, EHOSTUNREACH }, 'tx-unreachable'],
   [{ EMSGSIZE }, 'tx-too-big'],
   [{ EIO, EINVAL, EBADF, ENOMEM }, 'tx-error'],
@@ -136,37 +131,40 @@ const SEND_ROWS: readonly ErrorRow[] = [
   ...rowsOf('sendmmsg', '', { EINTR }, 'is tried again', (error) => {
     expect(send(2, 1, -error, -error, 2).passed).toBe(2)
   }),
-  {
-    call: 'sendmmsg',
-    error: 'fewer messages than given',
-    reaction: 'goes on where the kernel stopped',
-    check: () => expect(send(5, 1, 2, 1, 2).passed).toBe(5),
-  },
-  ...rowsOf('sendmmsg', 'a moment', { EAGAIN }, 'waits for room once, and goes on', (error) => {
+  row('sendmmsg', 'fewer messages than given', 'continues where the kernel stopped', () =>
+    expect(send(5, 1, 2, 1, 2).passed).toBe(5),
+  ),
+  ...rowsOf('sendmmsg', 'once', { EAGAIN }, 'waits for room once, and continues', (error) => {
     scripted.give('poll', 1)
     expect(send(3, 1, 1, -error, 2).passed).toBe(3)
   }),
-  ...rowsOf('sendmmsg', 'good', { EAGAIN }, 'tx-queue-full for that message, and the next is offered', (error) => {
-    scripted.give('poll', 0)
-    const { passed, dropped } = send(3, 1, -error, 2)
-    expect([passed, dropped('tx-queue-full')]).toEqual([2, 1])
-    expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg'])
-  }),
-  ...rowsOf('sendmmsg', 'a moment', { ENOBUFS }, 'is tried three times more', (error) => {
+  ...rowsOf(
+    'sendmmsg',
+    'persistent',
+    { EAGAIN },
+    'tx-queue-full for that message, and the next is offered',
+    (error) => {
+      scripted.give('poll', 0)
+      const { passed, dropped } = send(3, 1, -error, 2)
+      expect([passed, dropped('tx-queue-full')]).toEqual([2, 1])
+      expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg'])
+    },
+  ),
+  ...rowsOf('sendmmsg', 'once', { ENOBUFS }, 'is tried three times more', (error) => {
     expect(send(1, 1, -error, -error, -error, 1).passed).toBe(1)
   }),
-  ...rowsOf('sendmmsg', 'good', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
+  ...rowsOf('sendmmsg', 'persistent', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
     const { passed, dropped } = send(2, 1, -error, -error, -error, -error, 1)
     expect([passed, dropped('tx-nobufs')]).toEqual([1, 1])
   }),
   ...rowsOf('sendmmsg', 'an earlier datagram', { ECONNREFUSED }, 'is tried again', (error) => {
     expect(send(2, 1, -error, 2).passed).toBe(2)
   }),
-  ...rowsOf('sendmmsg', 'good', { ECONNREFUSED }, 'tx-unreachable for that message', (error) => {
+  ...rowsOf('sendmmsg', 'persistent', { ECONNREFUSED }, 'tx-unreachable for that message', (error) => {
     const { passed, dropped } = send(2, 1, -error, -error, 1)
     expect([passed, dropped('tx-unreachable')]).toEqual([1, 1])
   }),
-  ...NAMED.flatMap(([errors, reason]) =>
+  ...SEND_REASONS.flatMap(([errors, reason]) =>
     rowsOf('sendmmsg', 'one datagram', errors, `${reason} for that message, the socket stays`, (error) => {
       const { passed, dropped } = send(3, 1, 1, -error, 1)
       expect([passed, dropped(reason)]).toEqual([2, 1])
@@ -184,7 +182,7 @@ const SEND_ROWS: readonly ErrorRow[] = [
   ...rowsOf('sendmmsg', 'one frame of a refused message', { EPERM, EMSGSIZE }, 'the others leave', (error) => {
     expect(send(1, 3, -EIO, 1, -error, 1).passed).toBe(2)
   }),
-  ...rowsOf('poll', 'room in the socket', { EINTR, ENOMEM }, 'the send is tried all the same', (error) => {
+  ...rowsOf('poll', 'room in the socket', { EINTR, ENOMEM }, 'the send is tried anyway', (error) => {
     scripted.give('poll', -error)
     expect(send(1, 1, -EAGAIN, 1).passed).toBe(1)
   }),
@@ -195,34 +193,23 @@ const RECEIVE_ROWS: readonly ErrorRow[] = [
     scripted.give('recvmmsg', -error)
     expect(receive()).toBe(0)
   }),
-  ...rowsOf(
-    'recvmmsg',
-    'once',
-    { EINTR, ECONNREFUSED, EHOSTUNREACH, ENOMEM },
-    'is tried again: what is queued is kept',
-    (error) => {
-      scripted.give('recvmmsg', -error, SLOTS)
-      expect(receive()).toBe(SLOTS)
-    },
-  ),
+  ...rowsOf('recvmmsg', 'once', { EINTR, ECONNREFUSED, EHOSTUNREACH, ENOMEM }, 'is tried again', (error) => {
+    scripted.give('recvmmsg', -error, SLOTS)
+    expect(receive()).toBe(SLOTS)
+  }),
   ...rowsOf('recvmmsg', 'an earlier datagram, none queued', { ECONNREFUSED }, 'there is nothing', (error) => {
     scripted.give('recvmmsg', -error, -EAGAIN)
     expect(receive()).toBe(0)
   }),
-  ...rowsOf('recvmmsg', 'good', { EBADF, ENOMEM, EINVAL, EFAULT, ENETDOWN }, 'is told, by value', (error) => {
+  ...rowsOf('recvmmsg', 'persistent', { EBADF, ENOMEM, EINVAL, EFAULT, ENETDOWN }, 'is returned', (error) => {
     scripted.give('recvmmsg', -error, -error)
     expect(receive()).toBe(-error)
     expect(scripted.made).toEqual(['recvmmsg', 'recvmmsg'])
   }),
-  {
-    call: 'recvmmsg',
-    error: 'fewer datagrams than asked for',
-    reaction: 'takes them',
-    check: () => {
-      scripted.give('recvmmsg', 1)
-      expect(receive()).toBe(1)
-    },
-  },
+  row('recvmmsg', 'fewer datagrams than asked for', 'takes them', () => {
+    scripted.give('recvmmsg', 1)
+    expect(receive()).toBe(1)
+  }),
   ...rowsOf('recvmmsg', 'one of two datagrams', { MSG_TRUNC: 0x20, MSG_CTRUNC: 0x8 }, 'that one is marked', (flag) => {
     scripted.give('recvmmsg', SLOTS)
     scripted.watch((_, [, header]) => memory.view.setUint32(header! + FLAGS_AT, flag, true))
@@ -238,26 +225,21 @@ const LOOPBACK = 0x7f000001
 const ask = () => new PathProbe(GRANTED_FD, null).payloadTo(PEER, 8472)
 
 export const PATH_ROWS: readonly ErrorRow[] = [
-  ...rowsOf('connect', 'asking for the MTU of a path', { ENETUNREACH, EACCES, EPERM, EINVAL }, 'no answer', (errno) => {
+  ...rowsOf('connect', 'the MTU of a path', { ENETUNREACH, EACCES, EPERM, EINVAL }, 'is returned', (errno) => {
     scripted.give('connect', -errno)
     expect(ask()).toBe(-errno)
     expect(scripted.made).toEqual(['connect'])
   }),
-  ...rowsOf('getsockopt', 'IP_MTU of a path', { ENOTCONN, EINVAL }, 'no answer', (errno) => {
+  ...rowsOf('getsockopt', 'IP_MTU of a path', { ENOTCONN, EINVAL }, 'is returned', (errno) => {
     scripted.give('connect', 0)
     scripted.give('getsockopt', -errno)
     expect(ask()).toBe(-errno)
   }),
-  {
-    call: 'getsockopt',
-    error: 'an MTU that does not even hold the outer headers',
-    reaction: 'no packet passes whole',
-    check: () => {
-      scripted.give('connect', 0)
-      scripted.give('getsockopt', 8)
-      expect(ask()).toBe(0)
-    },
-  },
+  row('getsockopt', 'an MTU that does not even hold the outer headers', 'no packet passes whole', () => {
+    scripted.give('connect', 0)
+    scripted.give('getsockopt', 8)
+    expect(ask()).toBe(0)
+  }),
   ...rowsOf('socket', 'the second socket for paths', { EMFILE }, 'fails, nothing left open', (errno) => {
     let calls = 0
     grantAllBut((name) => (name === 'socket' && ++calls === 2 ? errno : undefined))

@@ -9,7 +9,7 @@ import { deviceMtu, openTun, openTunQueues, setPersistent } from '../../../datap
 import { openSenders, openUdpSocket, openUdpSockets } from '../../../dataplane/io/linux/udp-open.ts'
 import { closeDescriptor } from '../../../dataplane/linux.ts'
 import { openWakeUpFd } from '../../../dataplane/worker/wake-up-fd.ts'
-import { type ErrorRow, rowsOf } from './error-row.ts'
+import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
 
 const { ENOENT, EBADF, ENOMEM, ENODEV, ENFILE, EMFILE, ENOTTY, ENOPROTOOPT, EAFNOSUPPORT } = constants.errno
@@ -77,7 +77,7 @@ const TUN_ROWS: readonly ErrorRow[] = [
     expect(openTun('flannel.1')).toEqual({ step: 'offload', errno })
     expect(closes()).toBe(1)
   }),
-  ...rowsOf('ioctlPointer', 'SIOCGIFMTU', { ENODEV, EPERM }, 'is given back, nothing left open', (errno) => {
+  ...rowsOf('ioctlPointer', 'SIOCGIFMTU', { ENODEV, EPERM }, 'is returned, nothing left open', (errno) => {
     refuseRequest('ioctlPointer', SIOCGIFMTU, errno)
     expect(deviceMtu('flannel.1')).toBe(-errno)
     expect(closes()).toBe(1)
@@ -89,7 +89,7 @@ const TUN_ROWS: readonly ErrorRow[] = [
   ].map(({ refused, granted, on }) => ({
     call: 'ioctlValue',
     error: `EINVAL for TUNSETOFFLOAD ${refused.map((mask) => `0x${mask.toString(16)}`)}`,
-    reaction: `goes on with 0x${granted.toString(16)}`,
+    reaction: `continues with 0x${granted.toString(16)}`,
     check: () => {
       grantAllBut((_, [, request, mask]) =>
         request === TUNSETOFFLOAD && refused.includes(mask as number) ? EINVAL : undefined,
@@ -107,42 +107,24 @@ const TUN_ROWS: readonly ErrorRow[] = [
     expect(openTun('flannel.1')).toMatchObject({ step: 'offload' })
     expect(closes()).toBe(1)
   }),
-  ...rowsOf('ioctlValue', 'TUNSETPERSIST', { EPERM, EBADF, ENOTTY }, 'is given back', (errno) => {
+  ...rowsOf('ioctlValue', 'TUNSETPERSIST', { EPERM, EBADF, ENOTTY }, 'is returned', (errno) => {
     refuseCall('ioctlValue', errno)
     expect(setPersistent(GRANTED_FD, true)).toBe(-errno)
   }),
-  ...rowsOf(
-    'close',
-    '',
-    { EIO, EBADF },
-    'is not tried again: another thread may have reused the descriptor number',
-    async (errno) => {
-      refuseCall('close', errno)
-      await closeDescriptor(GRANTED_FD)
-      expect(closes()).toBe(1)
-    },
-  ),
-  ...rowsOf(
-    'eventfd',
-    '',
-    { EMFILE, ENFILE, ENOMEM, ENODEV },
-    'no worker is started without a wake-up eventfd',
-    async (errno) => {
-      refuseCall('eventfd', errno)
-      await expect(openWakeUpFd()).rejects.toThrow(`errno ${errno}`)
-    },
-  ),
-  ...rowsOf(
-    'eventfdWrite',
-    '',
-    { EAGAIN: 11, EBADF },
-    'is ignored: the eventfd is set already, or the worker has ended',
-    async (errno) => {
-      refuseCall('eventfdWrite', errno)
-      const wakeUp = await openWakeUpFd()
-      expect(() => wakeUp.wake()).not.toThrow()
-    },
-  ),
+  ...rowsOf('close', '', { EIO, EBADF }, 'no retry: another thread may have reused the number', async (errno) => {
+    refuseCall('close', errno)
+    await closeDescriptor(GRANTED_FD)
+    expect(closes()).toBe(1)
+  }),
+  ...rowsOf('eventfd', '', { EMFILE, ENFILE, ENOMEM, ENODEV }, 'no worker is started', async (errno) => {
+    refuseCall('eventfd', errno)
+    await expect(openWakeUpFd()).rejects.toThrow(`errno ${errno}`)
+  }),
+  ...rowsOf('eventfdWrite', '', { EAGAIN: 11, EBADF }, 'is ignored: already set, or no worker', async (errno) => {
+    refuseCall('eventfdWrite', errno)
+    const wakeUp = await openWakeUpFd()
+    expect(() => wakeUp.wake()).not.toThrow()
+  }),
 ]
 
 const SOCKET_ROWS: readonly ErrorRow[] = [
@@ -154,11 +136,11 @@ const SOCKET_ROWS: readonly ErrorRow[] = [
     refuseCall('socket', errno, 3)
     expect(openSenders(LOOPBACK, 4)).toHaveLength(2)
   }),
-  ...rowsOf('socket', 'a question about a device', { EMFILE }, 'is given back', (errno) => {
+  ...rowsOf('socket', 'the MTU of a device', { EMFILE }, 'is returned', (errno) => {
     refuseCall('socket', errno)
     expect(deviceMtu('flannel.1')).toBe(-errno)
   }),
-  ...rowsOf('socket', 'the self-test', { EMFILE }, 'nothing is proved, nothing left open', (errno) => {
+  ...rowsOf('socket', 'the self-test', { EMFILE }, 'inconclusive, nothing left open', (errno) => {
     refuseCall('socket', errno, 2)
     expect(testSegmentedSend(LOOPBACK)).toBe('unknown')
     expect(closes()).toBe(1)
@@ -178,12 +160,12 @@ const SOCKET_ROWS: readonly ErrorRow[] = [
     expect(openSenders(LOOPBACK, 4)).toHaveLength(1)
     expect(closes()).toBe(1)
   }),
-  ...rowsOf('bind', 'the self-test', { EMFILE }, 'nothing is proved, nothing left open', (errno) => {
+  ...rowsOf('bind', 'the self-test', { EMFILE }, 'inconclusive, nothing left open', (errno) => {
     refuseCall('bind', errno, 2)
     expect(testSegmentedSend(LOOPBACK)).toBe('unknown')
     expect(closes()).toBe(2)
   }),
-  ...rowsOf('getsockname', 'the self-test', { ENOMEM, EBADF }, 'nothing is proved, nothing left open', (errno) => {
+  ...rowsOf('getsockname', 'the self-test', { ENOMEM, EBADF }, 'inconclusive, nothing left open', (errno) => {
     refuseCall('getsockname', errno)
     expect(testSegmentedSend(LOOPBACK)).toBe('unknown')
     expect(closes()).toBe(2)
@@ -191,31 +173,26 @@ const SOCKET_ROWS: readonly ErrorRow[] = [
 ]
 
 const OPTION_ROWS: readonly ErrorRow[] = [
-  ...rowsOf('setsockopt', 'SO_RCVBUFFORCE', { EPERM }, 'what SO_RCVBUF allows', (errno) => {
+  ...rowsOf('setsockopt', 'SO_RCVBUFFORCE', { EPERM }, 'falls back to SO_RCVBUF', (errno) => {
     refuseOption('setsockopt', SOL_SOCKET, SO_RCVBUFFORCE, errno)
     const set = optionsSet()
     expect(open()).toMatchObject({ fd: GRANTED_FD })
     expect(set).toContain(`${SOL_SOCKET} ${SO_RCVBUF} ${16 << 20}`)
   }),
-  ...rowsOf('setsockopt', 'SO_SNDBUFFORCE', { EPERM }, 'what SO_SNDBUF allows', (errno) => {
+  ...rowsOf('setsockopt', 'SO_SNDBUFFORCE', { EPERM }, 'falls back to SO_SNDBUF', (errno) => {
     refuseOption('setsockopt', SOL_SOCKET, SO_SNDBUFFORCE, errno)
     const set = optionsSet()
     expect(open()).toMatchObject({ fd: GRANTED_FD })
     expect(set).toContain(`${SOL_SOCKET} ${SO_SNDBUF} ${16 << 20}`)
   }),
-  {
-    call: 'setsockopt',
-    error: 'EINVAL for IP_PMTUDISC_OMIT',
-    reaction: 'DF stays clear by IP_PMTUDISC_DONT',
-    check: () => {
-      grantAllBut((_, [, level, option, value]) =>
-        level === SOL_IP && option === IP_MTU_DISCOVER && value !== 0 ? EINVAL : undefined,
-      )
-      const set = optionsSet()
-      expect(open()).toMatchObject({ fd: GRANTED_FD })
-      expect(set).toContain(`${SOL_IP} ${IP_MTU_DISCOVER} 0`)
-    },
-  },
+  row('setsockopt', 'EINVAL for IP_PMTUDISC_OMIT', 'DF stays clear by IP_PMTUDISC_DONT', () => {
+    grantAllBut((_, [, level, option, value]) =>
+      level === SOL_IP && option === IP_MTU_DISCOVER && value !== 0 ? EINVAL : undefined,
+    )
+    const set = optionsSet()
+    expect(open()).toMatchObject({ fd: GRANTED_FD })
+    expect(set).toContain(`${SOL_IP} ${IP_MTU_DISCOVER} 0`)
+  }),
   ...rowsOf('setsockopt', 'UDP_GRO', { ENOPROTOOPT, EINVAL }, 'datagrams come one by one', (errno) => {
     refuseOption('setsockopt', SOL_UDP, UDP_GRO, errno)
     expect(open()).toMatchObject({ fd: GRANTED_FD, maxSegments: 127, receivesMerged: false })
@@ -224,12 +201,12 @@ const OPTION_ROWS: readonly ErrorRow[] = [
     ['IP_RECVTOS', SOL_IP, IP_RECVTOS],
     ['SO_RXQ_OVFL', SOL_SOCKET, SO_RXQ_OVFL],
   ].flatMap(([name, level, option]) =>
-    rowsOf('setsockopt', name as string, { ENOPROTOOPT }, 'goes on without marks, or without the count', (errno) => {
+    rowsOf('setsockopt', name as string, { ENOPROTOOPT }, 'the socket works without it', (errno) => {
       refuseOption('setsockopt', level as number, option as number, errno)
       expect(open()).toMatchObject({ fd: GRANTED_FD, maxSegments: 127, receivesMerged: true })
     }),
   ),
-  ...rowsOf('setsockopt', 'SO_REUSEPORT', { ENOPROTOOPT }, 'the second bind tells', (errno) => {
+  ...rowsOf('setsockopt', 'SO_REUSEPORT', { ENOPROTOOPT }, 'the second bind fails', (errno) => {
     let binds = 0
     grantAllBut((name, [, level, option]) => {
       if (name === 'bind') return ++binds === 3 ? EADDRINUSE : undefined
@@ -238,7 +215,7 @@ const OPTION_ROWS: readonly ErrorRow[] = [
     expect(openUdpSockets(LOOPBACK, 8472, '6.18.0', 2)).toEqual({ step: 'bind', errno: EADDRINUSE })
     expect(closes()).toBe(3)
   }),
-  ...rowsOf('setsockopt', 'every option', { EINVAL, ENOMEM }, 'it is still a socket', (errno) => {
+  ...rowsOf('setsockopt', 'every option', { EINVAL, ENOMEM }, 'the socket opens', (errno) => {
     grantAllBut((name) => (name === 'setsockopt' ? errno : undefined))
     expect(open()).toMatchObject({ fd: GRANTED_FD, receivesMerged: false })
   }),
@@ -257,33 +234,28 @@ const OPTION_ROWS: readonly ErrorRow[] = [
 ]
 
 const SELF_TEST_ROWS: readonly ErrorRow[] = [
-  ...rowsOf('sendmmsg', 'segments of the self-test', { EIO, EINVAL }, 'refused: single datagrams go', (errno) => {
+  ...rowsOf('sendmmsg', 'segments of the self-test', { EIO, EINVAL }, 'refused: single datagrams pass', (errno) => {
     grantAllBut(() => undefined)
     scripted.give('sendmmsg', -errno, 3)
     expect(testSegmentedSend(LOOPBACK)).toBe('refused')
     expect(closes()).toBe(2)
   }),
-  ...rowsOf('sendmmsg', 'anything of the self-test', { EPERM }, 'nothing is proved', (errno) => {
+  ...rowsOf('sendmmsg', 'anything of the self-test', { EPERM }, 'inconclusive', (errno) => {
     grantAllBut(() => undefined)
     scripted.give('sendmmsg', -EIO, -errno, -errno, -errno)
     expect(testSegmentedSend(LOOPBACK)).toBe('unknown')
   }),
-  ...rowsOf('poll', 'the self-test', { EINTR: 4, ENOMEM, 'no answer': 0 }, 'nothing is proved', (errno) => {
+  ...rowsOf('poll', 'the self-test', { EINTR: 4, ENOMEM, 'no answer': 0 }, 'inconclusive', (errno) => {
     grantAllBut((name) => (name === 'poll' ? errno : undefined))
     scripted.give('sendmmsg', 1)
     expect(testSegmentedSend(LOOPBACK)).toBe('unknown')
   }),
-  {
-    call: 'recvmmsg',
-    error: 'other datagrams than were sent',
-    reaction: 'segmented sends are damaged',
-    check: () => {
-      grantAllBut((name) => (name === 'poll' ? -1 : undefined))
-      scripted.give('sendmmsg', 1)
-      scripted.give('recvmmsg', 3)
-      expect(testSegmentedSend(LOOPBACK)).toBe('damaged')
-    },
-  },
+  row('recvmmsg', 'other datagrams than were sent', 'segmented sends are damaged', () => {
+    grantAllBut((name) => (name === 'poll' ? -1 : undefined))
+    scripted.give('sendmmsg', 1)
+    scripted.give('recvmmsg', 3)
+    expect(testSegmentedSend(LOOPBACK)).toBe('damaged')
+  }),
 ]
 
 const DATAGRAM_ROWS: readonly ErrorRow[] = [
@@ -291,7 +263,7 @@ const DATAGRAM_ROWS: readonly ErrorRow[] = [
     refuseCall('socket', errno)
     expect(openSender('/run/notify')).toBe(errno)
   }),
-  ...rowsOf('sendto', 'a Unix socket', { EAGAIN: 11, ENOENT, ECONNREFUSED: 111 }, 'is told, nothing else', (errno) => {
+  ...rowsOf('sendto', 'a Unix socket', { EAGAIN: 11, ENOENT, ECONNREFUSED: 111 }, 'is returned', (errno) => {
     refuseCall('sendto', errno)
     const sender = openSender('/run/notify')
     if (typeof sender === 'number') throw new Error('it was not opened')

@@ -1,14 +1,20 @@
 // Errors of a worker's sleep: of poll, of its wake-up eventfd, and of descriptors for which poll reports an error. The
-// worker's own loop runs on this thread, with its calls and its port scripted.
+// worker's own loop runs on this thread, with its calls and its port scripted. Also the errors of drivers on an event
+// loop, with Node's sockets scripted.
+import { EventEmitter } from 'node:events'
 import { constants } from 'node:os'
 import { expect, vi } from 'vitest'
 import { EAGAIN, EBADFD, EINTR, EINVAL, EIO } from '../../../dataplane/driver/errno.ts'
+import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
+import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import type { WorkerDriver } from '../../../dataplane/settings.ts'
+import { EventLoopRunner } from '../../../dataplane/worker/event-loop-runner.ts'
 import type { WorkerReport, WorkerSetup } from '../../../dataplane/worker/messages.ts'
-import { type ErrorRow, rowsOf } from './error-row.ts'
+import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { scripted } from './scripted-libc.ts'
 
-const { EBADF, ENOMEM } = constants.errno
+const { EBADF, ENOMEM, ENOPROTOOPT, EMFILE } = constants.errno
 const TUN = 0
 const SOCKET = 1
 const WAKE = 2
@@ -19,18 +25,39 @@ const POLLNVAL = 0x20
 const POLLFD_BYTES = 8
 const REVENTS = 6
 /** The number of descriptors of a worker's poll; it also polls one alone, for room. */
-const PLACES = 3
+const POLLED_FDS = 3
 const EVENTFD_BYTES = 8
 /** Most turns of a test: a worker that does not end is stopped then. */
 const TURNS = 20
 
+const MEMORY_BYTES = 4 * 1024 * 1024
+const DATAGRAM = new Uint8Array(8)
+
+const setupOf = (driver: WorkerDriver) =>
+  ({
+    settings: {
+      driver,
+      maxSegments: 1,
+      encapsulation: 'udp',
+      underlayAddress: 0,
+      rawPorts: { firstPort: 1, ports: 1 },
+      overlayAddress: 1,
+      subnet: { address: 0, length: 24 },
+      mtuBytes: 1472,
+      sourceCheck: 'off',
+      sourceAllow: [],
+    },
+    descriptors: { tunFd: 3, socketFd: 4, senderFds: [], pathFds: null, wakeUpFd: 5 },
+    counters: new Counters().buffer,
+  }) as unknown as WorkerSetup
+
 /** The result of one sleep: what poll returns, and which descriptor has which events. */
-interface Waking {
+interface PollResult {
   readonly result?: number
-  readonly events?: readonly [place: number, events: number]
+  readonly events?: readonly [index: number, events: number]
 }
 
-interface Life {
+interface WorkerRun {
   readonly reports: WorkerReport[]
   /** Descriptors that were polled, sleep by sleep. */
   readonly polled: number[][]
@@ -41,46 +68,32 @@ interface Life {
  * Runs a worker through these sleeps; afterwards it is stopped, with a wake-up or without. `answer` returns the results
  * of other calls.
  */
-async function live(
-  wakings: readonly Waking[],
+async function runWorker(
+  polls: readonly PollResult[],
   answer: (name: string, args: readonly number[]) => number,
-  stopRings = true,
-): Promise<Life> {
+  wakesForStop = true,
+): Promise<WorkerRun> {
   const reports: WorkerReport[] = []
   const polled: number[][] = []
   const commands: object[] = []
-  const setup = {
-    settings: {
-      driver: 'offload',
-      maxSegments: 63,
-      encapsulation: 'udp',
-      overlayAddress: 1,
-      subnet: { address: 0, length: 24 },
-      mtuBytes: 1472,
-      sourceCheck: 'off',
-      sourceAllow: [],
-    },
-    descriptors: { tunFd: 3, socketFd: 4, senderFds: [], pathFds: null, wakeUpFd: 5 },
-    counters: new Counters().buffer,
-  } as unknown as WorkerSetup
   vi.doMock('node:worker_threads', () => ({
     parentPort: { postMessage: (report: WorkerReport) => reports.push(report) },
-    workerData: setup,
+    workerData: setupOf('offload'),
     receiveMessageOnPort: () => {
       const message = commands.shift()
       return message && { message }
     },
   }))
   scripted.otherwise((name, args) => {
-    if (name !== 'poll' || args[1] !== PLACES) return answer(name, args as number[])
+    if (name !== 'poll' || args[1] !== POLLED_FDS) return answer(name, args as number[])
     const view = new DataView(scripted.bytes.buffer)
     const at = args[0] as number
-    polled.push([TUN, SOCKET, WAKE].map((place) => view.getInt32(at + place * POLLFD_BYTES, true)))
-    const waking = wakings[polled.length - 1]
-    if (waking === undefined) commands.push({ type: 'stop' })
-    if (polled.length > TURNS) throw new Error('the worker does not obey')
-    const { result = 1, events = [WAKE, POLLIN] } = waking ?? (stopRings ? {} : { result: 0, events: [WAKE, 0] })
-    for (const place of [TUN, SOCKET, WAKE]) view.setUint16(at + place * POLLFD_BYTES + REVENTS, 0, true)
+    polled.push([TUN, SOCKET, WAKE].map((index) => view.getInt32(at + index * POLLFD_BYTES, true)))
+    const poll = polls[polled.length - 1]
+    if (poll === undefined) commands.push({ type: 'stop' })
+    if (polled.length > TURNS) throw new Error('the worker does not stop')
+    const { result = 1, events = [WAKE, POLLIN] } = poll ?? (wakesForStop ? {} : { result: 0, events: [WAKE, 0] })
+    for (const index of [TUN, SOCKET, WAKE]) view.setUint16(at + index * POLLFD_BYTES + REVENTS, 0, true)
     if (result >= 0) view.setUint16(at + events[0] * POLLFD_BYTES + REVENTS, events[1], true)
     return result
   })
@@ -95,86 +108,119 @@ async function live(
 
 const quiet = (name: string, [, , bytes]: readonly number[]): number =>
   name === 'read' && bytes === EVENTFD_BYTES ? EVENTFD_BYTES : -EAGAIN
-const instead =
+const failing =
   (call: string, errno: number) =>
   (name: string, args: readonly number[]): number =>
     name === call && args[2] !== EVENTFD_BYTES ? -errno : quiet(name, args)
-const wakeUp =
+const failingWakeUp =
   (errno: number) =>
   (name: string, args: readonly number[]): number =>
     name === 'read' && args[2] === EVENTFD_BYTES ? -errno : quiet(name, args)
 
-const kindsOf = ({ reports }: Life) => reports.map(({ type }) => type)
+const kindsOf = ({ reports }: WorkerRun) => reports.map(({ type }) => type)
 
 export const WORKER_ROWS: readonly ErrorRow[] = [
   ...rowsOf('poll', "a worker's sleep", { EINTR }, 'sleeps again', async (errno) => {
-    const life = await live([{ result: -errno }, { result: -errno }], quiet)
-    expect(life).toMatchObject({ error: null })
-    expect(kindsOf(life)).toEqual(['stopped'])
+    const run = await runWorker([{ result: -errno }, { result: -errno }], quiet)
+    expect(run).toMatchObject({ error: null })
+    expect(kindsOf(run)).toEqual(['stopped'])
   }),
   ...rowsOf('poll', "a worker's sleep", { ENOMEM, EINVAL }, 'the worker ends, and is restarted', async (errno) => {
-    const { error } = await live([{ result: -errno }], quiet)
+    const { error } = await runWorker([{ result: -errno }], quiet)
     expect(error?.message).toContain(`errno ${errno}`)
   }),
-  ...rowsOf(
-    'poll',
-    'the TUN',
-    { POLLERR, POLLHUP, POLLNVAL },
-    'the read fails: device lost, reported once',
-    async (events) => {
-      const life = await live([{ events: [TUN, events] }, {}, {}], instead('read', EBADFD))
-      expect(life.reports[0]).toEqual({ type: 'device-failed', errno: EBADFD })
-      expect(kindsOf(life)).toEqual(['device-failed', 'stopped'])
-      expect(life.polled.slice(1).map((fds) => fds[TUN])).toEqual([-1, -1, -1])
-    },
-  ),
-  ...rowsOf(
-    'read',
-    'the TUN of a worker',
-    { EIO, EBADF },
-    'device lost, not polled until it is replaced',
-    async (errno) => {
-      const life = await live([{ events: [TUN, POLLIN] }, {}], instead('read', errno))
-      expect(life.reports[0]).toEqual({ type: 'device-failed', errno })
-      expect(life.polled.at(-1)?.[TUN]).toBe(-1)
-    },
-  ),
+  ...rowsOf('poll', 'the TUN', { POLLERR, POLLHUP, POLLNVAL }, 'device lost, reported once', async (events) => {
+    const run = await runWorker([{ events: [TUN, events] }, {}, {}], failing('read', EBADFD))
+    expect(run.reports[0]).toEqual({ type: 'device-failed', errno: EBADFD })
+    expect(kindsOf(run)).toEqual(['device-failed', 'stopped'])
+    expect(run.polled.slice(1).map((fds) => fds[TUN])).toEqual([-1, -1, -1])
+  }),
+  ...rowsOf('read', 'the TUN of a worker', { EIO, EBADF }, 'device lost, no longer polled', async (errno) => {
+    const run = await runWorker([{ events: [TUN, POLLIN] }, {}], failing('read', errno))
+    expect(run.reports[0]).toEqual({ type: 'device-failed', errno })
+    expect(run.polled.at(-1)?.[TUN]).toBe(-1)
+  }),
   ...rowsOf('poll', 'the socket', { POLLERR, POLLHUP, POLLNVAL }, 'the receive finds nothing wrong', async (events) => {
-    const life = await live([{ events: [SOCKET, events] }, {}], quiet)
-    expect(kindsOf(life)).toEqual(['stopped'])
-    expect(life.polled.at(-1)?.[SOCKET]).toBe(4)
+    const run = await runWorker([{ events: [SOCKET, events] }, {}], quiet)
+    expect(kindsOf(run)).toEqual(['stopped'])
+    expect(run.polled.at(-1)?.[SOCKET]).toBe(4)
   }),
-  ...rowsOf(
-    'recvmmsg',
-    'the socket of a worker',
-    { EBADF, ENOMEM },
-    'is not polled for a second, reported each time',
-    async (errno) => {
-      const life = await live([{ events: [SOCKET, POLLIN] }, {}], instead('recvmmsg', errno))
-      expect(life.reports[0]).toEqual({ type: 'socket-failed', errno })
-      expect(life.polled.at(-1)?.[SOCKET]).toBe(-1)
-    },
-  ),
+  ...rowsOf('recvmmsg', 'the socket of a worker', { EBADF, ENOMEM }, 'is reported, polling pauses', async (errno) => {
+    const run = await runWorker([{ events: [SOCKET, POLLIN] }, {}], failing('recvmmsg', errno))
+    expect(run.reports[0]).toEqual({ type: 'socket-failed', errno })
+    expect(run.polled.at(-1)?.[SOCKET]).toBe(-1)
+  }),
   ...rowsOf('read', 'the wake-up eventfd', { EAGAIN, EINTR }, 'commands are executed', async (errno) => {
-    const life = await live([], wakeUp(errno))
-    expect(life.error).toBe(null)
-    expect(kindsOf(life)).toEqual(['stopped'])
+    const run = await runWorker([], failingWakeUp(errno))
+    expect(run.error).toBe(null)
+    expect(kindsOf(run)).toEqual(['stopped'])
   }),
-  ...rowsOf(
-    'read',
-    'the wake-up eventfd',
-    { EBADF, EIO },
-    'commands are executed, then the worker ends',
-    async (errno) => {
-      const obeyed = await live([], wakeUp(errno))
-      expect(kindsOf(obeyed)).toEqual(['stopped'])
-      const { error, polled } = await live([{}], wakeUp(errno))
-      expect(error?.message).toContain(`errno ${errno}`)
-      expect(polled).toHaveLength(1)
-    },
-  ),
+  ...rowsOf('read', 'the wake-up eventfd', { EBADF, EIO }, 'runs commands, then ends', async (errno) => {
+    const stopped = await runWorker([], failingWakeUp(errno))
+    expect(kindsOf(stopped)).toEqual(['stopped'])
+    const { error, polled } = await runWorker([{}], failingWakeUp(errno))
+    expect(error?.message).toContain(`errno ${errno}`)
+    expect(polled).toHaveLength(1)
+  }),
   ...rowsOf('eventfdWrite', 'a worker', { EBADF }, 'commands are executed after a sleep', async () => {
-    const life = await live([], quiet, false)
-    expect(kindsOf(life)).toEqual(['stopped'])
+    const run = await runWorker([], quiet, false)
+    expect(kindsOf(run)).toEqual(['stopped'])
+  }),
+]
+
+/** Runs an event loop whose sleeps return these values, then stops it. Resolves to the error that ended it. */
+function runEventLoop(...sleeps: number[]): Promise<Error | null> {
+  let slept = 0
+  scripted.otherwise((name) => {
+    if (name === 'pollAside') return sleeps[slept++] ?? 0
+    return name === 'eventfdWrite' ? 0 : -11
+  })
+  return new Promise((resolve) => {
+    new EventLoopRunner(setupOf('offload'), {
+      nextCommand: () => (slept > sleeps.length ? { type: 'stop' } : undefined),
+      report: () => undefined,
+      onEnd: resolve,
+    })
+  })
+}
+
+/** The dgram driver over scripted sockets, and the first of these. */
+async function dgramDriver() {
+  const sockets: EventEmitter[] = []
+  vi.doMock('node:dgram', () => ({
+    createSocket: () => {
+      const socket = Object.assign(new EventEmitter(), { bind: () => undefined, close: () => undefined })
+      sockets.push(socket)
+      return socket
+    },
+  }))
+  vi.resetModules()
+  const { openDriver } = await import('../../../dataplane/worker/driver.ts')
+  vi.doUnmock('node:dgram')
+  const memory = new PacketMemory(MEMORY_BYTES)
+  const events = { onReceivable: () => undefined, onRoom: () => undefined }
+  const open = () => openDriver({ memory, setup: setupOf('dgram'), events, addresses: null })
+  return { memory, open, receiver: () => sockets[0]! }
+}
+
+export const EVENT_LOOP_ROWS: readonly ErrorRow[] = [
+  row('pollAside', 'any error, once', 'may be a signal: sleeps again', async () =>
+    expect(await runEventLoop(-1, 1, -1, 0)).toBe(null),
+  ),
+  row('pollAside', 'any error, twice in a row', 'the worker ends, and another one takes over', async () =>
+    expect((await runEventLoop(1, -1, -1))?.message).toMatch(/poll failed/),
+  ),
+  ...rowsOf('duplicate', 'a socket of Node', { EMFILE }, 'the worker ends, and is restarted', async (errno) => {
+    scripted.otherwise(() => -errno)
+    const { open } = await dgramDriver()
+    expect(open).toThrow(`errno ${errno}`)
+  }),
+  ...rowsOf('socketDrops', '', { ENOPROTOOPT }, 'no loss is counted, datagrams arrive', async (errno) => {
+    scripted.otherwise((name) => (name === 'socketDrops' ? -errno : 9))
+    const { memory, open, receiver } = await dgramDriver()
+    const { socket } = open()
+    receiver().emit('message', DATAGRAM, { address: '192.0.2.9', port: 8472 })
+    const slots = new ReceiveSlots(memory, 4)
+    expect([socket.receive(slots), slots.overflowed]).toEqual([1, 0])
   }),
 ]

@@ -48,7 +48,7 @@ const numberOf = (frame: Uint8Array): number => new DataView(frame.buffer, frame
 const isIntact = (frame: Uint8Array): boolean => Buffer.compare(frame, numbered(numberOf(frame))) === 0
 const COUNT = 4000
 
-/** Returns whether a count is plausible for COUNT frames with probability `share`: within five standard deviations. */
+/** Asserts that a count is plausible for COUNT frames with probability `share`: within five standard deviations. */
 function expectShare(events: number, share: number): void {
   const deviation = Math.sqrt(COUNT * share * (1 - share))
   expect(Math.abs(events - COUNT * share)).toBeLessThan(5 * deviation)
@@ -103,11 +103,8 @@ describe('reordering', () => {
   })
 
   test('of everything holds no more than its capacity', () => {
-    expect(
-      cross({ reorder: 1 }, 400)
-        .map(numberOf)
-        .sort((a, b) => a - b),
-    ).toEqual(Array.from({ length: 400 }, (_, n) => n))
+    const numbers = cross({ reorder: 1 }, 400).map(numberOf)
+    expect(numbers.sort((a, b) => a - b)).toEqual(Array.from({ length: 400 }, (_, n) => n))
   })
 
   test('holds nothing for ever: later frames release held ones, a flush the last ones', () => {

@@ -1,14 +1,15 @@
 // Reference implementation of countIdenticalHeaders: changes each frame into what must follow it, and compares that
 // with the next frame byte by byte.
 import type { CountIdenticalHeaders, PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
-import { fold, sumPseudoHeader, sumPseudoHeader6, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
+import { fold, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import { viewOf } from './packets.ts'
+import { pseudoHeaderSum } from './resplit.ts'
 
-/** The function for that memory. */
+/** Returns the reference implementation, bound to that memory. */
 export function identicalHeadersReference(memory: PacketMemory): CountIdenticalHeaders {
   return (at, stride, most, ipAt, ipBytes, headerBytes, length) => {
     const frame = (index: number) => memory.bytes.slice(at + index * stride, at + index * stride + ipAt + length)
@@ -56,10 +57,7 @@ function checksumsAreRight(packet: Uint8Array, ipBytes: number): boolean {
   const view = viewOf(packet)
   const isIpv4 = ipBytes === ipv4.HEADER_LEN
   const protocol = isIpv4 ? ipv4.getProtocol(view, 0) : ipv6.getNextHeader(view, 0)
-  const length = packet.length - ipBytes
-  const pseudo = isIpv4
-    ? sumPseudoHeader(ipv4.getSource(view, 0), ipv4.getDestination(view, 0), protocol, length)
-    : sumPseudoHeader6(ipv6.getSource(view, 0), ipv6.getDestination(view, 0), protocol, length)
+  const pseudo = pseudoHeaderSum(packet, protocol, ipBytes)
   if (isIpv4 && fold(sumWords(packet, 0, ipBytes)) !== 0xffff) return false
   if (protocol === ipv4.PROTOCOL_UDP && udp.getChecksum(view, ipBytes) === 0) return false
   return fold(sumWords(packet, ipBytes, packet.length, pseudo)) === 0xffff

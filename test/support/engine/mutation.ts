@@ -15,11 +15,11 @@ import {
   icmpEcho,
   type TcpOptions,
   tcpPacket,
+  transportOf,
   udpPacket,
   viewOf,
 } from './packets.ts'
 import { withChecksums } from './resplit.ts'
-import { transportOf } from './transport-of.ts'
 
 /** A header in a packet: its fields, and its offset. */
 export interface Layer {

@@ -7,23 +7,29 @@ import { finish, fold, sumPseudoHeader, sumPseudoHeader6, sumWords } from '../..
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import { PROTOCOL_ICMP, PROTOCOL_TCP, PROTOCOL_UDP } from '../../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
-import { AUTHENTICATION } from '../../../dataplane/wire/ipv6-extension.ts'
+import {
+  AUTHENTICATION,
+  DESTINATION_OPTIONS,
+  FRAGMENT,
+  walkExtensions,
+  walkedOffset,
+  walkedProtocol,
+} from '../../../dataplane/wire/ipv6-extension.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
-import { transportOf } from './transport-of.ts'
 
 /** `10.244.1.2` to a number. @throws Error for anything else */
 export function ip(text: string): number {
   const address = parseIpv4(text)
-  if (address === null) throw new Error(`${text} is no IPv4 address`)
+  if (address === null) throw new Error(`${text} is not an IPv4 address`)
   return address
 }
 
 /** `fd00::1` to a bigint. @throws Error for anything else */
 export function ip6(text: string): bigint {
   const address = parseIpv6(text)
-  if (address === null) throw new Error(`${text} is no IPv6 address`)
+  if (address === null) throw new Error(`${text} is not an IPv6 address`)
   return address
 }
 
@@ -50,6 +56,14 @@ export interface IpOptions {
 
 /** Kind of an extension header, and what follows its first two bytes: 6 bytes, or 6 and a multiple of 8. */
 export type Extension = readonly [kind: number, data: Uint8Array]
+
+/** Destination options of eight bytes that hold padding only (PadN, RFC 8200 §4.2). */
+export const PADDING_HEADER: Extension = [DESTINATION_OPTIONS, Uint8Array.of(1, 4, 0, 0, 0, 0)]
+
+/** An IPv6 fragment header. The offset is a multiple of 8; `more` is the M flag. */
+export function fragmentHeader(offsetBytes: number, more: 0 | 1, identification = 7): Extension {
+  return [FRAGMENT, Uint8Array.of(offsetBytes >> 8, offsetBytes | more, 0, 0, 0, identification)]
+}
 
 /** From a pod of node A to a pod of node B, as the defaults for IPv4 are. */
 export const IPV6 = { source: 'fd00:10:244:1::2', destination: 'fd00:10:244:2::3' } as const
@@ -159,9 +173,7 @@ export function udpPacket(options: UdpOptions = {}): Uint8Array {
   return ipPacket(PROTOCOL_UDP, transport, options)
 }
 
-export interface TcpOptions extends IpOptions {
-  readonly sourcePort?: number
-  readonly destinationPort?: number
+export interface TcpOptions extends UdpOptions {
   readonly sequence?: number
   readonly acknowledgment?: number
   readonly flags?: number
@@ -170,8 +182,6 @@ export interface TcpOptions extends IpOptions {
   readonly urgentPointer?: number
   /** A multiple of 4 bytes. */
   readonly tcpOptions?: Uint8Array
-  readonly payload?: Uint8Array
-  readonly checksum?: ChecksumState
 }
 
 export function tcpPacket(options: TcpOptions = {}): Uint8Array {
@@ -224,11 +234,7 @@ function sumPseudo(protocol: number, length: number, options: IpOptions): number
   return sumPseudoHeader(ip(source), ip(destination), protocol, length)
 }
 
-function finishTransport(
-  protocol: number,
-  transport: Uint8Array,
-  options: IpOptions & { readonly checksum?: ChecksumState },
-): number {
+function finishTransport(protocol: number, transport: Uint8Array, options: UdpOptions): number {
   const pseudo = sumPseudo(protocol, transport.length, options)
   const state = options.checksum ?? 'good'
   if (state === 'unused') return 0
@@ -237,14 +243,7 @@ function finishTransport(
   return state === 'good' ? good : good ^ 0x0101
 }
 
-export interface VnetOptions {
-  readonly flags?: number
-  readonly gsoType?: number
-  readonly headerLength?: number
-  readonly gsoSize?: number
-  readonly checksumStart?: number
-  readonly checksumOffset?: number
-}
+export type VnetOptions = Partial<virtioNet.VirtioNetHeader>
 
 /** A packet as a TUN returns it: the virtio-net header (all zero by default) in front. */
 export function fromTun(packet: Uint8Array, vnet: VnetOptions = {}): Uint8Array {
@@ -278,7 +277,9 @@ export function partialFromTun(packet: Uint8Array): Uint8Array {
 
 /** Bytes 0, 1, 2, …, which show a shifted or repeated slice; `from` continues an earlier run. */
 export function countingBytes(length: number, from = 0): Uint8Array {
-  return Uint8Array.from({ length }, (_, index) => ((from + index) * 7 + ((from + index) >> 8)) & 0xff)
+  const bytes = new Uint8Array(length)
+  for (let index = 0; index < length; index++) bytes[index] = (from + index) * 7 + ((from + index) >> 8)
+  return bytes
 }
 
 export function viewOf(bytes: Uint8Array): DataView {
@@ -288,4 +289,27 @@ export function viewOf(bytes: Uint8Array): DataView {
 /** Returns whether both lists are the same bytes: much faster than `toEqual` for many of them. */
 export function sameBytes(left: readonly Uint8Array[], right: readonly Uint8Array[]): boolean {
   return left.length === right.length && left.every((bytes, index) => Buffer.compare(bytes, right[index]!) === 0)
+}
+
+interface Transport {
+  readonly version: number
+  readonly protocol: number
+  /** IP header with options or extension headers. */
+  readonly ipBytes: number
+  /** Bytes of the whole packet, by its own header. */
+  readonly length: number
+}
+
+/** Locates the transport header of a whole packet. @throws Error when the extension headers are malformed */
+export function transportOf(packet: Uint8Array): Transport {
+  const view = viewOf(packet)
+  const version = ipv4.getVersion(view, 0)
+  if (version === 4) {
+    const length = ipv4.getTotalLength(view, 0)
+    return { version, protocol: ipv4.getProtocol(view, 0), ipBytes: ipv4.getHeaderBytes(view, 0), length }
+  }
+  const length = ipv6.HEADER_LEN + ipv6.getPayloadLength(view, 0)
+  const walked = walkExtensions(view, 0, packet.length)
+  if (walked < 0) throw new Error(`extension headers of ${packet.length} bytes are malformed`)
+  return { version, protocol: walkedProtocol(walked), ipBytes: walkedOffset(walked), length }
 }

@@ -1,14 +1,13 @@
 // Reference implementation of segmentation: the packets that a virtio-net super-packet stands for, one at a time, with
 // plain sums. Also undoes coalescing before outputs are compared.
-import { finish, sumPseudoHeader, sumPseudoHeader6, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
+import { finish, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import { toWritten, type Written } from './engine-pair.ts'
-import { viewOf } from './packets.ts'
-import { transportOf } from './transport-of.ts'
+import { transportOf, viewOf } from './packets.ts'
 
 /** The packets that a write stands for, checksums complete. */
 export function resplit({ vnet, packet }: Written): Uint8Array[] {
@@ -18,13 +17,8 @@ export function resplit({ vnet, packet }: Written): Uint8Array[] {
   const { ipBytes } = transportOf(packet)
   const isTcp = gsoType !== virtioNet.GSO_UDP_L4
   const headerBytes = ipBytes + (isTcp ? tcp.getHeaderBytes(viewOf(packet), ipBytes) : udp.HEADER_LEN)
-  const segments: Uint8Array[] = []
-  for (let done = headerBytes; done < packet.length; done += vnet.gsoSize) {
-    const payload = packet.slice(done, done + vnet.gsoSize)
-    const isLast = done + vnet.gsoSize >= packet.length
-    segments.push(segmentOf(packet, headerBytes, ipBytes, payload, segments.length, vnet.gsoSize, isTcp, isLast))
-  }
-  return segments
+  const length = Math.ceil((packet.length - headerBytes) / vnet.gsoSize)
+  return Array.from({ length }, (_, index) => segmentOf({ vnet, packet }, headerBytes, index))
 }
 
 /**
@@ -34,18 +28,14 @@ export function packetsOf(read: Uint8Array): Uint8Array[] {
   return resplit(toWritten(read))
 }
 
-function segmentOf(
-  packet: Uint8Array,
-  headerBytes: number,
-  ipBytes: number,
-  payload: Uint8Array,
-  index: number,
-  gsoSize: number,
-  isTcp: boolean,
-  isLast: boolean,
-): Uint8Array {
+/** Segment `index` of a super-packet whose IP and transport headers are `headerBytes` long. */
+function segmentOf({ vnet: { gsoSize }, packet }: Written, headerBytes: number, index: number): Uint8Array {
+  const { ipBytes, protocol } = transportOf(packet)
+  const isTcp = protocol === ipv4.PROTOCOL_TCP
+  const from = headerBytes + index * gsoSize
+  const payload = packet.subarray(from, from + gsoSize)
   const segment = new Uint8Array(headerBytes + payload.length)
-  segment.set(packet.slice(0, headerBytes))
+  segment.set(packet.subarray(0, headerBytes))
   segment.set(payload, headerBytes)
   const view = viewOf(segment)
   if (ipv4.getVersion(view, 0) === 4) {
@@ -57,7 +47,7 @@ function segmentOf(
   if (isTcp) {
     tcp.setSequence(view, ipBytes, (tcp.getSequence(view, ipBytes) + index * gsoSize) >>> 0)
     let flags = tcp.getFlags(view, ipBytes)
-    if (!isLast) flags &= ~(tcp.FLAG_FIN | tcp.FLAG_PSH)
+    if (from + gsoSize < packet.length) flags &= ~(tcp.FLAG_FIN | tcp.FLAG_PSH)
     if (index > 0) flags &= ~tcp.FLAG_CWR
     tcp.setFlags(view, ipBytes, flags)
   } else {
@@ -95,11 +85,7 @@ function checksummed(packet: Uint8Array, partialSum: number | null): Uint8Array 
     ipv4.setChecksum(view, 0, finish(sumWords(fixed, 0, ipBytes)))
   }
   const length = fixed.length - ipBytes
-  const made =
-    version === 4
-      ? sumPseudoHeader(ipv4.getSource(view, 0), ipv4.getDestination(view, 0), protocol, length)
-      : sumPseudoHeader6(ipv6.getSource(view, 0), ipv6.getDestination(view, 0), protocol, length)
-  const pseudo = partialSum === null ? made : partialSum + length
+  const pseudo = partialSum === null ? pseudoHeaderSum(fixed, protocol, ipBytes) : partialSum + length
   if (protocol === ipv4.PROTOCOL_TCP) {
     tcp.setChecksum(view, ipBytes, 0)
     tcp.setChecksum(view, ipBytes, finish(sumWords(fixed, ipBytes, fixed.length, pseudo)))
@@ -108,4 +94,11 @@ function checksummed(packet: Uint8Array, partialSum: number | null): Uint8Array 
     udp.setChecksum(view, ipBytes, finish(sumWords(fixed, ipBytes, fixed.length, pseudo)) || 0xffff)
   }
   return fixed
+}
+
+/** The sum of the pseudo header of a packet of either family, whose transport header starts at `ipBytes`. */
+export function pseudoHeaderSum(packet: Uint8Array, protocol: number, ipBytes: number): number {
+  // Source and destination end the fixed header of both families.
+  const [from, to] = packet[0]! >> 4 === 4 ? [12, ipv4.HEADER_LEN] : [8, ipv6.HEADER_LEN]
+  return sumWords(packet, from, to, protocol + packet.length - ipBytes)
 }

@@ -166,7 +166,7 @@ export function slowLoopback(namespace: string, limit = '8mb', rate = '8mbit'): 
 export async function until(condition: () => boolean): Promise<void> {
   const deadline = performance.now() + 20_000
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error('it never came true')
+    if (performance.now() > deadline) throw new Error('the condition did not hold within twenty seconds')
     await new Promise((resolve) => setTimeout(resolve, 2))
   }
 }

@@ -15,7 +15,7 @@ class ScriptedLibc {
     this.#script.set(name, [...(this.#script.get(name) ?? []), ...results])
   }
 
-  /** Calls `observe` for each call while it is made. */
+  /** Calls `watcher` for each call while it is made. */
   watch(watcher: (name: string, args: readonly number[], result: number) => void): void {
     this.#watcher = watcher
   }

@@ -4,10 +4,12 @@ import { expect } from 'vitest'
 import type { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import type { SendBatch } from '../../../dataplane/driver/send-batch.ts'
 import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
+import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import { gather } from '../../../dataplane/io/memory/memory-device.ts'
 import type { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import { ENCAP_BYTES } from '../wire/vxlan-frame.ts'
-import { type EnginePair, enginePair, type NodeOptions } from './engine-pair.ts'
+import { type EnginePair, type NodeOptions, wrappedPair } from './engine-pair.ts'
 
 /** One message of a batch, as the socket received it. */
 export interface SentMessage {
@@ -34,7 +36,7 @@ export class UnderlayTap implements UnderlaySocket {
   readonly #encapBytes: number
 
   /** `encapBytes` precede the inner packet in each frame. */
-  constructor(inner: UnderlaySocket, memory: PacketMemory, encapBytes: number = ENCAP_BYTES) {
+  constructor(inner: UnderlaySocket, memory: PacketMemory, encapBytes: number) {
     this.#encapBytes = encapBytes
     this.#inner = inner
     this.#memory = memory
@@ -74,34 +76,31 @@ export function readMessage(memory: PacketMemory, batch: SendBatch, message: num
   const segmentSize = batch.segmentSize(message)
   const step = segmentSize || Math.max(bytes.length, 1)
   const frames: Uint8Array[] = []
-  for (let at = 0; at < bytes.length; at += step) frames.push(bytes.slice(at, at + step))
-  return {
-    address: batch.peer[message]!,
-    port: batch.port[message]!,
-    tos: batch.tos[message]!,
-    segmentSize,
-    frames,
-  }
+  for (let at = 0; at < bytes.length; at += step) frames.push(bytes.subarray(at, at + step))
+  return { address: batch.peer[message]!, port: batch.port[message]!, tos: batch.tos[message]!, segmentSize, frames }
 }
 
 /** Nodes A and B; what A sends is recorded. */
 export function tappedPair(options: NodeOptions = {}): EnginePair & { readonly tap: UnderlayTap } {
-  const taps: UnderlayTap[] = []
-  const pair = enginePair({
-    ...options,
-    wrapSocket: (socket, memory) => {
-      const tap = new UnderlayTap(socket, memory, options.encapsulation === 'udp' ? 0 : ENCAP_BYTES)
-      taps.push(tap)
-      return tap
-    },
-  })
-  return { ...pair, tap: taps[0]! }
+  const encapBytes = options.encapsulation === 'udp' ? 0 : ENCAP_BYTES
+  const { socket, ...pair } = wrappedPair((inner, memory) => new UnderlayTap(inner, memory, encapBytes), options)
+  return { ...pair, tap: socket }
 }
 
-/** The inner packets that node A sends for one read from its TUN. A's counters must balance afterwards. */
-export function packetsSentFor(fromTheTun: Uint8Array): Uint8Array[] {
-  const { a, tap } = tappedPair()
-  a.sendFromTun(fromTheTun)
-  expect(a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
-  return tap.takePackets()
+/** Sends one read from the TUN of a new node A. Returns the pair, A's ICMP `answers`, and what B has `written`. */
+export function cross(read: Uint8Array, options: NodeOptions = {}) {
+  const pair = tappedPair(options)
+  pair.a.sendFromTun(read)
+  return { ...pair, answers: pair.a.takeWritten(), written: pair.b.receive() }
+}
+
+/** The inner packets that node A sends for one read from its TUN. */
+export const packetsSentFor = (read: Uint8Array): Uint8Array[] => cross(read).tap.takePackets()
+
+/** Asserts that node A sends nothing for a read, and counts it under that reason. Returns what {@link cross} does. */
+export function expectOutboundDrop(read: Uint8Array, reason: DropReason, options: NodeOptions = {}) {
+  const pair = cross(read, options)
+  expect(pair.tap.messages).toEqual([])
+  expect(pair.a.counters.dropped('outbound', reason)).toEqual({ packets: 1, bytes: read.length - virtioNet.HEADER_LEN })
+  return pair
 }

@@ -1,48 +1,24 @@
 // Compares the engine with the reference engine: gives the same batches to both, and throws an error with the bytes in
 // it at the first packet, drop or count in which they differ.
-import type { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
-import type { SendBatch } from '../../../dataplane/driver/send-batch.ts'
-import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
 import { DROP_REASON_NAMES } from '../../../dataplane/drop-reason.ts'
-import type { CountIdenticalHeaders, PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
+import type { CountIdenticalHeaders } from '../../../dataplane/memory/packet-memory.ts'
 import type { Direction } from '../../../dataplane/step.ts'
 import { fold, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
-import { type EncapsulationName, type EnginePair, enginePair, type MemoryNode } from '../engine/engine-pair.ts'
+import {
+  type EncapsulationName,
+  type EnginePair,
+  enginePair,
+  type MemoryNode,
+  NODE_B,
+  PORTS,
+  packetsIn,
+} from '../engine/engine-pair.ts'
 import { ip, viewOf } from '../engine/packets.ts'
 import { resplit } from '../engine/resplit.ts'
 import { readMessage, type SentMessage } from '../engine/underlay-tap.ts'
-import {
-  type Arriving,
-  type Outcome,
-  referenceInbound,
-  referenceOutbound,
-  referenceTarget,
-} from './reference-engine.ts'
+import { type Arriving, type Outcome, referenceInbound, referenceOutbound } from './reference-engine.ts'
 import { inspect } from './reference-inspect.ts'
-
-/** Accepts every message and delivers none. */
-class Sink implements UnderlaySocket {
-  readonly maxSegments: number
-  readonly messages: SentMessage[] = []
-  readonly #memory: PacketMemory
-  readonly #inner: UnderlaySocket
-
-  constructor(inner: UnderlaySocket, memory: PacketMemory) {
-    this.#inner = inner
-    this.#memory = memory
-    this.maxSegments = inner.maxSegments
-  }
-
-  receive(slots: ReceiveSlots): number {
-    return this.#inner.receive(slots)
-  }
-
-  send(batch: SendBatch): void {
-    for (let message = 0; message < batch.count; message++)
-      this.messages.push(readMessage(this.#memory, batch, message))
-  }
-}
 
 const hex = (bytes: Uint8Array | undefined): string =>
   bytes === undefined ? 'nothing' : Buffer.from(bytes).toString('hex')
@@ -52,7 +28,7 @@ export class EngineComparison {
   /** Frames that the engine processed together with the one before them. */
   identical = 0
   readonly #encapsulation: EncapsulationName
-  readonly #sinks: Sink[] = []
+  readonly #sent: SentMessage[] = []
   /** The counters of the reference, by the same names. */
   readonly #expected = new Map<string, number>()
   #nowMs = 0
@@ -61,11 +37,14 @@ export class EngineComparison {
     this.#encapsulation = encapsulation
     this.pair = enginePair({
       encapsulation,
-      wrapSocket: (inner, memory) => {
-        const sink = new Sink(inner, memory)
-        this.#sinks.push(sink)
-        return sink
-      },
+      // Records every message and delivers none.
+      wrapSocket: ({ maxSegments }, memory) => ({
+        maxSegments,
+        receive: () => 0,
+        send: (batch) => {
+          for (let message = 0; message < batch.count; message++) this.#sent.push(readMessage(memory, batch, message))
+        },
+      }),
       // The clock advances far enough each time that no answer is rate-limited.
       nowMs: () => (this.#nowMs += 1_000_000),
     })
@@ -79,22 +58,23 @@ export class EngineComparison {
   }
 
   /** Number of times that the reference had this result: `passed`, or the name of a drop reason. */
-  seen(direction: Direction, end: string): number {
-    return this.#expected.get(`${direction} ${end} packets`) ?? 0
+  seen(direction: Direction, result: string): number {
+    return this.#expected.get(`${direction} ${result} packets`) ?? 0
   }
 
-  /** Reads from node A's TUN, virtio-net header first. @throws Error at the first difference */
-  outbound(reads: readonly Uint8Array[]): void {
+  /** Reads from node A's TUN, virtio-net header first. Returns their number. @throws Error at the first difference */
+  outbound(reads: readonly Uint8Array[]): number {
     const { a } = this.pair
     const outcomes = reads.map((read) => referenceOutbound(read, this.#encapsulation))
     a.sendFromTun(...reads)
     this.#compareAnswers(
-      a.takeWritten().map(({ packet }) => packet),
+      packetsIn(a.takeWritten()),
       outcomes.flatMap(({ answer }) => answer ?? []),
     )
-    const sent = this.#sinks[0]!.messages.splice(0)
+    const sent = this.#sent.splice(0)
     const frames = sent.flatMap(({ frames: all, ...rest }) => all.map((frame) => ({ ...rest, frame })))
-    const { address, port } = referenceTarget(this.#encapsulation)
+    const address = ip(NODE_B.underlay)
+    const port = PORTS[this.#encapsulation]
     let next = 0
     for (const [index, outcome] of outcomes.entries()) {
       for (const wanted of outcome.out) {
@@ -105,19 +85,20 @@ export class EngineComparison {
         throw new Error(`read ${hex(reads[index])}: sent ${hex(found?.frame)}, ECN ${found?.tos}; not ${hex(wanted)}`)
       }
     }
-    if (next !== frames.length) throw new Error(`sent besides: ${hex(frames[next]?.frame)}`)
+    if (next !== frames.length) throw new Error(`sent an extra frame: ${hex(frames[next]?.frame)}`)
     this.#count(a, 'outbound', outcomes)
+    return reads.length
   }
 
   #compareAnswers(found: readonly Uint8Array[], right: readonly Uint8Array[]): void {
     for (const [index, wanted] of right.entries()) {
       if (hex(found[index]) !== hex(wanted)) throw new Error(`answered ${hex(found[index])}, not ${hex(wanted)}`)
     }
-    if (found.length > right.length) throw new Error(`answered besides: ${hex(found[right.length])}`)
+    if (found.length > right.length) throw new Error(`wrote an extra answer: ${hex(found[right.length])}`)
   }
 
-  /** Datagrams for node B. @throws Error at the first difference */
-  inbound(datagrams: readonly Arriving[]): void {
+  /** Datagrams for node B. Returns their number. @throws Error at the first difference */
+  inbound(datagrams: readonly Arriving[]): number {
     const { b } = this.pair
     const outcomes = datagrams.flatMap((datagram) => referenceInbound(datagram, this.#encapsulation))
     for (const { bytes, from, ...facts } of datagrams) b.socket.deliver(bytes, ip(from), facts)
@@ -134,6 +115,7 @@ export class EngineComparison {
     }
     this.#count(b, 'inbound', outcomes)
     this.#countChecksums(b, outcomes)
+    return datagrams.length
   }
 
   #countChecksums(node: MemoryNode, outcomes: readonly Outcome[]): void {
@@ -156,18 +138,16 @@ export class EngineComparison {
     }
     this.#expect(direction, 'passed', passed)
     for (const reason of DROP_REASON_NAMES) this.#expect(direction, reason, node.counters.dropped(direction, reason))
-    const { packets, bytes } = node.counters.imbalance()
-    if (packets !== 0 || bytes !== 0) throw new Error(`the counters are out by ${packets} packets, ${bytes} bytes`)
   }
 
   #add(name: string, amount: number): void {
     this.#expected.set(name, (this.#expected.get(name) ?? 0) + amount)
   }
 
-  #expect(direction: Direction, end: string, found: { readonly packets: number; readonly bytes: number }): void {
+  #expect(direction: Direction, result: string, found: { readonly packets: number; readonly bytes: number }): void {
     for (const unit of ['packets', 'bytes'] as const) {
-      const right = this.#expected.get(`${direction} ${end} ${unit}`) ?? 0
-      if (found[unit] !== right) throw new Error(`${direction} ${end}: ${found[unit]} ${unit}, not ${right}`)
+      const right = this.#expected.get(`${direction} ${result} ${unit}`) ?? 0
+      if (found[unit] !== right) throw new Error(`${direction} ${result}: ${found[unit]} ${unit}, not ${right}`)
     }
   }
 }

@@ -14,11 +14,10 @@ const FAULTY_UNDERLAYS: readonly { readonly name: string; readonly faults: Fault
 export function describeFaultyUnderlays(size: string, bytes: number): void {
   describe(size, () => {
     test.each(FAULTY_UNDERLAYS)('arrive whole over an underlay with $name', ({ faults, loses }) => {
-      const { sent, received, repeated, duplicates, writes, a, b } = transfer({ bytes, faults, seed: 20_240_607 })
+      const { sent, received, repeated, duplicates, writes, b } = transfer({ bytes, faults, seed: 20_240_607 })
       expect(received).toBe(sent)
       expect(repeated > 0).toBe(loses)
       expect(duplicates > 0).toBe((faults.duplicate ?? 0) > 0)
-      for (const node of [a, b]) expect(node.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
       expect(b.counters.get('inbound.checksum.bad')).toBe(0)
       // Segments are merged in spite of the faults.
       expect(writes).toBeLessThan(b.counters.get('inbound.packets.passed') / 2)

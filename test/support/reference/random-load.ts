@@ -2,7 +2,7 @@
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
-import { type EncapsulationName, NODE_A } from '../engine/engine-pair.ts'
+import { type EncapsulationName, NODE_A, UNKNOWN_SOURCE } from '../engine/engine-pair.ts'
 import { Mutator } from '../engine/mutation.ts'
 import { fromTun, partialFromTun, superFromTun } from '../engine/packets.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
@@ -14,7 +14,6 @@ import { inspect } from './reference-inspect.ts'
 const BATCH = 24
 /** Most bytes of a GRO batch. */
 const MAX_BATCH_BYTES = 65_000
-const UNKNOWN_SOURCE = '192.0.2.99'
 const VNET_LAYER = [{ fields: virtioNet.FIELDS, at: 0 }]
 const TUNNEL_LAYERS = [
   { fields: vxlan.FIELDS, at: 0 },
@@ -112,27 +111,18 @@ function batchOfOneFlow(mutator: Mutator, encapsulation: EncapsulationName): Ret
 export function compareEngines(encapsulation: EncapsulationName, seed: number, frames: number): EngineComparison {
   const comparison = new EngineComparison(encapsulation)
   const mutator = new Mutator(seededRandom(seed))
+  const feed = {
+    outbound: () => comparison.outbound(tunBatch(mutator)),
+    inbound: () => comparison.inbound(underlayBatch(mutator, encapsulation)),
+  }
   for (const direction of ['outbound', 'inbound'] as const) {
     for (let fed = 0, batch = 0; fed < frames; batch++) {
       try {
-        fed +=
-          direction === 'outbound' ? feedOutbound(comparison, mutator) : feedInbound(comparison, mutator, encapsulation)
+        fed += feed[direction]()
       } catch (error) {
         throw new Error(`seed ${seed}, ${encapsulation}, ${direction} batch ${batch}`, { cause: error })
       }
     }
   }
   return comparison
-}
-
-function feedOutbound(comparison: EngineComparison, mutator: Mutator): number {
-  const reads = tunBatch(mutator)
-  comparison.outbound(reads)
-  return reads.length
-}
-
-function feedInbound(comparison: EngineComparison, mutator: Mutator, encapsulation: EncapsulationName): number {
-  const datagrams = underlayBatch(mutator, encapsulation)
-  comparison.inbound(datagrams)
-  return datagrams.length
 }

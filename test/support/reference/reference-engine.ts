@@ -5,22 +5,19 @@ import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/encap/overhead.ts'
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import { readFields } from '../../../dataplane/wire/field.ts'
-import { finish, fold, sumPseudoHeader, sumPseudoHeader6, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
+import { finish, fold, sumWords } from '../../../dataplane/wire/internet-checksum.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
-import { type EncapsulationName, NODE_A, NODE_B, PORTS, VNI } from '../engine/engine-pair.ts'
-import { ip, ip6, viewOf } from '../engine/packets.ts'
-import { resplit, withChecksums } from '../engine/resplit.ts'
+import { type EncapsulationName, NODE_A, NODE_B, VNI } from '../engine/engine-pair.ts'
+import { type ChecksumState, ip, ip6, superFromTun, viewOf } from '../engine/packets.ts'
+import { packetsOf, pseudoHeaderSum, resplit, withChecksums } from '../engine/resplit.ts'
 import { vxlanFrame } from '../wire/vxlan-frame.ts'
 import { referenceAnswer } from './reference-answer.ts'
 import { type Inspected, inspect } from './reference-inspect.ts'
-
-/** Right, partial, absent (UDP over IPv4), or wrong. */
-type ChecksumState = 'good' | 'partial' | 'unused' | 'bad'
 
 /** The required result for one packet: dropped for a reason, or forwarded as these packets. */
 export interface Outcome {
@@ -42,14 +39,15 @@ const LONGEST_HEADERS = 120
 
 const dropped = (reason: DropReason, bytes: number): Outcome => ({ reason, packets: 1, bytes, out: [] })
 
-const IPV4_SUBNET = (address: bigint): bigint => address >> 8n
-const IPV6_SUBNET = (address: bigint): bigint => address >> 64n
-
-/** Returns whether an address is in the lease of a node. */
-function isOf(node: typeof NODE_A, version: number, address: bigint): boolean {
-  if (version === 4) return IPV4_SUBNET(address) === IPV4_SUBNET(BigInt(ip(node.subnet)))
-  return IPV6_SUBNET(address) === IPV6_SUBNET(ip6(node.ipv6Subnet))
+/** Returns a test for whether an address is in the /24 or the /64 of a node. */
+function subnetTest(node: typeof NODE_A): (version: number, address: bigint) => boolean {
+  const ipv4Network = BigInt(ip(node.subnet)) >> 8n
+  const ipv6Network = ip6(node.ipv6Subnet) >> 64n
+  return (version, address) => (version === 4 ? address >> 8n === ipv4Network : address >> 64n === ipv6Network)
 }
+
+const isOfA = subnetTest(NODE_A)
+const isOfB = subnetTest(NODE_B)
 
 const mtuOf = (encapsulation: EncapsulationName): number => 1500 - IPV4_OVERHEAD_BYTES[encapsulation]
 
@@ -59,7 +57,7 @@ export function referenceOutbound(read: Uint8Array, encapsulation: Encapsulation
   const refuse = (reason: DropReason): Outcome => dropped(reason, bytes.length)
   const packet = inspect(bytes)
   if (typeof packet === 'string') return refuse(packet)
-  if (isNoise(packet)) return refuse('link-local-or-multicast')
+  if (isLinkLocalOrMulticast(packet)) return refuse('link-local-or-multicast')
   const vnet = readFields(virtioNet.FIELDS, read, 0)
   const gsoType = vnet.gsoType & ~virtioNet.GSO_ECN
   const fault =
@@ -68,11 +66,11 @@ export function referenceOutbound(read: Uint8Array, encapsulation: Encapsulation
   const refuseAndAnswer = (reason: DropReason): Outcome => {
     return { ...refuse(reason), answer: referenceAnswer(bytes, packet, reason, mtuOf(encapsulation)) }
   }
-  if (!isOf(NODE_B, packet.version, packet.destination)) return refuseAndAnswer('no-route')
+  if (!isOfB(packet.version, packet.destination)) return refuseAndAnswer('no-route')
   const isSuper = gsoType !== virtioNet.GSO_NONE
   const size = isSuper ? packet.headerBytes + vnet.gsoSize : packet.length
   if (size > mtuOf(encapsulation) && !packet.mayFragment) return refuseAndAnswer('too-big')
-  let whole: Uint8Array = bytes.slice(0, packet.length)
+  let whole: Uint8Array = bytes.subarray(0, packet.length)
   if (encapsulation === 'udp') {
     if (packet.ttl <= 1) return refuseAndAnswer('ttl-expired')
     whole = withOneHopLess(whole, packet)
@@ -89,7 +87,7 @@ export function referenceOutbound(read: Uint8Array, encapsulation: Encapsulation
 
 type Vnet = virtioNet.VirtioNetHeader
 
-function isNoise({ version, destination }: Inspected): boolean {
+function isLinkLocalOrMulticast({ version, destination }: Inspected): boolean {
   if (version === 6) return destination >> 120n === 0xffn || destination >> 118n === 0xfe80n >> 6n
   return destination >> 28n >= 0xen || destination >> 16n === 0xa9fen
 }
@@ -108,13 +106,13 @@ function faultOfSuperPacket(vnet: Vnet, packet: Inspected, length: number): Drop
     '4 17': virtioNet.GSO_UDP_L4,
     '6 17': virtioNet.GSO_UDP_L4,
   }
-  const isHonest =
+  const isConsistent =
     gsoType === right[`${packet.version} ${packet.protocol}`] &&
     vnet.gsoSize > 0 &&
     packet.headerBytes > 0 &&
     packet.length === length &&
     packet.length > packet.headerBytes
-  if (!isHonest) return 'vnet-inconsistent'
+  if (!isConsistent) return 'vnet-inconsistent'
   return packet.headerBytes > LONGEST_HEADERS ? 'headers-too-long' : null
 }
 
@@ -154,12 +152,12 @@ export interface Arriving {
 /** The results of node B for a datagram, one for each frame in it. Its only peer is node A. */
 export function referenceInbound(datagram: Arriving, encapsulation: EncapsulationName): Outcome[] {
   const { bytes, segmentSize } = datagram
-  const inner = inspect(bytes.slice(headersOf(encapsulation)))
+  const inner = inspect(bytes.subarray(headersOf(encapsulation)))
   const fills = typeof inner !== 'string' && inner.length === bytes.length - headersOf(encapsulation)
   if (segmentSize === 0 || segmentSize >= bytes.length || fills) return [frameOutcome(datagram, encapsulation)]
   const outcomes: Outcome[] = []
   for (let at = 0; at < bytes.length; at += segmentSize) {
-    const frame = { ...datagram, bytes: bytes.slice(at, at + segmentSize), segmentSize: 0 }
+    const frame = { ...datagram, bytes: bytes.subarray(at, at + segmentSize), segmentSize: 0 }
     outcomes.push(frameOutcome(frame, encapsulation))
   }
   return outcomes
@@ -170,16 +168,16 @@ const headersOf = (encapsulation: EncapsulationName): number =>
 
 function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation: EncapsulationName): Outcome {
   const refuse = (reason: DropReason): Outcome => dropped(reason, bytes.length)
-  const flaw = encapsulation === 'udp' ? null : flawOfVxlan(bytes)
-  if (flaw !== null) return refuse(flaw)
-  const behind = bytes.slice(headersOf(encapsulation))
+  const fault = encapsulation === 'udp' ? null : faultOfVxlan(bytes)
+  if (fault !== null) return refuse(fault)
+  const behind = bytes.subarray(headersOf(encapsulation))
   const packet = inspect(behind)
   if (typeof packet === 'string') return refuse(packet)
   if (packet.version === 4 && fold(sumWords(behind, 0, packet.optionsEnd)) !== 0xffff) return refuse('bad-checksum')
-  if (!isOf(NODE_B, packet.version, packet.destination)) return refuse('inner-destination-foreign')
+  if (!isOfB(packet.version, packet.destination)) return refuse('inner-destination-foreign')
   if (from !== NODE_A.underlay) return refuse('unknown-peer')
-  if (!isOf(NODE_A, packet.version, packet.source)) return refuse('inner-source-spoofed')
-  let whole = marked(behind.slice(0, packet.length), packet, tos & 3)
+  if (!isOfA(packet.version, packet.source)) return refuse('inner-source-spoofed')
+  let whole = marked(behind.subarray(0, packet.length), packet, tos & 3)
   if (whole === null) return refuse('ecn-illegal')
   if (encapsulation === 'udp') {
     if (packet.ttl <= 1) return refuse('ttl-expired')
@@ -190,7 +188,7 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
   return { reason: null, packets: 1, bytes: bytes.length, out, checksum }
 }
 
-function flawOfVxlan(bytes: Uint8Array): DropReason | null {
+function faultOfVxlan(bytes: Uint8Array): DropReason | null {
   if (bytes.length < headersOf('vxlan')) return 'vxlan-short'
   const tunnel = readFields(vxlan.FIELDS, bytes, 0)
   if ((tunnel.flags & vxlan.FLAG_VNI_VALID) === 0) return 'vxlan-no-vni'
@@ -239,26 +237,13 @@ function finished(packet: Uint8Array, facts: Inspected, segmentSize: number, mtu
   const isWhole = (packet.length <= mtu && !isBatch) || (!isTcp && segmentSize === 0)
   if (isWhole) return [withChecksums(packet)]
   const gsoSize = segmentSize > 0 ? segmentSize : mtu - facts.headerBytes
-  const gsoType = isTcp ? virtioNet.GSO_TCPV4 : virtioNet.GSO_UDP_L4
-  const vnet = {
-    flags: virtioNet.FLAG_NEEDS_CSUM,
-    gsoType,
-    gsoSize,
-    headerLength: 0,
-    checksumStart: 0,
-    checksumOffset: 0,
-  }
-  return resplit({ vnet, packet })
+  return packetsOf(superFromTun(packet, gsoSize))
 }
 
 /** A checksum is partial if it equals the pseudo-header sum. A correct one is correct, even if it equals that sum. */
 function checksumOf(packet: Uint8Array, facts: Inspected): ChecksumState {
-  const { version, protocol, ipBytes, source, destination } = facts
-  const length = packet.length - ipBytes
-  const pseudo =
-    version === 4
-      ? sumPseudoHeader(Number(source), Number(destination), protocol, length)
-      : sumPseudoHeader6(source, destination, protocol, length)
+  const { version, protocol, ipBytes } = facts
+  const pseudo = pseudoHeaderSum(packet, protocol, ipBytes)
   const view = viewOf(packet)
   const isUdp = protocol === ipv4.PROTOCOL_UDP
   const stored = isUdp ? udp.getChecksum(view, ipBytes) : tcp.getChecksum(view, ipBytes)
@@ -266,9 +251,3 @@ function checksumOf(packet: Uint8Array, facts: Inspected): ChecksumState {
   if (fold(sumWords(packet, ipBytes, packet.length, pseudo)) === 0xffff) return 'good'
   return stored === fold(pseudo) ? 'partial' : 'bad'
 }
-
-/** Destination of everything that node A sends. */
-export const referenceTarget = (encapsulation: EncapsulationName) => ({
-  address: ip(NODE_B.underlay),
-  port: PORTS[encapsulation],
-})

@@ -66,7 +66,7 @@ function inspectIpv4(bytes: Uint8Array): Inspected | DropReason {
     source: BigInt(ipv4.getSource(view, 0)),
     destination: BigInt(ipv4.getDestination(view, 0)),
     mayFragment: (word & ipv4.DONT_FRAGMENT) === 0,
-    headerBytes: isWhole ? headersOf(bytes.slice(0, length), ipBytes, protocol) : 0,
+    headerBytes: isWhole ? headersOf(bytes.subarray(0, length), ipBytes, protocol) : 0,
     isLater: (word & ipv4.OFFSET_MASK) !== 0,
   }
 }
@@ -76,7 +76,7 @@ function inspectIpv6(bytes: Uint8Array): Inspected | DropReason {
   const view = viewOf(bytes)
   const length = ipv6.HEADER_LEN + ipv6.getPayloadLength(view, 0)
   if (length > bytes.length) return 'truncated'
-  const packet = bytes.slice(0, length)
+  const packet = bytes.subarray(0, length)
   const carried = behindExtensions(packet)
   if (typeof carried === 'string') return carried
   const { protocol, ipBytes } = carried
@@ -104,7 +104,7 @@ function behindExtensions(packet: Uint8Array): { protocol: number; ipBytes: numb
   let ipBytes: number = ipv6.HEADER_LEN
   for (let passed = 0; EXTENSIONS.includes(protocol); passed++) {
     if (passed === MOST_EXTENSIONS) return 'too-many-extensions'
-    const header = packet.slice(ipBytes)
+    const header = packet.subarray(ipBytes)
     const [next = 0, units = 0] = header
     if (header.length < 8) return 'truncated'
     if (protocol === FRAGMENT) break
@@ -117,7 +117,7 @@ function behindExtensions(packet: Uint8Array): { protocol: number; ipBytes: numb
 }
 
 function headersOf(packet: Uint8Array, ipBytes: number, protocol: number): number {
-  const transport = packet.slice(ipBytes)
+  const transport = packet.subarray(ipBytes)
   const view = viewOf(transport)
   if (protocol === ipv4.PROTOCOL_UDP && transport.length >= udp.HEADER_LEN) {
     return udp.getLength(view, 0) === transport.length ? ipBytes + udp.HEADER_LEN : 0

@@ -2,9 +2,11 @@
 // fills a window and retransmits what is missing, a receiver that orders the segments, SHA-256 over what either of them
 // processed.
 import { createHash } from 'node:crypto'
+import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
+import type { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
-import { enginePair, type MemoryNode, type Written } from '../engine/engine-pair.ts'
+import { type MemoryNode, type Written, wrappedPair } from '../engine/engine-pair.ts'
 import { FaultInjector, type Faults } from '../engine/fault-injector.ts'
 import { fromTun, superFromTun, tcpPacket, viewOf } from '../engine/packets.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
@@ -35,7 +37,6 @@ export interface TransferResult {
   readonly duplicates: number
   /** Writes to B's TUN. */
   readonly writes: number
-  readonly a: MemoryNode
   readonly b: MemoryNode
 }
 
@@ -63,7 +64,8 @@ class Receiver {
     if (position % MSS !== 0) throw new Error(`a segment at ${position}`)
     for (let at = headerBytes, segment = position / MSS; at < packet.length; at += MSS, segment++) {
       const payload = packet.subarray(at, at + MSS)
-      if (payload.length !== Math.min(MSS, this.#total - segment * MSS)) throw new Error(`segment ${segment} is cut`)
+      if (payload.length !== Math.min(MSS, this.#total - segment * MSS))
+        throw new Error(`segment ${segment} is truncated`)
       if (this.has(segment)) this.duplicates++
       else this.#held.set(segment, payload)
     }
@@ -74,30 +76,20 @@ class Receiver {
   }
 }
 
-/** Bytes `from` to `to` of a stream that repeats the pattern. */
-function streamBytes(pattern: Uint8Array, from: number, to: number): Uint8Array {
-  const start = from % pattern.length
-  const bytes = pattern.subarray(start, start + to - from)
-  if (bytes.length === to - from) return bytes
-  return Uint8Array.from(Buffer.concat([bytes, pattern.subarray(0, to - from - bytes.length)]))
-}
+const random = seededRandom(99)
+const PATTERN = new Uint8Array(PATTERN_BYTES).map(() => Math.floor(random() * 256))
 
-function makePattern(): Uint8Array {
-  const random = seededRandom(99)
-  return new Uint8Array(PATTERN_BYTES).map(() => Math.floor(random() * 256))
+/** Bytes `from` to `to` of a stream that repeats the pattern. */
+function streamBytes(from: number, to: number): Uint8Array {
+  const start = from % PATTERN_BYTES
+  const bytes = PATTERN.subarray(start, start + to - from)
+  return bytes.length === to - from ? bytes : Buffer.concat([bytes, PATTERN], to - from)
 }
 
 export function transfer({ bytes, faults, seed }: TransferPlan): TransferResult {
-  const injectors: FaultInjector[] = []
-  const { a, b } = enginePair({
-    queueLength: QUEUE_LENGTH,
-    wrapSocket: (socket, memory) => {
-      const injector = new FaultInjector(socket, memory, faults, seededRandom(seed))
-      injectors.push(injector)
-      return injector
-    },
-  })
-  const pattern = makePattern()
+  const inject = (socket: UnderlaySocket, memory: PacketMemory) =>
+    new FaultInjector(socket, memory, faults, seededRandom(seed))
+  const { a, b, socket: injector } = wrappedPair(inject, { queueLength: QUEUE_LENGTH })
   const sentHash = createHash('sha256')
   const receiver = new Receiver(bytes)
   const segments = Math.ceil(bytes / MSS)
@@ -111,7 +103,7 @@ export function transfer({ bytes, faults, seed }: TransferPlan): TransferResult 
     }
   }
   const packetOf = (first: number, count: number, checksum: 'good' | 'partial'): Uint8Array => {
-    const payload = streamBytes(pattern, first * MSS, Math.min((first + count) * MSS, bytes))
+    const payload = streamBytes(first * MSS, Math.min((first + count) * MSS, bytes))
     return tcpPacket({ payload, sequence: (FIRST_SEQUENCE + first * MSS) % 2 ** 32, identification: first, checksum })
   }
   const repeatMissing = (next: number): void => {
@@ -127,9 +119,9 @@ export function transfer({ bytes, faults, seed }: TransferPlan): TransferResult 
     sentHash.update(packet.subarray(ipv4.HEADER_LEN + tcp.HEADER_LEN))
     exchange(superFromTun(packet, MSS))
   }
-  injectors[0]!.flush()
+  injector.flush()
   for (const written of b.receive()) receiver.take(written)
   while (receiver.base < segments) repeatMissing(segments)
   const { duplicates } = receiver
-  return { sent: sentHash.digest('hex'), received: receiver.hash.digest('hex'), repeated, duplicates, writes, a, b }
+  return { sent: sentHash.digest('hex'), received: receiver.hash.digest('hex'), repeated, duplicates, writes, b }
 }

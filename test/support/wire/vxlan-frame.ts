@@ -1,4 +1,4 @@
-// VXLAN frames as node A's peers send them to node B, valid by default and faulty on request.
+// VXLAN frames as node A sends them to node B, valid by default and faulty on request.
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
@@ -36,5 +36,5 @@ export function vxlanFrame(inner: Uint8Array, options: FrameOptions = {}): Uint8
 
 /** Frames of one size, the last one perhaps shorter, as one merged GRO batch. */
 export function groBatch(frames: readonly Uint8Array[]): { readonly bytes: Uint8Array; readonly segmentSize: number } {
-  return { bytes: Uint8Array.from(Buffer.concat(frames)), segmentSize: frames[0]!.length }
+  return { bytes: new Uint8Array(Buffer.concat(frames)), segmentSize: frames[0]!.length }
 }

@@ -1,6 +1,5 @@
 // Every packet that a host sends under load, verified by tshark with all of its checksum checks. One captured frame is
 // damaged on purpose, which proves that the checks are on. For the short and the long suite.
-// long suite.
 import { describe, expect, test } from 'vitest'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { AddressFamily } from '../../../src/lab/ping.ts'
@@ -35,7 +34,7 @@ export function describeWireChecksums({ frames: wanted, family }: BusyWire): voi
       const frames = await busyFrames(lab(), wanted, family)
       expect(frames.length).toBeGreaterThanOrEqual(wanted)
       const planted = frames.findIndex((frame, index) => index > wanted / 2 && frame.length > 1000)
-      frames[planted] = spoilt(frames[planted]!)
+      frames[planted] = damaged(frames[planted]!)
       const dissected = dissect(frames, [...CHECKSUMS, MALFORMED, 'vxlan.vni'])
       const values = (index: number, field: string) => dissected[index]?.get(field) ?? []
       const wrong = (index: number) =>
@@ -78,7 +77,7 @@ async function busyFrames(lab: Lab, count: number, family: AddressFamily): Promi
 }
 
 /** The frame with one bit of its last byte inverted. */
-function spoilt(frame: Uint8Array): Uint8Array {
+function damaged(frame: Uint8Array): Uint8Array {
   const copy = frame.slice()
   copy[copy.length - 1]! ^= 0x01
   return copy

@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest'
 import type { DropReason } from '../../../dataplane/drop-reason.ts'
 import { parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { type Field, type FieldNote, lengthOf } from '../../../dataplane/wire/field.ts'
+import { viewOf } from '../engine/packets.ts'
 import { bytesFrom } from './hex-bytes.ts'
 
 /**
@@ -12,17 +13,21 @@ import { bytesFrom } from './hex-bytes.ts'
  */
 type Header = Readonly<Record<string, number | bigint | Uint8Array>>
 
-/** A wire file, and the facts about it that its tests need. */
-export interface WireFormat<H> {
-  readonly fields: readonly Field[]
-  readonly headerLength: number
+/** What every wire file exports. */
+interface WireFile<H> {
+  readonly FIELDS: readonly Field[]
+  readonly HEADER_LEN: number
   readonly parse: (buf: Uint8Array, at: number, end: number) => H | DropReason
   readonly emit: (header: H, buf: Uint8Array, at: number) => void
   readonly describe: (buf: Uint8Array, at: number, end: number) => FieldNote[]
+}
+
+/** The cases with which a wire file is tested. */
+interface WireCases<H> {
   /** Headers that `parse` accepts when {@link tail} bytes follow. */
   readonly valid: fc.Arbitrary<H>
-  /** Bytes that have to follow a header for `parse` to accept it. */
-  readonly tail: (header: H) => number
+  /** Bytes that have to follow a header for `parse` to accept it; none by default. */
+  readonly tail?: (header: H) => number
   /** Headers and their bytes, written by hand from the RFC. */
   readonly golden: readonly { readonly header: H; readonly hex: string }[]
   /** For every reason that `parse` can return, bytes (hex) that cause it. */
@@ -32,7 +37,7 @@ export interface WireFormat<H> {
     readonly get: (view: DataView, at: number) => number
     readonly of: (header: H) => number
   }[]
-  readonly setters: readonly {
+  readonly setters?: readonly {
     readonly name: string
     readonly set: (view: DataView, at: number, value: number) => void
     readonly get: (view: DataView, at: number) => number
@@ -42,21 +47,22 @@ export interface WireFormat<H> {
   }[]
 }
 
+type WireFormat<H> = WireFile<H> & Required<WireCases<H>>
+
 /** Bytes before the header in every test buffer, which show an offset that was forgotten. */
 const offsets = fc.integer({ min: 0, max: 9 })
-
-const viewOf = (buf: Uint8Array) => new DataView(buf.buffer, buf.byteOffset, buf.byteLength)
 
 const optionsOf = (header: unknown) => (header as { options?: Uint8Array }).options ?? new Uint8Array()
 
 /** The header behind `at` bytes of 0xa5, followed by the bytes it needs. */
 function frameOf<H>(format: WireFormat<H>, header: H, at: number): Uint8Array {
-  const buf = new Uint8Array(at + format.headerLength + optionsOf(header).length + format.tail(header)).fill(0xa5)
+  const buf = new Uint8Array(at + format.HEADER_LEN + optionsOf(header).length + format.tail(header)).fill(0xa5)
   format.emit(header, buf, at)
   return buf
 }
 
-export function checkWireFormat<H extends object>(name: string, format: WireFormat<H>): void {
+export function checkWireFormat<H extends object>(name: string, file: WireFile<H>, cases: WireCases<NoInfer<H>>): void {
+  const format = { tail: () => 0, setters: [], ...file, ...cases }
   describe(`${name}: one header, four views`, () => {
     checkTable(format)
     checkRoundTrip(format)
@@ -76,10 +82,10 @@ export function expectTiled(fields: readonly Field[], bytes: number): void {
   expect(bit).toBe(bytes * 8)
 }
 
-function checkTable<H>({ fields, headerLength }: WireFormat<H>): void {
+function checkTable<H>({ FIELDS: fields, HEADER_LEN }: WireFormat<H>): void {
   it('has fields that tile the header without gap or overlap', () => {
-    expectTiled(fields, headerLength)
-    expect(lengthOf(fields)).toBe(headerLength)
+    expectTiled(fields, HEADER_LEN)
+    expect(lengthOf(fields)).toBe(HEADER_LEN)
     expect(new Set(fields.map((field) => field.name)).size).toBe(fields.length)
   })
 }
@@ -97,7 +103,7 @@ function checkRoundTrip<H extends object>(format: WireFormat<H>): void {
   it('emits every byte of the header and no other', () => {
     fc.assert(
       fc.property(format.valid, offsets, (header, at) => {
-        const end = at + format.headerLength + optionsOf(header).length
+        const end = at + format.HEADER_LEN + optionsOf(header).length
         const emitted = [0xa5, 0x5a].map((filling) => {
           const buf = new Uint8Array(end + 8).fill(filling)
           format.emit(header, buf, at)
@@ -124,11 +130,11 @@ function checkRoundTrip<H extends object>(format: WireFormat<H>): void {
 
 /** Valid headers with one byte changed, or truncated: cases that random bytes alone hardly reach. */
 function damaged<H>(format: WireFormat<H>): fc.Arbitrary<Uint8Array> {
-  const mutation = fc.record({ at: fc.nat(79), value: fc.nat(255), length: fc.nat(120), cut: fc.boolean() })
-  const mutated = fc.tuple(format.valid, mutation).map(([header, { at, value, length, cut }]) => {
+  const mutation = fc.record({ at: fc.nat(79), value: fc.nat(255), length: fc.nat(120), truncates: fc.boolean() })
+  const mutated = fc.tuple(format.valid, mutation).map(([header, { at, value, length, truncates }]) => {
     const buf = frameOf(format, header, 0)
     if (at < buf.length) buf[at] = value
-    return cut ? buf.subarray(0, Math.min(length, buf.length)) : buf
+    return truncates ? buf.subarray(0, Math.min(length, buf.length)) : buf
   })
   return fc.oneof(mutated, fc.uint8Array({ maxLength: 120 }))
 }
@@ -165,10 +171,9 @@ function checkDescriptions<H extends object>(format: WireFormat<H>): void {
           expect(format.describe(buf, at, at + length + 1000).map((note) => note.at)).toEqual(
             notes.map((note) => note.at),
           )
-          for (const note of notes.slice(0, format.fields.length)) {
-            expect(note.at).toBeGreaterThanOrEqual(at)
-            expect(note.problem === 'truncated').toBe(note.at + note.length > at + length)
-          }
+          const isMissing = (note: FieldNote) => note.at + note.length > at + length
+          const isWrong = (note: FieldNote) => note.at < at || (note.problem === 'truncated') !== isMissing(note)
+          expect(notes.slice(0, format.FIELDS.length).filter(isWrong)).toEqual([])
         }),
         { numRuns: 10 },
       )
@@ -191,11 +196,11 @@ function checkDescriptions<H extends object>(format: WireFormat<H>): void {
     fc.assert(
       fc.property(format.valid, (header) => {
         const buf = frameOf(format, header, 0)
-        expect(buf.length).toBeGreaterThanOrEqual(format.headerLength)
+        expect(buf.length).toBeGreaterThanOrEqual(format.HEADER_LEN)
         const notes = format.describe(buf, 0, buf.length)
         expect(notes.filter((note) => note.problem !== undefined)).toEqual([])
         expect(compareNotes(notes, header as unknown as Header)).toBeGreaterThanOrEqual(
-          Math.min(3, format.fields.length),
+          Math.min(3, format.FIELDS.length),
         )
       }),
     )

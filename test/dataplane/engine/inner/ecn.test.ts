@@ -1,7 +1,8 @@
 // Congestion bits outbound; inbound they are tested in inbound.test.ts.
 import { describe, expect, it } from 'vitest'
 import { encapsulateEcn } from '../../../../dataplane/engine/inner/ecn.ts'
-import { countingBytes, fromTun, IPV6, superFromTun, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
+import { packetsIn } from '../../../support/engine/engine-pair.ts'
+import { countingBytes, IPV6, superFromTun, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
 import { tappedPair } from '../../../support/engine/underlay-tap.ts'
 
 const EXPECTED = [0, 1, 2, 2]
@@ -13,20 +14,20 @@ describe('the outer TOS', () => {
 
   it.each([0, 1, 2, 3])('is set on what is sent: inner %i', (ecn) => {
     const { a, tap } = tappedPair()
-    a.sendFromTun(fromTun(udpPacket({ tos: 0xb8 | ecn })))
+    a.send(udpPacket({ tos: 0xb8 | ecn }))
     a.sendFromTun(superFromTun(tcpPacket({ tos: 0xb8 | ecn, payload: countingBytes(300), checksum: 'partial' }), 100))
     const over = { ...IPV6, tos: 0xb8 | ecn }
-    a.sendFromTun(fromTun(udpPacket(over)))
+    a.send(udpPacket(over))
     a.sendFromTun(superFromTun(tcpPacket({ ...over, payload: countingBytes(300), checksum: 'partial' }), 100))
     expect(tap.messages.map(({ tos }) => tos)).toEqual(Array(4).fill(EXPECTED[ecn]))
   })
 
   it('leaves the inner bits unchanged from node to node', () => {
+    const { a, b } = tappedPair()
     for (let tos = 0; tos < 256; tos++) {
-      const { a, b } = tappedPair()
       const packets = [udpPacket({ tos }), udpPacket({ ...IPV6, tos })]
-      a.sendFromTun(...packets.map((packet) => fromTun(packet)))
-      expect(b.receive().map(({ packet }) => packet)).toEqual(packets)
+      a.send(...packets)
+      expect(packetsIn(b.receive())).toEqual(packets)
     }
   })
 })

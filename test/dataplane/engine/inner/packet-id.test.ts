@@ -3,26 +3,22 @@ import { describe, expect, it } from 'vitest'
 import { packetId } from '../../../../dataplane/engine/inner/packet-id.ts'
 import type { Step } from '../../../../dataplane/step.ts'
 import * as ipv4 from '../../../../dataplane/wire/ipv4.ts'
-import { DESTINATION_OPTIONS, FRAGMENT } from '../../../../dataplane/wire/ipv6-extension.ts'
 import { enginePair, type MemoryNode, NODE_A, recordSteps } from '../../../support/engine/engine-pair.ts'
 import {
   countingBytes,
-  type Extension,
-  fromTun,
+  fragmentHeader,
   IPV6,
   icmpEcho,
   ip,
   ipPacket,
   ipv4Packet,
+  PADDING_HEADER,
   superFromTun,
   tcpPacket,
   udpPacket,
   viewOf,
 } from '../../../support/engine/packets.ts'
 import { vxlanFrame } from '../../../support/wire/vxlan-frame.ts'
-
-const padding: Extension = [DESTINATION_OPTIONS, Uint8Array.from([1, 4, 0, 0, 0, 0])]
-const fragment = (identification: number): Extension => [FRAGMENT, Uint8Array.from([0, 1, 0, 0, 0, identification])]
 
 const idOf = (packet: Uint8Array): number => packetId(viewOf(packet), 0, packet.length)
 
@@ -46,12 +42,12 @@ describe('an id', () => {
     ['ping over IPv6', icmpEcho(IPV6)],
     ['TCP over IPv6', tcpPacket({ ...IPV6, payload: countingBytes(50) })],
     ['UDP over IPv6', udpPacket({ ...IPV6, payload: countingBytes(50) })],
-    ['with extension headers', udpPacket({ ...IPV6, extensions: [padding] })],
-    ['a fragment of IPv6', udpPacket({ ...IPV6, extensions: [fragment(7)] })],
+    ['with extension headers', udpPacket({ ...IPV6, extensions: [PADDING_HEADER] })],
+    ['a fragment of IPv6', udpPacket({ ...IPV6, extensions: [fragmentHeader(0, 1, 7)] })],
     ['a bare IPv6 header', ipPacket(59, new Uint8Array(0), IPV6)],
   ])('is the same on both nodes: %s', (_, packet) => {
     const { a, b } = enginePair()
-    const [sent] = idsOf(a, 'tun-read', () => a.sendFromTun(fromTun(packet)))
+    const [sent] = idsOf(a, 'tun-read', () => a.send(packet))
     const received = idsOf(b, 'decap', () => b.receive())
     expect(received).toEqual([sent])
     expect(sent).toBe(idOf(packet))
@@ -63,7 +59,7 @@ describe('an id', () => {
     ['UDP with segments too small to be distinguished by their payload', udpPacket({ payload: countingBytes(6) })],
     ['TCP over IPv6', tcpPacket({ ...IPV6, payload: countingBytes(1000), checksum: 'partial' })],
     ['UDP over IPv6', udpPacket({ ...IPV6, payload: countingBytes(1000), checksum: 'partial' })],
-    ['with extension headers', tcpPacket({ ...IPV6, extensions: [padding], payload: countingBytes(1000) })],
+    ['with extension headers', tcpPacket({ ...IPV6, extensions: [PADDING_HEADER], payload: countingBytes(1000) })],
   ])('of each segment of a super-packet is the same on both nodes: %s', (_, packet) => {
     const { a, b } = enginePair()
     const gsoSize = packet.length > 300 ? 300 : 2
@@ -90,7 +86,7 @@ describe('an id', () => {
     expect(new Set(ids).size).toBe(1)
     for (const packet of [tcpPacket(IPV6), tcpPacket()]) {
       const { a, b } = enginePair({ encapsulation: 'udp' })
-      const sent = idsOf(a, 'tun-read', () => a.sendFromTun(fromTun(packet)))
+      const sent = idsOf(a, 'tun-read', () => a.send(packet))
       expect(idsOf(b, 'decap', () => b.receive())).toEqual(sent)
     }
   })
@@ -126,8 +122,8 @@ describe('an id', () => {
       udpPacket({ ...IPV6, destinationPort: 5001 }),
       udpPacket({ ...IPV6, payload: countingBytes(8) }),
       udpPacket({ ...IPV6, payload: countingBytes(8, 1) }),
-      udpPacket({ ...IPV6, extensions: [fragment(7)] }),
-      udpPacket({ ...IPV6, extensions: [fragment(8)] }),
+      udpPacket({ ...IPV6, extensions: [fragmentHeader(0, 1, 7)] }),
+      udpPacket({ ...IPV6, extensions: [fragmentHeader(0, 1, 8)] }),
       tcpPacket({ ...IPV6, sequence: 2 }),
     ]
     expect(new Set(variants.map(idOf)).size).toBe(variants.length)

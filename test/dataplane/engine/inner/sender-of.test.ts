@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { InnerPacket } from '../../../../dataplane/engine/inner/inner-packet.ts'
 import { senderOf } from '../../../../dataplane/engine/inner/sender-of.ts'
-import { enginePair } from '../../../support/engine/engine-pair.ts'
+import { enginePair, packetsIn } from '../../../support/engine/engine-pair.ts'
 import {
   countingBytes,
   fromTun,
@@ -25,7 +25,7 @@ function senderFor(bytes: Uint8Array, senders = POOL): number {
   return senderOf(viewOf(bytes), packet, senders)
 }
 
-/** A node with that many source ports, and what its socket was given: sender, frames and kinds of each message. */
+/** Node A with a pool of source ports, and the port index and the number of frames of each message that it sends. */
 function sending() {
   const sent: { readonly sender: number; readonly packets: number }[] = []
   const pair = enginePair({
@@ -81,7 +81,7 @@ describe('messages', () => {
   it('of a super-packet leave from the same port as the small packets of its flow', () => {
     const { a, sent } = sending()
     a.sendFromTun(superFromTun(tcpPacket({ payload: countingBytes(60_000), checksum: 'partial' }), 500))
-    a.sendFromTun(fromTun(tcpPacket({ payload: countingBytes(10) })))
+    a.send(tcpPacket({ payload: countingBytes(10) }))
     expect(sent.length).toBeGreaterThan(2)
     expect(new Set(sent.map(({ sender }) => sender)).size).toBe(1)
   })
@@ -89,13 +89,13 @@ describe('messages', () => {
   it('hold frames of one port, in order, and never frames of two', () => {
     const { a, b, sent } = sending()
     const flows = Array.from({ length: 40 }, (_, n) => udpPacket({ sourcePort: 7000 + n, payload: countingBytes(64) }))
-    a.sendFromTun(...flows.map((packet) => fromTun(packet)))
+    a.send(...flows)
     const bySender = [...new Set(flows.map((packet) => senderFor(packet)))].map((sender) =>
       flows.filter((packet) => senderFor(packet) === sender),
     )
     expect(sent.map(({ packets }) => packets)).toEqual(bySender.map((packets) => packets.length))
     expect(sent.map(({ sender }) => sender)).toEqual(bySender.map(([packet]) => senderFor(packet!)))
-    expect(b.receive().map(({ packet }) => packet)).toEqual(bySender.flat())
+    expect(packetsIn(b.receive())).toEqual(bySender.flat())
   })
 
   it('of a flow are filled as with one port', () => {

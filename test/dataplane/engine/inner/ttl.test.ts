@@ -11,12 +11,12 @@ const memory = new PacketMemory(1 << 16)
 const at = memory.reserve(2048)
 
 /** The packet after one hop, and whether it may be forwarded. */
-function afterHop(packet: Uint8Array): { readonly goesOn: boolean; readonly packet: Uint8Array } {
+function afterHop(packet: Uint8Array): { readonly forwarded: boolean; readonly packet: Uint8Array } {
   memory.bytes.set(packet, at)
   const inner = new InnerPacket()
   expect(inner.read(memory.view, at, packet.length)).toBeNull()
-  const goesOn = decrementTtl(memory, inner)
-  return { goesOn, packet: memory.bytes.slice(at, at + packet.length) }
+  const forwarded = decrementTtl(memory, inner)
+  return { forwarded, packet: memory.bytes.slice(at, at + packet.length) }
 }
 
 describe('a hop', () => {
@@ -30,8 +30,8 @@ describe('a hop', () => {
   it('decrements the TTL, and the checksum equals a full computation', () => {
     fc.assert(
       fc.property(options, (given) => {
-        const { goesOn, packet } = afterHop(udpPacket(given))
-        expect(goesOn).toBe(true)
+        const { forwarded, packet } = afterHop(udpPacket(given))
+        expect(forwarded).toBe(true)
         expect(packet).toEqual(udpPacket({ ...given, ttl: given.ttl - 1 }))
       }),
     )
@@ -55,7 +55,7 @@ describe('a hop', () => {
   it('decrements the hop limit and changes nothing else', () => {
     for (let ttl = 2; ttl < 256; ttl++) {
       expect(afterHop(udpPacket({ ...IPV6, ttl }))).toEqual({
-        goesOn: true,
+        forwarded: true,
         packet: udpPacket({ ...IPV6, ttl: ttl - 1 }),
       })
     }
@@ -63,7 +63,7 @@ describe('a hop', () => {
 
   it.each([0, 1])('is refused at %i: the packet stays unchanged', (ttl) => {
     for (const packet of [udpPacket({ ttl }), udpPacket({ ...IPV6, ttl })]) {
-      expect(afterHop(packet)).toEqual({ goesOn: false, packet })
+      expect(afterHop(packet)).toEqual({ forwarded: false, packet })
     }
   })
 })

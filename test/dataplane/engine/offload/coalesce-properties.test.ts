@@ -3,119 +3,78 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import * as ipv4 from '../../../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../../../dataplane/wire/ipv6.ts'
-import { DESTINATION_OPTIONS, FRAGMENT } from '../../../../dataplane/wire/ipv6-extension.ts'
+import { FRAGMENT } from '../../../../dataplane/wire/ipv6-extension.ts'
 import * as ipv6Fragment from '../../../../dataplane/wire/ipv6-fragment.ts'
 import * as tcp from '../../../../dataplane/wire/tcp.ts'
 import { type Arrival, receivePackets } from '../../../support/engine/arrival.ts'
-import {
-  type ChecksumState,
-  countingBytes,
-  IPV6,
-  type IpOptions,
-  icmpEcho,
-  tcpPacket,
-  udpPacket,
-  viewOf,
-} from '../../../support/engine/packets.ts'
+import { packetsIn } from '../../../support/engine/engine-pair.ts'
+import { type Family, V4, V6 } from '../../../support/engine/families.ts'
+import { type ChecksumState, countingBytes, transportOf, viewOf } from '../../../support/engine/packets.ts'
 import { resplit, withChecksums } from '../../../support/engine/resplit.ts'
-import { transportOf } from '../../../support/engine/transport-of.ts'
+
+/** How a packet may differ from a plain packet of its flow. */
+const variationsOf = ({ withOptions, fragment }: Family) => ({
+  none: {},
+  push: { flags: tcp.FLAG_ACK | tcp.FLAG_PSH },
+  fin: { flags: tcp.FLAG_ACK | tcp.FLAG_FIN },
+  syn: { flags: tcp.FLAG_ACK | tcp.FLAG_SYN },
+  cwr: { flags: tcp.FLAG_ACK | tcp.FLAG_CWR },
+  ece: { flags: tcp.FLAG_ACK | tcp.FLAG_ECE },
+  gap: {}, // `build` skips sequence numbers.
+  ttl: { ttl: 9 },
+  tos: { tos: 0x10 },
+  window: { window: 77 },
+  options: { tcpOptions: countingBytes(12) },
+  'ip-options': withOptions,
+  'df-or-flow-label': { fragmentWord: 0, flowLabel: 9 },
+  fragment: fragment(0, 1),
+  'later-fragment': fragment(160, 0),
+})
+type Variation = keyof ReturnType<typeof variationsOf>
+const VARIATIONS = Object.keys(variationsOf(V4)) as Variation[]
 
 /** The next packet of a flow, and how it differs from a plain one. */
-interface Event {
+interface PacketPlan {
   readonly version: 4 | 6
   readonly flow: number
   readonly kind: 'tcp' | 'udp' | 'icmp'
   readonly size: number
-  readonly twist: Twist
+  readonly variation: Variation
   readonly checksum: ChecksumState
 }
 
-const TWISTS = [
-  'none',
-  'none',
-  'none',
-  'none',
-  'none',
-  'push',
-  'fin',
-  'syn',
-  'cwr',
-  'ece',
-  'gap',
-  'ttl',
-  'tos',
-  'window',
-  'options',
-  'ip-options',
-  'no-df',
-  'fragment',
-  'later-fragment',
-] as const
-type Twist = (typeof TWISTS)[number]
-
-const FLAGS: Partial<Record<Twist, number>> = {
-  push: tcp.FLAG_PSH,
-  fin: tcp.FLAG_FIN,
-  syn: tcp.FLAG_SYN,
-  cwr: tcp.FLAG_CWR,
-  ece: tcp.FLAG_ECE,
-}
-
-const event: fc.Arbitrary<Event> = fc.record({
+const plan: fc.Arbitrary<PacketPlan> = fc.record({
   version: fc.constantFrom(4, 6),
   flow: fc.nat(2),
   kind: fc.constantFrom('tcp', 'tcp', 'udp', 'udp', 'icmp'),
   size: fc.constantFrom(0, 1, 99, 100, 100, 100, 100, 100, 101),
-  twist: fc.constantFrom(...TWISTS),
+  variation: fc.constantFrom<Variation[]>('none', 'none', 'none', 'none', ...VARIATIONS),
   checksum: fc.constantFrom<ChecksumState[]>('good', 'good', 'good', 'good', 'good', 'bad', 'unused', 'partial'),
 })
-
-function ipOptionsOf(version: 4 | 6, twist: Twist): IpOptions {
-  if (version === 6) return { ...IPV6, ...ipv6OptionsOf(twist) }
-  if (twist === 'ttl') return { ttl: 9 }
-  if (twist === 'tos') return { tos: 0x10 }
-  if (twist === 'ip-options') return { options: Uint8Array.from([1, 1, 1, 0]) }
-  if (twist === 'no-df') return { fragmentWord: 0 }
-  if (twist === 'fragment') return { fragmentWord: ipv4.MORE_FRAGMENTS }
-  return twist === 'later-fragment' ? { fragmentWord: 20 } : {}
-}
-
-/** The same changes for IPv6; in place of DF, the flow label. */
-function ipv6OptionsOf(twist: Twist): IpOptions {
-  const fragment = (word: number): IpOptions => ({ extensions: [[FRAGMENT, Uint8Array.from([0, word, 0, 0, 0, 7])]] })
-  if (twist === 'ttl') return { ttl: 9 }
-  if (twist === 'tos') return { tos: 0x10 }
-  if (twist === 'ip-options') return { extensions: [[DESTINATION_OPTIONS, Uint8Array.from([1, 4, 0, 0, 0, 0])]] }
-  if (twist === 'no-df') return { flowLabel: 9 }
-  if (twist === 'fragment') return fragment(1)
-  return twist === 'later-fragment' ? fragment(8) : {}
-}
 
 /**
  * Packets of a batch. Identification and sequence count up by flow, so that segmenting a coalesced packet gives
  * the same packets.
  */
-function build(events: readonly Event[]): Uint8Array[] {
+function build(plans: readonly PacketPlan[]): Uint8Array[] {
   const sequencesOf = { 4: [2 ** 32 - 250, 1000, 1000], 6: [2 ** 32 - 250, 1000, 1000] }
   const identifications = { tcp: [0xfffe, 5, 5], udp: [0xfffe, 5, 5], icmp: [5, 5, 5] }
-  return events.map(({ version, flow, kind, size, twist, checksum }) => {
+  return plans.map(({ version, flow, kind, size, variation, checksum }) => {
     const sequences = sequencesOf[version]
     const identification = identifications[kind][flow]!
     // IPv4 identifications must be consecutive; IPv6 has none.
     if (version === 4) identifications[kind][flow] = (identification + 1) & 0xffff
     const payload = countingBytes(size, flow * 31 + identification)
-    const base = { ...ipOptionsOf(version, twist), identification, payload }
-    if (kind === 'icmp') return icmpEcho(base)
-    if (kind === 'udp') return udpPacket({ ...base, sourcePort: 1000 + flow, checksum })
-    const sequence = sequences[flow]! + (twist === 'gap' ? 3 : 0)
+    const family = version === 4 ? V4 : V6
+    const base = { ...variationsOf(family)[variation], identification, payload }
+    if (kind === 'icmp') return family.icmpEcho(base)
+    if (kind === 'udp') return family.udpPacket({ ...base, sourcePort: 1000 + flow, checksum })
+    const sequence = sequences[flow]! + (variation === 'gap' ? 3 : 0)
     sequences[flow] = (sequence + size) >>> 0
-    return tcpPacket({
+    return family.tcpPacket({
       ...base,
       sourcePort: 1000 + flow,
       sequence: sequence >>> 0,
-      flags: tcp.FLAG_ACK | (FLAGS[twist] ?? 0),
-      window: twist === 'window' ? 77 : 500,
-      tcpOptions: twist === 'options' ? countingBytes(12) : new Uint8Array(0),
       checksum: checksum === 'unused' ? 'good' : checksum,
     })
   })
@@ -142,8 +101,8 @@ function byFlow(packets: readonly Uint8Array[]): Record<string, string[]> {
 }
 
 /** A partial checksum is compared as complete: the reader of the TUN completes it. Fragments are left as they are. */
-function asRead({ checksum, twist, kind }: Event, packet: Uint8Array): Uint8Array {
-  if (twist === 'fragment' || twist === 'later-fragment' || kind === 'icmp') return packet
+function asRead({ checksum, variation, kind }: PacketPlan, packet: Uint8Array): Uint8Array {
+  if (variation === 'fragment' || variation === 'later-fragment' || kind === 'icmp') return packet
   return checksum === 'partial' ? withChecksums(packet) : packet
 }
 
@@ -161,12 +120,10 @@ function checkWrites({ written }: Arrival, expected: readonly Uint8Array[]): voi
 describe('any batch', () => {
   it('is written as it arrived: byte for byte, and in order within each flow', () => {
     fc.assert(
-      fc.property(fc.array(event, { maxLength: 16 }), (events) => {
-        const packets = build(events)
-        checkWrites(
-          receivePackets(packets),
-          packets.map((packet, index) => asRead(events[index]!, packet)),
-        )
+      fc.property(fc.array(plan, { maxLength: 16 }), (plans) => {
+        const packets = build(plans)
+        const expected = packets.map((packet, index) => asRead(plans[index]!, packet))
+        checkWrites(receivePackets(packets), expected)
       }),
       { numRuns: 300 },
     )
@@ -174,10 +131,10 @@ describe('any batch', () => {
 
   it('with merging of UDP off has no coalesced datagrams', () => {
     fc.assert(
-      fc.property(fc.array(event, { maxLength: 16 }), (events) => {
-        const packets = build(events.map((one) => ({ ...one, kind: 'udp', checksum: 'good' })))
+      fc.property(fc.array(plan, { maxLength: 16 }), (plans) => {
+        const packets = build(plans.map((one) => ({ ...one, kind: 'udp', checksum: 'good' })))
         const { written } = receivePackets(packets, { settings: { mergeUdp: false } })
-        expect(written.map(({ packet }) => packet)).toEqual(packets)
+        expect(packetsIn(written)).toEqual(packets)
         for (const { vnet } of written) expect(vnet).toEqual(plainHeader)
       }),
       { numRuns: 50 },
@@ -185,10 +142,10 @@ describe('any batch', () => {
   })
 
   it('is coalesced: plain segments of three interleaved flows are written in three calls', () => {
-    const events = Array.from({ length: 15 }, (_, n): Event => {
-      return { version: 4, flow: n % 3, kind: 'tcp', size: 100, twist: 'none', checksum: 'good' }
+    const plans = Array.from({ length: 15 }, (_, n): PacketPlan => {
+      return { version: 4, flow: n % 3, kind: 'tcp', size: 100, variation: 'none', checksum: 'good' }
     })
-    const packets = build(events)
+    const packets = build(plans)
     const arrival = receivePackets(packets)
     expect(arrival.written).toHaveLength(3)
     checkWrites(arrival, packets)

@@ -4,34 +4,15 @@ import { describe, expect, test } from 'vitest'
 import { EINVAL, EIO } from '../../../../dataplane/driver/errno.ts'
 import * as tcp from '../../../../dataplane/wire/tcp.ts'
 import * as virtioNet from '../../../../dataplane/wire/virtio-net.ts'
-import { type Arrival, receivePackets } from '../../../support/engine/arrival.ts'
-import { NODE_A, type Written } from '../../../support/engine/engine-pair.ts'
-import {
-  countingBytes,
-  IPV6,
-  ip,
-  type TcpOptions,
-  tcpPacket,
-  type UdpOptions,
-  udpPacket,
-} from '../../../support/engine/packets.ts'
+import { receiveMore, receivePackets } from '../../../support/engine/arrival.ts'
+import { packetsIn, type Written } from '../../../support/engine/engine-pair.ts'
+import { V4 } from '../../../support/engine/families.ts'
+import { countingBytes, IPV6 } from '../../../support/engine/packets.ts'
 import { resplit } from '../../../support/engine/resplit.ts'
-import { vxlanFrame } from '../../../support/wire/vxlan-frame.ts'
 
-const SIZE = 100
-const segment = (n: number, options: TcpOptions = {}): Uint8Array =>
-  tcpPacket({
-    sequence: 1000 + n * SIZE,
-    identification: 50 + n,
-    payload: countingBytes(SIZE, n),
-    ...options,
-  })
-const datagram = (n: number, options: UdpOptions = {}): Uint8Array =>
-  udpPacket({ payload: countingBytes(SIZE, n), identification: 50 + n, ...options })
-
+const { segment, datagram } = V4
 const isGso = ({ vnet }: Written): boolean => vnet.gsoType !== virtioNet.GSO_NONE
 const refuseGso = (written: Written): number => (isGso(written) ? EINVAL : 0)
-const packetsOf = (written: readonly Written[]) => written.map(({ packet }) => packet)
 
 const { FLAG_ACK, FLAG_PSH } = tcp
 const TCP = [0, 1, 2, 3].map((n) => segment(n, { flags: n === 3 ? FLAG_ACK | FLAG_PSH : FLAG_ACK }))
@@ -49,7 +30,7 @@ describe('packets whose coalescing is refused with EINVAL', () => {
     ['UDP with a short tail', [datagram(0), datagram(1, { payload: countingBytes(7) })]],
   ])('are written singly, byte for byte as they arrived: %s', (_, packets) => {
     const { written, b } = receivePackets(packets, { refuseWrite: refuseGso })
-    expect(packetsOf(written)).toEqual(packets)
+    expect(packetsIn(written)).toEqual(packets)
     expect(written.every(({ vnet }) => vnet.flags === 0)).toBe(true)
     expect(b.counters.get('inbound.packets.passed')).toBe(packets.length)
     expect(b.counters.get('inbound.super-packets.refused')).toBe(1)
@@ -59,7 +40,7 @@ describe('packets whose coalescing is refused with EINVAL', () => {
   test('keep the partial checksum of those that had one', () => {
     const packets = [segment(0, { checksum: 'partial' }), segment(1), segment(2, { checksum: 'partial' })]
     const { written } = receivePackets(packets, { refuseWrite: refuseGso })
-    expect(packetsOf(written)).toEqual(packets)
+    expect(packetsIn(written)).toEqual(packets)
     expect(written.map(({ vnet }) => vnet.flags)).toEqual([1, 0, 1])
     expect(written.flatMap(resplit)).toEqual([0, 1, 2].map((n) => segment(n)))
   })
@@ -68,7 +49,7 @@ describe('packets whose coalescing is refused with EINVAL', () => {
     const other = segment(9, { sourcePort: 777 })
     const packets = [TCP[0]!, other, TCP[1]!]
     const { written } = receivePackets(packets, { refuseWrite: refuseGso })
-    expect(packetsOf(written)).toEqual([TCP[0], TCP[1], other])
+    expect(packetsIn(written)).toEqual([TCP[0], TCP[1], other])
   })
 
   test('are dropped singly where even that is refused', () => {
@@ -85,35 +66,27 @@ test('coalesced packets that fail for another reason are dropped together', () =
   expect(b.counters.dropped('inbound', 'tun-down').packets).toBe(UDP.length)
 })
 
-/** Delivers the same packets again to a node. Returns what it writes. */
-function again({ b }: Arrival, packets: readonly Uint8Array[]): Written[] {
-  for (const packet of packets) b.socket.deliver(vxlanFrame(packet), ip(NODE_A.underlay))
-  const written = b.receive()
-  expect(b.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
-  return written
-}
-
 describe('a kind of coalesced packets that is refused three times', () => {
   test.each([
     ['TCP', TCP, 'downgrade.tun-gso-tcp4'],
     ['TCPv6', [0, 1].map((n) => segment(n, IPV6)), 'downgrade.tun-gso-tcp6'],
     ['UDP', UDP, 'downgrade.tun-gso-udp'],
   ] as const)('is given up, and counted once: %s', (_, packets, downgrade) => {
-    const node = receivePackets(packets, { refuseWrite: refuseGso })
-    again(node, packets)
-    expect(node.b.counters.get(downgrade)).toBe(0)
-    again(node, packets)
-    expect(node.b.counters.get(downgrade)).toBe(1)
-    for (let round = 0; round < 4; round++) expect(packetsOf(again(node, packets))).toEqual(packets)
-    expect(node.b.counters.get('inbound.super-packets.refused')).toBe(3)
-    expect(node.b.counters.get(downgrade)).toBe(1)
+    const { b } = receivePackets(packets, { refuseWrite: refuseGso })
+    receiveMore(b, packets)
+    expect(b.counters.get(downgrade)).toBe(0)
+    receiveMore(b, packets)
+    expect(b.counters.get(downgrade)).toBe(1)
+    for (let round = 0; round < 4; round++) expect(packetsIn(receiveMore(b, packets))).toEqual(packets)
+    expect(b.counters.get('inbound.super-packets.refused')).toBe(3)
+    expect(b.counters.get(downgrade)).toBe(1)
   })
 
   test('leaves the other kinds alone', () => {
     const refuseUdp = ({ vnet }: Written): number => (vnet.gsoType === virtioNet.GSO_UDP_L4 ? EINVAL : 0)
-    const node = receivePackets(UDP, { refuseWrite: refuseUdp })
-    for (let round = 0; round < 4; round++) again(node, UDP)
-    const written = again(node, TCP)
+    const { b } = receivePackets(UDP, { refuseWrite: refuseUdp })
+    for (let round = 0; round < 4; round++) receiveMore(b, UDP)
+    const written = receiveMore(b, TCP)
     expect(written).toHaveLength(1)
     expect(written.flatMap(resplit)).toEqual(TCP)
   })
@@ -124,13 +97,13 @@ describe('a kernel that refuses a short last segment (Linux 6.6.44, 6.10.3)', ()
     vnet.gsoType !== virtioNet.GSO_NONE && (packet.length - vnet.headerLength) % vnet.gsoSize !== 0 ? EINVAL : 0
 
   test('gets coalesced packets without one from the third time on', () => {
-    const node = receivePackets(SHORT_TAIL, { refuseWrite: refuseShortTail })
-    again(node, SHORT_TAIL)
-    again(node, SHORT_TAIL)
-    expect(node.b.counters.get('downgrade.tun-short-tail')).toBe(1)
-    const written = again(node, SHORT_TAIL)
+    const { b } = receivePackets(SHORT_TAIL, { refuseWrite: refuseShortTail })
+    receiveMore(b, SHORT_TAIL)
+    receiveMore(b, SHORT_TAIL)
+    expect(b.counters.get('downgrade.tun-short-tail')).toBe(1)
+    const written = receiveMore(b, SHORT_TAIL)
     expect(written.map(isGso)).toEqual([true, false])
     expect(written.flatMap(resplit)).toEqual(SHORT_TAIL)
-    expect(node.b.counters.get('downgrade.tun-gso-tcp4')).toBe(0)
+    expect(b.counters.get('downgrade.tun-gso-tcp4')).toBe(0)
   })
 })

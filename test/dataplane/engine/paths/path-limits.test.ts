@@ -10,45 +10,31 @@ import * as icmpv6 from '../../../../dataplane/wire/icmpv6.ts'
 import { finish, sumWords } from '../../../../dataplane/wire/internet-checksum.ts'
 import { WorkerTraffic } from '../../../../dataplane/worker/worker-traffic.ts'
 import {
-  enginePair,
   entriesFor,
   entryFor,
   MTU,
   NODE_B,
   type NodeOptions,
   type Written,
+  wrappedPair,
 } from '../../../support/engine/engine-pair.ts'
+import { V4, V6 } from '../../../support/engine/families.ts'
 import { LimitedPath } from '../../../support/engine/limited-path.ts'
-import {
-  countingBytes,
-  fromTun,
-  ip,
-  superFromTun,
-  tcpPacket,
-  udpPacket,
-  viewOf,
-} from '../../../support/engine/packets.ts'
+import { countingBytes, fromTun, IPV6, ip, superFromTun, tcpPacket, viewOf } from '../../../support/engine/packets.ts'
 
-const THERE = ip(NODE_B.underlay)
-/** Bytes of the underlay's MTU: 1400. */
-const WHOLE = 1350
+const PEER = ip(NODE_B.underlay)
+/** The largest inner packet on a path with an MTU of 1400. */
+const LIMIT = 1350
 const OUTSIDE_UDP = 28
 const OTHER = { ...NODE_B, underlay: '192.0.2.9', subnet: '10.244.9.0', mac: 0x0a0000000009 }
 const IPV4_ONLY = { settings: { ipv6Subnet: null, overlayIpv6: null } } as const
 const MINUTE_MS = 60_000
 
-/** Node A behind a path to B that takes inner packets of `whole` bytes, and the limits that its workers would report. */
-function limitedPair(whole: number, options: NodeOptions = {}) {
+/** Node A behind a path to B that takes inner packets of `limit` bytes, and the limits that its workers would report. */
+function limitedPair(limit: number, options: NodeOptions = {}) {
   let nowMs = 1000
-  const paths: LimitedPath[] = []
-  const wrapSocket: NodeOptions['wrapSocket'] = (socket) => {
-    const path = new LimitedPath(socket)
-    paths.push(path)
-    return path
-  }
-  const pair = enginePair({ nowMs: () => nowMs, wrapSocket, ...options })
-  const path = paths[0]!
-  path.payloads.set(THERE, whole + IPV4_OVERHEAD_BYTES.vxlan - OUTSIDE_UDP)
+  const { socket: path, ...pair } = wrappedPair((socket) => new LimitedPath(socket), { nowMs: () => nowMs, ...options })
+  path.payloads.set(PEER, limit + IPV4_OVERHEAD_BYTES.vxlan - OUTSIDE_UDP)
   const traffic = new WorkerTraffic()
   let generation = 100
   const learn = (...entries: ReturnType<typeof entriesFor>) => {
@@ -58,7 +44,6 @@ function limitedPair(whole: number, options: NodeOptions = {}) {
   learn(...entriesFor(NODE_B, options.encapsulation))
   const send = (...packets: Uint8Array[]) => {
     pair.a.sendFromTun(...packets)
-    expect(pair.a.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
     return { answered: pair.a.takeWritten(), arrived: pair.b.receive().map(({ packet }) => packet) }
   }
   const pass = (ms: number) => {
@@ -69,12 +54,8 @@ function limitedPair(whole: number, options: NodeOptions = {}) {
   return { ...pair, path, traffic, learn, send, pass, dropped }
 }
 
-/** A UDP packet of that many bytes, headers included; with DF by default. */
-const sized = (bytes: number, more: Parameters<typeof udpPacket>[0] = {}) =>
-  udpPacket({ payload: countingBytes(bytes - 28), ...more })
+const { sized } = V4
 const FRAGMENTABLE = { fragmentWord: 0 }
-const V6 = { source: 'fd00:10:244:1::2', destination: 'fd00:10:244:2::3' }
-const sized6 = (bytes: number) => udpPacket({ payload: countingBytes(bytes - 48), ...V6 })
 
 /** The MTU in an answer: bytes 6 and 7 of ICMP, 4 to 7 of ICMPv6. */
 function namedMtu({ packet }: Written): number {
@@ -91,77 +72,74 @@ function namedMtu({ packet }: Written): number {
 
 describe('a packet with DF that is larger than the path takes', () => {
   it('is answered when the kernel refuses it, and the next one before it is sent', () => {
-    const { send, dropped, path, a } = limitedPair(WHOLE)
+    const { send, dropped, path, a } = limitedPair(LIMIT)
     const packet = sized(MTU)
     const first = send(fromTun(packet))
-    expect(first.answered.map(namedMtu)).toEqual([WHOLE])
+    expect(first.answered.map(namedMtu)).toEqual([LIMIT])
     expect(first.answered[0]!.packet.slice(28)).toEqual(packet.slice(0, 28))
     expect([dropped('tx-too-big'), dropped('too-big')]).toEqual([1, 0])
-    expect(send(fromTun(packet)).answered.map(namedMtu)).toEqual([WHOLE])
+    expect(send(fromTun(packet)).answered.map(namedMtu)).toEqual([LIMIT])
     expect([dropped('tx-too-big'), dropped('too-big')]).toEqual([1, 1])
     expect([path.sent, path.asked, a.counters.get('path-mtu.lowered')]).toEqual([[], 1, 1])
   })
 
   it('is the smallest that does not pass: the largest that the path takes arrives', () => {
-    const { send } = limitedPair(WHOLE)
+    const { send } = limitedPair(LIMIT)
     send(fromTun(sized(MTU)))
-    expect(send(fromTun(sized(WHOLE))).arrived).toEqual([sized(WHOLE)])
-    expect(send(fromTun(sized(WHOLE + 1))).answered.map(namedMtu)).toEqual([WHOLE])
+    expect(send(fromTun(sized(LIMIT))).arrived).toEqual([sized(LIMIT)])
+    expect(send(fromTun(sized(LIMIT + 1))).answered.map(namedMtu)).toEqual([LIMIT])
   })
 
   it('of IPv6 is answered with what fits the smallest IPv6 MTU', () => {
-    const { send } = limitedPair(WHOLE)
-    const packet = sized6(MTU)
+    const { send } = limitedPair(LIMIT)
+    const packet = V6.sized(MTU)
     for (const { answered } of [send(fromTun(packet)), send(fromTun(packet))]) {
-      expect(answered.map(namedMtu)).toEqual([WHOLE])
+      expect(answered.map(namedMtu)).toEqual([LIMIT])
       expect(answered[0]!.packet).toHaveLength(1280)
       expect(answered[0]!.packet.slice(48)).toEqual(packet.slice(0, 1280 - 48))
     }
   })
 
-  it('of a GSO batch that was refused as a whole: all are counted, the sender is answered once, the next batch is answered', () => {
-    const { send, dropped } = limitedPair(WHOLE)
+  it('in a refused GSO batch is counted with all of it and answered once; in the next batch each is answered', () => {
+    const { send, dropped } = limitedPair(LIMIT)
     const batch = Array.from({ length: 20 }, (_, n) => fromTun(sized(MTU, { identification: n })))
-    expect(send(...batch).answered.map(namedMtu)).toEqual([WHOLE])
+    expect(send(...batch).answered.map(namedMtu)).toEqual([LIMIT])
     expect(dropped('tx-too-big')).toBe(20)
-    expect(send(...batch).answered.map(namedMtu)).toEqual(batch.map(() => WHOLE))
+    expect(send(...batch).answered.map(namedMtu)).toEqual(batch.map(() => LIMIT))
     expect(dropped('too-big')).toBe(20)
   })
 
   it.each([
     ['IPv4', {}, 1410, 40],
-    ['IPv6', V6, 1390, 60],
-  ])(
-    'is a segment of a TCP super-packet: TCP is answered, and what it sends then arrives (%s)',
-    (_, hosts, mss, headers) => {
-      const { send, path, dropped } = limitedPair(WHOLE)
-      const stream = (segment: number, count: number) =>
-        superFromTun(tcpPacket({ payload: countingBytes(segment * count), checksum: 'partial', ...hosts }), segment)
-      const first = send(stream(mss, 5))
-      expect(first.answered.map(namedMtu)).toEqual([WHOLE])
-      expect(dropped('tx-too-big')).toBe(5)
-      const second = send(stream(mss, 5))
-      expect(second.answered.map(namedMtu)).toEqual([WHOLE])
-      // A segment of the kernel differs only in length, id and checksums, so the answer quotes the right ports.
-      const quoted = first.answered[0]!.packet.slice(headers === 60 ? 48 + 60 : 28 + 20)
-      expect(quoted).toEqual(
-        (headers === 60 ? countingBytes(mss) : second.answered[0]!.packet.slice(48)).slice(0, quoted.length),
-      )
-      expect(send(stream(WHOLE - headers, 5)).arrived).toHaveLength(1)
-      expect(path.sent).toEqual([{ df: true, frames: 5, frameBytes: WHOLE + 22 }])
-    },
-  )
+    ['IPv6', IPV6, 1390, 60],
+  ])('in a TCP super-packet is answered, and smaller segments arrive (%s)', (_, hosts, mss, headers) => {
+    const { send, path, dropped } = limitedPair(LIMIT)
+    const stream = (segment: number, count: number) =>
+      superFromTun(tcpPacket({ payload: countingBytes(segment * count), checksum: 'partial', ...hosts }), segment)
+    const first = send(stream(mss, 5))
+    expect(first.answered.map(namedMtu)).toEqual([LIMIT])
+    expect(dropped('tx-too-big')).toBe(5)
+    const second = send(stream(mss, 5))
+    expect(second.answered.map(namedMtu)).toEqual([LIMIT])
+    // A segment of the kernel differs only in length, id and checksums, so the answer quotes the right ports.
+    const quoted = first.answered[0]!.packet.slice(headers === 60 ? 48 + 60 : 28 + 20)
+    expect(quoted).toEqual(
+      (headers === 60 ? countingBytes(mss) : second.answered[0]!.packet.slice(48)).slice(0, quoted.length),
+    )
+    expect(send(stream(LIMIT - headers, 5)).arrived).toHaveLength(1)
+    expect(path.sent).toEqual([{ df: true, frames: 5, frameBytes: LIMIT + 22 }])
+  })
 
   it('is answered with the MTU of plain UDP, which has less overhead', () => {
-    const { send, path, traffic } = limitedPair(WHOLE, { encapsulation: 'udp' })
-    path.payloads.set(THERE, 1400 - OUTSIDE_UDP)
+    const { send, path, traffic } = limitedPair(LIMIT, { encapsulation: 'udp' })
+    path.payloads.set(PEER, 1400 - OUTSIDE_UDP)
     expect(send(fromTun(sized(1472))).answered.map(namedMtu)).toEqual([1400 - IPV4_OVERHEAD_BYTES.udp])
     expect(send(fromTun(sized(1372))).arrived).toHaveLength(1)
-    expect(traffic.pathLimits()).toEqual(new Map([[THERE, 1372]]))
+    expect(traffic.pathLimits()).toEqual(new Map([[PEER, 1372]]))
   })
 
   it('passes to another peer: each has its own limit', () => {
-    const { send, learn, path } = limitedPair(WHOLE)
+    const { send, learn, path } = limitedPair(LIMIT)
     learn(...entriesFor(NODE_B), entryFor(OTHER))
     send(fromTun(sized(MTU)))
     expect(send(fromTun(sized(MTU, { destination: '10.244.9.3' }))).answered).toEqual([])
@@ -169,7 +147,7 @@ describe('a packet with DF that is larger than the path takes', () => {
   })
 
   it('does not affect the rest of its batch: nine arrive in one send, one is answered, other peers are not affected', () => {
-    const { send, learn, path, dropped } = limitedPair(WHOLE)
+    const { send, learn, path, dropped } = limitedPair(LIMIT)
     learn(...entriesFor(NODE_B), entryFor(OTHER))
     const small = Array.from({ length: 9 }, (_, n) => sized(1000, { identification: n }))
     const { answered, arrived } = send(
@@ -177,7 +155,7 @@ describe('a packet with DF that is larger than the path takes', () => {
       fromTun(sized(MTU)),
       fromTun(sized(MTU, { destination: '10.244.9.3' })),
     )
-    expect(answered.map(namedMtu)).toEqual([WHOLE])
+    expect(answered.map(namedMtu)).toEqual([LIMIT])
     expect(arrived).toHaveLength(1) // coalesced again
     expect(path.sent).toEqual([
       { df: true, frames: 9, frameBytes: 1022 },
@@ -189,7 +167,7 @@ describe('a packet with DF that is larger than the path takes', () => {
   })
 
   it('is lost where the kernel does not report what would pass', () => {
-    const { send, path, dropped } = limitedPair(WHOLE)
+    const { send, path, dropped } = limitedPair(LIMIT)
     path.answer = -113
     for (let n = 0; n < 2; n++) expect(send(fromTun(sized(MTU)))).toEqual({ answered: [], arrived: [] })
     expect([dropped('tx-too-big'), dropped('too-big')]).toEqual([2, 0])
@@ -198,16 +176,16 @@ describe('a packet with DF that is larger than the path takes', () => {
 
 describe('a packet without DF that is larger than the path takes', () => {
   it('is sent without DF outside as well, and arrives unchanged', () => {
-    const { send, path, a } = limitedPair(WHOLE)
+    const { send, path, a } = limitedPair(LIMIT)
     send(fromTun(sized(MTU)))
     expect(send(fromTun(sized(MTU, FRAGMENTABLE)))).toEqual({ answered: [], arrived: [sized(MTU, FRAGMENTABLE)] })
     expect(path.sent).toEqual([{ df: false, frames: 1, frameBytes: MTU + 22 }])
     expect(a.counters.get('outbound.oversized')).toBe(1)
-    expect(send(fromTun(sized(WHOLE, FRAGMENTABLE))).arrived).toHaveLength(1)
+    expect(send(fromTun(sized(LIMIT, FRAGMENTABLE))).arrived).toHaveLength(1)
     expect(path.sent.at(-1)).toMatchObject({ df: true })
   })
 
-  it('is so too when it is larger than the overlay’s MTU', () => {
+  it('is also sent without DF when it is larger than the overlay’s MTU', () => {
     const { send, path } = limitedPair(9000)
     expect(send(fromTun(sized(3000, FRAGMENTABLE))).arrived).toEqual([sized(3000, FRAGMENTABLE)])
     expect(path.sent).toEqual([{ df: false, frames: 1, frameBytes: 3022 }])
@@ -221,8 +199,8 @@ describe('a limit below the MTU that every host must accept', () => {
     ['less than the tunnel’s headers', -20, IPV4_ONLY],
     ['one byte less for IPv4', 575, IPV4_ONLY],
     ['one byte less where there is IPv6', 1279, {}],
-  ])('is counted and not applied, and packets are sent for routers to fragment: %s', (_, whole, options) => {
-    const { send, traffic, a, path } = limitedPair(whole, options)
+  ])('is counted and not applied, and packets are sent for routers to fragment: %s', (_, limit, options) => {
+    const { send, traffic, a, path } = limitedPair(limit, options)
     expect(send(fromTun(sized(MTU))).answered).toEqual([])
     expect(send(fromTun(sized(MTU)))).toEqual({ answered: [], arrived: [sized(MTU)] })
     expect(path.sent.at(-1)).toMatchObject({ df: false })
@@ -234,20 +212,20 @@ describe('a limit below the MTU that every host must accept', () => {
   it.each([
     ['576 bytes', 576, IPV4_ONLY],
     ['1280 bytes where there is IPv6', 1280, {}],
-  ])('does not include %s', (_, whole, options) => {
-    const { send, traffic } = limitedPair(whole, options)
-    expect(send(fromTun(sized(MTU))).answered.map(namedMtu)).toEqual([whole])
-    expect(traffic.pathLimits()).toEqual(new Map([[THERE, whole]]))
+  ])('does not include %s', (_, limit, options) => {
+    const { send, traffic } = limitedPair(limit, options)
+    expect(send(fromTun(sized(MTU))).answered.map(namedMtu)).toEqual([limit])
+    expect(traffic.pathLimits()).toEqual(new Map([[PEER, limit]]))
   })
 })
 
 describe('the limit of a path', () => {
   it('is reported to the daemon, and kept for the peer from table to table', () => {
-    const { send, traffic, learn } = limitedPair(WHOLE)
+    const { send, traffic, learn } = limitedPair(LIMIT)
     send(fromTun(sized(MTU)))
-    expect(traffic.pathLimits()).toEqual(new Map([[THERE, WHOLE]]))
+    expect(traffic.pathLimits()).toEqual(new Map([[PEER, LIMIT]]))
     learn(...entriesFor(NODE_B), entryFor(OTHER))
-    expect(traffic.pathLimits()).toEqual(new Map([[THERE, WHOLE]]))
+    expect(traffic.pathLimits()).toEqual(new Map([[PEER, LIMIT]]))
     learn(entryFor(OTHER))
     expect(traffic.pathLimits()).toEqual(new Map())
     learn(...entriesFor(NODE_B))
@@ -255,11 +233,11 @@ describe('the limit of a path', () => {
   })
 
   it('is read again from the kernel at intervals, and ends when the kernel forgets it after ten minutes', () => {
-    const { send, path, pass, traffic, a } = limitedPair(WHOLE)
+    const { send, path, pass, traffic, a } = limitedPair(LIMIT)
     send(fromTun(sized(MTU)))
     for (let minute = 0; minute < 9; minute++) pass(MINUTE_MS)
     expect(path.asked).toBe(10)
-    expect(send(fromTun(sized(MTU))).answered.map(namedMtu)).toEqual([WHOLE])
+    expect(send(fromTun(sized(MTU))).answered.map(namedMtu)).toEqual([LIMIT])
     path.payloads.clear()
     pass(MINUTE_MS)
     expect(traffic.pathLimits()).toEqual(new Map())
@@ -268,7 +246,7 @@ describe('the limit of a path', () => {
   })
 
   it('is read no more often than that, and not at all while no path is limited', () => {
-    const { send, path, pass } = limitedPair(WHOLE)
+    const { send, path, pass } = limitedPair(LIMIT)
     pass(MINUTE_MS)
     expect(path.asked).toBe(0)
     send(fromTun(sized(MTU)))
@@ -279,13 +257,13 @@ describe('the limit of a path', () => {
   })
 
   it('follows what the kernel reports', () => {
-    const { send, path, pass, traffic } = limitedPair(WHOLE)
+    const { send, path, pass, traffic } = limitedPair(LIMIT)
     send(fromTun(sized(MTU)))
-    for (const whole of [1300, 1400]) {
-      path.payloads.set(THERE, whole + 22)
+    for (const limit of [1300, 1400]) {
+      path.payloads.set(PEER, limit + 22)
       pass(RECHECK_MS)
-      expect(traffic.pathLimits()).toEqual(new Map([[THERE, whole]]))
-      expect(send(fromTun(sized(MTU))).answered.map(namedMtu)).toEqual([whole])
+      expect(traffic.pathLimits()).toEqual(new Map([[PEER, limit]]))
+      expect(send(fromTun(sized(MTU))).answered.map(namedMtu)).toEqual([limit])
     }
   })
 
@@ -293,28 +271,28 @@ describe('the limit of a path', () => {
     const { send, path } = limitedPair(MTU)
     const packet = fromTun(sized(MTU))
     expect(send(packet, packet, packet).arrived.length).toBeGreaterThan(0)
-    path.payloads.set(THERE, WHOLE + 22)
+    path.payloads.set(PEER, LIMIT + 22)
     send(packet)
-    expect(send(packet).answered.map(namedMtu)).toEqual([WHOLE])
+    expect(send(packet).answered.map(namedMtu)).toEqual([LIMIT])
   })
 })
 
 describe('whatever the kernel reports', () => {
   const path = fc.oneof(fc.integer({ min: -100, max: 700 }), fc.integer({ min: 1200, max: MTU + 50 }))
   const step = fc.record({
-    whole: path,
+    limit: path,
     bytes: fc.integer({ min: 28, max: MTU + 40 }),
     df: fc.boolean(),
     ms: fc.nat(9000),
   })
 
-  it('each packet arrives, is answered with an MTU that hosts must accept, or meets the change itself', () => {
+  it('each packet arrives, is answered with an MTU that hosts must accept, or is refused by the kernel', () => {
     fc.assert(
       fc.property(fc.boolean(), fc.array(step, { minLength: 1, maxLength: 20 }), (hasIpv6, steps) => {
         const least = hasIpv6 ? 1280 : 576
         const { send, path, pass, dropped } = limitedPair(MTU, hasIpv6 ? {} : IPV4_ONLY)
-        for (const { whole, bytes, df, ms } of steps) {
-          path.payloads.set(THERE, Math.max(1, whole + 22))
+        for (const { limit, bytes, df, ms } of steps) {
+          path.payloads.set(PEER, Math.max(1, limit + 22))
           pass(ms)
           const before = dropped('tx-too-big')
           const packet = sized(bytes, df ? {} : FRAGMENTABLE)

@@ -4,11 +4,10 @@ import { MAX_REJECTED_SOURCES } from '../../../../dataplane/engine/source-check/
 import type { EngineSettings } from '../../../../dataplane/settings.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../../dataplane/wire/prefix.ts'
 import { receiveDatagrams } from '../../../support/engine/arrival.ts'
-import { enginePair, NODE_A } from '../../../support/engine/engine-pair.ts'
+import { enginePair, NODE_A, UNKNOWN_SOURCE } from '../../../support/engine/engine-pair.ts'
 import { type IpOptions, icmpEcho, ip } from '../../../support/engine/packets.ts'
 import { vxlanFrame } from '../../../support/wire/vxlan-frame.ts'
 
-const UNKNOWN_SOURCE = '192.0.2.99'
 const from = (options: IpOptions = {}) => vxlanFrame(icmpEcho(options))
 const sourceAllow = [parsePrefix('10.8.0.0/16')!, parsePrefix('203.0.113.7/32')!, parseIpv6Prefix('fd00:8::/64')!]
 

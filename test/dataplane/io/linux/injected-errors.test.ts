@@ -1,10 +1,9 @@
 // Every system call of the dataplane, failing with every errno that it can: one row for each, with the reaction. The
 // rows are in test/support/engine/error-rows-*.ts.
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import { EVENT_LOOP_ROWS } from '../../../support/engine/error-rows-event-loop.ts'
 import { MOVING_ROWS, PATH_ROWS } from '../../../support/engine/error-rows-moving.ts'
 import { OPENING_ROWS } from '../../../support/engine/error-rows-opening.ts'
-import { WORKER_ROWS } from '../../../support/engine/error-rows-worker.ts'
+import { EVENT_LOOP_ROWS, WORKER_ROWS } from '../../../support/engine/error-rows-worker.ts'
 import { scripted } from '../../../support/engine/scripted-libc.ts'
 
 vi.mock('../../../../dataplane/io/linux/libc.ts', async () => {

@@ -76,17 +76,14 @@ function messageAt(header: number): Seen {
   }
 }
 
-/**
- * A message of {@link FRAMES} frames to that port, each in two parts (or all contiguous), and then sends all that the
- * batch has.
- */
-function message(port: number, layout: 'parts' | 'row'): Uint8Array[] {
+/** Adds a message of {@link FRAMES} frames to the batch, each in two parts or all contiguous. Returns the frames. */
+function message(port: number, layout: 'parts' | 'contiguous'): Uint8Array[] {
   const frames = FRAME_SIZES.map((size, n) => countingBytes(size, port + n))
   const at = memory.reserve(2 * FRAMES * FRAME_BYTES)
   frames.forEach((frame, n) => {
-    const head = layout === 'row' ? at + n * FRAME_BYTES : at + n * 2 * FRAME_BYTES
+    const head = layout === 'contiguous' ? at + n * FRAME_BYTES : at + n * 2 * FRAME_BYTES
     batch.frame(PEER, port, 0, frame.length, false)
-    if (layout === 'row') {
+    if (layout === 'contiguous') {
       memory.bytes.set(frame, head)
       batch.add(head, frame.length)
       return
@@ -113,7 +110,7 @@ function send(): { readonly errnos: number[]; readonly counters: Counters } {
 /** Refuses the next message as a segmented send, then accepts its frames. */
 const refuseSegments = (errno: number): void => scripted.give('sendmmsg', -errno, FRAMES)
 
-describe.each(['parts', 'row'] as const)('a segmented send that is refused, its frames lying in %s', (layout) => {
+describe.each(['parts', 'contiguous'] as const)('a segmented send that is refused, memory layout: %s', (layout) => {
   test.each([
     ['EIO', EIO],
     ['EINVAL', EINVAL],
@@ -127,9 +124,12 @@ describe.each(['parts', 'row'] as const)('a segmented send that is refused, its 
     scripted.give('sendmmsg', errno === EIO ? FRAMES : 1)
     const { errnos, counters } = send()
     expect(errnos).toEqual([0, 0, 0])
-    const joined = (frames: Uint8Array[]) => [...Buffer.concat(frames)]
+    const concatenated = (frames: Uint8Array[]) => [...Buffer.concat(frames)]
     const last = errno === EIO ? third : [new Uint8Array(Buffer.concat(third))]
-    expect(seen.map(({ bytes }) => [...bytes])).toEqual([joined(first), ...[...second, ...last].map((f) => [...f])])
+    expect(seen.map(({ bytes }) => [...bytes])).toEqual([
+      concatenated(first),
+      ...[...second, ...last].map((f) => [...f]),
+    ])
     expect(seen.map(({ port }) => port)).toEqual([1, ...second.map(() => 2), ...last.map(() => 3)])
     expect(counters.get('outbound.packets.passed')).toBe(3 * FRAMES)
   })
@@ -215,7 +215,7 @@ describe('when segmented sends end', () => {
       batch.frame(PEER, port, 0, FRAME_BYTES, true)
       batch.add(4096, FRAME_BYTES)
     }
-    message(4, 'row')
+    message(4, 'contiguous')
     scripted.made.length = 0
     scripted.give('sendmmsg', 3, FRAMES)
     expect(send().errnos).toEqual([0, 0, 0, 0])

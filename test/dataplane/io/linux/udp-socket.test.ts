@@ -18,15 +18,15 @@ const batch = new SendBatch(memory, 63)
 
 beforeEach(() => scripted.reset())
 
-/** Sends that many messages. Returns the result of each. */
-function send(messages: number): number[] {
+/** Sends one message from each of these ports. Returns the result of each. */
+function send(from: UdpSocket, senders: number[]): number[] {
   batch.clear()
-  for (let n = 0; n < messages; n++) {
-    batch.frame(0xc0000202, 8472, 0, 100, true)
+  for (const sender of senders) {
+    batch.frame(0xc0000202, 8472, 0, 100, true, sender)
     batch.add(4096, 100)
   }
-  socket.send(batch)
-  return [...batch.errno.subarray(0, messages)]
+  from.send(batch)
+  return [...batch.errno.subarray(0, senders.length)]
 }
 
 describe('with DF set', () => {
@@ -45,12 +45,7 @@ describe('with DF set', () => {
     const fds: number[] = []
     scripted.watch((name, [fd]) => name === 'sendmmsg' && fds.push(fd!))
     scripted.give('sendmmsg', 1, 1)
-    batch.clear()
-    for (const sender of [df.paths!.fragmentingSender, 0]) {
-      batch.frame(0xc0000202, 8472, 0, 100, true, sender)
-      batch.add(4096, 100)
-    }
-    df.send(batch)
+    send(df, [df.paths!.fragmentingSender, 0])
     expect(fds).toEqual([SENDER, FRAGMENTING])
   })
 
@@ -75,16 +70,16 @@ describe('sending', () => {
   test('that was interrupted before still waits for room once', () => {
     scripted.give('sendmmsg', -EINTR, -EAGAIN, 1)
     scripted.give('poll', 1)
-    expect(send(1)).toEqual([0])
+    expect(send(socket, [0])).toEqual([0])
   })
 
   test('counts its tries for each message', () => {
     scripted.give('sendmmsg', -ENOBUFS, -ENOBUFS, -ENOBUFS, 1, -ENOBUFS, -ENOBUFS, -ENOBUFS, 1)
-    expect(send(2)).toEqual([0, 0])
+    expect(send(socket, [0, 0])).toEqual([0, 0])
   })
 
   test('of an empty batch makes no call', () => {
-    expect(send(0)).toEqual([])
+    expect(send(socket, [])).toEqual([])
     expect(scripted.made).toEqual([])
   })
 })
@@ -92,20 +87,9 @@ describe('sending', () => {
 describe('sending from several ports', () => {
   const many = new UdpSocket(memory, { fd: 7, senderFds: [11, 12, 13], maxSegments: 63 })
 
-  /** Sends one message from each of these ports. Returns the result of each. */
-  function sendFrom(...senders: number[]): number[] {
-    batch.clear()
-    for (const sender of senders) {
-      batch.frame(0xc0000202, 8472, 0, 100, true, sender)
-      batch.add(4096, 100)
-    }
-    many.send(batch)
-    return [...batch.errno.subarray(0, senders.length)]
-  }
-
   test('makes one call for each of them', () => {
     scripted.give('sendmmsg', 3, 1, 2)
-    expect(sendFrom(2, 0, 1, 2, 0, 0)).toEqual([0, 0, 0, 0, 0, 0])
+    expect(send(many, [2, 0, 1, 2, 0, 0])).toEqual([0, 0, 0, 0, 0, 0])
     expect(scripted.made).toHaveLength(3)
   })
 
@@ -113,7 +97,7 @@ describe('sending from several ports', () => {
     scripted.give('sendmmsg', -EAGAIN, 1, 1, -EPERM)
     scripted.give('poll', 0)
     // Sent as 0 0 | 1 | 2.
-    expect(sendFrom(2, 0, 1, 0)).toEqual([EPERM, EAGAIN, 0, 0])
+    expect(send(many, [2, 0, 1, 0])).toEqual([EPERM, EAGAIN, 0, 0])
   })
 
   test('and has that many senders', () => {

@@ -1,38 +1,15 @@
 // The memory device: the compliance suite, replay, and refusals on demand.
 import { describe, expect, test } from 'vitest'
-import { gather, MemoryDevice } from '../../../../dataplane/io/memory/memory-device.ts'
+import { MemoryDevice } from '../../../../dataplane/io/memory/memory-device.ts'
 import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
-import { packetDeviceCompliance, writeGathered } from '../../../compliance/packet-device.ts'
-import { toWritten, type Written } from '../../../support/engine/engine-pair.ts'
+import { memoryDeviceHarness, packetDeviceCompliance, writeGathered } from '../../../compliance/packet-device.ts'
 import { countingBytes, fromTun, udpPacket } from '../../../support/engine/packets.ts'
-import { resplit } from '../../../support/engine/resplit.ts'
 
-const MEMORY_BYTES = 1024 * 1024
-const UDP_HEADERS_BYTES = 28
-
-function harness() {
-  const memory = new PacketMemory(MEMORY_BYTES)
-  const written: Written[] = []
-  const device = new MemoryDevice(memory, (iovecs, count) => {
-    written.push(toWritten(gather(memory, iovecs, count)))
-    return 0
-  })
-  return {
-    memory,
-    device,
-    hostSends: async (packet: Uint8Array) => device.queue(fromTun(packet)),
-    hostReceives: async () => written.flatMap(resplit).map((packet) => packet.slice(UDP_HEADERS_BYTES)),
-    setUp: (up: boolean) => {
-      device.isUp = up
-    },
-  }
-}
-
-describe('a memory device', () => packetDeviceCompliance(harness))
+describe('a memory device', () => packetDeviceCompliance(memoryDeviceHarness))
 
 describe('a memory device in tests', () => {
   test('replays a packet in packet memory, that many times', () => {
-    const { memory, device } = harness()
+    const { memory, device } = memoryDeviceHarness()
     const packet = fromTun(udpPacket({ payload: countingBytes(40) }))
     const from = memory.reserve(packet.length)
     memory.bytes.set(packet, from)
@@ -47,9 +24,8 @@ describe('a memory device in tests', () => {
   })
 
   test('returns the errno of its listener', () => {
-    const memory = new PacketMemory(MEMORY_BYTES)
+    const memory = new PacketMemory(65536)
     const device = new MemoryDevice(memory, () => 11)
-    const unused = { hostSends: async () => undefined, hostReceives: async () => [], setUp: () => undefined }
-    expect(writeGathered({ memory, device, ...unused }, fromTun(udpPacket()))).toBe(-11)
+    expect(writeGathered({ memory, device }, fromTun(udpPacket()))).toBe(-11)
   })
 })

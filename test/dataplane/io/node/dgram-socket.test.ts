@@ -9,16 +9,16 @@ import { DgramSocket } from '../../../../dataplane/io/node/dgram-socket.ts'
 import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
 import { countingBytes, ip } from '../../../support/engine/packets.ts'
 
-const { Played } = await vi.hoisted(async () => {
+const { FakeSocket } = await vi.hoisted(async () => {
   const { EventEmitter } = await import('node:events')
-  class Played extends EventEmitter {
-    static all: Played[] = []
+  class FakeSocket extends EventEmitter {
+    static all: FakeSocket[] = []
     closed = 0
     readonly callbacks: ((error: Error | null) => void)[] = []
 
     constructor() {
       super()
-      Played.all.push(this)
+      FakeSocket.all.push(this)
     }
 
     bind(): void {}
@@ -31,65 +31,55 @@ const { Played } = await vi.hoisted(async () => {
       this.closed += 1
     }
   }
-  return { Played }
+  return { FakeSocket }
 })
 
-vi.mock('node:dgram', () => ({ createSocket: () => new Played() }))
+vi.mock('node:dgram', () => ({ createSocket: () => new FakeSocket() }))
 
 const MEMORY_BYTES = 4 * 1024 * 1024
 const FROM = { address: '192.0.2.9', port: 40_000, family: 'IPv4', size: 0 } as const
 
 beforeEach(() => {
-  Played.all = []
+  FakeSocket.all = []
 })
 
 function opened({ senderFds = [] as number[], lost = 0 } = {}) {
   const memory = new PacketMemory(MEMORY_BYTES)
-  let announced = 0
-  const onReceivable = () => {
-    announced += 1
-  }
+  const onReceivable = vi.fn()
   const socket = new DgramSocket(memory, { fd: 3, senderFds, lost: () => lost, onReceivable, onRoom: () => undefined })
-  const [receiver, ...senders] = Played.all
-  return {
-    memory,
-    socket,
-    slots: new ReceiveSlots(memory, 16),
-    receiver: receiver!,
-    senders,
-    announced: () => announced,
-  }
+  const [receiver, ...senders] = FakeSocket.all
+  return { memory, socket, slots: new ReceiveSlots(memory, 16), receiver: receiver!, senders, onReceivable }
 }
 
-const failure = (errno?: number) => Object.assign(new Error('played'), errno === undefined ? {} : { errno })
+const failure = (errno?: number) => Object.assign(new Error('injected'), errno === undefined ? {} : { errno })
 
 describe('a failed receive', () => {
   test('is announced, and returned once, after the datagrams that were received', () => {
-    const { socket, slots, receiver, announced } = opened()
+    const { socket, slots, receiver, onReceivable } = opened()
     receiver.emit('message', countingBytes(10), FROM)
     receiver.emit('error', failure(-ECONNREFUSED))
-    expect(announced()).toBe(1)
+    expect(onReceivable).toHaveBeenCalledTimes(1)
     expect([1, 2, 3].map(() => socket.receive(slots))).toEqual([1, -ECONNREFUSED, 0])
     receiver.emit('error', failure(-ECONNREFUSED))
-    expect(announced()).toBe(2)
+    expect(onReceivable).toHaveBeenCalledTimes(2)
   })
 
   test('of a socket that only sends is ignored', () => {
-    const { socket, slots, senders, announced } = opened({ senderFds: [4, 5] })
+    const { socket, slots, senders, onReceivable } = opened({ senderFds: [4, 5] })
     expect(senders).toHaveLength(2)
     senders[0]!.emit('error', failure(-ECONNREFUSED))
-    expect([announced(), socket.receive(slots)]).toEqual([0, 0])
+    expect([onReceivable.mock.calls.length, socket.receive(slots)]).toEqual([0, 0])
   })
 })
 
 describe('datagrams', () => {
   test('are announced once until they are received', () => {
-    const { socket, slots, receiver, announced } = opened()
+    const { socket, slots, receiver, onReceivable } = opened()
     for (let n = 0; n < 20; n++) receiver.emit('message', countingBytes(n), FROM)
-    expect(announced()).toBe(1)
+    expect(onReceivable).toHaveBeenCalledTimes(1)
     expect([socket.receive(slots), socket.receive(slots), socket.receive(slots)]).toEqual([16, 4, 0])
     receiver.emit('message', countingBytes(1), FROM)
-    expect(announced()).toBe(2)
+    expect(onReceivable).toHaveBeenCalledTimes(2)
     expect(socket.receive(slots)).toBe(1)
     expect([slots.peer[0], slots.port[0], slots.length[0]]).toEqual([ip(FROM.address), FROM.port, 1])
   })
@@ -105,7 +95,7 @@ describe('datagrams', () => {
     [failure(-ENETUNREACH), ENETUNREACH],
     [failure(), EIO],
     [null, 0],
-  ])('that Node was given are completed with its result: %s', (word, errno) => {
+  ])('that Node was given are completed with its result: %s', (error, errno) => {
     const { memory, socket, receiver } = opened()
     const completed: CompletedSend[] = []
     socket.onSendCompleted((send) => void completed.push(send))
@@ -115,7 +105,7 @@ describe('datagrams', () => {
     batch.add(memory.reserve(64), 64)
     socket.send(batch)
     expect([batch.errno[0], completed]).toEqual([EINPROGRESS, []])
-    receiver.callbacks[0]!(word)
+    receiver.callbacks[0]!(error)
     expect(completed).toEqual([{ serial: 5, peer: ip('198.51.100.7'), port: 8472, bytes: 64, errno }])
   })
 })
@@ -124,5 +114,5 @@ test('closing closes every socket, once', () => {
   const { socket } = opened({ senderFds: [4, 5] })
   socket.close()
   socket.close()
-  expect(Played.all.map(({ closed }) => closed)).toEqual([1, 1, 1])
+  expect(FakeSocket.all.map(({ closed }) => closed)).toEqual([1, 1, 1])
 })

@@ -1,6 +1,6 @@
 // The raw driver's reaction to each refusal of a send, with a scripted package: it retries where that can help, and
 // every loss has its reason. test/netns/dataplane/raw-socket.test.ts has the real package.
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { reasonForSendErrno } from '../../../../dataplane/driver/errno.ts'
 import { SendBatch } from '../../../../dataplane/driver/send-batch.ts'
 import type { UnderlaySocket } from '../../../../dataplane/driver/underlay-socket.ts'
@@ -19,8 +19,6 @@ function refusing(...refusals: string[]) {
   const memory = new PacketMemory(1024 * 1024)
   const sent: { readonly address: string; readonly payload: Uint8Array }[] = []
   const fragmented: Uint8Array[] = []
-  let pauses = 0
-  let timesFull = 0
   let next: (() => void) | null = null
   const sender: RawSender = {
     send(buffer, offset, length, address, done) {
@@ -41,20 +39,10 @@ function refusing(...refusals: string[]) {
     receive: () => 0,
     send: (batch) => void fragmented.push(...readMessage(memory, batch, 0).frames),
   }
-  const pause = () => {
-    pauses += 1
-  }
-  const socket = new RawSocket(memory, {
-    sender,
-    udpSocket,
-    address: ip('192.0.2.1'),
-    firstPort: 40_000,
-    ports: 8,
-    pause,
-    onFull: () => {
-      timesFull += 1
-    },
-  })
+  const pause = vi.fn()
+  const onFull = vi.fn()
+  const source = { address: ip('192.0.2.1'), firstPort: 40_000, ports: 8 }
+  const socket = new RawSocket(memory, { ...source, sender, udpSocket, pause, onFull })
   const batch = new SendBatch(memory, socket.maxSegments)
   const send = (...payloads: Uint8Array[]) => {
     batch.clear()
@@ -67,10 +55,17 @@ function refusing(...refusals: string[]) {
     socket.send(batch)
     return [...batch.errno.subarray(0, batch.count)].map((errno) => (errno === 0 ? 'sent' : reasonForSendErrno(errno)))
   }
-  return { socket, send, sent, fragmented, pauses: () => pauses, timesFull: () => timesFull }
+  return {
+    socket,
+    send,
+    sent,
+    fragmented,
+    pauses: () => pause.mock.calls.length,
+    timesFull: () => onFull.mock.calls.length,
+  }
 }
 
-const times = (count: number, words: string): string[] => Array(count).fill(words)
+const times = (count: number, message: string): string[] => Array(count).fill(message)
 
 describe('a refused send', () => {
   test('for lack of room is tried again after a pause, and arrives once', () => {
@@ -101,8 +96,8 @@ describe('a refused send', () => {
   })
 
   test('for lack of a buffer is tried again at once, three times in all', () => {
-    const patient = refusing(...times(2, NO_BUFFER))
-    expect(patient.send(countingBytes(50))).toEqual(['sent'])
+    const recovered = refusing(...times(2, NO_BUFFER))
+    expect(recovered.send(countingBytes(50))).toEqual(['sent'])
     const lost = refusing(...times(3, NO_BUFFER))
     expect(lost.send(countingBytes(50))).toEqual(['tx-nobufs'])
     expect(lost.pauses()).toBe(0)
@@ -123,8 +118,8 @@ describe('a refused send', () => {
     ['Permission denied', 'tx-unreachable'],
     ['Invalid argument', 'tx-error'],
     ['an unknown message', 'tx-error'],
-  ])('because “%s” is counted as %s, and the next one is sent', (words, reason) => {
-    const { send, sent } = refusing(words)
+  ])('because “%s” is counted as %s, and the next one is sent', (message, reason) => {
+    const { send, sent } = refusing(message)
     expect(send(countingBytes(50), countingBytes(60))).toEqual([reason, 'sent'])
     expect(sent.map(({ payload }) => payload)).toEqual([countingBytes(60)])
   })

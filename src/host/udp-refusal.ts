@@ -2,6 +2,7 @@
 // drops it (our engine counts it as `vxlan-short`), so silence proves nothing, but an ICMP error proves that no program
 // listens.
 import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 
 export type UdpAnswer = 'refused' | 'silent'
 
@@ -9,26 +10,23 @@ export type UdpAnswer = 'refused' | 'silent'
  * Sends from `localAddress`, of the family of `address`, and listens for `waitMs`.
  * @throws Error when the datagram cannot even be sent (no such local address, no route)
  */
-export function askUdpPort(address: string, port: number, localAddress: string, waitMs: number): Promise<UdpAnswer> {
-  return new Promise((resolve, reject) => {
-    const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4')
-    const done = (answer: UdpAnswer) => {
-      clearTimeout(timer)
-      socket.close()
-      resolve(answer)
-    }
-    const timer = setTimeout(() => done('silent'), waitMs)
-    socket.on('error', (error: NodeJS.ErrnoException) => {
-      // The kernel reports an unreachable port on a connected socket (udp(7)).
-      if (error.code === 'ECONNREFUSED') return done('refused')
-      clearTimeout(timer)
-      socket.close()
-      reject(error)
-    })
-    socket.bind(0, localAddress, () =>
-      socket.connect(port, address, () => {
-        socket.send(new Uint8Array(0), () => {})
-      }),
-    )
-  })
+export async function askUdpPort(
+  address: string,
+  port: number,
+  localAddress: string,
+  waitMs: number,
+): Promise<UdpAnswer> {
+  const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4')
+  try {
+    socket.bind(0, localAddress, () => socket.connect(port, address))
+    await once(socket, 'connect')
+    socket.send(new Uint8Array(0))
+    // The kernel reports an unreachable port as an error of the connected socket (udp(7)).
+    const [error] = await once(socket, 'error', { signal: AbortSignal.timeout(waitMs) }).catch(() => [null])
+    if (error === null) return 'silent'
+    if (error.code === 'ECONNREFUSED') return 'refused'
+    throw error
+  } finally {
+    socket.close()
+  }
 }

@@ -59,14 +59,9 @@ export class DirectRouting implements TunnelBackend {
   async start(node: LocalVtep): Promise<void> {
     await this.#tunnel.start(node)
     const { table, log, clock, watch } = this.#tools
-    const routes = new PeerRoutes({
-      table,
-      log,
-      networks: node.networks.map(({ network }) => network),
-      sparedDevice: node.deviceName,
-      besideTunnel: true,
-      isWatched: !this.#isKernel,
-    })
+    const networks = node.networks.map(({ network }) => network)
+    const tunnel = { device: node.deviceName, logsConflicts: !this.#isKernel }
+    const routes = new PeerRoutes({ table, log, networks, tunnel })
     const check = () => this.#checkSafely()
     const isWanted = node.directRouting === true
     const loop = isWanted ? new Reconciler({ ...ROUTE_CHECKS, clock, watch, queue: this.#queue, check }) : null
@@ -84,7 +79,7 @@ export class DirectRouting implements TunnelBackend {
     return this.#queue.run(async () => {
       this.#peers = peers
       const loop = this.#running?.loop ?? null
-      if (!this.#isKernel || loop === null) await this.#giveTunnel(cause, null)
+      if (!this.#isKernel || loop === null) await this.#giveTunnel(peers, cause)
       if (loop === null) await this.#clear()
       else if (!(await this.#check(cause))) loop.kick()
       return this.#generation
@@ -144,13 +139,18 @@ export class DirectRouting implements TunnelBackend {
     if (this.#peers === null || this.#running === null) return true
     const { routes, node } = this.#running
     const { wanted, isRead } = await this.#wantedRoutes(node)
+    const peers = this.#peers
+    // The subnets of a peer share entries of the VTEP: it leaves the tunnel when all of them are direct.
+    const allBut = (isDirect: (subnet: string) => boolean) =>
+      peers.filter((peer) => !carriedSubnets(peer, node).every(isDirect))
     if (this.#isKernel) {
       const direct = new Set(wanted.map(({ subnet }) => subnet))
       const tunnelled = new Set(this.#tunnelled.flatMap((peer) => carriedSubnets(peer, node)))
-      await this.#giveTunnel(cause, (subnet) => direct.has(subnet) && !tunnelled.has(subnet))
+      const meanwhile = allBut((subnet) => direct.has(subnet) && !tunnelled.has(subnet))
+      await this.#giveTunnel(meanwhile, cause)
     }
     await this.#keep(wanted, this.#running)
-    if (this.#isKernel && (await this.#giveTunnel(null, (subnet) => this.#isDirect(subnet)))) {
+    if (this.#isKernel && (await this.#giveTunnel(allBut((subnet) => this.#isDirect(subnet))))) {
       // The VTEP may have restored its own route to a peer in the meantime.
       await this.#keep(wanted, this.#running)
     }
@@ -201,15 +201,8 @@ export class DirectRouting implements TunnelBackend {
     }
   }
 
-  /**
-   * Gives the tunnel its peers: all, or those with a subnet that is not direct, because the subnets of a peer share entries.
-   * Without a cause only if they differ from the previous ones. Resolves with whether they were given.
-   */
-  async #giveTunnel(cause: string | null, isDirect: ((subnet: string) => boolean) | null): Promise<boolean> {
-    const { node } = this.#running ?? {}
-    const all = this.#peers ?? []
-    const peers =
-      isDirect === null || node === undefined ? all : all.filter((peer) => !carriedSubnets(peer, node).every(isDirect))
+  /** Without a cause the peers are set only if they differ from the previous ones. Resolves with whether they were set. */
+  async #giveTunnel(peers: readonly Lease[], cause: string | null = null): Promise<boolean> {
     const known = this.#tunnelled
     const isSame = peers.length === known.length && peers.every((peer, index) => peer === known[index])
     if (isSame && cause === null) return false

@@ -71,12 +71,9 @@ export function mapTunnels<From, To>(
   return tunnels.map(change) as [To, ...To[]]
 }
 
-export function vtepPlans({ tunnels, ...shared }: NodePlan): VtepPlan[] {
-  return tunnels.map((tunnel) => ({ ...shared, ...tunnel }))
-}
-
-export function localVteps({ tunnels, ...shared }: LocalNode): LocalVtep[] {
-  return tunnels.map((tunnel) => ({ ...shared, ...tunnel }))
+/** Each tunnel of a plan or a node, with the shared properties. */
+export function vtepsOf<Node extends NodePlan>({ tunnels, ...shared }: Node) {
+  return tunnels.map((tunnel: Node['tunnels'][number]) => ({ ...shared, ...tunnel }))
 }
 
 /** All networks of the node, with their subnets. */

@@ -2,7 +2,7 @@
 // all, and their reports are merged.
 import type { Lease } from '../lease/lease.ts'
 import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
-import { type LocalNode, localVteps, type NodePlan, vtepPlans } from './node.ts'
+import { type LocalNode, type NodePlan, vtepsOf } from './node.ts'
 import { mergeReports } from './report.ts'
 
 export class PerTunnel implements Backend {
@@ -14,18 +14,18 @@ export class PerTunnel implements Backend {
   }
 
   async prepare(plan: NodePlan): Promise<void> {
-    const plans = vtepPlans(plan)
+    const plans = vtepsOf(plan)
     await this.#inOrder((backend, index) => backend.prepare(plans[index]!), 'keep')
   }
 
   async start(node: LocalNode): Promise<void> {
-    const vteps = localVteps(node)
+    const vteps = vtepsOf(node)
     await this.#inOrder((backend, index) => backend.start(vteps[index]!), 'remove')
   }
 
   /** Updates each, also if another one fails. */
   async update(node: LocalNode): Promise<void> {
-    const vteps = localVteps(node)
+    const vteps = vtepsOf(node)
     await allOf(this.#backends.map((backend, index) => backend.update(vteps[index]!)))
   }
 

@@ -3,7 +3,7 @@ import type { Feature } from '../../dataplane/linux.ts'
 import { type ConditionSeverity, severityOf } from '../status/conditions.ts'
 import type { DataplaneName } from '../status/daemon-status.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../status/peer-paths.ts'
-import type { BackendReport } from './backend.ts'
+import type { BackendReport, Tracer } from './backend.ts'
 
 /** A report without conditions, paths and counters. */
 export function emptyReport(dataplane: DataplaneName): BackendReport {
@@ -29,7 +29,9 @@ export function emptyReport(dataplane: DataplaneName): BackendReport {
 export function mergeReports(first: BackendReport, ...others: readonly Partial<BackendReport>[]): BackendReport {
   const all: readonly Partial<BackendReport>[] = [first, ...others]
   const traffic = all.flatMap((one) => one.traffic ?? [])
-  const tracers = all.flatMap(({ tracer }) => tracer ?? [])
+  const trace: Tracer['trace'] = (steps, onSteps) => {
+    for (const { tracer } of all) tracer?.trace(steps, onSteps)
+  }
   return {
     ...first,
     entropy: [...new Set(all.flatMap(({ entropy }) => entropy ?? []))].join(', over IPv6 '),
@@ -40,23 +42,16 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
     rejectedSources: all
       .flatMap(({ rejectedSources }) => rejectedSources ?? [])
       .sort((a, b) => b.lastSeenMs - a.lastSeenMs),
-    tracer:
-      first.tracer === null
-        ? null
-        : {
-            isStarted: first.tracer.isStarted,
-            trace: (steps, onSteps) => {
-              for (const tracer of tracers) tracer.trace(steps, onSteps)
-            },
-          },
-    counters: () => sumOf(all.map(({ counters }) => counters?.() ?? {})),
+    tracer: first.tracer === null ? null : { isStarted: first.tracer.isStarted, trace },
+    counters: () => sumCounters(all.map(({ counters }) => counters?.() ?? {})),
     // Underlay addresses of different tunnels are never equal.
     traffic: first.traffic === null ? null : () => new Map(traffic.flatMap((read) => [...read()])),
     pathLimits: () => new Map(all.flatMap(({ pathLimits }) => [...(pathLimits?.() ?? [])])),
   }
 }
 
-function sumOf(counters: readonly Readonly<Record<string, number>>[]): Record<string, number> {
+/** Adds the counters of the same name. */
+export function sumCounters(counters: readonly Readonly<Record<string, number>>[]): Record<string, number> {
   const sums: Record<string, number> = {}
   for (const [name, value] of counters.flatMap((one) => Object.entries(one))) sums[name] = (sums[name] ?? 0) + value
   return sums

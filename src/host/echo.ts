@@ -67,7 +67,7 @@ export async function echo(address: string, options: EchoOptions, where: InNames
 async function askSeries(address: string, options: EchoOptions, where: InNamespace) {
   const { count, waitMs = DEFAULT_WAIT_MS, intervalMs = DEFAULT_INTERVAL_MS, packetBytes, dontFragment } = options
   const argv = [
-    ...['ping', '-n', '-c', String(count), '-W', String(waitMs / 1000), '-i', String(intervalMs / 1000)],
+    ...`ping -n -c ${count} -W ${waitMs / 1000} -i ${intervalMs / 1000}`.split(' '),
     ...(packetBytes === undefined ? [] : ['-s', String(packetBytes - echoHeaderBytes(address))]),
     ...(dontFragment === undefined ? [] : ['-M', dontFragment ? 'do' : 'dont']),
     address,
@@ -77,7 +77,7 @@ async function askSeries(address: string, options: EchoOptions, where: InNamespa
   const output = `${answer.stdout}\n${answer.stderr}`
   const result = parseEcho(output)
   if (result === null) throw commandFailure(argv, answer, where.namespace)
-  return { result, unanswered: unawaitedRequests(output, { waitMs, intervalMs }) }
+  return { result, unanswered: unawaitedRequests(output, result, waitMs, intervalMs) }
 }
 
 /** A series, and the requests at its end that were sent once more. */
@@ -98,10 +98,8 @@ function merged(first: EchoResult, again: EchoResult): EchoResult {
  * a later request had an answer, and ping may have waited one interval for the last. 0 for a series without an answer,
  * for which ping waits the whole time.
  */
-function unawaitedRequests(output: string, { waitMs, intervalMs }: { waitMs: number; intervalMs: number }): number {
-  const counts = parseEchoCounts(output)
-  if (counts === null || counts.received === 0) return 0
-  const { sent, received } = counts
+function unawaitedRequests(output: string, { sent, received }: EchoResult, waitMs: number, intervalMs: number): number {
+  if (received === 0) return 0
   // Answers arrive in order: a missing answer before an answered request is lost. A redirect is not an answer.
   let last = 0
   for (const [, number] of output.matchAll(/icmp_seq=(\d+) (?!Redirect)/g)) last = Math.max(last, Number(number))
@@ -109,18 +107,6 @@ function unawaitedRequests(output: string, { waitMs, intervalMs }: { waitMs: num
   const errors = Number(/\+(\d+) errors/.exec(output)?.[1] ?? 0)
   const impatient = Math.ceil(waitMs / intervalMs) - 1
   return Math.max(0, Math.min(sent - last, sent - received - errors, impatient))
-}
-
-/** Reads the closing lines of iputils' ping; `null` when they are missing. */
-function parseEchoCounts(output: string): Pick<EchoResult, 'sent' | 'received' | 'averageMs'> | null {
-  const counts = /(\d+) packets transmitted, (\d+) received/.exec(output)
-  if (counts === null) return null
-  const times = /= [\d.]+\/([\d.]+)\//.exec(output)
-  return {
-    sent: Number(counts[1]),
-    received: Number(counts[2]),
-    averageMs: times === null ? null : Number(times[1]),
-  }
 }
 
 /** Matches `From 192.0.2.9: icmp_seq=1`, `From fd00:1:: icmp_seq=1`: a colon after an address that may end with two. */
@@ -133,17 +119,23 @@ export function parseEcho(output: string): EchoResult | null {
   // Printed before the first request if there is no route; no closing line follows.
   const unreachable = /connect: (Network is unreachable|No route to host)/.exec(output)?.[1]
   if (unreachable !== undefined) return { sent: 0, received: 0, averageMs: null, tooBig: null, refusal: unreachable }
-  const counts = parseEchoCounts(output)
+  const counts = /(\d+) packets transmitted, (\d+) received/.exec(output)
   if (counts === null) return null
-  const local = /message too long, mtu\s?[=:]\s?(\d+)/i.exec(output)?.[1]
+  const times = /= [\d.]+\/([\d.]+)\//.exec(output)
+  return {
+    sent: Number(counts[1]),
+    received: Number(counts[2]),
+    averageMs: times === null ? null : Number(times[1]),
+    tooBig: limitIn(output),
+    refusal: refusalIn(output),
+  }
+}
+
+function limitIn(output: string): EchoResult['tooBig'] {
+  const local = /message too long, mtu\s?[=:]\s?(\d+)/i.exec(output)
+  if (local !== null) return { limitBytes: Number(local[1]), by: null }
   const router = ROUTER_LIMIT.exec(output)
-  const tooBig =
-    local !== undefined
-      ? { limitBytes: Number(local), by: null }
-      : router === null
-        ? null
-        : { limitBytes: Number(router[2]), by: router[1] ?? null }
-  return { ...counts, tooBig, refusal: refusalIn(output) }
+  return router === null ? null : { limitBytes: Number(router[2]), by: router[1] ?? null }
 }
 
 function refusalIn(output: string): string {

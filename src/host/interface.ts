@@ -3,27 +3,27 @@ import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { formatAddress } from '../../dataplane/index.ts'
 import { memoizeForTurn } from '../base/memoize.ts'
-import { attempt, commandFailure, type InNamespace, run } from './command.ts'
+import { type InNamespace, run } from './command.ts'
 
 /**
  * Returns whether an interface is up and has an address. The kernel lists an address with a label under the label
  * (`eth0:1`). True also where the list cannot be read: a process without free file descriptors has lost no address.
  */
 export function carriesAddress(interfaceName: string, address: number | bigint): boolean {
+  const interfaces = listed()
+  if (interfaces === null) return true
   const text = formatAddress(address)
-  return Object.entries(listed() ?? { [interfaceName]: [{ address: text }] }).some(([name, addresses = []]) => {
+  return Object.entries(interfaces).some(([name, addresses = []]) => {
     const same = name === interfaceName || name.startsWith(`${interfaceName}:`)
     return same && addresses.some((info) => info.address === text)
   })
 }
 
-type Listed = Readonly<Record<string, readonly { readonly address: string }[] | undefined>> | null
-
 /**
  * Interfaces with their addresses, `null` if they cannot be read. Read once per turn of the event loop: a status asks
  * many times, and the kernel lists the links of all pods each time.
  */
-const listed = memoizeForTurn((): Listed => {
+const listed = memoizeForTurn(() => {
   try {
     return networkInterfaces()
   } catch {
@@ -40,12 +40,7 @@ export function deviceColumns(
   table = readFileSync('/proc/thread-self/net/dev', 'utf8'),
 ): readonly number[] | null {
   const line = table.split('\n').find((text) => text.trimStart().startsWith(`${device}:`))
-  if (line === undefined) return null
-  return line
-    .slice(line.indexOf(':') + 1)
-    .trim()
-    .split(/\s+/)
-    .map(Number)
+  return line?.split(':')[1]?.trim().split(/\s+/).map(Number) ?? null
 }
 
 /**
@@ -68,8 +63,5 @@ export async function readFeatures(device: string, where: InNamespace = {}): Pro
 /** Sets features in one call. @throws FlanneletteError `host-command` when the device refuses one */
 export async function setFeatures(device: string, features: Features, where: InNamespace = {}): Promise<void> {
   const words = Object.entries(features).flatMap(([name, on]) => [name, on ? 'on' : 'off'])
-  if (words.length === 0) return
-  const argv = ['ethtool', '-K', device, ...words]
-  const result = await attempt(argv, where)
-  if (result.exitCode !== 0) throw commandFailure(argv, result, where.namespace)
+  if (words.length > 0) await run(['ethtool', '-K', device, ...words], where)
 }

@@ -146,8 +146,8 @@ export function explainFailures(stderr: string): BatchFailure[] {
   return failures
 }
 
-function toolCommand(tool: IpTool, args: readonly string[], where: InNamespace): string[] {
-  // -n of the tools saves the mounts of `ip netns exec`.
+/** The argument vector of a tool in a namespace; its `-n` saves the mounts of `ip netns exec`. */
+export function toolCommand(tool: IpTool, args: readonly string[], where: InNamespace): string[] {
   return where.namespace === undefined ? [tool, ...args] : [tool, '-n', where.namespace, ...args]
 }
 

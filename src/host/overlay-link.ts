@@ -68,6 +68,13 @@ export function isAttached(link: LinkInfo): boolean {
   return link.flags.includes('LOWER_UP')
 }
 
+/** Returns the error for a TUN that another process has opened. */
+export function deviceBusy(name: string): FlanneletteError {
+  return new FlanneletteError('device-busy', `${name} is held by another process`, {
+    remedy: 'is another flannelette running here? Stop it first, or use another VNI',
+  })
+}
+
 /** A device is ours if it is a TUN (not a TAP) with our alias. */
 export function judgeOverlayDevice(name: string, link: LinkInfo | null): OverlayDevice {
   if (link === null) return { kind: 'absent' }
@@ -129,7 +136,7 @@ export function planOverlayLink(
   routes: readonly RouteInfo[],
   hasIpv6 = true,
 ): string[] {
-  const { name, mtuBytes, networks } = overlay
+  const { name, mtuBytes } = overlay
   const plan: string[] = []
   if (link?.ifalias !== DEVICE_ALIAS) plan.push(`link set dev ${name} alias ${DEVICE_ALIAS}`)
   if (link?.mtu !== mtuBytes || link.txqlen !== TX_QUEUE_PACKETS) {
@@ -140,25 +147,20 @@ export function planOverlayLink(
     if (hasIpv6) plan.push(`link set dev ${name} addrgenmode none`)
     plan.push(`link set dev ${name} up`)
   }
-  for (const family of ['inet', 'inet6'] as const) {
-    const wanted = networks.find(({ address }) => familyOf(address) === family) ?? null
-    const ownRoutes = routes.filter((route) => isOurPeerRoute(route) && route.dev === name)
-    const ofFamily = ownRoutes.filter(({ dst }) => dst.includes(':') === (family === 'inet6'))
-    plan.push(...planNetwork(name, wanted, { link, routes, ownRoutes: ofFamily }))
-  }
+  for (const family of ['inet', 'inet6'] as const) plan.push(...planFamily(overlay, family, link, routes))
   return plan
 }
 
-interface PresentEntries {
-  readonly link: LinkInfo | null
-  readonly routes: readonly RouteInfo[]
-  /** Our routes of one family into the device. */
-  readonly ownRoutes: readonly RouteInfo[]
-}
-
-/** Commands for address and route of one family; `wanted`: `null` when the device does not carry it. */
-function planNetwork(name: string, wanted: OverlayNetwork | null, present: PresentEntries): string[] {
-  const { link, routes, ownRoutes } = present
+/** Commands for address and route of one family; those of a family that the device does not carry are deleted. */
+function planFamily(
+  { name, networks }: OverlayLink,
+  family: AddressInfo['family'],
+  link: LinkInfo | null,
+  routes: readonly RouteInfo[],
+): string[] {
+  const wanted = networks.find(({ address }) => familyOf(address) === family) ?? null
+  const ofFamily = routes.filter(({ dst }) => dst.includes(':') === (family === 'inet6'))
+  const ownRoutes = ofFamily.filter((route) => isOurPeerRoute(route) && route.dev === name)
   const inside = wanted === null ? [] : addressesIn(link, wanted.network)
   const addresses = [...new Set([...inside, ...staleAddresses(link, ownRoutes)])]
   const plan: string[] = []
@@ -168,7 +170,7 @@ function planNetwork(name: string, wanted: OverlayNetwork | null, present: Prese
   if (wanted !== null && destination !== null && findConflicting(routes, destination, name) === null) {
     // Always replaced: the kernel deletes an IPv4 route together with its source address, without a message.
     const isPresent = routes.some((route) => route.dst === destination && hasDefaultMetric(route))
-    const scope = familyOf(wanted.address) === 'inet' ? ' scope link' : ''
+    const scope = family === 'inet' ? ' scope link' : ''
     const entry = `${destination} dev ${name} proto ${ROUTE_PROTOCOL}${scope} src ${formatAddress(wanted.address)}`
     plan.push(`route ${verbFor(isPresent)} ${entry}`)
   }

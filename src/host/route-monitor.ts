@@ -13,36 +13,20 @@ const LONGEST_RESTART_MS = 4000
  */
 const STARTUP_MS = 2000
 
-export interface MonitorOptions {
-  /** Objects to monitor, as ip-monitor(8) names them. */
-  readonly objects: readonly string[]
-  /** Whether a line counts, for objects that change all the time. Default: every line does. */
-  readonly concerns?: (line: string) => boolean
-}
-
 /** Receives whole lines and parts of lines; `null` when lines may have been missed. */
 type OnLines = (lines: readonly string[] | null) => void
 
-const filtered = (onChange: () => void, concerns: (line: string) => boolean = () => true): OnLines => {
-  return (lines) => {
-    if (lines === null || lines.some(concerns)) onChange()
-  }
-}
-
-/** Calls `onChange` until stopped. The kernel ends the program with this process. */
-export function monitorChanges(
-  onChange: () => void,
-  { objects, concerns }: MonitorOptions = { objects: ['link', 'address'] },
-): Watch {
-  return monitor(objects, filtered(onChange, concerns))
-}
-
-/** Like monitorChanges, with one program for several callers; it runs while a watch is left. */
+/**
+ * Monitors objects, as ip-monitor(8) names them. The returned function starts a watch that calls `onChange` for the lines
+ * that `concerns` selects. All watches share one program, which runs while a watch is left and ends with this process.
+ */
 export function sharedMonitor(objects: readonly string[]) {
   const listeners = new Set<OnLines>()
   let program: Watch | null = null
-  return (onChange: () => void, concerns?: MonitorOptions['concerns']): Watch => {
-    const listener = filtered(onChange, concerns)
+  return (onChange: () => void, concerns: (line: string) => boolean = () => true): Watch => {
+    const listener: OnLines = (lines) => {
+      if (lines === null || lines.some(concerns)) onChange()
+    }
     listeners.add(listener)
     program ??= monitor(objects, (lines) => {
       for (const one of listeners) one(lines)
@@ -60,14 +44,13 @@ export function sharedMonitor(objects: readonly string[]) {
 
 function monitor(objects: readonly string[], onLines: OnLines): Watch {
   let child: ChildProcess | null = null
-  let timer: NodeJS.Timeout | null = null
+  let timer: NodeJS.Timeout | undefined
   let pauseMs = FIRST_RESTART_MS
   let stopped = false
   const later = (delayMs: number, work: () => void) => {
     if (stopped) return
-    if (timer !== null) clearTimeout(timer)
-    timer = setTimeout(work, delayMs)
-    timer.unref()
+    clearTimeout(timer)
+    timer = setTimeout(work, delayMs).unref()
   }
   const again = () => {
     later(pauseMs, () => {
@@ -103,7 +86,7 @@ function monitor(objects: readonly string[], onLines: OnLines): Watch {
   return {
     stop: () => {
       stopped = true
-      if (timer !== null) clearTimeout(timer)
+      clearTimeout(timer)
       child?.kill('SIGKILL')
     },
   }

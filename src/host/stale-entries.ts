@@ -43,7 +43,7 @@ export async function findStaleEntries(where: InNamespace = {}, inUse = NOTHING)
 
 /** Runs one of the commands. @throws FlanneletteError `host-command`, `not-permitted` */
 export async function runRemoval({ argv, input }: FirewallCommand, where: InNamespace = {}): Promise<void> {
-  const result = await attempt(argv, { ...where, input: input ?? '' })
+  const result = await attempt(argv, { ...where, input })
   // The kernel removes the routes of a device with it; an entry that is already gone is not an error.
   const gone = /No such (process|device|file)|Cannot find device/i.test(result.stderr)
   if (result.exitCode !== 0 && !gone) throw commandFailure(argv, result, where.namespace)

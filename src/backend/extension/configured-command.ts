@@ -2,7 +2,9 @@
 // `${NAME}` in each word are replaced by the variable's value, which is never split, so that no value can become a word, an
 // option or a command. With a shell the text is passed to it unchanged, and values reach it by the environment only.
 import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { constants } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
 
 export interface ConfiguredCommand {
   readonly text: string
@@ -56,55 +58,41 @@ export function killRunningCommands(): void {
 }
 
 /** Never rejects: every failure is in the outcome. */
-export function runConfigured({ text, shell }: ConfiguredCommand, run: CommandRun): Promise<CommandOutcome> {
+export async function runConfigured({ text, shell }: ConfiguredCommand, run: CommandRun): Promise<CommandOutcome> {
   const environment = { ...run.environment, ...run.variables }
   const [program = '', ...words] = shell ? ['/bin/sh', '-c', text] : wordsOfCommand(text, environment)
-  return new Promise((resolve) => {
-    let child: ChildProcess
-    try {
-      // In a separate process group, so that the processes that it has started can be killed with it.
-      // Without free file descriptors the child has no streams, and fails a moment later.
-      child = spawn(program, words, { env: environment, detached: true, stdio: ['pipe', 'pipe', 'pipe'] })
-    } catch (error) {
-      // The text has a NUL character, or is longer than the kernel accepts.
-      return resolve({ output: '', failure: startFailure(program, error as Error) })
-    }
-    supervise(child, program, run, resolve)
-  })
-}
-
-function supervise(
-  child: ChildProcess,
-  program: string,
-  run: CommandRun,
-  resolve: (end: CommandOutcome) => void,
-): void {
+  let child: ChildProcess
+  try {
+    // In a separate process group, so that the processes that it has started can be killed with it.
+    // Without free file descriptors the child has no streams, and fails a moment later.
+    child = spawn(program, words, { env: environment, detached: true })
+  } catch (error) {
+    // The text has a NUL character, or is longer than the kernel accepts.
+    return { output: '', failure: startFailure(program, error as Error) }
+  }
   if (!process.listeners('exit').includes(killRunningCommands)) process.once('exit', killRunningCommands)
   running.add(child)
   const output = collect(child)
+  child.stdin?.on('error', () => {}) // a command need not read its input
+  child.stdin?.end(run.input)
+  const failure = await waitForEnd(child, run.limitMs).catch((error) => startFailure(program, error))
+  running.delete(child)
+  child.stdout?.destroy()
+  child.stderr?.destroy()
+  return { ...output(), failure }
+}
+
+/** Resolves with the failure, `null` for exit code 0. Rejects when the program could not be started. */
+async function waitForEnd(child: ChildProcess, limitMs: number): Promise<string | null> {
   let isLate = false
   const deadline = setTimeout(() => {
     isLate = true
     killGroup(child)
-  }, run.limitMs)
-  const finish = (failure: string | null) => {
-    clearTimeout(deadline)
-    running.delete(child)
-    child.stdout?.destroy()
-    child.stderr?.destroy()
-    resolve({ ...output(), failure })
-  }
-  child.on('error', (error) => finish(startFailure(program, error)))
-  child.stdin?.on('error', () => {}) // a command that reads nothing is no failure
-  child.stdin?.end(run.input)
-  child.on('exit', (code, signal) => {
-    const failure = isLate ? `no end within ${run.limitMs / 1000} s, killed` : endFailure(code, signal)
-    const drained = setTimeout(() => finish(failure), DRAIN_MS)
-    child.on('close', () => {
-      clearTimeout(drained)
-      finish(failure)
-    })
-  })
+  }, limitMs)
+  const closed = new Promise((resolve) => child.once('close', resolve))
+  const [code, signal] = await once(child, 'exit').finally(() => clearTimeout(deadline))
+  await Promise.race([closed, pause(DRAIN_MS)])
+  return isLate ? `no end within ${limitMs / 1000} s, killed` : endFailure(code, signal)
 }
 
 function collect(child: ChildProcess): () => Omit<CommandOutcome, 'failure'> {

@@ -3,8 +3,7 @@
 // leaves (peer-commands.ts decides when, journal.ts remembers the peers). Values reach a command only by its environment and
 // its standard input; all of them are formatted here, from numbers.
 import { formatAddress, formatPrefix, type Prefix, type UnderlayAddress } from '../../../dataplane/index.ts'
-import type { Clock } from '../../base/clock.ts'
-import { systemClock } from '../../base/clock.ts'
+import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import { maskSecrets } from '../../base/secrets.ts'
@@ -27,7 +26,6 @@ const LOGGED_OUTPUT = 500
 
 type CommandName = keyof typeof COMMAND_KEYS
 type Variables = Readonly<Record<string, string>>
-type Run = typeof runConfigured
 
 export interface ExtensionTools {
   readonly log: Log
@@ -37,20 +35,18 @@ export interface ExtensionTools {
   readonly journal?: Pick<ExtensionJournal, 'read' | 'add' | 'remove'>
   readonly clock?: Clock
   /** Replaces the processes of commands in tests. */
-  readonly run?: Run
+  readonly run?: typeof runConfigured
 }
 
 export class ExtensionBackend implements Backend {
   readonly #commands: ExtensionCommands
   readonly #tools: ExtensionTools
-  readonly #run: Run
   readonly #peers: PeerCommands<Lease>
   #generation = 0
 
   constructor(commands: ExtensionCommands, tools: ExtensionTools) {
     this.#commands = commands
     this.#tools = tools
-    this.#run = tools.run ?? runConfigured
     const work = {
       add: (peer: Lease) => this.#add(peer),
       remove: (peer: Lease) => this.#remove(peer),
@@ -147,18 +143,15 @@ export class ExtensionBackend implements Backend {
   }
 
   async #execute(name: CommandName, variables: Variables, input: string): Promise<CommandOutcome> {
-    const { environment, log } = this.#tools
+    const { environment, log, run = runConfigured } = this.#tools
     const command = { text: this.#commands[name] ?? '', shell: this.#commands.shell }
-    const outcome = await this.#run(command, { variables, environment, input, limitMs: COMMAND_LIMIT_MS })
+    const outcome = await run(command, { variables, environment, input, limitMs: COMMAND_LIMIT_MS })
     // The output before the lease is for other nodes, and may be a key: only its length is logged.
     const said = name === 'preStartup' ? `${outcome.output.length} characters for the lease` : clipped(outcome.output)
     const fields = { ...variables, ...(said === '' ? {} : { output: said }) }
     const how = outcome.failure === null ? 'has run' : `failed (${outcome.failure})`
-    log[name === 'subnetAdd' || name === 'subnetRemove' ? 'debug' : 'info'](
-      'extension-command',
-      `${COMMAND_KEYS[name]} ${how}`,
-      fields,
-    )
+    const level = name === 'subnetAdd' || name === 'subnetRemove' ? 'debug' : 'info'
+    log[level]('extension-command', `${COMMAND_KEYS[name]} ${how}`, fields)
     return outcome
   }
 

@@ -13,23 +13,22 @@ export interface PeerWork<Peer> {
   report(event: PeerEvent): void
 }
 
-/** A peer whose add has not succeeded yet, and the result of its last command. */
-export interface PendingPeer<Peer> {
-  readonly peer: Peer
-  readonly what: PeerEvent['what']
-  /** Of the last attempt; `null` when it has not failed. */
-  readonly failure: string | null
+/** The last command of a peer. */
+interface Attempt {
+  what: 'add' | 'remove'
+  /** `null` when the command has not failed. */
+  failure: string | null
   /** Failures in a row. */
-  readonly failures: number
+  failures: number
 }
 
-export interface PeerEvent {
+/** A peer whose add has not succeeded yet. */
+export interface PendingPeer<Peer> extends Readonly<Attempt> {
+  readonly peer: Peer
+}
+
+export interface PeerEvent extends Readonly<Attempt> {
   readonly peer: string
-  readonly what: 'add' | 'remove'
-  /** `null` for a success. */
-  readonly failure: string | null
-  /** Failures in a row. */
-  readonly failures: number
   /** No further attempt is made. */
   readonly givenUp: boolean
 }
@@ -41,17 +40,13 @@ const LONGEST_RETRY_MS = 60_000
 /** A peer that cannot be removed after so many attempts is most likely gone. */
 const MOST_REMOVALS = 4
 
-interface PeerState<Peer> {
+interface PeerState<Peer> extends Attempt {
   wanted: Peer | null
   /** The peer of the last add, if no remove came after it; with `isDone` the add succeeded. */
   present: Peer | null
   isDone: boolean
   /** `present` is of an earlier run, and no set of peers is known yet. */
   isRecalled: boolean
-  /** The last command. */
-  what: PeerEvent['what']
-  failure: string | null
-  failures: number
   readonly loop: Reconciler
 }
 
@@ -228,7 +223,7 @@ export class PeerCommands<Peer> {
   }
 }
 
-function forgetFailures<Peer>(state: PeerState<Peer>): void {
+function forgetFailures(state: Attempt): void {
   state.failures = 0
   state.failure = null
 }

@@ -10,18 +10,18 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import { carriesAddress } from '../../host/interface.ts'
 import { batchEach } from '../../host/ip.ts'
 import { requireNetworkAdmin } from '../../host/process.ts'
-import { isElsewhere, monitorChanges } from '../../host/route-monitor.ts'
+import { isElsewhere, sharedMonitor } from '../../host/route-monitor.ts'
 import { refuseNetworkOverlap } from '../../host/routes/network-overlap.ts'
 import type { Lease } from '../../lease/lease.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
-import { NO_PATHS, pendingPaths } from '../../status/peer-paths.ts'
+import { pendingPaths } from '../../status/peer-paths.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
 import { hasMoved, type LocalVtep, type VtepPlan } from '../node.ts'
 import { emptyReport } from '../report.ts'
-import { deviceCounters, type KernelTables, kernelTables } from './kernel-tables.ts'
-import { type DeviceWork, ensureKernelDevice, probeKernelDevice } from './vtep-device.ts'
+import { deviceCounters, kernelTables } from './kernel-tables.ts'
+import { ensureKernelDevice, probeKernelDevice } from './vtep-device.ts'
 import { VtepEntries } from './vtep-entries.ts'
 import { desiredRows, type PeerRow, subnetsOf } from './vtep-plan.ts'
 
@@ -31,13 +31,9 @@ export interface KernelVtepOptions {
   readonly why?: string | null
   /** Outer UDP checksum over IPv4: `udpcsum` (default, as flannel) or `noudpcsum`. */
   readonly udpChecksum?: boolean
-  /** Namespace of the device; default: that of this process. */
+  /** Namespace of the device; default: that of this process. A device in another one is neither watched nor repaired. */
   readonly namespace?: string
   readonly clock?: Clock
-  /** Replaces the kernel's tables in tests. */
-  readonly tables?: KernelTables
-  /** Replaces the host's interfaces in tests. */
-  readonly carries?: typeof carriesAddress
 }
 
 /** Longest and shortest time between two checks, milliseconds. A device that cannot be read is read again after REST_MS. */
@@ -54,12 +50,16 @@ function requireVxlan({ encapsulation }: VtepPlan): void {
 
 /** Watches the device and all routes, which other processes may change. */
 function watchDevice(device: string) {
-  const objects = ['link', 'address', 'route', 'neigh']
-  return (kick: () => void) => monitorChanges(kick, { objects, concerns: (line) => !isElsewhere(line, device) })
+  const watch = sharedMonitor(['link', 'address', 'route', 'neigh'])
+  return (kick: () => void) => watch(kick, (line) => !isElsewhere(line, device))
 }
 
 /** Memoized by node: all of its peers are pending for the same condition object. */
 const incomplete = memoizeByObject(({ deviceName }: LocalVtep) => condition('device-incomplete', deviceName, {}))
+
+function deviceIncomplete(node: LocalVtep): Condition | null {
+  return carriesAddress(node.deviceName, node.networks[0]!.subnet.address) ? null : incomplete(node)
+}
 
 /** Set by the start. */
 interface Running {
@@ -74,8 +74,6 @@ export class KernelVtep implements TunnelBackend {
   readonly #conditionLog: ConditionLog
   /** Whether the device is in the namespace of this process, where it can be read without a program. */
   readonly #readsDevice: boolean
-  /** `null` in another namespace, whose addresses cannot be read. */
-  readonly #carries: typeof carriesAddress | null
   #running: Running | null = null
   #generation = 0
   #unreadable: Condition | null = null
@@ -89,14 +87,12 @@ export class KernelVtep implements TunnelBackend {
     this.#options = options
     this.#log = options.log
     this.#conditionLog = new ConditionLog(options.log)
-    this.#readsDevice = options.namespace === undefined && options.tables === undefined
-    this.#carries = options.carries ?? (this.#readsDevice ? carriesAddress : null)
+    this.#readsDevice = options.namespace === undefined
   }
 
   async prepare(plan: VtepPlan): Promise<void> {
-    const { namespace, udpChecksum = true, tables } = this.#options
+    const { namespace, udpChecksum = true } = this.#options
     requireVxlan(plan)
-    if (tables !== undefined) return
     requireNetworkAdmin(plan.deviceName)
     await refuseNetworkOverlap(plan, { namespace })
     await probeKernelDevice(plan, udpChecksum, { namespace })
@@ -104,14 +100,11 @@ export class KernelVtep implements TunnelBackend {
 
   /** @throws FlanneletteError `device-foreign`, `port-busy`, `not-permitted`, `host-command` */
   async start(node: LocalVtep): Promise<void> {
-    const { namespace, clock = systemClock(), tables } = this.#options
-    if (tables === undefined) await this.#ensureDevice(node)
-    const entries = new VtepEntries({
-      log: this.#log,
-      tables: tables ?? kernelTables(node, { namespace }),
-      device: node.deviceName,
-    })
-    const probe = { everyMs: REST_MS, isIntact: () => this.#deviceIncomplete() === null }
+    const { namespace, clock = systemClock() } = this.#options
+    await this.#ensureDevice(node)
+    const tables = kernelTables(node, { namespace })
+    const entries = new VtepEntries({ log: this.#log, tables, device: node.deviceName })
+    const probe = { everyMs: REST_MS, isIntact: () => deviceIncomplete(node) === null }
     const loop = new Reconciler({
       clock,
       queue: this.#queue,
@@ -148,40 +141,26 @@ export class KernelVtep implements TunnelBackend {
   }
 
   async stop(mode: 'keep' | 'remove'): Promise<void> {
-    const { namespace, tables } = this.#options
+    const { namespace } = this.#options
     await this.#running?.loop.stop()
     await this.#queue.idle()
-    if (mode === 'keep' || this.#running === null || tables !== undefined) return
+    if (mode === 'keep' || this.#running === null) return
     // The device may be gone already.
     await batchEach('ip', [`link delete dev ${this.#running.node.deviceName}`], { namespace })
   }
 
   report(): BackendReport {
-    const { entries, node } = this.#running ?? {}
-    const impairment = this.#impairment()
-    const conditions = [impairment, this.#unreadable, entries?.unreadable ?? null].filter((one) => one !== null)
-    const isReadable = this.#options.namespace === undefined && node !== undefined
+    const { why = null } = this.#options
+    const report: BackendReport = { ...emptyReport('kernel'), why, driver: 'kernel', entropy: 'local port range' }
+    if (this.#running === null) return report
+    const { entries, node } = this.#running
+    const impairment = this.#readsDevice ? (underlayGone(node) ?? deviceIncomplete(node)) : null
     return {
-      ...emptyReport('kernel'),
-      why: this.#options.why ?? null,
-      driver: 'kernel',
-      entropy: 'local port range',
-      conditions,
-      paths: impairment === null ? (entries?.paths ?? NO_PATHS) : this.#allPending(entries?.rows ?? [], impairment),
-      counters: () => (isReadable ? deviceCounters(node.deviceName) : {}),
+      ...report,
+      conditions: [impairment, this.#unreadable, entries.unreadable].filter((one) => one !== null),
+      paths: impairment === null ? entries.paths : this.#allPending(entries.rows, impairment),
+      counters: () => (this.#readsDevice ? deviceCounters(node.deviceName) : {}),
     }
-  }
-
-  /** The condition that stops all packets, `null` without one. */
-  #impairment(): Condition | null {
-    if (this.#running === null || this.#carries === null) return null
-    return underlayGone(this.#running.node, this.#carries) ?? this.#deviceIncomplete()
-  }
-
-  #deviceIncomplete(): Condition | null {
-    if (this.#running === null || this.#carries === null) return null
-    const { node } = this.#running
-    return this.#carries(node.deviceName, node.networks[0]!.subnet.address) ? null : incomplete(node)
   }
 
   async #check(): Promise<true | number> {
@@ -228,7 +207,7 @@ export class KernelVtep implements TunnelBackend {
   /** @throws FlanneletteError as ensureKernelDevice */
   async #ensureDevice(node: LocalVtep): Promise<void> {
     const { namespace, udpChecksum = true } = this.#options
-    const { what, why }: DeviceWork = await ensureKernelDevice(node, udpChecksum, { namespace })
+    const { what, why } = await ensureKernelDevice(node, udpChecksum, { namespace })
     if (what !== 'recreated') return
     const message = `created ${node.deviceName} again, it did not fit (${why.join('; ')}); packets are lost for a moment`
     this.#log.warn('device-recreated', message)

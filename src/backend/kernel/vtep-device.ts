@@ -1,6 +1,7 @@
 // The kernel's VXLAN device: creates it, keeps a compatible one, and refuses a device of another program. The plan is computed
 // by pure functions; ensureKernelDevice runs it.
 import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 import {
   formatAddress,
   formatMac,
@@ -10,14 +11,15 @@ import {
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { attempt, commandFailure, type InNamespace } from '../../host/command.ts'
-import { batch, type LinkInfo, readLink, showJson } from '../../host/ip.ts'
+import { batch, type LinkInfo, readLink, showJson, toolCommand } from '../../host/ip.ts'
 import {
   addAddress,
   addressesIn,
   allowIpv6,
+  deviceBusy,
   formatHost,
-  inspectOverlayDevice,
   isAttached,
+  judgeOverlayDevice,
   quietRouterAdvertisements,
 } from '../../host/overlay-link.ts'
 import { isNetworkAdmin, networkAdminMissing } from '../../host/process.ts'
@@ -33,7 +35,7 @@ import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
 export async function vxlanObstacle(where: InNamespace = {}): Promise<string | null> {
   if (!isNetworkAdmin()) throw networkAdminMissing('a VXLAN device')
   // drivers/net/vxlan/vxlan_core.c, vxlan_validate: no attributes, no device. The kind is looked up before that.
-  const argv = ['ip', ...(where.namespace === undefined ? [] : ['-n', where.namespace]), 'link', 'add', 'type', 'vxlan']
+  const argv = toolCommand('ip', ['link', 'add', 'type', 'vxlan'], where)
   const result = await attempt(argv)
   if (/Unknown device type|not supported/i.test(result.stderr)) return 'this kernel has no vxlan devices'
   if (/Required attributes not provided|Invalid argument/i.test(result.stderr)) return null
@@ -138,10 +140,7 @@ function planAddress(name: string, present: readonly string[], subnet: Prefix | 
  */
 export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, where: InNamespace): Promise<void> {
   const link = await readLink(local.deviceName, where)
-  if (link !== null) {
-    const differences = deviceDifferences(link, local, udpChecksum)
-    if (differences.length > 0) await refuseUnlessOurs(local.deviceName, link, differences, where)
-  }
+  requireUsable(link, local, udpChecksum)
   const sharing = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'], where)
   if (where.namespace === undefined && sharing.length === 0) await tryPort(local)
 }
@@ -150,10 +149,7 @@ export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, w
 async function tryPort(local: VtepPlan): Promise<void> {
   const socket = isOverIpv6(local) ? createSocket({ type: 'udp6', ipv6Only: true }) : createSocket('udp4')
   try {
-    await new Promise<void>((resolve, reject) => {
-      socket.once('error', reject)
-      socket.bind({ port: local.port, exclusive: true }, resolve)
-    })
+    await once(socket.bind({ port: local.port, exclusive: true }), 'listening')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw portBusy(local, error)
   } finally {
@@ -180,9 +176,8 @@ export async function ensureKernelDevice(
 ): Promise<DeviceWork> {
   const name = local.deviceName
   let link = await readLink(name, where)
-  const differences = link === null ? [] : deviceDifferences(link, local, udpChecksum)
-  if (link !== null && differences.length > 0) {
-    await refuseUnlessOurs(name, link, differences, where)
+  const differences = requireUsable(link, local, udpChecksum)
+  if (differences.length > 0) {
     await batch('ip', [`link delete dev ${name}`], where)
     link = null
   }
@@ -221,22 +216,20 @@ async function fitting(local: LocalVtep, link: LinkInfo | null, where: InNamespa
   return { ...local, mtuBytes: Math.min(local.mtuBytes, mostBytes) }
 }
 
-/** The TUN of an earlier run is the daemon's too, unless a process holds it. */
-async function refuseUnlessOurs(name: string, link: LinkInfo, differences: string[], where: InNamespace) {
-  const device = await inspectOverlayDevice(name, where)
-  if (device.kind === 'ours' && isAttached(device.link)) {
-    throw new FlanneletteError('device-busy', `${name} is held by another process`, {
-      remedy: 'is another flannelette running here? Stop it first, or use another VNI',
-    })
-  }
-  if (link.ifalias === DEVICE_ALIAS || device.kind !== 'foreign') return
-  throw new FlanneletteError(
-    'device-foreign',
-    `${name} is ${device.what} that is not ours (${differences.join('; ')})`,
-    {
-      remedy: `remove it if nothing needs it: ${device.removeCommand}`,
-    },
-  )
+/**
+ * Returns why the existing device must be created again; empty when it fits or is absent. The TUN of an earlier run is
+ * the daemon's too, unless a process holds it.
+ * @throws FlanneletteError `device-busy`, `device-foreign` for a device that neither fits nor may be deleted
+ */
+function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: boolean): string[] {
+  if (link === null) return []
+  const differences = deviceDifferences(link, local, udpChecksum)
+  const device = judgeOverlayDevice(local.deviceName, link)
+  if (device.kind === 'ours' && isAttached(link)) throw deviceBusy(local.deviceName)
+  if (differences.length === 0 || link.ifalias === DEVICE_ALIAS || device.kind !== 'foreign') return differences
+  const message = `${local.deviceName} is ${device.what} that is not ours (${differences.join('; ')})`
+  const remedy = `remove it if nothing needs it: ${device.removeCommand}`
+  throw new FlanneletteError('device-foreign', message, { remedy })
 }
 
 /** Adds a remedy to errors of the kernel. */

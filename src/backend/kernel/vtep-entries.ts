@@ -8,13 +8,7 @@ import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import { NO_PATHS, type PeerPaths } from '../../status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
-import {
-  partialConflicts,
-  partTakers,
-  placedRoutes,
-  type ShownRoute,
-  tunnelPaths,
-} from '../routes/conflicting-routes.ts'
+import { type PlacedRoute, partialConflicts, placedRoutes, tunnelPaths } from '../routes/conflicting-routes.ts'
 import type { KernelTables } from './kernel-tables.ts'
 import {
   type PeerCommand,
@@ -131,8 +125,7 @@ export class VtepEntries {
 
   async #program(wanted: readonly PeerRow[], present: PresentRows): Promise<void> {
     const { tables, device } = this.#options
-    const { rows, refused } = programmable(wanted)
-    const failed = new Map<string, Condition>(refused)
+    const { rows, refused: failed } = programmable(wanted)
     const removal = planRemoval(device, rows, present, this.#macs)
     await this.#remove('ip', removal.routes)
     await this.#remove('bridge', removal.fdb)
@@ -155,9 +148,9 @@ export class VtepEntries {
 
   /** Deletes wrong routes of this daemon that the kernel did not replace, and adds the right ones. */
   async #programAgain(refused: readonly PeerCommand[], failed: Map<string, Condition>): Promise<void> {
-    const again = refused.flatMap(({ subnet, instead }) => (instead === undefined ? [] : [{ subnet, ...instead }]))
-    if (again.length === 0) return
-    const removals = again.map(({ removal }) => removal)
+    const wrong = refused.filter(({ instead }) => instead != null)
+    const removals = wrong.map(({ instead }) => instead!)
+    const again = wrong.map(({ subnet, command }) => ({ subnet, command: command.replace('replace', 'add') }))
     await this.#remove('ip', removals)
     for (const { subnet } of again) failed.delete(subnet)
     await program(this.#options.tables, 'ip', again, failed)
@@ -208,20 +201,19 @@ export class VtepEntries {
   }
 }
 
-function partialOf(rows: readonly PeerRow[], routes: readonly ShownRoute[]): ReadonlyMap<string, Condition> {
+function partialOf(rows: readonly PeerRow[], routes: readonly PlacedRoute[]): ReadonlyMap<string, Condition> {
   const peers = rows.flatMap(({ subnets, underlayAddress }) => {
     return subnets.map(({ subnet }) => ({ subnet, peerAddress: underlayAddress }))
   })
-  return partialConflicts(partTakers(peers, routes))
+  return partialConflicts(peers, routes)
 }
 
 /** All subnets of a peer depend on its FDB entry, which belongs to the first: without it the others fail too, and get no route. */
 function failAllSubnets(rows: readonly PeerRow[], fdb: readonly PeerCommand[], failed: Map<string, Condition>): void {
   const missing = new Set(fdb.map(({ subnet }) => subnet).filter((subnet) => failed.has(subnet)))
-  for (const { subnets } of missing.size === 0 ? [] : rows) {
-    const [first, ...more] = subnets
-    const reason = missing.has(first.subnet) ? failed.get(first.subnet) : undefined
-    for (const { subnet } of reason === undefined ? [] : more) failed.set(subnet, { ...reason!, subject: subnet })
+  for (const { subnets } of rows.filter((row) => missing.has(row.subnets[0].subnet))) {
+    const reason = failed.get(subnets[0].subnet)!
+    for (const { subnet } of subnets) failed.set(subnet, { ...reason, subject: subnet })
   }
 }
 

@@ -2,11 +2,11 @@
 // commands out; vtep-entries.ts runs them.
 import { formatAddress, formatMac, formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import type { FdbInfo, NeighborInfo, RouteInfo } from '../../host/ip.ts'
-import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL, verbFor } from '../../host/routes/route-entry.ts'
+import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from '../../host/routes/route-entry.ts'
 import type { Lease } from '../../lease/lease.ts'
 import { type OwnTunnel, peerVtep } from '../../lease/peer-vtep.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
-import { planPeerRoutes, type RouteStep } from '../routes/peer-route-plan.ts'
+import { planPeerRoutes } from '../routes/peer-route-plan.ts'
 
 /** A subnet of a peer and the gateway to it, in iproute2's text forms. */
 interface SubnetRow {
@@ -45,50 +45,31 @@ export function desiredRows(peers: readonly Lease[], local: OwnTunnel): PeerRow[
   })
 }
 
-/** The rows that can be programmed, and why the others cannot. */
-export interface Programmable {
-  readonly rows: readonly PeerRow[]
-  readonly refused: ReadonlyMap<string, Condition>
-}
-
 /**
  * Leaves out rows that would replace the entry of an earlier row in each pass. An FDB entry maps one MAC to one underlay
  * address, of which cloned machines have two; a neighbour entry maps one gateway to one MAC, and overlapping subnets may
  * have the same gateway: 10.244.8.0/22 and 10.244.8.0/24.
  */
-export function programmable(wanted: readonly PeerRow[]): Programmable {
+export function programmable(wanted: readonly PeerRow[]): { rows: PeerRow[]; refused: Map<string, Condition> } {
   const rows: PeerRow[] = []
   const refused = new Map<string, Condition>()
   const macs = new Map<string, PeerRow>()
   const gateways = new Map<string, SubnetRow>()
   for (const row of wanted) {
     const [first, ...more] = row.subnets
-    const reason = duplicateMac(row, macs.get(row.mac)) ?? duplicateGateway(first, gateways.get(first.gateway))
-    if (reason !== null) {
-      for (const one of row.subnets) refuse(one, reason, gateways, refused)
-      continue
+    const ofPeer = duplicateMac(row, macs.get(row.mac)) ?? duplicateGateway(first, gateways.get(first.gateway))
+    for (const one of row.subnets) {
+      const holder = gateways.get(one.gateway)
+      const reason = ofPeer ?? duplicateGateway(one, holder)
+      if (reason === null) gateways.set(one.gateway, one)
+      // A subnet that two leases claim is programmed for the first of them, and not refused.
+      else if (holder?.subnet !== one.subnet) refused.set(one.subnet, { ...reason, subject: one.subnet })
     }
-    macs.set(row.mac, macs.get(row.mac) ?? row)
-    gateways.set(first.gateway, first)
-    const left = more.filter((one) => {
-      const overlap = duplicateGateway(one, gateways.get(one.gateway))
-      if (overlap === null) gateways.set(one.gateway, one)
-      else refuse(one, overlap, gateways, refused)
-      return overlap === null
-    })
-    rows.push(left.length === more.length ? row : { ...row, subnets: [first, ...left] })
+    if (ofPeer !== null) continue
+    macs.set(row.mac, row)
+    rows.push({ ...row, subnets: [first, ...more.filter((one) => gateways.get(one.gateway) === one)] })
   }
   return { rows, refused }
-}
-
-/** Does not refuse a subnet that two leases claim: it is programmed for the first of them. */
-function refuse(
-  { subnet, gateway }: SubnetRow,
-  reason: Condition,
-  gateways: ReadonlyMap<string, SubnetRow>,
-  refused: Map<string, Condition>,
-): void {
-  if (gateways.get(gateway)?.subnet !== subnet) refused.set(subnet, { ...reason, subject: subnet })
 }
 
 function duplicateMac({ subnets, mac, underlayAddress }: PeerRow, holder: PeerRow | undefined): Condition | null {
@@ -114,10 +95,10 @@ export interface PeerCommand {
   readonly subnet: string
   readonly command: string
   /**
-   * Used when the kernel refuses the command: deletes the daemon's wrong route first. The kernel refuses to replace an IPv6
+   * Deletes the daemon's wrong route, should the kernel refuse the command. The kernel refuses to replace an IPv6
    * route, since it resolves the gateway by the existing one (ip6_route_check_nh_onlink in net/ipv6/route.c).
    */
-  readonly instead?: { readonly removal: string; readonly command: string }
+  readonly instead?: string | null
 }
 
 /**
@@ -136,9 +117,8 @@ export interface ProgramPlan {
 export function planProgram(device: string, rows: readonly PeerRow[], present: PresentRows): ProgramPlan {
   const neighbors = new Map(present.neighbors.map((entry) => [entry.dst, entry]))
   const fdb = new Map(present.fdb.map((entry) => [entry.mac, entry]))
-  const plan = { neighbors: [] as PeerCommand[], fdb: [] as PeerCommand[] }
-  for (const row of rows) {
-    const { subnets, mac, underlayAddress } = row
+  const plan = { neighbors: [] as PeerCommand[], fdb: [] as PeerCommand[], routes: [] as PeerCommand[] }
+  for (const { subnets, mac, underlayAddress } of rows) {
     const forwarding = fdb.get(mac)
     if (forwarding?.dst !== underlayAddress || forwarding.state !== 'permanent') {
       const command = `fdb replace ${mac} dev ${device} dst ${underlayAddress} self permanent`
@@ -152,28 +132,14 @@ export function planProgram(device: string, rows: readonly PeerRow[], present: P
       }
     }
   }
-  return { ...plan, ...planRoutes(device, rows, present.routes) }
-}
-
-function planRoutes(
-  device: string,
-  rows: readonly PeerRow[],
-  present: readonly RouteInfo[],
-): Pick<ProgramPlan, 'routes' | 'blocked'> {
   const wanted = rows.flatMap(({ subnets }) => subnets).map((row) => ({ ...row, device, onlink: true }))
-  const routes: PeerCommand[] = []
   const blocked = new Map<string, Condition>()
   // Unwanted routes of the daemon are removed by planRemoval.
-  for (const [subnet, step] of planPeerRoutes(wanted, present, () => false).steps) {
-    if (step.kind === 'run') routes.push({ subnet, ...withoutReplacing(step) })
+  for (const [subnet, step] of planPeerRoutes(wanted, present.routes, () => false).steps) {
+    if (step.kind === 'run') plan.routes.push({ subnet, command: step.command, instead: step.instead })
     if (step.kind === 'blocked') blocked.set(subnet, condition('route-conflict', subnet, { route: step.route }))
   }
-  return { routes, blocked }
-}
-
-function withoutReplacing({ command, instead }: RouteStep & { kind: 'run' }): Omit<PeerCommand, 'subnet'> {
-  if (instead === null) return { command }
-  return { command, instead: { removal: instead, command: command.replace(verbFor(true), verbFor(false)) } }
+  return { ...plan, blocked }
 }
 
 /** Commands that remove unwanted entries: routes first, so that no packet is sent to a peer without its other entries. */

@@ -16,12 +16,9 @@ import {
   type PeerSubnet,
   type PlacedRoute,
   partialConflicts,
-  partTakers,
   placedRoutes,
-  type ShownRoute,
   tunnelPaths,
   wholeConflicts,
-  wholeTakers,
 } from './conflicting-routes.ts'
 import { carriedSubnets, routesTo } from './peer-route-plan.ts'
 
@@ -32,14 +29,6 @@ export interface ConflictingRouteWatchOptions {
   readonly readList?: (family: TunnelFamily) => string
 }
 
-/** By subnet: conflicting routes that take a part of it, and those that take all of it. */
-interface Taken {
-  readonly parts: ReadonlyMap<string, Condition>
-  readonly wholes: ReadonlyMap<string, Condition>
-}
-
-const NOTHING_TAKEN: Taken = { parts: new Map(), wholes: new Map() }
-
 export class ConflictingRouteWatch {
   readonly #options: ConflictingRouteWatchOptions
   readonly #conditionLog: ConditionLog
@@ -49,7 +38,7 @@ export class ConflictingRouteWatch {
   #suspected: string | null = ''
   /** Peers of the last check. */
   #peers: readonly Lease[] = []
-  #taken = NOTHING_TAKEN
+  #conflicts: readonly Condition[] = []
   #paths = NO_PATHS
   #unreadable: Condition | null = null
 
@@ -80,8 +69,7 @@ export class ConflictingRouteWatch {
     } catch (error) {
       this.#unreadable = hostUnreadable('routes', "the kernel's routes", error)
     }
-    const { parts, wholes } = this.#taken
-    const conditions = [...parts.values(), ...wholes.values(), ...(this.#unreadable === null ? [] : [this.#unreadable])]
+    const conditions = [...this.#conflicts, this.#unreadable].filter((one) => one !== null)
     const isPeer = (subnet: string) => peers.some((peer) => carriedSubnets(peer, local).includes(subnet))
     this.#conditionLog.replace(conditions, isPeer)
     return isSettled
@@ -97,7 +85,7 @@ export class ConflictingRouteWatch {
     if (suspected !== this.#suspected || peers !== this.#peers) {
       this.#lists = null
       this.#suspected = null
-      this.#settle(peers, local, await this.#find(suspects, local, peers))
+      await this.#findConflicts(suspects, local, peers)
       if (textOf(suspectsIn(read(), local)) !== suspected) return false
     }
     this.#suspected = suspected
@@ -105,34 +93,31 @@ export class ConflictingRouteWatch {
     return true
   }
 
-  async #find(suspects: readonly Suspect[], local: LocalVtep, peers: readonly Lease[]): Promise<Taken> {
-    if (suspects.length === 0) return NOTHING_TAKEN
-    const subnets = peers.flatMap((peer) => subnetsOf(peer, local))
-    if (partTakers(subnets, suspects).size + wholeTakers(subnets, suspects).size === 0) return NOTHING_TAKEN
-    const networks = local.networks.map(({ network }) => network)
-    const routes = placedRoutes(await this.#options.table.read(networks), local.deviceName)
-    return takenOf(subnets, moreSpecific(routes, local))
-  }
-
-  #settle(peers: readonly Lease[], local: LocalVtep, taken: Taken): void {
+  /** Runs `ip` only if a suspect conflicts: its routing protocol may show that it is a route of the daemon. */
+  async #findConflicts(suspects: readonly PlacedRoute[], local: LocalVtep, peers: readonly Lease[]): Promise<void> {
+    const subnets = suspects.length === 0 ? [] : peers.flatMap((peer) => subnetsOf(peer, local))
+    const mayConflict = partialConflicts(subnets, suspects).size + wholeConflicts(subnets, suspects).size > 0
+    const shown = mayConflict ? await this.#options.table.read(local.networks.map(({ network }) => network)) : []
+    const routes = moreSpecific(placedRoutes(shown, local.deviceName), local)
+    const partial = partialConflicts(subnets, routes)
+    const whole = wholeConflicts(subnets, routes)
+    const texts = subnets.map(({ subnet }) => subnet)
     this.#peers = peers
-    this.#taken = taken
-    const subnets = taken.parts.size === 0 ? [] : peers.flatMap((peer) => carriedSubnets(peer, local))
-    this.#paths = tunnelPaths(subnets, taken.parts, taken.wholes)
+    this.#conflicts = [...partial.values(), ...whole.values()]
+    this.#paths = tunnelPaths(texts, partial, whole)
   }
 }
 
-type Suspect = ListedRoute & PlacedRoute
-
 /** The IPv6 list has counts of use, so that its text changes while its routes do not. */
-function textOf(suspects: readonly Suspect[]): string {
-  return suspects.map(({ prefix, gateway, device }) => `${formatPrefix(prefix)} ${gateway} ${device}`).join()
+function textOf(suspects: readonly PlacedRoute[]): string {
+  return suspects.map(({ info }) => `${info.dst} ${info.gateway} ${info.dev}`).join()
 }
 
 /** Listed routes that are more specific than the network's. The lists do not show which process made them. */
-function suspectsIn(lists: string, local: LocalVtep): Suspect[] {
-  const routes = listedRoutes(lists).map((route) => ({ ...route, isOurs: route.device === local.deviceName }))
-  return moreSpecific(routes, local)
+function suspectsIn(lists: string, local: LocalVtep): PlacedRoute[] {
+  return moreSpecific(listedRoutes(lists), local).map(({ prefix, device, ...via }) => {
+    return { prefix, isOurs: device === local.deviceName, info: { dst: formatPrefix(prefix), dev: device, ...via } }
+  })
 }
 
 function readProcList(family: TunnelFamily): string {
@@ -140,7 +125,10 @@ function readProcList(family: TunnelFamily): string {
 }
 
 /** Routes to parts of the networks, except those to this node's subnets, which lead to its pods. */
-function moreSpecific<Route extends PlacedRoute>(routes: readonly Route[], { networks }: LocalVtep): Route[] {
+function moreSpecific<Route extends PlacedRoute | ListedRoute>(
+  routes: readonly Route[],
+  { networks }: LocalVtep,
+): Route[] {
   return routes.filter(({ prefix }) => {
     return networks.some(({ network, subnet }) => {
       return prefix.length > network.length && containsPrefix(network, prefix) && !containsPrefix(subnet, prefix)
@@ -151,11 +139,4 @@ function moreSpecific<Route extends PlacedRoute>(routes: readonly Route[], { net
 function subnetsOf(peer: Lease, local: LocalVtep): PeerSubnet[] {
   const gateways = new Map(routesTo(peer, local).map(({ subnet, gateway }) => [subnet, gateway]))
   return carriedSubnets(peer, local).map((subnet) => ({ subnet, peerAddress: gateways.get(subnet) ?? null }))
-}
-
-function takenOf(subnets: readonly PeerSubnet[], routes: readonly ShownRoute[]): Taken {
-  return {
-    parts: partialConflicts(partTakers(subnets, routes)),
-    wholes: wholeConflicts(wholeTakers(subnets, routes)),
-  }
 }

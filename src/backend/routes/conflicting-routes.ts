@@ -8,17 +8,13 @@ import { describeRoute, isOurRoute } from '../../host/routes/route-entry.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../../status/peer-paths.ts'
 
-/** The part of a route that decides conflicts. */
+/** A route with what decides conflicts. */
 export interface PlacedRoute {
+  readonly info: RouteInfo
   readonly prefix: Prefix
-  /** Text form; absent for a route to a link. */
-  readonly gateway?: string | undefined
   /** Has the daemon's routing protocol, or leads into its device. */
   readonly isOurs: boolean
 }
-
-/** A route as `ip` shows it. */
-export type ShownRoute = PlacedRoute & { readonly info: RouteInfo }
 
 /** A subnet of a peer. A route whose gateway is the peer itself does not conflict. */
 export interface PeerSubnet {
@@ -28,21 +24,21 @@ export interface PeerSubnet {
   readonly peerAddress: string | null
 }
 
-/** @param device the overlay device, `null` without one */
-export function placedRoutes(routes: readonly RouteInfo[], device: string | null): ShownRoute[] {
+/** @param device the overlay device, if there is one */
+export function placedRoutes(routes: readonly RouteInfo[], device?: string): PlacedRoute[] {
   return routes.flatMap((info) => {
-    const isOurs = isOurRoute(info.protocol) || (device !== null && info.dev === device)
+    const isOurs = isOurRoute(info.protocol) || (device !== undefined && info.dev === device)
     const prefix = parseDestination(info.dst)
-    return prefix === null ? [] : [{ prefix, gateway: info.gateway, isOurs, info }]
+    return prefix === null ? [] : [{ info, prefix, isOurs }]
   })
 }
 
-/** By subnet: the conflicting routes that are more specific than the subnet and take a part of it. */
-export function partTakers<Route extends PlacedRoute>(
+/** By subnet: the condition that more specific routes take a part of its packets; it names the first one. */
+export function partialConflicts(
   subnets: readonly PeerSubnet[],
-  routes: readonly Route[],
-): Map<string, Route[]> {
-  const takers = new Map<string, Route[]>()
+  routes: readonly PlacedRoute[],
+): Map<string, Condition> {
+  const conflicts = new Map<string, { route: string; others: number }>()
   const known = new Map(subnets.map((one) => [one.subnet, one]))
   // There are few lengths: most networks allocate subnets of one length.
   const lengths = new Set(subnets.map(({ subnet }) => Number(subnet.slice(subnet.indexOf('/') + 1))))
@@ -56,23 +52,20 @@ export function partTakers<Route extends PlacedRoute>(
       if (shorter >= length) continue
       const around = known.get(formatPrefix(prefixAround(address, shorter)))
       if (around === undefined || leadsTo(around, route)) continue
-      const found = takers.get(around.subnet)
-      if (found === undefined) takers.set(around.subnet, [route])
-      else found.push(route)
+      const found = conflicts.get(around.subnet)
+      if (found === undefined) conflicts.set(around.subnet, { route: describeRoute(route.info), others: 0 })
+      else found.others += 1
     }
   }
-  return takers
+  return new Map([...conflicts].map(([subnet, data]) => [subnet, condition('route-conflict-partial', subnet, data)]))
 }
 
 /**
- * By subnet: the conflicting route that takes all of it. `routes`: all routes that are more specific than the network's,
+ * By subnet: the condition that a route takes all of its packets. `routes`: all that are more specific than the network's,
  * including the daemon's; the most specific one that contains the subnet decides.
  */
-export function wholeTakers<Route extends PlacedRoute>(
-  subnets: readonly PeerSubnet[],
-  routes: readonly Route[],
-): Map<string, Route> {
-  const takers = new Map<string, Route>()
+export function wholeConflicts(subnets: readonly PeerSubnet[], routes: readonly PlacedRoute[]): Map<string, Condition> {
+  const conflicts = new Map<string, Condition>()
   const placed = byPrefix(routes)
   const lengths = [...new Set(routes.map(({ prefix }) => prefix.length))].sort((a, b) => b - a)
   for (const one of placed.size === 0 ? [] : subnets) {
@@ -81,14 +74,15 @@ export function wholeTakers<Route extends PlacedRoute>(
     const around = lengths.filter((length) => length <= subnet.length)
     const places = around.map((length) => placed.get(formatPrefix(prefixAround(subnet.address, length))))
     const best = places.find((route) => route !== undefined)
-    if (best?.isOurs === false && !leadsTo(one, best)) takers.set(one.subnet, best)
+    if (best === undefined || best.isOurs || leadsTo(one, best)) continue
+    conflicts.set(one.subnet, condition('route-conflict', one.subnet, { route: describeRoute(best.info) }))
   }
-  return takers
+  return conflicts
 }
 
 /** Of several routes to one destination the kernel lists the one in use, with the lowest metric, first. */
-function byPrefix<Route extends PlacedRoute>(routes: readonly Route[]): ReadonlyMap<string, Route> {
-  const first = new Map<string, Route>()
+function byPrefix(routes: readonly PlacedRoute[]): ReadonlyMap<string, PlacedRoute> {
+  const first = new Map<string, PlacedRoute>()
   for (const route of routes) {
     const place = formatPrefix(route.prefix)
     if (!first.has(place)) first.set(place, route)
@@ -96,28 +90,8 @@ function byPrefix<Route extends PlacedRoute>(routes: readonly Route[]): Readonly
   return first
 }
 
-function leadsTo({ peerAddress }: PeerSubnet, { gateway }: PlacedRoute): boolean {
-  return gateway !== undefined && gateway === peerAddress
-}
-
-/** By subnet: the condition that these routes take a part of its packets; it names the first one. */
-export function partialConflicts(takers: ReadonlyMap<string, readonly ShownRoute[]>): ReadonlyMap<string, Condition> {
-  return new Map(
-    [...takers].map(([subnet, routes]) => {
-      const route = routes[0] === undefined ? '' : describeRoute(routes[0].info)
-      return [subnet, condition('route-conflict-partial', subnet, { route, others: routes.length - 1 })]
-    }),
-  )
-}
-
-/** By subnet: the condition that this route takes all of its packets. */
-export function wholeConflicts(takers: ReadonlyMap<string, ShownRoute>): ReadonlyMap<string, Condition> {
-  return new Map(
-    [...takers].map(([subnet, { info }]) => [
-      subnet,
-      condition('route-conflict', subnet, { route: describeRoute(info) }),
-    ]),
-  )
+function leadsTo({ peerAddress }: PeerSubnet, { info }: PlacedRoute): boolean {
+  return info.gateway === peerAddress
 }
 
 /**

@@ -6,14 +6,13 @@ import type { Prefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { Watch } from '../../base/reconciler.ts'
-import type { carriesAddress } from '../../host/interface.ts'
 import type { RouteInfo } from '../../host/ip.ts'
 import type { RouteTable } from '../../host/routes/route-table.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition, messageOf } from '../../status/conditions.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../../status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
-import { partialConflicts, partTakers, placedRoutes } from './conflicting-routes.ts'
+import { partialConflicts, placedRoutes } from './conflicting-routes.ts'
 import { type PeerRoute, planPeerRoutes, type RouteStep } from './peer-route-plan.ts'
 
 /** What backends with routes need of the host. */
@@ -23,8 +22,6 @@ export interface RouteTools {
   readonly table: RouteTable
   /** Calls `kick` when links, addresses or routes may have changed. */
   readonly watch: (kick: () => void) => Watch
-  /** Replaces the host's interfaces in tests. */
-  readonly carries?: typeof carriesAddress
 }
 
 /** Times of the checks of routes to peers, milliseconds; the interval is that of flannel. */
@@ -35,12 +32,11 @@ export interface PeerRoutesOptions {
   readonly log: Log
   /** Networks inside which unwanted routes of the daemon are deleted. */
   readonly networks: readonly Prefix[]
-  /** Routes into this device belong to the tunnel and are left alone; `null` without a tunnel. */
-  readonly sparedDevice: string | null
-  /** Peers without a route are reached through a tunnel. Default: they are pending. */
-  readonly besideTunnel?: boolean
-  /** The tunnel logs partial conflicts. Default: this class does. */
-  readonly isWatched?: boolean
+  /**
+   * The tunnel that peers without a route take; without one they are pending. Routes into its device are left alone.
+   * `logsConflicts`: the tunnel logs partial conflicts, so this class does not.
+   */
+  readonly tunnel?: { readonly device: string; readonly logsConflicts: boolean }
 }
 
 const SERVED = 'route-of-another-process'
@@ -140,7 +136,7 @@ export class PeerRoutes {
     // No route to a peer is better than one to its previous address.
     await table.apply(wrong)
     const subnets = wanted.map(({ subnet, gateway }) => ({ subnet, peerAddress: gateway }))
-    const partial = partialConflicts(partTakers(subnets, placedRoutes(present, this.#options.sparedDevice)))
+    const partial = partialConflicts(subnets, placedRoutes(present, this.#options.tunnel?.device))
     return new Map(
       wanted.map((route) => {
         const path = this.#pathOf(route, steps.get(route.subnet), failed.get(route.subnet))
@@ -165,19 +161,20 @@ export class PeerRoutes {
 
   /** Beside a tunnel a peer without a route takes the tunnel. */
   #notDirect(reason: Condition): PeerPath {
-    if (this.#options.besideTunnel !== true) return { kind: 'none', reason }
+    if (this.#options.tunnel === undefined) return { kind: 'none', reason }
     const { code, subject, data } = reason
     if (code === 'route-conflict') return { kind: 'tunnel', reason: condition('direct-route-conflict', subject, data) }
     return { kind: 'tunnel', reason: condition('direct-route-refused', subject, { said: messageOf(reason) }) }
   }
 
   #isOurs({ dev }: RouteInfo): boolean {
-    return dev === undefined || dev !== this.#options.sparedDevice
+    return dev === undefined || dev !== this.#options.tunnel?.device
   }
 
   #logConditions(): void {
     const reasons = [...this.#paths.values(), { reason: this.#unreadable }].flatMap(({ reason }) => reason ?? [])
-    const isLogged = ({ code }: Condition) => this.#options.isWatched !== true || code !== 'route-conflict-partial'
+    const isLogged = ({ code }: Condition) =>
+      this.#options.tunnel?.logsConflicts !== true || code !== 'route-conflict-partial'
     this.#conditionLog.replace(reasons.filter(isLogged), (subnet) => this.#wanted.has(subnet))
   }
 }

@@ -36,7 +36,7 @@ export interface OpenDescriptors {
 
 /** Determines the offloads that the kernel supports for the driver, and how many segments one send may carry. */
 export async function findFeatures(
-  settings: OffloadSettings & Pick<OperatorSettings, 'udpGso'>,
+  settings: OperatorSettings,
   { tun, receiving, underlayAddress }: OpenDescriptors,
 ): Promise<{ readonly maxSegments: number; readonly features: readonly Feature[] }> {
   const { driver, udpGso } = settings

@@ -11,6 +11,7 @@ import {
 } from '../../../dataplane/index.ts'
 import type { Feature } from '../../../dataplane/linux.ts'
 import type { Log } from '../../base/log.ts'
+import { sumCounters } from '../report.ts'
 
 type Counts = Readonly<Record<string, number>>
 
@@ -22,7 +23,6 @@ export type CountingWorkers = Pick<WorkerGroup, 'counters' | 'traffic' | 'pathLi
 
 export class WorkerCounters {
   readonly #log: Log
-  readonly #rejections: RecentRejections
   #workers: CountingWorkers | null = null
   /** Counts of workers that have ended. */
   #counted: Counts = {}
@@ -38,7 +38,6 @@ export class WorkerCounters {
 
   constructor(log: Log) {
     this.#log = log
-    this.#rejections = new RecentRejections(log)
   }
 
   /** Takes the features of workers that are about to start. Logs those that the kernel has refused. */
@@ -65,11 +64,6 @@ export class WorkerCounters {
   tryAgain(): void {
     this.#features = this.#initial
     this.#tried = this.#sums()
-  }
-
-  /** Adds what a worker has rejected since its last report. */
-  noteRejectedSources(rejectedSources: readonly RejectedSource[]): void {
-    this.#rejections.note(rejectedSources)
   }
 
   /** Counters of the backend, except those that only the device and the sockets know. */
@@ -109,15 +103,8 @@ export class WorkerCounters {
     return restarts ?? this.#restarts
   }
 
-  /** The latest first. */
-  get rejectedSources(): readonly RejectedSource[] {
-    return this.#rejections.list
-  }
-
   #sums(): Counts {
-    const sums: Record<string, number> = { ...this.#counted }
-    for (const [name, value] of Object.entries(this.#workers?.counters() ?? {})) sums[name] = (sums[name] ?? 0) + value
-    return sums
+    return sumCounters([this.#counted, this.#workers?.counters() ?? {}])
   }
 
   #logDowngrade({ name, why }: Feature): void {

@@ -15,14 +15,17 @@ import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import { deviceColumns } from '../../host/interface.ts'
 import { batch, type LinkInfo, showJson } from '../../host/ip.ts'
-import { configureOverlayLink, inspectOverlayDevice, isAttached, removeOverlayLink } from '../../host/overlay-link.ts'
+import {
+  configureOverlayLink,
+  deviceBusy,
+  inspectOverlayDevice,
+  isAttached,
+  removeOverlayLink,
+} from '../../host/overlay-link.ts'
 import { networkAdminMissing } from '../../host/process.ts'
 import { hasIpv6Address, hasRoute } from '../../host/routes/proc-route.ts'
 import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
-
-/** The kernel's error for a device with one queue; to a device with several queues it would attach another one. */
-const IN_USE: TunFailure = { step: 'attach', errno: errno.EBUSY }
 
 /** Creates or opens the device. @throws FlanneletteError device-foreign, device-busy, tun-unavailable, not-permitted */
 export async function openDevice(
@@ -36,8 +39,9 @@ export async function openDevice(
       remedy: `remove it with "${present.removeCommand}" if nothing needs it`,
     })
   }
-  const isInUse = present.kind === 'ours' && isAttached(present.link)
-  const opened = isInUse ? IN_USE : await openQueues(deviceName, settings, log)
+  // The kernel refuses this only for a device with one queue; to one with several it would attach another queue.
+  if (present.kind === 'ours' && isAttached(present.link)) throw deviceBusy(deviceName)
+  const opened = await openQueues(deviceName, settings, log)
   if ('step' in opened) throw tunError(deviceName, opened)
   return opened
 }
@@ -99,14 +103,8 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
       remedy: 'load the module with "modprobe tun", or make the node with "mknod /dev/net/tun c 10 200"',
     })
   }
-  if (failure.errno === errno.EBUSY) {
-    return new FlanneletteError('device-busy', `${name} is held by another process`, {
-      remedy: 'is another flannelette running here? Stop it first, or use another VNI',
-    })
-  }
-  if (failure.errno === errno.EPERM) {
-    return networkAdminMissing(name)
-  }
+  if (failure.errno === errno.EBUSY) return deviceBusy(name)
+  if (failure.errno === errno.EPERM) return networkAdminMissing(name)
   return new FlanneletteError('tun-unavailable', `${name} cannot be made (${failure.step}, errno ${failure.errno})`, {
     remedy: `remove a left-over device with "ip link delete ${name}"`,
   })

@@ -29,9 +29,6 @@ export interface UnderlaySockets {
   readonly missingPorts: number
 }
 
-/** The settings on which the sockets depend; with `sourcePorts` 1 everything is sent from the service port. */
-export type SocketSettings = Pick<OperatorSettings, 'driver' | 'workers' | 'outerDf' | 'sourcePorts'>
-
 /** Bytes as the kernel counts them; with less, bursts of a fast sender are lost before they are read. */
 const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
 
@@ -39,7 +36,7 @@ const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
  * Opens all of them, or none. @throws FlanneletteError port-busy, interface-unsuitable, driver-unavailable,
  * not-permitted
  */
-export async function openSockets(local: VtepPlan, settings: SocketSettings, log: Log): Promise<UnderlaySockets> {
+export async function openSockets(local: VtepPlan, settings: OperatorSettings, log: Log): Promise<UnderlaySockets> {
   const { underlayAddress, port } = local
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
   const receiving = await openUnderlaySockets(underlayAddress, port, settings.workers, settings.outerDf)
@@ -69,7 +66,7 @@ export function smallBufferAdvice(grantedBytes: number): string | null {
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */
 async function openPaths(
   { underlayAddress, port }: VtepPlan,
-  { outerDf, workers }: SocketSettings,
+  { outerDf, workers }: OperatorSettings,
   receiving: readonly OpenUdpSocket[],
 ): Promise<PathFds[]> {
   const paths: PathFds[] = []
@@ -85,17 +82,10 @@ async function openPaths(
 }
 
 /** Closes all of them; workers that use them must have ended. */
-export async function closeSockets({
-  receiving,
-  sendingFds,
-  paths,
-}: Pick<UnderlaySockets, 'receiving' | 'sendingFds' | 'paths'>): Promise<void> {
-  for (const { fd } of receiving) await closeDescriptor(fd)
-  for (const fd of sendingFds) await closeDescriptor(fd)
-  for (const { fragmentingFd, probeFd } of paths) {
-    await closeDescriptor(fragmentingFd)
-    await closeDescriptor(probeFd)
-  }
+export async function closeSockets(sockets: Omit<UnderlaySockets, 'rawPorts' | 'missingPorts'>): Promise<void> {
+  const receivingFds = sockets.receiving.map(({ fd }) => fd)
+  const pathFds = sockets.paths.flatMap(({ fragmentingFd, probeFd }) => [fragmentingFd, probeFd])
+  for (const fd of [...receivingFds, ...sockets.sendingFds, ...pathFds]) await closeDescriptor(fd)
 }
 
 /** The descriptors of the worker of that index. */

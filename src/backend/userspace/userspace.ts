@@ -1,12 +1,7 @@
 // The userspace dataplane as a backend: a TUN (device-supervisor.ts), UDP sockets (underlay-sockets.ts), workers between them,
 // and their counters (engine-counters.ts). What the kernel may refuse is tried before the host is changed. Device, addresses
 // and routes are checked whenever the host changes, as another process may have changed them.
-import {
-  type DataplaneSettings,
-  type OperatorSettings,
-  WorkerGroup,
-  type WorkerReport,
-} from '../../../dataplane/index.ts'
+import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../dataplane/index.ts'
 import type { Feature, FeatureName } from '../../../dataplane/linux.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeLast } from '../../base/memoize.ts'
@@ -23,13 +18,12 @@ import { type Condition, condition } from '../../status/conditions.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { underlayGone } from '../host-conditions.ts'
 import { hasMoved, type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
-import { emptyReport } from '../report.ts'
 import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findFeatures } from './driver-features.ts'
-import { WorkerCounters } from './engine-counters.ts'
+import { RecentRejections, WorkerCounters } from './engine-counters.ts'
 import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { closeSockets, entropyOf, openSockets, socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
 
@@ -51,6 +45,7 @@ export class UserspaceBackend implements TunnelBackend {
   readonly #settings: OperatorSettings
   readonly #log: Log
   readonly #counters: WorkerCounters
+  readonly #rejections: RecentRejections
   readonly #device: DeviceSupervisor
   readonly #conflicts: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
@@ -80,6 +75,7 @@ export class UserspaceBackend implements TunnelBackend {
     this.#settings = settings
     this.#log = log
     this.#counters = new WorkerCounters(log)
+    this.#rejections = new RecentRejections(log)
     this.#device = new DeviceSupervisor(settings, log)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
@@ -136,7 +132,7 @@ export class UserspaceBackend implements TunnelBackend {
     const { maxSegments, features } = await findFeatures(this.#settings, descriptors)
     this.#counters.begin(features)
     this.#workers = await WorkerGroup.start({
-      settings: workerSettings(this.#settings, node, { maxSegments, features, rawPorts: sockets.rawPorts }),
+      settings: { ...this.#settings, ...nodeSettings(node, features), maxSegments, rawPorts: sockets.rawPorts },
       queues: queues.map(({ fd }, index) => ({ tunFd: fd, ...socketsOfWorker(sockets, index) })),
       senderFds: sockets.sendingFds,
       // New workers receive the same table, which keeps its generation.
@@ -239,7 +235,7 @@ export class UserspaceBackend implements TunnelBackend {
     const reason = this.#impairment()
     const conditions = [reason, this.#device.unreadable, this.#conflicts.unreadable].filter((one) => one !== null)
     return {
-      ...emptyReport('userspace'),
+      dataplane: 'userspace',
       why: this.#options.why ?? null,
       driver,
       outerDf,
@@ -249,7 +245,7 @@ export class UserspaceBackend implements TunnelBackend {
       paths: reason === null || node === null ? this.#conflicts.paths : this.#allPending(this.#peers, node, reason),
       features: this.#counters.features(),
       workerRestarts: this.#counters.workerRestarts(),
-      rejectedSources: this.#counters.rejectedSources,
+      rejectedSources: this.#rejections.list,
       tracer: {
         isStarted: this.#workers !== null,
         trace: (steps, onSteps) => this.#workers?.trace(steps, onSteps),
@@ -284,7 +280,7 @@ export class UserspaceBackend implements TunnelBackend {
     } else if (report.type === 'stalled') {
       void this.#resume(report.stallMs)
     } else if (report.type === 'rejected-sources') {
-      this.#counters.noteRejectedSources(report.rejectedSources)
+      this.#rejections.note(report.rejectedSources)
     }
   }
 
@@ -328,21 +324,12 @@ export class UserspaceBackend implements TunnelBackend {
   }
 }
 
-/** Settings on which the kernel and the sockets decide. */
-interface GrantedSettings extends Pick<DataplaneSettings, 'maxSegments' | 'rawPorts'> {
-  readonly features: readonly Feature[]
-}
-
-function workerSettings(
-  settings: OperatorSettings,
-  local: LocalVtep,
-  { maxSegments, rawPorts, features }: GrantedSettings,
-): DataplaneSettings {
+/** The settings of workers that follow from the node and from the offloads that the kernel grants. */
+function nodeSettings(local: LocalVtep, features: readonly Feature[]) {
   const subnet = networkFor(local.networks, 'ipv4')?.subnet ?? null
   const ipv6Subnet = networkFor(local.networks, 'ipv6')?.subnet ?? null
   const isOn = (name: FeatureName) => features.some((feature) => feature.name === name && feature.on)
   return {
-    ...settings,
     encapsulation: tunnelOf(local.encapsulation),
     vni: local.vni,
     mac: local.mac,
@@ -354,7 +341,5 @@ function workerSettings(
     mtuBytes: local.mtuBytes,
     mergeTcp: isOn('tun-gso-tcp4'),
     mergeUdp: isOn('tun-gso-udp'),
-    maxSegments,
-    rawPorts,
   }
 }

@@ -1,33 +1,29 @@
 // The rules of a node by iptables or nftables, as its network config says; rules of this daemon in the other mode are
 // removed.
 import type { Prefix } from '../../../dataplane/index.ts'
-import { attempt, commandFailure, type InNamespace, isInstalled } from '../command.ts'
-import { kernelHasIpv6 } from '../sysctl.ts'
-import { type Alternative, Iptables } from './iptables.ts'
-import { instancesWithTables, Nftables } from './nftables.ts'
+import { type InNamespace, isInstalled, run } from '../command.ts'
+import { Iptables } from './iptables.ts'
+import { Nftables, tableRemovals } from './nftables.ts'
 import {
-  FAMILIES,
   type Family,
   type FamilyNetworks,
   type Firewall,
   type FirewallCommand,
   type FirewallMode,
+  type FirewallSettings,
   forwardRules,
+  kernelFamilies,
   masqueradeRules,
   type RuleSet,
 } from './rules.ts'
 
-export interface FirewallOptions {
+export interface FirewallOptions extends FirewallSettings {
   readonly mode: FirewallMode
   readonly networks: readonly FamilyNetworks[]
   readonly masquerade: boolean
   /** Destinations outside the networks for which packets of pods keep their source address; default: none. */
   readonly unmasqueraded?: readonly Prefix[]
   readonly forward: boolean
-  /** True if masqueraded ports are chosen at random, as far as program and kernel can; default: no. */
-  readonly randomFully: boolean
-  /** Number of the daemon on its host, part of the names of its chains and tables; default: 1. */
-  readonly instance?: number
 }
 
 export interface SyncResult {
@@ -58,14 +54,9 @@ export class FirewallRules {
     const results = await Promise.allSettled(this.#firewalls.map(({ firewall, wanted }) => firewall.sync(wanted)))
     const failures = results.flatMap((result, index) => {
       if (result.status === 'fulfilled') return []
-      return [{ program: this.#programOf(this.#firewalls[index]?.wanted ?? []), error: result.reason as Error }]
+      return [{ program: this.#firewalls[index]!.firewall.program, error: result.reason as Error }]
     })
     return { repaired: results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])), failures }
-  }
-
-  #programOf(wanted: readonly RuleSet[]): string {
-    if (this.#options.mode === 'nftables') return 'nft'
-    return wanted[0]?.family === 'ip6' ? 'ip6tables' : 'iptables'
   }
 
   /**
@@ -73,50 +64,43 @@ export class FirewallRules {
    * instances that do not run. `running`: the other instances that run. Resolves with the commands.
    */
   async removeStale(running: ReadonlySet<number> = new Set()): Promise<readonly FirewallCommand[]> {
-    const { mode, instance: own = 1 } = this.#options
-    const current = new Set<string>()
-    if (mode === 'nftables') {
-      if (this.isWanted) current.add('nft')
-    } else {
-      for (const { wanted } of this.#firewalls) {
-        const family = wanted[0]?.family ?? 'ip'
-        // A missing program was reported by sync, and wrote no rules.
-        const variant = await new Iptables(family, {}, this.#where).variant().catch(() => null)
-        if (variant !== null) current.add(`${family}-${variant}`)
-      }
-    }
-    const isStale: IsRemoved = (program, instance) =>
-      instance === own ? !current.has(program) : !running.has(instance)
-    const commands = await removals(this.#where, isStale)
-    await runAll(commands, this.#where)
-    return commands
+    const { instance: own = 1 } = this.#options
+    const current = await Promise.all(this.#firewalls.map(({ firewall }) => programWithVariant(firewall)))
+    return this.#remove((program, instance) => (instance === own ? !current.includes(program) : !running.has(instance)))
   }
 
   /** Removes all rules of this daemon, in any mode. @throws FlanneletteError `host-command`, `not-permitted` */
   async remove(): Promise<void> {
     const { instance: own = 1 } = this.#options
-    await runAll(await removals(this.#where, (_, instance) => instance === own), this.#where)
+    await this.#remove((_, instance) => instance === own)
+  }
+
+  async #remove(isRemoved: IsRemoved): Promise<readonly FirewallCommand[]> {
+    const commands = await removals(this.#where, isRemoved)
+    for (const { argv, input } of commands) await run(argv, { ...this.#where, input })
+    return commands
   }
 }
 
+/** `nft`, `iptables-nft`, `ip6tables-legacy`, …; `null` for a missing program, which wrote no rules. */
+async function programWithVariant(firewall: Firewall): Promise<string | null> {
+  if (!(firewall instanceof Iptables)) return firewall.program
+  const variant = await firewall.variant().catch(() => null)
+  return variant === null ? null : `${firewall.program}-${variant}`
+}
+
 function firewallsOf(options: FirewallOptions, where: InNamespace) {
-  const { mode, networks, masquerade, unmasqueraded = [], forward, randomFully, instance = 1 } = options
+  const { mode, networks, masquerade, unmasqueraded, forward } = options
   const wanted = networks.flatMap((each) => [
     ...(masquerade ? [masqueradeRules(each, unmasqueraded)] : []),
     ...(forward ? [forwardRules(each)] : []),
   ])
   if (wanted.length === 0) return []
-  if (mode === 'nftables') {
-    return [{ firewall: new Nftables({ randomFully, families: kernelFamilies(), instance }, where), wanted }]
-  }
-  return FAMILIES.map((family) => ({
-    firewall: new Iptables(family, { randomFully, instance }, where),
+  if (mode === 'nftables') return [{ firewall: new Nftables(options, where), wanted }]
+  return networks.map(({ family }) => ({
+    firewall: new Iptables(family, options, where),
     wanted: wanted.filter((set) => set.family === family),
-  })).filter((one) => one.wanted.length > 0)
-}
-
-function kernelFamilies(): readonly Family[] {
-  return kernelHasIpv6() ? FAMILIES : ['ip']
+  }))
 }
 
 /**
@@ -134,43 +118,22 @@ export function firewallRemovals(
 type IsRemoved = (program: string, instance: number) => boolean
 
 async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<readonly FirewallCommand[]> {
-  const pending: Promise<readonly FirewallCommand[]>[] = []
-  for (const family of kernelFamilies()) {
-    for (const variant of ['nft', 'legacy'] as const) {
-      const goes = (instance: number) => isRemoved(`${family}-${variant}`, instance)
-      pending.push(variantRemoval(family, variant, where, goes))
-    }
-  }
-  if (isInstalled('nft')) pending.push(tableRemoval(where, (instance) => isRemoved('nft', instance)))
+  const pending = kernelFamilies().flatMap((family) => [
+    chainRemovals(family, 'nft', where, isRemoved),
+    chainRemovals(family, 'legacy', where, isRemoved),
+  ])
+  if (isInstalled('nft')) pending.push(tableRemovals(where, (instance) => isRemoved('nft', instance)))
   return (await Promise.all(pending)).flat()
 }
 
-async function tableRemoval(where: InNamespace, goes: (instance: number) => boolean) {
-  const instances = (await instancesWithTables(where)).filter(goes)
-  const commands = instances.map((instance) => new Nftables({ randomFully: false, instance }, where).removal())
-  return (await Promise.all(commands)).flat()
-}
-
 /** Uses the name of the variant if such a program exists, else the plain name if that is this variant. */
-async function variantRemoval(
-  family: Family,
-  variant: 'nft' | 'legacy',
-  where: InNamespace,
-  goes: (instance: number) => boolean,
-) {
-  const plain = family === 'ip' ? 'iptables' : 'ip6tables'
-  const alternative: Alternative = isInstalled(`${plain}-${variant}`) ? `-${variant}` : ''
-  if (!isInstalled(`${plain}${alternative}`)) return []
+async function chainRemovals(family: Family, variant: 'nft' | 'legacy', where: InNamespace, isRemoved: IsRemoved) {
+  const program = `${family === 'ip' ? 'iptables' : 'ip6tables'}-${variant}`
+  const alternative = isInstalled(program) ? (`-${variant}` as const) : ''
   const iptables = new Iptables(family, { alternative }, where)
+  if (!isInstalled(iptables.program)) return []
   if (alternative === '' && (await iptables.variant()) !== variant) return []
-  const instances = (await iptables.instances()).filter(goes)
+  const instances = (await iptables.instances()).filter((instance) => isRemoved(program, instance))
   const commands = instances.map((instance) => new Iptables(family, { alternative, instance }, where).removal())
   return (await Promise.all(commands)).flat()
-}
-
-async function runAll(commands: readonly FirewallCommand[], where: InNamespace): Promise<void> {
-  for (const { argv, input } of commands) {
-    const result = await attempt(argv, { ...where, input: input ?? '' })
-    if (result.exitCode !== 0) throw commandFailure(argv, result, where.namespace)
-  }
 }

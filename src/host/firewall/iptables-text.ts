@@ -1,5 +1,6 @@
 // Rules in iptables syntax: the written text, and the listing that `iptables -S` prints of it. The legacy and the
 // nf_tables variant print the same.
+import { isDeepStrictEqual } from 'node:util'
 import { MASQUERADE_MARK, type Rule, type RuleSet, type RuleSetName } from './rules.ts'
 
 /** The chain of a rule set, and the built-in chain (hook) that jumps to it. */
@@ -27,8 +28,6 @@ export function chainsOf(instance: number): Chains {
   }
 }
 
-export const CHAINS: Chains = chainsOf(1)
-
 /** Returns the instances whose chains are in `iptables -S` of a whole table. */
 export function instancesInListing(listing: string): number[] {
   const found = [...listing.matchAll(/^-N FLANNEL-(?:POSTRTG|FWD)(?:-(\d+))?$/gm)]
@@ -43,7 +42,7 @@ export interface ChainText {
 }
 
 /** `randomFully`: masqueraded source ports are chosen at random. */
-export function chainText({ name, rules }: RuleSet, randomFully: boolean, chains = CHAINS): ChainText {
+export function chainText({ name, rules }: RuleSet, randomFully: boolean, chains = chainsOf(1)): ChainText {
   const chain = chains[name]
   return {
     jump: `-A ${chain.hook} -m comment --comment "${chain.comment}" -j ${chain.name}`,
@@ -99,7 +98,7 @@ export function planRepair(
   const stale = ours.filter((_, index) => index !== keptIndex)
   const faults: string[] = []
   const lines: string[] = []
-  const differs = listed !== null && !sameLines(listed.rules, present.chain ?? [])
+  const differs = listed !== null && !isDeepStrictEqual(listed.rules, present.chain ?? [])
   if (wanted !== null && present.chain === null) faults.push(`chain ${name} is missing`)
   else if (differs) faults.push(`rules of ${name} are missing, changed or out of order`)
   if (wanted === null && present.chain !== null) faults.push(`chain ${name} is left over`)
@@ -132,8 +131,4 @@ function isOurs({ comment, name }: Chain, line: string): boolean {
 /** Returns a rule in the form of earlier versions: without comment and random ports. */
 function withoutComment({ comment }: Chain, line: string): string {
   return line.replace(` -m comment --comment "${comment}"`, '').replace(' --random-fully', '')
-}
-
-function sameLines(one: readonly string[], other: readonly string[]): boolean {
-  return one.length === other.length && one.every((line, index) => line === other[index])
 }

@@ -3,7 +3,6 @@
 // users of these programs share.
 import { attempt, commandFailure, type InNamespace, run } from '../command.ts'
 import {
-  CHAINS,
   type Chain,
   type ChainListing,
   type Chains,
@@ -15,13 +14,13 @@ import {
   printedForm,
   type Repair,
 } from './iptables-text.ts'
-import type { Family, Firewall, FirewallCommand, RuleSet, RuleSetName } from './rules.ts'
+import type { Family, Firewall, FirewallCommand, FirewallSettings, RuleSet, RuleSetName } from './rules.ts'
 
 /** Seconds to wait for the lock of another program that changes rules. */
 const LOCK_PATIENCE_S = 5
 /** Exit code for a missing chain; other codes are failures (3: no such table, 4: the lock). */
 const NO_CHAIN = 1
-const RULE_SETS = Object.keys(CHAINS) as RuleSetName[]
+const RULE_SETS: readonly RuleSetName[] = ['masquerade', 'forward']
 
 export interface IptablesVersion {
   readonly variant: 'nft' | 'legacy'
@@ -37,25 +36,17 @@ export function parseIptablesVersion(line: string): IptablesVersion | null {
   return { variant: variant === 'nf_tables' ? 'nft' : 'legacy', randomFully: number >= 1_006_002 }
 }
 
-/** The program with the plain name, or a variant by its own name. */
-export type Alternative = '' | '-nft' | '-legacy'
-
-export interface IptablesOptions {
-  /** True if masqueraded ports are chosen at random, as far as the program can; default: no. */
-  readonly randomFully?: boolean
-  readonly alternative?: Alternative
-  /** Number of the daemon on its host; default: 1. */
-  readonly instance?: number
+export interface IptablesOptions extends FirewallSettings {
+  /** Suffix of the program's name that selects a variant; default: the variant that the host has selected. */
+  readonly alternative?: '' | '-nft' | '-legacy'
 }
 
-/** The wanted text of a chain; `null`: no rule of ours. */
-type WantedText = (name: RuleSetName) => ChainText | null | 'as it is'
 type ChainRepair = Repair & { readonly chain: Chain; readonly wanted: ChainText | null }
 
 export class Iptables implements Firewall {
+  readonly program: string
   readonly #family: Family
   readonly #options: IptablesOptions
-  readonly #program: string
   readonly #where: InNamespace
   readonly #chains: Chains
   #version: IptablesVersion | null = null
@@ -66,7 +57,7 @@ export class Iptables implements Firewall {
   constructor(family: Family, options: IptablesOptions, where: InNamespace = {}) {
     this.#family = family
     this.#options = options
-    this.#program = `${family === 'ip' ? 'iptables' : 'ip6tables'}${options.alternative ?? ''}`
+    this.program = `${family === 'ip' ? 'iptables' : 'ip6tables'}${options.alternative ?? ''}`
     this.#where = where
     this.#chains = chainsOf(options.instance ?? 1)
   }
@@ -76,7 +67,7 @@ export class Iptables implements Firewall {
     const found = new Set([1])
     for (const table of ['nat', 'filter']) {
       if (!(await this.#mayHold(table))) continue
-      const { stdout } = await attempt([this.#program, '-w', String(LOCK_PATIENCE_S), '-t', table, '-S'], this.#where)
+      const { stdout } = await attempt([this.program, '-w', String(LOCK_PATIENCE_S), '-t', table, '-S'], this.#where)
       for (const instance of instancesInListing(stdout)) found.add(instance)
     }
     return [...found]
@@ -94,37 +85,35 @@ export class Iptables implements Firewall {
 
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
     const randomFully = this.#options.randomFully === true && (await this.#identify())?.randomFully === true
-    const repairs = await this.#repairs((name) => {
-      const set = wanted.find((candidate) => candidate.name === name)
-      if (set === undefined) return this.#tidy ? 'as it is' : null
-      return chainText(set, randomFully, this.#chains)
-    })
+    const texts = new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains)]))
+    const repairs = await this.#repairs(this.#tidy ? [...texts.keys()] : RULE_SETS, texts)
     if (repairs.length > 0) {
       const { argv, input } = this.#command(repairs)
-      const result = await attempt(argv, { ...this.#where, input })
-      if (result.exitCode !== 0) throw commandFailure(argv, result, this.#where.namespace)
+      await run(argv, { ...this.#where, input })
     }
     this.#tidy = true
     await this.#learn(repairs)
-    return repairs.flatMap(({ faults }) => faults.map((fault) => `${this.#program}: ${fault}`))
+    return repairs.flatMap(({ faults }) => faults.map((fault) => `${this.program}: ${fault}`))
   }
 
+  /** Returns the commands that remove all rules of the instance; empty when there are none. Changes nothing. */
   async removal(): Promise<readonly FirewallCommand[]> {
-    const repairs = await this.#repairs(() => null)
+    const repairs = await this.#repairs(RULE_SETS, new Map())
     return repairs.length === 0 ? [] : [this.#command(repairs)]
   }
 
   async #identify(): Promise<IptablesVersion | null> {
-    this.#version ??= parseIptablesVersion(await run([this.#program, '-V'], this.#where))
+    this.#version ??= parseIptablesVersion(await run([this.program, '-V'], this.#where))
     return this.#version
   }
 
-  async #repairs(wantedText: WantedText): Promise<ChainRepair[]> {
+  /** Compares the chains of these rule sets with their texts; a chain without a text is to be removed. */
+  async #repairs(names: readonly RuleSetName[], texts: ReadonlyMap<RuleSetName, ChainText>): Promise<ChainRepair[]> {
     const repairs: ChainRepair[] = []
-    for (const name of RULE_SETS) {
+    for (const name of names) {
       const chain = this.#chains[name]
-      const wanted = wantedText(name)
-      if (wanted === 'as it is' || (wanted === null && !(await this.#mayHold(chain.table)))) continue
+      const wanted = texts.get(name) ?? null
+      if (wanted === null && !(await this.#mayHold(chain.table))) continue
       const listed = wanted === null ? null : (this.#printed.get(chain) ?? wanted)
       const found = planRepair(chain, wanted, await this.#list(chain), listed)
       if (found.faults.length > 0) repairs.push({ ...found, chain, wanted })
@@ -148,7 +137,7 @@ export class Iptables implements Firewall {
 
   #command(repairs: readonly ChainRepair[]): Required<FirewallCommand> {
     const tables = repairs.map(({ chain, lines }) => `*${chain.table}\n${lines.join('\n')}\nCOMMIT\n`)
-    return { argv: [`${this.#program}-restore`, '--noflush', `--wait=${LOCK_PATIENCE_S}`], input: tables.join('') }
+    return { argv: [`${this.program}-restore`, '--noflush', `--wait=${LOCK_PATIENCE_S}`], input: tables.join('') }
   }
 
   async #list({ table, hook, name }: Chain): Promise<ChainListing> {
@@ -157,7 +146,7 @@ export class Iptables implements Firewall {
 
   /** Returns the rules of a chain, `null` when there is no such chain. */
   async #rulesOf(table: string, chain: string): Promise<readonly string[] | null> {
-    const argv = [this.#program, '-w', String(LOCK_PATIENCE_S), '-t', table, '-S', chain]
+    const argv = [this.program, '-w', String(LOCK_PATIENCE_S), '-t', table, '-S', chain]
     const result = await attempt(argv, this.#where)
     if (result.exitCode === NO_CHAIN) return null
     if (result.exitCode !== 0) throw commandFailure(argv, result, this.#where.namespace)

@@ -2,10 +2,11 @@
 import { attempt, commandFailure, type InNamespace, run } from '../command.ts'
 import {
   type AddressMatch,
-  FAMILIES,
   type Family,
   type Firewall,
   type FirewallCommand,
+  type FirewallSettings,
+  kernelFamilies,
   MASQUERADE_MARK,
   type Rule,
   type RuleSet,
@@ -16,9 +17,7 @@ import {
  * @throws FlanneletteError `host-command` with nft's first error line
  */
 export async function loadRuleset(ruleset: string, where: InNamespace = {}): Promise<void> {
-  const argv = ['nft', '-f', '-']
-  const result = await attempt(argv, { ...where, input: ruleset })
-  if (result.exitCode !== 0) throw commandFailure(argv, result, where.namespace)
+  await run(['nft', '-f', '-'], { ...where, input: ruleset })
 }
 
 /**
@@ -30,20 +29,23 @@ export function replaceTable(family: string, name: string, body: string): string
   return body === '' ? deleted : `${deleted}table ${family} ${name} {\n${body}\n}\n`
 }
 
-const TABLES: Readonly<Record<Family, string>> = { ip: 'flannel-ipv4', ip6: 'flannel-ipv6' }
-
-type Tables = Readonly<Record<Family, string>>
-
-/** Tables of the instance with that number: those of the first instance have flannel's names. */
-function tablesOf(instance: number): Tables {
-  return instance === 1 ? TABLES : { ip: `${TABLES.ip}-${instance}`, ip6: `${TABLES.ip6}-${instance}` }
+/** The tables of the first instance have flannel's names. */
+function tableName(family: Family, instance = 1): string {
+  return `flannel-${family === 'ip' ? 'ipv4' : 'ipv6'}${instance === 1 ? '' : `-${instance}`}`
 }
 
-/** Returns the instances that have tables. @throws FlanneletteError `host-command`, `not-permitted` */
-export async function instancesWithTables(where: InNamespace = {}): Promise<readonly number[]> {
+/**
+ * Returns the commands that delete the tables of the selected instances.
+ * @throws FlanneletteError `host-command`, `not-permitted`
+ */
+export async function tableRemovals(
+  where: InNamespace,
+  isRemoved: (instance: number) => boolean,
+): Promise<FirewallCommand[]> {
   const listing = await run(['nft', 'list', 'tables'], where)
-  const found = [...listing.matchAll(/^table ip6? flannel-ipv[46](?:-(\d+))?$/gm)]
-  return [...new Set(found.map(([, number]) => Number(number ?? 1)))]
+  return [...listing.matchAll(/^table (?:ip flannel-ipv4|ip6 flannel-ipv6)(?:-([2-9]|[1-9]\d+))?$/gm)]
+    .filter(([, instance]) => isRemoved(Number(instance ?? 1)))
+    .map(([table]) => ({ argv: ['nft', 'delete', ...table.split(' ')] }))
 }
 
 const CHAINS = {
@@ -83,41 +85,32 @@ function matchText(family: Family, field: string, { not, prefix }: AddressMatch)
   return `${family} ${field} ${not ? '!= ' : ''}${prefix}`
 }
 
-export interface NftablesOptions {
-  /** True if masqueraded ports are chosen at random, as far as nft and kernel can. */
-  readonly randomFully: boolean
-  /** Families that have a table; default: both, as with flannel. */
-  readonly families?: readonly Family[]
-  /** Number of the daemon on its host; default: 1. */
-  readonly instance?: number
-}
-
 export class Nftables implements Firewall {
-  readonly #options: NftablesOptions
+  readonly program = 'nft'
+  readonly #options: FirewallSettings
   readonly #where: InNamespace
-  readonly #tables: Tables
   /** nft's listing of a table right after it was written: it may differ from the loaded text. */
   readonly #listed = new Map<Family, string>()
   #randomFully: boolean | null = null
 
-  constructor(options: NftablesOptions, where: InNamespace = {}) {
+  constructor(options: FirewallSettings, where: InNamespace = {}) {
     this.#options = options
     this.#where = where
-    this.#tables = tablesOf(options.instance ?? 1)
   }
 
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
-    this.#randomFully ??= this.#options.randomFully && (await this.#knowsFullyRandom())
+    this.#randomFully ??= this.#options.randomFully === true && (await this.#knowsFullyRandom())
     const faults: string[] = []
     const texts: string[] = []
-    const families = this.#options.families ?? FAMILIES
+    const families = kernelFamilies()
     for (const family of families) {
-      const body = tableBody(family, this.#tables[family], wanted, this.#randomFully)
+      const table = tableName(family, this.#options.instance)
+      const body = tableBody(family, table, wanted, this.#randomFully)
       const present = await this.#list(family)
-      const right = this.#listed.get(family) ?? normalized(`table ${family} ${this.#tables[family]} {\n${body}\n}`)
+      const right = this.#listed.get(family) ?? normalized(`table ${family} ${table} {\n${body}\n}`)
       if (present === right) continue
-      faults.push(`table ${family} ${this.#tables[family]} ${present === null ? 'is missing' : 'differs'}`)
-      texts.push(replaceTable(family, this.#tables[family], body))
+      faults.push(`table ${family} ${table} ${present === null ? 'is missing' : 'differs'}`)
+      texts.push(replaceTable(family, table, body))
     }
     if (texts.length === 0) return []
     await loadRuleset(texts.join(''), this.#where)
@@ -128,18 +121,9 @@ export class Nftables implements Firewall {
     return faults
   }
 
-  async removal(): Promise<readonly FirewallCommand[]> {
-    const commands: FirewallCommand[] = []
-    for (const family of FAMILIES) {
-      if ((await this.#list(family)) === null) continue
-      commands.push({ argv: ['nft', 'delete', 'table', family, this.#tables[family]] })
-    }
-    return commands
-  }
-
   /** Returns a table as nft lists it, `null` when there is none. */
   async #list(family: Family): Promise<string | null> {
-    const argv = ['nft', 'list', 'table', family, this.#tables[family]]
+    const argv = ['nft', 'list', 'table', family, tableName(family, this.#options.instance)]
     const result = await attempt(argv, this.#where)
     if (result.exitCode === 0) return normalized(result.stdout)
     if (/No such file or directory/.test(result.stderr)) return null
@@ -149,7 +133,7 @@ export class Nftables implements Firewall {
   /** Tried with `--check`, which loads nothing. */
   async #knowsFullyRandom(): Promise<boolean> {
     const chain = `chain masqueradeTest { ${CHAINS.masquerade.hook} masquerade fully-random; }`
-    const input = `table ip ${this.#tables.ip} { ${chain}; }\n`
+    const input = `table ip ${tableName('ip', this.#options.instance)} { ${chain}; }\n`
     return (await attempt(['nft', '--check', '-f', '-'], { ...this.#where, input })).exitCode === 0
   }
 }

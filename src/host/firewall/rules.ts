@@ -1,12 +1,17 @@
 // The wanted firewall rules of a node, as data: flannel's masquerade and forward rules, in flannel's order; and the
 // common interface of the programs that write them. iptables.ts and nftables.ts contain the programs' syntax.
-import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
+import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
+import { kernelHasIpv6 } from '../sysctl.ts'
 
 /** Mark that service proxies set on packets which they masquerade themselves (kube-proxy's default). */
 export const MASQUERADE_MARK = '0x4000'
 
 export type Family = 'ip' | 'ip6'
-export const FAMILIES: readonly Family[] = ['ip', 'ip6']
+
+/** The families that the kernel has. */
+export function kernelFamilies(): readonly Family[] {
+  return kernelHasIpv6() ? ['ip', 'ip6'] : ['ip']
+}
 
 /** The network of all pods and this node's part of it, of one family. */
 export interface FamilyNetworks {
@@ -40,8 +45,17 @@ export interface RuleSet {
 
 export type FirewallMode = 'iptables' | 'nftables'
 
+export interface FirewallSettings {
+  /** True if masqueraded ports are chosen at random, as far as program and kernel can; default: no. */
+  readonly randomFully?: boolean
+  /** Number of the daemon on its host, part of the names of its chains and tables; default: 1. */
+  readonly instance?: number
+}
+
 /** A program that writes rules. */
 export interface Firewall {
+  /** `nft`, `iptables`, `ip6tables-legacy`, … */
+  readonly program: string
   /**
    * Compares the present rules with `wanted`, repairs differences, and removes rule sets of this daemon that are not
    * wanted. Resolves with the faults, in phrases; empty when nothing had to be written. Rules of other programs are
@@ -49,8 +63,6 @@ export interface Firewall {
    * @throws FlanneletteError `host-command`, `not-permitted`
    */
   sync(wanted: readonly RuleSet[]): Promise<readonly string[]>
-  /** Returns the commands that remove all rules of this daemon; empty when there are none. Changes nothing. */
-  removal(): Promise<readonly FirewallCommand[]>
 }
 
 /** A program with its arguments and its input: enough to run it, and to show it to an operator. */
@@ -59,10 +71,7 @@ export interface FirewallCommand {
   readonly input?: string
 }
 
-const MULTICAST: Readonly<Record<Family, Prefix | null>> = {
-  ip: parsePrefix('224.0.0.0/4'),
-  ip6: parseIpv6Prefix('ff00::/8'),
-}
+const MULTICAST: Readonly<Record<Family, string>> = { ip: '224.0.0.0/4', ip6: 'ff00::/8' }
 
 /**
  * Packets between pods and multicast keep their source address, as do packets from outside to this node's pods; all
@@ -74,7 +83,6 @@ export function masqueradeRules(
   { family, network, subnet }: FamilyNetworks,
   excluded: readonly Prefix[] = [],
 ): RuleSet {
-  const multicast = MULTICAST[family]
   const rules: Rule[] = [
     { marked: true, verdict: 'return' },
     { source: within(subnet), destination: within(network), verdict: 'return' },
@@ -83,11 +91,7 @@ export function masqueradeRules(
     ...excluded
       .filter(({ address }) => (typeof address === 'number' ? 'ip' : 'ip6') === family)
       .map((prefix) => ({ source: within(network), destination: within(prefix), verdict: 'return' }) as const),
-    {
-      source: within(network),
-      ...(multicast === null ? {} : { destination: outside(multicast) }),
-      verdict: 'masquerade',
-    },
+    { source: within(network), destination: { not: true, prefix: MULTICAST[family] }, verdict: 'masquerade' },
     { source: outside(network), destination: within(network), verdict: 'masquerade' },
   ]
   return { name: 'masquerade', family, rules }

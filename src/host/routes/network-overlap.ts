@@ -18,7 +18,7 @@ import { isOurRoute } from './route-entry.ts'
 /** Device of a network's route, and addresses that must stay reachable. */
 export interface RoutedNetwork {
   readonly network: Prefix
-  /** Our overlay device: routes into it may be replaced. */
+  /** The overlay device, routes into which may be replaced; empty where the backend has none. */
   readonly deviceName: string
   readonly underlayInterface: string
   readonly underlayAddress: number | bigint
@@ -59,38 +59,23 @@ export function liesWithin(networks: readonly Prefix[], dst: string): boolean {
   return prefix !== null && networks.some((network) => containsPrefix(network, prefix))
 }
 
-/** Checks the host's routes for each network. @throws FlanneletteError `network-overlap`, `host-command` */
-export async function refuseNetworkOverlap({ networks, ...device }: RoutedNetworks, where: InNamespace = {}) {
-  for (const { network } of networks) {
-    const { flag, key } = familyOf(network)
-    const routed = { ...device, network }
-    const overlap = findNetworkOverlap(routed, await showJson<RouteInfo>('ip', [flag, 'route', 'show'], where))
-    const remedy = `choose another ${key} that this host does not use yet, or delete that route if nothing needs it`
-    refuse(routed, overlap, remedy)
-  }
-}
-
 /**
- * The check for a backend whose networks have no route: only routes of the kernel, from addresses of interfaces, can
- * conflict. @throws FlanneletteError `network-overlap`, `host-command`
+ * Checks the host's routes for each network. A backend without a device has no route to the network: only the kernel's
+ * routes, from addresses of interfaces, can conflict with it.
+ * @throws FlanneletteError `network-overlap`, `host-command`
  */
-export async function refuseConnectedOverlap({ networks, ...device }: RoutedNetworks) {
+export async function refuseNetworkOverlap({ networks, ...device }: RoutedNetworks, where: InNamespace = {}) {
+  const hasDevice = device.deviceName !== ''
   for (const { network } of networks) {
-    const { flag, key } = familyOf(network)
-    const routed = { ...device, network }
-    const connected = await showJson<RouteInfo>('ip', [flag, 'route', 'show', 'proto', 'kernel'])
+    const isIpv4 = typeof network.address === 'number'
+    const show = [isIpv4 ? '-4' : '-6', 'route', 'show']
+    const shown = await showJson<RouteInfo>('ip', hasDevice ? show : [...show, 'proto', 'kernel'], where)
     // With a `proto` filter `ip` omits the protocol.
-    const routes = connected.map((route) => ({ ...route, protocol: 'kernel' }))
-    refuse(routed, findNetworkOverlap(routed, routes), `choose another ${key} that this host does not use yet`)
+    const routes = hasDevice ? shown : shown.map((route) => ({ ...route, protocol: 'kernel' }))
+    const overlap = findNetworkOverlap({ ...device, network }, routes)
+    if (overlap === null) continue
+    const choose = `choose another ${isIpv4 ? 'Network' : 'IPv6Network'} that this host does not use yet`
+    const remedy = hasDevice ? `${choose}, or delete that route if nothing needs it` : choose
+    throw new FlanneletteError('network-overlap', `the pod network ${formatPrefix(network)} ${overlap}`, { remedy })
   }
-}
-
-/** The flag of a network's family for `ip`, and its key in the config. */
-function familyOf({ address }: Prefix): { readonly flag: string; readonly key: string } {
-  return typeof address === 'number' ? { flag: '-4', key: 'Network' } : { flag: '-6', key: 'IPv6Network' }
-}
-
-function refuse({ network }: RoutedNetwork, overlap: string | null, remedy: string): void {
-  if (overlap === null) return
-  throw new FlanneletteError('network-overlap', `the pod network ${formatPrefix(network)} ${overlap}`, { remedy })
 }

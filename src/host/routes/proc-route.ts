@@ -27,8 +27,8 @@ export function hasRoute(list: string, prefix: Prefix, deviceName: string): bool
 
 /** Columns: device, destination, gateway, flags, references, uses, metric, mask, …; `null` for the heading. */
 function ipv4Route(columns: readonly string[]): ListedRoute | null {
-  const { 0: device = '', 1: destination = '', 2: gateway = '', 7: mask = '' } = columns
-  if (!/^[0-9A-F]{8}$/i.test(destination)) return null
+  const { 0: device = '', 1: destination = '', 2: gateway = '', 7: mask } = columns
+  if (mask === undefined || !/^[0-9A-F]{8}$/i.test(destination)) return null
   const prefix = { address: hostOrder(destination), length: Math.clz32(~hostOrder(mask)) }
   return { prefix, ...throughGateway(hostOrder(gateway)), device }
 }
@@ -48,8 +48,7 @@ function throughGateway(address: number | bigint): { gateway?: string } {
 
 /** Returns the number in network order that a little-endian machine has printed in this form. */
 function hostOrder(hex: string): number {
-  const value = Number.parseInt(hex, 16)
-  return (((value & 0xff) << 24) | ((value & 0xff00) << 8) | ((value >>> 8) & 0xff00) | (value >>> 24)) >>> 0
+  return Buffer.from(hex, 'hex').readUInt32LE()
 }
 
 /**

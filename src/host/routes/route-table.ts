@@ -1,7 +1,7 @@
 // An interface to the kernel's routes to peers; implemented with iproute2, and in memory for tests.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { attempt, type InNamespace } from '../command.ts'
-import { type BatchFailure, batchEach, ipFamilies, type RouteInfo, showJson } from '../ip.ts'
+import { type BatchFailure, batchEach, ipFamilies, type RouteInfo, showJson, toolCommand } from '../ip.ts'
 
 export interface RouteTable {
   /** Routes of the main table into these networks. @throws FlanneletteError `host-command` */
@@ -30,23 +30,14 @@ export function routeTable(where: InNamespace = {}): RouteTable {
     routesTo: async (addresses) => {
       const unique = [...new Set(addresses)]
       if (unique.length === 0) return new Map()
-      const inside = where.namespace === undefined ? [] : ['-n', where.namespace]
       const input = `${unique.map((address) => `route get ${address}`).join('\n')}\n`
-      // The command fails for addresses without a route, and answers the others.
-      const { stdout } = await attempt(['ip', ...inside, '-json', '-force', '-batch', '-'], { input })
-      return parseRoutes(stdout)
+      // The command fails for addresses without a route, and prints a line of JSON for each of the others.
+      const { stdout } = await attempt(toolCommand('ip', ['-json', '-force', '-batch', '-'], where), { input })
+      const answers = stdout.split('\n').filter((line) => line.startsWith('['))
+      const routes = answers.flatMap((line) => JSON.parse(line) as RouteInfo[])
+      return new Map(routes.map((route) => [route.dst, route]))
     },
   }
-}
-
-/** One JSON list per line; each answer contains its address. */
-function parseRoutes(text: string): ReadonlyMap<string, RouteInfo> {
-  const routes = new Map<string, RouteInfo>()
-  for (const line of text.split('\n')) {
-    if (!line.startsWith('[')) continue
-    for (const route of JSON.parse(line) as RouteInfo[]) routes.set(route.dst, route)
-  }
-  return routes
 }
 
 function familyOf(text: string): '-4' | '-6' {

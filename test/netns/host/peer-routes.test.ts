@@ -23,7 +23,7 @@ function host() {
   const shown = (family: string, root: string) =>
     linesOf(on(family, 'route', 'show', 'root', root)).map((line) => line.replace(/ (metric 1024|pref medium)/g, ''))
   const table = routeTable({ namespace })
-  const routes = new PeerRoutes({ table, log: silentLog, networks: NETWORKS, sparedDevice: null })
+  const routes = new PeerRoutes({ table, log: silentLog, networks: NETWORKS })
   const inForce = () => [...routes.paths.values()].map(({ kind }) => kind === 'direct')
   return {
     namespace,

@@ -3,15 +3,13 @@ import { describe, expect, test } from 'vitest'
 import { parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { DirectRouting } from '../../../src/backend/direct-routing.ts'
 import { hostUnreadable } from '../../../src/backend/host-conditions.ts'
-import { type Lease, nameOf } from '../../../src/lease/lease.ts'
+import { nameOf } from '../../../src/lease/lease.ts'
 import { type Condition, condition, messageOf } from '../../../src/status/conditions.ts'
 import { NO_PATHS, type PeerPath } from '../../../src/status/peer-paths.ts'
 import { FakeTunnel, pendingIn, pendingWith } from '../../support/host/fake-backend.ts'
-import { FakeRouteTable } from '../../support/host/fake-route-table.ts'
+import { routeTools } from '../../support/host/fake-route-table.ts'
 import { IPV4_NETWORK, localVtep, networkOf } from '../../support/host/local-vtep.ts'
 import { alteredLease, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
-import { RecordingLog } from '../../support/host/recording-log.ts'
-import { VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const LOCAL = localVtep({ networks: [IPV4_NETWORK], directRouting: true })
 const NEAR = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02')
@@ -20,46 +18,30 @@ const BEHIND_ROUTER = { gateway: '192.0.2.254' }
 const TO_NEAR = '10.244.2.0/24 via 192.0.2.2 dev eth0 proto 142'
 
 async function node(inner: FakeTunnel = new FakeTunnel(), local = LOCAL) {
-  const table = new FakeRouteTable()
-  const clock = new VirtualClock()
-  const log = new RecordingLog()
-  table.ways.set('198.51.100.3', BEHIND_ROUTER)
-  let kick = () => {}
-  const watch = (kickLoop: () => void) => {
-    kick = kickLoop
-    return { stop: () => {} }
-  }
-  const routing = new DirectRouting(inner, { table, clock, log, watch })
+  const tools = routeTools()
+  tools.table.hops.set('198.51.100.3', BEHIND_ROUTER)
+  const routing = new DirectRouting(inner, tools)
   await routing.prepare(local)
   await routing.start(local)
-  /** Another process changes something on the host; resolves half a second later. */
-  const changed = async () => {
-    kick()
-    await clock.advance(500)
-  }
   const paths = () => Object.fromEntries([...routing.report().paths].map(([subnet, { kind }]) => [subnet, kind]))
-  return { routing, inner, table, clock, log, changed, paths }
+  const reasonOf = (subnet: string) => routing.report().paths.get(subnet)?.reason
+  return { ...tools, routing, inner, paths, reasonOf }
 }
-
-const subnets = (peers: readonly Lease[]) => peers.map(nameOf)
-const moved = (lease: Lease, from: Lease) => alteredLease(lease, { publicIp: from.attributes.publicIp })
 
 describe('with the userspace engine', () => {
   test('a neighbour has a route, a peer behind a router has none, and the engine has both', async () => {
-    const { routing, inner, table, paths } = await node()
+    const { routing, inner, table, paths, reasonOf } = await node()
     expect(await routing.setPeers([NEAR, FAR], 'test')).toBe(1)
     expect(table.lines).toEqual([TO_NEAR])
     expect(inner.subnets).toEqual(['10.244.2.0/24', '10.244.3.0/24'])
     expect(paths()).toEqual({ '10.244.2.0/24': 'direct', '10.244.3.0/24': 'tunnel' })
-    expect(routing.report().paths.get('10.244.3.0/24')?.reason).toEqual(
-      condition('peer-behind-router', '10.244.3.0/24', { gateway: '192.0.2.254' }),
-    )
+    expect(reasonOf('10.244.3.0/24')).toEqual(condition('peer-behind-router', '10.244.3.0/24', BEHIND_ROUTER))
   })
 
   test('a peer that moves behind the router takes the tunnel at once, and a route when it is back', async () => {
     const { routing, table, paths } = await node()
     await routing.setPeers([NEAR], 'test')
-    await routing.setPeers([moved(NEAR, FAR)], 'it moved')
+    await routing.setPeers([alteredLease(NEAR, { publicIp: FAR.attributes.publicIp })], 'it moved')
     expect([table.lines, paths()]).toEqual([[], { '10.244.2.0/24': 'tunnel' }])
     await routing.setPeers([NEAR], 'it moved back')
     expect([table.lines, paths()]).toEqual([[TO_NEAR], { '10.244.2.0/24': 'direct' }])
@@ -68,10 +50,10 @@ describe('with the userspace engine', () => {
   test('a route of this host that changes the path to a peer is noticed, with and without the watch', async () => {
     const { routing, table, changed, clock, paths, log } = await node()
     await routing.setPeers([NEAR, FAR], 'test')
-    table.ways.set('192.0.2.2', BEHIND_ROUTER)
-    await changed()
+    table.hops.set('192.0.2.2', BEHIND_ROUTER)
+    await changed(500)
     expect([table.lines, paths()['10.244.2.0/24']]).toEqual([[], 'tunnel'])
-    table.ways.delete('192.0.2.2')
+    table.hops.delete('192.0.2.2')
     await clock.advance(10_000)
     expect([table.lines, paths()['10.244.2.0/24']]).toEqual([[TO_NEAR], 'direct'])
     expect(log.of('peer-path').map(({ fields }) => fields.path)).toEqual(['direct', 'tunnel', 'direct'])
@@ -81,32 +63,30 @@ describe('with the userspace engine', () => {
     ['another interface', { dev: 'eth1' }, 'peer-on-other-interface'],
     ['this host', { type: 'local', dev: 'lo' }, 'peer-unroutable'],
     ['nowhere', null, 'peer-unroutable'],
-  ] as const)('a peer whose address leads to %s is no neighbour', async (_where, way, code) => {
-    const { routing, table, paths } = await node()
-    table.ways.set('192.0.2.2', way)
+  ] as const)('a peer whose address leads to %s is no neighbour', async (_where, hop, code) => {
+    const { routing, table, paths, reasonOf } = await node()
+    table.hops.set('192.0.2.2', hop)
     await routing.setPeers([NEAR], 'test')
     expect([table.lines, paths()]).toEqual([[], { '10.244.2.0/24': 'tunnel' }])
-    expect(routing.report().paths.get('10.244.2.0/24')?.reason?.code).toBe(code)
+    expect(reasonOf('10.244.2.0/24')?.code).toBe(code)
   })
 
   test('routes that were removed with a link are added again, and no others', async () => {
     const { routing, table, changed } = await node()
     await routing.setPeers([NEAR, FAR], 'test')
     table.routes = []
-    await changed()
+    await changed(500)
     expect(table.lines).toEqual([TO_NEAR])
   })
 
   test('a conflicting route is left alone and reported', async () => {
-    const { routing, table, paths } = await node()
+    const { routing, table, paths, reasonOf } = await node()
     table.routes = [{ dst: '10.244.2.0/24', gateway: '192.0.2.9', dev: 'eth0', protocol: 'static' }]
     await routing.setPeers([NEAR], 'test')
     expect(table.lines).toEqual(['10.244.2.0/24 via 192.0.2.9 dev eth0 proto static'])
     expect(paths()).toEqual({ '10.244.2.0/24': 'tunnel' })
     const route = '10.244.2.0/24 via 192.0.2.9 dev eth0 proto static'
-    expect(routing.report().paths.get('10.244.2.0/24')?.reason).toEqual(
-      condition('direct-route-conflict', '10.244.2.0/24', { route }),
-    )
+    expect(reasonOf('10.244.2.0/24')).toEqual(condition('direct-route-conflict', '10.244.2.0/24', { route }))
   })
 
   test('a conflicting route to a part is reported for a direct peer, and for a peer in the tunnel', async () => {
@@ -126,17 +106,13 @@ describe('with the userspace engine', () => {
   })
 
   test('each family has a route: one is deleted without the other, and in the end both are', async () => {
-    const { routing, table } = await node(new FakeTunnel(), {
-      ...LOCAL,
-      networks: [IPV4_NETWORK, networkOf('fd00::/16', 'fd00:1::/64')],
-    })
+    const networks = [IPV4_NETWORK, networkOf('fd00::/16', 'fd00:1::/64')]
+    const { routing, table, reasonOf } = await node(new FakeTunnel(), { ...LOCAL, networks })
     const lease = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02', 'fd00:2::/64')
     const dual = alteredLease(lease, { publicIpv6: parseIpv6('2001:db8::2') })
     const to6 = 'fd00:2::/64 via 2001:db8::2 dev eth0 proto 142 metric 1024'
     await routing.setPeers([lease], 'it names no IPv6 address')
-    expect(routing.report().paths.get('fd00:2::/64')?.reason).toEqual(
-      condition('peer-address-missing', 'fd00:2::/64', {}),
-    )
+    expect(reasonOf('fd00:2::/64')).toEqual(condition('peer-address-missing', 'fd00:2::/64', {}))
     await routing.setPeers([dual], 'test')
     expect(table.lines).toEqual([TO_NEAR, to6])
     table.take()
@@ -162,7 +138,7 @@ describe('with the kernel’s VTEP', () => {
     const steps: string[] = []
     const setPeers = inner.setPeers.bind(inner)
     inner.setPeers = (peers, cause) => {
-      steps.push(`tunnel ${subnets(peers)}`)
+      steps.push(`tunnel ${peers.map(nameOf)}`)
       return setPeers(peers, cause)
     }
     const apply = table.apply.bind(table)
@@ -170,11 +146,11 @@ describe('with the kernel’s VTEP', () => {
       steps.push(...commands.map((command) => command.split(' ').slice(0, 3).join(' ')))
       return apply(commands)
     }
-    table.ways.set('192.0.2.2', BEHIND_ROUTER)
-    await changed()
+    table.hops.set('192.0.2.2', BEHIND_ROUTER)
+    await changed(500)
     expect(steps.splice(0)).toEqual(['tunnel 10.244.2.0/24,10.244.3.0/24', 'route delete 10.244.2.0/24'])
-    table.ways.delete('192.0.2.2')
-    await changed()
+    table.hops.delete('192.0.2.2')
+    await changed(500)
     expect(steps.splice(0)).toEqual(['route add 10.244.2.0/24', 'tunnel 10.244.3.0/24'])
   })
 
@@ -185,25 +161,22 @@ describe('with the kernel’s VTEP', () => {
     expect([inner.subnets, paths()]).toEqual([['10.244.2.0/24'], { '10.244.2.0/24': 'tunnel' }])
   })
 
-  test.each([true, false])(
-    'a subnet that the tunnel cannot program is pending (direct routing %s)',
-    async (directRouting) => {
-      const inner = new FakeTunnel('kernel')
-      const reason = condition('route-conflict', '10.244.3.0/24', { route: '10.244.3.0/24 dev eth1 proto static' })
-      inner.reported.paths = pendingWith({ '10.244.3.0/24': reason })
-      const { routing } = await node(inner, { ...LOCAL, directRouting })
-      await routing.setPeers([NEAR, FAR], 'test')
-      expect(pendingIn(routing.report().paths)).toEqual({ '10.244.3.0/24': reason })
-      expect(routing.report().paths.get('10.244.2.0/24')?.kind).toBe(directRouting ? 'direct' : undefined)
-    },
-  )
+  test.each([true, false])('a subnet that the VTEP refuses is pending (direct: %s)', async (directRouting) => {
+    const inner = new FakeTunnel('kernel')
+    const reason = condition('route-conflict', '10.244.3.0/24', { route: '10.244.3.0/24 dev eth1 proto static' })
+    inner.reported.paths = pendingWith({ '10.244.3.0/24': reason })
+    const { routing } = await node(inner, { ...LOCAL, directRouting })
+    await routing.setPeers([NEAR, FAR], 'test')
+    expect(pendingIn(routing.report().paths)).toEqual({ '10.244.3.0/24': reason })
+    expect(routing.report().paths.get('10.244.2.0/24')?.kind).toBe(directRouting ? 'direct' : undefined)
+  })
 
   test('a peer keeps its route while the tunnel cannot be programmed, which is tried again', async () => {
     const { routing, inner, table, changed, clock, log } = await node(new FakeTunnel('kernel'))
     await routing.setPeers([NEAR], 'test')
     inner.peersFailures.push(new Error('no buffer space'))
-    table.ways.set('192.0.2.2', BEHIND_ROUTER)
-    await changed()
+    table.hops.set('192.0.2.2', BEHIND_ROUTER)
+    await changed(500)
     expect([table.lines, log.of('paths-unchanged').length]).toEqual([[TO_NEAR], 1])
     await clock.advance(1000)
     expect([table.lines, inner.subnets]).toEqual([[], ['10.244.2.0/24']])
@@ -213,7 +186,7 @@ describe('with the kernel’s VTEP', () => {
     const { routing, inner, table, changed, clock } = await node()
     await routing.setPeers([NEAR], 'test')
     table.broken = true
-    await changed()
+    await changed(500)
     const said = (one: Condition) => (one.code === 'host-unreadable' ? one.data.said : messageOf(one))
     expect(routing.report().conditions.map(said)).toEqual(['no more memory'])
     Object.assign(table, { broken: false, routes: [] })
@@ -264,7 +237,7 @@ describe('routes of an earlier run', () => {
   test('are left alone before the first peers are known', async () => {
     const { table, changed } = await node()
     table.routes = [LEFT]
-    await changed()
+    await changed(500)
     expect(table.lines).toEqual([TO_NEAR])
   })
 

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { underlayGone } from '../../../src/backend/host-conditions.ts'
 import { condition } from '../../../src/status/conditions.ts'
 import { ip } from '../../support/engine/packets.ts'
+import { fakeKernel } from '../../support/host/fake-kernel.ts'
 
 const THERE = { underlayInterface: 'lo', underlayAddress: ip('127.0.0.1') }
 const GONE = { underlayInterface: 'lo', underlayAddress: ip('192.0.2.1') }
@@ -12,5 +13,6 @@ test('a missing address is the same condition object while it is missing, and no
   const gone = underlayGone(GONE)
   expect(gone).toEqual(condition('underlay-gone', '192.0.2.1', { interface: 'lo', address: '192.0.2.1' }))
   expect(underlayGone(GONE)).toBe(gone)
-  expect(underlayGone(GONE, () => true)).toBeNull()
+  fakeKernel()
+  expect(underlayGone(GONE)).toBeNull()
 })

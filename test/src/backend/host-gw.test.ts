@@ -3,26 +3,18 @@ import { describe, expect, test } from 'vitest'
 import { HostGateway } from '../../../src/backend/host-gw.ts'
 import { condition } from '../../../src/status/conditions.ts'
 import { pendingIn } from '../../support/host/fake-backend.ts'
-import { FakeRouteTable } from '../../support/host/fake-route-table.ts'
+import { fakeKernel, HOST2, HOST3 } from '../../support/host/fake-kernel.ts'
 import { IPV4_NETWORK, localNodeWith } from '../../support/host/local-vtep.ts'
-import { peerLease } from '../../support/host/peer-lease.ts'
-import { RecordingLog } from '../../support/host/recording-log.ts'
-import { VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const LOCAL = localNodeWith({ deviceName: '', networks: [IPV4_NETWORK] })
-const carries = () => true
-const HOST2 = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02')
-const HOST3 = peerLease('10.244.3.0/24', '192.0.2.3', '02:00:00:00:00:03')
 const TO_HOST2 = '10.244.2.0/24 via 192.0.2.2 dev eth0 proto 142'
 const TO_HOST3 = '10.244.3.0/24 via 192.0.2.3 dev eth0 proto 142'
 
 async function node() {
-  const table = new FakeRouteTable()
-  const clock = new VirtualClock()
-  const log = new RecordingLog()
-  const gateway = new HostGateway({ table, clock, log, carries, watch: () => ({ stop: () => {} }) })
+  const kernel = fakeKernel()
+  const gateway = new HostGateway(kernel)
   await gateway.start(LOCAL)
-  return { gateway, table, clock, log }
+  return { ...kernel, gateway }
 }
 
 describe('host-gw', () => {
@@ -66,14 +58,14 @@ describe('host-gw', () => {
 
   test('a peer that is not a neighbour is pending with its reason, is tried again, and delays no other peer', async () => {
     const { gateway, table, clock } = await node()
-    table.ways.set('192.0.2.2', { gateway: '192.0.2.254' })
+    table.hops.set('192.0.2.2', { gateway: '192.0.2.254' })
     await gateway.setPeers([HOST2, HOST3])
     expect(table.lines).toEqual([TO_HOST3])
     const data = { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }
     expect(pendingIn(gateway.report().paths)).toEqual({
       '10.244.2.0/24': condition('neighbour-missing', '10.244.2.0/24', data),
     })
-    table.ways.delete('192.0.2.2')
+    table.hops.delete('192.0.2.2')
     await clock.advance(2000)
     expect([table.lines, pendingIn(gateway.report().paths)]).toEqual([[TO_HOST3, TO_HOST2], {}])
   })

@@ -1,16 +1,14 @@
 // Which backend serves a network config, and what `--dataplane auto` chooses.
 import { describe, expect, test } from 'vitest'
-import type { Backend } from '../../../src/backend/backend.ts'
 import { type BackendHost, openBackend } from '../../../src/backend/open-backend.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { BackendConfig, PlainBackend } from '../../../src/config/backend-config.ts'
 import { condition } from '../../../src/status/conditions.ts'
 import type { DataplaneName } from '../../../src/status/daemon-status.ts'
 import { FakeTunnel, pendingWith } from '../../support/host/fake-backend.ts'
-import { FakeRouteTable } from '../../support/host/fake-route-table.ts'
+import { routeTools } from '../../support/host/fake-route-table.ts'
 import { localNodeWith, localVtep } from '../../support/host/local-vtep.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
-import { VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const VXLAN = { encapsulation: 'vxlan', ipv6DeviceName: null } as BackendConfig
 const LOCAL = localNodeWith()
@@ -28,57 +26,36 @@ function fakeHost(more: Partial<BackendHost> = {}) {
     opened.push(backend)
     return backend
   }
-  const watch = () => ({ stop: () => {} })
   const host: BackendHost = {
     log,
     dataplane: 'auto',
     kernel: factory('kernel'),
     userspace: factory('userspace'),
     vxlanObstacle: async () => null,
-    routes: { log, clock: new VirtualClock(), table: new FakeRouteTable(), watch },
-    extension: () => ({ log, environment: {}, clock: new VirtualClock() }),
+    routes: routeTools(),
+    extension: () => ({ log, environment: {} }),
     ...more,
   }
   return { host, opened, log }
 }
 
-const summary = (backend: Backend) => {
-  const { dataplane, driver, why } = backend.report()
-  return { dataplane, driver, why }
-}
+const mustNotAsk = () => Promise.reject(new Error('asked'))
 
 describe('auto', () => {
-  test('chooses the kernel where it has vxlan devices, and logs it', async () => {
-    const { host, opened, log } = fakeHost()
-    const backend = await openBackend(VXLAN, host)
+  const NO_VXLAN = 'this kernel has no vxlan devices'
+
+  test.each<[string, string, 'vxlan' | 'udp', BackendHost['vxlanObstacle']]>([
+    ['kernel', 'this kernel has vxlan devices', 'vxlan', async () => null],
+    ['userspace', NO_VXLAN, 'vxlan', async () => NO_VXLAN],
+    ['userspace', 'the kernel has no tunnel for the udp backend', 'udp', mustNotAsk],
+  ])('chooses the %s dataplane, and logs why: %s', async (dataplane, why, encapsulation, vxlanObstacle) => {
+    const { host, opened, log } = fakeHost({ vxlanObstacle })
+    const backend = await openBackend({ ...VXLAN, encapsulation }, host)
     await backend.prepare(LOCAL)
     await backend.start(LOCAL)
     expect(opened.map(({ plan, local }) => [plan, local])).toEqual([[VTEP, VTEP]])
-    expect(summary(backend)).toEqual({
-      dataplane: 'kernel',
-      driver: 'kernel',
-      why: 'auto: this kernel has vxlan devices',
-    })
-    expect(log.of('dataplane-chosen').map(({ message }) => message)).toEqual([
-      'kernel dataplane, chosen by auto: this kernel has vxlan devices',
-    ])
-  })
-
-  test('chooses the userspace engine where the kernel has none, with the reason', async () => {
-    const { host, opened } = fakeHost({ vxlanObstacle: async () => 'this kernel has no vxlan devices' })
-    const backend = await openBackend(VXLAN, host)
-    await backend.prepare(LOCAL)
-    expect(opened.map(({ plan }) => plan)).toEqual([VTEP])
-    expect(summary(backend)).toMatchObject({ dataplane: 'userspace', why: 'auto: this kernel has no vxlan devices' })
-  })
-
-  test('chooses the userspace engine for a backend that the kernel has no tunnel for, without asking it', async () => {
-    const { host } = fakeHost({ vxlanObstacle: () => Promise.reject(new Error('asked')) })
-    const backend = await openBackend({ ...VXLAN, encapsulation: 'udp' }, host)
-    expect(summary(backend)).toMatchObject({
-      dataplane: 'userspace',
-      why: 'auto: the kernel has no tunnel for the udp backend',
-    })
+    expect(backend.report()).toMatchObject({ dataplane, driver: opened[0]!.report().driver, why: `auto: ${why}` })
+    expect(log.of('dataplane-chosen')).toMatchObject([{ message: `${dataplane} dataplane, chosen by auto: ${why}` }])
   })
 
   test('fails when the kernel cannot be asked, and opens no backend', async () => {
@@ -91,10 +68,9 @@ describe('auto', () => {
 
 describe('a tunnel', () => {
   test('of the operator’s choice is opened without asking the kernel, and without a reason', async () => {
-    const vxlanObstacle = () => Promise.reject(new Error('asked'))
-    const { host, log } = fakeHost({ dataplane: 'userspace', vxlanObstacle })
+    const { host, log } = fakeHost({ dataplane: 'userspace', vxlanObstacle: mustNotAsk })
     const backend = await openBackend(VXLAN, host)
-    expect(summary(backend)).toEqual({ dataplane: 'userspace', driver: 'offload', why: null })
+    expect(backend.report()).toMatchObject({ dataplane: 'userspace', driver: 'offload', why: null })
     expect([await backend.prepare(LOCAL), log.of('dataplane-chosen')]).toEqual([undefined, []])
   })
 
@@ -112,13 +88,9 @@ describe('a tunnel', () => {
     await backend.update(localNodeWith({ underlayAddress: 9 }))
     await backend.update(localNodeWith({ mtuBytes: 1400 }))
     expect(kernel!.local).toMatchObject({ mtuBytes: 1400 })
-    const { conditions, paths, counters, features, workerRestarts } = backend.report()
-    expect({ conditions, paths }).toEqual({ conditions: reported.conditions, paths: reported.paths })
-    expect({ features, workerRestarts }).toEqual({
-      features: kernel!.report().features,
-      workerRestarts: kernel!.report().workerRestarts,
-    })
-    expect(counters()).toEqual(kernel!.report().counters())
+    const { conditions, paths, counters, features, workerRestarts } = kernel!.report()
+    expect(backend.report()).toMatchObject({ conditions, paths, features, workerRestarts })
+    expect(backend.report().counters()).toEqual(counters())
     await backend.stop('remove')
     expect(kernel!.stops).toEqual(['remove'])
   })
@@ -140,6 +112,6 @@ test.each<[PlainBackend['type'], DataplaneName, PlainBackend]>([
 ])('%s opens no tunnel', async (_, dataplane, plain) => {
   const { host, opened } = fakeHost()
   const backend = await openBackend({ ...VXLAN, encapsulation: 'none', plain }, host)
-  expect(summary(backend)).toEqual({ dataplane, driver: 'none', why: null })
+  expect(backend.report()).toMatchObject({ dataplane, driver: 'none', why: null })
   expect(opened).toEqual([])
 })

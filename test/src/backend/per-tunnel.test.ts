@@ -32,11 +32,9 @@ async function running() {
 }
 
 test('each has its family, device and address, and nothing of the other', async () => {
-  const { parts, first, second } = await running()
+  const { parts } = await running()
   expect(parts.map(({ local }) => local)).toEqual([IPV4, IPV6])
-  expect(first.plan).toEqual(IPV4)
-  expect(second.plan).toMatchObject({ networks: [IPV6_NETWORK], deviceName: 'flannel-v6.1', mtuBytes: 1430 })
-  expect(second.plan).not.toHaveProperty('tunnels')
+  expect(parts.map(({ plan }) => plan)).toEqual([IPV4, IPV6])
 })
 
 describe('a start', () => {
@@ -121,20 +119,14 @@ describe('the report', () => {
     expect(whole.report().conditions.map(messageOf)).toEqual([ofIpv6])
     first.reported.conditions = [condition('device-lost', 'flannel.1', {})]
     expect(whole.report().conditions.map(messageOf)).toEqual(['the overlay device flannel.1 is gone', ofIpv6])
-  })
-
-  test('a stop stops both', async () => {
-    const { whole, parts } = await running()
-    await whole.stop('remove')
-    expect(parts.map(({ stops }) => stops)).toEqual([['remove'], ['remove']])
+    first.reported.conditions = [hostUnreadable('device', 'flannel.1', new Error('no program'))]
+    second.reported.conditions = [hostUnreadable('device', 'flannel-v6.1', new Error('no program'))]
+    expect(whole.report().conditions).toEqual([...first.reported.conditions, ...second.reported.conditions])
   })
 })
 
-test('what either cannot read is reported', async () => {
-  const { whole, first, second } = await running()
-  const unreadable = (device: string) => [hostUnreadable('device', device, new Error('no program'))]
-  second.reported.conditions = unreadable('flannel-v6.1')
-  expect(whole.report().conditions).toEqual(unreadable('flannel-v6.1'))
-  first.reported.conditions = unreadable('flannel.1')
-  expect(whole.report().conditions).toEqual([...unreadable('flannel.1'), ...unreadable('flannel-v6.1')])
+test('a stop stops both', async () => {
+  const { whole, parts } = await running()
+  await whole.stop('remove')
+  expect(parts.map(({ stops }) => stops)).toEqual([['remove'], ['remove']])
 })

@@ -1,5 +1,6 @@
 // The report of a node that has several backends.
 import { describe, expect, test } from 'vitest'
+import type { PeerTraffic } from '../../../dataplane/index.ts'
 import { enabledFeature, unsupportedFeature } from '../../../dataplane/io/feature.ts'
 import type { BackendReport } from '../../../src/backend/backend.ts'
 import { emptyReport, mergeReports } from '../../../src/backend/report.ts'
@@ -7,14 +8,7 @@ import { condition } from '../../../src/status/conditions.ts'
 import type { PeerPath } from '../../../src/status/peer-paths.ts'
 import { ip, ip6 } from '../../support/engine/packets.ts'
 
-const NO_TRAFFIC = {
-  sentPackets: 0,
-  sentBytes: 0,
-  lastSentMs: 0,
-  receivedPackets: 0,
-  receivedBytes: 0,
-  lastReceivedMs: 0,
-}
+const NO_TRAFFIC = {} as PeerTraffic
 const source = (lastSeenMs: number) => {
   return { outerSource: 1, innerSource: 2, reason: 'unknown-peer', packets: 1, lastSeenMs } as const
 }
@@ -58,16 +52,11 @@ test('the entropy of IPv6 is named where it differs', () => {
   expect(mergeReports(ports, none).entropy).toBe('16 source ports, over IPv6 none')
 })
 
-test.each([
-  ['the first', true],
-  ['the second', false],
-])('a feature that %s does without is reported as missing', (_, isFirst) => {
-  const both: [BackendReport, BackendReport] = [
-    report({ features: [unsupportedFeature('udp-gso', 'refused')] }),
-    report({ features: [enabledFeature('udp-gso', '')] }),
-  ]
-  const [a, b] = isFirst ? both : both.reverse()
-  expect(mergeReports(a!, b!).features).toMatchObject([{ name: 'udp-gso', on: false, why: 'refused' }])
+test('a feature is off when it is off in either report', () => {
+  const off = report({ features: [unsupportedFeature('udp-gso', 'refused')] })
+  const on = report({ features: [enabledFeature('udp-gso', '')] })
+  expect(mergeReports(off, on).features).toEqual(off.features)
+  expect(mergeReports(on, off).features).toEqual(off.features)
 })
 
 test('steps are recorded by both engines, where the first one can', () => {

@@ -1,28 +1,17 @@
 // Programs that cannot be started, and why a host cannot be read, by the errors of the attempt.
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
-import { expect, onTestFinished, test } from 'vitest'
+import { writeFileSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { describe, expect, test } from 'vitest'
 import { runConfigured } from '../../../src/backend/extension/configured-command.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import { attempt, hostFailureOf, run } from '../../../src/host/command.ts'
+import { attempt, firstLine, hostFailureOf, inNamespace, run } from '../../../src/host/command.ts'
 import { showJson } from '../../../src/host/ip.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
-import { exhaustFiles } from '../../support/host/this-process.ts'
+import { exhaustFiles, temporaryPath } from '../../support/host/this-process.ts'
 
 const failureOf = (work: Promise<unknown>) => work.then(() => null, hostFailureOf)
 
-/** A directory in the place of all that programs are looked for in. */
-function emptyPath(): string {
-  const path = process.env.PATH
-  const directory = temporaryDirectory()
-  process.env.PATH = directory
-  onTestFinished(() => {
-    process.env.PATH = path
-  })
-  return directory
-}
-
 test('a program that is missing is named', async () => {
-  emptyPath()
+  temporaryPath()
   expect(await failureOf(showJson('ip', ['route', 'show']))).toEqual({
     failure: 'program-missing',
     program: 'ip',
@@ -31,9 +20,7 @@ test('a program that is missing is named', async () => {
 })
 
 test('one that may not be run is not missing', async () => {
-  const directory = emptyPath()
-  writeFileSync(`${directory}/ip`, '#!/bin/sh\n')
-  chmodSync(`${directory}/ip`, 0o600)
+  writeFileSync(`${temporaryPath()}/ip`, '#!/bin/sh\n', { mode: 0o600 })
   expect(await failureOf(run(['ip', 'route']))).toMatchObject({ failure: 'not-permitted', program: null })
 })
 
@@ -45,13 +32,7 @@ test('files that run out are told by their code, of this process and of a progra
 })
 
 test('all else is quoted', async () => {
-  const missing = (() => {
-    try {
-      return readFileSync('/proc/self/no-such-file')
-    } catch (error) {
-      return hostFailureOf(error)
-    }
-  })()
+  const missing = await failureOf(readFile('/proc/self/no-such-file'))
   expect(missing).toMatchObject({ failure: 'other', said: expect.stringContaining('ENOENT') })
   expect(hostFailureOf('no words')).toEqual({ failure: 'other', program: null, said: 'no words' })
   expect(await failureOf(run(['sh', '-c', 'echo Dump terminated >&2; exit 1']))).toMatchObject({
@@ -71,4 +52,56 @@ test('without free file descriptors a program fails, and nothing else does', asy
     { variables: {}, environment: { PATH: process.env.PATH }, input: '', limitMs: 1000 },
   )
   expect(end).toMatchObject({ failure: expect.stringMatching('EMFILE') })
+})
+
+describe('a program', () => {
+  const errorOf = async (argv: string[]) => {
+    const error = await run(argv).catch((reason: unknown) => reason)
+    expect(error).toBeInstanceOf(FlanneletteError)
+    return error as FlanneletteError
+  }
+
+  test('that fails is reported with its command and its first line', async () => {
+    const error = await errorOf(['sh', '-c', 'echo "Error: no such thing" >&2; echo more >&2; exit 3'])
+    expect(error.code).toBe('host-command')
+    expect(error.message).toMatch(/failed: no such thing$/)
+  })
+
+  test('that lacks the right says how to get it', async () => {
+    const error = await errorOf(['sh', '-c', 'echo "RTNETLINK answers: Operation not permitted" >&2; exit 2'])
+    expect(error.code).toBe('not-permitted')
+    expect(error.remedy).toContain('CAP_NET_ADMIN')
+  })
+
+  test('that is missing is named with the package that brings it', async () => {
+    const saying = 'echo "exec of \\"iperf3\\" failed: No such file or directory" >&2; exit 255'
+    expect((await errorOf(['sh', '-c', saying])).oneLine).toMatch(/`iperf3` is missing; .*apt-get install iperf3/)
+    expect((await errorOf(['no-such-program-here'])).message).toBe('the program `no-such-program-here` is missing')
+  })
+
+  test('gets its input, and its exit code is handed on', async () => {
+    expect(await attempt(['sh', '-c', 'cat; exit 7'], { input: 'word' })).toMatchObject({ exitCode: 7, stdout: 'word' })
+  })
+
+  test('that reads no input does not disturb', async () => {
+    expect((await attempt(['true'], { input: 'x'.repeat(1 << 20) })).exitCode).toBe(0)
+  })
+
+  test('that a signal ended counts as in a shell', async () => {
+    expect((await attempt(['sh', '-c', 'kill -TERM $$'])).exitCode).toBe(143)
+  })
+
+  test('that does not end is ended and reported', async () => {
+    await expect(attempt(['tail', '-f', '/dev/null'], { timeoutMs: 50 })).rejects.toThrow('time limit')
+  })
+})
+
+test('a namespace goes in front of the program, none leaves it alone', () => {
+  expect(inNamespace('flx-a', ['ping', '::1'])).toEqual(['ip', 'netns', 'exec', 'flx-a', 'ping', '::1'])
+  expect(inNamespace(undefined, ['ping', '::1'])).toEqual(['ping', '::1'])
+})
+
+test('the first line is the one that says something', () => {
+  expect(firstLine('\nCommand failed -:1\nError: argument "x" is wrong\n')).toBe('argument "x" is wrong')
+  expect(firstLine('')).toBe('')
 })

@@ -1,58 +1,42 @@
 // What ping prints, read back; and series whose last answers ping did not wait for, by a ping that follows a script.
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { type EchoOptions, echo, parseEcho } from '../../../src/host/echo.ts'
 import { linesOf } from '../../support/host/own-namespace.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { temporaryPath } from '../../support/host/this-process.ts'
 
 describe("ping's words", () => {
   const counts = '3 packets transmitted, 0 received, +3 errors, 100% packet loss, time 2ms'
 
-  test.each([
-    [
-      'answers',
-      '5 packets transmitted, 4 received, 20% packet loss, time 204ms\nrtt min/avg/max/mdev = 0.101/0.129/0.180/0.010 ms\n',
-      { sent: 5, received: 4, averageMs: 0.129, tooBig: null, refusal: '' },
-    ],
-    [
-      'duplicates',
-      '3 packets transmitted, 3 received, +2 duplicates, 0% packet loss, time 1ms',
-      { sent: 3, received: 3 },
-    ],
-    ['silence', counts, { sent: 3, received: 0, averageMs: null, tooBig: null, refusal: '' }],
-    [
-      'too big for the device',
-      `ping: local error: message too long, mtu=1450\n${counts}`,
-      { tooBig: { limitBytes: 1450, by: null }, refusal: '' },
-    ],
-    [
-      'too big for a router',
-      `From 192.0.2.9 icmp_seq=1 Frag needed and DF set (mtu = 1400)\n${counts}`,
-      { tooBig: { limitBytes: 1400, by: '192.0.2.9' }, refusal: '' },
-    ],
-    [
-      'unreachable',
-      `From 192.0.2.9 icmp_seq=1 Destination Host Unreachable\n${counts}`,
-      { refusal: 'Destination Host Unreachable from 192.0.2.9' },
-    ],
-    [
-      'unreachable, by a router whose address ends with colons',
-      `From fd00:10:244:28:: icmp_seq=1 Destination unreachable: No route\n${counts}`,
-      { refusal: 'Destination unreachable: No route from fd00:10:244:28::' },
-    ],
-    [
-      'too big for such a router, with the colon that some versions put behind it',
-      `From fd00:1::: icmp_seq=1 Packet too big: mtu=1400\n${counts}`,
-      { tooBig: { limitBytes: 1400, by: 'fd00:1::' } },
-    ],
-    ['forbidden', `ping: sendmsg: Operation not permitted\n${counts}`, { refusal: 'Operation not permitted' }],
-    ['no route', 'ping: connect: Network is unreachable', { sent: 0, refusal: 'Network is unreachable' }],
-  ])('%s', (_, output, expected) => {
-    expect(parseEcho(output)).toMatchObject(expected)
+  test('has the counts and the average round trip; duplicates are not counted', () => {
+    const answered =
+      '5 packets transmitted, 4 received, 20% packet loss, time 204ms\nrtt min/avg/max/mdev = 0.101/0.129/0.180/0.010 ms\n'
+    expect(parseEcho(answered)).toEqual({ sent: 5, received: 4, averageMs: 0.129, tooBig: null, refusal: '' })
+    expect(parseEcho(counts)).toEqual({ sent: 3, received: 0, averageMs: null, tooBig: null, refusal: '' })
+    const duplicated = '3 packets transmitted, 3 received, +2 duplicates, 0% packet loss, time 1ms'
+    expect(parseEcho(duplicated)).toMatchObject({ sent: 3, received: 3 })
   })
 
-  test('no ping at all', () => {
+  test.each([
+    ['ping: local error: message too long, mtu=1450', 1450, null],
+    ['From 192.0.2.9 icmp_seq=1 Frag needed and DF set (mtu = 1400)', 1400, '192.0.2.9'],
+    ['From fd00:1::: icmp_seq=1 Packet too big: mtu=1400', 1400, 'fd00:1::'], // some versions add a colon
+  ])('has an MTU: %s', (line, limitBytes, by) => {
+    expect(parseEcho(`${line}\n${counts}`)).toMatchObject({ tooBig: { limitBytes, by }, refusal: '' })
+  })
+
+  test.each([
+    ['From 192.0.2.9 icmp_seq=1 Destination Host Unreachable', 'Destination Host Unreachable from 192.0.2.9'],
+    ['From fd00:28:: icmp_seq=1 Destination unreachable: No route', 'Destination unreachable: No route from fd00:28::'],
+    ['ping: sendmsg: Operation not permitted', 'Operation not permitted'],
+  ])('has a refusal: %s', (line, refusal) => {
+    expect(parseEcho(`${line}\n${counts}`)).toMatchObject({ refusal })
+  })
+
+  test('without counts is a result only for a missing route', () => {
+    const refusal = 'Network is unreachable'
+    expect(parseEcho(`ping: connect: ${refusal}`)).toMatchObject({ sent: 0, refusal })
     expect(parseEcho('ping: x: Name or service not known')).toBeNull()
   })
 })
@@ -62,7 +46,9 @@ function series(sent: number, answered: readonly number[], more: readonly string
   const lines = answered.map((number) => `64 bytes from 192.0.2.2: icmp_seq=${number} ttl=64 time=${number}.00 ms`)
   const average = answered.reduce((sum, number) => sum + number, 0) / answered.length
   return [
-    ...[...lines, ...more, '', '--- 192.0.2.2 ping statistics ---'],
+    ...lines,
+    ...more,
+    '\n--- 192.0.2.2 ping statistics ---',
     `${sent} packets transmitted, ${answered.length} received,${errors} 0% packet loss, time 9ms`,
     ...(answered.length === 0 ? [] : [`rtt min/avg/max/mdev = 1.0/${average.toFixed(3)}/9.0/1.0 ms`]),
   ].join('\n')
@@ -70,19 +56,11 @@ function series(sent: number, answered: readonly number[], more: readonly string
 
 /** A ping that prints one of these after the other; what it was asked so far, a line each. */
 function scriptedPing(outputs: readonly string[]): () => string[] {
-  const directory = temporaryDirectory()
+  const directory = temporaryPath(process.env.PATH!)
   const asked = join(directory, 'asked')
-  outputs.forEach((output, index) => {
-    writeFileSync(join(directory, `answer-${index + 1}`), output)
-  })
+  for (const [index, output] of outputs.entries()) writeFileSync(join(directory, `answer-${index + 1}`), output)
   const lines = ['#!/bin/sh', `echo "$*" >> ${asked}`, `cat ${directory}/answer-$(wc -l < ${asked})`]
-  writeFileSync(join(directory, 'ping'), `${lines.join('\n')}\n`)
-  chmodSync(join(directory, 'ping'), 0o755)
-  const path = process.env.PATH
-  onTestFinished(() => {
-    process.env.PATH = path
-  })
-  process.env.PATH = `${directory}:${path}`
+  writeFileSync(join(directory, 'ping'), `${lines.join('\n')}\n`, { mode: 0o755 })
   return () => linesOf(readFileSync(asked, 'utf8'))
 }
 

@@ -43,13 +43,6 @@ describe('the overlay device', () => {
     ])
   })
 
-  test('is told not to make a link-local address before it comes up', () => {
-    const plan = planOverlayLink(OVERLAY, FRESH, [])
-    expect(plan.indexOf('link set dev flannel.1 addrgenmode none')).toBeLessThan(
-      plan.indexOf('link set dev flannel.1 up'),
-    )
-  })
-
   test('is not asked for an IPv6 property by a kernel without IPv6, which would refuse', () => {
     const plan = planOverlayLink(OVERLAY, FRESH, [], false)
     expect(plan).toContain('link set dev flannel.1 up')
@@ -71,8 +64,7 @@ describe('the overlay device', () => {
   })
 
   test('loses the address of an earlier network, which our route into it still names, and no other', () => {
-    const address = (local: string) => ({ family: 'inet', local, prefixlen: 32, scope: 'global' }) as const
-    const link = { ...DONE, addr_info: [address('10.99.1.0'), address('172.16.0.1'), address('10.244.1.0')] }
+    const link = { ...DONE, addr_info: [inet('10.99.1.0', 32), inet('172.16.0.1', 32), inet('10.244.1.0', 32)] }
     const routes: RouteInfo[] = [{ dst: '10.99.0.0/16', dev: 'flannel.1', protocol: '142', prefsrc: '10.99.1.0' }]
     expect(planOverlayLink(OVERLAY, link, routes)).toEqual([
       ROUTE_COMMAND,
@@ -113,13 +105,8 @@ describe('a conflicting route to the network', () => {
 })
 
 describe('the overlay device of a dual-stack node', () => {
-  const DUAL = {
-    ...OVERLAY,
-    networks: [
-      ...OVERLAY.networks,
-      { address: parseIpv6('fd00:10:244:1::')!, network: parseIpv6Prefix('fd00:10:244::/48')! },
-    ],
-  }
+  const ipv6 = { address: parseIpv6('fd00:10:244:1::')!, network: parseIpv6Prefix('fd00:10:244::/48')! }
+  const DUAL = { ...OVERLAY, networks: [...OVERLAY.networks, ipv6] }
   const IPV6_ROUTE = 'route add fd00:10:244::/48 dev flannel.1 proto 142 src fd00:10:244:1::'
   const inet6 = (local: string) => ({ family: 'inet6' as const, local, prefixlen: 128, scope: 'global' })
   const configured = { ...DONE, addr_info: [inet('10.244.1.0', 32), inet6('fd00:10:244:1::')] }
@@ -151,7 +138,7 @@ describe('the overlay device of a dual-stack node', () => {
       { dst: '10.244.0.0/16', dev: 'flannel.1', protocol: '142' },
     ]
     expect(planOverlayLink(OVERLAY, DONE, other)).toEqual([AGAIN])
-    const alone = { ...DUAL, name: 'flannel-v6.1', networks: DUAL.networks.slice(1) }
+    const alone = { ...DUAL, name: 'flannel-v6.1', networks: [ipv6] }
     const fresh = { ...DONE, ifname: 'flannel-v6.1', addr_info: [] }
     expect(planOverlayLink(alone, fresh, other)).toEqual([
       'address add fd00:10:244:1::/128 dev flannel-v6.1 nodad',
@@ -193,12 +180,12 @@ describe('a device under the overlay’s name', () => {
   })
 
   test.each([
-    [device('vxlan', undefined), 'a vxlan device'],
-    [device('vxlan', undefined, 'flannelette'), 'a vxlan device'],
-    [device('tun', 'tap', 'flannelette'), 'a tap device'],
-    [device('tun', 'tun'), 'a tun device without the alias "flannelette"'],
-    [device(undefined, undefined), 'a physical device'],
-  ])('is foreign otherwise, and said to be %2$s', (link, what) => {
+    ['a vxlan device', device('vxlan', undefined)],
+    ['a vxlan device', device('vxlan', undefined, 'flannelette')],
+    ['a tap device', device('tun', 'tap', 'flannelette')],
+    ['a tun device without the alias "flannelette"', device('tun', 'tun')],
+    ['a physical device', device(undefined, undefined)],
+  ])('is foreign otherwise, and described as %s', (what, link) => {
     expect(judgeOverlayDevice('flannel.1', link)).toEqual({
       kind: 'foreign',
       what,

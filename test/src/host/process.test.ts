@@ -1,6 +1,7 @@
 // Processes as /proc shows them: identity, network namespace, and the right to change the network.
 import { spawn, spawnSync } from 'node:child_process'
-import { describe, expect, test } from 'vitest'
+import { once } from 'node:events'
+import { expect, test } from 'vitest'
 import {
   endProcesses,
   hasEnded,
@@ -11,15 +12,11 @@ import {
   signal,
 } from '../../../src/host/process.ts'
 
-function sleeper(script = 'sleep 60') {
-  const child = spawn('bash', ['-c', `echo ready; exec ${script}`], { stdio: ['ignore', 'pipe', 'ignore'] })
-  return new Promise<NonNullable<ReturnType<typeof identify>>>((resolve, reject) => {
-    child.stdout.once('data', () => {
-      const identity = identify(child.pid ?? 0)
-      if (identity === null) reject(new Error('it is gone already'))
-      else resolve(identity)
-    })
-  })
+/** Starts a process that sleeps, after the shell has run `setup`. */
+async function sleeper(setup = ':') {
+  const child = spawn('bash', ['-c', `${setup}; echo ready; exec sleep 60`])
+  await once(child.stdout, 'data')
+  return identify(child.pid!)!
 }
 
 test('a process is alive until it ends', async () => {
@@ -39,7 +36,7 @@ test('another process with the same pid gets no signal', async () => {
 })
 
 test('a process that ignores SIGTERM is killed', async () => {
-  const process = await sleeper(`bash -c 'trap "" TERM; echo; while :; do read -t 1 <> <(:); done'`)
+  const process = await sleeper('trap "" TERM')
   await endProcesses([process], 100)
   expect(isAlive(process)).toBe(false)
 })
@@ -64,16 +61,14 @@ const ONLY = '0000000000001000'
 const status = (uid: number, effective: string, ambient = NONE) =>
   `Name:\tnode\nUid:\t1000\t${uid}\t0\t0\nCapInh:\t${ALL}\nCapEff:\t${effective}\nCapBnd:\t${ALL}\nCapAmb:\t${ambient}\n`
 
-describe('the network may be changed', () => {
-  test.each([
-    ['by root', status(0, ALL), true],
-    ['by root with this capability alone', status(0, ONLY), true],
-    ['by root without it', status(0, ALL_BUT), false],
-    ['by another user that passes it on', status(1000, ONLY, ONLY), true],
-    ['by another user whose programs do not get it', status(1000, ONLY), false],
-    ['by another user without it', status(1000, NONE), false],
-    ['where the text does not say', 'Name:\tnode\n', true],
-  ])('%s', (_, text, expected) => {
-    expect(mayConfigureNetwork(text)).toBe(expected)
-  })
+test.each([
+  ['by root', status(0, ALL), true],
+  ['by root with this capability alone', status(0, ONLY), true],
+  ['by root without it', status(0, ALL_BUT), false],
+  ['by another user that passes it on', status(1000, ONLY, ONLY), true],
+  ['by another user whose programs do not get it', status(1000, ONLY), false],
+  ['by another user without it', status(1000, NONE), false],
+  ['where the text does not say', 'Name:\tnode\n', true],
+])('the network may be changed %s', (_, text, expected) => {
+  expect(mayConfigureNetwork(text)).toBe(expected)
 })

@@ -2,7 +2,7 @@
 // are played by an event emitter.
 import { EventEmitter } from 'node:events'
 import { beforeEach, expect, test, vi } from 'vitest'
-import { isElsewhere, isRoute, monitorChanges, sharedMonitor } from '../../../src/host/route-monitor.ts'
+import { isElsewhere, isRoute, sharedMonitor } from '../../../src/host/route-monitor.ts'
 
 class Program extends EventEmitter {
   readonly stdout = new EventEmitter()
@@ -32,9 +32,9 @@ beforeEach(() => {
   return () => vi.useRealTimers()
 })
 
-function monitored() {
+function monitored(concerns?: (line: string) => boolean) {
   let times = 0
-  const monitor = monitorChanges(() => times++)
+  const monitor = sharedMonitor(['link'])(() => times++, concerns)
   return { monitor, times: () => times }
 }
 
@@ -46,12 +46,11 @@ test('every line is reported', () => {
 })
 
 test('lost messages of the kernel are reported, whatever lines count, and the program stays', () => {
-  let times = 0
-  monitorChanges(() => times++, { objects: ['neigh'], concerns: () => false })
+  const { times } = monitored(() => false)
   vi.advanceTimersByTime(60_000)
-  times = 0
+  const before = times()
   programs[0]?.stderr.emit('data', Buffer.from('netlink receive error No buffer space available (105)\n'))
-  expect(times).toBe(1)
+  expect(times()).toBe(before + 1)
   vi.advanceTimersByTime(60_000)
   expect([programs.length, programs[0]?.killed]).toEqual([1, false])
 })
@@ -80,22 +79,19 @@ test('a program that the kernel refuses is started again later, and nothing is t
   expect(vi.getTimerCount()).toBe(0)
 })
 
-test.each(['error', 'close'])(
-  'after its %s the program is started again, once, and missed changes are reported',
-  (event) => {
-    const { times } = monitored()
-    for (let round = 1; round <= 3; round++) {
-      const program = programs.at(-1)!
-      program.emit(event, new Error('no buffer space'))
-      program.emit('close')
-      expect(programs).toHaveLength(round)
-      vi.advanceTimersToNextTimer()
-      expect([programs.length, times()]).toEqual([round + 1, round])
-    }
-    programs.at(-1)?.stdout.emit('data', 'x')
-    expect(times()).toBe(4)
-  },
-)
+test.each(['error', 'close'])('after %s the program is restarted once, and a change is reported', (event) => {
+  const { times } = monitored()
+  for (let round = 1; round <= 3; round++) {
+    const program = programs.at(-1)!
+    program.emit(event, new Error('no buffer space'))
+    program.emit('close')
+    expect(programs).toHaveLength(round)
+    vi.advanceTimersToNextTimer()
+    expect([programs.length, times()]).toEqual([round + 1, round])
+  }
+  programs.at(-1)?.stdout.emit('data', 'x')
+  expect(times()).toBe(4)
+})
 
 test('a killed program is started again at once; one that never runs every four seconds, with a report each time', () => {
   const { times } = monitored()
@@ -125,14 +121,13 @@ test('after a stop nothing is started and nothing is reported', () => {
 })
 
 test('lines that do not count are not reported, unless another one counts, or only a part of them has come', () => {
-  let times = 0
-  monitorChanges(() => times++, { objects: ['neigh'], concerns: (line) => !line.startsWith('no ') })
+  const { times } = monitored((line) => !line.startsWith('no '))
   programs[0]?.stdout.emit('data', Buffer.from('no 1\nno 2\n'))
-  expect(times).toBe(0)
+  expect(times()).toBe(0)
   programs[0]?.stdout.emit('data', Buffer.from('no 3\nyes 4\nno 5\n'))
-  expect(times).toBe(1)
+  expect(times()).toBe(1)
   programs[0]?.stdout.emit('data', Buffer.from('no 6\nn'))
-  expect(times).toBe(2)
+  expect(times()).toBe(2)
 })
 
 test('several listeners share a program, each with its lines; it ends with the last listener and starts with the next', () => {

@@ -1,15 +1,33 @@
 // A route table in memory that runs commands as the kernel does: it refuses a gateway that is not a neighbour and a route that
 // exists, replaces a route with the same metric, and deletes a route that matches.
-import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
+import type { Prefix } from '../../../dataplane/index.ts'
 import type { BatchFailure, RouteInfo } from '../../../src/host/ip.ts'
+import { describeRoute } from '../../../src/host/routes/route-entry.ts'
 import type { RouteTable } from '../../../src/host/routes/route-table.ts'
+import { RecordingLog } from './recording-log.ts'
+import { VirtualClock } from './virtual-clock.ts'
+
+/** The `RouteTools` of a backend. `changed` reports a change of the host to the watch, and lets `ms` pass. */
+export function routeTools() {
+  const clock = new VirtualClock()
+  let kick = () => {}
+  const watch = (onChange: () => void) => {
+    kick = onChange
+    return { stop: () => {} }
+  }
+  const changed = (ms: number) => {
+    kick()
+    return clock.advance(ms)
+  }
+  return { table: new FakeRouteTable(), log: new RecordingLog(), clock, watch, changed }
+}
 
 export class FakeRouteTable implements RouteTable {
   routes: RouteInfo[] = []
   /** Every command that was run. */
   readonly commands: string[] = []
   /** Addresses that are reached by a gateway, by nothing (`null`), or by another device. All others are neighbours. */
-  readonly ways = new Map<string, Partial<RouteInfo> | null>()
+  readonly hops = new Map<string, Partial<RouteInfo> | null>()
   /** When set, nothing can be read. */
   broken = false
   /** When set, every command fails. */
@@ -20,7 +38,7 @@ export class FakeRouteTable implements RouteTable {
   async read(networks: readonly Prefix[]): Promise<readonly RouteInfo[]> {
     this.reads += 1
     if (this.broken) throw new Error('no more memory')
-    if (networks.length === 0) throw new Error(`no networks: ${networks.map(formatPrefix)}`)
+    if (networks.length === 0) throw new Error('no networks')
     return [...this.routes]
   }
 
@@ -35,18 +53,15 @@ export class FakeRouteTable implements RouteTable {
   async routesTo(addresses: readonly string[]): Promise<ReadonlyMap<string, RouteInfo>> {
     if (this.broken) throw new Error('no more memory')
     const found = addresses.flatMap((dst): [string, RouteInfo][] => {
-      const way = this.ways.get(dst)
-      return way === null ? [] : [[dst, { dev: 'eth0', ...way, dst }]]
+      const hop = this.hops.get(dst)
+      return hop === null ? [] : [[dst, { dev: 'eth0', ...hop, dst }]]
     })
     return new Map(found)
   }
 
   /** As `ip route` shows them. */
   get lines(): string[] {
-    return this.routes.map(({ dst, gateway, dev, protocol, metric }) => {
-      const words = [dst, gateway && `via ${gateway}`, dev && `dev ${dev}`, `proto ${protocol}`]
-      return [...words, metric && `metric ${metric}`].filter(Boolean).join(' ')
-    })
+    return this.routes.map(describeRoute)
   }
 
   take(): string[] {
@@ -67,8 +82,8 @@ export class FakeRouteTable implements RouteTable {
       this.routes.splice(index, 1)
       return null
     }
-    const way = this.ways.get(route.gateway ?? '')
-    if (way === null || way?.gateway !== undefined) return 'Nexthop has invalid gateway.'
+    const hop = this.hops.get(route.gateway ?? '')
+    if (hop === null || hop?.gateway !== undefined) return 'Nexthop has invalid gateway.'
     if (verb === 'add' && this.routes.some(same)) return 'File exists'
     const index = this.routes.findIndex(same)
     if (index < 0) this.routes.push(route)

@@ -1,7 +1,16 @@
-// Processor time of this process, and its limit of open files.
+// Processor time of this process, its PATH, and its limit of open files.
 import { execFileSync } from 'node:child_process'
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
-import { expect, onTestFinished } from 'vitest'
+import { expect, onTestFinished, vi } from 'vitest'
+import { temporaryDirectory } from './temporary-directory.ts'
+
+/** Sets PATH to an empty directory, followed by `rest`, until the test is over. Returns the directory. */
+export function temporaryPath(...rest: string[]): string {
+  const directory = temporaryDirectory()
+  vi.stubEnv('PATH', [directory, ...rest].join(':'))
+  onTestFinished(() => void vi.unstubAllEnvs())
+  return directory
+}
 
 /** Takes all files that this process may open, until the test is over. */
 export function exhaustFiles(): void {

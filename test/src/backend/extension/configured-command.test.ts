@@ -1,5 +1,5 @@
 // Commands of the config as processes: their words, their output, their end.
-import { chmodSync, existsSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import {
@@ -13,14 +13,6 @@ import { temporaryDirectory } from '../../../support/host/temporary-directory.ts
 
 const RUN: CommandRun = { variables: {}, environment: { PATH: process.env.PATH }, input: '\n', limitMs: 10_000 }
 
-/** A script that prints its words, each on a line. */
-function wordTeller(): string {
-  const path = join(temporaryDirectory(), 'tell')
-  writeFileSync(path, '#!/bin/sh\nfor word in "$@"; do echo "[$word]"; done\n')
-  chmodSync(path, 0o755)
-  return path
-}
-
 test.each([
   ['a  b\tc\nd', ['a', 'b', 'c', 'd']],
   [`$A \${A} x\${A}y $A_B`, ['1 2', '1 2', 'x1 2y', '']],
@@ -32,7 +24,7 @@ test.each([
 
 test('a value never becomes another word, an option or a command', async () => {
   const evil = '-x $(touch /tmp/never); a b'
-  const text = `${wordTeller()} $EVIL end`
+  const text = 'printf [%s]\\n $EVIL end'
   expect(await runConfigured({ text, shell: false }, { ...RUN, variables: { EVIL: evil } })).toEqual({
     output: `[${evil}]\n[end]`,
     failure: null,

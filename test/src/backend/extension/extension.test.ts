@@ -53,6 +53,12 @@ function scripted(
   return { backend, runs, log, clock, ends }
 }
 
+/** Sets the peers, and waits for their commands. */
+async function setPeers(backend: ExtensionBackend, peers: readonly Lease[]) {
+  await backend.setPeers(peers)
+  await settle()
+}
+
 function extensionLease(subnet: string, publicIp: string, data?: unknown): Lease {
   const { backendData: _, ...others } = peerLease(subnet, publicIp, '02:00:00:00:00:02').attributes
   const attributes = { ...others, backendType: 'extension', ...(data === undefined ? {} : { backendData: data }) }
@@ -82,36 +88,25 @@ test('without that command the lease has no data', async () => {
 test('the command after the lease has networks, subnets and addresses in its environment', async () => {
   const { backend, runs } = scripted()
   await backend.start(LOCAL)
-  expect(runs).toMatchObject([
-    {
-      text: 'post',
-      input: '\n',
-      variables: {
-        NETWORK: '10.5.0.0/16',
-        SUBNET: '10.5.1.0/24',
-        IPV6SUBNET: 'fd00:5:0:1::/64',
-        PUBLIC_IP: '192.0.2.1',
-        PUBLIC_IPV6: '',
-      },
-    },
-  ])
+  expect(runs).toMatchObject([{ text: 'post', input: '\n' }])
+  expect(runs[0]?.variables).toEqual({
+    NETWORK: '10.5.0.0/16',
+    SUBNET: '10.5.1.0/24',
+    IPV6SUBNET: 'fd00:5:0:1::/64',
+    PUBLIC_IP: '192.0.2.1',
+    PUBLIC_IPV6: '',
+  })
 })
 
-test.each(['pre', 'post'])(
-  'a start-up command that fails (%s) fails the start, in one line without secrets',
-  async (which) => {
-    const { backend } = scripted({}, { [which]: { output: 'no\npassword=hunter2', failure: 'exit code 3' } })
-    const start = async () => {
-      await backend.prepare()
-      await backend.start(LOCAL)
-    }
-    const error = await start().catch((reason: unknown) => reason)
-    expect(error).toMatchObject({ code: 'host-command', exitCode: 1 })
-    const { message } = error as Error
-    expect(message).toMatch(/^Backend\.(Pre|Post)StartupCommand failed \(exit code 3\): no \/ password=/)
-    expect(message).not.toContain('hunter2')
-  },
-)
+test.each(['pre', 'post'])('a failed %s-startup command fails the start, without secrets', async (which) => {
+  const { backend } = scripted({}, { [which]: { output: 'no\npassword=hunter2', failure: 'exit code 3' } })
+  const start = backend.prepare().then(() => backend.start(LOCAL))
+  const error = await start.catch((reason: unknown) => reason)
+  expect(error).toMatchObject({ code: 'host-command', exitCode: 1 })
+  const { message } = error as Error
+  expect(message).toMatch(/^Backend\.(Pre|Post)StartupCommand failed \(exit code 3\): no \/ password=/)
+  expect(message).not.toContain('hunter2')
+})
 
 test('commands of peers have subnets and addresses of both families, and the data on standard input', async () => {
   const { backend, runs } = scripted()
@@ -119,10 +114,8 @@ test('commands of peers have subnets and addresses of both families, and the dat
   const dual = alteredLease(withSubnets(lease, '10.5.2.0/24', 'fd00:5:0:2::/64'), {
     publicIpv6: parseIpv6('2001:db8::2'),
   })
-  await backend.setPeers([dual])
-  await settle()
-  await backend.setPeers([])
-  await settle()
+  await setPeers(backend, [dual])
+  await setPeers(backend, [])
   const variables = {
     SUBNET: '10.5.2.0/24',
     IPV6SUBNET: 'fd00:5:0:2::/64',
@@ -138,20 +131,16 @@ test('commands of peers have subnets and addresses of both families, and the dat
 test('a renewal runs nothing; other data runs a removal and an addition', async () => {
   const { backend, runs } = scripted()
   const lease = extensionLease('10.5.2.0/24', '192.0.2.2', 'a')
-  await backend.setPeers([lease])
-  await settle()
-  await backend.setPeers([{ ...lease, revision: 9, expiresAtMs: 1 }])
-  await settle()
+  await setPeers(backend, [lease])
+  await setPeers(backend, [{ ...lease, revision: 9, expiresAtMs: 1 }])
   expect(runs).toHaveLength(1)
-  await backend.setPeers([extensionLease('10.5.2.0/24', '192.0.2.2', 'b')])
-  await settle()
+  await setPeers(backend, [extensionLease('10.5.2.0/24', '192.0.2.2', 'b')])
   expect(runs.map(({ text, input }) => `${text} ${input.trim()}`)).toEqual(['add a', 'remove a', 'add b'])
 })
 
 test('a peer whose command fails is pending, without secrets in its reason, and is tried again', async () => {
   const { backend, log, clock, ends } = scripted({}, { add: { output: 'token: s3cret', failure: 'exit code 2' } })
-  await backend.setPeers([extensionLease('10.5.2.0/24', '192.0.2.2')])
-  await settle()
+  await setPeers(backend, [extensionLease('10.5.2.0/24', '192.0.2.2')])
   const pending = Object.entries(pendingIn(backend.report().paths))
   const messages = () => Object.values(pendingIn(backend.report().paths)).map(messageOf)
   expect(pending.map(([subnet, { code }]) => [subnet, code])).toEqual([['10.5.2.0/24', 'extension-command-failed']])
@@ -160,22 +149,18 @@ test('a peer whose command fails is pending, without secrets in its reason, and 
   expect(line?.message).toMatch(/^SubnetAddCommand for 10\.5\.2\.0\/24 failed, trying again: exit code 2: token: /)
   expect(JSON.stringify([log.lines, pending])).not.toContain('s3cret')
   await clock.advance(500)
-  await settle()
   expect(messages()).toEqual([expect.stringMatching(/^SubnetAddCommand failed 2 times: exit code 2: /)])
   ends.add = OK
   await clock.advance(1000)
-  await settle()
   expect(pendingIn(backend.report().paths)).toEqual({})
   expect(log.of('peer-programmed')).toHaveLength(1)
 })
 
 test('a peer whose command runs is pending with both of its subnets', async () => {
-  const { backend } = scripted({}, {}, null)
+  const { backend } = scripted()
   const dual = withSubnets(extensionLease('10.5.2.0/24', '192.0.2.2'), '10.5.2.0/24', 'fd00:5:0:2::/64')
   void backend.setPeers([dual])
-  const running = (subnet: string) => {
-    return condition('extension-command-running', subnet, { command: 'SubnetAddCommand' })
-  }
+  const running = (subnet: string) => condition('extension-command-running', subnet, { command: 'SubnetAddCommand' })
   expect(pendingIn(backend.report().paths)).toEqual({
     '10.5.2.0/24': running('10.5.2.0/24'),
     'fd00:5:0:2::/64': running('fd00:5:0:2::/64'),
@@ -184,17 +169,14 @@ test('a peer whose command runs is pending with both of its subnets', async () =
   expect(pendingIn(backend.report().paths)).toEqual({})
 })
 
-test('a stop that removes runs the removal of each peer; a stop that keeps runs nothing', async () => {
-  for (const [mode, expected] of [
-    ['remove', ['add', 'remove']],
-    ['keep', ['add']],
-  ] as const) {
-    const { backend, runs } = scripted()
-    await backend.setPeers([extensionLease('10.5.2.0/24', '192.0.2.2')])
-    await settle()
-    await backend.stop(mode)
-    expect(runs.map(({ text }) => text)).toEqual(expected)
-  }
+test.each([
+  ['remove', ['add', 'remove']],
+  ['keep', ['add']],
+] as const)('after a stop in mode %s these commands have run: %j', async (mode, expected) => {
+  const { backend, runs } = scripted()
+  await setPeers(backend, [extensionLease('10.5.2.0/24', '192.0.2.2')])
+  await backend.stop(mode)
+  expect(runs.map(({ text }) => text)).toEqual(expected)
 })
 
 describe('peers of the last run', () => {
@@ -204,8 +186,7 @@ describe('peers of the last run', () => {
   async function runWith(directory: string, peers: readonly Lease[], ends: Record<string, CommandOutcome> = {}) {
     const node = scripted({ postStartup: null }, ends, directory)
     await node.backend.start(LOCAL)
-    await node.backend.setPeers(peers)
-    await settle()
+    await setPeers(node.backend, peers)
     const ran = () => node.runs.map(({ text, input }) => `${text} ${input.trim()}`).sort()
     return { ...node, ran }
   }
@@ -228,8 +209,7 @@ describe('peers of the last run', () => {
     const directory = temporaryDirectory()
     const first = scripted({ postStartup: null }, {}, directory)
     first.ends.add = { output: '', failure: 'killed' }
-    await first.backend.setPeers(PEERS)
-    await settle()
+    await setPeers(first.backend, PEERS)
     expect((await runWith(directory, [])).ran()).toEqual(['remove key 2', 'remove key 3', 'remove key 4'])
   })
 

@@ -1,46 +1,40 @@
 // Which command runs next for a peer, after each outcome of the previous one.
-import { expect, test } from 'vitest'
+import { beforeEach, expect, test } from 'vitest'
 import { PeerCommands, type PeerEvent } from '../../../../src/backend/extension/peer-commands.ts'
-import { VirtualClock } from '../../../support/host/virtual-clock.ts'
+import { settle, VirtualClock } from '../../../support/host/virtual-clock.ts'
 
-/** Peers are words here; each command waits for `end`. */
-function bench() {
-  const clock = new VirtualClock()
-  const started: string[] = []
-  const events: PeerEvent[] = []
-  const open = new Map<string, (failure: string | null) => void>()
-  const run = (what: string) => (peer: string) =>
-    new Promise<string | null>((resolve) => {
-      started.push(`${what} ${peer}`)
-      open.set(`${what} ${peer}`, resolve)
-    })
+let clock: VirtualClock
+let commands: PeerCommands<string>
+let started: string[]
+let events: PeerEvent[]
+/** Commands that run, such as `add a1`: a peer is a word here, and its command waits for `end`. */
+const running = new Map<string, (failure: string | null) => void>()
+
+beforeEach(() => {
+  clock = new VirtualClock()
+  started = []
+  events = []
+  running.clear()
+  const run = (what: string) => (peer: string) => {
+    started.push(`${what} ${peer}`)
+    return new Promise<string | null>((resolve) => running.set(`${what} ${peer}`, resolve))
+  }
   const work = { add: run('add'), remove: run('remove'), report: (event: PeerEvent) => void events.push(event) }
-  const commands = new PeerCommands<string>(work, clock, (a, b) => a === b)
-  const settled = async () => {
-    for (let turn = 0; turn < 20; turn++) await Promise.resolve()
-  }
-  return {
-    clock,
-    started,
-    events,
-    commands,
-    settled,
-    want: async (peers: Record<string, string>) => {
-      commands.want(new Map(Object.entries(peers)))
-      await settled()
-    },
-    end: async (what: string, failure: string | null = null) => {
-      const resolve = open.get(what)
-      if (resolve === undefined) throw new Error(`${what} does not run: ${started.join(', ')}`)
-      open.delete(what)
-      resolve(failure)
-      await settled()
-    },
-  }
+  commands = new PeerCommands<string>(work, clock, (a, b) => a === b)
+})
+
+async function want(peers: Record<string, string>) {
+  commands.want(new Map(Object.entries(peers)))
+  await settle()
+}
+
+async function end(command: string, failure: string | null = null) {
+  running.get(command)?.(failure)
+  expect(running.delete(command), `${command} runs`).toBe(true)
+  await settle()
 }
 
 test('peers of the start are added, and are pending until that has succeeded', async () => {
-  const { want, end, started, commands } = bench()
   await want({ a: 'a1', b: 'b1' })
   expect(started).toEqual(['add a1', 'add b1'])
   expect(commands.pending.size).toBe(2)
@@ -51,7 +45,6 @@ test('peers of the start are added, and are pending until that has succeeded', a
 })
 
 test('the same set again runs nothing; a peer that has left is removed', async () => {
-  const { want, end, started, commands } = bench()
   await want({ a: 'a1', b: 'b1' })
   await end('add a1')
   await end('add b1')
@@ -63,7 +56,6 @@ test('the same set again runs nothing; a peer that has left is removed', async (
 })
 
 test('a peer that changed is removed with its previous data and added with the new data', async () => {
-  const { want, end, started } = bench()
   await want({ a: 'a1' })
   await end('add a1')
   await want({ a: 'a2' })
@@ -73,7 +65,6 @@ test('a peer that changed is removed with its previous data and added with the n
 })
 
 test('a failure is reported and tried again with back-off, and delays no other peer', async () => {
-  const { want, end, started, events, clock, commands, settled } = bench()
   await want({ a: 'a1', b: 'b1' })
   await end('add b1')
   await end('add a1', 'exit code 1')
@@ -82,19 +73,16 @@ test('a failure is reported and tried again with back-off, and delays no other p
   await clock.advance(499)
   expect(started.filter((one) => one === 'add a1')).toHaveLength(1)
   await clock.advance(1)
-  await settled()
   await end('add a1', 'exit code 1')
   await clock.advance(999)
   expect(started.filter((one) => one === 'add a1')).toHaveLength(2)
   await clock.advance(1)
-  await settled()
   await end('add a1')
   expect(events.at(-1)).toEqual({ peer: 'a', what: 'add', failure: null, failures: 2, givenUp: false })
   expect(commands.pending.size).toBe(0)
 })
 
 test('a pending peer is reported with its last command and its outcome', async () => {
-  const { want, end, commands, clock, settled } = bench()
   const pendingA = () => commands.pending.get('a')
   await want({ a: 'a1', b: 'b1' })
   await end('add b1')
@@ -102,7 +90,6 @@ test('a pending peer is reported with its last command and its outcome', async (
   expect(pendingA()).toEqual({ peer: 'a1', what: 'add', failure: null, failures: 0 })
   await end('add a1', 'exit code 1')
   await clock.advance(500)
-  await settled()
   await end('add a1', 'exit code 3')
   expect(pendingA()).toEqual({ peer: 'a1', what: 'add', failure: 'exit code 3', failures: 2 })
   await want({ a: 'a2', b: 'b1' })
@@ -113,18 +100,15 @@ test('a pending peer is reported with its last command and its outcome', async (
 })
 
 test('the longest pause is a minute', async () => {
-  const { want, end, started, clock, settled } = bench()
   await want({ a: 'a1' })
   for (let failures = 1; failures <= 10; failures++) {
     await end('add a1', 'no')
     await clock.advance(60_000)
-    await settled()
     expect(started).toHaveLength(failures + 1)
   }
 })
 
 test('a change during a command takes effect when the command has ended', async () => {
-  const { want, end, started, commands } = bench()
   await want({ a: 'a1' })
   await want({ a: 'a2' })
   await want({})
@@ -138,7 +122,6 @@ test('a change during a command takes effect when the command has ended', async 
 })
 
 test('a change of a peer ends the delay after an earlier failure', async () => {
-  const { want, end, started } = bench()
   await want({ a: 'a1' })
   await end('add a1', 'no')
   await want({ a: 'a2' })
@@ -147,26 +130,19 @@ test('a change of a peer ends the delay after an earlier failure', async () => {
 })
 
 test('a removal that keeps failing is given up, and the changed peer is added', async () => {
-  const { want, end, started, events, clock, settled } = bench()
   await want({ a: 'a1' })
   await end('add a1')
   await want({ a: 'a2' })
   for (let attempt = 1; attempt <= 4; attempt++) {
     await end('remove a1', 'no such route')
     await clock.advance(60_000)
-    await settled()
   }
-  expect(events.map(({ failures, givenUp }) => [failures, givenUp])).toEqual([
-    [1, false],
-    [2, false],
-    [3, false],
-    [4, true],
-  ])
+  expect(events.map(({ failures }) => failures)).toEqual([1, 2, 3, 4])
+  expect(events.map(({ givenUp }) => givenUp)).toEqual([false, false, false, true])
   expect(started.at(-1)).toBe('add a2')
 })
 
 test('at most sixteen commands run at the same time', async () => {
-  const { want, end, started } = bench()
   await want(Object.fromEntries(Array.from({ length: 40 }, (_, index) => [`p${index}`, `p${index}`])))
   expect(started).toHaveLength(16)
   await end('add p3')
@@ -175,9 +151,8 @@ test('at most sixteen commands run at the same time', async () => {
 })
 
 test('of the peers of an earlier run, those that left are removed, those that stay are added, and those that changed are both', async () => {
-  const { want, end, started, commands, settled } = bench()
   commands.recall(new Map(Object.entries({ stays: 's1', leaves: 'l1', changes: 'c1' })))
-  await settled()
+  await settle()
   expect(started).toEqual([])
   await want({ stays: 's1', changes: 'c2', comes: 'n1' })
   expect([...started].sort()).toEqual(['add n1', 'add s1', 'remove c1', 'remove l1'])
@@ -190,7 +165,6 @@ test('of the peers of an earlier run, those that left are removed, those that st
 })
 
 test('a removal of a peer of an earlier run that runs, or waits for a retry, is not started twice', async () => {
-  const { want, end, started, commands, clock, settled } = bench()
   commands.recall(new Map([['leaves', 'l1']]))
   await want({})
   await want({ comes: 'n1' })
@@ -198,14 +172,12 @@ test('a removal of a peer of an earlier run that runs, or waits for a retry, is 
   await want({})
   expect(started.filter((one) => one === 'remove l1')).toHaveLength(1)
   await clock.advance(500)
-  await settled()
   await end('remove l1')
   await clock.advance(120_000)
   expect(started.filter((one) => one === 'remove l1')).toHaveLength(2)
 })
 
 test('a peer of an earlier run that is back before its removal has ended is added after it', async () => {
-  const { want, end, started, commands } = bench()
   commands.recall(new Map([['a', 'a1']]))
   await want({})
   await want({ a: 'a1' })
@@ -215,21 +187,19 @@ test('a peer of an earlier run that is back before its removal has ended is adde
 })
 
 test('removeAll removes the peers of an earlier run as well', async () => {
-  const { end, commands, settled, started } = bench()
   commands.recall(new Map([['a', 'a1']]))
   const failures = commands.removeAll()
-  await settled()
+  await settle()
   await end('remove a1')
   expect([await failures, started]).toEqual([new Map(), ['remove a1']])
 })
 
 test('removeAll removes all peers, also those whose add has failed, and runs nothing afterwards', async () => {
-  const { want, end, started, clock, commands, settled } = bench()
   await want({ a: 'a1', b: 'b1' })
   await end('add a1')
   await end('add b1', 'no')
   const failures = commands.removeAll()
-  await settled()
+  await settle()
   expect(started.slice(2)).toEqual(['remove a1', 'remove b1'])
   await end('remove a1')
   await end('remove b1', 'gone')
@@ -239,12 +209,11 @@ test('removeAll removes all peers, also those whose add has failed, and runs not
 })
 
 test('removeAll waits for a command that runs, and removes its peer afterwards', async () => {
-  const { want, end, started, commands, settled } = bench()
   await want({ a: 'a1', b: 'b1' })
   await end('add b1')
   await want({ a: 'a1' })
   const failures = commands.removeAll()
-  await settled()
+  await settle()
   expect(started).toEqual(['add a1', 'add b1', 'remove b1'])
   await end('remove b1')
   await end('add a1')
@@ -254,10 +223,9 @@ test('removeAll waits for a command that runs, and removes its peer afterwards',
 })
 
 test('removeAll starts no command that was waiting, and removes no peer that was never added', async () => {
-  const { want, end, started, commands, settled } = bench()
   await want(Object.fromEntries(Array.from({ length: 20 }, (_, index) => [`p${index}`, `p${index}`])))
   const failures = commands.removeAll()
-  await settled()
+  await settle()
   for (let index = 0; index < 16; index++) await end(`add p${index}`)
   for (let index = 0; index < 16; index++) await end(`remove p${index}`)
   expect([await failures, started.length]).toEqual([new Map(), 32])

@@ -1,5 +1,5 @@
 // The kernel's VXLAN device: created, kept, created again or refused.
-import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { parseIpv6 } from '../../../../dataplane/index.ts'
 import {
   deviceDifferences,
@@ -10,22 +10,13 @@ import {
 } from '../../../../src/backend/kernel/vtep-device.ts'
 import type { LocalVtep } from '../../../../src/backend/node.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
-import type { CommandResult } from '../../../../src/host/command.ts'
+import { attempt } from '../../../../src/host/command.ts'
 import type { LinkInfo } from '../../../../src/host/ip.ts'
+import { isNetworkAdmin } from '../../../../src/host/process.ts'
 import { IPV4_NETWORK, IPV6_NETWORK, localVtep } from '../../../support/host/local-vtep.ts'
 
-const answer = vi.hoisted(() => ({ stderr: '', admin: true, argv: [] as readonly string[] }))
-vi.mock('../../../../src/host/command.ts', async (original) => ({
-  ...(await original<typeof import('../../../../src/host/command.ts')>()),
-  attempt: async (argv: readonly string[]): Promise<CommandResult> => {
-    answer.argv = argv
-    return { exitCode: 2, stdout: '', stderr: answer.stderr }
-  },
-}))
-vi.mock('../../../../src/host/process.ts', async (original) => ({
-  ...(await original<typeof import('../../../../src/host/process.ts')>()),
-  isNetworkAdmin: () => answer.admin,
-}))
+vi.mock('../../../../src/host/command.ts', { spy: true })
+vi.mock('../../../../src/host/process.ts', { spy: true })
 
 const LOCAL = localVtep({ networks: [IPV4_NETWORK] })
 const wholePlan = (local: LocalVtep, found: LinkInfo | null, udpChecksum: boolean, hasIpv6 = true) => [
@@ -129,8 +120,7 @@ describe('the VXLAN device', () => {
   })
 
   test('without a local address or a lower device differs by that', () => {
-    const { local: _local, link: _link, ...rest } = FITTING
-    const bare = { ...link({}), linkinfo: { info_kind: 'vxlan', info_data: rest } }
+    const bare = link({ local: undefined, link: undefined })
     expect(deviceDifferences(bare, LOCAL, true)).toEqual([
       'local address none, wanted 192.0.2.1',
       'lower device none, wanted eth0',
@@ -145,23 +135,17 @@ describe('the VXLAN device between IPv6 addresses', () => {
     underlayAddress: parseIpv6('2001:db8::1')!,
     networks: [IPV6_NETWORK],
   })
-  const fitting = { id: 1, port: 8472, local6: '2001:db8::1', link: 'eth0', learning: false }
-  const zero = { udp_zero_csum6_tx: false, udp_zero_csum6_rx: false }
-  const found = (data: object): LinkInfo => ({
-    ...link({}),
-    linkinfo: { info_kind: 'vxlan', info_data: { ...fitting, ...zero, ...data } },
-  })
+  const checksums = { udp_csum: undefined, udp_zero_csum6_tx: false, udp_zero_csum6_rx: false }
+  const found = (data: object) => link({ local: undefined, local6: '2001:db8::1', ...checksums, ...data })
 
-  test('sends and accepts datagrams with a checksum only', () => {
-    for (const udpChecksum of [true, false]) {
-      expect(wholePlan(OVER_IPV6, null, udpChecksum)).toEqual([
-        'link add flannel-v6.1 address 02:00:00:00:00:01 mtu 1430 type vxlan id 1 dstport 8472 local 2001:db8::1 dev eth0 nolearning noudp6zerocsumtx noudp6zerocsumrx',
-        'link set dev flannel-v6.1 alias flannelette',
-        'link set dev flannel-v6.1 addrgenmode none',
-        'address add fd00:10:244:1::/128 dev flannel-v6.1 nodad',
-        'link set dev flannel-v6.1 up',
-      ])
-    }
+  test.each([true, false])('always has checksums (over IPv4: %s)', (udpChecksum) => {
+    expect(wholePlan(OVER_IPV6, null, udpChecksum)).toEqual([
+      'link add flannel-v6.1 address 02:00:00:00:00:01 mtu 1430 type vxlan id 1 dstport 8472 local 2001:db8::1 dev eth0 nolearning noudp6zerocsumtx noudp6zerocsumrx',
+      'link set dev flannel-v6.1 alias flannelette',
+      'link set dev flannel-v6.1 addrgenmode none',
+      'address add fd00:10:244:1::/128 dev flannel-v6.1 nodad',
+      'link set dev flannel-v6.1 up',
+    ])
   })
 
   test('that fits is kept, and one that differs is not', () => {
@@ -175,36 +159,25 @@ describe('the VXLAN device between IPv6 addresses', () => {
   })
 })
 
-describe('an error of the kernel gets a remedy', () => {
-  const explain = (said: string) => {
-    const error = explainDeviceFailure(new FlanneletteError('host-command', `failed: ${said}`), LOCAL)
-    return error as FlanneletteError
-  }
+test.each([
+  ['RTNETLINK answers: Address already in use', 'port-busy', 'ss -lunp'],
+  ['A VXLAN device with the specified VNI already exists.', 'device-foreign', 'ip -d link show'],
+  ['Unknown device type.', 'host-command', '--dataplane userspace'],
+])('the kernel’s error "%s" becomes %s, with a remedy', (said, code, remedy) => {
+  const error = explainDeviceFailure(new FlanneletteError('host-command', `failed: ${said}`), LOCAL)
+  expect(error).toMatchObject({ code, remedy: expect.stringContaining(remedy) })
+})
 
-  test('a busy port names the port and how to find its owner', () => {
-    const error = explain('RTNETLINK answers: Address already in use')
-    expect(error.code).toBe('port-busy')
-    expect(error.oneLine).toContain('ss -lunp')
-  })
-
-  test('a second device with the same VNI is foreign', () => {
-    expect(explain('A VXLAN device with the specified VNI already exists.').code).toBe('device-foreign')
-  })
-
-  test('for a kernel without vxlan, the remedy is the userspace dataplane', () => {
-    expect(explain('Unknown device type.').remedy).toContain('--dataplane userspace')
-  })
-
-  test('any other error is unchanged', () => {
-    const other = new FlanneletteError('host-command', 'something else')
-    expect(explainDeviceFailure(other, LOCAL)).toBe(other)
-  })
+test('any other error is unchanged', () => {
+  const other = new FlanneletteError('host-command', 'something else')
+  expect(explainDeviceFailure(other, LOCAL)).toBe(other)
 })
 
 describe('the kernel’s answer to a request for a VXLAN device', () => {
-  beforeEach(() => {
-    answer.admin = true
-  })
+  function answer(line: string) {
+    vi.mocked(isNetworkAdmin).mockReturnValue(true)
+    vi.mocked(attempt).mockResolvedValue({ exitCode: 2, stdout: '', stderr: `${line}\n` })
+  }
 
   test.each([
     ['Error: Unknown device type.', 'this kernel has no vxlan devices'],
@@ -212,17 +185,17 @@ describe('the kernel’s answer to a request for a VXLAN device', () => {
     ['Error: Required attributes not provided to perform the operation.', null],
     ['RTNETLINK answers: Invalid argument', null],
   ])('is understood: %s', async (stderr, obstacle) => {
-    answer.stderr = `${stderr}\n`
+    answer(stderr)
     expect(await vxlanObstacle()).toBe(obstacle)
-    expect(answer.argv).toEqual(['ip', 'link', 'add', 'type', 'vxlan'])
+    expect(attempt).toHaveBeenLastCalledWith(['ip', 'link', 'add', 'type', 'vxlan'])
   })
 
   test('rejects without the right to ask, and when the answer is unknown', async () => {
-    answer.stderr = 'RTNETLINK answers: Operation not permitted\n'
+    answer('RTNETLINK answers: Operation not permitted')
     await expect(vxlanObstacle()).rejects.toMatchObject({ code: 'not-permitted' })
-    answer.stderr = 'Cannot open network namespace "x"\n'
+    answer('Cannot open network namespace "x"')
     await expect(vxlanObstacle({ namespace: 'x' })).rejects.toMatchObject({ code: 'host-command' })
-    answer.admin = false
+    vi.mocked(isNetworkAdmin).mockReturnValue(false)
     await expect(vxlanObstacle()).rejects.toMatchObject({
       code: 'not-permitted',
       message: expect.stringContaining('CAP_NET_ADMIN'),

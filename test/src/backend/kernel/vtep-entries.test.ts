@@ -3,22 +3,17 @@ import { describe, expect, test } from 'vitest'
 import { VtepEntries } from '../../../../src/backend/kernel/vtep-entries.ts'
 import { desiredRows } from '../../../../src/backend/kernel/vtep-plan.ts'
 import type { Lease } from '../../../../src/lease/lease.ts'
-import { condition } from '../../../../src/status/conditions.ts'
-import { NO_PATHS } from '../../../../src/status/peer-paths.ts'
 import { pendingIn } from '../../../support/host/fake-backend.ts'
+import { HOST2, HOST3, RecordingTables } from '../../../support/host/fake-kernel.ts'
 import { localVtep } from '../../../support/host/local-vtep.ts'
 import { peerLease } from '../../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
-import { RecordingTables } from '../../../support/host/recording-tables.ts'
 
-const HOST2 = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02')
-const HOST3 = peerLease('10.244.3.0/24', '192.0.2.3', '02:00:00:00:00:03')
 const LOCAL = localVtep()
 
 function made() {
   const tables = new RecordingTables()
-  const log = new RecordingLog()
-  const entries = new VtepEntries({ log, tables, device: 'flannel.1' })
+  const entries = new VtepEntries({ log: new RecordingLog(), tables, device: 'flannel.1' })
   /** What each pass has resolved with: `true`, or the delay until a retry. */
   const passes: (true | number)[] = []
   const pass = async () => void passes.push(await entries.pass())
@@ -27,21 +22,15 @@ function made() {
     return pass()
   }
   const pending = () => Object.keys(pendingIn(entries.paths))
-  return { tables, log, entries, passes, pass, replace, pending }
+  return { tables, entries, passes, pass, replace, pending }
 }
 
 describe('entries of peers', () => {
   test('are added to the neighbours, then the FDB, then the routes', async () => {
     const { tables, replace, pending } = made()
     await replace(HOST2, HOST3)
-    expect(tables.commands.map((command) => command.split(' ').slice(0, 2).join(' '))).toEqual([
-      'ip neigh',
-      'ip neigh',
-      'bridge fdb',
-      'bridge fdb',
-      'ip route',
-      'ip route',
-    ])
+    const objects = tables.commands.map((command) => command.split(' ', 2).join(' '))
+    expect(objects).toEqual(['ip neigh', 'ip neigh', 'bridge fdb', 'bridge fdb', 'ip route', 'ip route'])
     expect(pending()).toEqual([])
   })
 
@@ -49,7 +38,7 @@ describe('entries of peers', () => {
     const { tables, passes, replace, pending } = made()
     tables.refuses = (command) => command.includes('neigh replace 10.244.2.0')
     await replace(HOST2, HOST3)
-    const routes = tables.commands.filter((command) => command.startsWith('ip route'))
+    const routes = tables.take('ip route')
     expect(routes).toEqual(['ip route add 10.244.3.0/24 via 10.244.3.0 dev flannel.1 onlink proto 142'])
     expect(pending()).toEqual(['10.244.2.0/24'])
     expect(passes).toEqual([100])
@@ -88,22 +77,6 @@ describe('entries of peers', () => {
     expect([pending(), passes]).toEqual([[], [true]])
   })
 
-  test('are added although a conflicting route takes a part of a subnet, which is reported', async () => {
-    const { tables, entries, replace, pending, log } = made()
-    tables.routes = [{ dst: '10.244.2.128/25', dev: 'eth0', protocol: 'static' }]
-    await replace(HOST2, HOST3)
-    expect(tables.take()).toContain('ip route add 10.244.2.0/24 via 10.244.2.0 dev flannel.1 onlink proto 142')
-    const data = { route: '10.244.2.128/25 dev eth0 proto static', others: 0 }
-    expect([...entries.paths]).toEqual([
-      ['10.244.2.0/24', { kind: 'tunnel', reason: condition('route-conflict-partial', '10.244.2.0/24', data) }],
-      ['10.244.3.0/24', { kind: 'tunnel', reason: null }],
-    ])
-    tables.routes = []
-    await entries.pass()
-    expect([pending(), entries.paths]).toEqual([[], NO_PATHS])
-    expect(log.lines.map(({ event }) => event)).toEqual(['foreign-route', 'peers-restored', 'foreign-route-gone'])
-  })
-
   test('are pending while the tables cannot be read', async () => {
     const { tables, pass, replace, pending } = made()
     tables.readable = false
@@ -138,7 +111,7 @@ describe('entries of peers', () => {
     tables.refuses = (command) => command.startsWith('route replace')
     await replace(HOST2)
     const words = 'via 10.244.2.0 dev flannel.1 onlink proto 142'
-    expect(tables.commands.filter((command) => command.startsWith('ip route'))).toEqual([
+    expect(tables.take('ip route')).toEqual([
       `ip route replace 10.244.2.0/24 ${words}`,
       'ip route delete 10.244.2.0/24 dev eth0 proto 142',
       `ip route add 10.244.2.0/24 ${words}`,
@@ -150,7 +123,7 @@ describe('entries of peers', () => {
 test('of cloned machines, which have one MAC, one is programmed and the other is pending', async () => {
   const { tables, replace, pending } = made()
   await replace(HOST2, peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:02'))
-  expect(tables.take().filter((command) => command.startsWith('bridge'))).toEqual([
+  expect(tables.take('bridge')).toEqual([
     'bridge fdb replace 02:00:00:00:00:02 dev flannel.1 dst 192.0.2.2 self permanent',
   ])
   expect(pending()).toEqual(['10.244.4.0/24'])

@@ -12,15 +12,17 @@ import {
 } from '../../../../src/backend/kernel/vtep-plan.ts'
 import type { Lease } from '../../../../src/lease/lease.ts'
 import { condition } from '../../../../src/status/conditions.ts'
+import { HOST2, HOST3 } from '../../../support/host/fake-kernel.ts'
 import { localVtep } from '../../../support/host/local-vtep.ts'
 import { alteredLease, peerLease, withSubnets } from '../../../support/host/peer-lease.ts'
 
-const HOST2 = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02')
-const HOST3 = peerLease('10.244.3.0/24', '192.0.2.3', '02:00:00:00:00:03')
 const LOCAL = localVtep()
 const NOTHING: PresentRows = { neighbors: [], fdb: [], routes: [] }
 
 const commands = (list: readonly { readonly command: string }[]) => list.map(({ command }) => command)
+const additions = (peers: Lease[], present: PresentRows) => planProgram('flannel.1', desiredRows(peers, LOCAL), present)
+const removals = (peers: Lease[], present: PresentRows, macs?: Set<string>) =>
+  planRemoval('flannel.1', desiredRows(peers, LOCAL), present, macs)
 
 /** The tables after all commands for these leases have succeeded. */
 function programmed(leases: readonly Lease[]): PresentRows {
@@ -31,22 +33,21 @@ function programmed(leases: readonly Lease[]): PresentRows {
       return row.subnets.map(({ gateway }) => ({ dst: gateway, ...entry }))
     }),
     fdb: rows.map(({ mac, underlayAddress }) => ({ mac, dst: underlayAddress, state: 'permanent', flags: ['self'] })),
-    routes: rows
-      .flatMap(({ subnets }) => subnets)
-      .map(({ subnet, gateway }) => ({
-        dst: subnet,
+    routes: rows.flatMap(({ subnets }) => {
+      const entry = { dev: 'flannel.1', protocol: '142', flags: ['onlink'] }
+      return subnets.map(({ subnet: dst, gateway }) => ({
+        dst,
         gateway,
-        dev: 'flannel.1',
-        protocol: '142',
-        flags: ['onlink'],
-        ...(subnet.includes(':') ? { metric: 1024 } : {}),
-      })),
+        ...entry,
+        metric: dst.includes(':') ? 1024 : 0,
+      }))
+    }),
   }
 }
 
 describe('a peer', () => {
   test('is a neighbour, an FDB entry and an onlink route through its subnet address', () => {
-    const plan = planProgram('flannel.1', desiredRows([HOST2], LOCAL), NOTHING)
+    const plan = additions([HOST2], NOTHING)
     expect(commands(plan.neighbors)).toEqual([
       'neigh replace 10.244.2.0 lladdr 02:00:00:00:00:02 dev flannel.1 nud permanent protocol 142',
     ])
@@ -61,36 +62,30 @@ describe('a peer', () => {
 
   test('that is there already needs no command', () => {
     const present = programmed([HOST2, HOST3])
-    const plan = planProgram('flannel.1', desiredRows([HOST2, HOST3], LOCAL), present)
+    const plan = additions([HOST2, HOST3], present)
     expect([plan.neighbors, plan.fdb, plan.routes]).toEqual([[], [], []])
-    expect(planRemoval('flannel.1', desiredRows([HOST2, HOST3], LOCAL), present)).toEqual({
-      routes: [],
-      fdb: [],
-      neighbors: [],
-    })
+    expect(removals([HOST2, HOST3], present)).toEqual(NOTHING)
   })
 
   test('with a new MAC changes neighbour and FDB, and the FDB entry of the old MAC is deleted', () => {
-    const changed = desiredRows([peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:99')], LOCAL)
+    const changed = [peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:99')]
     const present = programmed([HOST2])
-    const plan = planProgram('flannel.1', changed, present)
+    const plan = additions(changed, present)
     expect([plan.neighbors.length, plan.fdb.length, plan.routes.length]).toEqual([1, 1, 0])
-    expect(planRemoval('flannel.1', changed, present).fdb).toEqual([
-      'fdb delete 02:00:00:00:00:02 dev flannel.1 dst 192.0.2.2 self',
-    ])
+    expect(removals(changed, present).fdb).toEqual(['fdb delete 02:00:00:00:00:02 dev flannel.1 dst 192.0.2.2 self'])
   })
 
   test('with a new address changes the FDB entry only', () => {
-    const moved = desiredRows([peerLease('10.244.2.0/24', '192.0.2.77', '02:00:00:00:00:02')], LOCAL)
+    const moved = [peerLease('10.244.2.0/24', '192.0.2.77', '02:00:00:00:00:02')]
     const present = programmed([HOST2])
-    const plan = planProgram('flannel.1', moved, present)
+    const plan = additions(moved, present)
     expect(commands(plan.fdb)).toEqual(['fdb replace 02:00:00:00:00:02 dev flannel.1 dst 192.0.2.77 self permanent'])
     expect([plan.neighbors, plan.routes]).toEqual([[], []])
-    expect(planRemoval('flannel.1', moved, present).fdb).toEqual([])
+    expect(removals(moved, present).fdb).toEqual([])
   })
 
   test('that has left loses its route first', () => {
-    expect(planRemoval('flannel.1', desiredRows([HOST3], LOCAL), programmed([HOST2, HOST3]))).toEqual({
+    expect(removals([HOST3], programmed([HOST2, HOST3]))).toEqual({
       routes: ['route delete 10.244.2.0/24 via 10.244.2.0 dev flannel.1 proto 142'],
       fdb: ['fdb delete 02:00:00:00:00:02 dev flannel.1 dst 192.0.2.2 self'],
       neighbors: ['neigh delete 10.244.2.0 dev flannel.1'],
@@ -116,7 +111,7 @@ describe('entries of other programs', () => {
   }
 
   test('stay: routes and neighbours without the daemon’s tag, and FDB entries of other MACs', () => {
-    expect(planRemoval('flannel.1', [], FOREIGN)).toEqual({ routes: [], fdb: [], neighbors: [] })
+    expect(removals([], FOREIGN)).toEqual(NOTHING)
   })
 
   test('do not hide entries of the daemon, nor that some are missing', () => {
@@ -126,19 +121,16 @@ describe('entries of other programs', () => {
       fdb: [...own.fdb, ...FOREIGN.fdb],
       routes: [...own.routes, ...FOREIGN.routes],
     }
-    const nothing = { neighbors: [], fdb: [], routes: [] }
-    expect(planProgram('flannel.1', desiredRows([HOST2], LOCAL), both)).toEqual({ ...nothing, blocked: new Map() })
-    const { routes } = planProgram('flannel.1', desiredRows([HOST2], LOCAL), { ...both, routes: FOREIGN.routes })
+    expect(additions([HOST2], both)).toEqual({ ...NOTHING, blocked: new Map() })
+    const { routes } = additions([HOST2], { ...both, routes: FOREIGN.routes })
     expect(commands(routes)).toEqual(['route add 10.244.2.0/24 via 10.244.2.0 dev flannel.1 onlink proto 142'])
   })
 
   describe('a route to a peer’s subnet', () => {
     const plan = (...routes: PresentRows['routes']) => {
-      const { routes: planned, blocked } = planProgram('flannel.1', desiredRows([HOST2, HOST3], LOCAL), {
-        ...programmed([HOST3]),
-        routes: [...programmed([HOST3]).routes, ...routes],
-      })
-      return { commands: commands(planned), blocked: [...blocked] }
+      const other = programmed([HOST3])
+      const planned = additions([HOST2, HOST3], { ...other, routes: [...other.routes, ...routes] })
+      return { commands: commands(planned.routes), blocked: [...planned.blocked] }
     }
     const INTO = { dst: '10.244.2.0/24', gateway: '10.244.2.0', dev: 'flannel.1' }
     const conflict = (route: string) => ['10.244.2.0/24', condition('route-conflict', '10.244.2.0/24', { route })]
@@ -172,7 +164,7 @@ describe('entries of other programs', () => {
     test('of IPv6 with a lower metric hides that of the daemon, and only that subnet of the peer is pending', () => {
       const dual = peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:04', 'fd00:10:244:4::/64')
       const hiding = { dst: 'fd00:10:244:4::/64', dev: 'eth0', protocol: 'kernel', metric: 256 }
-      const { routes, blocked } = planProgram('flannel.1', desiredRows([dual], LOCAL), { ...NOTHING, routes: [hiding] })
+      const { routes, blocked } = additions([dual], { ...NOTHING, routes: [hiding] })
       expect(routes.map(({ subnet }) => subnet)).toEqual(['10.244.4.0/24'])
       expect([...blocked.keys()]).toEqual(['fd00:10:244:4::/64'])
     })
@@ -180,13 +172,13 @@ describe('entries of other programs', () => {
 
   test('a learnt FDB entry expires, so it does not replace an entry of the daemon', () => {
     const present = { ...programmed([HOST2]), fdb: [{ mac: '02:00:00:00:00:02', dst: '192.0.2.2', state: '' }] }
-    expect(planProgram('flannel.1', desiredRows([HOST2], LOCAL), present).fdb).toHaveLength(1)
+    expect(additions([HOST2], present).fdb).toHaveLength(1)
   })
 
   test('an FDB entry that this process has added is deleted although its neighbour entry is gone', () => {
     const present = { ...programmed([HOST2]), neighbors: [] }
-    expect(planRemoval('flannel.1', [], present).fdb).toEqual([])
-    expect(planRemoval('flannel.1', [], present, new Set(['02:00:00:00:00:02'])).fdb).toHaveLength(1)
+    expect(removals([], present).fdb).toEqual([])
+    expect(removals([], present, new Set(['02:00:00:00:00:02'])).fdb).toHaveLength(1)
   })
 })
 
@@ -216,7 +208,7 @@ describe('a dual-stack peer', () => {
   const DUAL = peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:04', 'fd00:10:244:4::/64')
 
   test('has a neighbour and an onlink route for each subnet, and one FDB entry', () => {
-    const plan = planProgram('flannel.1', desiredRows([DUAL], LOCAL), NOTHING)
+    const plan = additions([DUAL], NOTHING)
     expect(commands(plan.neighbors)).toEqual([
       'neigh replace 10.244.4.0 lladdr 02:00:00:00:00:04 dev flannel.1 nud permanent protocol 142',
       'neigh replace fd00:10:244:4:: lladdr 02:00:00:00:00:04 dev flannel.1 nud permanent protocol 142',
@@ -231,9 +223,9 @@ describe('a dual-stack peer', () => {
 
   test('that is there already needs no command, and can lose its IPv6 subnet alone', () => {
     const present = programmed([DUAL])
-    const { neighbors, fdb, routes } = planProgram('flannel.1', desiredRows([DUAL], LOCAL), present)
+    const { neighbors, fdb, routes } = additions([DUAL], present)
     expect([neighbors, fdb, routes]).toEqual([[], [], []])
-    expect(planRemoval('flannel.1', desiredRows([withSubnets(DUAL, '10.244.4.0/24')], LOCAL), present)).toEqual({
+    expect(removals([withSubnets(DUAL, '10.244.4.0/24')], present)).toEqual({
       routes: ['route delete fd00:10:244:4::/64 via fd00:10:244:4:: dev flannel.1 proto 142'],
       fdb: [],
       neighbors: ['neigh delete fd00:10:244:4:: dev flannel.1'],
@@ -251,9 +243,8 @@ describe('of leases that need the same entry', () => {
   test('with the MAC of cloned machines, the first has rows and the others are refused', () => {
     const copy = peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:02', 'fd00:10:244:4::/64')
     const moved = peerLease('10.244.5.0/24', '192.0.2.2', '02:00:00:00:00:02')
-    const twin = (subnet: string) => {
-      return condition('mac-duplicate', subnet, { mac: '02:00:00:00:00:02', holder: '192.0.2.2' })
-    }
+    const twin = (subnet: string) =>
+      condition('mac-duplicate', subnet, { mac: '02:00:00:00:00:02', holder: '192.0.2.2' })
     expect(judged(HOST2, HOST3, copy, moved)).toEqual({
       programmed: ['10.244.2.0/24', '10.244.3.0/24', '10.244.5.0/24'],
       refused: {

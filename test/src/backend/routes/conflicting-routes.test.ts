@@ -3,11 +3,9 @@ import { describe, expect, test } from 'vitest'
 import {
   type PeerSubnet,
   partialConflicts,
-  partTakers,
   placedRoutes,
   tunnelPaths,
   wholeConflicts,
-  wholeTakers,
 } from '../../../../src/backend/routes/conflicting-routes.ts'
 import type { RouteInfo } from '../../../../src/host/ip.ts'
 import { condition, messageOf, remedyOf } from '../../../../src/status/conditions.ts'
@@ -20,43 +18,37 @@ const SUBNETS: readonly PeerSubnet[] = [
 ]
 const route = (dst: string, more: Partial<RouteInfo> = {}): RouteInfo => ({ dst, dev: 'eth0', ...more })
 const found = (...routes: RouteInfo[]) => placedRoutes(routes, 'flannel.1')
-const parts = (...routes: RouteInfo[]) => [...partTakers(SUBNETS, found(...routes)).keys()]
-const wholes = (...routes: RouteInfo[]) => [...wholeTakers(SUBNETS, found(...routes)).keys()]
+const parts = (...routes: RouteInfo[]) => [...partialConflicts(SUBNETS, found(...routes)).keys()]
+const wholes = (...routes: RouteInfo[]) => [...wholeConflicts(SUBNETS, found(...routes)).keys()]
 
-describe('no conflict comes from', () => {
-  test.each<[string, RouteInfo]>([
-    ['those with the daemon’s protocol', route('10.244.2.0/25', { protocol: '142' })],
-    ['blackholes of the daemon', route('10.244.2.0/25', { protocol: '142', type: 'blackhole' })],
-    ['those into the daemon’s device', route('10.244.2.0/25', { dev: 'flannel.1' })],
-    ['the default route', route('default')],
-  ])('%s', (_, one) => {
-    expect(found(one).filter(({ isOurs }) => !isOurs)).toEqual([])
-  })
+test.each<[string, RouteInfo]>([
+  ['those with the daemon’s protocol', route('10.244.2.0/25', { protocol: '142' })],
+  ['blackholes of the daemon', route('10.244.2.0/25', { protocol: '142', type: 'blackhole' })],
+  ['those into the daemon’s device', route('10.244.2.0/25', { dev: 'flannel.1' })],
+  ['the default route', route('default')],
+])('no conflict comes from %s', (_, one) => {
+  expect(found(one).filter(({ isOurs }) => !isOurs)).toEqual([])
 })
 
-describe('a part is taken', () => {
-  test.each<[string, RouteInfo, string[]]>([
-    ['by a route to half of the subnet', route('10.244.2.128/25'), ['10.244.2.0/24']],
-    ['by one to a single pod', route('10.244.3.7'), ['10.244.3.0/24']],
-    ['by one that leads nowhere', { dst: '10.244.2.128/25', type: 'blackhole' }, ['10.244.2.0/24']],
-    ['of an IPv6 subnet', route('fd00:2::8000:0:0:0/65'), ['fd00:2::/64']],
-    ['by none to the subnet itself', route('10.244.2.0/24'), []],
-    ['by none to more than it', route('10.244.2.0/23'), []],
-    ['by none to somewhere else', route('10.244.9.0/25'), []],
-    ['not by one to the peer', route('10.244.2.128/25', { gateway: '192.0.2.2' }), []],
-    ['by one to another peer', route('10.244.2.128/25', { gateway: '192.0.2.3' }), ['10.244.2.0/24']],
-  ])('%s', (_, one, subnets) => {
-    expect(parts(one)).toEqual(subnets)
-  })
+test.each<[string, RouteInfo, string[]]>([
+  ['by a route to half of the subnet', route('10.244.2.128/25'), ['10.244.2.0/24']],
+  ['by one to a single pod', route('10.244.3.7'), ['10.244.3.0/24']],
+  ['by one that leads nowhere', { dst: '10.244.2.128/25', type: 'blackhole' }, ['10.244.2.0/24']],
+  ['of an IPv6 subnet', route('fd00:2::8000:0:0:0/65'), ['fd00:2::/64']],
+  ['by none to the subnet itself', route('10.244.2.0/24'), []],
+  ['by none to more than it', route('10.244.2.0/23'), []],
+  ['by none to somewhere else', route('10.244.9.0/25'), []],
+  ['not by one to the peer', route('10.244.2.128/25', { gateway: '192.0.2.2' }), []],
+  ['by one to another peer', route('10.244.2.128/25', { gateway: '192.0.2.3' }), ['10.244.2.0/24']],
+])('a part is taken %s', (_, one, subnets) => {
+  expect(parts(one)).toEqual(subnets)
 })
 
 test('all routes that take a part of a subnet are found, for each subnet', () => {
   const routes = ['10.244.2.7', '10.244.3.7', '10.244.2.128/25'].map((dst) => route(dst))
-  const takers = [...partTakers(SUBNETS, found(...routes))].map(([subnet, some]) => [subnet, some.length])
-  expect(takers).toEqual([
-    ['10.244.2.0/24', 2],
-    ['10.244.3.0/24', 1],
-  ])
+  const conflicts = Object.fromEntries(partialConflicts(SUBNETS, found(...routes)))
+  expect(Object.keys(conflicts)).toEqual(['10.244.2.0/24', '10.244.3.0/24'])
+  expect(Object.values(conflicts)).toMatchObject([{ data: { others: 1 } }, { data: { others: 0 } }])
 })
 
 describe('all is taken', () => {
@@ -81,17 +73,15 @@ describe('all is taken', () => {
 })
 
 test('the conditions name the route, and count the others', () => {
-  const [first] = found(route('10.244.2.128/25', { protocol: 'static' }))
+  const first = route('10.244.2.128/25', { protocol: 'static' })
   const subnet = '10.244.2.0/24'
   const text = '10.244.2.128/25 dev eth0 proto static'
-  const messageFor = (...others: RouteInfo[]) => {
-    return messageOf(partialConflicts(new Map([[subnet, [first!, ...found(...others)]]])).get(subnet)!)
-  }
+  const messageFor = (...more: RouteInfo[]) => messageOf(partialConflicts(SUBNETS, found(first, ...more)).get(subnet)!)
   const taken = `a conflicting route takes a part of its packets: ${text}`
   expect(messageFor()).toBe(taken)
   expect(messageFor(route('10.244.2.7'))).toBe(`${taken}, and 1 other`)
   expect(messageFor(route('10.244.2.7'), route('10.244.2.8'))).toBe(`${taken}, and 2 others`)
-  const whole = wholeConflicts(new Map([[subnet, first!]])).get(subnet)!
+  const whole = wholeConflicts([{ subnet: first.dst, peerAddress: null }], found(first)).get(first.dst)!
   expect(messageOf(whole)).toBe(`a conflicting route takes its packets: ${text}`)
   expect(remedyOf(whole)).toBe(`if no program needs it: ip route delete ${text}`)
 })

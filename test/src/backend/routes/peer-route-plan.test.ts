@@ -102,15 +102,13 @@ describe('an unwanted route', () => {
   })
 })
 
-describe('a lease', () => {
-  test('has a route to each subnet of whose family the peer has an address', () => {
-    const lease = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02', 'fd00:2::/64')
-    const node = localVtep()
-    expect(routesTo(lease, node)).toEqual([WANTED])
-    const dual = alteredLease(lease, { publicIpv6: parseIpv6('2001:db8::2') })
-    expect(routesTo(dual, node)).toEqual([WANTED, WANTED6])
-    expect(routesTo(dual, localVtep({ networks: [IPV4_NETWORK] }))).toEqual([WANTED])
-  })
+test('a lease has a route to each subnet of whose family the peer has an address', () => {
+  const lease = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02', 'fd00:2::/64')
+  const node = localVtep()
+  expect(routesTo(lease, node)).toEqual([WANTED])
+  const dual = alteredLease(lease, { publicIpv6: parseIpv6('2001:db8::2') })
+  expect(routesTo(dual, node)).toEqual([WANTED, WANTED6])
+  expect(routesTo(dual, localVtep({ networks: [IPV4_NETWORK] }))).toEqual([WANTED])
 })
 
 test('the pending subnets of all peers are those of the carried families', () => {

@@ -7,26 +7,25 @@ import { condition } from '../../../../src/status/conditions.ts'
 import { FakeRouteTable } from '../../../support/host/fake-route-table.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 
-const route = (number: number, more: Partial<PeerRoute> = {}): PeerRoute => ({
-  subnet: `10.244.${number}.0/24`,
-  gateway: `192.0.2.${number}`,
-  device: 'eth0',
-  ...more,
-})
-const V6: PeerRoute = { subnet: 'fd00:2::/64', gateway: '2001:db8::2', device: 'eth0' }
+function route(host: number, gateway = `192.0.2.${host}`): PeerRoute {
+  return { subnet: `10.244.${host}.0/24`, gateway, device: 'eth0' }
+}
 
-function keeper(more: Partial<PeerRoutesOptions> = {}) {
+const V6: PeerRoute = { subnet: 'fd00:2::/64', gateway: '2001:db8::2', device: 'eth0' }
+const TUNNEL = { device: 'flannel.1', logsConflicts: false }
+
+function peerRoutes(more: Partial<PeerRoutesOptions> = {}) {
   const table = new FakeRouteTable()
   const log = new RecordingLog()
   const networks = [parsePrefix('10.244.0.0/16')!]
-  return { table, log, routes: new PeerRoutes({ table, log, networks, sparedDevice: 'flannel.1', ...more }) }
+  return { table, log, routes: new PeerRoutes({ table, log, networks, ...more }) }
 }
 
 const inForce = (routes: PeerRoutes) => [...routes.paths.values()].map(({ kind }) => kind === 'direct')
 
 describe('routes to peers', () => {
   test('are added in one pass, and a second pass runs nothing', async () => {
-    const { table, routes } = keeper()
+    const { table, routes } = peerRoutes()
     await routes.keep([route(2), V6])
     expect(table.lines).toEqual([
       '10.244.2.0/24 via 192.0.2.2 dev eth0 proto 142',
@@ -38,7 +37,7 @@ describe('routes to peers', () => {
   })
 
   test('that another process deleted or changed are restored, logged and counted', async () => {
-    const { table, routes, log } = keeper()
+    const { table, routes, log } = peerRoutes()
     await routes.keep([route(2), route(3)])
     table.routes = [{ dst: '10.244.3.0/24', gateway: '192.0.2.9', dev: 'eth0', protocol: '142' }]
     await routes.keep([route(2), route(3)])
@@ -50,15 +49,15 @@ describe('routes to peers', () => {
   })
 
   test('follow a peer to its new address, which is not a repair', async () => {
-    const { table, routes } = keeper()
+    const { table, routes } = peerRoutes()
     await routes.keep([route(2)])
-    await routes.keep([route(2, { gateway: '192.0.2.7' })])
+    await routes.keep([route(2, '192.0.2.7')])
     expect(table.lines).toEqual(['10.244.2.0/24 via 192.0.2.7 dev eth0 proto 142'])
     expect(routes.restored).toBe(0)
   })
 
   test('are deleted with their peer, one family without the other', async () => {
-    const { table, routes } = keeper()
+    const { table, routes } = peerRoutes()
     await routes.keep([route(2), V6])
     await routes.keep([route(2)])
     expect(table.lines).toEqual(['10.244.2.0/24 via 192.0.2.2 dev eth0 proto 142'])
@@ -67,30 +66,30 @@ describe('routes to peers', () => {
   })
 
   test('with a gateway that is not a neighbour are pending, and delay no other route', async () => {
-    const { table, routes, log } = keeper()
-    table.ways.set('192.0.2.2', null)
+    const { table, routes, log } = peerRoutes()
+    table.hops.set('192.0.2.2', null)
     await routes.keep([route(2), route(3)])
     await routes.keep([route(2), route(3)])
     expect(inForce(routes)).toEqual([false, true])
     const data = { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }
     expect(routes.paths.get('10.244.2.0/24')?.reason).toEqual(condition('neighbour-missing', '10.244.2.0/24', data))
     expect(log.of('peer-pending')).toHaveLength(1)
-    table.ways.delete('192.0.2.2')
+    table.hops.delete('192.0.2.2')
     await routes.keep([route(2), route(3)])
     expect(inForce(routes)).toEqual([true, true])
     expect(log.of('peer-programmed')).toHaveLength(1)
   })
 
   test('to the previous address of a peer are deleted when there is none to the new one', async () => {
-    const { table, routes } = keeper()
+    const { table, routes } = peerRoutes()
     await routes.keep([route(2)])
-    table.ways.set('198.51.100.2', { gateway: '192.0.2.254' })
-    await routes.keep([route(2, { gateway: '198.51.100.2' })])
+    table.hops.set('198.51.100.2', { gateway: '192.0.2.254' })
+    await routes.keep([route(2, '198.51.100.2')])
     expect([table.lines, inForce(routes)]).toEqual([[], [false]])
   })
 
   test('leave a conflicting route alone, and are added when it is gone', async () => {
-    const { table, routes } = keeper()
+    const { table, routes } = peerRoutes()
     const foreign = { dst: '10.244.2.0/24', gateway: '192.0.2.9', dev: 'eth0', protocol: 'static' }
     table.routes = [foreign]
     await routes.keep([route(2)])
@@ -106,7 +105,7 @@ describe('routes to peers', () => {
   })
 
   test('of which a conflicting route takes a part are not logged where the tunnel logs them', async () => {
-    const { table, routes, log } = keeper({ isWatched: true })
+    const { table, routes, log } = peerRoutes({ tunnel: { ...TUNNEL, logsConflicts: true } })
     table.routes = [{ dst: '10.244.2.128/25', dev: 'eth1', protocol: 'static' }]
     await routes.keep([route(2)])
     const reason = routes.paths.get('10.244.2.0/24')?.reason
@@ -114,7 +113,7 @@ describe('routes to peers', () => {
   })
 
   test('of which a conflicting route takes a part are in force, and logged once when it is there and once when it is gone', async () => {
-    const { table, routes, log } = keeper()
+    const { table, routes, log } = peerRoutes()
     table.routes = [{ dst: '10.244.2.128/25', dev: 'eth1', protocol: 'static' }]
     await routes.keep([route(2), route(3)])
     await routes.keep([route(2), route(3)])
@@ -130,9 +129,9 @@ describe('routes to peers', () => {
   })
 
   test('that cannot be added beside a tunnel leave their peers in it, with the reason', async () => {
-    const { table, routes, log } = keeper({ besideTunnel: true })
+    const { table, routes, log } = peerRoutes({ tunnel: TUNNEL })
     table.routes = [{ dst: '10.244.2.0/24', gateway: '192.0.2.9', dev: 'eth0', protocol: 'static' }]
-    table.ways.set('192.0.2.3', null)
+    table.hops.set('192.0.2.3', null)
     await routes.keep([route(2), route(3)])
     const data = { route: '10.244.2.0/24 via 192.0.2.9 dev eth0 proto static' }
     const said = '192.0.2.3 is not on the link of eth0 (Nexthop has invalid gateway.)'
@@ -144,15 +143,15 @@ describe('routes to peers', () => {
   })
 
   test('whose peer leaves while it is pending are not logged as programmed', async () => {
-    const { table, routes, log } = keeper()
-    table.ways.set('192.0.2.2', null)
+    const { table, routes, log } = peerRoutes()
+    table.hops.set('192.0.2.2', null)
     await routes.keep([route(2)])
     await routes.keep([])
     expect(log.lines.map(({ event }) => event)).toEqual(['peer-pending'])
   })
 
   test('are believed to be there while they cannot be read', async () => {
-    const { table, routes, log } = keeper()
+    const { table, routes, log } = peerRoutes()
     await routes.keep([route(2)])
     table.broken = true
     await routes.keep([route(2), route(3)])
@@ -162,7 +161,7 @@ describe('routes to peers', () => {
   })
 
   test('are all removed at the end, and no other routes', async () => {
-    const { table, routes } = keeper()
+    const { table, routes } = peerRoutes({ tunnel: TUNNEL })
     await routes.keep([route(2), V6])
     const others = [
       { dst: '10.244.0.0/16', dev: 'flannel.1', protocol: '142' },

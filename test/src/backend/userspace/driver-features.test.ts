@@ -8,17 +8,25 @@ import {
   socketFeatures,
 } from '../../../../src/backend/userspace/driver-features.ts'
 
-const coalesced = (driver: 'offload' | 'plain' | 'dgram' | 'raw', tunOffload = true) =>
-  coalescingFeatures({ driver, tunOffload }, '6.12.0').filter(({ on }) => on).length
+test.each([
+  ['offload', true, 5],
+  ['dgram', true, 5],
+  ['raw', true, 5],
+  ['plain', true, 0],
+  ['offload', false, 0],
+  ['dgram', false, 0],
+  ['raw', false, 0],
+] as const)('the %s driver (TUN offload: %s) coalesces %i kinds of packets', (driver, tunOffload, kinds) => {
+  const features = (kernel: string) => coalescingFeatures({ driver, tunOffload }, kernel)
+  expect(features('6.12.0').filter(({ on }) => on)).toHaveLength(kinds)
+  // An old kernel is a downgrade only where coalescing is requested.
+  expect(features('6.1.0').some(({ downgrade }) => downgrade)).toBe(kinds > 0)
+})
 
-describe('coalesced packets towards the device', () => {
-  test('are written by every driver but plain, which has no header for them', () => {
-    expect([coalesced('offload'), coalesced('dgram'), coalesced('raw'), coalesced('plain')]).toEqual([5, 5, 5, 0])
-  })
-
-  test('are disabled with the device’s offloads', () => {
-    expect([coalesced('dgram', false), coalesced('raw', false)]).toEqual([0, 0])
-  })
+test('UDP is not coalesced before Linux 6.8.5, which may lose it', () => {
+  const unused = (kernel: string) =>
+    coalescingFeatures({ driver: 'offload', tunOffload: true }, kernel).filter(({ on }) => !on)
+  expect(['6.8.4', '6.8.5', '6.18.1'].map(unused)).toMatchObject([[{ name: 'tun-gso-udp' }], [], []])
 })
 
 describe('super-packets from the device that are not requested', () => {
@@ -41,13 +49,10 @@ describe('GRO batches', () => {
     expect((['offload', 'raw', 'plain', 'dgram'] as const).filter(receivesGroBatches)).toEqual(['offload', 'raw'])
   })
 
-  test.each(['plain', 'dgram', 'raw'] as const)(
-    'are never sent by the %s driver, and that is no downgrade',
-    (driver) => {
-      const feature = socketFeatures(driver, true).find(({ name }) => name === 'udp-gso')
-      expect(feature).toMatchObject({ on: false, downgrade: false })
-    },
-  )
+  test.each(['plain', 'dgram', 'raw'] as const)('are not sent by %s, which is not a downgrade', (driver) => {
+    const feature = socketFeatures(driver, true).find(({ name }) => name === 'udp-gso')
+    expect(feature).toMatchObject({ on: false, downgrade: false })
+  })
 
   test('that the kernel refuses are a downgrade of the raw driver only', () => {
     const merged = (driver: 'plain' | 'dgram' | 'raw', granted: boolean) =>
@@ -55,31 +60,5 @@ describe('GRO batches', () => {
     expect(merged('raw', true)).toMatchObject({ on: true })
     expect(merged('raw', false)).toMatchObject({ on: false, downgrade: true })
     expect(merged('dgram', false)).toMatchObject({ on: false, downgrade: false })
-  })
-})
-
-describe('packets are coalesced for the device', () => {
-  const coalesced = (options: Parameters<typeof coalescingFeatures>[0], kernel = '6.18.1') =>
-    coalescingFeatures(options, kernel)
-      .filter(({ on }) => on)
-      .map(({ name }) => name)
-
-  test('by the offload driver, of all kinds', () => {
-    expect(coalesced({ driver: 'offload', tunOffload: true })).toHaveLength(5)
-  })
-
-  test('neither without offloads on the device nor by the plain driver, and that is no downgrade', () => {
-    for (const options of [
-      { driver: 'offload', tunOffload: false },
-      { driver: 'plain', tunOffload: true },
-    ] as const) {
-      expect(coalesced(options)).toEqual([])
-      expect(coalescingFeatures(options, '6.1.0').some(({ downgrade }) => downgrade)).toBe(false)
-    }
-  })
-
-  test('but not UDP before Linux 6.8.5, which may lose it', () => {
-    expect(coalesced({ driver: 'offload', tunOffload: true }, '6.8.4')).not.toContain('tun-gso-udp')
-    expect(coalesced({ driver: 'offload', tunOffload: true }, '6.8.5')).toContain('tun-gso-udp')
   })
 })

@@ -29,50 +29,32 @@ function workers(packets: number, more: Record<string, number> = {}): CountingWo
   }
 }
 
-function counters() {
-  const log = new RecordingLog()
-  return { log, counters: new WorkerCounters(log) }
-}
-
 test('before the first workers all counters are empty', () => {
-  const { counters: empty } = counters()
-  expect([empty.traffic().size, empty.pathLimits().size]).toEqual([0, 0])
-  expect([empty.features(), empty.rejectedSources, empty.workerRestarts()]).toEqual([[], [], []])
+  const counters = new WorkerCounters(new RecordingLog())
+  expect([counters.traffic().size, counters.pathLimits().size]).toEqual([0, 0])
+  expect([counters.features(), new RecentRejections(new RecordingLog()).list, counters.workerRestarts()]).toEqual([
+    [],
+    [],
+    [],
+  ])
 })
 
 test('counts of replaced workers are included', () => {
-  const { counters: open } = counters()
-  open.open(workers(3))
-  open.close()
-  open.open(workers(4))
-  expect(open.counters()).toEqual({ 'outbound.packets.read': 7, 'inbound.lost.rx-queue-full': 2 })
-  expect(open.traffic().get(PEER)).toMatchObject({ sentPackets: 7, sentBytes: 700, lastSentMs: 4 })
-  expect(open.workerRestarts()).toEqual([7, 0])
+  const counters = new WorkerCounters(new RecordingLog())
+  counters.open(workers(3))
+  counters.close()
+  counters.open(workers(4))
+  expect(counters.counters()).toEqual({ 'outbound.packets.read': 7, 'inbound.lost.rx-queue-full': 2 })
+  expect(counters.traffic().get(PEER)).toMatchObject({ sentPackets: 7, sentBytes: 700, lastSentMs: 4 })
+  expect(counters.workerRestarts()).toEqual([7, 0])
 })
 
 test('counts outlive the workers, and path limits do not', () => {
-  const { counters: closed } = counters()
-  closed.open(workers(3))
-  closed.close()
-  expect(closed.traffic().get(PEER)).toMatchObject({ sentPackets: 3 })
-  expect([closed.workerRestarts(), closed.pathLimits().size]).toEqual([[3, 0], 0])
-})
-
-test('a feature that the kernel refuses at work is logged once, and tried again with new workers', () => {
-  const { counters: open, log } = counters()
-  const refusals = { 'downgrade.udp-gso': 0 }
-  const refusing = { ...workers(1), counters: () => refusals }
-  const isUsed = () => open.features().map(({ on }) => on)
-  open.begin([enabledFeature('udp-gso', 'probed')])
-  open.open(refusing)
-  expect(isUsed()).toEqual([true])
-  refusals['downgrade.udp-gso'] = 1
-  open.counters()
-  expect([open.counters()['downgrade.udp-gso'], isUsed(), log.of('downgrade').length]).toEqual([1, [false], 1])
-  open.close()
-  open.begin([enabledFeature('udp-gso', 'probed')])
-  open.open(workers(1))
-  expect([open.counters()['downgrade.udp-gso'], isUsed()]).toEqual([0, [true]])
+  const counters = new WorkerCounters(new RecordingLog())
+  counters.open(workers(3))
+  counters.close()
+  expect(counters.traffic().get(PEER)).toMatchObject({ sentPackets: 3 })
+  expect([counters.workerRestarts(), counters.pathLimits().size]).toEqual([[3, 0], 0])
 })
 
 const source = (more: Partial<RejectedSource> = {}): RejectedSource => ({
@@ -115,79 +97,49 @@ test('each report is one log line with the same sentence, and the latest source 
   expect(log.lines[0]?.fields).toEqual({ outerSource: '192.0.2.9', innerSource: 'fd00::9', reason: 'unknown-peer' })
 })
 
-function report() {
-  const log = new RecordingLog()
-  const features = new WorkerCounters(log)
-  const refusals = { 'downgrade.udp-gso': 0 }
-  features.begin([
-    enabledFeature('udp-gso', '127 segments a send'),
-    disabledFeature('tun-tso', 'not asked for'),
-    unsupportedFeature('tun-uso', 'refused by the kernel'),
-  ])
-  features.open({ ...workers(0), counters: () => refusals })
-  const refuse = (times: number) => {
-    refusals['downgrade.udp-gso'] = times
-  }
-  return { log, features, refuse }
-}
-
 describe('a feature', () => {
-  test('that the kernel refused at the start is one log line and one in the counters', () => {
-    const { log, features } = report()
-    expect(log.of('downgrade')).toEqual([
-      {
-        level: 'warn',
-        event: 'downgrade',
-        message: 'tun-uso is not used: refused by the kernel',
-        fields: { feature: 'tun-uso' },
-      },
-    ])
-    expect(features.counters()).toEqual({
-      'downgrade.udp-gso': 0,
-      'downgrade.tun-tso': 0,
-      'downgrade.tun-uso': 1,
-      'inbound.lost.rx-queue-full': 0,
-    })
+  const GSO = enabledFeature('udp-gso', '127 segments a send')
+
+  function started() {
+    const log = new RecordingLog()
+    const counters = new WorkerCounters(log)
+    const refusals = { 'downgrade.udp-gso': 0 }
+    counters.begin([GSO, disabledFeature('tun-tso', 'not asked for'), unsupportedFeature('tun-uso', 'refused')])
+    counters.open({ ...workers(0), counters: () => refusals })
+    const logged = () => log.of('downgrade').map(({ fields }) => fields.feature)
+    const gso = () => ({ downgrades: counters.counters()['downgrade.udp-gso'], on: counters.features()[0]?.on })
+    return { log, counters, refusals, logged, gso }
+  }
+
+  test('that the kernel refused at the start is logged and counted, and no other is', () => {
+    const { log, counters, gso } = started()
+    expect(gso()).toEqual({ on: true, downgrades: 0 })
+    const message = 'tun-uso is not used: refused'
+    expect(log.lines).toEqual([{ level: 'warn', event: 'downgrade', message, fields: { feature: 'tun-uso' } }])
+    const downgrades = { 'downgrade.udp-gso': 0, 'downgrade.tun-tso': 0, 'downgrade.tun-uso': 1 }
+    expect(counters.counters()).toEqual({ ...downgrades, 'inbound.lost.rx-queue-full': 0 })
   })
 
-  test('that the engine disabled at work is logged once', () => {
-    const { log, features, refuse } = report()
-    refuse(1)
-    for (let call = 0; call < 3; call++) features.features()
-    expect(log.of('downgrade').map(({ fields }) => fields.feature)).toEqual(['tun-uso', 'udp-gso'])
-    expect(features.counters()['downgrade.udp-gso']).toBe(1)
-    expect(features.features()[0]).toMatchObject({ on: false, why: 'refused by the kernel at work' })
+  test('that the kernel refuses at run time is logged once, and once more after it was tried again', () => {
+    const { counters, refusals, logged, gso } = started()
+    refusals['downgrade.udp-gso'] = 1
+    expect(gso()).toEqual({ on: false, downgrades: 1 })
+    expect(counters.features()[0]?.why).toBe('refused by the kernel at work')
+    expect(logged()).toEqual(['tun-uso', 'udp-gso'])
+    counters.tryAgain()
+    expect(gso()).toEqual({ on: true, downgrades: 0 })
+    refusals['downgrade.udp-gso'] = 2
+    expect(gso()).toEqual({ on: false, downgrades: 1 })
+    expect(logged()).toEqual(['tun-uso', 'udp-gso', 'udp-gso'])
   })
 
-  test('that is tried again after a refusal is on until it is refused again', () => {
-    const { log, features, refuse } = report()
-    const states = [1, 1, 2].map((refusals, index) => {
-      refuse(refusals)
-      const [{ on } = { on: null }] = features.features()
-      if (index === 0) features.tryAgain()
-      return [on, features.counters()['downgrade.udp-gso']]
-    })
-    expect(states).toEqual([
-      [false, 0],
-      [true, 0],
-      [false, 1],
-    ])
-    expect(log.of('downgrade').map(({ fields }) => fields.feature)).toEqual(['tun-uso', 'udp-gso', 'udp-gso'])
-  })
-
-  test('that replaced workers were refused is on for the new ones', () => {
-    const { features, refuse } = report()
-    refuse(1)
-    features.close()
-    features.begin([enabledFeature('udp-gso', '127 segments a send')])
-    features.open(workers(0))
-    expect(features.features()[0]).toMatchObject({ on: true })
-  })
-
-  test('that is on is not logged', () => {
-    const { log, features } = report()
-    features.features()
-    expect(log.of('downgrade')).toHaveLength(1)
-    expect(features.features()[0]).toMatchObject({ on: true })
+  test.each([true, false])('is on again for new workers (refusal noticed: %s)', (isNoticed) => {
+    const { counters, refusals, gso } = started()
+    refusals['downgrade.udp-gso'] = 1
+    if (isNoticed) counters.features()
+    counters.close()
+    counters.begin([GSO])
+    counters.open(workers(0))
+    expect(gso()).toEqual({ on: true, downgrades: 0 })
   })
 })

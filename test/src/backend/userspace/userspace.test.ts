@@ -1,19 +1,17 @@
 // The userspace backend with a fake device, fake sockets and fake workers. Tests on a real host are in test/netns.
 import { beforeEach, expect, test, vi } from 'vitest'
+import type { OperatorSettings } from '../../../../dataplane/index.ts'
 import { parseIpv4 } from '../../../../dataplane/wire/address.ts'
 import { hostUnreadable } from '../../../../src/backend/host-conditions.ts'
-import { UserspaceBackend, type UserspaceOptions } from '../../../../src/backend/userspace/userspace.ts'
+import { UserspaceBackend } from '../../../../src/backend/userspace/userspace.ts'
 import { type Condition, condition } from '../../../../src/status/conditions.ts'
 import { pendingIn } from '../../../support/host/fake-backend.ts'
-import { FakeRouteTable } from '../../../support/host/fake-route-table.ts'
+import { fakeKernel, HOST2 } from '../../../support/host/fake-kernel.ts'
 import { IPV4_NETWORK, localVtep } from '../../../support/host/local-vtep.ts'
-import { peerLease } from '../../../support/host/peer-lease.ts'
-import { RecordingLog } from '../../../support/host/recording-log.ts'
-import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
 /** What happens to sockets and workers, in order, and what is refused. */
 const host = vi.hoisted(() => ({
-  said: [] as string[],
+  steps: [] as string[],
   startsWorkers: true,
   takesTable: true,
   underlay: 0,
@@ -25,9 +23,12 @@ vi.mock('../../../../dataplane/index.ts', async (original) => {
     host.underlay = settings.underlayAddress
     await new Promise((resolve) => setImmediate(resolve))
     if (!host.startsWorkers) throw new Error('no worker can be started')
-    host.said.push('workers')
+    host.steps.push('workers')
     return {
-      stop: async () => void host.said.push('no workers'),
+      counters: () => ({}),
+      traffic: () => new Map(),
+      restarts: () => [],
+      stop: async () => void host.steps.push('no workers'),
       replaceTable: async () => {
         if (!host.takesTable) throw new Error('the worker died')
         return 7
@@ -51,10 +52,10 @@ vi.mock('../../../../src/backend/userspace/overlay-device.ts', () => ({
 }))
 vi.mock('../../../../src/backend/userspace/underlay-sockets.ts', () => ({
   openSockets: async () => {
-    host.said.push('sockets')
+    host.steps.push('sockets')
     return { receiving: [{}], sendingFds: [], rawPorts: null }
   },
-  closeSockets: async () => void host.said.push('no sockets'),
+  closeSockets: async () => void host.steps.push('no sockets'),
   socketsOfWorker: () => ({}),
   entropyOf: () => 'none',
 }))
@@ -71,63 +72,45 @@ vi.mock('../../../../src/backend/userspace/device-supervisor.ts', () => ({
     impairment = null
   },
 }))
-vi.mock('../../../../src/backend/userspace/engine-counters.ts', () => ({
-  WorkerCounters: class {
-    begin() {}
-    open() {}
-    close() {}
-    counters = () => ({})
-    features = () => []
-    workerRestarts = () => []
-    rejectedSources = []
-  },
-}))
-vi.mock('../../../../src/host/interface.ts', () => ({ carriesAddress: () => true }))
 
 const LOCAL = localVtep({ networks: [IPV4_NETWORK] })
 const MOVED = { ...LOCAL, underlayAddress: parseIpv4('192.0.2.99')! }
-const PEERS = [peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02')]
 
 beforeEach(() => {
-  Object.assign(host, { said: [], startsWorkers: true, takesTable: true, unreadable: null })
+  Object.assign(host, { steps: [], startsWorkers: true, takesTable: true, unreadable: null })
 })
 
 async function forwarding() {
-  const clock = new VirtualClock()
-  const log = new RecordingLog()
-  const tools = { log, clock, table: new FakeRouteTable(), watch: () => ({ stop: () => {} }) }
-  const dataplane = new UserspaceBackend({
-    tools,
-    settings: { driver: 'offload', workers: 1 },
-  } as unknown as UserspaceOptions)
+  const tools = fakeKernel()
+  const dataplane = new UserspaceBackend({ tools, settings: { driver: 'offload', workers: 1 } as OperatorSettings })
   await dataplane.prepare(LOCAL)
   await dataplane.start(LOCAL)
-  await dataplane.setPeers(PEERS)
-  host.said.length = 0
+  await dataplane.setPeers([HOST2])
+  host.steps.length = 0
   const pending = () => pendingIn(dataplane.report().paths)
-  return { dataplane, clock, log, pending }
+  return { ...tools, dataplane, pending }
 }
 
 test('a move stops the old workers before their sockets are closed, and starts new ones', async () => {
   const { dataplane, pending } = await forwarding()
   await dataplane.update(MOVED)
-  expect(host.said).toEqual(['sockets', 'no workers', 'no sockets', 'workers'])
+  expect(host.steps).toEqual(['sockets', 'no workers', 'no sockets', 'workers'])
   expect([pending(), dataplane.report().conditions]).toEqual([{}, []])
 })
 
 test('an update of the same node changes nothing', async () => {
   const { dataplane } = await forwarding()
   await dataplane.update({ ...LOCAL })
-  expect(host.said).toEqual([])
+  expect(host.steps).toEqual([])
 })
 
 test('peers that change during a move are set after it', async () => {
   const { dataplane, pending } = await forwarding()
   const moved = dataplane.update(MOVED)
-  await expect.poll(() => host.said).toContain('no workers')
+  await expect.poll(() => host.steps).toContain('no workers')
   expect(await dataplane.setPeers([])).toBe(7)
   await moved
-  expect([host.said, pending()]).toEqual([['sockets', 'no workers', 'no sockets', 'workers'], {}])
+  expect([host.steps, pending()]).toEqual([['sockets', 'no workers', 'no sockets', 'workers'], {}])
 })
 
 test('after a move that failed without workers every peer is pending, until a move succeeds', async () => {
@@ -140,10 +123,8 @@ test('after a move that failed without workers every peer is pending, until a mo
   host.startsWorkers = true
   await dataplane.update(MOVED)
   expect([dataplane.report().conditions, pending()]).toEqual([[], {}])
-  expect(log.lines.map(({ event }) => event).filter((event) => event.startsWith('engine-'))).toEqual([
-    'engine-stopped',
-    'engine-restarted',
-  ])
+  const events = log.lines.map(({ event }) => event)
+  expect(events.filter((event) => event.startsWith('engine-'))).toEqual(['engine-stopped', 'engine-restarted'])
 })
 
 test('after a failed move the engine is started again at the previous address', async () => {
@@ -152,9 +133,9 @@ test('after a failed move the engine is started again at the previous address', 
   await expect(dataplane.update(MOVED)).rejects.toThrow()
   await clock.advance(2000)
   host.startsWorkers = true
-  host.said.length = 0
+  host.steps.length = 0
   await clock.advance(1000)
-  expect([host.said, dataplane.report().conditions, pending()]).toEqual([['sockets', 'workers'], [], {}])
+  expect([host.steps, dataplane.report().conditions, pending()]).toEqual([['sockets', 'workers'], [], {}])
   expect(host.underlay).toBe(LOCAL.underlayAddress)
 })
 
@@ -162,7 +143,7 @@ test('workers that refuse the table of a move are stopped before their sockets a
   const { dataplane } = await forwarding()
   host.takesTable = false
   await expect(dataplane.update(MOVED)).rejects.toThrow('the worker died')
-  expect(host.said.slice(3)).toEqual(['workers', 'no workers', 'no sockets'])
+  expect(host.steps.slice(3)).toEqual(['workers', 'no workers', 'no sockets'])
   expect(dataplane.report().conditions).not.toEqual([])
 })
 
@@ -171,7 +152,7 @@ test('checks end with a stop, and a second stop does nothing', async () => {
   await dataplane.stop('keep')
   await dataplane.stop('keep')
   await clock.advance(120_000)
-  expect(host.said).toEqual(['no workers', 'no sockets'])
+  expect(host.steps).toEqual(['no workers', 'no sockets'])
 })
 
 test('a device that cannot be read is reported with the reason, and read again by itself', async () => {
@@ -179,7 +160,7 @@ test('a device that cannot be read is reported with the reason, and read again b
   expect(dataplane.report().conditions).toEqual([])
   const unreadable = hostUnreadable('device', 'flannel.1', new Error('EMFILE: too many open files'))
   host.unreadable = unreadable
-  await dataplane.setPeers(PEERS)
+  await dataplane.setPeers([HOST2])
   await clock.advance(1000)
   expect(dataplane.report().conditions).toEqual([unreadable])
   host.unreadable = null

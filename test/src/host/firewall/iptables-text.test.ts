@@ -1,9 +1,7 @@
 // From any listing to the right one in one step, with no rule of another program touched.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { parsePrefix } from '../../../../dataplane/wire/prefix.ts'
 import {
-  CHAINS,
   type ChainListing,
   chainsOf,
   chainText,
@@ -12,13 +10,10 @@ import {
   printedForm,
 } from '../../../../src/host/firewall/iptables-text.ts'
 import { masqueradeRules } from '../../../../src/host/firewall/rules.ts'
+import { networkOf } from '../../../support/host/local-vtep.ts'
 
-const CHAIN = CHAINS.masquerade
-const networks = (network: string, subnet: string) => ({
-  family: 'ip' as const,
-  network: parsePrefix(network)!,
-  subnet: parsePrefix(subnet)!,
-})
+const CHAIN = chainsOf(1).masquerade
+const networks = (network: string, subnet: string) => ({ ...networkOf(network, subnet), family: 'ip' as const })
 const WANTED = chainText(masqueradeRules(networks('10.244.0.0/16', '10.244.1.0/24')), true)
 const EARLIER = chainText(masqueradeRules(networks('10.1.0.0/16', '10.1.7.0/24')), false)
 const OTHER_PROGRAMS = [
@@ -52,17 +47,9 @@ function restored({ hook, chain }: ChainListing, lines: readonly string[]): Chai
   return after
 }
 
+const misplaced = [...EARLIER.rules, ...WANTED.rules].map(inHook)
 const anyListing = fc.record<ChainListing>({
-  hook: fc.array(
-    fc.constantFrom(
-      WANTED.jump,
-      ...OTHER_PROGRAMS,
-      ...OLDEST,
-      ...EARLIER.rules.map(inHook),
-      ...WANTED.rules.map(inHook),
-    ),
-    { maxLength: 8 },
-  ),
+  hook: fc.array(fc.constantFrom(WANTED.jump, ...OTHER_PROGRAMS, ...OLDEST, ...misplaced), { maxLength: 8 }),
   chain: fc.option(
     fc.oneof(
       fc.constant([...WANTED.rules]),
@@ -98,10 +85,8 @@ test('removal takes what carries our name, and a second one finds nothing', () =
 
 test('a form that only the program prints is right once it was seen, and wrong again when it changes', () => {
   const other = (line: string) => line.replace('0x4000/0x4000', '0x4000/0x00004000')
-  const written = restored(
-    { hook: [...OTHER_PROGRAMS], chain: null },
-    planRepair(CHAIN, WANTED, { hook: OTHER_PROGRAMS, chain: null }).lines,
-  )
+  const before = { hook: OTHER_PROGRAMS, chain: null }
+  const written = restored(before, planRepair(CHAIN, WANTED, before).lines)
   const present = { hook: written.hook, chain: written.chain!.map(other) }
   expect(planRepair(CHAIN, WANTED, present).faults).toHaveLength(1)
   const printed = printedForm(CHAIN, WANTED, present)
@@ -112,19 +97,12 @@ test('a form that only the program prints is right once it was seen, and wrong a
 })
 
 describe('a fault is reported', () => {
+  const differs = 'rules of FLANNEL-POSTRTG are missing, changed or out of order'
   const right: ChainListing = { hook: [...OTHER_PROGRAMS, WANTED.jump], chain: WANTED.rules }
   test.each<[string, ChainListing, string]>([
     ['no chain', { hook: [], chain: null }, 'chain FLANNEL-POSTRTG is missing'],
-    [
-      'a rule too few',
-      { ...right, chain: WANTED.rules.slice(1) },
-      'rules of FLANNEL-POSTRTG are missing, changed or out of order',
-    ],
-    [
-      'two rules swapped',
-      { ...right, chain: WANTED.rules.toReversed() },
-      'rules of FLANNEL-POSTRTG are missing, changed or out of order',
-    ],
+    ['a rule too few', { ...right, chain: WANTED.rules.slice(1) }, differs],
+    ['two rules swapped', { ...right, chain: WANTED.rules.toReversed() }, differs],
     ['no jump', { ...right, hook: OTHER_PROGRAMS }, 'POSTROUTING does not lead to FLANNEL-POSTRTG'],
     ['two jumps', { ...right, hook: [WANTED.jump, ...right.hook] }, 'POSTROUTING has 1 left-over rules of ours'],
   ])('%s', (_, present, fault) => {
@@ -144,25 +122,15 @@ describe('several daemons on one host', () => {
   test.each([
     ['first', CHAIN, WANTED],
     ['second', SECOND.masquerade, OTHERS],
-  ] as const)('the %s one finds its rules right beside those of the other', (_, chain, text) => {
+  ] as const)('the %s one ignores the rules of the other, and removes only its own', (_, chain, text) => {
     expect(planRepair(chain, text, { hook, chain: text.rules })).toEqual({ faults: [], lines: [] })
-  })
-
-  test.each([
-    ['first', CHAIN, WANTED],
-    ['second', SECOND.masquerade, OTHERS],
-  ] as const)('the %s one takes away its own jump and chain alone', (_, chain, text) => {
     const { lines } = planRepair(chain, null, { hook, chain: text.rules })
     expect(lines).toEqual([`:${chain.name} - [0:0]`, text.jump.replace('-A', '-D'), `-X ${chain.name}`])
   })
 
   test('are told by the names of their chains; the first one has flannel’s', () => {
-    const listing = [
-      '-P FORWARD ACCEPT',
-      ...[CHAIN, SECOND.forward, chainsOf(12).masquerade].map(({ name }) => `-N ${name}`),
-    ]
-    expect(instancesInListing([...listing, '-N FLANNEL-FWD-MINE', '-A FORWARD -j FLANNEL-FWD-7'].join('\n'))).toEqual([
-      1, 2, 12,
-    ])
+    const chains = [CHAIN, SECOND.forward, chainsOf(12).masquerade].map(({ name }) => `-N ${name}`)
+    const listing = ['-P FORWARD ACCEPT', ...chains, '-N FLANNEL-FWD-MINE', '-A FORWARD -j FLANNEL-FWD-7']
+    expect(instancesInListing(listing.join('\n'))).toEqual([1, 2, 12])
   })
 })

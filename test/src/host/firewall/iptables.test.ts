@@ -1,8 +1,8 @@
 // What iptables says of itself, and what is said when it is not there.
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { Iptables, parseIptablesVersion } from '../../../../src/host/firewall/iptables.ts'
-import { Nftables } from '../../../../src/host/firewall/nftables.ts'
-import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
+import { Nftables, replaceTable } from '../../../../src/host/firewall/nftables.ts'
+import { temporaryPath } from '../../../support/host/this-process.ts'
 
 test.each([
   ['iptables v1.8.9 (nf_tables)', { variant: 'nft', randomFully: true }],
@@ -20,14 +20,17 @@ test.each([
   ['ip6tables', 'iptables', () => new Iptables('ip6', { randomFully: true })],
   ['nft', 'nftables', () => new Nftables({ randomFully: true })],
 ])('without %s the error names the package %s', async (program, debianPackage, make) => {
-  const path = process.env.PATH
-  onTestFinished(() => {
-    process.env.PATH = path
-  })
-  process.env.PATH = temporaryDirectory()
+  temporaryPath()
   await expect(make().sync([])).rejects.toMatchObject({
     code: 'host-command',
     message: `the program \`${program}\` is missing`,
     remedy: `install it: apt-get install ${debianPackage}`,
   })
+})
+
+test('an nftables table is replaced in one transaction that also works the first time', () => {
+  expect(replaceTable('bridge', 'faults', '')).toBe('table bridge faults {}\ndelete table bridge faults\n')
+  expect(replaceTable('ip', 't', ' chain c {}')).toMatch(
+    /^table ip t \{\}\ndelete table ip t\ntable ip t \{\n chain c \{\}\n\}\n$/,
+  )
 })

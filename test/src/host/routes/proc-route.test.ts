@@ -7,31 +7,22 @@ const LIST = `Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\t
 eth0\t00000000\t0138A8C0\t0003\t0\t0\t0\t00000000\t0\t0\t0
 flannel.1\t0000F40A\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0
 cni0\t0001F40A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0
+*\t0002F40A\t00000000\t0200\t0\t0\t0\t00FFFFFF\t0\t0\t0
+eth0\t0702F40A\t00000000\t0005\t0\t0\t0\tFFFFFFFF\t0\t0\t0
 `
-const has = (prefix: string, device: string) => hasRoute(LIST, parsePrefix(prefix)!, device)
 
-describe('a route is there', () => {
-  test.each([
-    ['10.244.0.0/16', 'flannel.1'],
-    ['10.244.1.0/24', 'cni0'],
-    ['0.0.0.0/0', 'eth0'],
-  ])('when prefix and device agree: %s %s', (prefix, device) => {
-    expect(has(prefix, device)).toBe(true)
-  })
-
-  test.each([
-    ['another device', '10.244.0.0/16', 'flannel.2'],
-    ['a device whose name has the same beginning', '10.244.0.0/16', 'flannel.'],
-    ['another network', '10.245.0.0/16', 'flannel.1'],
-    ['another length', '10.244.0.0/17', 'flannel.1'],
-    ['an address in it', '10.244.1.0/24', 'flannel.1'],
-  ])('and not with %s', (_, prefix, device) => {
-    expect(has(prefix, device)).toBe(false)
-  })
-
-  test('and not in an empty list', () => {
-    expect(hasRoute('', parsePrefix('10.244.0.0/16')!, 'flannel.1')).toBe(false)
-  })
+test.each([
+  ['10.244.0.0/16', 'flannel.1', true],
+  ['10.244.1.0/24', 'cni0', true],
+  ['0.0.0.0/0', 'eth0', true],
+  ['10.244.0.0/16', 'flannel.2', false],
+  ['10.244.0.0/16', 'flannel.', false],
+  ['10.245.0.0/16', 'flannel.1', false],
+  ['10.244.0.0/17', 'flannel.1', false],
+  ['10.244.1.0/24', 'flannel.1', false],
+])('route %s into %s: %s', (prefix, device, there) => {
+  expect(hasRoute(LIST, parsePrefix(prefix)!, device)).toBe(there)
+  expect(hasRoute('', parsePrefix(prefix)!, device)).toBe(false)
 })
 
 test('all routes are listed, with gateway and device', () => {
@@ -39,18 +30,10 @@ test('all routes are listed, with gateway and device', () => {
     { prefix: parsePrefix('0.0.0.0/0'), gateway: '192.168.56.1', device: 'eth0' },
     { prefix: parsePrefix('10.244.0.0/16'), device: 'flannel.1' },
     { prefix: parsePrefix('10.244.1.0/24'), device: 'cni0' },
-  ])
-  expect(listedRoutes('')).toEqual([])
-})
-
-test('a route that leads nowhere, and one to a single host, are listed as well', () => {
-  const line = (...columns: string[]) => columns.join('\t')
-  const list = ['', line('*', '0002F40A', '00000000', '0200', '0', '0', '0', '00FFFFFF', '0', '0', '0')]
-  list.push(line('eth0', '0702F40A', '00000000', '0005', '0', '0', '0', 'FFFFFFFF', '0', '0', '0'))
-  expect(listedRoutes(list.join('\n'))).toEqual([
-    { prefix: parsePrefix('10.244.2.0/24'), device: '*' },
+    { prefix: parsePrefix('10.244.2.0/24'), device: '*' }, // a blackhole
     { prefix: parsePrefix('10.244.2.7/32'), device: 'eth0' },
   ])
+  expect(listedRoutes('')).toEqual([])
 })
 
 describe('IPv6', () => {

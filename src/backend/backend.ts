@@ -17,7 +17,7 @@ import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 
 /** Records steps of the engine. */
 export interface Tracer {
-  /** False before there is a packet to trace. */
+  /** False until the workers run. */
   readonly isStarted: boolean
   /** Records at most `steps` steps from now on; 0 stops. `onSteps` replaces the previous reader. */
   trace(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void

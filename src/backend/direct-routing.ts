@@ -42,7 +42,7 @@ export class DirectRouting implements TunnelBackend {
   /** By subnet: why the peer cannot be reached directly, `null` where it can. */
   #obstacles: ReadonlyMap<string, Condition | null> = new Map()
   /** Without direct routing: direct routes of an earlier run are removed. */
-  #isClear = false
+  #areStaleRoutesRemoved = false
   readonly #allPending = memoizeLast(allCarried)
   readonly #queue = new SerialQueue()
 
@@ -79,8 +79,8 @@ export class DirectRouting implements TunnelBackend {
     return this.#queue.run(async () => {
       this.#peers = peers
       const loop = this.#running?.loop ?? null
-      if (!this.#isKernel || loop === null) await this.#giveTunnel(peers, cause)
-      if (loop === null) await this.#clear()
+      if (!this.#isKernel || loop === null) await this.#setTunnelPeers(peers, cause)
+      if (loop === null) await this.#removeStaleRoutes()
       else if (!(await this.#check(cause))) loop.kick()
       return this.#generation
     })
@@ -111,10 +111,10 @@ export class DirectRouting implements TunnelBackend {
   }
 
   /** Removes direct routes of an earlier run. After a success the table is not read again. */
-  async #clear(): Promise<void> {
-    if (this.#isClear || this.#running === null) return
+  async #removeStaleRoutes(): Promise<void> {
+    if (this.#areStaleRoutesRemoved || this.#running === null) return
     try {
-      this.#isClear = await this.#running.routes.remove()
+      this.#areStaleRoutesRemoved = await this.#running.routes.remove()
     } catch (error) {
       this.#tools.log.warn('routes-unreadable', `cannot remove routes of an earlier run: ${(error as Error).message}`)
     }
@@ -147,10 +147,10 @@ export class DirectRouting implements TunnelBackend {
       const direct = new Set(wanted.map(({ subnet }) => subnet))
       const tunnelled = new Set(this.#tunnelled.flatMap((peer) => carriedSubnets(peer, node)))
       const meanwhile = allBut((subnet) => direct.has(subnet) && !tunnelled.has(subnet))
-      await this.#giveTunnel(meanwhile, cause)
+      await this.#setTunnelPeers(meanwhile, cause)
     }
     await this.#keep(wanted, this.#running)
-    if (this.#isKernel && (await this.#giveTunnel(allBut((subnet) => this.#isDirect(subnet))))) {
+    if (this.#isKernel && (await this.#setTunnelPeers(allBut((subnet) => this.#isDirect(subnet))))) {
       // The VTEP may have restored its own route to a peer in the meantime.
       await this.#keep(wanted, this.#running)
     }
@@ -164,7 +164,7 @@ export class DirectRouting implements TunnelBackend {
     try {
       hops = await this.#tools.table.routesTo(routes.map(({ gateway }) => gateway))
     } catch (error) {
-      this.#tools.log.warn('routes-unreadable', `cannot ask for the routes to peers: ${(error as Error).message}`)
+      this.#tools.log.warn('routes-unreadable', `cannot look up the routes to peers: ${(error as Error).message}`)
       return { wanted: routes.filter(({ subnet }) => this.#isDirect(subnet)), isRead: false }
     }
     const judged = routes.map((route) => ({ route, obstacle: obstacleTo(route, hops.get(route.gateway)) }))
@@ -202,7 +202,7 @@ export class DirectRouting implements TunnelBackend {
   }
 
   /** Without a cause the peers are set only if they differ from the previous ones. Resolves with whether they were set. */
-  async #giveTunnel(peers: readonly Lease[], cause: string | null = null): Promise<boolean> {
+  async #setTunnelPeers(peers: readonly Lease[], cause: string | null = null): Promise<boolean> {
     const known = this.#tunnelled
     const isSame = peers.length === known.length && peers.every((peer, index) => peer === known[index])
     if (isSame && cause === null) return false

@@ -122,7 +122,7 @@ function startFailure(program: string, argv: readonly string[], cause: Error): F
   return new FlanneletteError('host-command', `\`${argv.join(' ')}\` could not run: ${cause.message}`, { cause })
 }
 
-/** Returns the error for a program that is not in PATH. */
+/** A program is not in PATH. */
 export class MissingProgramError extends FlanneletteError {
   readonly program: string
 

@@ -54,17 +54,17 @@ export function echoHeaderBytes(address: string): number {
 
 /** @throws FlanneletteError `host-command`, `not-permitted` when ping itself fails */
 export async function echo(address: string, options: EchoOptions, where: InNamespace = {}): Promise<EchoResult> {
-  let { result, unanswered } = await askSeries(address, options, where)
+  let { result, unanswered } = await sendSeries(address, options, where)
   // Each round receives at least one more answer, or waits for the whole time.
   while (unanswered > 0 && options.anyAnswer !== true) {
-    const again = await askSeries(address, { ...options, count: unanswered }, where)
+    const again = await sendSeries(address, { ...options, count: unanswered }, where)
     result = merged(result, again.result)
     unanswered = again.unanswered
   }
   return result
 }
 
-async function askSeries(address: string, options: EchoOptions, where: InNamespace) {
+async function sendSeries(address: string, options: EchoOptions, where: InNamespace) {
   const { count, waitMs = DEFAULT_WAIT_MS, intervalMs = DEFAULT_INTERVAL_MS, packetBytes, dontFragment } = options
   const argv = [
     ...`ping -n -c ${count} -W ${waitMs / 1000} -i ${intervalMs / 1000}`.split(' '),
@@ -105,8 +105,8 @@ function unawaitedRequests(output: string, { sent, received }: EchoResult, waitM
   for (const [, number] of output.matchAll(/icmp_seq=(\d+) (?!Redirect)/g)) last = Math.max(last, Number(number))
   // ping prints no number for requests that this host refuses to send.
   const errors = Number(/\+(\d+) errors/.exec(output)?.[1] ?? 0)
-  const impatient = Math.ceil(waitMs / intervalMs) - 1
-  return Math.max(0, Math.min(sent - last, sent - received - errors, impatient))
+  const cutShort = Math.ceil(waitMs / intervalMs) - 1
+  return Math.max(0, Math.min(sent - last, sent - received - errors, cutShort))
 }
 
 /** Matches `From 192.0.2.9: icmp_seq=1`, `From fd00:1:: icmp_seq=1`: a colon after an address that may end with two. */

@@ -100,8 +100,8 @@ export async function configureOverlayLink(overlay: OverlayLink, where: InNamesp
     showFamilies<RouteInfo>(['route', 'show'], where),
   ])
   await batch('ip', planOverlayLink(overlay, link, routes, kernelHasIpv6()), where)
-  await quietRouterAdvertisements(overlay.name, where)
-  await acceptOwnAnswers(overlay.name, where)
+  await ignoreRouterAdvertisements(overlay.name, where)
+  await acceptLocalSources(overlay.name, where)
   for (const { network } of overlay.networks) {
     const conflicting = findConflicting(routes, formatPrefix(network), overlay.name)
     if (conflicting !== null) throw new RouteConflictError(formatPrefix(network), conflicting)
@@ -232,7 +232,7 @@ export async function allowIpv6(name: string, where: InNamespace = {}): Promise<
 }
 
 /** As flannel does, best effort: kernels without IPv6 have no such setting. */
-export async function quietRouterAdvertisements(name: string, where: InNamespace = {}): Promise<void> {
+export async function ignoreRouterAdvertisements(name: string, where: InNamespace = {}): Promise<void> {
   await writeSetting(`net/ipv6/conf/${name}/accept_ra`, 0, where).catch(() => {})
 }
 
@@ -241,6 +241,6 @@ export async function quietRouterAdvertisements(name: string, where: InNamespace
  * device with an address of the host as source (accept_local in ip-sysctl.rst). Best effort: if /proc/sys is read-only,
  * only these errors are lost, and the kernel sends most of them itself.
  */
-async function acceptOwnAnswers(name: string, where: InNamespace): Promise<void> {
+async function acceptLocalSources(name: string, where: InNamespace): Promise<void> {
   await writeSetting(`net/ipv4/conf/${name}/accept_local`, 1, where).catch(() => {})
 }

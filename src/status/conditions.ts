@@ -139,7 +139,7 @@ export const CONDITIONS = {
   'feature-unused': kind({
     severity: 'notice',
     about: 'driver',
-    example: ['udp-gso', { said: 'refused by the kernel at work' }],
+    example: ['udp-gso', { said: 'refused by the kernel at run time' }],
     message: ({ said }, feature) => `${feature} is not used: ${said}`,
   }),
   'source-ports-missing': kind({

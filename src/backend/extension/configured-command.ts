@@ -92,7 +92,7 @@ async function waitForEnd(child: ChildProcess, limitMs: number): Promise<string 
   const closed = new Promise((resolve) => child.once('close', resolve))
   const [code, signal] = await once(child, 'exit').finally(() => clearTimeout(deadline))
   await Promise.race([closed, pause(DRAIN_MS)])
-  return isLate ? `no end within ${limitMs / 1000} s, killed` : endFailure(code, signal)
+  return isLate ? `did not end within ${limitMs / 1000} s, killed` : endFailure(code, signal)
 }
 
 function collect(child: ChildProcess): () => Omit<CommandOutcome, 'failure'> {

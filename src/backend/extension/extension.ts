@@ -107,7 +107,7 @@ export class ExtensionBackend implements Backend {
     const { output, failure, isTruncated } = await this.#execute(name, variables, '\n')
     if (failure === null && isTruncated && name === 'preStartup') {
       throw new FlanneletteError('host-command', `Backend.${COMMAND_KEYS[name]} wrote more than 64 KiB`, {
-        remedy: 'its output is part of the lease, and useless when truncated: let it write less',
+        remedy: 'its output is part of the lease, and useless when truncated: reduce the output',
       })
     }
     if (failure === null) return output
@@ -159,7 +159,7 @@ export class ExtensionBackend implements Backend {
     const { log } = this.#tools
     const key = keyOf(what)
     if (failure === null) {
-      log.info('peer-programmed', `${key} for ${peer} has worked after ${failures} failed attempts`)
+      log.info('peer-programmed', `${key} for ${peer} succeeded after ${failures} failed attempts`)
       return
     }
     if (givenUp) this.#tools.journal?.remove(peer)

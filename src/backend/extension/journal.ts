@@ -6,12 +6,13 @@ import { appendFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { Log } from '../../base/log.ts'
+import { pluralize } from '../../base/text.ts'
 import { type Lease, nameOf } from '../../lease/lease.ts'
 import { fromWritten, toWritten, type WrittenLease } from '../../state/state-directory.ts'
 
 export const JOURNAL_FILE = 'extension-peers.jsonl'
 
-/** Superfluous lines before the file is replaced. */
+/** Number of obsolete lines at which the file is rewritten. */
 const SPARE_LINES = 1000
 const FIRST_LINE = '{"Version":1}'
 
@@ -51,7 +52,7 @@ export class ExtensionJournal {
       }
     }
     if (unreadable > 0) {
-      this.#log.warn('state-unreadable', `of ${this.#path} lines cannot be read and are ignored: ${unreadable}`)
+      this.#log.warn('state-unreadable', `ignored ${pluralize(unreadable, 'unreadable line')} of ${this.#path}`)
     }
     this.#current.clear()
     for (const [name, lease] of peers) this.#current.set(name, lineOf(lease))
@@ -86,7 +87,7 @@ export class ExtensionJournal {
     }
   }
 
-  /** Begins with a line feed: before it there may be a part of a line, of a disk that was full. */
+  /** Begins with a line feed: a full disk may have left an incomplete line. */
   #append(line: string): void {
     this.#lines += 1
     if (this.#lines === 1 || this.#lines > this.#current.size + SPARE_LINES) this.#replace()

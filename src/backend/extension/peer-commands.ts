@@ -34,11 +34,11 @@ export interface PeerEvent extends Readonly<Attempt> {
 }
 
 /** Commands that run at the same time: ten thousand peers must not start ten thousand processes. */
-const MOST_AT_ONCE = 16
+const MAX_CONCURRENT = 16
 const FIRST_RETRY_MS = 500
 const LONGEST_RETRY_MS = 60_000
 /** A peer that cannot be removed after so many attempts is most likely gone. */
-const MOST_REMOVALS = 4
+const MAX_REMOVAL_ATTEMPTS = 4
 
 interface PeerState<Peer> extends Attempt {
   wanted: Peer | null
@@ -46,7 +46,7 @@ interface PeerState<Peer> extends Attempt {
   present: Peer | null
   isDone: boolean
   /** `present` is of an earlier run, and no set of peers is known yet. */
-  isRecalled: boolean
+  isOfEarlierRun: boolean
   readonly loop: Reconciler
 }
 
@@ -67,7 +67,7 @@ export class PeerCommands<Peer> {
 
   /** Peers that an earlier run has added, by name; before the first {@link want}. */
   recall(present: ReadonlyMap<string, Peer>): void {
-    for (const [name, peer] of present) Object.assign(this.#stateOf(name), { present: peer, isRecalled: true })
+    for (const [name, peer] of present) Object.assign(this.#stateOf(name), { present: peer, isOfEarlierRun: true })
   }
 
   /** The whole set of peers from now on, by name. Returns at once; the commands run in the background. */
@@ -77,7 +77,7 @@ export class PeerCommands<Peer> {
       if (state.wanted === null || !this.#same(state.wanted, peer)) this.#change(state, peer)
     }
     for (const [name, state] of this.#states) {
-      if (!peers.has(name) && (state.wanted !== null || state.isRecalled)) this.#change(state, null)
+      if (!peers.has(name) && (state.wanted !== null || state.isOfEarlierRun)) this.#change(state, null)
     }
   }
 
@@ -107,7 +107,7 @@ export class PeerCommands<Peer> {
       await state.loop.stop()
       const { present } = state
       if (present === null) return
-      const failure = await this.#inTurn(() => this.#work.remove(present))
+      const failure = await this.#withSlot(() => this.#work.remove(present))
       if (failure !== null) failures.set(name, failure)
     }
     await Promise.all([...this.#states].map(remove))
@@ -126,7 +126,7 @@ export class PeerCommands<Peer> {
       wanted: null,
       present: null,
       isDone: false,
-      isRecalled: false,
+      isOfEarlierRun: false,
       what: 'add',
       failure: null,
       failures: 0,
@@ -140,7 +140,7 @@ export class PeerCommands<Peer> {
   #change(state: PeerState<Peer>, wanted: Peer | null): void {
     const { present } = state
     state.wanted = wanted
-    state.isRecalled = false
+    state.isOfEarlierRun = false
     state.isDone = wanted !== null && present !== null && state.isDone && this.#same(wanted, present)
     forgetFailures(state)
     void state.loop.run()
@@ -171,7 +171,7 @@ export class PeerCommands<Peer> {
     state.what = 'remove'
     const failure = await this.#command(() => this.#work.remove(present))
     if (failure === undefined) return null
-    const givenUp = failure !== null && state.failures + 1 >= MOST_REMOVALS
+    const givenUp = failure !== null && state.failures + 1 >= MAX_REMOVAL_ATTEMPTS
     const delayMs = this.#note(name, state, failure, givenUp)
     if (failure === null || givenUp) {
       state.present = null
@@ -207,11 +207,11 @@ export class PeerCommands<Peer> {
 
   /** Resolves as the work does; with `undefined` after a close that came before its turn. */
   #command(work: () => Promise<string | null>): Promise<string | null | undefined> {
-    return this.#inTurn(async () => (this.#isClosed ? undefined : await work()))
+    return this.#withSlot(async () => (this.#isClosed ? undefined : await work()))
   }
 
-  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#running >= MOST_AT_ONCE) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+  async #withSlot<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#running >= MAX_CONCURRENT) await new Promise<void>((resolve) => this.#waiting.push(resolve))
     else this.#running += 1
     try {
       return await work()

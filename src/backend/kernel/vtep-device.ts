@@ -18,9 +18,9 @@ import {
   allowIpv6,
   deviceBusy,
   formatHost,
+  ignoreRouterAdvertisements,
   isAttached,
   judgeOverlayDevice,
-  quietRouterAdvertisements,
 } from '../../host/overlay-link.ts'
 import { isNetworkAdmin, networkAdminMissing } from '../../host/process.ts'
 import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
@@ -67,7 +67,7 @@ export function deviceDifferences(link: LinkInfo, local: VtepPlan, udpChecksum: 
     compare('UDP checksum', data.udp_csum, udpChecksum)
   }
   compare('default destination', data.group ?? data.group6 ?? data.remote ?? data.remote6 ?? 'none', 'none')
-  compare('asking for unknown MACs', data.l2miss ?? false, false)
+  compare('l2miss', data.l2miss ?? false, false)
   return differences
 }
 
@@ -181,7 +181,7 @@ export async function ensureKernelDevice(
     await batch('ip', [`link delete dev ${name}`], where)
     link = null
   }
-  const plan = planDevice(await fitting(local, link, where), link, udpChecksum, kernelHasIpv6())
+  const plan = planDevice(await withFittingMtu(local, link, where), link, udpChecksum, kernelHasIpv6())
   try {
     await batch('ip', plan, where)
     if (networkFor(local.networks, 'ipv6') !== undefined) await allowIpv6(name, where)
@@ -192,7 +192,7 @@ export async function ensureKernelDevice(
     if (link === null) await batch('ip', [`link delete dev ${name}`], where).catch(() => {})
     throw explainDeviceFailure(error, local)
   }
-  await quietRouterAdvertisements(name, where)
+  await ignoreRouterAdvertisements(name, where)
   if (differences.length > 0) return { what: 'recreated', why: differences }
   if (link === null) return { what: 'created', why: [] }
   return plan.length === 0 ? { what: 'kept', why: [] } : { what: 'repaired', why: plan }
@@ -208,7 +208,7 @@ export interface DeviceWork {
  * Limits the MTU to what the lower device leaves room for: the kernel reduces it silently for a new device, and refuses to set
  * it for an existing one. The daemon has logged a warning for a config with a larger MTU.
  */
-async function fitting(local: LocalVtep, link: LinkInfo | null, where: InNamespace): Promise<LocalVtep> {
+async function withFittingMtu(local: LocalVtep, link: LinkInfo | null, where: InNamespace): Promise<LocalVtep> {
   if (link === null || link.mtu === local.mtuBytes) return local
   const lower = await readLink(local.underlayInterface, where)
   const overhead = isOverIpv6(local) ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES

@@ -8,7 +8,7 @@ import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import { NO_PATHS, type PeerPaths } from '../../status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
-import { type PlacedRoute, partialConflicts, placedRoutes, tunnelPaths } from '../routes/conflicting-routes.ts'
+import { type ParsedRoute, parsedRoutes, partialConflicts, tunnelPaths } from '../routes/conflicting-routes.ts'
 import type { KernelTables } from './kernel-tables.ts'
 import {
   type PeerCommand,
@@ -82,7 +82,7 @@ export class VtepEntries {
     this.#update()
   }
 
-  /** Called when the device was created again: the kernel removed the entries with the previous one, so none is reported. */
+  /** Called when the device was created again: the kernel removed the entries with the previous one, so adding them is not logged as a repair. */
   forget(): void {
     this.#settledRows = null
   }
@@ -135,9 +135,9 @@ export class VtepEntries {
     await program(tables, 'ip', plan.neighbors, failed)
     await program(tables, 'bridge', plan.fdb, failed)
     failAllSubnets(rows, plan.fdb, failed)
-    await this.#programAgain(await program(tables, 'ip', plan.routes, failed), failed)
+    await this.#deleteAndAdd(await program(tables, 'ip', plan.routes, failed), failed)
     this.#logRepairs(wanted, plan)
-    this.#partial = partialOf(wanted, placedRoutes(present.routes, device))
+    this.#partial = partialOf(wanted, parsedRoutes(present.routes, device))
     this.#settledRows = wanted
     for (const subnet of subnetsOf(wanted)) {
       const reason = failed.get(subnet) ?? plan.blocked.get(subnet)
@@ -147,7 +147,7 @@ export class VtepEntries {
   }
 
   /** Deletes wrong routes of this daemon that the kernel did not replace, and adds the right ones. */
-  async #programAgain(refused: readonly PeerCommand[], failed: Map<string, Condition>): Promise<void> {
+  async #deleteAndAdd(refused: readonly PeerCommand[], failed: Map<string, Condition>): Promise<void> {
     const wrong = refused.filter(({ instead }) => instead != null)
     const removals = wrong.map(({ instead }) => instead!)
     const again = wrong.map(({ subnet, command }) => ({ subnet, command: command.replace('replace', 'add') }))
@@ -201,7 +201,7 @@ export class VtepEntries {
   }
 }
 
-function partialOf(rows: readonly PeerRow[], routes: readonly PlacedRoute[]): ReadonlyMap<string, Condition> {
+function partialOf(rows: readonly PeerRow[], routes: readonly ParsedRoute[]): ReadonlyMap<string, Condition> {
   const peers = rows.flatMap(({ subnets, underlayAddress }) => {
     return subnets.map(({ subnet }) => ({ subnet, peerAddress: underlayAddress }))
   })

@@ -13,10 +13,10 @@ import { NO_PATHS, type PeerPaths } from '../../status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import type { LocalVtep } from '../node.ts'
 import {
+  type ParsedRoute,
   type PeerSubnet,
-  type PlacedRoute,
+  parsedRoutes,
   partialConflicts,
-  placedRoutes,
   tunnelPaths,
   wholeConflicts,
 } from './conflicting-routes.ts'
@@ -94,11 +94,11 @@ export class ConflictingRouteWatch {
   }
 
   /** Runs `ip` only if a suspect conflicts: its routing protocol may show that it is a route of the daemon. */
-  async #findConflicts(suspects: readonly PlacedRoute[], local: LocalVtep, peers: readonly Lease[]): Promise<void> {
+  async #findConflicts(suspects: readonly ParsedRoute[], local: LocalVtep, peers: readonly Lease[]): Promise<void> {
     const subnets = suspects.length === 0 ? [] : peers.flatMap((peer) => subnetsOf(peer, local))
     const mayConflict = partialConflicts(subnets, suspects).size + wholeConflicts(subnets, suspects).size > 0
     const shown = mayConflict ? await this.#options.table.read(local.networks.map(({ network }) => network)) : []
-    const routes = moreSpecific(placedRoutes(shown, local.deviceName), local)
+    const routes = moreSpecific(parsedRoutes(shown, local.deviceName), local)
     const partial = partialConflicts(subnets, routes)
     const whole = wholeConflicts(subnets, routes)
     const texts = subnets.map(({ subnet }) => subnet)
@@ -109,12 +109,12 @@ export class ConflictingRouteWatch {
 }
 
 /** The IPv6 list has counts of use, so that its text changes while its routes do not. */
-function textOf(suspects: readonly PlacedRoute[]): string {
+function textOf(suspects: readonly ParsedRoute[]): string {
   return suspects.map(({ info }) => `${info.dst} ${info.gateway} ${info.dev}`).join()
 }
 
 /** Listed routes that are more specific than the network's. The lists do not show which process made them. */
-function suspectsIn(lists: string, local: LocalVtep): PlacedRoute[] {
+function suspectsIn(lists: string, local: LocalVtep): ParsedRoute[] {
   return moreSpecific(listedRoutes(lists), local).map(({ prefix, device, ...via }) => {
     return { prefix, isOurs: device === local.deviceName, info: { dst: formatPrefix(prefix), dev: device, ...via } }
   })
@@ -125,7 +125,7 @@ function readProcList(family: TunnelFamily): string {
 }
 
 /** Routes to parts of the networks, except those to this node's subnets, which lead to its pods. */
-function moreSpecific<Route extends PlacedRoute | ListedRoute>(
+function moreSpecific<Route extends ParsedRoute | ListedRoute>(
   routes: readonly Route[],
   { networks }: LocalVtep,
 ): Route[] {

@@ -9,7 +9,7 @@ import { type Condition, condition } from '../../status/conditions.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../../status/peer-paths.ts'
 
 /** A route with what decides conflicts. */
-export interface PlacedRoute {
+export interface ParsedRoute {
   readonly info: RouteInfo
   readonly prefix: Prefix
   /** Has the daemon's routing protocol, or leads into its device. */
@@ -25,7 +25,7 @@ export interface PeerSubnet {
 }
 
 /** @param device the overlay device, if there is one */
-export function placedRoutes(routes: readonly RouteInfo[], device?: string): PlacedRoute[] {
+export function parsedRoutes(routes: readonly RouteInfo[], device?: string): ParsedRoute[] {
   return routes.flatMap((info) => {
     const isOurs = isOurRoute(info.protocol) || (device !== undefined && info.dev === device)
     const prefix = parseDestination(info.dst)
@@ -36,7 +36,7 @@ export function placedRoutes(routes: readonly RouteInfo[], device?: string): Pla
 /** By subnet: the condition that more specific routes take a part of its packets; it names the first one. */
 export function partialConflicts(
   subnets: readonly PeerSubnet[],
-  routes: readonly PlacedRoute[],
+  routes: readonly ParsedRoute[],
 ): Map<string, Condition> {
   const conflicts = new Map<string, { route: string; others: number }>()
   const known = new Map(subnets.map((one) => [one.subnet, one]))
@@ -64,16 +64,16 @@ export function partialConflicts(
  * By subnet: the condition that a route takes all of its packets. `routes`: all that are more specific than the network's,
  * including the daemon's; the most specific one that contains the subnet decides.
  */
-export function wholeConflicts(subnets: readonly PeerSubnet[], routes: readonly PlacedRoute[]): Map<string, Condition> {
+export function wholeConflicts(subnets: readonly PeerSubnet[], routes: readonly ParsedRoute[]): Map<string, Condition> {
   const conflicts = new Map<string, Condition>()
-  const placed = byPrefix(routes)
+  const byDestination = byPrefix(routes)
   const lengths = [...new Set(routes.map(({ prefix }) => prefix.length))].sort((a, b) => b - a)
-  for (const one of placed.size === 0 ? [] : subnets) {
+  for (const one of byDestination.size === 0 ? [] : subnets) {
     const subnet = parseDestination(one.subnet)
     if (subnet === null) continue
     const around = lengths.filter((length) => length <= subnet.length)
-    const places = around.map((length) => placed.get(formatPrefix(prefixAround(subnet.address, length))))
-    const best = places.find((route) => route !== undefined)
+    const candidates = around.map((length) => byDestination.get(formatPrefix(prefixAround(subnet.address, length))))
+    const best = candidates.find((route) => route !== undefined)
     if (best === undefined || best.isOurs || leadsTo(one, best)) continue
     conflicts.set(one.subnet, condition('route-conflict', one.subnet, { route: describeRoute(best.info) }))
   }
@@ -81,8 +81,8 @@ export function wholeConflicts(subnets: readonly PeerSubnet[], routes: readonly 
 }
 
 /** Of several routes to one destination the kernel lists the one in use, with the lowest metric, first. */
-function byPrefix(routes: readonly PlacedRoute[]): ReadonlyMap<string, PlacedRoute> {
-  const first = new Map<string, PlacedRoute>()
+function byPrefix(routes: readonly ParsedRoute[]): ReadonlyMap<string, ParsedRoute> {
+  const first = new Map<string, ParsedRoute>()
   for (const route of routes) {
     const place = formatPrefix(route.prefix)
     if (!first.has(place)) first.set(place, route)
@@ -90,7 +90,7 @@ function byPrefix(routes: readonly PlacedRoute[]): ReadonlyMap<string, PlacedRou
   return first
 }
 
-function leadsTo({ peerAddress }: PeerSubnet, { info }: PlacedRoute): boolean {
+function leadsTo({ peerAddress }: PeerSubnet, { info }: ParsedRoute): boolean {
   return info.gateway === peerAddress
 }
 

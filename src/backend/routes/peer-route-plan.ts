@@ -72,12 +72,12 @@ export interface RoutePlan {
 
 /**
  * @param present routes of the main tables, of all devices
- * @param isStray whether an unwanted route of the daemon is for this plan to delete
+ * @param mayDelete whether an unwanted route of the daemon is for this plan to delete
  */
 export function planPeerRoutes(
   wanted: readonly PeerRoute[],
   present: readonly RouteInfo[],
-  isStray: (route: RouteInfo) => boolean,
+  mayDelete: (route: RouteInfo) => boolean,
 ): RoutePlan {
   const bySubnet = new Map<string, RouteInfo[]>()
   for (const route of present) bySubnet.set(route.dst, [...(bySubnet.get(route.dst) ?? []), route])
@@ -91,7 +91,7 @@ export function planPeerRoutes(
     removals.push(...spare.map(removeRoute))
   }
   for (const routes of bySubnet.values()) {
-    removals.push(...routes.filter((route) => isOurPeerRoute(route) && isStray(route)).map(removeRoute))
+    removals.push(...routes.filter((route) => isOurPeerRoute(route) && mayDelete(route)).map(removeRoute))
   }
   return { steps, removals }
 }

@@ -12,7 +12,7 @@ import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition, messageOf } from '../../status/conditions.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../../status/peer-paths.ts'
 import { hostUnreadable } from '../host-conditions.ts'
-import { partialConflicts, placedRoutes } from './conflicting-routes.ts'
+import { parsedRoutes, partialConflicts } from './conflicting-routes.ts'
 import { type PeerRoute, planPeerRoutes, type RouteStep } from './peer-route-plan.ts'
 
 /** What backends with routes need of the host. */
@@ -95,7 +95,7 @@ export class PeerRoutes {
    */
   async remove(): Promise<boolean> {
     const { table, networks } = this.#options
-    const { removals } = planPeerRoutes([], await table.read(networks), (route) => this.#isOurs(route))
+    const { removals } = planPeerRoutes([], await table.read(networks), (route) => this.#isOutsideTunnel(route))
     const refused = await table.apply(removals)
     this.#wanted = new Map()
     this.#paths = NO_PATHS
@@ -116,7 +116,7 @@ export class PeerRoutes {
   async #pass(wanted: readonly PeerRoute[]): Promise<PeerPaths> {
     const { table, networks, log } = this.#options
     const present = await table.read(networks)
-    const { steps, removals } = planPeerRoutes(wanted, present, (route) => this.#isOurs(route))
+    const { steps, removals } = planPeerRoutes(wanted, present, (route) => this.#isOutsideTunnel(route))
     for (const { index, message } of await table.apply(removals)) {
       // The route may be gone already; otherwise the next pass removes it.
       log.debug('route-kept', `a stale route could not be removed: ${message}`, { command: removals[index] ?? '' })
@@ -133,10 +133,10 @@ export class PeerRoutes {
       failed.set(run.route.subnet, message)
       if (run.step.instead !== null) wrong.push(run.step.instead)
     }
-    // No route to a peer is better than one to its previous address.
+    // A route to the previous address of a peer must not stay, even if the new one was refused.
     await table.apply(wrong)
     const subnets = wanted.map(({ subnet, gateway }) => ({ subnet, peerAddress: gateway }))
-    const partial = partialConflicts(subnets, placedRoutes(present, this.#options.tunnel?.device))
+    const partial = partialConflicts(subnets, parsedRoutes(present, this.#options.tunnel?.device))
     return new Map(
       wanted.map((route) => {
         const path = this.#pathOf(route, steps.get(route.subnet), failed.get(route.subnet))
@@ -167,7 +167,7 @@ export class PeerRoutes {
     return { kind: 'tunnel', reason: condition('direct-route-refused', subject, { said: messageOf(reason) }) }
   }
 
-  #isOurs({ dev }: RouteInfo): boolean {
+  #isOutsideTunnel({ dev }: RouteInfo): boolean {
     return dev === undefined || dev !== this.#options.tunnel?.device
   }
 

@@ -55,7 +55,7 @@ export function coalescingFeatures(settings: OffloadSettings, kernelRelease: str
   return COALESCED.map((name) => {
     if (reason !== null) return disabledFeature(name, reason)
     if (name !== 'tun-gso-udp' || isKernelAtLeast(kernelRelease, MERGES_UDP_FROM))
-      return enabledFeature(name, 'tried at work')
+      return enabledFeature(name, 'tried at run time')
     return unsupportedFeature(name, `kernel ${kernelRelease} may lose coalesced UDP of tunnels inside pods`)
   })
 }
@@ -70,7 +70,7 @@ export function readingFeatures(settings: OffloadSettings, features: readonly Fe
 
 /** Why the device's offloads are not requested; `null` when they are. */
 function reasonAgainst({ driver, tunOffload }: OffloadSettings): string | null {
-  if (driver === 'plain') return 'one packet a call'
+  if (driver === 'plain') return 'one packet per call'
   return tunOffload ? null : 'switched off by --tun-offload off'
 }
 
@@ -82,11 +82,11 @@ export function receivesGroBatches(driver: WorkerDriver): boolean {
 /** The socket features of a driver that never sends GSO batches. */
 export function socketFeatures(driver: Exclude<WorkerDriver, 'offload'>, receivesMerged: boolean): Feature[] {
   if (driver !== 'raw') {
-    const why = driver === 'plain' ? 'one packet a call' : "Node's sockets take one datagram a call"
+    const why = driver === 'plain' ? 'one packet per call' : "Node's sockets take one datagram a call"
     return [disabledFeature('udp-gso', why), disabledFeature('udp-gro', why)]
   }
   const merged = receivesMerged
     ? enabledFeature('udp-gro', 'granted by the kernel')
     : unsupportedFeature('udp-gro', 'refused by the kernel')
-  return [disabledFeature('udp-gso', 'outer headers are our own, one packet a call'), merged]
+  return [disabledFeature('udp-gso', 'outer headers are our own, one packet per call'), merged]
 }

@@ -71,14 +71,14 @@ export function configureDevice(local: LocalVtep): Promise<void> {
 
 /** Whether the device is configured, by a check that is cheap enough to run often. */
 export async function isConfigured(local: LocalVtep): Promise<boolean> {
-  return leadsInto(local) && (await readDeviceMtu(local.deviceName)) === local.mtuBytes
+  return isRouted(local) && (await readDeviceMtu(local.deviceName)) === local.mtuBytes
 }
 
 /**
  * Whether the kernel sends the networks' packets into the device: not when it is down or has lost its IPv4 address. An IPv6
  * route remains without its address, so the address is checked too.
  */
-function leadsInto({ networks, deviceName }: LocalVtep): boolean {
+function isRouted({ networks, deviceName }: LocalVtep): boolean {
   const list = (name: string) => readFileSync(`/proc/thread-self/net/${name}`, 'latin1')
   return networks.every((one) => {
     if (one.family === 'ipv4') return hasRoute(list('route'), one.network, deviceName)
@@ -105,9 +105,13 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
   }
   if (failure.errno === errno.EBUSY) return deviceBusy(name)
   if (failure.errno === errno.EPERM) return networkAdminMissing(name)
-  return new FlanneletteError('tun-unavailable', `${name} cannot be made (${failure.step}, errno ${failure.errno})`, {
-    remedy: `remove a left-over device with "ip link delete ${name}"`,
-  })
+  return new FlanneletteError(
+    'tun-unavailable',
+    `${name} cannot be created (${failure.step}, errno ${failure.errno})`,
+    {
+      remedy: `remove a left-over device with "ip link delete ${name}"`,
+    },
+  )
 }
 
 /** @throws FlanneletteError `config-invalid`: packets that are read from a TUN have no mark */

@@ -1,5 +1,5 @@
 // The userspace dataplane as a backend: a TUN (device-supervisor.ts), UDP sockets (underlay-sockets.ts), workers between them,
-// and their counters (engine-counters.ts). What the kernel may refuse is tried before the host is changed. Device, addresses
+// and their counters (worker-counters.ts). What the kernel may refuse is tried before the host is changed. Device, addresses
 // and routes are checked whenever the host changes, as another process may have changed them.
 import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../dataplane/index.ts'
 import type { Feature, FeatureName } from '../../../dataplane/linux.ts'
@@ -23,9 +23,9 @@ import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findFeatures } from './driver-features.ts'
-import { RecentRejections, WorkerCounters } from './engine-counters.ts'
 import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { closeSockets, entropyOf, openSockets, socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
+import { RecentRejections, WorkerCounters } from './worker-counters.ts'
 
 export interface UserspaceOptions {
   readonly settings: OperatorSettings
@@ -260,7 +260,7 @@ export class UserspaceBackend implements TunnelBackend {
     if (this.#workers === null || this.#node === null) return this.#lastCounters
     return {
       ...this.#counters.counters(),
-      // Packets that the engine did not read, as those of the full receive queue.
+      // The kernel lost these before the engine could read them.
       'outbound.lost.tun-queue-full': transmitDropped(this.#node.deviceName),
       'downgrade.source-ports': this.#sockets?.missingPorts ?? 0,
     }
@@ -290,7 +290,7 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   #onWorkerDeath(error: Error, delayMs: number): void {
-    const next = delayMs === 0 ? 'the next one takes over' : `the next one takes over in ${delayMs} ms`
+    const next = delayMs === 0 ? 'restarting it' : `restarting it in ${delayMs} ms`
     this.#log.error('worker-died', `a dataplane worker died, ${next}: ${error.message}`)
   }
 

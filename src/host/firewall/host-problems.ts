@@ -56,5 +56,5 @@ export async function forwardPolicyProblem(mode: FirewallMode): Promise<string |
   const chains = exitCode === 0 ? droppingChains(stdout, mode) : []
   if (chains.length === 0) return null
   const names = chains.join(', ')
-  return `forwarded packets of pods are dropped unless these accept them themselves: ${names} (policy drop); accept the pod network there`
+  return `chains of other programs may drop forwarded packets of pods: ${names} (policy drop); accept the pod network there`
 }

@@ -17,7 +17,7 @@ import {
 import type { Family, Firewall, FirewallCommand, FirewallSettings, RuleSet, RuleSetName } from './rules.ts'
 
 /** Seconds to wait for the lock of another program that changes rules. */
-const LOCK_PATIENCE_S = 5
+const LOCK_WAIT_S = 5
 /** Exit code for a missing chain; other codes are failures (3: no such table, 4: the lock). */
 const NO_CHAIN = 1
 const RULE_SETS: readonly RuleSetName[] = ['masquerade', 'forward']
@@ -51,7 +51,7 @@ export class Iptables implements Firewall {
   readonly #chains: Chains
   #version: IptablesVersion | null = null
   /** True once chains that are not wanted were removed. */
-  #tidy = false
+  #areUnwantedRemoved = false
   readonly #printed = new Map<Chain, ChainText>()
 
   constructor(family: Family, options: IptablesOptions, where: InNamespace = {}) {
@@ -66,8 +66,8 @@ export class Iptables implements Firewall {
   async instances(): Promise<readonly number[]> {
     const found = new Set([1])
     for (const table of ['nat', 'filter']) {
-      if (!(await this.#mayHold(table))) continue
-      const { stdout } = await attempt([this.program, '-w', String(LOCK_PATIENCE_S), '-t', table, '-S'], this.#where)
+      if (!(await this.#mayList(table))) continue
+      const { stdout } = await attempt([this.program, '-w', String(LOCK_WAIT_S), '-t', table, '-S'], this.#where)
       for (const instance of instancesInListing(stdout)) found.add(instance)
     }
     return [...found]
@@ -80,19 +80,19 @@ export class Iptables implements Firewall {
 
   /** Returns the rules of all programs in POSTROUTING of table nat, as `-S` lists them. */
   async translations(): Promise<readonly string[]> {
-    return (await this.#mayHold('nat')) ? ((await this.#rulesOf('nat', 'POSTROUTING')) ?? []) : []
+    return (await this.#mayList('nat')) ? ((await this.#rulesOf('nat', 'POSTROUTING')) ?? []) : []
   }
 
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
     const randomFully = this.#options.randomFully === true && (await this.#identify())?.randomFully === true
     const texts = new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains)]))
-    const repairs = await this.#repairs(this.#tidy ? [...texts.keys()] : RULE_SETS, texts)
+    const repairs = await this.#repairs(this.#areUnwantedRemoved ? [...texts.keys()] : RULE_SETS, texts)
     if (repairs.length > 0) {
       const { argv, input } = this.#command(repairs)
       await run(argv, { ...this.#where, input })
     }
-    this.#tidy = true
-    await this.#learn(repairs)
+    this.#areUnwantedRemoved = true
+    await this.#notePrintedForms(repairs)
     return repairs.flatMap(({ faults }) => faults.map((fault) => `${this.program}: ${fault}`))
   }
 
@@ -113,7 +113,7 @@ export class Iptables implements Firewall {
     for (const name of names) {
       const chain = this.#chains[name]
       const wanted = texts.get(name) ?? null
-      if (wanted === null && !(await this.#mayHold(chain.table))) continue
+      if (wanted === null && !(await this.#mayList(chain.table))) continue
       const listed = wanted === null ? null : (this.#printed.get(chain) ?? wanted)
       const found = planRepair(chain, wanted, await this.#list(chain), listed)
       if (found.faults.length > 0) repairs.push({ ...found, chain, wanted })
@@ -121,7 +121,7 @@ export class Iptables implements Firewall {
     return repairs
   }
 
-  async #learn(repairs: readonly ChainRepair[]): Promise<void> {
+  async #notePrintedForms(repairs: readonly ChainRepair[]): Promise<void> {
     for (const { chain, wanted } of repairs) {
       const printed = wanted === null ? null : printedForm(chain, wanted, await this.#list(chain))
       if (printed !== null) this.#printed.set(chain, printed)
@@ -129,7 +129,7 @@ export class Iptables implements Firewall {
   }
 
   /** Listing a table creates it in the legacy variant (and a nat table slows down every connection). */
-  async #mayHold(table: string): Promise<boolean> {
+  async #mayList(table: string): Promise<boolean> {
     if ((await this.variant()) !== 'legacy') return true
     const names = await attempt(['cat', `/proc/net/${this.#family}_tables_names`], this.#where)
     return names.stdout.split('\n').includes(table)
@@ -137,7 +137,7 @@ export class Iptables implements Firewall {
 
   #command(repairs: readonly ChainRepair[]): Required<FirewallCommand> {
     const tables = repairs.map(({ chain, lines }) => `*${chain.table}\n${lines.join('\n')}\nCOMMIT\n`)
-    return { argv: [`${this.program}-restore`, '--noflush', `--wait=${LOCK_PATIENCE_S}`], input: tables.join('') }
+    return { argv: [`${this.program}-restore`, '--noflush', `--wait=${LOCK_WAIT_S}`], input: tables.join('') }
   }
 
   async #list({ table, hook, name }: Chain): Promise<ChainListing> {
@@ -146,7 +146,7 @@ export class Iptables implements Firewall {
 
   /** Returns the rules of a chain, `null` when there is no such chain. */
   async #rulesOf(table: string, chain: string): Promise<readonly string[] | null> {
-    const argv = [this.program, '-w', String(LOCK_PATIENCE_S), '-t', table, '-S', chain]
+    const argv = [this.program, '-w', String(LOCK_WAIT_S), '-t', table, '-S', chain]
     const result = await attempt(argv, this.#where)
     if (result.exitCode === NO_CHAIN) return null
     if (result.exitCode !== 0) throw commandFailure(argv, result, this.#where.namespace)

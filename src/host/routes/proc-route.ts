@@ -46,7 +46,7 @@ function throughGateway(address: number | bigint): { gateway?: string } {
   return address === 0 || address === 0n ? {} : { gateway: formatAddress(address) }
 }
 
-/** Returns the number in network order that a little-endian machine has printed in this form. */
+/** Parses an address that a little-endian kernel has printed with its bytes reversed. */
 function hostOrder(hex: string): number {
   return Buffer.from(hex, 'hex').readUInt32LE()
 }

@@ -68,7 +68,7 @@ export function describeRoute({ dst, gateway, dev, protocol, metric, type }: Rou
 }
 
 /**
- * Returns the route that has the entry of our route to `destination` into `device`, is not ours and leads elsewhere.
+ * Returns a route of another program to `destination`, with the default metric, that does not lead into `device`.
  */
 export function findConflicting(routes: readonly RouteInfo[], destination: string, device: string): RouteInfo | null {
   const isConflicting = (route: RouteInfo) =>

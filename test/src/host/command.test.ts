@@ -1,4 +1,4 @@
-// Programs that cannot be started, and why a host cannot be read, by the errors of the attempt.
+// Programs of the host: input, exit codes, and how their failures are reported and classified.
 import { writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { describe, expect, test } from 'vitest'
@@ -19,19 +19,19 @@ test('a program that is missing is named', async () => {
   })
 })
 
-test('one that may not be run is not missing', async () => {
+test('a program that is not executable is not reported as missing', async () => {
   writeFileSync(`${temporaryPath()}/ip`, '#!/bin/sh\n', { mode: 0o600 })
   expect(await failureOf(run(['ip', 'route']))).toMatchObject({ failure: 'not-permitted', program: null })
 })
 
-test('files that run out are told by their code, of this process and of a program', () => {
+test('EMFILE is recognised, also as the cause of another error', () => {
   const error = Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' })
   expect(hostFailureOf(error)).toEqual({ failure: 'files-exhausted', program: null, said: error.message })
   const behind = new FlanneletteError('host-command', '`ip route` could not run', { cause: error })
   expect(hostFailureOf(behind)).toMatchObject({ failure: 'files-exhausted', said: '`ip route` could not run' })
 })
 
-test('all else is quoted', async () => {
+test('any other error is reported with its message', async () => {
   const missing = await failureOf(readFile('/proc/self/no-such-file'))
   expect(missing).toMatchObject({ failure: 'other', said: expect.stringContaining('ENOENT') })
   expect(hostFailureOf('no words')).toEqual({ failure: 'other', program: null, said: 'no words' })
@@ -67,23 +67,23 @@ describe('a program', () => {
     expect(error.message).toMatch(/failed: no such thing$/)
   })
 
-  test('that lacks the right says how to get it', async () => {
+  test('that lacks a permission has CAP_NET_ADMIN as its remedy', async () => {
     const error = await errorOf(['sh', '-c', 'echo "RTNETLINK answers: Operation not permitted" >&2; exit 2'])
     expect(error.code).toBe('not-permitted')
     expect(error.remedy).toContain('CAP_NET_ADMIN')
   })
 
-  test('that is missing is named with the package that brings it', async () => {
+  test('that is missing is named with its package', async () => {
     const saying = 'echo "exec of \\"iperf3\\" failed: No such file or directory" >&2; exit 255'
     expect((await errorOf(['sh', '-c', saying])).oneLine).toMatch(/`iperf3` is missing; .*apt-get install iperf3/)
     expect((await errorOf(['no-such-program-here'])).message).toBe('the program `no-such-program-here` is missing')
   })
 
-  test('gets its input, and its exit code is handed on', async () => {
+  test('gets its input, and its exit code is returned', async () => {
     expect(await attempt(['sh', '-c', 'cat; exit 7'], { input: 'word' })).toMatchObject({ exitCode: 7, stdout: 'word' })
   })
 
-  test('that reads no input does not disturb', async () => {
+  test('that reads no input succeeds', async () => {
     expect((await attempt(['true'], { input: 'x'.repeat(1 << 20) })).exitCode).toBe(0)
   })
 
@@ -91,17 +91,17 @@ describe('a program', () => {
     expect((await attempt(['sh', '-c', 'kill -TERM $$'])).exitCode).toBe(143)
   })
 
-  test('that does not end is ended and reported', async () => {
+  test('that does not end is killed and reported', async () => {
     await expect(attempt(['tail', '-f', '/dev/null'], { timeoutMs: 50 })).rejects.toThrow('time limit')
   })
 })
 
-test('a namespace goes in front of the program, none leaves it alone', () => {
+test('`ip netns exec` is used only with a namespace', () => {
   expect(inNamespace('flx-a', ['ping', '::1'])).toEqual(['ip', 'netns', 'exec', 'flx-a', 'ping', '::1'])
   expect(inNamespace(undefined, ['ping', '::1'])).toEqual(['ping', '::1'])
 })
 
-test('the first line is the one that says something', () => {
+test('the first line of an error is the first with a message', () => {
   expect(firstLine('\nCommand failed -:1\nError: argument "x" is wrong\n')).toBe('argument "x" is wrong')
   expect(firstLine('')).toBe('')
 })

@@ -1,4 +1,4 @@
-// What ping prints, read back; and series whose last answers ping did not wait for, by a ping that follows a script.
+// Parses the output of ping, and repeats requests whose answers ping did not wait for, with a scripted ping.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
@@ -6,7 +6,7 @@ import { type EchoOptions, echo, parseEcho } from '../../../src/host/echo.ts'
 import { linesOf } from '../../support/host/own-namespace.ts'
 import { temporaryPath } from '../../support/host/this-process.ts'
 
-describe("ping's words", () => {
+describe('the output of ping', () => {
   const counts = '3 packets transmitted, 0 received, +3 errors, 100% packet loss, time 2ms'
 
   test('has the counts and the average round trip; duplicates are not counted', () => {
@@ -54,7 +54,7 @@ function series(sent: number, answered: readonly number[], more: readonly string
   ].join('\n')
 }
 
-/** A ping that prints one of these after the other; what it was asked so far, a line each. */
+/** A ping that prints one of these after the other; the returned function lists the arguments of each call. */
 function scriptedPing(outputs: readonly string[]): () => string[] {
   const directory = temporaryPath(process.env.PATH!)
   const asked = join(directory, 'asked')
@@ -82,24 +82,24 @@ describe('an answer that ping did not wait for', () => {
     expect(asked).toEqual([`-n -c 4 ${words}`, `-n -c 1 ${words}`])
   })
 
-  test('may be late again: as many are asked for as were not heard of', async () => {
+  test('may be late again: all unanswered requests are repeated', async () => {
     const { asked, ...found } = await ask([series(4, [1]), series(3, [1, 2]), one])
     expect(found).toMatchObject({ sent: 4, received: 4 })
     expect(asked.map((words) => words.slice(0, 7))).toEqual(['-n -c 4', '-n -c 3', '-n -c 1'])
   })
 
-  test('is lost when silence follows to the end', async () => {
+  test('is lost when the repeated request has no answer', async () => {
     const { asked, ...found } = await ask([series(4, [1, 2, 3]), none])
     expect(found).toMatchObject({ sent: 4, received: 3, averageMs: 2 })
     expect(asked).toHaveLength(2)
   })
 
-  test('that is a refusal the second time is one', async () => {
+  test('is reported as refused when the repeated request is refused', async () => {
     const { refusal, received } = await ask([series(4, [1, 2, 3]), 'ping: connect: Network is unreachable'])
     expect({ refusal, received }).toEqual({ refusal: 'Network is unreachable', received: 3 })
   })
 
-  test('is asked for behind a redirect, which is no answer', async () => {
+  test('is requested again after a redirect', async () => {
     const redirect = 'From 192.0.2.9: icmp_seq=4 Redirect Host(New nexthop: 192.0.2.8)'
     const { asked } = await ask([series(4, [1, 2, 3], [redirect]), one])
     expect(asked).toHaveLength(2)
@@ -114,11 +114,11 @@ describe('an answer that ping did not wait for', () => {
     ['nothing was answered, and ping has waited', series(4, []), 0, {}],
     ['ping waits as long between requests', series(4, [1, 2, 3]), 3, { intervalMs: 1000 }],
     ['one answer is enough', series(4, [1]), 1, { anyAnswer: true }],
-  ])('is none where %s', async (_, output, received, options) => {
+  ])('is not requested again when %s', async (_, output, received, options) => {
     expect(await ask([output], options)).toMatchObject({ sent: 4, received, asked: [expect.any(String)] })
   })
 
-  test('is none where ping waited long enough, although later ones are asked for', async () => {
+  test('is requested again only if ping waited less than the time limit', async () => {
     const { asked, received } = await ask([series(9, [1]), series(4, [])], { count: 9 })
     expect([asked[1]?.slice(0, 7), received]).toEqual(['-n -c 4', 1])
   })

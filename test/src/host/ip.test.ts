@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { explainFailures } from '../../../src/host/ip.ts'
 
 describe('a batch', () => {
-  test('pairs each failed command with what was said of it', () => {
+  test('pairs each failed command with its message', () => {
     const stderr =
       'RTNETLINK answers: No buffer space available\nCommand failed -:2\nCannot find device "x"\nCommand failed -:5\n'
     expect(explainFailures(stderr)).toEqual([
@@ -12,11 +12,11 @@ describe('a batch', () => {
     ])
   })
 
-  test('tells a failure that came without words', () => {
+  test('reports a failure without a message', () => {
     expect(explainFailures('Command failed -:1\n')).toEqual([{ index: 0, message: 'failed' }])
   })
 
-  test('takes no warning for a failure', () => {
+  test('ignores warnings', () => {
     expect(explainFailures('Warning: something is deprecated\n')).toEqual([])
   })
 })

@@ -159,13 +159,13 @@ test.each([
   ['a link', '2: eth0: <BROADCAST,MULTICAST,UP,LOWER_UP> mtu 1500 qdisc noqueue state UP group default', false],
   ['an address', 'Deleted 2: eth0    inet 192.0.2.1/24 scope global eth0', false],
   ['half a line', 'th0: <BROADCAST,MULTICAST,UP> mtu 1500', false],
-])('%s is told apart', (_, line, expected) => {
+])('routes are distinguished from other lines: %s', (_, line, expected) => {
   expect(isRoute(line)).toBe(expected)
 })
 
 test.each([
   ['a neighbour of pods', '10.244.1.2 dev cni0 lladdr 0a:58:0a:f4:01:02 REACHABLE', true],
-  ['one that is looked for', '10.244.1.9 dev cni0  INCOMPLETE', true],
+  ['one that is being resolved', '10.244.1.9 dev cni0  INCOMPLETE', true],
   ['one that is gone', 'Deleted 10.244.1.9 dev cni0  FAILED', true],
   ['a neighbour of ours', '10.244.2.0 dev flannel.1 lladdr 02:00:00:00:00:02 PERMANENT proto 142', false],
   ['an FDB entry of ours', 'Deleted 192.0.2.2 dev flannel.1 lladdr 02:00:00:00:00:02 NOARP PERMANENT', false],

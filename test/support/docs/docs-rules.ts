@@ -11,7 +11,7 @@ const WHERE_IN_WORDS = {
 } as const
 
 /** Files that count packets; losses of the kernel before the engine are counted in src/backend/userspace. */
-const COUNTS_PACKETS = /^dataplane\/|^src\/backend\/userspace\/(userspace|engine-counters)\.ts$/
+const COUNTS_PACKETS = /^dataplane\/|^src\/backend\/userspace\/(userspace|worker-counters)\.ts$/
 
 const DROP_SECTION = { begin: '<!-- drop reasons: begin -->', end: '<!-- drop reasons: end -->' } as const
 

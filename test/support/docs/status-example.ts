@@ -67,7 +67,7 @@ const UNREACHABLE = condition('store-unreachable', 'file:/store', { said: 'store
 export const TROUBLED: DaemonStatus = {
   ...HEALTHY,
   state: 'degraded',
-  features: { 'udp-gso': { on: false, why: 'refused by the kernel at work' } },
+  features: { 'udp-gso': { on: false, why: 'refused by the kernel at run time' } },
   store: { name: 'file:/store', reachable: false, why: UNREACHABLE.data.said },
   peers: [...HEALTHY.peers, SILENT_PEER],
   leftOut: [

@@ -56,7 +56,7 @@ test('a command that does not end is killed at its time limit, with the processe
   const { output, failure } = await runConfigured({ text, shell: true }, { ...RUN, limitMs })
   expect({ output, failure }).toEqual({
     output: expect.stringMatching(/^\d+$/),
-    failure: 'no end within 3 s, killed',
+    failure: 'did not end within 3 s, killed',
   })
   expect(performance.now() - start).toBeLessThan(3 * limitMs)
   await expect.poll(() => hasEnded(Number(output))).toBe(true)

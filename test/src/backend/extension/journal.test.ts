@@ -52,7 +52,7 @@ test('an incomplete line, as of a full disk, does not affect the lines around it
   const again = run(directory)
   expect([...again.peers.keys()]).toEqual(['10.5.2.0/24', '10.5.4.0/24'])
   expect(again.log.of('state-unreadable').map(({ message }) => message)).toEqual([
-    `of ${path} lines cannot be read and are ignored: 1`,
+    `ignored 1 unreadable line of ${path}`,
   ])
   expect(run(directory).log.lines).toEqual([])
 })

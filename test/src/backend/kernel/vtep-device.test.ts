@@ -105,7 +105,7 @@ describe('the VXLAN device', () => {
     ['marks on', { gbp: true }, 'group policy true, wanted false'],
     ['a multicast group', { group: '239.1.1.1' }, 'default destination 239.1.1.1, wanted none'],
     ['a default peer', { remote: '192.0.2.7' }, 'default destination 192.0.2.7, wanted none'],
-    ['questions for MACs', { l2miss: true }, 'asking for unknown MACs true, wanted false'],
+    ['l2miss on', { l2miss: true }, 'l2miss true, wanted false'],
     ['no outer checksum', { udp_csum: false }, 'UDP checksum false, wanted true'],
   ])('with %s does not fit', (_, data, difference) => {
     expect(deviceDifferences(link(data), LOCAL, true)).toEqual([difference])
@@ -115,7 +115,7 @@ describe('the VXLAN device', () => {
     [{ info_kind: 'bridge', info_data: { forward_delay: 1500 } }, 'kind bridge, wanted vxlan'],
     [{ info_kind: 'tun', info_data: { type: 'tun' } }, 'kind tun, wanted vxlan'],
     [{}, 'kind none, wanted vxlan'],
-  ])('of another kind, as %j, is told to be that, and not what it lacks of a VXLAN device', (linkinfo, difference) => {
+  ])('of another kind, as %j, differs in its kind only', (linkinfo, difference) => {
     expect(deviceDifferences({ ...link({}), linkinfo }, LOCAL, true)).toEqual([difference])
   })
 

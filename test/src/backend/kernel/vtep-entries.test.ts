@@ -11,7 +11,7 @@ import { RecordingLog } from '../../../support/host/recording-log.ts'
 
 const LOCAL = localVtep()
 
-function made() {
+function vtepEntries() {
   const tables = new RecordingTables()
   const entries = new VtepEntries({ log: new RecordingLog(), tables, device: 'flannel.1' })
   /** What each pass has resolved with: `true`, or the delay until a retry. */
@@ -27,7 +27,7 @@ function made() {
 
 describe('entries of peers', () => {
   test('are added to the neighbours, then the FDB, then the routes', async () => {
-    const { tables, replace, pending } = made()
+    const { tables, replace, pending } = vtepEntries()
     await replace(HOST2, HOST3)
     const objects = tables.commands.map((command) => command.split(' ', 2).join(' '))
     expect(objects).toEqual(['ip neigh', 'ip neigh', 'bridge fdb', 'bridge fdb', 'ip route', 'ip route'])
@@ -35,7 +35,7 @@ describe('entries of peers', () => {
   })
 
   test('of other peers are added when one peer fails, which gets no route', async () => {
-    const { tables, passes, replace, pending } = made()
+    const { tables, passes, replace, pending } = vtepEntries()
     tables.refuses = (command) => command.includes('neigh replace 10.244.2.0')
     await replace(HOST2, HOST3)
     const routes = tables.take('ip route')
@@ -45,7 +45,7 @@ describe('entries of peers', () => {
   })
 
   test('of a failed peer are tried again with back-off until the kernel accepts them', async () => {
-    const { tables, passes, pass, replace, pending } = made()
+    const { tables, passes, pass, replace, pending } = vtepEntries()
     let left = 3
     tables.refuses = (command) => command.startsWith('neigh replace 10.244.2.0') && left-- > 0
     await replace(HOST2)
@@ -59,7 +59,7 @@ describe('entries of peers', () => {
   })
 
   test('of a peer that has left are not pending', async () => {
-    const { tables, replace, pending } = made()
+    const { tables, replace, pending } = vtepEntries()
     tables.refuses = () => true
     await replace(HOST2)
     expect(pending()).toHaveLength(1)
@@ -69,7 +69,7 @@ describe('entries of peers', () => {
   })
 
   test('of a peer that leaves during a pass are not pending', async () => {
-    const { tables, passes, entries, replace, pending } = made()
+    const { tables, passes, entries, replace, pending } = vtepEntries()
     tables.refuses = () => true
     const first = replace(HOST2)
     entries.want([])
@@ -78,7 +78,7 @@ describe('entries of peers', () => {
   })
 
   test('are pending while the tables cannot be read', async () => {
-    const { tables, pass, replace, pending } = made()
+    const { tables, pass, replace, pending } = vtepEntries()
     tables.readable = false
     await replace(HOST2, HOST3)
     expect(pending()).toHaveLength(2)
@@ -88,7 +88,7 @@ describe('entries of peers', () => {
   })
 
   test('that were added are believed to be there while the tables cannot be read, which is tried again with back-off', async () => {
-    const { tables, passes, pass, entries, replace, pending } = made()
+    const { tables, passes, pass, entries, replace, pending } = vtepEntries()
     await replace(HOST2, HOST3)
     tables.readable = false
     await pass()
@@ -106,7 +106,7 @@ describe('entries of peers', () => {
   })
 
   test('replace a wrong route of the daemon in the same pass, where the kernel does not replace it', async () => {
-    const { tables, replace, pending } = made()
+    const { tables, replace, pending } = vtepEntries()
     tables.routes = [{ dst: '10.244.2.0/24', dev: 'eth0', protocol: '142' }]
     tables.refuses = (command) => command.startsWith('route replace')
     await replace(HOST2)
@@ -121,7 +121,7 @@ describe('entries of peers', () => {
 })
 
 test('of cloned machines, which have one MAC, one is programmed and the other is pending', async () => {
-  const { tables, replace, pending } = made()
+  const { tables, replace, pending } = vtepEntries()
   await replace(HOST2, peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:02'))
   expect(tables.take('bridge')).toEqual([
     'bridge fdb replace 02:00:00:00:00:02 dev flannel.1 dst 192.0.2.2 self permanent',
@@ -129,8 +129,8 @@ test('of cloned machines, which have one MAC, one is programmed and the other is
   expect(pending()).toEqual(['10.244.4.0/24'])
 })
 
-test('a hundred thousand peers that all fail are tried again with the delay of one', async () => {
-  const { tables, pass, passes, entries, pending } = made()
+test('200,000 peers that all fail are tried again with the delay of one', async () => {
+  const { tables, pass, passes, entries, pending } = vtepEntries()
   tables.readable = false
   const [row] = desiredRows([HOST2], LOCAL)
   const subnetOf = (index: number) => ({ subnet: `subnet ${index}`, gateway: `gateway ${index}` })

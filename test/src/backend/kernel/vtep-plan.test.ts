@@ -255,13 +255,13 @@ describe('of leases that need the same entry', () => {
   })
 
   test('with a first address that overlapping subnets share, the first has rows, also for IPv6', () => {
-    const wide = peerLease('10.244.8.0/22', '192.0.2.8', '02:00:00:00:00:08', 'fd00:10:244:8::/64')
-    const narrow = peerLease('10.244.8.0/24', '192.0.2.9', '02:00:00:00:00:09')
-    const half = peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:04', 'fd00:10:244:8::/80')
+    const larger = peerLease('10.244.8.0/22', '192.0.2.8', '02:00:00:00:00:08', 'fd00:10:244:8::/64')
+    const smaller = peerLease('10.244.8.0/24', '192.0.2.9', '02:00:00:00:00:09')
+    const inIpv6 = peerLease('10.244.4.0/24', '192.0.2.4', '02:00:00:00:00:04', 'fd00:10:244:8::/80')
     const overlap = (subnet: string, gateway: string, holder: string) => {
       return condition('gateway-duplicate', subnet, { gateway, holder })
     }
-    expect(judged(wide, narrow, half)).toEqual({
+    expect(judged(larger, smaller, inIpv6)).toEqual({
       programmed: ['10.244.8.0/22', 'fd00:10:244:8::/64', '10.244.4.0/24'],
       refused: {
         '10.244.8.0/24': overlap('10.244.8.0/24', '10.244.8.0', '10.244.8.0/22'),
@@ -277,10 +277,10 @@ describe('of leases that need the same entry', () => {
         length: fc.integer({ min: 22, max: 26 }),
         host: fc.integer({ min: 2, max: 4 }),
         mac: fc.integer({ min: 2, max: 4 }),
-        half: fc.constantFrom(null, 64, 80),
+        ipv6Length: fc.constantFrom(null, 64, 80),
       })
-      .map(({ third, length, host, mac, half }) => {
-        const ipv6 = half === null ? undefined : `fd00:10:244:8::/${half}`
+      .map(({ third, length, host, mac, ipv6Length }) => {
+        const ipv6 = ipv6Length === null ? undefined : `fd00:10:244:8::/${ipv6Length}`
         return peerLease(`10.244.${third}.0/${length}`, `192.0.2.${host}`, `02:00:00:00:00:0${mac}`, ipv6)
       })
     fc.assert(

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import {
   type PeerSubnet,
+  parsedRoutes,
   partialConflicts,
-  placedRoutes,
   tunnelPaths,
   wholeConflicts,
 } from '../../../../src/backend/routes/conflicting-routes.ts'
@@ -17,7 +17,7 @@ const SUBNETS: readonly PeerSubnet[] = [
   { subnet: 'fd00:2::/64', peerAddress: '2001:db8::2' },
 ]
 const route = (dst: string, more: Partial<RouteInfo> = {}): RouteInfo => ({ dst, dev: 'eth0', ...more })
-const found = (...routes: RouteInfo[]) => placedRoutes(routes, 'flannel.1')
+const found = (...routes: RouteInfo[]) => parsedRoutes(routes, 'flannel.1')
 const parts = (...routes: RouteInfo[]) => [...partialConflicts(SUBNETS, found(...routes)).keys()]
 const wholes = (...routes: RouteInfo[]) => [...wholeConflicts(SUBNETS, found(...routes)).keys()]
 
@@ -35,9 +35,9 @@ test.each<[string, RouteInfo, string[]]>([
   ['by one to a single pod', route('10.244.3.7'), ['10.244.3.0/24']],
   ['by one that leads nowhere', { dst: '10.244.2.128/25', type: 'blackhole' }, ['10.244.2.0/24']],
   ['of an IPv6 subnet', route('fd00:2::8000:0:0:0/65'), ['fd00:2::/64']],
-  ['by none to the subnet itself', route('10.244.2.0/24'), []],
-  ['by none to more than it', route('10.244.2.0/23'), []],
-  ['by none to somewhere else', route('10.244.9.0/25'), []],
+  ['not by one to the subnet itself', route('10.244.2.0/24'), []],
+  ['not by a less specific one', route('10.244.2.0/23'), []],
+  ['not by one to another subnet', route('10.244.9.0/25'), []],
   ['not by one to the peer', route('10.244.2.128/25', { gateway: '192.0.2.2' }), []],
   ['by one to another peer', route('10.244.2.128/25', { gateway: '192.0.2.3' }), ['10.244.2.0/24']],
 ])('a part is taken %s', (_, one, subnets) => {

@@ -35,7 +35,7 @@ describe('super-packets from the device that are not requested', () => {
 
   test('name the setting', () => {
     expect(whyOff('offload', false)).toBe('switched off by --tun-offload off')
-    expect(whyOff('plain', true)).toBe('one packet a call')
+    expect(whyOff('plain', true)).toBe('one packet per call')
   })
 
   test('do not change what the kernel grants or refuses', () => {

@@ -11,7 +11,7 @@ test('a receive buffer of the default size is a warning, with the sysctl that li
 test.each([
   ['large enough', 4 * 1024 * 1024],
   ['larger', 64 * 1024 * 1024],
-  ['of a driver that does not tell', 0],
-])('one that is %s is not', (_, bytes) => {
+  ['of unknown size', 0],
+])('a buffer that is %s causes no warning', (_, bytes) => {
   expect(smallBufferAdvice(bytes)).toBeNull()
 })

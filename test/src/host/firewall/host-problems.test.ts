@@ -1,4 +1,4 @@
-// What keeps rules without effect: whether iptables sees bridged packets, and chains of other programs that drop.
+// What makes rules ineffective: whether iptables sees bridged packets, and chains of other programs that drop.
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { bridgeNetfilterProblem, droppingChains } from '../../../../src/host/firewall/host-problems.ts'

@@ -71,10 +71,10 @@ test('one step repairs any listing, a second finds nothing, and rules of other p
   )
 })
 
-test('removal takes what carries our name, and a second one finds nothing', () => {
+test('a removal deletes the rules with our name, and a second one finds nothing', () => {
   fc.assert(
     fc.property(anyListing, (present) => {
-      // Without a wish for rules, those without a comment cannot be told from those of other programs.
+      // Without wanted rules, rules without a comment look like those of other programs.
       const named = { ...present, hook: present.hook.filter((line) => !OLDEST.includes(line)) }
       const after = restored(named, planRepair(CHAIN, null, named).lines)
       expect(after).toEqual({ hook: rulesOfOtherPrograms(named), chain: null })
@@ -83,7 +83,7 @@ test('removal takes what carries our name, and a second one finds nothing', () =
   )
 })
 
-test('a form that only the program prints is right once it was seen, and wrong again when it changes', () => {
+test('a rule that iptables prints differently is accepted in that form, until it changes', () => {
   const other = (line: string) => line.replace('0x4000/0x4000', '0x4000/0x00004000')
   const before = { hook: OTHER_PROGRAMS, chain: null }
   const written = restored(before, planRepair(CHAIN, WANTED, before).lines)
@@ -128,7 +128,7 @@ describe('several daemons on one host', () => {
     expect(lines).toEqual([`:${chain.name} - [0:0]`, text.jump.replace('-A', '-D'), `-X ${chain.name}`])
   })
 
-  test('are told by the names of their chains; the first one has flannel’s', () => {
+  test('are recognised by the names of their chains; the first one has flannel’s', () => {
     const chains = [CHAIN, SECOND.forward, chainsOf(12).masquerade].map(({ name }) => `-N ${name}`)
     const listing = ['-P FORWARD ACCEPT', ...chains, '-N FLANNEL-FWD-MINE', '-A FORWARD -j FLANNEL-FWD-7']
     expect(instancesInListing(listing.join('\n'))).toEqual([1, 2, 12])

@@ -1,4 +1,4 @@
-// What iptables says of itself, and what is said when it is not there.
+// The firewall programs: the version of iptables, the error for a missing program, the input of nft.
 import { expect, test } from 'vitest'
 import { Iptables, parseIptablesVersion } from '../../../../src/host/firewall/iptables.ts'
 import { Nftables, replaceTable } from '../../../../src/host/firewall/nftables.ts'

@@ -58,6 +58,6 @@ test.each<RouteInfo>([
   { dst: 'fd00:10:244:1::/64', dev: 'cni0', protocol: 'kernel' },
   { dst: 'fe80::/64', dev: 'eth0', protocol: 'kernel' },
   { dst: 'default', gateway: 'fe80::9', dev: 'eth0', protocol: 'ra' },
-])('and not with these: %j', (route) => {
+])('an IPv6 network does not conflict with %j', (route) => {
   expect(overlap('fd00:10:244::/48', route)).toBeNull()
 })

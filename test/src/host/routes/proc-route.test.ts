@@ -1,4 +1,4 @@
-// The kernel's list of routes, as it stands on a host of ours.
+// The kernel's lists of routes and IPv6 addresses in /proc/net.
 import { describe, expect, test } from 'vitest'
 import { parseIpv6, parseIpv6Prefix, parsePrefix } from '../../../../dataplane/index.ts'
 import { hasIpv6Address, hasRoute, listedRoutes } from '../../../../src/host/routes/proc-route.ts'

@@ -1,4 +1,4 @@
-// Whose a route in the place of ours is, and what may be done about it.
+// Routes in the syntax of `ip`: owners, conflicts and commands.
 import { describe, expect, test } from 'vitest'
 import type { RouteInfo } from '../../../../src/host/ip.ts'
 import {
@@ -13,7 +13,7 @@ import {
 const NETWORK = '10.244.0.0/16'
 const STATIC: RouteInfo = { dst: NETWORK, gateway: '192.0.2.9', dev: 'eth0', protocol: 'static' }
 
-test('a place is the usual one without a metric for IPv4, and with that of `ip` for IPv6', () => {
+test('the default metric is 0 for IPv4 and 1024 for IPv6', () => {
   const metrics = (dst: string) => [undefined, 50, 1024].map((metric) => ({ dst, ...(metric && { metric }) }))
   expect(metrics(NETWORK).map(hasDefaultMetric)).toEqual([true, false, false])
   expect(metrics('fd00::/48').map(hasDefaultMetric)).toEqual([false, false, true])
@@ -33,7 +33,7 @@ test.each([
   expect(isUntagged({ dst: NETWORK, ...(protocol === undefined ? {} : { protocol }) })).toBe(untagged)
 })
 
-describe('in the place of our route', () => {
+describe('of routes to the network', () => {
   const found = (...routes: RouteInfo[]) => findConflicting(routes, NETWORK, 'flannel.1')
 
   test('one of another process is found', () => {
@@ -56,7 +56,7 @@ test('a route is described as `ip route` shows it', () => {
   )
 })
 
-test('a deletion names all that makes a route of ours what it is', () => {
+test('a deletion names gateway, device and protocol', () => {
   expect(deleteRoute(STATIC)).toBe('route delete 10.244.0.0/16 via 192.0.2.9 dev eth0 proto 142')
   expect(deleteRoute({ dst: NETWORK })).toBe('route delete 10.244.0.0/16 proto 142')
 })

@@ -60,7 +60,7 @@ export class WorkerCounters {
     this.#workers = null
   }
 
-  /** The engine tries again the features that it has disabled at work. */
+  /** The engine tries again the features that it has disabled at run time. */
   tryAgain(): void {
     this.#features = this.#initial
     this.#tried = this.#sums()
@@ -70,7 +70,7 @@ export class WorkerCounters {
   counters(): Counts {
     const { 'socket.overflowed': overflowed = 0, ...counters } = this.#sums()
     const downgrades = this.features().map(({ name, downgrade }) => [DOWNGRADE + name, downgrade ? 1 : 0])
-    // The kernel lost these before they were read: no part of "read", so no drops.
+    // The kernel lost these before they were read: they are counted neither as read nor as dropped.
     return { ...counters, ...Object.fromEntries(downgrades), 'inbound.lost.rx-queue-full': overflowed }
   }
 
@@ -80,7 +80,7 @@ export class WorkerCounters {
     this.#features = this.#features.map((feature) => {
       const name = DOWNGRADE + feature.name
       if (!feature.on || (counts[name] ?? 0) <= (this.#tried[name] ?? 0)) return feature
-      const disabled: Feature = { ...feature, on: false, why: 'refused by the kernel at work', downgrade: true }
+      const disabled: Feature = { ...feature, on: false, why: 'refused by the kernel at run time', downgrade: true }
       this.#logDowngrade(disabled)
       return disabled
     })
@@ -144,6 +144,6 @@ export class RecentRejections {
   /** The sentence is always the same: the log counts repetitions, and a flood fills no disk. */
   #writeLog({ outerSource, innerSource, reason }: RejectedSource): void {
     const fields = { outerSource: formatAddress(outerSource), innerSource: formatAddress(innerSource), reason }
-    this.#log.warn('packets-refused', 'the source check refused packets; status.json lists whose', fields)
+    this.#log.warn('packets-refused', 'the source check refused packets; status.json lists their sources', fields)
   }
 }

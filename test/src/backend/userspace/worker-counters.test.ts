@@ -6,7 +6,7 @@ import {
   type CountingWorkers,
   RecentRejections,
   WorkerCounters,
-} from '../../../../src/backend/userspace/engine-counters.ts'
+} from '../../../../src/backend/userspace/worker-counters.ts'
 import { ip, ip6 } from '../../../support/engine/packets.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 
@@ -124,7 +124,7 @@ describe('a feature', () => {
     const { counters, refusals, logged, gso } = started()
     refusals['downgrade.udp-gso'] = 1
     expect(gso()).toEqual({ on: false, downgrades: 1 })
-    expect(counters.features()[0]?.why).toBe('refused by the kernel at work')
+    expect(counters.features()[0]?.why).toBe('refused by the kernel at run time')
     expect(logged()).toEqual(['tun-uso', 'udp-gso'])
     counters.tryAgain()
     expect(gso()).toEqual({ on: true, downgrades: 0 })

@@ -88,8 +88,3 @@ export function networkFor<Family extends TunnelFamily>(
 ): Extract<LocalNetwork, { family: Family }> | undefined {
   return networks.find((one): one is Extract<LocalNetwork, { family: Family }> => one.family === family)
 }
-
-/** Whether the underlay address or interface differs. */
-export function hasMoved(before: LocalVtep, vtep: LocalVtep): boolean {
-  return vtep.underlayAddress !== before.underlayAddress || vtep.underlayInterface !== before.underlayInterface
-}

@@ -18,7 +18,7 @@ import { type Condition, condition } from '../../status/conditions.ts'
 import { pendingPaths } from '../../status/peer-paths.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
-import { hasMoved, type LocalVtep, type VtepPlan } from '../node.ts'
+import type { LocalVtep, VtepPlan } from '../node.ts'
 import { emptyReport } from '../report.ts'
 import { deviceCounters, kernelTables } from './kernel-tables.ts'
 import { ensureKernelDevice, probeKernelDevice } from './vtep-device.ts'
@@ -120,8 +120,9 @@ export class KernelVtep implements TunnelBackend {
     const running = this.#running
     if (running === null) throw new Error('the backend is not started')
     await this.#queue.run(async () => {
-      const isMoved = hasMoved(running.node, node)
-      if (!isMoved && node.mtuBytes === running.node.mtuBytes) return
+      const { underlayAddress, underlayInterface, mtuBytes } = running.node
+      const isMoved = node.underlayAddress !== underlayAddress || node.underlayInterface !== underlayInterface
+      if (!isMoved && node.mtuBytes === mtuBytes) return
       if (isMoved) await this.#changeUnderlay(node)
       await this.#ensureDevice(node)
       running.node = node

@@ -17,7 +17,7 @@ import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { underlayGone } from '../host-conditions.ts'
-import { hasMoved, type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
+import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
 import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
@@ -153,7 +153,10 @@ export class UserspaceBackend implements TunnelBackend {
   async #updateNow(node: LocalVtep): Promise<void> {
     const before = this.#node
     if (before === null) throw new Error('the backend is not started')
-    if (hasMoved(before, node) || this.#stoppedEngine !== null) await this.#move({ ...node, mtuBytes: before.mtuBytes })
+    const moved = { ...node, mtuBytes: before.mtuBytes }
+    // Sockets are bound to the address, not to the interface, and cannot be opened a second time.
+    if (node.underlayAddress !== before.underlayAddress || this.#stoppedEngine !== null) await this.#move(moved)
+    else this.#node = moved
     if (node.mtuBytes !== before.mtuBytes) await this.#changeMtu(node, before.mtuBytes)
   }
 

@@ -76,6 +76,16 @@ describe('the kernel VTEP', () => {
     expect(log.lines.map(({ event }) => event)).toEqual(['foreign-route', 'peers-restored', 'foreign-route-gone'])
   })
 
+  test('checks its device every 30 s, and every second while it lacks its address', async () => {
+    const { clock, ensureDevice, lost } = await started()
+    ensureDevice.mockClear()
+    await clock.advance(60_000)
+    expect(ensureDevice).toHaveBeenCalledTimes(2)
+    lost.add('10.244.1.0')
+    await clock.advance(3000)
+    expect(ensureDevice).toHaveBeenCalledTimes(5)
+  })
+
   test('does nothing once it is stopped', async () => {
     const { tables, vtep, clock } = await started()
     tables.refuses = () => true

@@ -98,10 +98,12 @@ test('a move stops the old workers before their sockets are closed, and starts n
   expect([pending(), dataplane.report().conditions]).toEqual([{}, []])
 })
 
-test('an update of the same node changes nothing', async () => {
-  const { dataplane } = await forwarding()
-  await dataplane.update({ ...LOCAL })
+test.each(['eth0', 'br0'])('with the same address on %s, sockets and workers stay', async (underlayInterface) => {
+  const { dataplane, lost } = await forwarding()
+  await dataplane.update({ ...LOCAL, underlayInterface })
   expect(host.steps).toEqual([])
+  lost.add('192.0.2.1')
+  expect(dataplane.report().conditions).toMatchObject([{ data: { interface: underlayInterface } }])
 })
 
 test('peers that change during a move are set after it', async () => {

@@ -2,11 +2,10 @@
 import { resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { formatAddress } from '../dataplane/index.ts'
-import type { BackendReport } from './backend/backend.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { vxlanObstacle } from './backend/kernel/vtep-device.ts'
-import { type BackendHost, openBackend } from './backend/open-backend.ts'
+import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
 import { type Clock, systemClock } from './base/clock.ts'
@@ -210,10 +209,4 @@ function backendHost(
       return { log, environment, journal: new ExtensionJournal(stateDirectory, log) }
     },
   }
-}
-
-/** What the status shows of the backend before the network config is known. */
-function reportUnopened({ dataplane, kernel, userspace }: BackendHost): BackendReport {
-  if (dataplane === 'kernel') return kernel(null).report()
-  return userspace(dataplane === 'auto' ? 'auto: not chosen yet' : null).report()
 }

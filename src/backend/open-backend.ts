@@ -4,7 +4,7 @@ import type { Log } from '../base/log.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import type { DataplaneKind } from '../config/options.ts'
 import { AllocBackend } from './alloc.ts'
-import type { Backend, TunnelBackend } from './backend.ts'
+import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
 import { DirectRouting } from './direct-routing.ts'
 import { ExtensionBackend, type ExtensionTools } from './extension/extension.ts'
 import { HostGateway } from './host-gw.ts'
@@ -33,6 +33,12 @@ export async function openBackend(config: BackendConfig, host: BackendHost): Pro
   if (plain.type === 'host-gw') return new HostGateway(host.routes)
   if (plain.type === 'alloc') return new AllocBackend()
   return new ExtensionBackend(plain.commands, host.extension())
+}
+
+/** What the status shows of the backend before the network config is known. */
+export function reportUnopened({ dataplane, kernel, userspace }: BackendHost): BackendReport {
+  if (dataplane === 'kernel') return kernel(null).report()
+  return userspace(dataplane === 'auto' ? 'auto: not chosen yet' : null).report()
 }
 
 /** One backend for each tunnel device, beside direct routes to neighbours. */

@@ -1,6 +1,6 @@
 // Which backend serves a network config, and what `--dataplane auto` chooses.
 import { describe, expect, test } from 'vitest'
-import { type BackendHost, openBackend } from '../../../src/backend/open-backend.ts'
+import { type BackendHost, openBackend, reportUnopened } from '../../../src/backend/open-backend.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { BackendConfig, PlainBackend } from '../../../src/config/backend-config.ts'
 import { condition } from '../../../src/status/conditions.ts'
@@ -63,6 +63,7 @@ describe('auto', () => {
     const { host, opened } = fakeHost({ vxlanObstacle: obstacle })
     await expect(openBackend(VXLAN, host)).rejects.toMatchObject({ code: 'not-permitted' })
     expect(opened).toEqual([])
+    expect(reportUnopened(host)).toMatchObject({ why: 'auto: not chosen yet', paths: new Map() })
   })
 })
 

@@ -37,6 +37,12 @@ test('each has its family, device and address, and nothing of the other', async 
   expect(parts.map(({ plan }) => plan)).toEqual([IPV4, IPV6])
 })
 
+test.each([OVER_IPV4, OVER_IPV6])('$deviceName can be the only tunnel', async (tunnel) => {
+  const only = new FakeTunnel()
+  await new PerTunnel([only]).start(localNodeWith(tunnel))
+  expect(only.local).toEqual(localVtep(tunnel))
+})
+
 describe('a start', () => {
   test('that cannot be prepared for IPv6 closes IPv4', async () => {
     const parts = [new FakeTunnel(), new FakeTunnel()] as const

@@ -4,8 +4,9 @@
 //   GET /status             the status of the node, as in status.json
 //   GET /counters           counters by name
 //   GET /health             checks and whether they passed
-//   GET /trace?steps=200    the engine's next steps as JSON lines, until that many were seen or the reader hangs up
+//   GET /trace?steps=200    the engine's next steps as JSON lines, until that many were seen or the reader disconnects
 
+import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import type { Server, ServerResponse } from 'node:http'
 import type { Tracer } from '../backend/backend.ts'
@@ -50,21 +51,19 @@ export class ApiServer {
     try {
       if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw new Error(`longer than ${MAX_PATH_BYTES} bytes`)
       rmSync(path, { force: true })
-      await new Promise<void>((resolve, reject) => {
-        this.#server.once('error', reject)
-        this.#listen(path, resolve)
-      })
+      this.#listen(path)
+      await once(this.#server, 'listening')
     } catch (error) {
       const message = `cannot create the socket ${path}: ${(error as Error).message}`
       throw new FlanneletteError('usage', message, { remedy: 'choose another with --api-socket', cause: error })
     }
   }
 
-  /** The call creates the socket, with the mode that the umask leaves: no other user can open it at any moment. */
-  #listen(path: string, onListening: () => void): void {
+  /** Sets the mode by the umask: with a later chmod, another user could connect in between. */
+  #listen(path: string): void {
     const before = process.umask(0o177)
     try {
-      this.#server.listen(path, onListening)
+      this.#server.listen(path)
     } finally {
       process.umask(before)
     }
@@ -77,9 +76,9 @@ export class ApiServer {
 
   #answer(url: URL, response: ServerResponse): void {
     const { status } = this.#options
-    if (url.pathname === '/status') give(response, status())
-    else if (url.pathname === '/counters') give(response, status().counters)
-    else if (url.pathname === '/health') give(response, status().health)
+    if (url.pathname === '/status') sendJson(response, status())
+    else if (url.pathname === '/counters') sendJson(response, status().counters)
+    else if (url.pathname === '/health') sendJson(response, status().health)
     else if (url.pathname === '/trace') this.#trace(url.searchParams.get('steps'), response)
     else refuse(response, 404, 'not found; the paths are /status, /counters, /health and /trace?steps=N')
   }
@@ -114,8 +113,8 @@ export class ApiServer {
   }
 }
 
-function give(response: ServerResponse, what: unknown): void {
-  response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(what)}\n`)
+function sendJson(response: ServerResponse, body: unknown): void {
+  response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(body)}\n`)
 }
 
 function refuse(response: ServerResponse, status: number, why: string): void {

@@ -53,8 +53,8 @@ export class LoopLag {
   /** Largest delay of the last ten seconds, including the current one, milliseconds. */
   get lagMs(): number {
     const nowMs = this.#nowMs()
-    const kept = this.#worst !== null && nowMs - this.#worst.atMs <= LAG_WINDOW_MS ? this.#worst.lagMs : 0
-    return this.#timer === null ? kept : Math.max(kept, nowMs - this.#expectedMs)
+    const worstMs = this.#worst !== null && nowMs - this.#worst.atMs <= LAG_WINDOW_MS ? this.#worst.lagMs : 0
+    return this.#timer === null ? worstMs : Math.max(worstMs, nowMs - this.#expectedMs)
   }
 }
 
@@ -64,7 +64,7 @@ export class HealthWatch {
   readonly #lagMs: () => number
   readonly #conditionLog: ConditionLog
 
-  constructor(report: () => NodeReport, lagMs: () => number, log: Log = silentLog) {
+  constructor(report: () => NodeReport, lagMs = () => 0, log: Log = silentLog) {
     this.#report = report
     this.#lagMs = lagMs
     this.#conditionLog = new ConditionLog(log, 'derived')
@@ -105,8 +105,8 @@ export class HealthWatch {
       return `${peers.peers.length} known, ${pendingCount} pending${since('last change', changedWallMs)}`
     }
     if (lease === null) return ''
-    const doubt = lease.state === 'suspect' ? ', not confirmed by the store' : ''
-    return `${nameOf(lease.lease)} is held${since('renewed', lease.renewedWallMs)}${doubt}`
+    const unconfirmed = lease.state === 'suspect' ? ', not confirmed by the store' : ''
+    return `${nameOf(lease.lease)} is held${since('renewed', lease.renewedWallMs)}${unconfirmed}`
   }
 }
 

@@ -1,7 +1,7 @@
 // Prometheus metrics of a node; names, units and labels are stable (docs/operations.md). Each scrape reads the counters of
 // node and store; a metric that is not counted is absent, rather than 0. Loaded only by a daemon that serves
 // metrics.
-import { Counter, type CounterConfiguration, Gauge, Registry } from 'prom-client'
+import { Counter, Gauge, Registry } from 'prom-client'
 import { DROP_REASONS, type DropReason, MESSAGE_SIZES } from '../../dataplane/index.ts'
 import { packageVersion } from '../base/version.ts'
 import type { NodeReport } from '../node/node-report.ts'
@@ -35,160 +35,162 @@ const CALLS = {
 /** Conditions of single peers are counted by other metrics. */
 const NODE_CONDITIONS = CONDITION_CODES.filter((code) => aboutOf({ code }) !== 'peer')
 
-export class Metrics {
-  readonly #registry = new Registry()
-  readonly #read: () => MetricSources
-  #sources!: MetricSources
+/** `name` lacks the prefix `flannelette_`; a name that ends in `_total` is a counter, any other is a gauge. */
+interface Metric {
+  readonly name: string
+  readonly help: string
+  readonly labelNames?: readonly string[]
+  readonly rows: (sources: MetricSources) => Row[]
+}
 
-  constructor(read: () => MetricSources) {
-    this.#read = read
-    this.#gauge('build_info', 'Version of flannelette and of Node.', ['version', 'node'], () => [
-      [1, { version: packageVersion(), node: process.version }],
-    ])
-    this.#traffic()
-    this.#table()
-    this.#storeAndWorkers()
-  }
-
-  /** The page in Prometheus' text format. */
-  async page(): Promise<{ readonly type: string; readonly text: string }> {
-    this.#sources = this.#read()
-    return { type: this.#registry.contentType, text: await this.#registry.metrics() }
-  }
-
-  #traffic(): void {
-    const labels = ['direction', 'side']
-    const about = 'by direction and the side of the node they were seen at'
-    this.#counter('packets_total', `Packets of pods ${about}.`, labels, ({ status }) => sides(status, 'packets'))
-    this.#counter('packet_bytes_total', `Bytes of packets ${about}.`, labels, ({ status }) => sides(status, 'bytes'))
-    this.#counter('dropped_packets_total', 'Packets that were not passed on.', ['direction', 'reason'], drops)
-    this.#counter('io_calls_total', 'System calls that moved packets.', ['call'], ({ status }) =>
-      Object.entries(CALLS).flatMap(([call, name]) => counterRow(status, name, { call })),
-    )
-    this.#counter('socket_dropped_datagrams_total', "Datagrams lost by the socket's full queue.", [], ({ status }) =>
-      counterRow(status, 'inbound.lost.rx-queue-full'),
-    )
-    this.#batches()
-  }
-
-  #table(): void {
-    this.#gauge('forwarding_entries', 'Prefixes that packets are forwarded by.', [], ({ status, report }) => [
-      [countEntries(status.peers, report.backend.paths).inForce],
-    ])
-    this.#gauge(
-      'pending_entries',
-      'Prefixes of peers that packets are not sent to for now.',
-      [],
-      ({ status, report }) => [[countEntries(status.peers, report.backend.paths).pending]],
-    )
-    this.#gauge('forwarding_generation', 'Number of the forwarding table in force.', [], ({ status }) => [
-      [status.generation],
-    ])
-    this.#gauge('lease_expiry_timestamp_seconds', 'When the own lease ends unless renewed.', [], ({ report }) =>
-      report.lease === null ? [] : [[(report.lease.lease.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1000]],
-    )
-    this.#gauge('condition', '1 while the condition holds.', ['code', 'severity'], ({ report, status }) => {
+const METRICS: readonly Metric[] = [
+  {
+    name: 'build_info',
+    help: 'Version of flannelette and of Node.',
+    labelNames: ['version', 'node'],
+    rows: () => [[1, { version: packageVersion(), node: process.version }]],
+  },
+  {
+    name: 'packets_total',
+    help: 'Packets of pods, by direction and by the side (overlay, underlay) at which they were counted.',
+    labelNames: ['direction', 'side'],
+    rows: ({ status }) => sides(status, 'packets'),
+  },
+  {
+    name: 'packet_bytes_total',
+    help: 'Bytes of packets, by direction and by the side (overlay, underlay) at which they were counted.',
+    labelNames: ['direction', 'side'],
+    rows: ({ status }) => sides(status, 'bytes'),
+  },
+  {
+    name: 'dropped_packets_total',
+    help: 'Dropped packets.',
+    labelNames: ['direction', 'reason'],
+    rows: drops,
+  },
+  {
+    name: 'io_calls_total',
+    help: 'System calls that moved packets.',
+    labelNames: ['call'],
+    rows: ({ status }) => Object.entries(CALLS).flatMap(([call, name]) => counterRow(status, name, { call })),
+  },
+  {
+    name: 'socket_dropped_datagrams_total',
+    help: 'Datagrams that the kernel dropped because the receive queue was full.',
+    rows: ({ status }) => counterRow(status, 'inbound.lost.rx-queue-full'),
+  },
+  {
+    name: 'forwarding_entries',
+    help: 'Prefixes of peers that are programmed.',
+    rows: ({ status, report }) => [[countEntries(status.peers, report.backend.paths).inForce]],
+  },
+  {
+    name: 'pending_entries',
+    help: 'Prefixes of peers that are pending: no packets are sent to them.',
+    rows: ({ status, report }) => [[countEntries(status.peers, report.backend.paths).pending]],
+  },
+  {
+    name: 'forwarding_generation',
+    help: 'Generation of the current forwarding table.',
+    rows: ({ status }) => [[status.generation]],
+  },
+  {
+    name: 'lease_expiry_timestamp_seconds',
+    help: 'Time at which the lease of this node expires unless it is renewed.',
+    rows: ({ report: { lease } }) => (lease === null ? [] : [[(lease.lease.expiresAtMs ?? Infinity) / 1000]]),
+  },
+  {
+    name: 'condition',
+    help: '1 while the condition holds.',
+    labelNames: ['code', 'severity'],
+    rows: ({ report, status }) => {
       const present = new Set([...report.conditions, ...noticesOf(status)].map(({ code }) => code))
       return NODE_CONDITIONS.map((code) => [present.has(code) ? 1 : 0, { code, severity: severityOf({ code }) }])
-    })
-    this.#gauge('lease_conflicts', 'Pairs of leases that contradict each other.', [], ({ report }) => [
-      [report.peers.conflicts.length],
-    ])
-    this.#gauge(
-      'peer_last_receive_timestamp_seconds',
-      'When a packet of that peer came last, 0 for never.',
-      ['node'],
-      ({ report, status, perPeer }) =>
-        perPeer && report.backend.traffic !== null
-          ? status.peers.map(({ publicIp, traffic }) => [secondsOf(traffic?.lastReceived), { node: publicIp }])
-          : [],
-    )
-    this.#gauge(
-      'peer_path_mtu_bytes',
-      'Largest packet of pods that reaches the peer whole, where the path takes less than the MTU.',
-      ['node'],
-      ({ status, perPeer }) =>
-        status.peers.flatMap(({ publicIp, pathMtu }): Row[] =>
-          perPeer && pathMtu !== null ? [[pathMtu, { node: publicIp }]] : [],
-        ),
-    )
-  }
-
-  #storeAndWorkers(): void {
-    this.#gauge('store_last_success_timestamp_seconds', 'When the lease store last answered.', [], ({ store }) =>
-      store.lastSuccessWallMs === null ? [] : [[store.lastSuccessWallMs / 1000]],
-    )
-    this.#counter('store_requests_total', 'Requests to the lease store.', ['operation', 'result'], ({ store }) =>
+    },
+  },
+  {
+    name: 'lease_conflicts',
+    help: 'Pairs of conflicting leases.',
+    rows: ({ report }) => [[report.peers.conflicts.length]],
+  },
+  {
+    name: 'peer_last_receive_timestamp_seconds',
+    help: 'Time of the last packet from the peer, 0 for never.',
+    labelNames: ['node'],
+    rows: ({ report, status, perPeer }) =>
+      perPeer && report.backend.traffic !== null
+        ? status.peers.map(({ publicIp, traffic }) => [secondsOf(traffic?.lastReceived), { node: publicIp }])
+        : [],
+  },
+  {
+    name: 'peer_path_mtu_bytes',
+    help: 'Largest pod packet that reaches the peer unfragmented, if that is less than the MTU.',
+    labelNames: ['node'],
+    rows: ({ status, perPeer }) =>
+      status.peers.flatMap(({ publicIp: node, pathMtu }) => (perPeer && pathMtu !== null ? [[pathMtu, { node }]] : [])),
+  },
+  {
+    name: 'store_last_success_timestamp_seconds',
+    help: 'Time of the last answer from the lease store.',
+    rows: ({ store }) => (store.lastSuccessWallMs === null ? [] : [[store.lastSuccessWallMs / 1000]]),
+  },
+  {
+    name: 'store_requests_total',
+    help: 'Requests to the lease store.',
+    labelNames: ['operation', 'result'],
+    rows: ({ store }) =>
       store.operations.flatMap(({ operation, ok, failed }): Row[] => [
         [ok, { operation, result: 'ok' }],
         [failed, { operation, result: 'failed' }],
       ]),
-    )
-    this.#counter('worker_restarts_total', 'Threads that died and were replaced.', ['worker'], ({ report }) =>
-      report.backend.workerRestarts.map((times, worker) => [times, { worker: String(worker) }]),
-    )
-    this.#counter(
-      'trace_lost_records_total',
-      'Recorded steps that a reader was too slow for.',
-      [],
-      ({ status, lostSteps }) => (status.dataplane === 'userspace' ? [[lostSteps]] : []),
-    )
-  }
+  },
+  {
+    name: 'worker_restarts_total',
+    help: 'Restarts of worker threads that died.',
+    labelNames: ['worker'],
+    rows: ({ report }) => report.backend.workerRestarts.map((times, worker) => [times, { worker: String(worker) }]),
+  },
+  {
+    name: 'trace_lost_records_total',
+    help: 'Trace steps that were dropped because the reader was too slow.',
+    rows: ({ status, lostSteps }) => (status.dataplane === 'userspace' ? [[lostSteps]] : []),
+  },
+]
 
-  /** prom-client's own histogram only observes; this one was counted elsewhere. */
-  #batches(): void {
-    const name = 'flannelette_batch_packets'
-    const help = 'Packets that were sent by one message.'
-    const get = async () => {
-      const { counters } = this.#sources.status
-      const packets = counters['outbound.messages.packets']
-      if (packets === undefined) return { name, help, type: 'histogram', values: [] }
-      let count = 0
-      const buckets = MESSAGE_SIZES.map((le) => {
-        count += counters[`outbound.messages.up-to-${le}`] ?? 0
-        return { metricName: `${name}_bucket`, labels: { le }, value: count }
-      })
-      const rest = [
-        { metricName: `${name}_bucket`, labels: { le: '+Inf' }, value: count },
-        { metricName: `${name}_sum`, labels: {}, value: packets },
-        { metricName: `${name}_count`, labels: {}, value: count },
-      ]
-      return { name, help, type: 'histogram', values: [...buckets, ...rest] }
+/** Renders one scrape in Prometheus' text format. The values are counted elsewhere, so the registry is not reused. */
+export async function metricsPage(sources: MetricSources): Promise<{ readonly type: string; readonly text: string }> {
+  const registry = new Registry()
+  for (const { name, help, labelNames = [], rows } of METRICS) {
+    const settings = { name: `flannelette_${name}`, help, labelNames, registers: [registry] }
+    const metric = name.endsWith('_total') ? new Counter(settings) : new Gauge(settings)
+    // A metric without labels starts with the value 0, but must be absent unless it has a row.
+    if (labelNames.length === 0) metric.remove()
+    for (const [value, labels = {}] of rows(sources)) {
+      if (metric instanceof Gauge) metric.set(labels, value)
+      else metric.inc(labels, value)
     }
-    this.#registry.registerMetric({ name, get, reset: () => {} } as never)
   }
+  const histogram = batchHistogram(sources.status)
+  registry.registerMetric({ name: histogram.name, get: () => histogram } as never)
+  return { type: registry.contentType, text: await registry.metrics() }
+}
 
-  /** After a reset a metric without labels is 0: it is removed, so that it is absent unless there are rows. */
-  #counter(name: string, help: string, labelNames: string[], rows: (sources: MetricSources) => Row[]): void {
-    const sources = () => this.#sources
-    const settings: CounterConfiguration<string> = {
-      name: `flannelette_${name}`,
-      help,
-      labelNames,
-      registers: [this.#registry],
-      collect() {
-        this.reset()
-        if (labelNames.length === 0) this.remove()
-        for (const [value, labels] of rows(sources())) this.inc(labels ?? {}, value)
-      },
-    }
-    new Counter(settings)
-  }
-
-  #gauge(name: string, help: string, labelNames: string[], rows: (sources: MetricSources) => Row[]): void {
-    const sources = () => this.#sources
-    new Gauge({
-      name: `flannelette_${name}`,
-      help,
-      labelNames,
-      registers: [this.#registry],
-      collect() {
-        this.reset()
-        if (labelNames.length === 0) this.remove()
-        for (const [value, labels] of rows(sources())) this.set(labels ?? {}, value)
-      },
-    })
-  }
+/** The engine counts the buckets; the histogram of prom-client accepts single observations only. */
+function batchHistogram({ counters }: DaemonStatus) {
+  const name = 'flannelette_batch_packets'
+  const empty = { name, help: 'Packets per sent message.', type: 'histogram', values: [] }
+  const packets = counters['outbound.messages.packets']
+  if (packets === undefined) return empty
+  let count = 0
+  const buckets = [...MESSAGE_SIZES, '+Inf'].map((le) => {
+    count += counters[`outbound.messages.up-to-${le}`] ?? 0
+    return { metricName: `${name}_bucket`, labels: { le }, value: count }
+  })
+  const totals = [
+    { metricName: `${name}_sum`, labels: {}, value: packets },
+    { metricName: `${name}_count`, labels: {}, value: count },
+  ]
+  return { ...empty, values: [...buckets, ...totals] }
 }
 
 function sides(status: DaemonStatus, unit: 'packets' | 'bytes'): Row[] {

@@ -13,7 +13,7 @@ import { statusLine } from '../status/status-line.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 import { ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
-import type { Metrics } from './metrics.ts'
+import type { MetricSources, metricsPage } from './metrics.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
 import { SystemdNotifier } from './systemd.ts'
@@ -40,7 +40,7 @@ export class Operations {
   readonly #file: StatusFile
   readonly #api: ApiServer
   readonly #probes: ProbeServer
-  #metrics: Metrics | null = null
+  #metricsPage: typeof metricsPage | null = null
   #systemd: SystemdNotifier | null = null
   #statusLine: Reconciler | null = null
 
@@ -58,27 +58,16 @@ export class Operations {
     this.#probes = new ProbeServer({
       listeners: listenersOf(health, run.metricsAddress ?? null),
       health: () => this.#health.check(),
-      metrics: () => this.#metrics!.page(),
+      metrics: () => this.#metricsPage!(this.#metricSources()),
     })
   }
 
   /** Called before the node starts, so that probes and clients see the start. @throws FlanneletteError `port-busy`, `usage` */
   async start(): Promise<void> {
-    const { run, log, clock, store } = this.#options
+    const { run, log, clock } = this.#options
     this.#lag.start()
-    if (run.metricsAddress !== undefined) {
-      const { Metrics } = await import('./metrics.ts')
-      this.#metrics = new Metrics(() => {
-        const report = this.#health.report()
-        return {
-          report,
-          status: this.#status(report),
-          store,
-          lostSteps: this.#api.lostSteps,
-          perPeer: run.metricsPeers,
-        }
-      })
-    }
+    // Loaded now: at the first scrape the daemon may be out of file descriptors, or its package may have been upgraded.
+    if (run.metricsAddress !== undefined) this.#metricsPage = (await import('./metrics.ts')).metricsPage
     await this.#probes.start()
     await this.#api.start()
     this.#systemd = await SystemdNotifier.fromEnvironment(process.env, log)
@@ -112,6 +101,12 @@ export class Operations {
 
   #status(report = this.#health.report()): DaemonStatus {
     return statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health })
+  }
+
+  #metricSources(): MetricSources {
+    const { run, store } = this.#options
+    const report = this.#health.report()
+    return { report, status: this.#status(report), store, lostSteps: this.#api.lostSteps, perPeer: run.metricsPeers }
   }
 
   /** A failure is ignored: the next line follows within a second. */

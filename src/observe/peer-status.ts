@@ -10,7 +10,7 @@ import type { PeerState, PeerWatch } from '../status/peer-watch.ts'
 
 const monotonicMs = monotonicClock()
 
-/** Of all peers in force, in their order. */
+/** Returns the status of each peer of the forwarding table, in address order. */
 export function peerStatuses({ peers: { peers }, backend }: NodeReport, clock: Clock, watch: PeerWatch): PeerStatus[] {
   const nowMs = monotonicMs()
   const traffic = backend.traffic?.() ?? null

@@ -1,5 +1,6 @@
 // HTTP server of a node: /healthz and /readyz as flannel answers them, and /metrics. Any method is accepted. The status
 // code is for programs; the body lists failed checks, all checks with ?verbose, JSON with ?format=json.
+import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
@@ -15,8 +16,8 @@ export interface Listener extends ListenAddress {
 /** Health and metrics share a listener when they have the same address. Empty when both are off. */
 export function listenersOf(health: ListenAddress | null, metrics: ListenAddress | null): Listener[] {
   if (metrics === null) return health === null ? [] : [{ ...health, metrics: false }]
-  const isOne = health?.host === metrics.host && health.port === metrics.port
-  const first = health === null || isOne ? [] : [{ ...health, metrics: false }]
+  const isShared = health?.host === metrics.host && health.port === metrics.port
+  const first = health === null || isShared ? [] : [{ ...health, metrics: false }]
   return [...first, { ...metrics, metrics: true }]
 }
 
@@ -58,25 +59,25 @@ export class ProbeServer {
   async #answer(listener: Listener, url: URL, response: ServerResponse): Promise<void> {
     if (url.pathname === '/healthz') {
       const health = this.#options.health()
-      tell(url, response, health.live, health.live ? 'flanneld is running' : 'flanneld is stuck', health)
+      sendHealth(url, response, health.live, health.live ? 'flanneld is running' : 'flanneld is stuck', health)
     } else if (url.pathname === '/readyz') {
       const health = this.#options.health()
-      tell(url, response, health.ready, health.ready ? 'flanneld is ready' : 'flanneld is not ready yet', health)
+      sendHealth(url, response, health.ready, health.ready ? 'flanneld is ready' : 'flanneld is not ready yet', health)
     } else if (url.pathname === '/metrics' && listener.metrics) {
       const { type, text } = await this.#options.metrics()
       response.writeHead(200, { 'content-type': type }).end(text)
     } else {
-      const there = listener.metrics ? '/healthz, /readyz and /metrics' : '/healthz and /readyz'
-      response.writeHead(404, PLAIN_TEXT).end(`not found; the paths are ${there}\n`)
+      const paths = listener.metrics ? '/healthz, /readyz and /metrics' : '/healthz and /readyz'
+      response.writeHead(404, PLAIN_TEXT).end(`not found; the paths are ${paths}\n`)
     }
   }
 }
 
 /** The first line is flannel's, for programs that read it. */
-function tell(url: URL, response: ServerResponse, good: boolean, words: string, health: Health): void {
+function sendHealth(url: URL, response: ServerResponse, good: boolean, summary: string, health: Health): void {
   const status = good ? 200 : 503
   if (url.searchParams.get('format') === 'json') {
-    const body = `${JSON.stringify({ status: words, ...health })}\n`
+    const body = `${JSON.stringify({ status: summary, ...health })}\n`
     response.writeHead(status, { 'content-type': 'application/json' }).end(body)
     return
   }
@@ -84,16 +85,12 @@ function tell(url: URL, response: ServerResponse, good: boolean, words: string, 
   const checks = health.checks.filter(({ ok }) => isVerbose || !(good || ok))
   const lines = checks.map(({ name, ok, about }) => `[${ok ? '+' : '-'}] ${name}: ${about}\n`)
   const notes = isVerbose || !good ? health.notes.map((note) => `[!] ${note}\n`) : []
-  response.writeHead(status, PLAIN_TEXT).end([`${words}\n`, ...lines, ...notes].join(''))
+  response.writeHead(status, PLAIN_TEXT).end([`${summary}\n`, ...lines, ...notes].join(''))
 }
 
-function listen(server: Server, { host, port }: ListenAddress): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) => {
-      const message = `cannot listen on ${host}:${port}: ${cause.message}`
-      const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
-      reject(new FlanneletteError('port-busy', message, { remedy, cause }))
-    })
-    server.listen(port, host, resolve)
+async function listen(server: Server, { host, port }: ListenAddress): Promise<void> {
+  await once(server.listen(port, host), 'listening').catch((cause: Error) => {
+    const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
+    throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause.message}`, { remedy, cause })
   })
 }

@@ -25,10 +25,10 @@ const PERIOD_MS = 1000
 /** Share of the time that checks may take: with ten thousand peers one blocks the main thread for a fifth of a second. */
 const LARGEST_SHARE = 1 / 20
 
-/** What a status is made with, beside the report of the node. */
+/** Inputs of a status besides the report of the node. */
 export interface StatusTools {
   readonly clock: Clock
-  /** Compares traffic with that of the status before. */
+  /** Compares traffic with that of the previous status. */
   readonly watch?: PeerWatch
   readonly health?: HealthWatch
 }
@@ -95,7 +95,7 @@ export class StatusFile {
     return this.#loop.run()
   }
 
-  /** Resolves with the delay until the next one. */
+  /** Resolves with the delay until the next check, milliseconds. */
   async #check(): Promise<number> {
     const start = this.#clock.bootMs()
     this.write()

@@ -36,8 +36,8 @@ export class ConditionLog {
   }
 
   /**
-   * @param conditions all that hold now; @param isPeer returns whether a subnet belongs to a peer: a peer that left was
-   * not programmed
+   * @param conditions all that hold now
+   * @param isPeer returns whether a subnet still belongs to a peer; no end is logged for a peer that left
    */
   replace(conditions: readonly Condition[], isPeer: (subnet: string) => boolean = () => true): void {
     const before = this.#known

@@ -24,7 +24,7 @@ export interface ConditionStatus {
 /** Most conditions in the document: each of thousands of peers may have one; the rest is counted. */
 export const MOST_CONDITIONS = 100
 
-const GRAVITY: Readonly<Record<ConditionSeverity, number>> = { 'not-ready': 3, degraded: 2, notice: 1, normal: 0 }
+const RANK: Readonly<Record<ConditionSeverity, number>> = { 'not-ready': 3, degraded: 2, notice: 1, normal: 0 }
 
 /** Lists each condition once, by descending severity; `normal` ones are left out. */
 export function conditionStatuses(all: readonly Condition[]): {
@@ -34,7 +34,7 @@ export function conditionStatuses(all: readonly Condition[]): {
   const unique = [...new Map(all.map((one) => [`${one.code} ${one.subject}`, one])).values()]
   const listed = unique
     .filter((one) => severityOf(one) !== 'normal')
-    .sort((a, b) => GRAVITY[severityOf(b)] - GRAVITY[severityOf(a)])
+    .sort((a, b) => RANK[severityOf(b)] - RANK[severityOf(a)])
   const conditions = listed.slice(0, MOST_CONDITIONS).map((one): ConditionStatus => {
     const { code, subject, data } = one
     return {

@@ -2,14 +2,14 @@
 // programs compare, and whose messages and remedies are for people. State, health, `status`, doctor, metrics, the
 // log and docs/conditions.md are rendered from it. No code compares a message.
 //
-// Longer than 400 lines: all that is known of a condition stands in its row.
+// Longer than 400 lines: each row defines its condition completely.
 import type { LogLevel } from '../base/log-line.ts'
 import { pluralize } from '../base/text.ts'
 import type { HostFailure } from '../host/command.ts'
 
 /**
  * `not-ready`: packets of pods do not go where they should. `degraded`: packets are forwarded, but the node needs
- * attention. `notice`: worth knowing. `normal`: explains how a peer is reached; nothing is wrong, and no list has it.
+ * attention. `notice`: worth knowing. `normal`: explains how a peer is reached; nothing is wrong, and it is not listed.
  */
 export type ConditionSeverity = 'not-ready' | 'degraded' | 'notice' | 'normal'
 
@@ -61,7 +61,7 @@ type NoData = Readonly<Record<string, never>>
 interface Said {
   readonly said: string
 }
-/** The error that keeps the daemon from its work on the host. */
+/** An error from a change of the host's rules or routes. */
 interface Failed extends Said {
   readonly remedy: string | null
 }

@@ -40,10 +40,7 @@ const CHECKS: Partial<Readonly<Record<ConditionAbout, HealthCheckName>>> = {
   peers: 'peers',
 }
 
-/**
- * The health check that fails because of a condition; `null` for a condition that is a note of the health or not part
- * of it.
- */
+/** Returns the health check that a condition fails; `null` if it fails none. */
 export function failedCheck(one: Condition): HealthCheckName | null {
   return severityOf(one) === 'not-ready' ? (CHECKS[aboutOf(one)] ?? null) : null
 }

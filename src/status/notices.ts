@@ -4,9 +4,7 @@ import { type Condition, condition } from './conditions.ts'
 import type { DaemonStatus } from './daemon-status.ts'
 import { unreadableCondition } from './unreadable-leases.ts'
 
-type Noticed = Pick<DaemonStatus, 'peers' | 'leftOut' | 'unreadableLeases' | 'offenders' | 'features' | 'counters'>
-
-export function noticesOf(status: Noticed): Condition[] {
+export function noticesOf(status: DaemonStatus): Condition[] {
   const { peers, leftOut, unreadableLeases, counters, features } = status
   const unreadable = unreadableLeases === undefined ? null : unreadableCondition(unreadableLeases)
   const [rejected] = status.offenders
@@ -19,9 +17,7 @@ export function noticesOf(status: Noticed): Condition[] {
   return [
     ...(unreadable === null ? [] : [unreadable]),
     ...silent.map(({ publicIp, subnet }) => condition('peer-silent', subnet, { publicIp })),
-    ...leftOut.map(({ subnet, publicIp, reason, detail }) => {
-      return condition('peer-left-out', subnet, { publicIp, reason, detail })
-    }),
+    ...leftOut.map(({ subnet, ...data }) => condition('peer-left-out', subnet, data)),
     ...(rejected === undefined ? [] : [sourceRefused(rejected)]),
     ...(restarts > 0 ? [condition('workers-restarted', 'workers', { times: restarts })] : []),
     ...unused.map(([name, feature]) => condition('feature-unused', name, { said: feature!.why })),

@@ -21,7 +21,7 @@ export type PeerPaths = ReadonlyMap<string, PeerPath>
 
 export const NO_PATHS: PeerPaths = new Map()
 
-/** All of the subnets pending for one reason. */
+/** Marks each of the subnets as pending for the same reason. */
 export function pendingPaths(subnets: readonly string[], reason: Condition): PeerPaths {
   const path: PeerPath = { kind: 'none', reason }
   return new Map(subnets.map((subnet) => [subnet, path]))
@@ -57,9 +57,7 @@ export function reasonStatus(reason: Condition | null): ReasonStatus {
   return reason === null ? NO_REASON : knownReason(reason)
 }
 
-/**
- * Returns whether the reason of a path is a warning: packets reach the peer, but not all, or not by the wanted path.
- */
+/** Returns whether a path needs a warning: packets reach the peer, but not all, or not by the wanted path. */
 export function isWarned({ way, code }: Pick<WayStatus, 'way' | 'code'>): boolean {
   return way !== 'none' && code != null && WARNED.includes(code)
 }

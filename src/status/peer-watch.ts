@@ -10,15 +10,15 @@ export type PeerState = 'active' | 'sending' | 'no-answer' | 'idle'
 
 /** Age of a packet that counts as recent, milliseconds. */
 const RECENT_MS = 30_000
-/** A peer is silent after this many milliseconds without an answer … */
+/** Shortest time without an answer after which a peer is silent, milliseconds. */
 export const UNANSWERED_MS = 10_000
-/** … to at least this many packets. */
+/** Smallest number of unanswered packets after which a peer is silent. */
 export const UNANSWERED_PACKETS = 5
 
 /** A smaller change of the wall clock's offset is rounding, a larger one means that the wall clock was set; milliseconds. */
 const CLOCK_STEP_MS = 1000
 
-interface Memory {
+interface History {
   receivedPackets: number
   /** Number of packets sent when the last packet was received: later ones are unanswered. */
   answeredPackets: number
@@ -27,13 +27,13 @@ interface Memory {
 }
 
 export class PeerWatch {
-  readonly #peers = new Map<UnderlayAddress, Memory>()
+  readonly #peers = new Map<UnderlayAddress, History>()
   #wallOffsetMs = Number.NaN
 
   /** Returns the state of each peer, by underlay address, from the counters up to `nowMs` (the dataplane's clock). */
   update(traffic: ReadonlyMap<UnderlayAddress, PeerTraffic>, nowMs: number): Map<UnderlayAddress, PeerState> {
     for (const address of this.#peers.keys()) if (!traffic.has(address)) this.#peers.delete(address)
-    return new Map([...traffic].map(([address, seen]) => [address, this.#judge(address, seen, nowMs)]))
+    return new Map([...traffic].map(([address, seen]) => [address, this.#stateOf(address, seen, nowMs)]))
   }
 
   /** Returns the offset of the wall clock from the dataplane's clock: the previous one unless the wall clock was set. */
@@ -42,19 +42,19 @@ export class PeerWatch {
     return this.#wallOffsetMs
   }
 
-  #judge(address: UnderlayAddress, seen: PeerTraffic, nowMs: number): PeerState {
-    const memory = this.#peers.get(address) ?? { receivedPackets: 0, answeredPackets: 0, waitingSinceMs: null }
-    this.#peers.set(address, memory)
+  #stateOf(address: UnderlayAddress, seen: PeerTraffic, nowMs: number): PeerState {
+    const history = this.#peers.get(address) ?? { receivedPackets: 0, answeredPackets: 0, waitingSinceMs: null }
+    this.#peers.set(address, history)
     // Fewer than before: the counters restarted after the peer was removed.
-    if (seen.receivedPackets !== memory.receivedPackets || seen.sentPackets < memory.answeredPackets) {
-      memory.receivedPackets = seen.receivedPackets
-      memory.answeredPackets = seen.sentPackets
-      memory.waitingSinceMs = null
+    if (seen.receivedPackets !== history.receivedPackets || seen.sentPackets < history.answeredPackets) {
+      history.receivedPackets = seen.receivedPackets
+      history.answeredPackets = seen.sentPackets
+      history.waitingSinceMs = null
     }
-    const unanswered = seen.sentPackets - memory.answeredPackets
-    if (unanswered > 0) memory.waitingSinceMs ??= nowMs
+    const unanswered = seen.sentPackets - history.answeredPackets
+    if (unanswered > 0) history.waitingSinceMs ??= nowMs
     const isRecent = (atMs: number) => atMs > 0 && nowMs - atMs < RECENT_MS
-    const waitedMs = memory.waitingSinceMs === null ? 0 : nowMs - memory.waitingSinceMs
+    const waitedMs = history.waitingSinceMs === null ? 0 : nowMs - history.waitingSinceMs
     if (unanswered >= UNANSWERED_PACKETS && waitedMs >= UNANSWERED_MS && isRecent(seen.lastSentMs)) return 'no-answer'
     if (isRecent(seen.lastReceivedMs)) return 'active'
     return isRecent(seen.lastSentMs) ? 'sending' : 'idle'

@@ -24,26 +24,24 @@ const ENDS: Readonly<Record<Ending, string>> = {
   lost: 'lost its lease and ended',
 }
 
-/**
- * Returns `was stopped`, as the end of a sentence about the daemon; `otherwise` if its status does not report an end.
- */
+/** Returns a predicate such as `was stopped`; `otherwise` if the status reports no end. */
 export function endInWords(status: Pick<DaemonStatus, 'state' | 'lease'>, otherwise: string): string {
   const end = endOf(status)
   return end === null ? otherwise : ENDS[end]
 }
 
-/** `ready: 10.244.1.0/24, 12 peers (1 does not answer), 40 packets dropped` */
+/** `ready: 10.244.1.0/24, 12 peers (1 without an answer), 40 packets dropped` */
 export function statusLine(status: DaemonStatus): string {
   const { state, lease, peers, store } = status
   if (lease === null) return `${state}: no lease yet from ${store.name}${store.why === '' ? '' : ` (${store.why})`}`
   const silent = peers.filter((peer) => peer.state === 'no-answer').length
-  const doubts = [
+  const problems = [
     ...(status.pendingPeers > 0 ? [`${status.pendingPeers} pending`] : []),
     ...(silent > 0 ? [`${silent} without an answer`] : []),
   ]
-  const known = `${pluralize(peers.length, 'peer')}${doubts.length > 0 ? ` (${doubts.join(', ')})` : ''}`
-  const away = store.reachable ? '' : `, store ${store.name} is unreachable`
+  const known = `${pluralize(peers.length, 'peer')}${problems.length > 0 ? ` (${problems.join(', ')})` : ''}`
+  const outage = store.reachable ? '' : `, store ${store.name} is unreachable`
   const dropped = droppedPackets(status)
   const drops = dropped === null ? 'drops not counted' : `${dropped} packets dropped`
-  return `${state}: ${lease.subnet}, ${known}, ${drops}${away}`
+  return `${state}: ${lease.subnet}, ${known}, ${drops}${outage}`
 }

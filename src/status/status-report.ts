@@ -23,19 +23,19 @@ export interface StatusReport {
   readonly status: DaemonStatus
 }
 
-/** @param more flags by which commands find the same daemon; empty for the default daemon */
-export function reportOf({ isLive, status }: StatusFound, more: readonly string[] = []): StatusReport {
+/** @param flags arguments by which commands find the same daemon; empty for the default daemon */
+export function reportOf({ isLive, status }: StatusFound, flags: readonly string[] = []): StatusReport {
   return {
     version: 1,
     daemon: isLive ? 'running' : 'dead',
-    ready: isLive && status.state === 'ready' && (status.health?.ready ?? true),
+    ready: isLive && isHealthy(status),
     warnings: isLive
       ? warningsOf(status)
       : [`the daemon (pid ${status.pid}) ${endInWords(status, 'does not answer')}: this is its last status`],
     drops: dropCounts(status.counters)
       .filter(({ packets }) => packets > 0)
       .sort((a, b) => b.packets - a.packets),
-    next: isLive ? [nextCommand(status), ...more].join(' ') : nextOfDead(status),
+    next: isLive ? [nextCommand(status), ...flags].join(' ') : nextCommandIfDead(status),
     status,
   }
 }
@@ -44,6 +44,8 @@ export function exitCodeOf(report: StatusReport): number {
   if (report.daemon === 'dead') return EXIT.unreachable
   return report.ready ? EXIT.ok : EXIT.failed
 }
+
+const isHealthy = ({ state, health }: DaemonStatus) => state === 'ready' && (health?.ready ?? true)
 
 /** By descending severity. */
 function warningsOf(status: DaemonStatus): string[] {
@@ -76,10 +78,8 @@ function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): string
     .map(({ subnet, why, remedy = null }) => withRemedy(`${subnet} (${publicIp}): ${why}`, remedy))
 }
 
-/**
- * A stopped daemon is to be started; for a daemon that ended with an error, the log comes first: it would end again.
- */
-function nextOfDead(status: DaemonStatus): string {
+/** After an error the log comes first: a restarted daemon would fail again. */
+function nextCommandIfDead(status: DaemonStatus): string {
   const end = endOf(status)
   if (end === 'stopped') return 'systemctl start flannelette'
   if (end === null) return 'systemctl restart flannelette; journalctl -u flannelette -e'
@@ -89,8 +89,8 @@ function nextOfDead(status: DaemonStatus): string {
 function nextCommand(status: DaemonStatus): string {
   const silent = status.peers.find(({ state }) => state === 'no-answer')
   if (silent !== undefined) return `flannelette ping ${silent.publicIp}`
-  const isWell = status.state === 'ready' && (status.health?.ready ?? true)
-  if (!isWell) return status.state === 'starting' ? 'flannelette status --wait --for ready' : 'flannelette doctor'
+  if (!isHealthy(status))
+    return status.state === 'starting' ? 'flannelette status --wait --for ready' : 'flannelette doctor'
   const [peer] = status.peers
   return peer === undefined ? 'flannelette status --wait --for peers=1' : `flannelette ping ${peer.publicIp}`
 }

@@ -1,7 +1,7 @@
 // A status report as text, on one screen; details only for items that need attention.
 import { mark, paint, shown, type Terminal, table } from '../base/table.ts'
 import { formatSpan, pluralize } from '../base/text.ts'
-import type { DaemonStatus } from './daemon-status.ts'
+import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { endOf, unreachableInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
@@ -10,15 +10,6 @@ import type { StatusReport } from './status-report.ts'
 const PEERS_SHOWN = 15
 const DROPS_SHOWN = 8
 const WARNINGS_SHOWN = 8
-
-type Peer = StatusReport['status']['peers'][number]
-
-const STATES: Readonly<Record<NonNullable<Peer['state']>, { good: boolean; words: string }>> = {
-  'no-answer': { good: false, words: 'sending, no answer' },
-  sending: { good: true, words: 'sending' },
-  active: { good: true, words: 'active' },
-  idle: { good: true, words: 'idle' },
-}
 
 /** `nowMs` is the wall clock; `wide` shows everything. */
 export function statusText(report: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
@@ -83,15 +74,15 @@ function facts({ status }: StatusReport, nowMs: number): string {
 }
 
 /** Public addresses of the node: one, or one of each family. */
-function publicText({ publicIp, publicIpv6 }: NonNullable<StatusReport['status']['lease']>): string {
+function publicText({ publicIp, publicIpv6 }: NonNullable<DaemonStatus['lease']>): string {
   return publicIpv6 == null || publicIpv6 === publicIp ? publicIp : `${publicIp} and ${publicIpv6}`
 }
 
 function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
   if (status.peers.length === 0) return 'no peers\n'
-  const isPending = ({ ways }: Peer) => (ways ?? []).some(({ way }) => way === 'none')
-  const worst = (peer: Peer) => (peer.state === 'no-answer' || isPending(peer) ? 0 : 1)
-  const sorted = [...status.peers].sort((a, b) => worst(a) - worst(b))
+  const isPending = ({ ways }: PeerStatus) => (ways ?? []).some(({ way }) => way === 'none')
+  const rank = (peer: PeerStatus) => (peer.state === 'no-answer' || isPending(peer) ? 0 : 1)
+  const sorted = [...status.peers].sort((a, b) => rank(a) - rank(b))
   const listed = wide ? sorted : sorted.slice(0, PEERS_SHOWN)
   const ago = (iso: string | null | undefined) => {
     if (iso === undefined) return '-'
@@ -125,15 +116,15 @@ function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, 
 }
 
 /** `direct`, or both paths if the subnets of the two families take different ones. */
-function pathOf({ ways }: Peer): string {
+function pathOf({ ways }: PeerStatus): string {
   const words = (ways ?? []).map(({ way }) => (way === 'none' ? 'pending' : way))
   return [...new Set(words)].join(', ') || '-'
 }
 
-function stateOf({ state }: Peer, terminal: Terminal): string {
+function stateOf({ state }: PeerStatus, terminal: Terminal): string {
   if (state === null) return 'not counted'
-  const { good, words } = STATES[state]
-  return `${mark(good, terminal)} ${words}`
+  const isSilent = state === 'no-answer'
+  return `${mark(!isSilent, terminal)} ${isSilent ? 'sending, no answer' : state}`
 }
 
 function dropsText({ drops, status }: StatusReport, terminal: Terminal, wide: boolean): string {

@@ -1,4 +1,4 @@
-// Alive and ready: what makes a node either, and above all what does not.
+// Liveness and readiness of a node: which conditions fail them, and which do not.
 import { expect, test } from 'vitest'
 import { formatPrefix } from '../../../dataplane/wire/prefix.ts'
 import { hostUnreadable } from '../../../src/backend/host-conditions.ts'
@@ -15,11 +15,14 @@ const watchOf = ({ agent }: Pick<Awaited<ReturnType<typeof started>>, 'agent'>, 
     () => lagMs,
   )
 
-const failing = (health: HealthWatch) =>
-  health
-    .check()
-    .checks.filter(({ ok }) => !ok)
-    .map(({ name }) => name)
+const failing = (health: HealthWatch) => health.check().checks.flatMap(({ ok, name }) => (ok ? [] : [name]))
+const about = (health: HealthWatch, name: string) => health.check().checks.find((check) => check.name === name)?.about
+
+async function running() {
+  const host = makeHost()
+  const node = await started(host)
+  return { host, node, health: watchOf(node) }
+}
 
 const withPeer = (host: Host) => host.shared.edit(() => [peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')])
 
@@ -62,19 +65,15 @@ test('a node is not ready before all peers were programmed, and stays ready when
 })
 
 test('a node without its device is live and not ready', async () => {
-  const node = await started(makeHost())
-  const health = watchOf(node)
+  const { node, health } = await running()
   node.backend.reported.conditions = [condition('device-lost', 'flannel.1', {})]
   expect(health.check()).toMatchObject({ live: true, ready: false })
   expect(failing(health)).toEqual(['device'])
-  expect(health.check().checks.find(({ name }) => name === 'device')?.about).toBe(
-    'the overlay device flannel.1 is gone',
-  )
+  expect(about(health, 'device')).toBe('the overlay device flannel.1 is gone')
 })
 
 test('an unreadable host is a note and degraded; the node stays live and ready', async () => {
-  const node = await started(makeHost())
-  const health = watchOf(node)
+  const { node, health } = await running()
   node.backend.reported.conditions = [hostUnreadable('routes', "the kernel's routes", new Error('spawn ip EACCES'))]
   expect(health.check()).toMatchObject({ live: true, ready: true })
   expect(health.check().notes).toEqual([
@@ -85,10 +84,8 @@ test('an unreadable host is a note and degraded; the node stays live and ready',
   expect([node.agent.state, health.check().notes]).toEqual(['ready', []])
 })
 
-test('a store that is unreachable is a note: alive and ready until the lease has expired, and alive after that', async () => {
-  const host = makeHost()
-  const node = await started(host)
-  const health = watchOf(node)
+test('with an unreachable store a node stays live, and ready until its lease expires', async () => {
+  const { host, health } = await running()
   host.shared.setOutage('gone')
   await settle()
   expect(health.check()).toMatchObject({ live: true, ready: true })
@@ -99,34 +96,27 @@ test('a store that is unreachable is a note: alive and ready until the lease has
 })
 
 test('a node whose subnet another node has taken is neither live nor ready', async () => {
-  const host = makeHost()
-  const node = await started(host)
-  const health = watchOf(node)
+  const { host, node, health } = await running()
   const subnet = formatPrefix(subnetOf(node.agent.report().node))
   host.shared.edit(() => [{ ...peerLease(subnet, '192.0.2.9', '0a:00:00:00:00:09'), revision: 90 }])
   await node.agent.lost
   expect(health.check()).toMatchObject({ live: false, ready: false })
   expect(failing(health)).toContain('lease')
-  expect(health.check().checks.find(({ name }) => name === 'lease')?.about).toBe(
-    `the lease ${subnet} belongs to another node`,
-  )
+  expect(about(health, 'lease')).toBe(`the lease ${subnet} belongs to another node`)
 })
 
 test('checks have the times of the last renewal and of the last change of peers', async () => {
-  const host = makeHost()
-  const node = await started(host)
-  const health = watchOf(node)
-  const about = (name: string) => health.check().checks.find((check) => check.name === name)?.about
+  const { host, health } = await running()
   const startedAt = new Date(host.clock.wallMs()).toISOString()
-  expect(about('lease')).toMatch(/^10\.244\.\d+\.0\/24 is held$/)
-  expect(about('peers')).toBe(`0 known, 0 pending, last change ${startedAt}`)
+  expect(about(health, 'lease')).toMatch(/^10\.244\.\d+\.0\/24 is held$/)
+  expect(about(health, 'peers')).toBe(`0 known, 0 pending, last change ${startedAt}`)
   await host.clock.advance(23 * 3_600_000)
   const renewedAt = new Date(host.clock.wallMs()).toISOString()
-  expect(about('lease')).toMatch(new RegExp(`is held, renewed ${renewedAt}$`))
-  expect(about('peers')).toBe(`0 known, 0 pending, last change ${startedAt}`)
+  expect(about(health, 'lease')).toMatch(new RegExp(`is held, renewed ${renewedAt}$`))
+  expect(about(health, 'peers')).toBe(`0 known, 0 pending, last change ${startedAt}`)
   host.shared.edit((all) => [...all, peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')])
   await settle()
-  expect(about('peers')).toBe(`1 known, 0 pending, last change ${renewedAt}`)
+  expect(about(health, 'peers')).toBe(`1 known, 0 pending, last change ${renewedAt}`)
 })
 
 test('a main thread that is late by five seconds is not alive', async () => {

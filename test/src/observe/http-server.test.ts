@@ -1,4 +1,4 @@
-// The HTTP servers of the daemon under clients that mean no good: they get an answer or are hung up on, and the next one is served.
+// The HTTP servers of the daemon answer or disconnect a hostile client, and serve the next one.
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import fc from 'fast-check'
@@ -16,7 +16,7 @@ async function serve(answer: Answer, limits: Partial<HttpLimits> = {}) {
     server.close()
   })
   const { port } = server.address() as { port: number }
-  /** Sends bytes, hangs up, and resolves with what came back until the server hung up as well. */
+  /** Sends bytes, half-closes, and resolves with the response once the server has closed. */
   const send = async (bytes: Buffer | string): Promise<string> => {
     const socket = connect({ port, host: '127.0.0.1' })
     socket.end(bytes)
@@ -47,7 +47,7 @@ test('an invalid path is refused, and the server continues', async () => {
   expect(await send(request('/x'))).toContain('hello /x')
 })
 
-test('no bytes of a client end the server', async () => {
+test('the server survives arbitrary bytes', async () => {
   const { send } = await serve(HELLO)
   const target = fc.string({ unit: 'binary-ascii', maxLength: 40 })
   const bytes = fc.oneof(
@@ -85,13 +85,13 @@ test('a client that does not read its answer is disconnected', async () => {
     response.end(large)
   }
   const { port, clients } = await serve(answer, { silenceMs: 100 })
-  const deaf = connect({ port, host: '127.0.0.1' })
-  deaf.on('error', () => {})
-  deaf.pause()
-  deaf.write(request('/'))
+  const stalled = connect({ port, host: '127.0.0.1' })
+  stalled.on('error', () => {})
+  stalled.pause()
+  stalled.write(request('/'))
   await expect.poll(() => asked).toBe(1)
   await expect.poll(clients).toBe(0)
-  deaf.destroy()
+  stalled.destroy()
 })
 
 test('a client beyond the limit is disconnected, and served when another client has left', async () => {

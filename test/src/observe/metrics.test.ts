@@ -1,11 +1,11 @@
-// The metrics page: exactly the names that were promised, every label from the start, values as counted.
+// The metrics page: exactly the documented names, every label from the start, values as counted.
 import { expect, test } from 'vitest'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import { emptyReport } from '../../../src/backend/report.ts'
 import type { LeaseConflict } from '../../../src/lease/peer-selection.ts'
 import type { LeaseReport } from '../../../src/node/node-report.ts'
-import { countEntries, Metrics } from '../../../src/observe/metrics.ts'
+import { countEntries, metricsPage } from '../../../src/observe/metrics.ts'
 import { condition } from '../../../src/status/conditions.ts'
 import { pendingPaths } from '../../../src/status/peer-paths.ts'
 import { STORE_OPERATIONS } from '../../../src/store/metered-store.ts'
@@ -23,7 +23,7 @@ type Changes = Parameters<typeof metricSources>[0]
 
 async function page(changes: Changes = {}): Promise<string[]> {
   const sources = metricSources({ store: STORE, ...changes, report: { backend: BACKEND, ...changes.report } })
-  return (await new Metrics(() => sources).page()).text.split('\n')
+  return (await metricsPage(sources)).text.split('\n')
 }
 
 const counting = (counters: Readonly<Record<string, number>>) => page({ status: { counters } })
@@ -148,8 +148,8 @@ test('leases in conflict are counted', async () => {
 test('peers have a series each unless they are switched off, and lose it when they go', async () => {
   const traffic = { ...PEER.traffic!, lastReceived: '1970-01-01T00:00:09.000Z' }
   let sources = metricSources({ status: { peers: [{ ...PEER, traffic: null }] } })
-  const metrics = new Metrics(() => sources)
-  const series = async () => valuesOf((await metrics.page()).text.split('\n'), 'peer_last_receive_timestamp_seconds')
+  const series = async () =>
+    valuesOf((await metricsPage(sources)).text.split('\n'), 'peer_last_receive_timestamp_seconds')
   expect(await series()).toEqual(['flannelette_peer_last_receive_timestamp_seconds{node="192.0.2.2"} 0'])
   sources = metricSources({ status: { peers: [{ ...PEER, publicIp: '192.0.2.3', traffic }] } })
   expect(await series()).toEqual(['flannelette_peer_last_receive_timestamp_seconds{node="192.0.2.3"} 9'])
@@ -167,7 +167,7 @@ test('store requests have labels for operation and result, restarts for the work
 })
 
 test('a second scrape does not add to the first', async () => {
-  const metrics = new Metrics(() => metricSources({ status: { counters: { 'outbound.calls.read': 5 } } }))
-  await metrics.page()
-  expect((await metrics.page()).text).toContain('flannelette_io_calls_total{call="tun_read"} 5\n')
+  const counters = { 'outbound.calls.read': 5 }
+  await counting(counters)
+  expect(await counting(counters)).toContain('flannelette_io_calls_total{call="tun_read"} 5')
 })

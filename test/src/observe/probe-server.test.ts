@@ -1,4 +1,4 @@
-// /healthz, /readyz and /metrics: status codes for machines, words for people, on the listeners that were asked for.
+// /healthz, /readyz and /metrics: status codes and bodies, on the configured listeners.
 import { createServer } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Listener, listenersOf, ProbeServer } from '../../../src/observe/probe-server.ts'
@@ -7,7 +7,9 @@ import type { Health } from '../../../src/status/daemon-status.ts'
 const HERE = '127.0.0.1'
 const GOOD: Health = { live: true, ready: true, checks: [{ name: 'lease', ok: true, about: 'held' }], notes: [] }
 const STARTING: Health = {
-  ...{ live: true, ready: false, notes: ['the store is away'] },
+  live: true,
+  ready: false,
+  notes: ['the store is away'],
   checks: [
     { name: 'event-loop', ok: true, about: 'in time' },
     { name: 'lease', ok: false, about: 'none yet' },
@@ -53,7 +55,7 @@ test('?verbose lists all checks, ?format=json as JSON', async () => {
   expect(JSON.parse(body)).toMatchObject({ status: 'flanneld is not ready yet', ready: false, checks: STARTING.checks })
 })
 
-test('a main thread that hangs fails both', async () => {
+test('a main thread that hangs fails /healthz and /readyz', async () => {
   const ask = await serve({ ...STARTING, live: false })
   expect((await ask('/healthz')).status).toBe(503)
   expect((await ask('/readyz')).status).toBe(503)
@@ -61,13 +63,15 @@ test('a main thread that hangs fails both', async () => {
 
 test('metrics are served by their listener only', async () => {
   expect(await (await serve(GOOD))('/metrics')).toEqual({
-    ...{ status: 200, body: 'a 1\n', type: 'text/plain; version=0.0.4' },
+    status: 200,
+    body: 'a 1\n',
+    type: 'text/plain; version=0.0.4',
   })
   expect(await (await serve(GOOD, { metrics: false }))('/metrics')).toMatchObject({ status: 404 })
   expect(await (await serve(GOOD))('/')).toMatchObject({ status: 404 })
 })
 
-test('one listener for both when they have one address; none when neither is wanted', () => {
+test('health and metrics share a listener if they have the same address', () => {
   const health = { host: '0.0.0.0', port: 8081 }
   const metrics = { host: HERE, port: 9401 }
   expect(listenersOf(null, null)).toEqual([])

@@ -8,6 +8,8 @@ import { makeHost } from '../../support/host/agent-host.ts'
 import { pendingWith } from '../../support/host/fake-backend.ts'
 import { alteredLease, peerLease } from '../../support/host/peer-lease.ts'
 
+const peer = (host: number) => peerLease(`10.244.${host}.0/24`, `192.0.2.${host}`, `0a:00:00:00:00:0${host}`)
+
 function make() {
   const host = makeHost()
   const { agent, backend } = host.boot()
@@ -34,11 +36,7 @@ test('before the start is complete the state is starting, and all else is empty'
 
 test('the status of a running node has node, lease, peers with their generation, peers left out, and counters', async () => {
   const { shared, agent, file, read } = make()
-  const foreign = peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03')
-  shared.edit(() => [
-    peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02'),
-    alteredLease(foreign, { backendType: 'host-gw' }),
-  ])
+  shared.edit(() => [peer(2), alteredLease(peer(3), { backendType: 'host-gw' })])
   await agent.start()
   file.write()
   const status = read()
@@ -77,15 +75,11 @@ test('the status of a running node has node, lease, peers with their generation,
     counters: { 'outbound.packets.read': 7 },
   })
   expect(status.lease?.vtepMac).toBe(status.node?.mac)
-  await agent.stop('keep')
 })
 
 test('a pending subnet has no path and the reason, and its peer is counted', async () => {
   const { agent, backend, shared, file, read } = make()
-  shared.edit(() => [
-    peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02'),
-    peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03'),
-  ])
+  shared.edit(() => [peer(2), peer(3)])
   await agent.start()
   const said = 'No buffer space available'
   backend.reported.paths = pendingWith({
@@ -106,7 +100,6 @@ test('a pending subnet has no path and the reason, and its peer is counted', asy
     ],
   ])
   expect([pendingPeers, state]).toEqual([1, 'degraded'])
-  await agent.stop('keep')
 })
 
 test('sources that the source check rejected are listed', async () => {
@@ -123,21 +116,16 @@ test('sources that the source check rejected are listed', async () => {
     { outerSource: '192.0.2.99', innerSource: '10.244.9.9', reason, packets, lastSeen: '1970-01-01T00:00:01.000Z' },
     { outerSource: '192.0.2.99', innerSource: 'fd00::', reason, packets, lastSeen: '1970-01-01T00:00:00.000Z' },
   ])
-  await agent.stop('keep')
 })
 
 test('a peer has the limit of its path; a peer without a limit has none', async () => {
   const { shared, agent, backend, file, read } = make()
-  shared.edit(() => [
-    peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02'),
-    peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03'),
-  ])
+  shared.edit(() => [peer(2), peer(3)])
   await agent.start()
   backend.reported.pathLimits = () => new Map([[0xc0000203, 1350]])
   file.write()
   expect(read().peers.map(({ pathMtu }) => pathMtu)).toEqual([null, 1350])
   expect(read().outerDf).toBe('clear')
-  await agent.stop('keep')
 })
 
 test('the file is checked once a second, and rewritten only when anything but the time changed', async () => {
@@ -147,7 +135,7 @@ test('the file is checked once a second, and rewritten only when anything but th
   const { ino } = statSync(`${directory}/status.json`)
   await clock.advance(5000)
   expect(statSync(`${directory}/status.json`).ino).toBe(ino)
-  shared.edit((leases) => [...leases, peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')])
+  shared.edit((leases) => [...leases, peer(2)])
   await clock.advance(2000)
   expect(read().peers).toHaveLength(1)
   await agent.stop('keep')

@@ -1,4 +1,4 @@
-// What a service manager is told, as sd_notify(3) wants it.
+// Notifications to a service manager, by the protocol of sd_notify(3).
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SystemdNotifier } from '../../../src/observe/systemd.ts'
@@ -19,7 +19,7 @@ const somePath = () => join(temporaryDirectory(), 'notify')
 test.each([
   ['a path', somePath],
   ['an abstract name', () => `@flannelette-test-${process.pid}-${Math.random()}`],
-])('readiness, status and the end are told to %s', async (_, where) => {
+])('readiness, status and the end are sent to %s', async (_, where) => {
   const path = where()
   const received = datagramReceiver(path)
   const { notifier } = await notifierTo(path)
@@ -43,9 +43,9 @@ test('WATCHDOG=1 is sent at twice the wanted rate', async () => {
   const path = somePath()
   const received = datagramReceiver(path)
   await notifierTo(path, { WATCHDOG_USEC: '40000', WATCHDOG_PID: String(process.pid) })
-  const signs: string[] = []
-  await expect.poll(() => signs.push(...received())).toBeGreaterThan(2)
-  expect(new Set(signs)).toEqual(new Set(['WATCHDOG=1']))
+  const keepAlives: string[] = []
+  await expect.poll(() => keepAlives.push(...received())).toBeGreaterThan(2)
+  expect(new Set(keepAlives)).toEqual(new Set(['WATCHDOG=1']))
 })
 
 test('the watchdog of another process is ignored', async () => {

@@ -1,7 +1,7 @@
-// What the log tells of conditions: when one begins, when it ends, and no more.
+// A condition is logged when it begins and when it ends, and not in between.
 import { expect, test } from 'vitest'
 import { ConditionLog, DERIVED_CONDITIONS } from '../../../src/status/condition-log.ts'
-import { type Condition, condition } from '../../../src/status/conditions.ts'
+import { condition } from '../../../src/status/conditions.ts'
 import { CONDITION_EXAMPLES } from '../../support/docs/conditions-page.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 
@@ -74,21 +74,17 @@ test('of thousands of conditions the first are logged and the rest is counted, a
   expect(ended[20]).toMatch(/^info peer-programmed: and 2980 more: /)
 })
 
-test.each(CONDITION_EXAMPLES.map((one) => [one.code, one] as const))(
-  '%s has its lines, or none',
-  (code, one: Condition) => {
-    const linesOf = (kind: 'raised' | 'derived') => {
-      const { conditions, lines } = logged(kind)
-      conditions.replace([one])
-      conditions.replace([])
-      return lines()
-    }
-    const raised = linesOf('raised')
-    const derived = linesOf('derived')
-    for (const line of [...raised, ...derived]) expect(line).toMatch(/^(warn|error|info) [a-z-]+: [^\n]+$/)
-    expect(raised.length).toBeLessThanOrEqual(2)
-    expect(DERIVED_CONDITIONS.includes(code) ? [raised, derived.length] : derived).toEqual(
-      DERIVED_CONDITIONS.includes(code) ? [[], 2] : [],
-    )
-  },
-)
+test.each(CONDITION_EXAMPLES)('$code is logged by at most one of the two logs', (one) => {
+  const linesOf = (kind: 'raised' | 'derived') => {
+    const { conditions, lines } = logged(kind)
+    conditions.replace([one])
+    conditions.replace([])
+    return lines()
+  }
+  const raised = linesOf('raised')
+  const derived = linesOf('derived')
+  for (const line of [...raised, ...derived]) expect(line).toMatch(/^(warn|error|info) [a-z-]+: [^\n]+$/)
+  expect(raised.length).toBeLessThanOrEqual(2)
+  if (DERIVED_CONDITIONS.includes(one.code)) expect([raised, derived.length]).toEqual([[], 2])
+  else expect(derived).toEqual([])
+})

@@ -12,19 +12,16 @@ import {
 } from '../../../src/status/conditions.ts'
 import { CONDITION_EXAMPLES } from '../../support/docs/conditions-page.ts'
 
-test.each(CONDITION_EXAMPLES.map((one) => [one.code, one] as const))(
-  '%s has a message and a remedy that are clauses, and not questions',
-  (_, one) => {
-    const message = messageOf(one)
-    expect(message).not.toBe('')
-    for (const text of [message, remedyOf(one) ?? 'none']) {
-      expect(text).toMatch(/^[^\n]+[^\s.;]$/)
-      expect(text).not.toMatch(/undefined|null|\[object|\?/)
-    }
-    expect(['not-ready', 'degraded', 'notice', 'normal']).toContain(severityOf(one))
-    expect(aboutOf(one)).not.toBe('')
-  },
-)
+test.each(CONDITION_EXAMPLES)('$code has a message and a remedy that are clauses, and not questions', (one) => {
+  const message = messageOf(one)
+  expect(message).not.toBe('')
+  for (const text of [message, remedyOf(one) ?? 'none']) {
+    expect(text).toMatch(/^[^\n]+[^\s.;]$/)
+    expect(text).not.toMatch(/undefined|null|\[object|\?/)
+  }
+  expect(['not-ready', 'degraded', 'notice', 'normal']).toContain(severityOf(one))
+  expect(aboutOf(one)).not.toBe('')
+})
 
 test('a code is kebab-case', () => {
   for (const code of CONDITION_CODES) expect(code).toMatch(/^[a-z]+(-[a-z]+)+$/)

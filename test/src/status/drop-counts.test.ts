@@ -13,8 +13,8 @@ test('packets are summed over reasons and directions, with those that the kernel
     'outbound.dropped-bytes.no-route': 2900,
   }
   expect(droppedPackets({ counters })).toBe(9)
-  const told = dropCounts(counters).map(({ direction, reason, packets }) => [direction, reason, packets])
-  expect(told).toEqual([
+  const rows = dropCounts(counters).map(({ direction, reason, packets }) => [direction, reason, packets])
+  expect(rows).toEqual([
     ['outbound', 'no-route', 2],
     ['inbound', 'rx-queue-full', 4],
     ['inbound', 'vni-unknown', 3],
@@ -35,6 +35,6 @@ test("the kernel's device reports numbers without reasons", () => {
   ])
 })
 
-test.each([{}, { 'outbound.packets.passed': 7 }])('of %j it is not known', (counters) => {
+test.each([{}, { 'outbound.packets.passed': 7 }])('drops are unknown with the counters %j', (counters) => {
   expect([droppedPackets({ counters }), dropCounts(counters)]).toEqual([null, []])
 })

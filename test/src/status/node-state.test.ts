@@ -1,9 +1,8 @@
 // State, readiness, exit code and metrics of a node follow from the same conditions: whatever holds, they agree.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { NodeReport } from '../../../src/node/node-report.ts'
 import { HealthWatch } from '../../../src/observe/health.ts'
-import { Metrics } from '../../../src/observe/metrics.ts'
+import { metricsPage } from '../../../src/observe/metrics.ts'
 import { conditionStatuses, MOST_CONDITIONS } from '../../../src/status/condition-status.ts'
 import { aboutOf, type Condition, condition, severityOf } from '../../../src/status/conditions.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
@@ -14,8 +13,8 @@ import { HEALTHY, metricSources } from '../../support/docs/status-example.ts'
 
 const isOfPeer = (one: Condition) => aboutOf(one) === 'peer'
 
-/** As an agent gives them: those of single peers are summed up. */
-function ofAgent(stage: NodeStage, some: readonly Condition[]): Condition[] {
+/** Replaces the conditions of single peers by their count, as the node agent does. */
+function agentConditions(stage: NodeStage, some: readonly Condition[]): Condition[] {
   const count = some.filter((one) => isOfPeer(one) && needsAttention(one)).length
   return [
     ...some.filter((one) => !isOfPeer(one)),
@@ -25,17 +24,11 @@ function ofAgent(stage: NodeStage, some: readonly Condition[]): Condition[] {
 }
 
 function healthOf(conditions: readonly Condition[]) {
-  const peers = { peers: [], pendingCount: 0, changedWallMs: null }
-  const report = { conditions, lease: null, node: null, peers } as unknown as NodeReport
-  return new HealthWatch(
-    () => report,
-    () => 0,
-  )
+  return new HealthWatch(() => metricSources({ report: { conditions } }).report)
 }
 
-async function graveMetrics(conditions: readonly Condition[]): Promise<string[]> {
-  const metrics = new Metrics(() => metricSources({ report: { conditions } }))
-  const lines = (await metrics.page()).text.split('\n')
+async function alertingMetrics(conditions: readonly Condition[]): Promise<string[]> {
+  const lines = (await metricsPage(metricSources({ report: { conditions } }))).text.split('\n')
   return lines.filter((line) => /^flannelette_condition\{.*severity="(not-ready|degraded)"\} 1$/.test(line))
 }
 
@@ -44,19 +37,19 @@ const stages = fc.constantFrom<NodeStage>('starting', 'running', 'running', 'run
 test('state, readiness, exit code, lists and metrics agree for any set of conditions', async () => {
   await fc.assert(
     fc.asyncProperty(stages, fc.subarray([...CONDITION_EXAMPLES], { maxLength: 8 }), async (stage, some) => {
-      const conditions = ofAgent(stage, some)
+      const conditions = agentConditions(stage, some)
       const watch = healthOf(conditions)
       const health = watch.check()
       const state = stateOf(stage, watch.report().conditions)
       const list = conditionStatuses([...watch.report().conditions, ...some.filter(isOfPeer)])
       const status: DaemonStatus = { ...HEALTHY, state, health, ...list }
       const report = reportOf({ isLive: true, status })
-      const isWell = state === 'ready'
-      expect([exitCodeOf(report), report.ready]).toEqual(isWell ? [0, true] : [1, false])
-      expect((await graveMetrics(conditions)).length === 0).toBe(isWell)
-      expect(list.conditions.every(({ severity }) => severity === 'notice')).toBe(isWell)
-      expect(health.checks.every(({ ok }) => ok) && health.notes.length === 0).toBe(isWell)
-      if (!health.ready) expect(isWell).toBe(false)
+      const isHealthy = state === 'ready'
+      expect([exitCodeOf(report), report.ready]).toEqual(isHealthy ? [0, true] : [1, false])
+      expect((await alertingMetrics(conditions)).length === 0).toBe(isHealthy)
+      expect(list.conditions.every(({ severity }) => severity === 'notice')).toBe(isHealthy)
+      expect(health.checks.every(({ ok }) => ok) && health.notes.length === 0).toBe(isHealthy)
+      if (!health.ready) expect(isHealthy).toBe(false)
       if (!health.live) expect(health.ready).toBe(false)
       const failed = health.checks.filter(({ ok }) => !ok).map(({ name }) => name)
       expect(failed).toEqual([...new Set(failed)])
@@ -67,9 +60,9 @@ test('state, readiness, exit code, lists and metrics agree for any set of condit
 
 test('a running node is degraded by conditions that need attention, and by no other', () => {
   for (const one of CONDITION_EXAMPLES) {
-    const isGrave = ['not-ready', 'degraded'].includes(severityOf(one))
+    const isSevere = ['not-ready', 'degraded'].includes(severityOf(one))
     expect([stateOf('running', [one]), stateOf('stopping', [one])]).toEqual([
-      isGrave ? 'degraded' : 'ready',
+      isSevere ? 'degraded' : 'ready',
       'stopping',
     ])
   }

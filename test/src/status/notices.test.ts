@@ -1,4 +1,4 @@
-// What follows from the counters and lists of a status, and leaves a node ready.
+// Notices follow from the counters and lists of a status, and leave a node ready.
 import { expect, test } from 'vitest'
 import { condition, messageOf, severityOf } from '../../../src/status/conditions.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
@@ -36,7 +36,7 @@ test.each([
     condition('feature-unused', 'udp-gso', { said: 'refused at work' }),
   ],
   [{ counters: { 'downgrade.source-ports': 4 } }, condition('source-ports-missing', 'source ports', { count: 4 })],
-] as const)('%j is told', (more, expected) => {
+] as const)('%j raises a notice', (more, expected) => {
   expect(of(more)).toEqual([expected])
   expect(severityOf(expected)).toBe('notice')
   expect(messageOf(expected)).not.toBe('')

@@ -1,4 +1,4 @@
-// Paths to peers and pending peers in the words of the status: counted by peer, told by reason.
+// Paths to peers and pending peers in the status: counted by peer, grouped by reason.
 import { expect, test } from 'vitest'
 import { type ConditionCode, condition } from '../../../src/status/conditions.ts'
 import {
@@ -56,11 +56,11 @@ test('the reason of a path has its text, its code and its remedy', () => {
   expect(reasonStatus(null)).toEqual({ why: '', code: null, remedy: null })
 })
 
-test('a path is a warning where a conflicting route takes packets, and else is not', () => {
-  const isTold = (code: ConditionCode | null) => isWarned({ way: 'tunnel', code })
-  expect(isTold('route-conflict-partial')).toBe(true)
-  expect(isTold('direct-route-conflict')).toBe(true)
-  expect([isTold('peer-behind-router'), isTold(null), isWarned({ way: 'tunnel' })]).toEqual([false, false, false])
+test('a usable path with a conflicting route needs a warning', () => {
+  const warns = (code: ConditionCode | null) => isWarned({ way: 'tunnel', code })
+  expect(warns('route-conflict-partial')).toBe(true)
+  expect(warns('direct-route-conflict')).toBe(true)
+  expect([warns('peer-behind-router'), warns(null), isWarned({ way: 'tunnel' })]).toEqual([false, false, false])
   expect(isWarned({ way: 'none', code: 'route-conflict-partial' })).toBe(false)
 })
 

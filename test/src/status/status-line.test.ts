@@ -1,4 +1,4 @@
-// A node, and a store that cannot be reached, in few words.
+// The text for a store that cannot be reached.
 import { expect, test } from 'vitest'
 import { unreachableInWords } from '../../../src/status/status-line.ts'
 

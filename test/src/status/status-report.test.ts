@@ -5,7 +5,7 @@ import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { exitCodeOf, reportOf } from '../../../src/status/status-report.ts'
 import { HEALTHY, SILENT_PEER, TROUBLED } from '../../support/docs/status-example.ts'
 
-/** Without what was added later. */
+/** Removes the fields that later versions added. */
 function ofEarlierVersion({ conditions: _, moreConditions: __, ...rest }: DaemonStatus): DaemonStatus {
   return rest
 }
@@ -21,7 +21,9 @@ test('the texts of health and paths of an earlier version are shown unchanged', 
     ],
     conflicts: ['a and b'],
     health: {
-      ...{ live: true, ready: false, notes: ['the store is away'] },
+      live: true,
+      ready: false,
+      notes: ['the store is away'],
       checks: [
         { name: 'lease', ok: true, about: 'it is held' },
         { name: 'device', ok: false, about: 'the device is gone' },

@@ -1,4 +1,4 @@
-// Entries of the store that hold no lease, from etcd and from a directory, as a status tells them.
+// Entries of the store that hold no lease, from etcd and from a directory, as the status lists them.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { formatLeaseValue } from '../../../src/lease/flannel-json.ts'
@@ -14,8 +14,8 @@ import { peerLease } from '../../support/host/peer-lease.ts'
 
 const VALUE = formatLeaseValue(peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02').attributes)
 
-/** A node of that store that forwards, and what its status says of entries that hold no lease. */
-async function following(host: Host, store: LeaseStore) {
+/** Starts a node on the store. Returns a function that reads the unreadable leases from its status. */
+async function startNode(host: Host, store: LeaseStore) {
   const { agent } = host.boot({ store })
   const starting = agent.start()
   await host.clock.advance(1000)
@@ -33,11 +33,11 @@ describe('in etcd', () => {
     etcd.put('/net/config', CONFIG)
     etcd.put('/net/subnets/10.244.2.0-24', VALUE)
     const { clock, log } = host
-    const told = await following(host, new EtcdStore('etcd', '/net', etcd, { clock, log, random: () => 0 }))
-    expect(await told()).toEqual({ count: 0, examples: [] })
+    const unreadable = await startNode(host, new EtcdStore('etcd', '/net', etcd, { clock, log, random: () => 0 }))
+    expect(await unreadable()).toEqual({ count: 0, examples: [] })
     etcd.put('/net/subnets/10.244.2.0-24', '{"PublicIP":')
     etcd.put('/net/subnets/backup\x1b[2J', VALUE)
-    expect(await told()).toEqual({
+    expect(await unreadable()).toEqual({
       count: 2,
       examples: [
         { key: '/net/subnets/10.244.2.0-24', why: expect.stringMatching(/^line 1, column \d+: /) },
@@ -46,7 +46,7 @@ describe('in etcd', () => {
     })
     etcd.put('/net/subnets/10.244.2.0-24', VALUE)
     etcd.delete('/net/subnets/backup\x1b[2J')
-    expect(await told()).toEqual({ count: 0, examples: [] })
+    expect(await unreadable()).toEqual({ count: 0, examples: [] })
   })
 })
 
@@ -59,8 +59,8 @@ describe('in a directory', () => {
     writeFileSync(`${subnets}/10.244.2.0-24`, '{"Publ')
     mkdirSync(`${subnets}/lost+found`)
     const { clock, log } = host
-    const told = await following(host, new FileStore(`${host.directory}/store`, { clock, log, random: () => 0 }))
-    const found = await told()
+    const unreadable = await startNode(host, new FileStore(`${host.directory}/store`, { clock, log, random: () => 0 }))
+    const found = await unreadable()
     expect(found?.count).toBe(2)
     expect(found?.examples).toEqual(
       expect.arrayContaining([
@@ -70,11 +70,11 @@ describe('in a directory', () => {
     )
     writeFileSync(`${subnets}/10.244.2.0-24`, `${VALUE}\n`)
     rmSync(`${subnets}/lost+found`, { recursive: true })
-    expect(await told()).toEqual({ count: 0, examples: [] })
+    expect(await unreadable()).toEqual({ count: 0, examples: [] })
   })
 })
 
-describe('in words', () => {
+describe('the message', () => {
   const entry = (name: string, why = 'it is no lease') => ({ key: null, name, why })
   const wordsOf = (...names: string[]) => {
     const found = unreadableCondition(unreadableLeases(names.map((name) => entry(name))))
@@ -89,11 +89,11 @@ describe('in words', () => {
 
   test('a thousand entries with long names take bounded space, without control characters', () => {
     const long = '\x1b]0;x\x07\u202e'.repeat(1000)
-    const told = unreadableLeases(Array.from({ length: 1000 }, () => entry(long, long)))
-    expect([told.count, told.examples.length]).toEqual([1000, EXAMPLES])
-    const words = messageOf(unreadableCondition(told)!)
+    const unreadable = unreadableLeases(Array.from({ length: 1000 }, () => entry(long, long)))
+    expect([unreadable.count, unreadable.examples.length]).toEqual([1000, EXAMPLES])
+    const words = messageOf(unreadableCondition(unreadable)!)
     expect(words).toMatch(/^1000 leases in the store cannot be read, such as \\x1b\]0;x\\x07\\u202e.*…: \\x1b.*…$/)
     expect(words.length).toBeLessThan(2000)
-    expect(JSON.stringify(told).length).toBeLessThan(10_000)
+    expect(JSON.stringify(unreadable).length).toBeLessThan(10_000)
   })
 })

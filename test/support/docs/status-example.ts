@@ -1,4 +1,4 @@
-// A daemon's status to change: a node with two peers, all well.
+// Example statuses of a daemon, healthy and troubled, which tests vary.
 import { emptyReport } from '../../../src/backend/report.ts'
 import type { NodeReport, PeersReport } from '../../../src/node/node-report.ts'
 import type { MetricSources } from '../../../src/observe/metrics.ts'
@@ -10,18 +10,29 @@ import type { DaemonStatus, PeerStatus } from '../../../src/status/daemon-status
 export const TAKEN_MS = Date.parse('2026-01-01T12:00:00.000Z')
 
 const PEER: Omit<PeerStatus, 'subnet' | 'publicIp' | 'vtepMac'> = {
-  ...{ ipv6Subnet: null, backendType: 'vxlan', expiresAt: '2026-01-02T11:00:00.000Z', revision: 4, state: 'active' },
+  ipv6Subnet: null,
+  backendType: 'vxlan',
+  expiresAt: '2026-01-02T11:00:00.000Z',
+  revision: 4,
+  state: 'active',
   ways: null,
   pathMtu: null,
   traffic: {
-    ...{ sentPackets: 12, sentBytes: 1008, lastSent: '2026-01-01T11:59:58.000Z' },
-    ...{ receivedPackets: 11, receivedBytes: 924, lastReceived: '2026-01-01T11:59:57.000Z' },
+    sentPackets: 12,
+    sentBytes: 1008,
+    lastSent: '2026-01-01T11:59:58.000Z',
+    receivedPackets: 11,
+    receivedBytes: 924,
+    lastReceived: '2026-01-01T11:59:57.000Z',
   },
 }
 
 export const SILENT_PEER: PeerStatus = {
   ...PEER,
-  ...{ subnet: '10.244.3.0/24', publicIp: '192.0.2.3', vtepMac: '0a:00:00:00:00:03', state: 'no-answer' },
+  subnet: '10.244.3.0/24',
+  publicIp: '192.0.2.3',
+  vtepMac: '0a:00:00:00:00:03',
+  state: 'no-answer',
   traffic: { ...PEER.traffic!, sentPackets: 43, receivedPackets: 0, receivedBytes: 0, lastReceived: null },
 }
 
@@ -38,13 +49,28 @@ export const HEALTHY: DaemonStatus = {
   features: { 'udp-gso': { on: true, why: 'granted by the kernel' } },
   store: { name: 'file:/store', reachable: true, why: '' },
   node: {
-    ...{ device: 'flannel.1', vni: 1, port: 8472, mac: '0a:00:00:00:00:01', underlayInterface: 'eth0', mtu: 1450 },
-    ...{ underlayAddress: '192.0.2.1', overlayAddress: '10.244.1.0', network: '10.244.0.0/16' },
-    ...{ overlayIpv6: null, ipv6Network: null },
+    device: 'flannel.1',
+    vni: 1,
+    port: 8472,
+    mac: '0a:00:00:00:00:01',
+    underlayInterface: 'eth0',
+    mtu: 1450,
+    underlayAddress: '192.0.2.1',
+    overlayAddress: '10.244.1.0',
+    network: '10.244.0.0/16',
+    overlayIpv6: null,
+    ipv6Network: null,
   },
   lease: {
-    ...{ subnet: '10.244.1.0/24', ipv6Subnet: null, publicIp: '192.0.2.1', backendType: 'vxlan', revision: 7 },
-    ...{ vtepMac: '0a:00:00:00:00:01', expiresAt: '2026-01-02T11:00:00.000Z', state: 'held', renewedAt: null },
+    subnet: '10.244.1.0/24',
+    ipv6Subnet: null,
+    publicIp: '192.0.2.1',
+    backendType: 'vxlan',
+    revision: 7,
+    vtepMac: '0a:00:00:00:00:01',
+    expiresAt: '2026-01-02T11:00:00.000Z',
+    state: 'held',
+    renewedAt: null,
     renewsAt: '2026-01-02T10:00:00.000Z',
   },
   generation: 17,
@@ -63,7 +89,7 @@ export const HEALTHY: DaemonStatus = {
 
 const UNREACHABLE = condition('store-unreachable', 'file:/store', { said: 'store file:/store cannot be used: gone' })
 
-/** With something of everything that can go wrong. */
+/** A degraded node with one problem of each kind. */
 export const TROUBLED: DaemonStatus = {
   ...HEALTHY,
   state: 'degraded',
@@ -78,7 +104,10 @@ export const TROUBLED: DaemonStatus = {
   health: { ...HEALTHY.health!, notes: [messageOf(UNREACHABLE)] },
   offenders: [
     {
-      ...{ outerSource: '192.0.2.66', innerSource: '10.244.9.9', reason: 'unknown-peer', packets: 3 },
+      outerSource: '192.0.2.66',
+      innerSource: '10.244.9.9',
+      reason: 'unknown-peer',
+      packets: 3,
       lastSeen: '2026-01-01T11:59:00.000Z',
     },
   ],

@@ -2,10 +2,9 @@
 import { describe, expect, it } from 'vitest'
 import { CONDITION_CODES } from '../src/status/conditions.ts'
 import { conditionsPage, unusedConditions } from './support/docs/conditions-page.ts'
-import { projectFiles } from './support/rules/source-tree.ts'
+import { projectFiles, textOf } from './support/rules/source-tree.ts'
 
 const FILES = projectFiles()
-const textOf = (path: string): string => FILES.find((file) => file.path === path)?.text ?? ''
 
 describe('the conditions of a node', () => {
   it('are those of docs/conditions.md', async () => {
@@ -13,7 +12,7 @@ describe('the conditions of a node', () => {
     await expect(conditionsPage()).toMatchFileSnapshot('../docs/conditions.md')
   })
 
-  it('have an anchor each, where the code says that the docs are', () => {
+  it('have an anchor each', () => {
     for (const code of CONDITION_CODES) expect(conditionsPage()).toContain(`<a id="${code}"></a>`)
   })
 

@@ -1,15 +1,15 @@
 // docs/deploy/: every file can be parsed and uses metrics and flags that exist, and systemd accepts the units.
-import { execFileSync, spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { parse } from 'yaml'
 import { runCommand } from '../src/cli/run.ts'
 import { METRIC_NAMES } from './support/docs/metric-names.ts'
 import { temporaryDirectory } from './support/host/temporary-directory.ts'
-import { ROOT } from './support/rules/source-tree.ts'
+import { textOf } from './support/rules/source-tree.ts'
 
-const read = (name: string): string => readFileSync(join(ROOT, 'docs', name), 'utf8')
+const read = (name: string): string => textOf(`docs/${name}`)
 const UNITS = ['deploy/flannelette.service', 'deploy/flanneld.service.d/flannelette.conf']
 
 /** Names of metrics in a text that the daemon does not have; a histogram has three series. */
@@ -109,20 +109,22 @@ test('systemd accepts the unit, and flanneld’s unit with the drop-in', (contex
   if (spawnSync('systemd-analyze', ['--version']).error !== undefined) context.skip('no systemd-analyze here')
   const directory = temporaryDirectory()
   const own = join(directory, 'flannelette.service')
-  copyFileSync(join(ROOT, 'docs', UNITS[0]!), own)
+  writeFileSync(own, read(UNITS[0]!))
   expect(verify(own)).toBe('')
   const flanneld = join(directory, 'flanneld.service')
   mkdirSync(`${flanneld}.d`)
-  execFileSync('cp', [join(ROOT, 'docs/deploy/flanneld.service.d/flannelette.conf'), `${flanneld}.d/`])
-  execFileSync('sh', ['-c', 'printf "[Service]\\nType=simple\\nExecStart=/bin/true --old\\n" > "$0"', flanneld])
+  writeFileSync(`${flanneld}.d/flannelette.conf`, read(UNITS[1]!))
+  writeFileSync(flanneld, '[Service]\nType=simple\nExecStart=/bin/true --old\n')
   expect(verify(flanneld)).toBe('')
+  writeFileSync(own, read(UNITS[0]!).replace('Type=notify', 'Type=planted'))
+  expect(verify(own)).toContain('planted')
 })
 
 function verify(unit: string): string {
-  const { stderr, status } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' })
+  const { stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' })
   // Complaints about other units of the machine do not count.
   const complaints = stderr.split('\n').filter((line) => /flannel/.test(line))
-  return complaints.length > 0 || status === 0 ? complaints.join('\n') : ''
+  return complaints.join('\n')
 }
 
 function balanced(expression: string): boolean {

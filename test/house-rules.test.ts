@@ -27,23 +27,25 @@ import {
   sentencesAreNotRead,
   testsAreNotSwitchedOff,
 } from './support/rules/house-rules.ts'
-import { importsPointOneWay, noCircleOfFiles, noCircleOfFolders } from './support/rules/import-rules.ts'
-import { projectFiles, type SourceFile } from './support/rules/source-tree.ts'
+import { importsPointOneWay, noCycleOfFiles, noCycleOfFolders } from './support/rules/import-rules.ts'
+import { projectFiles, type SourceFile, textOf } from './support/rules/source-tree.ts'
 
 const FILES = projectFiles()
-const textOf = (path: string): string => FILES.find((file) => file.path === path)?.text ?? ''
 const file = (path: string, ...lines: string[]): SourceFile => ({ path, text: `${lines.join('\n')}\n` })
 const lines = (count: number): string[] => Array.from({ length: count }, () => '  call()')
 const imports = (from: string, specifier: string): SourceFile => file(from, `import { a } from '${specifier}'`)
 
-/** Runs `rule` over what it must refuse, over what it must let pass, and over the project. */
-function holds(name: string, rule: Rule, planted: readonly SourceFile[], innocent: readonly SourceFile[]): void {
+/** One file, or files that a rule judges together. */
+type Case = SourceFile | readonly SourceFile[]
+
+/** Runs `rule` on cases with one violation each, on valid cases, and on the project. */
+function holds(name: string, rule: Rule, planted: readonly Case[], valid: readonly Case[]): void {
   describe(name, () => {
-    test.each(planted.map((one) => [one.path, one] as const))('finds what was planted in %s', (_, one) => {
-      expect(rule([one])).toHaveLength(1)
+    test.for(planted.map((one) => [one].flat()))('finds planted violation %$', (files) => {
+      expect(rule(files), files.at(-1)?.path).toHaveLength(1)
     })
-    test('lets pass what is right', () => {
-      expect(innocent.flatMap((one) => rule([one]))).toEqual([])
+    test('accepts valid files', () => {
+      expect(valid.flatMap((one) => rule([one].flat()))).toEqual([])
     })
     test('holds in the project', () => {
       expect(rule(FILES)).toEqual([])
@@ -86,7 +88,7 @@ holds(
 )
 
 holds(
-  'a file opens with what it is',
+  'a file starts with a comment',
   filesOpenWithAComment,
   [file('src/a.ts', 'export const a = 1'), file('test/support/a.mjs', '#!/usr/bin/env node', 'a()')],
   [
@@ -105,7 +107,7 @@ holds(
 describe('a folder of sources or tests has at most 20 files', () => {
   const folder = (count: number) => Array.from({ length: count }, (_, n) => file(`dataplane/engine/part${n}.ts`))
 
-  test('finds one more, and lets pass what is right', () => {
+  test('refuses 21 files, and does not count subfolders', () => {
     expect(foldersAreSmall(folder(21))).toEqual(['dataplane/engine: 21 files'])
     expect(foldersAreSmall([...folder(20), file('dataplane/engine/inner/a.ts')])).toEqual([])
   })
@@ -115,30 +117,20 @@ describe('a folder of sources or tests has at most 20 files', () => {
   })
 })
 
-describe('an exported name stands for one thing', () => {
-  const road = file('src/road.ts', 'export interface Way {}', 'export const a = 1, b = 2')
+const ROAD = file('src/road.ts', 'export interface Way {}', 'export const a = 1, b = 2')
+const CLASHES = ['export type Way = number', 'export class Way {}', 'export function b() {}', 'export const b = 3']
 
-  test.each([
-    file('src/lane.ts', 'export type Way = number'),
-    file('src/lane.ts', 'export class Way {}'),
-    file('src/lane.ts', 'export function b() {}'),
-    file('src/lane.ts', 'export const b = 3'),
-  ])('finds $text beside another one', (planted) => {
-    expect(aNameStandsForOneThing([road, planted])).toHaveLength(1)
-  })
-
-  test('lets pass what is right', () => {
-    const passedOn = file('src/index.ts', "export { a } from './road.ts'", "export type { Way } from './road.ts'")
-    const overloaded = file('src/c.ts', 'export function c(x: 1): void', 'export function c(): void {}', 'const b = 1')
-    const wire = ['udp', 'tcp'].map((name) => file(`dataplane/wire/${name}.ts`, 'export function parse() {}'))
-    const otherSide = file('dataplane/way.ts', 'export interface Way {}')
-    expect(aNameStandsForOneThing([road, passedOn, overloaded, otherSide, ...wire])).toEqual([])
-  })
-
-  test('holds in the project', () => {
-    expect(aNameStandsForOneThing(FILES)).toEqual([])
-  })
-})
+holds(
+  'an exported name stands for one thing',
+  aNameStandsForOneThing,
+  CLASHES.map((line) => [ROAD, file('src/lane.ts', line)]),
+  [
+    [ROAD, file('src/index.ts', "export { a } from './road.ts'", "export type { Way } from './road.ts'")],
+    [ROAD, file('src/c.ts', 'export function c(x: 1): void', 'export function c(): void {}', 'const b = 1')],
+    [ROAD, file('dataplane/way.ts', 'export interface Way {}')],
+    ['udp', 'tcp'].map((name) => file(`dataplane/wire/${name}.ts`, 'export function parse() {}')),
+  ],
+)
 
 holds(
   'imports point one way',
@@ -157,8 +149,8 @@ holds(
     imports('dataplane/engine/engine.ts', 'koffi'),
     imports('src/cli/run.ts', '../../dataplane/engine/engine.ts'),
     imports('src/cli/run.ts', '../store/file/file-store.ts'),
-    imports('src/host/overlay-link.ts', '../daemon/daemon.ts'),
-    imports('src/config/flag-table.ts', '../daemon/state-directory.ts'),
+    imports('src/host/overlay-link.ts', '../daemon.ts'),
+    imports('src/config/flag-table.ts', '../state/state-directory.ts'),
     imports('src/observe/health.ts', '../doctor/facts.ts'),
     imports('src/cli/run.ts', '../../test/support/builders.ts'),
     file('src/cli/lazy.ts', "const a = await import('../../dataplane/wire/udp.ts')"),
@@ -179,12 +171,12 @@ describe('an export of the dataplane has an importer', () => {
   const source = file('dataplane/engine/a.ts', 'export const used = 1', 'export function unused() {}')
   const importer = file('dataplane/engine/b.ts', "import { used } from './a.ts'")
 
-  test('finds one without', () => {
+  test('finds an export without an importer', () => {
     expect(exportsHaveImporters([source, importer])).toEqual(['dataplane/engine/a.ts: nothing imports unused'])
     expect(exportsHaveImporters([source, imports('test/a.test.ts', '../dataplane/engine/a.ts')])).toHaveLength(2)
   })
 
-  test('lets pass what is right', () => {
+  test('accepts valid files', () => {
     const lazy = file('dataplane/linux.ts', "const { unused } = await import('./engine/a.ts')")
     const all = file('dataplane/engine/b.ts', "import * as a from './a.ts'")
     const wire = file('dataplane/wire/a.ts', 'export function parse() {}')
@@ -196,27 +188,27 @@ describe('an export of the dataplane has an importer', () => {
   })
 })
 
-describe('imports go round in no circle', () => {
+describe('imports form no cycle', () => {
   const above = imports('src/cli/a.ts', './b.ts')
   const below = imports('src/cli/b.ts', '../base/c.ts')
 
-  test('finds a circle of files, and of folders', () => {
-    expect(noCircleOfFiles([above, imports('src/cli/b.ts', './a.ts')])).toEqual([
+  test('finds a cycle of files, and of folders', () => {
+    expect(noCycleOfFiles([above, imports('src/cli/b.ts', './a.ts')])).toEqual([
       'src/cli/a.ts → src/cli/b.ts → src/cli/a.ts',
     ])
     const back = imports('src/base/d.ts', '../cli/e.ts')
-    expect(noCircleOfFiles([above, below, back])).toEqual([])
-    expect(noCircleOfFolders([above, below, back])).toEqual(['src/cli → src/base → src/cli'])
+    expect(noCycleOfFiles([above, below, back])).toEqual([])
+    expect(noCycleOfFolders([above, below, back])).toEqual(['src/cli → src/base → src/cli'])
   })
 
-  test('lets pass what is right', () => {
-    expect(noCircleOfFiles([above, below])).toEqual([])
-    expect(noCircleOfFolders([above, below])).toEqual([])
+  test('accepts valid files', () => {
+    expect(noCycleOfFiles([above, below])).toEqual([])
+    expect(noCycleOfFolders([above, below])).toEqual([])
   })
 
   test('holds in the project', () => {
-    expect(noCircleOfFiles(FILES)).toEqual([])
-    expect(noCircleOfFolders(FILES)).toEqual([])
+    expect(noCycleOfFiles(FILES)).toEqual([])
+    expect(noCycleOfFolders(FILES)).toEqual([])
   })
 })
 
@@ -236,7 +228,7 @@ holds(
 )
 
 holds(
-  'sentences are not read',
+  'no code compares or parses a message',
   sentencesAreNotRead,
   [
     "const isConflict = why.startsWith('a route that is not ours')",
@@ -297,13 +289,13 @@ holds(
 )
 
 holds(
-  'no path of one machine',
+  'no file has a machine-specific path',
   noPathOfOneMachine,
   [file('docs/a.md', `cd ${['', 'work', 'main'].join('/')}`), file('src/a.ts', `// ${['', 'home', 'me'].join('/')}`)],
   [file('src/a.ts', "const path = '/var/lib/flannelette' // see docs/work/a.md")],
 )
 
-describe('docs are in step', () => {
+describe('the documents agree with the code', () => {
   const troubleshooting = textOf('docs/troubleshooting.md')
 
   test('the drop reasons in docs/troubleshooting.md are those of the code', async () => {
@@ -337,7 +329,7 @@ describe('docs are in step', () => {
     expect(unknownScripts(FILES, Object.keys(scripts))).toEqual([])
   })
 
-  test('links between documents lead somewhere', () => {
+  test('links between documents have a target', () => {
     const target = file('docs/b.md', '# Why `so`?', '<a id="id"></a>')
     const good = '[z](https://example.net#z) [b](b.md) [heading](b.md#why-so) [id](b.md#id) [self](#here)\n## Here'
     expect(deadLinks([file('docs/a.md', good), target])).toEqual([])

@@ -17,7 +17,7 @@ describe('code and documents use the words of the field', () => {
     file('src/a.ts', "import { a } from './lookout.ts'"),
     file('src/doorbell.ts', '// What it is.'),
     file('src/a.ts', "throw new Error('nobody answers')"),
-    file('test/a.test.ts', "test('a rung is asked anew', () => {})".replace('anew', 'again')),
+    file('test/a.test.ts', "test('a rung is asked again', () => {})"),
     file('docs/deploy/a.yaml', '# taken by\n# now'),
     file('src/a.ts', '/**\n * A device of\n * its own.\n */'),
   ])('finds what was planted in $text of $path', (planted) => {
@@ -30,11 +30,11 @@ describe('code and documents use the words of the field', () => {
     'always; away; under way; a way to configure it',
     'the others; one of the other workers',
     'training; strange; formerly; a bookmark',
-  ])('lets %s pass', (innocent) => {
-    expect(wordsAreTheFields([file('docs/a.md', innocent)])).toEqual([])
+  ])('accepts %s', (valid) => {
+    expect(wordsAreTheFields([file('docs/a.md', valid)])).toEqual([])
   })
 
-  test('lets pass what other programs rely on', () => {
+  test('accepts names that other programs rely on', () => {
     const promises = [
       "const { offenders } = status; status.offenders; { offenders: [] }; '`offenders`'; docs/troubleshooting.md#doctor-offenders",
       '`host-view`, [host](troubleshooting.md#doctor-host-view); /run/flannelette/seats/1',

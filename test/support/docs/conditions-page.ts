@@ -1,4 +1,4 @@
-// Makes docs/conditions.md from the table in the code, so that the page cannot fall behind it.
+// Generates docs/conditions.md from the table of conditions.
 import {
   aboutOf,
   CONDITION_CODES,
@@ -26,7 +26,7 @@ const SEVERITIES: Readonly<Record<ConditionSeverity, readonly [title: string, te
   notice: ['Notices', 'Worth knowing. They change neither the state nor an exit code.'],
   normal: [
     'Reasons of paths',
-    'Why a peer is reached as it is, in `ways` of `status -o json`. Nothing is wrong, and `conditions` does not list them.',
+    'Why packets to a peer take their path, in `ways` of `status -o json`. Nothing is wrong, and `conditions` does not list them.',
   ],
 }
 
@@ -48,9 +48,9 @@ function section(severity: ConditionSeverity): string {
 /** The whole page. */
 export function conditionsPage(): string {
   const introduction = [
-    'Made from the table in `src/status/conditions.ts` by `npm run vitest -- run test/conditions-page.test.ts -u`; do not edit it.',
+    'Generated from the table in `src/status/conditions.ts` by `npm run vitest -- run test/conditions-page.test.ts -u`; do not edit it.',
     'Each condition has a code, which programs compare, and a subject (a device, an address, a subnet of a peer). `flannelette status -o json` and',
-    '`status.json` list those that hold under `conditions`, the gravest first and 100 at most; `moreConditions` says how many there are besides. The metric',
+    '`status.json` list those that hold under `conditions`, the most severe first and 100 at most; `moreConditions` counts the rest. The metric',
     '`flannelette_condition{code,severity}` is 1 while one holds for the node. The log has a line when a condition begins, and one when it ends.',
   ].join('\n')
   const severities = Object.keys(SEVERITIES) as ConditionSeverity[]

@@ -1,4 +1,4 @@
-// Docs in step with the code: the drop-reason section of docs/troubleshooting.md, npm scripts, links, error codes.
+// Checks that the documents agree with the code: the drop-reason section of docs/troubleshooting.md, npm scripts, links, error codes.
 import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { DROP_REASONS } from '../../../dataplane/drop-reason.ts'
@@ -40,16 +40,13 @@ export function errorCodes(text: string): string[] {
   return [...(union ?? '').matchAll(/'([\w-]+)'/g)].map((match) => match[1] ?? '')
 }
 
-/**
- * Drop reasons that no line names besides their table: neither in the engine nor where the kernel's losses are
- * counted.
- */
+/** Returns the drop reasons that occur in their table only. */
 export function unusedDropReasons(names: readonly string[], files: readonly SourceFile[]): string[] {
   const code = files.filter(({ path }) => COUNTS_PACKETS.test(path) && path !== 'dataplane/drop-reason.ts')
   return names.filter((name) => !code.some(({ text }) => text.includes(`'${name}'`) || text.includes(`.${name}'`)))
 }
 
-/** `npm run X` in a document must be a script of package.json; npm's own words (`ci`, `install`) are left alone. */
+/** `npm run X` in a document must be a script of package.json; npm's own commands (`ci`, `install`) are ignored. */
 export function unknownScripts(files: readonly SourceFile[], scripts: readonly string[]): string[] {
   return documents(files).flatMap(({ path, text }) =>
     [...text.matchAll(/\bnpm (?:run (?:--silent )?([\w:-]+)|(test))\b/g)]

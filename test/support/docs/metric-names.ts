@@ -1,9 +1,7 @@
 // The metrics that docs/operations.md promises to operators; the daemon, the alert rules and the dashboard must agree.
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { ROOT } from '../rules/source-tree.ts'
+import { textOf } from '../rules/source-tree.ts'
 
-const page = readFileSync(join(ROOT, 'docs/operations.md'), 'utf8')
+const page = textOf('docs/operations.md')
 
 /** From the first column of the table. */
 export const METRIC_NAMES: readonly string[] = [...page.matchAll(/^\| (`flannelette_.*?) \|/gm)].flatMap(

@@ -1,7 +1,7 @@
 // The house rule about exports of the dataplane: each has an importer outside the tests, or says why not.
 import { posix } from 'node:path'
 import type { Rule } from './house-rules.ts'
-import { type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
+import { exportedNames, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
 /** Imported by tests only. */
 const FOR_TESTS: Readonly<Record<string, string>> = {
@@ -44,13 +44,4 @@ function importedNames(file: SourceFile): string[] {
     found.push(...(takesAll ? [`${target} *`] : names.map(({ name }) => `${target} ${name}`)))
   })
   return found
-}
-
-function exportedNames(file: SourceFile): string[] {
-  return (syntaxTree(file).body as readonly SyntaxNode[]).flatMap((statement) => {
-    const declared = statement.type === 'ExportNamedDeclaration' ? (statement.declaration as SyntaxNode | null) : null
-    if (declared === null) return []
-    const declarators = (declared.declarations as readonly SyntaxNode[] | undefined) ?? [declared]
-    return declarators.map(({ id }) => String((id as SyntaxNode | null)?.name))
-  })
 }

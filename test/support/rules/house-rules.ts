@@ -1,6 +1,6 @@
 // The house rules as functions from files to complaints, so that tests can plant violations. docs/contributing.md
 // explains the rules.
-import { lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
+import { exportedNames, lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
 export type Rule = (files: readonly SourceFile[]) => string[]
 
@@ -65,7 +65,7 @@ export const filesOpenWithAComment: Rule = (files) =>
   files
     .filter(isCode)
     .filter(({ text }) => !/^(#!.*\n)?(\/\/|\/\*)/.test(text))
-    .map(({ path }) => `${path}: does not open with what it is and where it sits`)
+    .map(({ path }) => `${path}: has no header comment`)
 
 export const namesSayWhatIsInside: Rule = (files) =>
   files
@@ -74,7 +74,6 @@ export const namesSayWhatIsInside: Rule = (files) =>
 
 /** All wire files export the same names: `parse`, `emit`, `FIELDS`. */
 const SHARES_NAMES = /^dataplane\/wire\//
-const DECLARES = /^(Class|Function|TSInterface|TSTypeAlias|Variable)Declaration$/
 
 /** `src` and `dataplane` are counted apart: they see each other through dataplane/index.ts and dataplane/linux.ts alone. */
 export const aNameStandsForOneThing: Rule = (files) => {
@@ -83,23 +82,13 @@ export const aNameStandsForOneThing: Rule = (files) => {
   return counted
     .filter(({ path }) => !SHARES_NAMES.test(path))
     .flatMap((file) =>
-      exportsOf(file).flatMap((name) => {
+      exportedNames(file).flatMap((name) => {
         const key = `${file.path.split('/')[0]} ${name}`
         const holder = holders.get(key) ?? file.path
         holders.set(key, holder)
-        return holder === file.path ? [] : [`${file.path}: ${name} is another thing in ${holder}`]
+        return holder === file.path ? [] : [`${file.path}: ${name} is also exported by ${holder}`]
       }),
     )
-}
-
-/** Names that a file declares and exports; what it only passes on is declared elsewhere. */
-function exportsOf(file: SourceFile): string[] {
-  return (syntaxTree(file).body as SyntaxNode[]).flatMap((statement) => {
-    const declared = statement.type === 'ExportNamedDeclaration' ? (statement.declaration as SyntaxNode | null) : null
-    if (declared === null || !DECLARES.test(declared.type)) return []
-    const declarators = declared.type === 'VariableDeclaration' ? (declared.declarations as SyntaxNode[]) : [declared]
-    return declarators.map(({ id }) => nameOf(id))
-  })
 }
 
 const MAX_FOLDER_FILES = 20
@@ -152,9 +141,9 @@ function nameOf(expression: unknown): string {
   return typeof node.name === 'string' ? node.name : ''
 }
 
-/** Names of what the program says to people: other code compares codes. */
+/** Names of values that hold text for operators. */
 const SENTENCE = /^(why|reasons?|message|notes?|about|detail|sentence|remedy|warnings?|problem|said)$/i
-/** They read what other programs and the kernel have said. */
+/** Files that parse messages of other programs and of the kernel. */
 const READS_OTHER_PROGRAMS: readonly string[] = [
   'src/host/command.ts',
   'src/host/echo.ts',
@@ -169,9 +158,7 @@ const CODE = /^([a-z][a-z0-9]*(-[a-z0-9]+)*)?$/
 /** Reasons are conditions (src/status/conditions.ts): nothing is found out by comparing or parsing their texts. */
 export const sentencesAreNotRead: Rule = (files) =>
   eachNode(
-    files.filter(
-      ({ path }) => path.startsWith('src/') && isCode({ path, text: '' }) && !READS_OTHER_PROGRAMS.includes(path),
-    ),
+    files.filter((file) => file.path.startsWith('src/') && isCode(file) && !READS_OTHER_PROGRAMS.includes(file.path)),
     (node) => (readsSentence(node) ? 'reads a sentence: compare the code of a condition' : undefined),
   )
 
@@ -200,7 +187,7 @@ function isSentence(node: SyntaxNode): boolean {
   return /^(Identifier|MemberExpression)$/.test(node.type) && SENTENCE.test(nameOf(node))
 }
 
-/** A text that is no code: written here, or a constant. */
+/** Returns whether the node is a constant, or a literal text that is not a code. */
 function isWords(node: SyntaxNode): boolean {
   if (node.type === 'TemplateLiteral') return true
   if (node.type === 'Identifier') return /^[A-Z][A-Z0-9_]+$/.test(nameOf(node))
@@ -253,8 +240,5 @@ const MACHINE_PATH = /(?<![\w.-])\/(work|home|root|Users)\/[\w.-]/
 
 export const noPathOfOneMachine: Rule = (files) =>
   files.flatMap(({ path, text }) =>
-    text
-      .split('\n')
-      .map((line, i) => (MACHINE_PATH.test(line) ? `${path}:${i + 1}: a path of one machine` : ''))
-      .filter((complaint) => complaint !== ''),
+    text.split('\n').flatMap((line, i) => (MACHINE_PATH.test(line) ? `${path}:${i + 1}: a machine-specific path` : [])),
   )

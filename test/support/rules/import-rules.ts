@@ -1,4 +1,4 @@
-// Which file may import which: the floors of src, the folders of the dataplane, and circles of files and folders.
+// Which file may import which: the layers of src, the folders of the dataplane, and cycles of files and folders.
 // docs/architecture.md explains them.
 import { isParsed, type Rule } from './house-rules.ts'
 import { importsOf, type SourceFile } from './source-tree.ts'
@@ -35,14 +35,14 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   'step.ts': ['forwarding', 'drop-reason.ts'],
   'drop-reason.ts': [],
 }
-/** What the library is, for the control plane and for other programs: `exports` of package.json. */
+/** Entry points of the library, for the control plane and for other programs: `exports` of package.json. */
 const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts']
-/** Native calls have one place, and besides it only the file lock. */
+/** Files that may call native code. */
 const MAY_CALL_NATIVE = /^dataplane\/io\/linux\/|^src\/base\/file-lock\.ts$/
 const CONCRETE_STORE = /^src\/store\/(etcd\/etcd-store|file\/file-store|memory)\.ts$/
 const NAMES_STORES = /^src\/(store\/|daemon\.ts$)/
-/** Folders and files of `src` from top to bottom: each imports only what stands behind it in this list. */
-const FLOORS: readonly string[] = [
+/** Folders and files of `src` from top to bottom: each imports only later entries of this list. */
+const LAYERS: readonly string[] = [
   'launcher.cts',
   'main.ts',
   'cli',
@@ -75,7 +75,7 @@ export const importsPointOneWay: Rule = (files) =>
     )
 
 function importComplaint(from: string, to: string): string | undefined {
-  if (to === 'koffi' && !MAY_CALL_NATIVE.test(from)) return 'native code has one place'
+  if (to === 'koffi' && !MAY_CALL_NATIVE.test(from)) return 'native calls belong in dataplane/io/linux'
   // bench/engine and bench/micro never leave the repository, and need the same packets as the tests.
   if (to.startsWith('test/') && !/^bench\/(engine|micro)\//.test(from)) return 'only tests import from test'
   if (to.startsWith('bench/') && !from.startsWith('bench/')) return 'only benchmarks import from bench'
@@ -84,32 +84,30 @@ function importComplaint(from: string, to: string): string | undefined {
   return undefined
 }
 
-/** Place in the list of floors; -1 without one. */
-function floorOf(path: string): number {
-  return FLOORS.indexOf(path.split('/')[1] ?? '')
+/** Place in the list of layers; -1 without one. */
+function layerOf(path: string): number {
+  return LAYERS.indexOf(path.split('/')[1] ?? '')
 }
 
 function fromControlPlane(from: string, to: string): string | undefined {
   if (to.startsWith('dataplane/') && !DATAPLANE_SURFACE.includes(to))
     return 'src sees dataplane/index.ts and dataplane/linux.ts, and nothing deeper'
-  const floor = floorOf(from)
-  const floorBelow = floorOf(to)
-  if (floor < 0) return 'a folder or file without a place in the list of floors'
-  if (to.startsWith('src/') && floorBelow < floor) return 'an import from a lower floor to a higher one'
+  const layer = layerOf(from)
+  const targetLayer = layerOf(to)
+  if (layer < 0) return 'a folder or file without a place in the list of layers'
+  if (to.startsWith('src/') && targetLayer < layer) return 'an import from a lower layer to a higher one'
   if (CONCRETE_STORE.test(to) && !NAMES_STORES.test(from)) return 'only the daemon names a concrete store'
   return undefined
 }
 
-/** Files that import each other in a circle, type imports included. */
-export const noCircleOfFiles: Rule = (files) => circlesIn(importGraph(files, (from, to) => [from, to]))
+/** Files that import each other in a cycle, type imports included. */
+export const noCycleOfFiles: Rule = (files) => cyclesIn(importGraph(files, (from, to) => [from, to]))
 
-/**
- * The same for what stands side by side in one folder: its files, and each of its folders as a whole.
- */
-export const noCircleOfFolders: Rule = (files) => circlesIn(importGraph(files, besideEachOther))
+/** Cycles among the entries of one folder: its files, and each of its subfolders as a whole. */
+export const noCycleOfFolders: Rule = (files) => cyclesIn(importGraph(files, siblings))
 
 /** The two files or folders of one folder between which an import runs. */
-function besideEachOther(from: string, to: string): readonly [string, string] {
+function siblings(from: string, to: string): readonly [string, string] {
   const a = from.split('/')
   const b = to.split('/')
   const shared = a.findIndex((part, depth) => part !== b[depth])
@@ -120,47 +118,47 @@ type Graph = ReadonlyMap<string, ReadonlySet<string>>
 
 function importGraph(
   files: readonly SourceFile[],
-  roomsOf: (from: string, to: string) => readonly [string, string],
+  edgeOf: (from: string, to: string) => readonly [string, string],
 ): Graph {
   const graph = new Map<string, Set<string>>()
   for (const file of files) {
     if (!/^(src|dataplane)\//.test(file.path) || !isParsed(file)) continue
     for (const target of importsOf(file)) {
       if (!/^(src|dataplane)\//.test(target)) continue
-      const [from, to] = roomsOf(file.path, target)
+      const [from, to] = edgeOf(file.path, target)
       graph.set(from, (graph.get(from) ?? new Set()).add(to))
     }
   }
   return graph
 }
 
-/** Each circle once, by the way round from the first of its members. */
-function circlesIn(graph: Graph): string[] {
+/** Lists each cycle once, starting at its first member. */
+function cyclesIn(graph: Graph): string[] {
   const found: string[] = []
   const done = new Set<string>()
-  const visit = (room: string, way: readonly string[]): void => {
-    const start = way.indexOf(room)
-    if (start >= 0) found.push([...way.slice(start), room].join(' → '))
-    if (start >= 0 || done.has(room)) return
-    for (const target of graph.get(room) ?? []) visit(target, [...way, room])
-    done.add(room)
+  const visit = (node: string, trail: readonly string[]): void => {
+    const start = trail.indexOf(node)
+    if (start >= 0) found.push([...trail.slice(start), node].join(' → '))
+    if (start >= 0 || done.has(node)) return
+    for (const target of graph.get(node) ?? []) visit(target, [...trail, node])
+    done.add(node)
   }
-  for (const room of graph.keys()) visit(room, [])
+  for (const node of graph.keys()) visit(node, [])
   return found
 }
 
 function fromDataplane(from: string, to: string): string | undefined {
-  if (to.startsWith('src/')) return 'the dataplane knows nothing of the control plane'
+  if (to.startsWith('src/')) return 'the dataplane must not import the control plane'
   if (!to.startsWith('dataplane/'))
     return DATAPLANE_PACKAGES.test(to) ? undefined : 'no package belongs on the fast path'
-  const room = roomOfDataplane(from)
-  const other = roomOfDataplane(to)
-  if (room === 'index.ts' || room === other || DATAPLANE_MAY[room]?.includes(other)) return undefined
-  return `${room} must not know ${other}`
+  const folder = dataplaneFolder(from)
+  const other = dataplaneFolder(to)
+  if (folder === 'index.ts' || folder === other || DATAPLANE_MAY[folder]?.includes(other)) return undefined
+  return `${folder} must not import ${other}`
 }
 
 /** `engine/inner` of a file in a folder of the engine, `wire` of one in a folder that has none, or a file's name. */
-function roomOfDataplane(path: string): string {
-  const [, room = '', inside = ''] = path.split('/')
-  return `${room}/${inside}` in DATAPLANE_MAY ? `${room}/${inside}` : room
+function dataplaneFolder(path: string): string {
+  const [, folder = '', inside = ''] = path.split('/')
+  return `${folder}/${inside}` in DATAPLANE_MAY ? `${folder}/${inside}` : folder
 }

@@ -1,6 +1,5 @@
 // The words of the project as a house rule: plain English of network engineers, in code, messages, tests and documents.
-// docs/contributing.md explains it. To list the findings in folders that are not checked yet, in all and in one folder:
-// `WORDS=. npm run vitest -- run test/language.test.ts`, `WORDS=src/node npm run vitest -- run test/language.test.ts`.
+// docs/contributing.md explains it.
 import type { Rule } from './house-rules.ts'
 import { lineAt, type SourceFile } from './source-tree.ts'
 

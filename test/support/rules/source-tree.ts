@@ -23,7 +23,7 @@ export interface SyntaxNode {
 const FOLDERS = ['src', 'dataplane', 'bench', 'test', 'docs', '.ci']
 const ROOT_FILES = /^(?!package-lock).*\.(md|json|ts)$|^\.gitignore$/
 /** Written by the build or by a capture, not by a person. */
-const NOT_OURS = /\.generated\.ts$|^bench\/results\/|\.(pcapng|pcap|bin|png)$/
+const GENERATED = /\.generated\.ts$|^bench\/results\/|\.(pcapng|pcap|bin|png)$/
 
 /** Every file of the project that a person wrote. */
 export function projectFiles(): SourceFile[] {
@@ -33,11 +33,14 @@ export function projectFiles(): SourceFile[] {
       .map((entry) => posix.relative(ROOT, join(entry.parentPath, entry.name))),
   )
   return [...readdirSync(ROOT).filter((name) => ROOT_FILES.test(name)), ...paths]
-    .filter((path) => !NOT_OURS.test(path))
-    .map((path) => ({ path, text: readFileSync(join(ROOT, path), 'utf8') }))
+    .filter((path) => !GENERATED.test(path))
+    .map((path) => ({ path, text: textOf(path) }))
 }
 
-/** @throws SyntaxError when the file is no TypeScript. */
+/** Reads a file by its path from the root. */
+export const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+
+/** @throws SyntaxError when the file is not valid TypeScript. */
 export function syntaxTree(file: SourceFile): SyntaxNode {
   const { program, errors } = parseSync(file.path, file.text)
   if (errors.length > 0) throw new SyntaxError(`${file.path}: ${errors[0]?.message}`)
@@ -78,4 +81,14 @@ export function importsOf(file: SourceFile): string[] {
     found.push(relative ? posix.join(posix.dirname(file.path), source.value) : source.value)
   })
   return found
+}
+
+/** Names that a file declares and exports, without re-exports. */
+export function exportedNames(file: SourceFile): string[] {
+  return (syntaxTree(file).body as readonly SyntaxNode[]).flatMap((statement) => {
+    const declared = statement.type === 'ExportNamedDeclaration' ? (statement.declaration as SyntaxNode | null) : null
+    if (declared === null) return []
+    const declarators = (declared.declarations as readonly SyntaxNode[] | undefined) ?? [declared]
+    return declarators.map(({ id }) => String((id as SyntaxNode | null)?.name))
+  })
 }

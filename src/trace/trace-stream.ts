@@ -1,17 +1,19 @@
 // Recorded steps over a daemon's local socket: JSON lines as the daemon writes them, and their reader.
 import { type ClientRequest, type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
-import type { RecordedStep } from '../../dataplane/index.ts'
+import { formatIpv6, parseIpv6, type RecordedStep } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 
-/** One line, without its line feed. Nanoseconds are written as text: they do not fit a JSON number. */
-export function stepToLine(recorded: RecordedStep): string {
-  return JSON.stringify({ timeNs: recorded.timeNs.toString(), snap: recorded.snap, ...recorded.step })
+/** One line, without its line feed. Nanoseconds and IPv6 addresses are text: they do not fit a JSON number. */
+export function stepToLine({ timeNs, snap, step }: RecordedStep): string {
+  const fields = { timeNs: timeNs.toString(), snap, ...step }
+  return JSON.stringify(fields, (_, value) => (typeof value === 'bigint' ? formatIpv6(value) : value))
 }
 
 /** @throws SyntaxError for a line that is not JSON */
 export function stepFromLine(line: string): RecordedStep {
-  const { timeNs, snap, ...step } = JSON.parse(line)
+  const reviveIpv6 = (_: string, value: unknown) => (typeof value === 'string' ? (parseIpv6(value) ?? value) : value)
+  const { timeNs, snap, ...step } = JSON.parse(line, reviveIpv6)
   return { timeNs: BigInt(timeNs), snap, step }
 }
 

@@ -8,6 +8,7 @@ import type { Tracer } from '../../../src/backend/backend.ts'
 import { ApiServer } from '../../../src/observe/api-server.ts'
 import { API_SOCKET } from '../../../src/state/state-directory.ts'
 import { openTrace, stepFromLine, stepToLine } from '../../../src/trace/trace-stream.ts'
+import { ip6 } from '../../support/engine/packets.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const recorded = (n: number): RecordedStep => ({
@@ -57,6 +58,15 @@ describe('a step line', () => {
       }),
     )
     expect(stepFromLine(stepToLine(recorded(3)))).toEqual(recorded(3))
+  })
+
+  it('has IPv6 addresses in text form, also those of a forwarding entry', () => {
+    const vtep = { underlayAddress: ip6('2001:db8::2'), port: 8472, mac: 2, vni: 1 }
+    const entry = { prefix: { address: ip6('fd00::'), length: 64 }, vtep }
+    const step = { kind: 'lookup', id: 1, destination: ip6('fd00::7'), generation: 1, entry } as const
+    const line = stepToLine({ ...recorded(0), step })
+    expect(line).toContain('"destination":"fd00::7"')
+    expect(stepFromLine(line).step).toEqual(step)
   })
 })
 

@@ -169,7 +169,9 @@ function rpFilter({ view, settings, routes: { IPv4: routes }, links }: Facts): F
   const isStrict = Math.max(all, read(node.device)) === 1
   if (isStrict && !isRouted && view.status?.dataplane === 'userspace') {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
-    return [error(message, `sysctl -w net.ipv4.conf.${node.device}.rp_filter=2, and see network-route`)]
+    // sysctl(8) takes a slash for a dot inside a name.
+    const setting = `net.ipv4.conf.${node.device.replace('.', '/')}.rp_filter`
+    return [error(message, `sysctl -w ${setting}=2, and see network-route`)]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
 }

@@ -173,3 +173,8 @@ test('of many routes that take parts of a subnet one is named, the others are co
   expect(found?.remedy).toMatch(/ip route delete 10\.244\.2\.128\/25 dev br-1;/)
   expect(found?.remedy).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
 })
+
+test('the remedy for strict rp_filter names the device as sysctl accepts it', () => {
+  const [found] = examine(healthy(ipv4Routes(noNetworkRoute))).filter(({ check }) => check === 'rp-filter')
+  expect(found?.remedy).toContain('sysctl -w net.ipv4.conf.flannel/1.rp_filter=2')
+})

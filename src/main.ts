@@ -16,8 +16,8 @@ import { interrupt, outputLoss } from './cli/interruption.ts'
 import { labCommand } from './cli/lab.ts'
 import { pingNodeCommand } from './cli/ping-node.ts'
 import { runCommand } from './cli/run.ts'
-import { statusCommand } from './cli/status.ts'
-import { goWords } from './config/flag-values.ts'
+import { statusCommand, type Writers } from './cli/status.ts'
+import { fromGoFlags } from './config/flag-values.ts'
 import { runDaemon } from './daemon.ts'
 
 const EXAMPLES = `Examples:
@@ -33,19 +33,14 @@ Exit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 time limit, 4 da
 `
 
 /** Commands whose help lists their exit codes. */
-const LIST_EXIT_CODES = ['run', 'status', 'ping', 'doctor', 'cleanup', 'config check']
+const OWN_EXITS = ['run', 'status', 'ping', 'doctor', 'cleanup', 'config check']
 
-/** By the full name: `lab ping` is not `ping`. */
-function listsExitCodes(command: Command): boolean {
-  const words = [command.name()]
-  for (let above = command.parent; above?.parent; above = above.parent) words.unshift(above.name())
-  return LIST_EXIT_CODES.includes(words.join(' '))
+/** Returns the words that call a command: `flannelette`, `lab`, `ping`. */
+function pathOf(command: Command): string[] {
+  return [...(command.parent === null ? [] : pathOf(command.parent)), command.name()]
 }
 
-/** Writers of text: data to stdout, everything else to stderr. */
-export interface Output {
-  out(text: string): void
-  err(text: string): void
+export interface Output extends Writers {
   /** Format of the line about a failure; default: for operators. */
   readonly form?: FailureForm
 }
@@ -56,9 +51,9 @@ export function program(output: Output, exit: (code: number) => void): Command {
     .description('flannel with a userspace dataplane')
     .version(packageVersion())
     .addHelpText('before', EXAMPLES)
-    .addHelpText('afterAll', ({ command }) => (listsExitCodes(command) ? '' : EXITS))
+    .addHelpText('afterAll', ({ command }) => (OWN_EXITS.includes(pathOf(command).slice(1).join(' ')) ? '' : EXITS))
     .addCommand(runCommand(runDaemon, exit).version(packageVersion(), '--version'))
-    .addCommand(statusCommand({ out: output.out, exit, tell: output.err }))
+    .addCommand(statusCommand(output, exit))
     .addCommand(labCommand())
     .addCommand(configCommand(output.out, exit))
     .addCommand(dockerOptsCommand())
@@ -72,7 +67,7 @@ export function program(output: Output, exit: (code: number) => void): Command {
       .configureOutput({
         writeOut: output.out,
         writeErr: output.err,
-        outputError: (text) => tell(mistake(text, command), output),
+        outputError: (text) => printFailure(usageFailure(text, command), output),
       })
   }
   return root
@@ -89,7 +84,7 @@ export async function main(argv: readonly string[], output: Output): Promise<num
       output.err(root.helpInformation())
       return EXIT.usage
     }
-    await root.parseAsync(flannelWords(argv), { from: 'user' })
+    await root.parseAsync(normalizeFlags(argv), { from: 'user' })
     return code
   } catch (error) {
     return report(error, output)
@@ -97,9 +92,9 @@ export async function main(argv: readonly string[], output: Output): Promise<num
 }
 
 /** Commands with flannel's flags accept them in Go's form. */
-function flannelWords(argv: readonly string[]): string[] {
+function normalizeFlags(argv: readonly string[]): string[] {
   const commands = argv[0] === 'run' ? 1 : argv[0] === 'config' && argv[1] === 'show' ? 2 : argv.length
-  return [...argv.slice(0, commands), ...goWords(argv.slice(commands))]
+  return [...argv.slice(0, commands), ...fromGoFlags(argv.slice(commands))]
 }
 
 function report(error: unknown, output: Output): number {
@@ -107,23 +102,21 @@ function report(error: unknown, output: Output): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage
   if (error instanceof FlanneletteError) {
     const { code, oneLine: sentence, remedy } = error
-    tell({ code, sentence, remedy }, output)
+    printFailure({ code, sentence, remedy }, output)
     return error.exitCode
   }
   const remedy = 'please report it together with the command'
-  tell({ code: 'unexpected', sentence: `unexpected: ${(error as Error).message}; ${remedy}`, remedy }, output)
+  printFailure({ code: 'unexpected', sentence: `unexpected: ${(error as Error).message}; ${remedy}`, remedy }, output)
   return EXIT.failed
 }
 
-function tell(failure: Failure, { err, form = 'plain' }: Output): void {
+function printFailure(failure: Failure, { err, form = 'plain' }: Output): void {
   err(failureLine(failure, form, systemClock().wallMs()))
 }
 
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */
-function mistake(text: string, command: Command): Failure {
-  const words = [command.name()]
-  for (let parent = command.parent; parent !== null; parent = parent.parent) words.unshift(parent.name())
-  const remedy = `see ${words.join(' ')} --help`
+function usageFailure(text: string, command: Command): Failure {
+  const remedy = `see ${pathOf(command).join(' ')} --help`
   return { code: 'usage', sentence: `${text.replace(/^error: /, '').replace(/[.\s]+$/, '')}; ${remedy}`, remedy }
 }
 

@@ -31,7 +31,8 @@ export interface AtomicWriteOptions {
  * if each is process 1 of a container.
  */
 export function writeFileAtomically(path: string, content: string, options: AtomicWriteOptions): void {
-  const { directory, temporary } = beside(path)
+  makeDirectory(dirname(path))
+  const temporary = temporaryIn(dirname(path))
   try {
     const fd = openSync(temporary, 'wx', options.mode)
     try {
@@ -42,7 +43,7 @@ export function writeFileAtomically(path: string, content: string, options: Atom
       closeSync(fd)
     }
     renameSync(temporary, path)
-    if (options.durable) syncDirectory(directory)
+    if (options.durable) syncDirectory(dirname(path))
   } catch (error) {
     rmSync(temporary, { force: true })
     throw error
@@ -63,7 +64,8 @@ export function holdsAlready(path: string, content: string): boolean {
 
 /** Same as writeFileAtomically, without blocking the event loop: for megabytes, which take long to reach the disk. */
 export async function writeFileInBackground(path: string, content: string, options: AtomicWriteOptions): Promise<void> {
-  const { directory, temporary } = beside(path)
+  makeDirectory(dirname(path))
+  const temporary = temporaryIn(dirname(path))
   try {
     const file = await open(temporary, 'wx', options.mode)
     try {
@@ -74,14 +76,14 @@ export async function writeFileInBackground(path: string, content: string, optio
       await file.close()
     }
     await rename(temporary, path)
-    if (options.durable) syncDirectory(directory)
+    if (options.durable) syncDirectory(dirname(path))
   } catch (error) {
     rmSync(temporary, { force: true })
     throw error
   }
 }
 
-/** Larger than the files in question: on a full disk an empty file can often still be created. */
+/** Size of a trial file, larger than subnet.env: on a full disk an empty file can often still be created. */
 const TRIAL_BYTES = 4096
 
 /**
@@ -92,10 +94,10 @@ const TRIAL_BYTES = 4096
 export function writingProblem(path: string): string | null {
   let directory = dirname(path)
   try {
-    const there = statSync(path, { throwIfNoEntry: false })
-    if (there?.isDirectory() === true) return 'it is a directory'
+    const existing = statSync(path, { throwIfNoEntry: false })
+    if (existing?.isDirectory() === true) return 'it is a directory'
     // A rename would replace a device or a pipe for every process.
-    if (there !== undefined) return there.isFile() ? null : 'it is not a regular file'
+    if (existing !== undefined) return existing.isFile() ? null : 'it is not a regular file'
     directory = nearestDirectory(directory)
     const temporary = temporaryIn(directory)
     try {
@@ -111,8 +113,8 @@ export function writingProblem(path: string): string | null {
 }
 
 /**
- * Returns the directory, or the first of its parents that exists. @throws Error when that is not a directory or cannot
- * be read
+ * Returns the directory, or the first of its parents that exists.
+ * @throws Error when that is not a directory or cannot be read
  */
 function nearestDirectory(path: string): string {
   if (isDirectory(path)) return path
@@ -122,12 +124,6 @@ function nearestDirectory(path: string): string {
     throw new Error(`${path} is not a directory`)
   }
   return found
-}
-
-function beside(path: string): { readonly directory: string; readonly temporary: string } {
-  const directory = dirname(path)
-  makeDirectory(directory)
-  return { directory, temporary: temporaryIn(directory) }
 }
 
 function temporaryIn(directory: string): string {

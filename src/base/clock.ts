@@ -28,7 +28,7 @@ export function systemClock(): Clock {
   return {
     wallMs: () => Date.now(),
     bootMs,
-    after: (delayMs, fire) => sliced(bootMs() + delayMs, fire),
+    after: (delayMs, fire) => timerUntil(bootMs() + delayMs, fire),
   }
 }
 
@@ -55,7 +55,7 @@ export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   })
 }
 
-function sliced(deadline: number, fire: () => void): Timer {
+function timerUntil(deadline: number, fire: () => void): Timer {
   let handle: NodeJS.Timeout
   const arm = () => {
     const left = deadline - bootMs()

@@ -20,8 +20,8 @@ export function makeDirectory(path: string): void {
 }
 
 /**
- * Returns true if the directory is gone now, false if it is not empty or a mount point. @throws Error of rmdir(2)
- * otherwise
+ * Returns true if the directory is gone now, false if it is not empty or a mount point.
+ * @throws Error of rmdir(2) otherwise
  */
 export function removeEmptyDirectory(path: string): boolean {
   try {
@@ -37,7 +37,8 @@ export function removeEmptyDirectory(path: string): boolean {
 }
 
 /**
- * Returns false also for a missing path, a dangling link, and a path through a file. @throws Error of stat(2) otherwise
+ * Returns false also for a missing path, a dangling link, and a path through a file.
+ * @throws Error of stat(2) otherwise
  */
 export function isDirectory(path: string): boolean {
   try {

@@ -33,6 +33,14 @@ export type ErrorCode =
   | 'lab-state'
   | 'interrupted'
 
+const EXIT_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
+  usage: EXIT.usage,
+  'config-invalid': EXIT.usage,
+  interrupted: EXIT.interrupted,
+  'daemon-unreachable': EXIT.unreachable,
+  'not-permitted': EXIT.notPermitted,
+}
+
 /**
  * A failure with a stable `code`, a message that says what failed, and a `remedy` that says what to do next.
  * `retryable`: the same call may succeed later without a change.
@@ -53,7 +61,7 @@ export class FlanneletteError extends Error {
     this.code = code
     this.remedy = options.remedy ?? ''
     this.retryable = options.retryable ?? false
-    this.exitCode = exitCodeOf(code)
+    this.exitCode = EXIT_BY_CODE[code] ?? EXIT.failed
   }
 
   /** Message and remedy as the line for stderr. */
@@ -67,10 +75,7 @@ export function inOneLine(error: unknown): string {
   return error instanceof FlanneletteError ? error.oneLine : String(error)
 }
 
-function exitCodeOf(code: ErrorCode): number {
-  if (code === 'usage' || code === 'config-invalid') return EXIT.usage
-  if (code === 'interrupted') return EXIT.interrupted
-  if (code === 'daemon-unreachable') return EXIT.unreachable
-  if (code === 'not-permitted') return EXIT.notPermitted
-  return EXIT.failed
+/** Returns the error for a wrong flag, argument or variable (exit code 2). */
+export function usageError(message: string, remedy: string): FlanneletteError {
+  return new FlanneletteError('usage', message, { remedy })
 }

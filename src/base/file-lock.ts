@@ -17,11 +17,11 @@ const RETRY_MS = 5
 
 /**
  * Takes the lock on `path` (created when missing) until the returned function is called or the process ends. Returns
- * `null` if another holder kept it for the whole of `patienceMs`. The holder may remove the file: a waiting process
+ * `null` if another holder kept it for the whole of `timeoutMs`. The holder may remove the file: a waiting process
  * then takes the lock on a new file.
  */
-export async function holdFileLock(path: string, patienceMs: number): Promise<(() => void) | null> {
-  const giveUpAt = performance.now() + patienceMs
+export async function holdFileLock(path: string, timeoutMs: number): Promise<(() => void) | null> {
+  const giveUpAt = performance.now() + timeoutMs
   for (;;) {
     const fd = openSync(path, 'a', 0o644)
     while (flock(fd, LOCK_EX | LOCK_NB) !== 0) {
@@ -39,15 +39,13 @@ export async function holdFileLock(path: string, patienceMs: number): Promise<((
 /** Returns false if the file was removed in the meantime: a lock on a removed file excludes no later process. */
 function isFileAt(path: string, fd: number): boolean {
   const open = fstatSync(fd)
-  const there = statSync(path, { throwIfNoEntry: false })
-  return there !== undefined && there.ino === open.ino && there.dev === open.dev
+  const current = statSync(path, { throwIfNoEntry: false })
+  return current !== undefined && current.ino === open.ino && current.dev === open.dev
 }
 
-/**
- * Runs synchronous `work` while holding the lock; returns `null` if the lock could not be taken within `patienceMs`.
- */
-export async function withFileLock<T>(path: string, patienceMs: number, work: () => T): Promise<{ value: T } | null> {
-  const release = await holdFileLock(path, patienceMs)
+/** Runs synchronous `work` while holding the lock; returns `null` if the lock could not be taken within `timeoutMs`. */
+export async function withFileLock<T>(path: string, timeoutMs: number, work: () => T): Promise<{ value: T } | null> {
+  const release = await holdFileLock(path, timeoutMs)
   if (release === null) return null
   try {
     return { value: work() }

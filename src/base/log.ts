@@ -22,23 +22,15 @@ export interface Log {
   error(event: string, message: string, fields?: LogFields): void
 }
 
-/** Destination of lines. Each call carries one whole line with its line feed. */
-interface LogSink {
-  write(line: string): void
-}
-
 /** Milliseconds for which repetitions of a line are counted and not written. */
 export const REPEAT_WINDOW_MS = 60_000
 
-/**
- * Number of lines whose repetitions are counted at the same time. Bounded, since messages contain addresses and other
- * free text.
- */
+/** Most lines whose repetitions are counted at the same time: messages contain addresses and other free text. */
 const MAX_TRACKED = 256
 
 type Opposites = readonly (readonly [string, string])[]
 
-/** Pairs of opposite events about things of which a node has one. */
+/** Pairs of opposite events about the node itself, not about a peer. */
 const OPPOSITES_OF_THE_NODE: Opposites = [
   ['underlay-lost', 'underlay-back'],
   ['device-lost', 'device-restored'],
@@ -54,13 +46,10 @@ export const OPPOSITES: Opposites = [
 ]
 const OPPOSITE_OF = new Map(OPPOSITES.flatMap(([one, other]) => [[one, other] as const, [other, one] as const]))
 
-/** The remaining pairs are about peers, many of which may change at the same time. */
-const ONE_PER_NODE = new Set(OPPOSITES_OF_THE_NODE.flat())
+/** Only the node's pairs are limited: many peers may change at the same time. A pair is named by its first event. */
+const NODE_PAIR_OF = new Map(OPPOSITES_OF_THE_NODE.flatMap((pair) => pair.map((event) => [event, pair[0]])))
 
-/**
- * Most lines of one pair of the node that are written within {@link REPEAT_WINDOW_MS}; the last line is written in any
- * case.
- */
+/** Most lines of one pair of the node within {@link REPEAT_WINDOW_MS}; the last line is always written. */
 export const MAX_ALTERNATIONS = 5
 
 /** A log that writes nothing. */
@@ -70,7 +59,8 @@ export interface LogOptions {
   readonly format: LogFormat
   readonly level: LogLevel
   readonly clock: Clock
-  readonly sink: LogSink
+  /** Each call carries one whole line with its line feed. */
+  readonly sink: { write(line: string): void }
   /** Determines the format for `auto`. */
   readonly reader: LogReader
 }
@@ -81,9 +71,9 @@ export function createLog(options: LogOptions): Log & { close(): void } {
   const limiter = new RepeatLimiter(options.clock, emit)
   return {
     debug: (event, message, fields) => emit('debug', event, message, fields),
-    info: (event, message, fields) => limiter.pass('info', event, message, fields),
-    warn: (event, message, fields) => limiter.offer('warn', event, message, fields),
-    error: (event, message, fields) => limiter.offer('error', event, message, fields),
+    info: (event, message, fields) => limiter.writeAlways('info', event, message, fields),
+    warn: (event, message, fields) => limiter.writeOnce('warn', event, message, fields),
+    error: (event, message, fields) => limiter.writeOnce('error', event, message, fields),
     close: () => limiter.close(),
   }
 }
@@ -135,7 +125,7 @@ class RepeatLimiter {
   readonly #clock: Clock
   readonly #emit: Emit
   readonly #repetitions = new Map<string, Repetition>()
-  /** By the event of a pair that comes first in the alphabet. */
+  /** By the name of the pair. */
   readonly #alternations = new Map<string, Alternation>()
 
   constructor(clock: Clock, emit: Emit) {
@@ -144,7 +134,7 @@ class RepeatLimiter {
   }
 
   /** Writes a line unless it repeats an earlier one of this window. */
-  offer(level: 'warn' | 'error', event: string, message: string, fields?: LogFields): void {
+  writeOnce(level: 'warn' | 'error', event: string, message: string, fields?: LogFields): void {
     this.#endOpposite(event)
     const key = `${level} ${event} ${message}`
     const known = this.#repetitions.get(key)
@@ -165,19 +155,15 @@ class RepeatLimiter {
   }
 
   /** Writes a line that may repeat. */
-  pass(level: LogLevel, event: string, message: string, fields?: LogFields): void {
+  writeAlways(level: LogLevel, event: string, message: string, fields?: LogFields): void {
     this.#endOpposite(event)
     this.#write(level, event, message, fields)
   }
 
-  /**
-   * Holds back the lines of an alternating pair beyond the first few; the last line is written at the end of the
-   * window.
-   */
+  /** Holds back an alternating pair after its first few lines; the last line follows when the window ends. */
   #write(level: LogLevel, event: string, message: string, fields?: LogFields): void {
-    const opposite = OPPOSITE_OF.get(event)
-    const pair = opposite === undefined || event < opposite ? event : opposite
-    const recent = ONE_PER_NODE.has(event) ? (this.#alternations.get(pair) ?? this.#begin(pair)) : null
+    const pair = NODE_PAIR_OF.get(event)
+    const recent = pair === undefined ? null : (this.#alternations.get(pair) ?? this.#begin(pair))
     if (recent === null || recent.written < MAX_ALTERNATIONS) {
       if (recent !== null) recent.written++
       this.#emit(level, event, message, fields)

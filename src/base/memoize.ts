@@ -1,9 +1,6 @@
 // Functions that remember results which are asked for more often than they change.
 
-/**
- * Returns `compute` with a memory of its last result, which is returned again while all arguments are identical
- * (`===`).
- */
+/** Caches the last result of `compute` while all arguments are identical (`===`). */
 export function memoizeLast<Args extends readonly unknown[], Result>(
   compute: (...args: Args) => Result,
 ): (...args: Args) => Result {
@@ -14,7 +11,7 @@ export function memoizeLast<Args extends readonly unknown[], Result>(
   }
 }
 
-/** Returns `compute` with a memory of its result for the rest of the current turn of the event loop. */
+/** Caches the result of `compute` until the running synchronous code has ended. */
 export function memoizeForTurn<Result>(compute: () => Result): () => Result {
   let known: { readonly result: Result } | null = null
   return () => {
@@ -28,10 +25,7 @@ export function memoizeForTurn<Result>(compute: () => Result): () => Result {
   }
 }
 
-/**
- * Returns `compute` with a memory of its result (never `undefined`) per object. The objects must be immutable; a result
- * is kept as long as its object.
- */
+/** Caches the result of `compute` (never `undefined`) per immutable object, as long as the object exists. */
 export function memoizeByObject<Key extends object, Result>(compute: (key: Key) => Result): (key: Key) => Result {
   const known = new WeakMap<Key, Result>()
   return (key) => {

@@ -25,7 +25,7 @@ export interface ReconcilerOptions {
   readonly retryMs?: number
   /** Starts a watch that calls `kick` when something may have changed. */
   readonly watch?: (kick: () => void) => Watch
-  /** A test without a program or a system call of weight, every `everyMs` milliseconds: `false` kicks. */
+  /** A cheap test that starts no program, run every `everyMs` milliseconds: `false` kicks. */
   readonly probe?: { readonly everyMs: number; readonly isIntact: () => boolean }
   /** Shared with work of the owner that must not overlap with a check. */
   readonly queue?: SerialQueue

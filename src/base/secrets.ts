@@ -28,10 +28,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [new RegExp(`(["']?(?<![\\w.-])${SECRET_NAME}(?:\\\\*["'])?\\s*[=:]\\s*)${VALUE}`, 'gi'), `$1${MASK}`],
 ]
 
-/**
- * Longer than any secret, path or flag. A lease value may be a megabyte without a blank, for which the rules take
- * hours.
- */
+/** Longer than any secret, path or flag. The rules would take hours for a lease value of a megabyte. */
 const LONGEST_WORD = 4096
 const LONG_WORD = new RegExp(`(?<![^\\s"'])[^\\s"']{${LONGEST_WORD},}`, 'g')
 

@@ -1,4 +1,4 @@
-// Runs asynchronous calls one after the other, in the order in which they were submitted.
+// Limits concurrency: asynchronous calls run one after the other in the order of submission, or a few at a time.
 
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve()
@@ -14,4 +14,15 @@ export class SerialQueue {
   async idle(): Promise<void> {
     await this.#last
   }
+}
+
+/** Maps `items` with at most `limit` calls in progress. The results have the order of the items. */
+export async function mapConcurrently<T, R>(items: readonly T[], limit: number, map: (item: T) => Promise<R>) {
+  const results: R[] = []
+  const remaining = items.entries()
+  const worker = async () => {
+    for (const [index, item] of remaining) results[index] = await map(item)
+  }
+  await Promise.all(Array.from({ length: limit }, worker))
+  return results
 }

@@ -30,7 +30,7 @@ export function markColumn(sign: 'good' | 'bad' | '!' | 'i' | '?' | '-', termina
   return text + ' '.repeat(4 - width(text))
 }
 
-/** The text in colour, if the terminal has colours. */
+/** Returns the text in colour, if the terminal has colours. */
 export function paint(colour: 'blue' | 'yellow' | 'bold' | 'dim', text: string, terminal: Terminal): string {
   return terminal.colour ? styleText(colour, text, { validateStream: false }) : text
 }
@@ -55,12 +55,12 @@ const ASCII: Readonly<Record<string, string>> = { '→': '->', µ: 'u', '−': '
 
 /** The escape sequences of `paint`, and line ends. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences
-const OURS = /(\u001b\[[0-9;]*m|\n)/
+const COLOUR_OR_LINE_END = /(\u001b\[[0-9;]*m|\n)/
 
 /** Returns the text as this terminal can show it, with colours and no other control characters. */
 export function shown(words: string, terminal: Terminal): string {
   const text = words
-    .split(OURS)
+    .split(COLOUR_OR_LINE_END)
     .map((part, index) => (index % 2 === 1 ? part : escapeControls(part)))
     .join('')
   // biome-ignore lint/suspicious/noControlCharactersInRegex: keeps all of ASCII, with escape sequences

@@ -5,6 +5,11 @@ export function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
+/** Returns indented JSON with a final line feed. */
+export function jsonText(value: unknown): string {
+  return `${JSON.stringify(value, null, 2)}\n`
+}
+
 const SPAN_UNITS = [
   ['d', 86_400],
   ['h', 3600],

@@ -1,7 +1,7 @@
 // `flannelette cleanup`: shows and removes all devices, routes, rules and files of flannelette on this host.
 import { createInterface } from 'node:readline/promises'
 import { Command } from 'commander'
-import { FlanneletteError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type CleanupPlan, type CleanupStep, planCleanup, runCleanup, stepText } from '../node/cleanup.ts'
@@ -10,7 +10,7 @@ import { nodeFile } from './option-values.ts'
 const EXAMPLES = `Examples:
   flannelette cleanup --dry-run       what would be done, as commands for a shell
   flannelette cleanup --yes           device, routes, firewall rules, subnet.env
-  flannelette cleanup --yes --state   and what the node remembers: its MAC and its lease
+  flannelette cleanup --yes --state   also the persisted MAC and lease
 `
 
 const EXITS = `
@@ -48,23 +48,24 @@ export function cleanupCommand(): Command {
       if (flags.dryRun === true)
         return void process.stdout.write(plan.steps.map((step) => `${stepText(step)}\n`).join(''))
       if (plan.steps.length === 0) return void process.stderr.write('nothing of flannelette is on this host\n')
-      if (flags.yes !== true && !(await agreed(plan))) return
-      const left = await runCleanup(options, plan)
-      const removed = pluralize(plan.steps.length - left.length, 'thing')
-      process.stderr.write(`removed: ${removed} of flannelette\n${left.map(leftText).join('')}`)
+      if (flags.yes !== true && !(await confirm(plan))) return
+      const skipped = await runCleanup(options, plan)
+      const removed = pluralize(plan.steps.length - skipped.length, 'thing')
+      process.stderr.write(`removed: ${removed} of flannelette\n${skipped.map(skippedText).join('')}`)
     })
 }
 
-function leftText(step: CleanupStep): string {
+function skippedText(step: CleanupStep): string {
   return `skipped, because the host has changed meanwhile: ${stepText(step)}\n`
 }
 
 /** Asks the operator. @throws FlanneletteError `usage` without a terminal */
-async function agreed({ steps }: CleanupPlan): Promise<boolean> {
+async function confirm({ steps }: CleanupPlan): Promise<boolean> {
   if (!process.stdin.isTTY) {
-    throw new FlanneletteError('usage', 'cleanup asks before it removes anything, and there is no terminal', {
-      remedy: 'use --yes, or --dry-run to print the commands',
-    })
+    throw usageError(
+      'cleanup asks before it removes anything, and there is no terminal',
+      'use --yes, or --dry-run to print the commands',
+    )
   }
   process.stderr.write(steps.map((step) => `  ${stepText(step)}\n`).join(''))
   const prompt = createInterface({ input: process.stdin, output: process.stderr })

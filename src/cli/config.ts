@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { EXIT, FlanneletteError } from '../base/errors.ts'
 import { shown, table, terminalOf } from '../base/table.ts'
+import { jsonText } from '../base/text.ts'
 import { type ConfigReport, checkNetworkConfig } from '../config/check-network-config.ts'
 import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
 import { runOptions } from '../config/options.ts'
@@ -40,9 +41,8 @@ function checkCommand(write: (text: string) => void, exit: (code: number) => voi
     .action((file: string, { output }: { output: string }) => {
       const { findings, derived } = checkNetworkConfig(readText(file))
       const name = file === '-' ? 'standard input' : file
-      const json = () =>
-        `${JSON.stringify({ version: 1, file: name, valid: derived !== null, findings, derived }, null, 2)}\n`
-      write(output === 'json' ? json() : shown(checkText(name, { findings, derived }), terminalOf(process.stdout)))
+      const json = jsonText({ version: 1, file: name, valid: derived !== null, findings, derived })
+      write(output === 'json' ? json : shown(checkText(name, { findings, derived }), terminalOf(process.stdout)))
       exit(derived === null ? EXIT.usage : EXIT.ok)
     })
 }
@@ -97,5 +97,5 @@ function asJson({ settings, notices }: FlagValues): string {
     const values = shownValues(setting)
     return { name: flag.name, value: flag.kind === 'list' ? values : (values[0] ?? ''), origin, source }
   })
-  return `${JSON.stringify({ version: 1, flags, notices }, null, 2)}\n`
+  return jsonText({ version: 1, flags, notices })
 }

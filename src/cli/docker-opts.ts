@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { Command } from 'commander'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { isDirectory } from '../base/directories.ts'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../state/docker-options.ts'
@@ -43,7 +43,7 @@ export function dockerOptsCommand(): Command {
 
 async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
   if (!/^[A-Za-z_]\w*$/.test(k)) {
-    throw new FlanneletteError('usage', `-k ${k} is not a variable name`, { remedy: 'give one such as DOCKER_OPTS' })
+    throw usageError(`-k ${k} is not a variable name`, 'give one such as DOCKER_OPTS')
   }
   const subnetFile = read(f)
   const both = i === undefined && c === undefined
@@ -66,10 +66,10 @@ function write(path: string, text: string): void {
   try {
     const directory = dirname(path)
     if (!isDirectory(directory)) throw new Error(`${directory} is not a directory`)
-    const there = statSync(path, { throwIfNoEntry: false })
+    const existing = statSync(path, { throwIfNoEntry: false })
     // A terminal, a pipe, /dev/null: a new file would replace them for every process.
-    if (there !== undefined && !there.isFile()) writeFileSync(path, text)
-    else writeFileAtomically(there === undefined ? path : realpathSync(path), text, { mode: 0o644, durable: false })
+    if (existing !== undefined && !existing.isFile()) writeFileSync(path, text)
+    else writeFileAtomically(existing === undefined ? path : realpathSync(path), text, { mode: 0o644, durable: false })
   } catch (cause) {
     const remedy = 'choose another file with -d'
     throw new FlanneletteError('usage', `${path} cannot be written: ${(cause as Error).message}`, { remedy, cause })

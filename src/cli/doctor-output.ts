@@ -1,6 +1,6 @@
 // Renders doctor's report: as text, short if there are no problems, or as JSON with a version.
 import { mark, markColumn, paint, shown, type Terminal, table } from '../base/table.ts'
-import { pluralize } from '../base/text.ts'
+import { jsonText, pluralize } from '../base/text.ts'
 import type { BundledFile } from '../doctor/bundle.ts'
 import { GROUPS, type ReportedFinding, type Severity } from '../doctor/finding.ts'
 import type { MatrixRow, TunnelRow } from '../doctor/ping/peer-matrix.ts'
@@ -15,17 +15,10 @@ export interface DoctorReport {
   readonly strict: boolean
 }
 
-interface DoctorSummary {
-  readonly healthy: boolean
-  readonly errors: number
-  readonly warnings: number
-  readonly unseen: number
-}
-
 /**
  * Counts findings by severity. `healthy`: no error, and with `strict` no warning either; it determines the exit code.
  */
-export function summaryOf({ findings, strict }: DoctorReport): DoctorSummary {
+export function summaryOf({ findings, strict }: DoctorReport) {
   const count = (severity: Severity) => findings.filter((one) => one.severity === severity).length
   const errors = count('error')
   const warnings = count('warning')
@@ -35,13 +28,13 @@ export function summaryOf({ findings, strict }: DoctorReport): DoctorSummary {
 /** The format is stable: fields are added, never renamed, and incompatible changes increment `version`. */
 export function doctorJson(report: DoctorReport): string {
   const { at, findings, peers } = report
-  return `${JSON.stringify({ version: 1, at, ...summaryOf(report), findings, peers }, null, 2)}\n`
+  return jsonText({ version: 1, at, ...summaryOf(report), findings, peers })
 }
 
-const QUIET: readonly Severity[] = ['error', 'warning']
+const PROBLEMS: readonly Severity[] = ['error', 'warning']
 
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
-  const wanted = report.findings.filter(({ severity }) => verbose || QUIET.includes(severity))
+  const wanted = report.findings.filter(({ severity }) => verbose || PROBLEMS.includes(severity))
   const groups = GROUPS.flatMap((group) => {
     const inGroup = wanted.filter((finding) => finding.group === group)
     if (inGroup.length === 0) return []
@@ -54,7 +47,7 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
 function findingText({ severity, message, remedy, docs }: ReportedFinding, terminal: Terminal): string {
   const line = `  ${markColumn(SIGNS[severity], terminal)} ${shown(message, terminal)}\n`
   const more = remedy === null ? '' : `       ${shown('→', terminal)} ${shown(remedy, terminal)}\n`
-  const see = QUIET.includes(severity) ? `       ${paint('dim', docs, terminal)}\n` : ''
+  const see = PROBLEMS.includes(severity) ? `       ${paint('dim', docs, terminal)}\n` : ''
   return line + more + see
 }
 

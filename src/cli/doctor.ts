@@ -5,7 +5,7 @@ import { terminalOf } from '../base/table.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { writeBundle } from '../doctor/bundle.ts'
 import { examine } from '../doctor/checks/all.ts'
-import { DEFAULT_CNI_DIRECTORY, ENGINE_OPTION_FILES, gatherFacts } from '../doctor/gather.ts'
+import { DEFAULT_CNI_DIRECTORY, gatherFacts } from '../doctor/gather.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { bundleText, type DoctorReport, doctorJson, doctorText, summaryOf } from './doctor-output.ts'
@@ -14,7 +14,7 @@ import { outputOption } from './option-values.ts'
 const EXAMPLES = `Examples:
   flannelette doctor                            what is wrong on this host, and what to do
   flannelette doctor -v                         everything that was checked
-  flannelette doctor --peers                    asks every peer: underlay, tunnel, sizes
+  flannelette doctor --peers                    probe every peer: underlay, tunnel, sizes
   flannelette doctor --bundle trouble.tar.gz    all of it in one file to send, without secrets
 
 `
@@ -48,21 +48,20 @@ export function doctorCommand(exit: (code: number) => void): Command {
     .option('--log-file <file>', "the daemon's log, for the bundle, when journalctl does not have it")
     .option('--state-dir <path>', `state directory of the daemon (default: "${DEFAULT_STATE_DIRECTORY}")`)
     .option('--subnet-file <path>', `subnet file that CNI plugins read (default: "${DEFAULT_SUBNET_FILE}")`)
-    .option('--cni-dir <path>', 'where CNI configs are', DEFAULT_CNI_DIRECTORY)
+    .option('--cni-dir <path>', 'directory of the CNI configs', DEFAULT_CNI_DIRECTORY)
     .addOption(outputOption())
     .action(async (flags: Flags) => exit(await doctor(flags)))
 }
 
 async function doctor(flags: Flags): Promise<number> {
-  const around = currentLabHost()
-  const meant = flags.stateDir === undefined && around === null ? await selectDaemon() : null
-  if (meant !== null && meant.notice !== '') process.stderr.write(`${meant.notice}\n`)
+  const labHost = currentLabHost()
+  const selected = flags.stateDir === undefined && labHost === null ? await selectDaemon() : null
+  if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
   const facts = await gatherFacts({
-    stateDirectory: flags.stateDir ?? around?.stateDirectory ?? meant?.stateDirectory ?? DEFAULT_STATE_DIRECTORY,
-    subnetFile: flags.subnetFile ?? around?.subnetFile ?? meant?.subnetFile ?? DEFAULT_SUBNET_FILE,
+    stateDirectory: flags.stateDir ?? labHost?.stateDirectory ?? selected?.stateDirectory ?? DEFAULT_STATE_DIRECTORY,
+    subnetFile: flags.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
     cniDirectory: flags.cniDir,
     askEveryPeer: flags.peers,
-    engineOptionFiles: ENGINE_OPTION_FILES,
   })
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
@@ -78,7 +77,7 @@ async function doctor(flags: Flags): Promise<number> {
       path: flags.bundle,
       facts,
       report: { text: doctorText(report, { colour: false, unicode: true }, true), json: doctorJson(report) },
-      logFile: flags.logFile ?? around?.log,
+      logFile: flags.logFile ?? labHost?.log,
       cniDirectory: flags.cniDir,
     })
     process.stderr.write(bundleText(flags.bundle, files))

@@ -16,14 +16,11 @@ export interface Failure {
 
 export type FailureForm = 'plain' | 'json' | 'klog'
 
-/**
- * Returns the log format that a command line requests, as far as it can be parsed. `reader`: the reader of standard
- * error.
- */
+/** Returns the log format that a command line requests, even a wrong one. `reader` reads standard error. */
 export function failureFormOf(argv: readonly string[], environment: Environment, reader: LogReader): FailureForm {
   if (argv[0] !== 'run') return 'plain'
   const wanted = givenFormat(argv) ?? environment[variableOf('FLANNELLETTE', FLAG)] ?? ''
-  const isKnown = flagOf(FLAG)?.choices.includes(wanted) === true
+  const isKnown = flagOf(FLAG)?.choices?.includes(wanted) === true
   const form = logFormOf(isKnown ? (wanted as LogFormat) : 'auto', reader)
   return form === 'json' || form === 'klog' ? form : 'plain'
 }

@@ -51,7 +51,8 @@ async function runDemo(flags: DemoFlags): Promise<number> {
     toured = !signal.aborted
     if (flags.once !== true && toured) {
       process.stderr.write(`\n${suggestions(lab.report())}\nthe lab stays up until Ctrl-C\n`)
-      await untilAborted(signal)
+      // A timer keeps the process alive; the abort ends the loop by throwing.
+      for (;;) await pause(1 << 30, undefined, { signal })
     }
   } catch (error) {
     // Ctrl-C ends the programs of the lab as well; their errors are not shown.
@@ -130,12 +131,4 @@ async function followPing(lab: Lab, terminal: Terminal): Promise<boolean> {
   const journey = await pingJourney(lab, 'pod1.1', 'pod3.1', terminal)
   show(shown(journey.text, terminal))
   return journey.complete
-}
-
-async function untilAborted(signal: AbortSignal): Promise<void> {
-  try {
-    for (;;) await pause(1 << 30, undefined, { signal })
-  } catch {
-    // aborted
-  }
 }

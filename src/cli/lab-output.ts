@@ -27,8 +27,11 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     ['POD', 'HOST', 'ADDRESS', ...(report.pods.some(({ ipv6Address }) => ipv6Address !== null) ? ['IPV6'] : [])],
     report.pods.map((pod) => [pod.name, pod.host, pod.address, ...(pod.ipv6Address === null ? [] : [pod.ipv6Address])]),
   )
-  const faults = report.faults.length === 0 ? 'none' : report.faults.map(describeFault).join(', ')
-  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts)}\n${pods}\nfaults: ${faults}\n`
+  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts)}\n${pods}\n${faultsText(report)}`
+}
+
+export function faultsText({ faults }: LabReport): string {
+  return `faults: ${faults.map(describeFault).join(', ') || 'none'}\n`
 }
 
 /** The dataplane of hosts that choose it, and the reason. */
@@ -50,7 +53,7 @@ function dropsText(hosts: readonly HostReport[]): string {
   const rows = drops
     .sort((a, b) => b.packets - a.packets)
     .map(({ name, direction, reason, packets }) => [String(packets), name, direction, reason])
-  return `\n${table(['DROPPED', 'ON', 'WAY', 'REASON'], rows)}`
+  return `\n${table(['DROPPED', 'ON', 'DIRECTION', 'REASON'], rows)}`
 }
 
 /** Only a running daemon reports it; the kernel dataplane has none. */
@@ -77,13 +80,9 @@ export function pingMatrix(results: readonly PingResult[], terminal: Terminal): 
       return `${mark(result.received === result.sent, terminal)}${time}`
     }),
   ])
-  return `${table(['ms', ...names], rows)}${pingSummary(results)}\n`
-}
-
-function pingSummary(results: readonly PingResult[]): string {
   const sent = results.reduce((sum, result) => sum + result.sent, 0)
   const received = results.reduce((sum, result) => sum + result.received, 0)
-  return `${received} of ${sent} pings answered`
+  return `${table(['ms', ...names], rows)}${received} of ${sent} pings answered\n`
 }
 
 export function pingText(result: PingResult, terminal: Terminal): string {

@@ -4,27 +4,25 @@ import { spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { setImmediate as immediate } from 'node:timers/promises'
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { EXIT, usageError } from '../base/errors.ts'
 import { terminalOf } from '../base/table.ts'
-import { pluralize } from '../base/text.ts'
+import { jsonText, pluralize } from '../base/text.ts'
 import { DRIVERS } from '../config/flag-table.ts'
 import { inNamespace } from '../host/command.ts'
 import { withOwnProgram } from '../lab/daemon-process.ts'
 import { describeFault, type Fault, parsePercent } from '../lab/faults.ts'
 import type { IperfOptions } from '../lab/iperf.ts'
 import { Lab } from '../lab/lab.ts'
-import type { AddressFamily } from '../lab/ping.ts'
+import type { PingOptions } from '../lab/ping.ts'
 import { LAB_BACKENDS, LAB_DEFAULTS, LAB_FAMILIES, type LabOptions, UNDERLAY_KINDS } from '../lab/plan.ts'
 import { interruption } from './interruption.ts'
 import { demoCommand } from './lab-demo.ts'
-import { iperfText, labStatusText, pingMatrix, pingText, suggestions } from './lab-output.ts'
-import { outputOption } from './option-values.ts'
-
-type Output = 'text' | 'json'
+import { faultsText, iperfText, labStatusText, pingMatrix, pingText, suggestions } from './lab-output.ts'
+import { choiceOption, outputOption } from './option-values.ts'
 
 interface CommonFlags {
   readonly name: string
-  readonly output: Output
+  readonly output: 'text' | 'json'
 }
 
 const EXAMPLES = `Examples:
@@ -77,36 +75,27 @@ function upCommand(): Command {
     .option('--pods <n>', 'pods on each host', wholeNumber, LAB_DEFAULTS.pods)
     .option('--kernel <hosts>', 'hosts with the kernel dataplane: host2,host3', commaList, [])
     .option('--auto <hosts>', 'hosts that choose the kernel dataplane if possible', commaList, [])
+    .addOption(choiceOption('--backend <type>', 'backend of the network', LAB_BACKENDS))
     .addOption(
-      new Option('--backend <type>', 'backend of the network').choices(LAB_BACKENDS).default(LAB_DEFAULTS.backend),
-    )
-    .addOption(
-      new Option(
+      choiceOption(
         '--underlay <kind>',
         'veth: super-packets pass; uso: UDP segmentation offload; wire: MTU-sized packets',
-      )
-        .choices([...UNDERLAY_KINDS])
-        .default('veth'),
+        UNDERLAY_KINDS,
+      ),
     )
     .option('--direct', 'two hosts joined by one link, without a switch')
     .option('--routed <hosts>', 'hosts on a second link, behind a router: host3', commaList, [])
     .option('--direct-routing', 'hosts on one link reach pods by routes, without tunnels')
-    .addOption(
-      new Option('--family <family>', 'addresses of hosts and pods, and tunnels between them')
-        .choices([...LAB_FAMILIES])
-        .default(LAB_DEFAULTS.family),
-    )
+    .addOption(choiceOption('--family <family>', 'addresses of hosts and pods, and tunnels between them', LAB_FAMILIES))
     .option('--ipv6', 'IPv6 addresses for the pods as well, carried over the IPv4 underlay')
     .option('--nftables', 'firewall rules of the daemons in nftables form')
-    .addOption(
-      new Option('--udp-checksum <mode>', 'outer UDP checksums of kernel hosts').choices(['on', 'off']).default('on'),
-    )
+    .addOption(choiceOption('--udp-checksum <mode>', 'outer UDP checksums of kernel hosts', ['on', 'off']))
     .addOption(new Option('--driver <kind>', 'driver of the userspace hosts').choices(DRIVERS))
     .option('--daemon-arg <word>', 'one more argument for each daemon (repeatable)', collect, [])
     .action(async (flags: UpFlags) => {
       const signal = interruption()
-      const lab = await Lab.up(labOptions(flags), { progress, signal })
-      show(flags, lab.report(), () => labStatusText(lab.report(), terminalOf(process.stdout)))
+      const lab = await Lab.up(labOptions(flags), { progress: (line) => process.stderr.write(`${line}\n`), signal })
+      show(flags, lab.report(), labStatusText(lab.report(), terminalOf(process.stdout)))
       if (flags.output === 'text') process.stderr.write(`\n${suggestions(lab.report())}`)
       await immediate() // a failed write aborts the signal
       // The result was not printed: the operator would not know of this lab.
@@ -126,7 +115,7 @@ function labOptions({ output: _, udpChecksum, driver, daemonArg, ...options }: U
 function statusCommand(): Command {
   return subcommand('status', 'hosts, daemons, pods and faults').action((flags: CommonFlags) => {
     const report = Lab.open(flags.name).report()
-    show(flags, report, () => labStatusText(report, terminalOf(process.stdout)))
+    show(flags, report, labStatusText(report, terminalOf(process.stdout)))
     if (report.hosts.some((host) => host.status?.state !== 'ready')) process.exitCode = EXIT.failed
   })
 }
@@ -165,41 +154,29 @@ function pingCommand(): Command {
   return subcommand('ping', 'ping one member from another, or every pair of pods')
     .argument('<from>', 'pod1.1, host1, …, or all')
     .argument('[to]', 'member to ping, also by address')
-    .option('-6', 'by IPv6 addresses')
+    .option('-6', 'use IPv6 addresses')
     .option('-c, --count <n>', 'echo requests per pair', wholeNumber, 1)
-    .option('-s, --size <bytes>', 'payload', wholeNumber)
+    .option('-s, --size <bytes>', 'bytes of ICMP payload (default: 56)', wholeNumber)
     .action(async (from: string, to: string | undefined, flags: PingFlags) => {
       checkPair(from, to)
       const lab = Lab.enter(flags.name)
-      const options = {
-        ...familyOf(flags),
-        count: flags.count,
-        ...(flags.size === undefined ? {} : { sizeBytes: flags.size }),
-      }
+      const options: PingOptions = { family: flags[6] ? 6 : 4, count: flags.count, sizeBytes: flags.size }
       const results = to === undefined ? await lab.pingAll(options) : [await lab.ping(from, to, options)]
       const terminal = terminalOf(process.stdout)
-      const [only] = results
-      show(flags, results, () =>
-        to !== undefined && only !== undefined ? pingText(only, terminal) : pingMatrix(results, terminal),
-      )
+      show(flags, results, to === undefined ? pingMatrix(results, terminal) : pingText(results[0]!, terminal))
       if (results.some((result) => result.received < result.sent)) process.exitCode = EXIT.failed
     })
 }
 
-function familyOf(flags: { readonly 6?: boolean }): { readonly family?: AddressFamily } {
-  return flags[6] === true ? { family: 6 } : {}
-}
-
 function checkPair(from: string, to: string | undefined): void {
   if (from === 'all' && to !== undefined) {
-    throw new FlanneletteError('usage', `"all" pings every pair of pods: ${to} is one argument too many`, {
-      remedy: 'use: ping all, or name two members',
-    })
+    throw usageError(
+      `"all" pings every pair of pods: ${to} is one argument too many`,
+      'use: ping all, or name two members',
+    )
   }
   if (from !== 'all' && to === undefined) {
-    throw new FlanneletteError('usage', `there is no second member for ${from} to ping`, {
-      remedy: 'add a second member, or use: ping all',
-    })
+    throw usageError(`there is no second member for ${from} to ping`, 'add a second member, or use: ping all')
   }
 }
 
@@ -216,24 +193,17 @@ function iperfCommand(): Command {
   return subcommand('iperf', 'throughput between two members, by iperf3')
     .argument('<from>', 'sender')
     .argument('<to>', 'receiver, also by address')
-    .option('-6', 'by IPv6 addresses')
+    .option('-6', 'use IPv6 addresses')
     .option('-u, --udp', 'datagrams instead of a TCP stream')
     .option('-b, --bitrate <rate>', 'rate to send at, such as 100M')
     .option('-l, --length <bytes>', 'bytes of a datagram or write', wholeNumber)
-    .option('-t, --time <seconds>', 'how long', wholeNumber, 3)
+    .option('-t, --time <seconds>', 'duration in seconds', wholeNumber, 3)
     .option('-P, --streams <n>', 'parallel streams', wholeNumber)
     .action(async (from: string, to: string, flags: IperfFlags) => {
-      const options: IperfOptions = {
-        ...familyOf(flags),
-        udp: flags.udp === true,
-        signal: interruption(),
-        seconds: flags.time,
-        ...(flags.bitrate === undefined ? {} : { bitrate: flags.bitrate }),
-        ...(flags.length === undefined ? {} : { lengthBytes: flags.length }),
-        ...(flags.streams === undefined ? {} : { streams: flags.streams }),
-      }
-      const result = await Lab.enter(flags.name).iperf(from, to, options)
-      show(flags, result, () => iperfText(result))
+      const { udp, bitrate, length: lengthBytes, time: seconds, streams } = flags
+      const options: IperfOptions = { family: flags[6] ? 6 : 4, udp, bitrate, lengthBytes, seconds, streams }
+      const result = await Lab.enter(flags.name).iperf(from, to, { ...options, signal: interruption() })
+      show(flags, result, iperfText(result))
     })
 }
 
@@ -248,7 +218,7 @@ function faultCommand(): Command {
       const [first = '', second] = fault.args
       const applied = faultOf(first, second)
       await Lab.enter(flags.name).fault(applied)
-      show(flags, applied, () => `${describeFault(applied)}\n`)
+      show(flags, applied, `${describeFault(applied)}\n`)
     })
     command.addCommand(fault)
   }
@@ -271,8 +241,7 @@ function healCommand(): Command {
     .action(async (what: string | undefined, flags: CommonFlags) => {
       const lab = Lab.enter(flags.name)
       await lab.heal(what)
-      const { faults } = lab.report()
-      show(flags, faults, () => `faults: ${faults.length === 0 ? 'none' : faults.map(describeFault).join(', ')}\n`)
+      show(flags, lab.report().faults, faultsText(lab.report()))
     })
 }
 
@@ -280,17 +249,13 @@ function downCommand(): Command {
   return subcommand('down', 'remove the lab: daemons, namespaces, files').action(async (flags: CommonFlags) => {
     const removed = await Lab.down(flags.name)
     const text = `removed ${pluralize(removed.daemons, 'daemon')} and ${pluralize(removed.namespaces, 'namespace')}\n`
-    show(flags, removed, () => (removed.namespaces === 0 && !removed.files ? `no lab "${flags.name}"\n` : text))
+    show(flags, removed, removed.namespaces === 0 && !removed.files ? `no lab "${flags.name}"\n` : text)
   })
 }
 
 /** Writes data to standard output, in the requested format. */
-function show(flags: CommonFlags, data: unknown, text: () => string): void {
-  process.stdout.write(flags.output === 'json' ? `${JSON.stringify(data, null, 2)}\n` : text())
-}
-
-function progress(line: string): void {
-  process.stderr.write(`${line}\n`)
+function show(flags: CommonFlags, data: unknown, text: string): void {
+  process.stdout.write(flags.output === 'json' ? jsonText(data) : text)
 }
 
 function wholeNumber(text: string): number {

@@ -2,9 +2,14 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { currentLabHost, type LabContext } from '../lab/lab-state.ts'
 
-/** `-o text|json`. */
-export function outputOption(): Option {
-  return new Option('-o, --output <form>', 'form of the result').choices(['text', 'json']).default('text')
+/** Returns an option whose default is the first of its choices. */
+export function choiceOption(flags: string, about: string, choices: readonly string[]): Option {
+  return new Option(flags, about).choices(choices).default(choices[0])
+}
+
+/** Returns the option `-o`. */
+export function outputOption(forms: readonly string[] = ['text', 'json']): Option {
+  return choiceOption('-o, --output <form>', 'form of the result', forms)
 }
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }

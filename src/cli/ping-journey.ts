@@ -11,10 +11,7 @@ import { openTrace, type TraceClient } from '../trace/trace-stream.ts'
 
 /** Enough for the echoes and their answers, and for other packets of the hosts during that time. */
 const STEPS = 600
-/**
- * Number of echoes, of which the last one is shown: Node still compiles code during the first ones, which makes their
- * times too long.
- */
+/** Number of echoes. The last one is shown: the first ones are slow, because Node still compiles code. */
 const PINGS = 10
 /** Longest delay until the daemons send their last steps, milliseconds. */
 const SETTLE_MS = 200
@@ -54,10 +51,7 @@ function hostOf(lab: Lab, pod: string): string {
   return lab.pods.find((candidate) => candidate.name === pod)?.host ?? pod
 }
 
-/**
- * Steps of the last echo request, host by host in order of time: those of the last packet that the first host read from
- * its TUN.
- */
+/** Returns the steps of the last packet that the first host read from its TUN, host by host in order of time. */
 function requestSteps(steps: readonly HostStep[], first: string): HostStep[] {
   const sorted = [...steps].sort((a, b) => (a.recorded.timeNs < b.recorded.timeNs ? -1 : 1))
   const read = sorted.findLast(({ host, recorded }) => host === first && recorded.step.kind === 'tun-read')?.recorded

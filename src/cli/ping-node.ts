@@ -1,8 +1,9 @@
 // `flannelette ping NODE`: checks the paths to a node step by step, each step with its verdict and remedy.
 import { setMaxListeners } from 'node:events'
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
 import { markColumn, shown, type Terminal, terminalOf } from '../base/table.ts'
+import { jsonText } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { askNodeView } from '../doctor/node-view.ts'
 import { checkPaths } from '../doctor/ping/check-paths.ts'
@@ -24,7 +25,7 @@ const EXAMPLES = `Examples:
 `
 
 const EXITS = `
-Exit codes: 0 every step passed, 1 a step failed, 2 wrong usage, 3 the time limit came first
+Exit codes: 0 every step passed, 1 a step failed, 2 wrong usage, 3 the time limit is reached
 `
 
 interface Flags {
@@ -62,12 +63,12 @@ function parseLimit(text: string): number {
 
 async function pingNode(word: string, flags: Flags): Promise<number> {
   checkCount('--count', flags.count, 1, 1000)
-  const around = currentLabHost()
-  const view = await askNodeView(flags.stateDir ?? around?.stateDirectory ?? (await selectDaemon()).stateDirectory)
+  const labHost = currentLabHost()
+  const view = await askNodeView(flags.stateDir ?? labHost?.stateDirectory ?? (await selectDaemon()).stateDirectory)
   const pid = view.alive ? view.status?.pid : undefined
-  if (pid !== undefined && !sharesNetwork(pid)) throw elsewhere(word, pid, view.stateDirectory)
-  const target = findTarget(word, view, around?.names)
-  if (target === null) throw unknownWord(word, [...(around?.names.keys() ?? [])])
+  if (pid !== undefined && !sharesNetwork(pid)) throw otherNamespace(word, pid, view.stateDirectory)
+  const target = findTarget(word, view, labHost?.names)
+  if (target === null) throw unknownNode(word, [...(labHost?.names.keys() ?? [])])
   const terminal = terminalOf(process.stdout)
   const text = flags.output === 'text'
   const results: StepResult[] = []
@@ -87,23 +88,24 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   }
   const failed = results.find(({ verdict }) => verdict === 'bad')
   const result = timedOut ? 'timeout' : failed === undefined ? 'reached' : 'failed'
-  if (!text) process.stdout.write(`${JSON.stringify({ version: 1, node: word, result, rungs: results }, null, 2)}\n`)
+  if (!text) process.stdout.write(jsonText({ version: 1, node: word, result, rungs: results }))
   else if (timedOut) process.stderr.write(`no result within ${flags.timeout / 1000} s\n`)
   return timedOut ? EXIT.timeout : failed === undefined ? EXIT.ok : EXIT.failed
 }
 
-function elsewhere(word: string, pid: number, stateDirectory: string): FlanneletteError {
-  return new FlanneletteError('usage', `the daemon (pid ${pid}) runs in another network namespace`, {
-    remedy: `run it there: nsenter -t ${pid} -n flannelette ping ${word} --state-dir ${stateDirectory}`,
-  })
+function otherNamespace(word: string, pid: number, stateDirectory: string): FlanneletteError {
+  return usageError(
+    `the daemon (pid ${pid}) runs in another network namespace`,
+    `run it there: nsenter -t ${pid} -n flannelette ping ${word} --state-dir ${stateDirectory}`,
+  )
 }
 
-function unknownWord(word: string, names: readonly string[]): FlanneletteError {
+function unknownNode(word: string, names: readonly string[]): FlanneletteError {
   const remedy =
     names.length > 0
       ? `give an address or one of ${names.join(', ')}`
       : 'give a public address, a subnet, or an address in it; names of a lab are known on its hosts: flannelette lab exec host1 -- …'
-  return new FlanneletteError('usage', `"${word}" does not belong to any node`, { remedy })
+  return usageError(`"${word}" does not belong to any node`, remedy)
 }
 
 const NAMES: Readonly<Record<StepName, string>> = {

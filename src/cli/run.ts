@@ -64,7 +64,7 @@ function optionOf({ name, kind, value, about, choices, default: standard }: Flag
   const words = kind === 'boolean' ? `--${name} [${value}]` : `--${name} <${value}>`
   const option = new Option(name === 'v' ? `-v, --v [${value}]` : words, about)
   option.argParser((text: string, before: unknown) => (Array.isArray(before) ? [...before, text] : [text]))
-  if (kind === 'choice') option.argChoices = [...choices]
+  if (choices !== undefined) option.argChoices = [...choices]
   if (kind === 'boolean' || name === 'v') option.preset(name === 'v' ? '1' : 'true')
   return standard === '' ? option : option.default(standard)
 }

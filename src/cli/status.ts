@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { EXIT, type FlanneletteError } from '../base/errors.ts'
 import { terminalOf } from '../base/table.ts'
-import { pluralize } from '../base/text.ts'
+import { jsonText, pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { findStatus, type StatusLocation } from '../instances/status-source.ts'
@@ -12,7 +12,7 @@ import { currentLabHost } from '../lab/lab-state.ts'
 import { exitCodeOf, reportOf, type StatusReport } from '../status/status-report.ts'
 import { peerNames, statusText } from '../status/status-text.ts'
 import { interruption } from './interruption.ts'
-import { parseDuration } from './option-values.ts'
+import { outputOption, parseDuration } from './option-values.ts'
 
 const WATCH_MS = 1000
 const WAIT_MS = 100
@@ -29,11 +29,11 @@ const EXAMPLES = `Examples:
 
 const EXITS = `
 Exit codes:
-  0    ready; with --wait: as waited for
+  0    ready; with --wait: the goal is reached
   1    degraded, or not ready yet
   2    wrong usage
   3    --wait: the time limit is reached
-  4    no daemon answers; what a dead one said last is shown
+  4    no daemon answers; the last status of a dead daemon is shown
   5    not permitted: the local socket is root's
   130  interrupted
 `
@@ -52,47 +52,42 @@ interface Flags {
   readonly timeout: number
 }
 
-/** The dependencies of the command. */
-export interface StatusEnvironment {
-  readonly out: (text: string) => void
-  readonly exit: (code: number) => void
-  /** Receives text that is not data. */
-  readonly tell: (text: string) => void
+/** Writers of text: data to stdout, everything else to stderr. */
+export interface Writers {
+  out(text: string): void
+  err(text: string): void
 }
 
-export function statusCommand({ out, exit, tell }: StatusEnvironment): Command {
+/** `exit` receives the code. */
+export function statusCommand({ out, err }: Writers, exit: (code: number) => void): Command {
   return new Command('status')
     .description("print the status of this host's node: lease, peers, drops, warnings, next command")
     .addHelpText('before', EXAMPLES)
     .addHelpText('after', EXITS)
     .option('--state-dir <path>', `state directory of the daemon (default: "${DEFAULT_STATE_DIRECTORY}")`)
     .option('--api-socket <path>', "the daemon's local socket (default: api.sock in the state directory)")
-    .addOption(
-      new Option('-o, --output <form>', 'form of the result')
-        .choices(['text', 'wide', 'json', 'yaml', 'name'])
-        .default('text'),
-    )
+    .addOption(outputOption(['text', 'wide', 'json', 'yaml', 'name']))
     .option('--json', 'as -o json')
     .option('-w, --watch', 'print it again each second')
     .option('--wait', 'wait for the goal of --for, then print the status')
     .addOption(goalOption())
     .addOption(new Option('--timeout <duration>', 'longest wait').argParser(parseDuration).default(60_000, '60s'))
     .action(async (flags: Flags) => {
-      const place: StatusLocation = {
-        stateDirectory: flags.stateDir ?? currentLabHost()?.stateDirectory ?? (await meantHere(tell)),
+      const location: StatusLocation = {
+        stateDirectory: flags.stateDir ?? currentLabHost()?.stateDirectory ?? (await selectStateDirectory(err)),
         ...(flags.apiSocket === undefined ? {} : { apiSocket: flags.apiSocket }),
       }
       const form = flags.json === true ? 'json' : flags.output
-      if (flags.wait === true) exit(await wait(place, flags, form, { out, tell }))
-      else if (flags.watch === true) await watch(place, form, out)
-      else exit(await once(place, form, out))
+      if (flags.wait === true) exit(await wait(location, flags, form, { out, err }))
+      else if (flags.watch === true) await watch(location, form, out)
+      else exit(await once(location, form, out))
     })
 }
 
 /** Returns the state directory of the daemon that a command without flags is about; a notice lists other daemons. */
-async function meantHere(tell: (text: string) => void): Promise<string> {
+async function selectStateDirectory(err: (text: string) => void): Promise<string> {
   const { stateDirectory, notice } = await selectDaemon()
-  if (notice !== '') tell(`${notice}\n`)
+  if (notice !== '') err(`${notice}\n`)
   return stateDirectory
 }
 
@@ -103,18 +98,18 @@ function goalOption(): Option {
     .default(goal, 'ready')
 }
 
-async function once(place: StatusLocation, form: Output, out: (text: string) => void): Promise<number> {
-  const report = reportOf(await findStatus(place), wordsFor(place))
+async function once(location: StatusLocation, form: Output, out: (text: string) => void): Promise<number> {
+  const report = await readReport(location)
   out(await render(report, form))
   return exitCodeOf(report)
 }
 
-/** Prints repeatedly until Ctrl-C; waits for a daemon that does not answer for a while. */
-async function watch(place: StatusLocation, form: Output, out: (text: string) => void): Promise<never> {
+/** Prints repeatedly until Ctrl-C; prints the error while no daemon answers. */
+async function watch(location: StatusLocation, form: Output, out: (text: string) => void): Promise<never> {
   const signal = interruption()
   const isScreen = process.stdout.isTTY === true && (form === 'text' || form === 'wide')
   for (;;) {
-    const text = await reported(place).then(
+    const text = await readReport(location).then(
       (report) => render(report, form),
       (error: FlanneletteError) => `${error.oneLine}\n`,
     )
@@ -125,17 +120,12 @@ async function watch(place: StatusLocation, form: Output, out: (text: string) =>
   }
 }
 
-async function wait(
-  place: StatusLocation,
-  flags: Flags,
-  form: Output,
-  { out, tell }: Pick<StatusEnvironment, 'out' | 'tell'>,
-): Promise<number> {
+async function wait(location: StatusLocation, flags: Flags, form: Output, { out, err }: Writers): Promise<number> {
   const signal = interruption()
   const deadline = performance.now() + flags.timeout
   let why = ''
   for (;;) {
-    const report = await reported(place).catch((error: FlanneletteError) => {
+    const report = await readReport(location).catch((error: FlanneletteError) => {
       if (!error.retryable) throw error
       why = `: ${error.oneLine}`
       return null
@@ -146,7 +136,7 @@ async function wait(
     }
     if (performance.now() >= deadline) {
       if (report !== null) out(await render(report, form))
-      tell(`not ${goalText(flags.for)} within ${flags.timeout / 1000} s${report === null ? why : ''}\n`)
+      err(`not ${goalText(flags.for)} within ${flags.timeout / 1000} s${report === null ? why : ''}\n`)
       return EXIT.timeout
     }
     await pause(WAIT_MS, undefined, { signal }).catch(() => {})
@@ -154,24 +144,21 @@ async function wait(
   }
 }
 
-/** Returns the arguments by which other commands find this daemon, too; empty if they find it by default. */
-function wordsFor({ stateDirectory }: StatusLocation): string[] {
-  const byThemselves = currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY
-  return resolve(stateDirectory) === byThemselves ? [] : ['--state-dir', stateDirectory]
+/** The commands that the report suggests get `--state-dir` unless they find this daemon by default. */
+async function readReport(location: StatusLocation): Promise<StatusReport> {
+  const { stateDirectory } = location
+  const isDefault = resolve(stateDirectory) === (currentLabHost()?.stateDirectory ?? DEFAULT_STATE_DIRECTORY)
+  return reportOf(await findStatus(location), isDefault ? [] : ['--state-dir', stateDirectory])
 }
 
-async function reported(place: StatusLocation): Promise<StatusReport> {
-  return reportOf(await findStatus(place), wordsFor(place))
-}
-
-/** Returns whether so many peers are reachable: a pending peer does not count. */
+/** Returns whether the goal of `--for` is reached; a pending peer does not count. */
 function isReached({ daemon, ready, status }: StatusReport, goal: Goal): boolean {
   if (daemon === 'dead') return false
   return goal.kind === 'ready' ? ready : status.peers.length - status.pendingPeers >= goal.count
 }
 
 async function render(report: StatusReport, form: Output): Promise<string> {
-  if (form === 'json') return `${JSON.stringify(report, null, 2)}\n`
+  if (form === 'json') return jsonText(report)
   if (form === 'name') return peerNames(report)
   if (form === 'yaml') return (await import('yaml')).stringify(report)
   return statusText(report, terminalOf(process.stdout), Date.now(), form === 'wide')

@@ -5,10 +5,7 @@ import type { FieldKinds, JsonFields } from './json-fields.ts'
 import { type Encapsulation, overheadBytes, smallestOverlayBytes } from './mtu.ts'
 import type { BackendType, NetworkConfig } from './network-config.ts'
 
-/**
- * Address families of the underlay between which tunnels exist. `dual`: one tunnel for each family, each with its own
- * device.
- */
+/** Address families of the underlay that carry tunnels. `dual`: one tunnel and one device per family. */
 export type UnderlayFamilies = 'ipv4' | 'ipv6' | 'dual'
 
 /** A backend without a tunnel. */

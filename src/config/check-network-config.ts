@@ -1,7 +1,7 @@
 // Checks a network config for an operator: reports every error with its position, keys without effect, and the derived
 // values. The rules are those of the daemon (network-config.ts, backend-config.ts): after each error they are applied
 // again without that field.
-import { formatIpv4, formatIpv6, formatPrefix } from '../../dataplane/index.ts'
+import { formatAddress, formatPrefix, type Prefix } from '../../dataplane/index.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { BACKEND_KEYS, type BackendConfig, decodeBackend } from './backend-config.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
@@ -9,7 +9,7 @@ import { type JsonMember, type JsonNode, memberOf, parseJson, positionOf, type T
 import { type FieldKinds, JsonFields } from './json-fields.ts'
 import { overheadBytes } from './mtu.ts'
 import { KNOWN_BACKENDS, NETWORK_KEYS, type NetworkConfig, readNetworkConfig } from './network-config.ts'
-import type { Ipv6SubnetRange, SubnetRange } from './subnet-range.ts'
+import type { SubnetRange } from './subnet-range.ts'
 
 interface ConfigFinding extends TextPosition {
   readonly severity: 'error' | 'warning'
@@ -70,14 +70,14 @@ function switchStandIn(document: JsonNode, field: 'EnableIPv4' | 'EnableIPv6'): 
   const isIpv6Alone = isSet('EnableIPv4', false)
   // The Backend then contradicts the switches and is replaced.
   if (isSet('EnableIPv6', true) && isIpv6Alone) return { removed: ['Backend'], added: STAND_INS.Backend! }
-  const isMeant = !isSet('EnableIPv6', true) && (isIpv6Alone || has('IPv6Network'))
-  return { removed: [field], added: isMeant ? '{"EnableIPv6":true}' : '{}' }
+  const wantsIpv6 = !isSet('EnableIPv6', true) && (isIpv6Alone || has('IPv6Network'))
+  return { removed: [field], added: wantsIpv6 ? '{"EnableIPv6":true}' : '{}' }
 }
 
 /** More than the number of fields of a config. */
 const MOST_ROUNDS = 40
 /** Number of keys of an object that are reported one by one; the rest is counted. */
-const MOST_ODD_KEYS = 20
+const MOST_IGNORED_KEYS = 20
 
 /** Reports all errors in the text of a network config, and its derived values. Never throws. */
 export function checkNetworkConfig(source: string): ConfigReport {
@@ -116,11 +116,11 @@ class Check {
     if (backend !== undefined && kinds !== null) this.#checkKeys(backend, kinds, 'Backend.')
     let decoded: Decoded | null = null
     for (let round = 0; round < MOST_ROUNDS && decoded === null; round++) decoded = this.#decode()
-    const isGood = decoded !== null && this.#findings.every(({ severity }) => severity !== 'error')
-    const notices = decoded === null || !isGood ? [] : [...decoded.config.notices, ...decoded.backend.notices]
+    if (this.#findings.some(({ severity }) => severity === 'error')) decoded = null
+    const notices = decoded === null ? [] : [...decoded.config.notices, ...decoded.backend.notices]
     for (const notice of notices) this.#warn(/^Backend\.\w+/.exec(notice)?.[0] ?? '', notice)
     const findings = this.#findings.sort((a, b) => a.line - b.line || a.column - b.column)
-    return { findings, derived: decoded === null || !isGood ? null : derivedOf(decoded) }
+    return { findings, derived: decoded === null ? null : derivedOf(decoded) }
   }
 
   /** Checks the types of known fields; reports unknown and repeated keys. */
@@ -129,7 +129,7 @@ class Check {
     const fields = new JsonFields(this.#source, object, within)
     const names = new Map(Object.keys(kinds).map((name) => [name.toLowerCase(), name]))
     const lastOf = new Map(object.members.map(({ key }, index) => [key.toLowerCase(), index]))
-    let odd = 0
+    let ignored = 0
     for (const [index, member] of object.members.entries()) {
       const name = names.get(member.key.toLowerCase())
       const isRepeated = lastOf.get(member.key.toLowerCase()) !== index
@@ -137,14 +137,14 @@ class Check {
         this.#attempt(() => fields.get(name, kinds[name]!), within.replace('.', ''))
         continue
       }
-      odd += 1
-      if (odd > MOST_ODD_KEYS) continue
+      ignored += 1
+      if (ignored > MOST_IGNORED_KEYS) continue
       const field = `${within}${name ?? member.key}`
       if (name === undefined) this.#warn(field, unknownKey(field, member.key, Object.keys(kinds)), member.at)
       else this.#warn(field, `${field} is repeated further on, and the last one counts`, member.at)
     }
-    if (odd > MOST_ODD_KEYS)
-      this.#warn(within.replace('.', ''), `${odd - MOST_ODD_KEYS} more keys without effect`, object.at)
+    if (ignored > MOST_IGNORED_KEYS)
+      this.#warn(within.replace('.', ''), `${ignored - MOST_IGNORED_KEYS} more keys without effect`, object.at)
   }
 
   /** Decodes the remaining fields; returns `null` after one more error. */
@@ -171,7 +171,7 @@ class Check {
   }
 }
 
-function isCalled({ key }: JsonMember, name: string): boolean {
+function hasName({ key }: JsonMember, name: string): boolean {
   return key.toLowerCase() === name.toLowerCase()
 }
 
@@ -190,7 +190,7 @@ function unknownKey(field: string, key: string, known: readonly string[]): strin
 }
 
 function errorFinding(source: string, document: JsonNode | null, error: ConfigError): ConfigFinding {
-  const { field, remedy, whole: message } = error
+  const { field, remedy, detail: message } = error
   const at = document === null ? undefined : nodeOf(document, field)?.at
   const position = error.position ?? positionOf(source, at ?? document?.at ?? 0)
   return { severity: 'error', field, ...position, message, remedy: error.position === null ? remedy : '' }
@@ -209,12 +209,12 @@ function without(document: JsonNode, field: string): JsonNode {
   const { removed, added } = standInFor(document, field)
   const standIn = membersOf(parseJson(added))
   if (inner === undefined) {
-    const left = document.members.filter((member) => !removed.some((name) => isCalled(member, name)))
+    const left = document.members.filter((member) => !removed.some((name) => hasName(member, name)))
     return { ...document, members: [...left, ...standIn] }
   }
   const members = document.members.map((member) => {
-    if (!isCalled(member, outer) || member.value.kind !== 'object') return member
-    const left = member.value.members.filter((one) => !isCalled(one, inner))
+    if (!hasName(member, outer) || member.value.kind !== 'object') return member
+    const left = member.value.members.filter((one) => !hasName(one, inner))
     return { ...member, value: { ...member.value, members: [...left, ...standIn] } }
   })
   return { ...document, members }
@@ -228,8 +228,8 @@ function derivedOf({ config, backend }: Decoded): Record<string, string> {
   const { ipv4, ipv6 } = config
   const overIpv6 = backend.underlay === 'ipv6'
   return {
-    ...(ipv4 === null ? {} : derivedRange('', ipv4, formatIpv4)),
-    ...(ipv6 === null ? {} : derivedRange('IPv6', ipv6, formatIpv6)),
+    ...(ipv4 === null ? {} : derivedRange('', ipv4)),
+    ...(ipv6 === null ? {} : derivedRange('IPv6', ipv6)),
     capacity: capacityOf(config),
     rules: config.enableNftables ? 'nftables' : 'iptables',
     backend: config.backendType,
@@ -241,16 +241,12 @@ function derivedOf({ config, backend }: Decoded): Record<string, string> {
   }
 }
 
-function derivedRange<Address extends number | bigint>(
-  prefix: string,
-  range: (SubnetRange | Ipv6SubnetRange) & { readonly subnetMin: Address; readonly subnetMax: Address },
-  format: (address: Address) => string,
-): Record<string, string> {
+function derivedRange(prefix: string, range: SubnetRange<Prefix>): Record<string, string> {
   return {
     [`${prefix}Network`]: formatPrefix(range.network),
     [`${prefix}SubnetLen`]: String(range.subnetLength),
-    [`${prefix}SubnetMin`]: format(range.subnetMin),
-    [`${prefix}SubnetMax`]: format(range.subnetMax),
+    [`${prefix}SubnetMin`]: formatAddress(range.subnetMin),
+    [`${prefix}SubnetMax`]: formatAddress(range.subnetMax),
   }
 }
 
@@ -268,6 +264,6 @@ function capacityOf({ ipv4, ipv6 }: NetworkConfig): string {
   return ipv4 === null ? nodes : `${nodes}, ${2 ** (32 - ipv4.subnetLength) - 3} pods each`
 }
 
-function subnetsIn({ subnetMin, subnetMax, subnetLength }: SubnetRange | Ipv6SubnetRange, bits: number): bigint {
+function subnetsIn({ subnetMin, subnetMax, subnetLength }: SubnetRange<Prefix>, bits: number): bigint {
   return (BigInt(subnetMax) - BigInt(subnetMin)) / (1n << BigInt(bits - subnetLength)) + 1n
 }

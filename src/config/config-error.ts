@@ -6,19 +6,16 @@ import { JsonProblem, type TextPosition } from './json-document.ts'
 export class ConfigError extends FlanneletteError {
   /** `SubnetLen`, `Backend.VNI`; empty when the JSON itself is wrong. */
   readonly field: string
-  /** The message without its prefix and position. */
-  readonly sentence: string
-  /** The message with the full name of the field: `Backend.Port` where the sentence says `Port`. */
-  readonly whole: string
+  /** The message without prefix and position, with the full name of the field: `Backend.Port`, not `Port`. */
+  readonly detail: string
   /** Position in the text; `null` if only the field is known. */
   readonly position: TextPosition | null
 
-  constructor(field: string, sentence: string, remedy: string, position: TextPosition | null, whole = sentence) {
+  constructor(field: string, sentence: string, remedy: string, position: TextPosition | null, detail = sentence) {
     const where = position === null ? '' : `line ${position.line}, column ${position.column}: `
     super('config-invalid', `network config: ${where}${sentence}`, { remedy })
     this.field = field
-    this.sentence = sentence
-    this.whole = whole
+    this.detail = detail
     this.position = position
   }
 }

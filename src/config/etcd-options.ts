@@ -1,6 +1,8 @@
 // Endpoints and credentials of etcd, from flanneld's flags and defaults.
 import { isIP } from 'node:net'
-import { FlanneletteError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
+import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
+import type { FlagValues } from './flag-values.ts'
 
 export interface EtcdOptions {
   /** `http://host:port` or `https://host:port`, always with the port, tried in turn. */
@@ -16,32 +18,26 @@ export interface EtcdOptions {
   readonly password: string | null
 }
 
-export const DEFAULT_ETCD_ENDPOINTS = 'http://127.0.0.1:4001,http://127.0.0.1:2379'
-export const DEFAULT_ETCD_PREFIX = '/coreos.com/network'
-
 /**
- * Decodes the etcd flags. `textOf` returns the value of a flag; an empty value counts as absent, as with flanneld.
- * `sourceOf` returns the flag or variable that set the value, for errors.
+ * Decodes the etcd flags; an empty value counts as absent, as with flanneld.
  * @throws FlanneletteError `usage` for values that contradict each other or contain no server
  */
-export function etcdOptions(textOf: (flag: string) => string, sourceOf = (flag: string) => `--${flag}`): EtcdOptions {
-  const given = (flag: string) => textOf(flag) || null
+export function etcdOptions(values: FlagValues): EtcdOptions {
+  const given = (flag: string) => values.text(flag) || null
   const keyFile = given('etcd-keyfile')
   const certFile = given('etcd-certfile')
   const caFile = given('etcd-cafile')
   // As in etcd's client, files for TLS imply https.
   const scheme = [keyFile, certFile, caFile].every((file) => file === null) ? 'http' : 'https'
-  const endpoints = parseEndpoints(textOf('etcd-endpoints'), sourceOf('etcd-endpoints'), scheme)
+  const endpoints = parseEndpoints(values.text('etcd-endpoints'), values.source('etcd-endpoints'), scheme)
   if ((keyFile === null) !== (certFile === null)) {
     const present = keyFile === null ? 'etcd-certfile' : 'etcd-keyfile'
     const missing = keyFile === null ? 'etcd-keyfile' : 'etcd-certfile'
-    throw new FlanneletteError('usage', `${sourceOf(present)} without --${missing}`, {
-      remedy: 'give both, or neither',
-    })
+    throw usageError(`${values.source(present)} without --${missing}`, 'give both, or neither')
   }
   return {
     endpoints,
-    prefix: cleanPrefix(textOf('etcd-prefix')),
+    prefix: cleanPrefix(values.text('etcd-prefix')),
     keyFile,
     certFile,
     caFile,
@@ -59,9 +55,7 @@ export function parseEndpoints(text: string, source = '--etcd-endpoints', scheme
   if (text.includes('@')) {
     // The text before the @ is not printed: it may be a password, with commas in it.
     const shown = text.slice(text.lastIndexOf('@') + 1)
-    throw new FlanneletteError('usage', `${source}: …@${shown} contains a user`, {
-      remedy: 'give --etcd-username and --etcd-password',
-    })
+    throw usageError(`${source}: …@${shown} contains a user`, 'give --etcd-username and --etcd-password')
   }
   const endpoints = text
     .split(',')
@@ -69,9 +63,7 @@ export function parseEndpoints(text: string, source = '--etcd-endpoints', scheme
     .filter((part) => part !== '')
     .map((part) => parseEndpoint(part, source, scheme))
   if (endpoints.length > 0) return [...new Set(endpoints)]
-  throw new FlanneletteError('usage', `${source} contains no server`, {
-    remedy: `give one or more, for example ${DEFAULT_ETCD_ENDPOINTS}`,
-  })
+  throw usageError(`${source} contains no server`, `give one or more, for example ${DEFAULT_ETCD_ENDPOINTS}`)
 }
 
 const FORM = 'give http://HOST:PORT or https://HOST:PORT'
@@ -79,8 +71,7 @@ const FORM = 'give http://HOST:PORT or https://HOST:PORT'
 const DEFAULT_PORT = 2379
 
 function parseEndpoint(text: string, source: string, defaultScheme: string): string {
-  const wrong = (what: string, remedy: string) =>
-    new FlanneletteError('usage', `${source}: ${text} ${what}`, { remedy })
+  const wrong = (what: string, remedy: string) => usageError(`${source}: ${text} ${what}`, remedy)
   const [, given = defaultScheme, authority = '', path = ''] = /^(?:([a-z][\w+.-]*):\/\/)?([^/?#]*)\/*([\s\S]*)$/i.exec(
     text,
   )!
@@ -105,10 +96,7 @@ function parseEndpoint(text: string, source: string, defaultScheme: string): str
   return `${scheme}://${host}:${Number(port)}`
 }
 
-/**
- * Returns the host name for the lookup; `null` for an invalid one, and for numbers that a URL would turn into another
- * address.
- */
+/** Returns the normalized host; `null` if it is invalid, or an ambiguous IPv4 address such as `10.1`. */
 function hostOf(name: string): string | null {
   try {
     const { hostname } = new URL(`http://${name}/`)

@@ -1,8 +1,8 @@
 // Every flag of `flannelette run`, in groups. The command line, the environment, `config show` and
 // docs/configuration.md are generated from this table. flannel's flags keep flannel's names and defaults.
 import type { WorkerDriver } from '../../dataplane/index.ts'
-import { DEFAULT_ETCD_ENDPOINTS, DEFAULT_ETCD_PREFIX } from './etcd-options.ts'
 
+export const DEFAULT_ETCD_ENDPOINTS = 'http://127.0.0.1:4001,http://127.0.0.1:2379'
 export const DEFAULT_SUBNET_FILE = '/run/flannel/subnet.env'
 
 /** Default state directory; several daemons on one host need one directory each. */
@@ -11,13 +11,9 @@ export const DEFAULT_STATE_DIRECTORY = '/var/lib/flannelette'
 /** I/O drivers of the userspace dataplane; the first one is the default. */
 export const DRIVERS: [WorkerDriver, ...WorkerDriver[]] = ['offload', 'plain', 'dgram', 'raw']
 
-type FlagKind = 'text' | 'list' | 'boolean' | 'integer' | 'choice'
-
 export interface Flag {
   readonly name: string
-  /** Heading in the help. */
-  readonly group: string
-  readonly kind: FlagKind
+  readonly kind: 'text' | 'list' | 'boolean' | 'integer' | 'choice'
   /** `flannel`: also read from `FLANNELD_*`. */
   readonly from: 'flannel' | 'own'
   /** Name of the value in the help. */
@@ -27,67 +23,40 @@ export interface Flag {
   /** Help text: what the flag sets, the unit, and the default if `default` does not contain it. */
   readonly about: string
   /** For `choice`. */
-  readonly choices: readonly string[]
-  /** For `integer`: limits, and the unit. */
-  readonly least: number
-  readonly most: number
-  readonly counts: string
-  readonly secret: boolean
+  readonly choices?: readonly string[]
+  /** For `integer`: both limits are allowed. */
+  readonly range?: readonly [least: number, most: number]
+  /** For `integer`, in the plural; absent for a plain number. */
+  readonly unit?: string
+  /** True if the value is never printed. */
+  readonly secret?: boolean
   /**
    * `none`: accepted with a warning and ignored. `kubernetes`: refused unless it has its default value, because this
    * version has no Kubernetes store.
    */
-  readonly effect: 'full' | 'none' | 'kubernetes'
-  /** The only dataplane that uses it. */
-  readonly dataplane: 'userspace' | 'kernel' | 'both'
+  readonly effect?: 'none' | 'kubernetes'
+  /** The only dataplane that uses it; absent if both do. */
+  readonly dataplane?: 'userspace' | 'kernel'
 }
 
-type FlagRow = Omit<Flag, 'group'>
-type Details = Partial<FlagRow>
+type Details = Partial<Flag>
 
-/** One function for each kind of flag. */
+/** Returns one function for each kind of flag. */
 function rowsFrom(from: Flag['from']) {
-  const row = (
-    name: string,
-    kind: FlagKind,
-    value: string,
-    standard: string,
-    about: string,
-    more: Details,
-  ): FlagRow => ({
-    name,
-    kind,
-    from,
-    value,
-    default: standard,
-    about,
-    choices: [],
-    least: 0,
-    most: 0,
-    counts: 'a number',
-    secret: false,
-    effect: 'full',
-    dataplane: 'both',
-    ...more,
-  })
+  const text = (name: string, value: string, standard: string, about: string, more?: Details): Flag => {
+    return { name, kind: 'text', from, value, default: standard, about, ...more }
+  }
   return {
-    text: (name: string, value: string, standard: string, about: string, more: Details = {}) =>
-      row(name, 'text', value, standard, about, more),
-    list: (name: string, value: string, about: string, more: Details = {}) => row(name, 'list', value, '', about, more),
-    toggle: (name: string, standard: boolean, about: string, more: Details = {}) =>
-      row(name, 'boolean', 'true|false', String(standard), about, more),
-    integer: (
-      name: string,
-      value: string,
-      standard: number,
-      least: number,
-      most: number,
-      about: string,
-      more: Details = {},
-    ) => row(name, 'integer', value, String(standard), about, { least, most, ...more }),
+    text,
+    list: (name: string, value: string, about: string, more?: Details) =>
+      text(name, value, '', about, { kind: 'list', ...more }),
+    toggle: (name: string, standard: boolean, about: string, more?: Details) =>
+      text(name, 'true|false', String(standard), about, { kind: 'boolean', ...more }),
+    integer: (name: string, value: string, standard: number, range: [number, number], about: string, more?: Details) =>
+      text(name, value, String(standard), about, { kind: 'integer', range, ...more }),
     /** The first choice is the default. */
-    choice: (name: string, value: string, choices: readonly [string, ...string[]], about: string, more: Details = {}) =>
-      row(name, 'choice', value, choices[0], about, { choices, ...more }),
+    choice: (name: string, value: string, choices: readonly [string, ...string[]], about: string, more?: Details) =>
+      text(name, value, choices[0], about, { kind: 'choice', choices, ...more }),
   }
 }
 
@@ -98,9 +67,8 @@ const KERNEL = { dataplane: 'kernel' } as const
 const KUBERNETES = { effect: 'kubernetes' } as const
 const IGNORED = { effect: 'none' } as const
 
-/** Headings of groups, each followed by its flags. */
-const TABLE: readonly (string | FlagRow)[] = [
-  'Store',
+export const FLAGS: readonly Flag[] = [
+  // Store
   own.text('store', 'store', 'etcd', 'store of leases and network config: etcd, or file:DIR'),
   flannel.text(
     'etcd-endpoints',
@@ -108,7 +76,7 @@ const TABLE: readonly (string | FlagRow)[] = [
     DEFAULT_ETCD_ENDPOINTS,
     'etcd servers as http://HOST:PORT or https://HOST:PORT, separated by commas',
   ),
-  flannel.text('etcd-prefix', 'key', DEFAULT_ETCD_PREFIX, 'key prefix of network config and leases in etcd'),
+  flannel.text('etcd-prefix', 'key', '/coreos.com/network', 'key prefix of network config and leases in etcd'),
   flannel.text('etcd-keyfile', 'path', '', 'private key of the etcd client certificate, PEM (default: none)'),
   flannel.text('etcd-certfile', 'path', '', 'etcd client certificate, PEM (default: none)'),
   flannel.text('etcd-cafile', 'path', '', "CA of etcd's certificate, PEM (default: the CAs of the system)"),
@@ -121,14 +89,14 @@ const TABLE: readonly (string | FlagRow)[] = [
     { secret: true },
   ),
 
-  'Underlay',
+  // Underlay
   flannel.list('iface', 'name|address', 'underlay interface (repeatable: the first usable one is taken)'),
   flannel.list('iface-regex', 'pattern', 'underlay interface: pattern for its address, else its name (repeatable)'),
   flannel.text('iface-can-reach', 'address', '', 'underlay interface: that of the route to this address'),
   flannel.text('public-ip', 'address', '', 'IPv4 address that peers send to (default: that of the interface)'),
   flannel.text('public-ipv6', 'address', '', 'IPv6 address that peers send to (default: that of the interface)'),
 
-  'Files',
+  // Files
   flannel.text(
     'subnet-file',
     'path',
@@ -138,18 +106,17 @@ const TABLE: readonly (string | FlagRow)[] = [
   own.text('docker-opts-file', 'path', '', 'file with Docker options made of the subnet file (default: none)'),
   own.text('state-dir', 'path', DEFAULT_STATE_DIRECTORY, 'directory of MAC, lease, last peers and status.json'),
 
-  'Lease',
+  // Lease
   flannel.integer(
     'subnet-lease-renew-margin',
     'minutes',
     60,
-    1,
-    1439,
+    [1, 1439],
     'minutes before expiry at which the lease is renewed (1-1439)',
-    { counts: 'minutes' },
+    { unit: 'minutes' },
   ),
 
-  'Firewall and routes',
+  // Firewall and routes
   flannel.toggle('ip-masq', false, 'masquerade pod traffic that leaves the overlay network'),
   own.list(
     'ip-masq-exclude',
@@ -161,17 +128,16 @@ const TABLE: readonly (string | FlagRow)[] = [
     'iptables-resync',
     'seconds',
     5,
-    1,
-    86_400,
+    [1, 86_400],
     'seconds between two checks of firewall rules and blackhole route (1-86400)',
-    { counts: 'seconds' },
+    { unit: 'seconds' },
   ),
   flannel.toggle('iptables-forward-rules', true, 'accept pod packets that the host forwards'),
   flannel.toggle('ip-blackhole-route', false, "drop packets to addresses of this node's subnet that no pod has"),
 
-  'Health, metrics and local socket',
+  // Health, metrics and local socket
   flannel.text('healthz-ip', 'address', '0.0.0.0', 'IP address of /healthz and /readyz'),
-  flannel.integer('healthz-port', 'port', 0, 0, 65_535, 'TCP port of /healthz and /readyz; 0: not served'),
+  flannel.integer('healthz-port', 'port', 0, [0, 65_535], 'TCP port of /healthz and /readyz; 0: not served'),
   own.text(
     'metrics-address',
     'address:port',
@@ -181,7 +147,7 @@ const TABLE: readonly (string | FlagRow)[] = [
   own.choice('metrics-peers', 'mode', ['on', 'off'], 'metrics for each peer'),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),
 
-  'Dataplane',
+  // Dataplane
   own.choice('dataplane', 'kind', ['userspace', 'kernel', 'auto'], 'what forwards packets; auto: the kernel if it can'),
   own.choice('driver', 'kind', DRIVERS, 'I/O driver of the userspace dataplane', USERSPACE),
   own.choice('udp-gso', 'mode', ['auto', 'on', 'off'], 'send several datagrams as one GSO batch', USERSPACE),
@@ -200,19 +166,18 @@ const TABLE: readonly (string | FlagRow)[] = [
     USERSPACE,
   ),
   own.list('source-allow', 'cidr', 'inner sources that the source check accepts from any peer (repeatable)', USERSPACE),
-  own.integer('workers', 'n', 1, 1, 16, 'threads that forward packets, each with a device queue (1-16)', USERSPACE),
+  own.integer('workers', 'n', 1, [1, 16], 'threads that forward packets, each with a device queue (1-16)', USERSPACE),
   own.integer(
     'source-ports',
     'n',
     16,
-    1,
-    256,
+    [1, 256],
     'UDP source ports for flows (1-256); 1: the service port; above 1 with --driver raw: all local ports',
     USERSPACE,
   ),
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),
 
-  'Stop and log',
+  // Stop and log
   own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
   own.choice(
     'log-format',
@@ -220,9 +185,9 @@ const TABLE: readonly (string | FlagRow)[] = [
     ['auto', 'text', 'json', 'klog'],
     'form of log lines; auto: text on a terminal, with priorities and without time under systemd, JSON elsewhere',
   ),
-  flannel.integer('v', 'level', 0, 0, 1_000_000, 'log level; 0: info and above, 1 and above: also debug'),
+  flannel.integer('v', 'level', 0, [0, 1_000_000], 'log level; 0: info and above, 1 and above: also debug'),
 
-  'Accepted for flannel',
+  // Accepted for flannel
   flannel.text('vmodule', 'pattern=level', '', 'no effect', IGNORED),
   flannel.text('log_backtrace_at', 'file:line', '', 'no effect', IGNORED),
   flannel.toggle('kube-subnet-mgr', false, 'leases in Kubernetes: not in this version', KUBERNETES),
@@ -233,22 +198,8 @@ const TABLE: readonly (string | FlagRow)[] = [
   flannel.toggle('set-node-network-unavailable', true, 'not in this version', KUBERNETES),
 ]
 
-export const FLAGS: readonly Flag[] = withGroups(TABLE)
-
-function withGroups(table: readonly (string | FlagRow)[]): Flag[] {
-  let group = ''
-  const flags: Flag[] = []
-  for (const entry of table) {
-    if (typeof entry === 'string') group = entry
-    else flags.push({ ...entry, group })
-  }
-  return flags
-}
-
-const BY_NAME = new Map(FLAGS.map((row) => [row.name, row]))
-
 export function flagOf(name: string): Flag | undefined {
-  return BY_NAME.get(name)
+  return FLAGS.find((flag) => flag.name === name)
 }
 
 /** `FLANNELD_ETCD_ENDPOINTS` of `etcd-endpoints`. */

@@ -1,6 +1,6 @@
 // The value of each flag and its source: command line, environment or default, in that order. This file checks values
 // by their kind; src/config/options.ts interprets them together.
-import { FlanneletteError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import { nearest } from '../base/text.ts'
 import { FLAGS, type Flag, flagOf, variableOf } from './flag-table.ts'
 
@@ -12,7 +12,7 @@ export type GivenFlags = ReadonlyMap<string, readonly string[]>
 /** One value, and the text by which the operator gave it: `--workers 4`, `FLANNELD_IFACE=eth1`. */
 export interface GivenValue {
   readonly text: string
-  readonly said: string
+  readonly asWritten: string
 }
 
 export interface FlagSetting {
@@ -32,7 +32,7 @@ export class FlagValues {
   /** @throws FlanneletteError `usage` naming flag or variable of an invalid value */
   constructor(given: GivenFlags, environment: Environment) {
     const notices = unknownVariables(environment)
-    this.settings = FLAGS.map((flag) => settle(flag, given.get(flag.name), environment, notices))
+    this.settings = FLAGS.map((flag) => resolveFlag(flag, given.get(flag.name), environment, notices))
     for (const setting of this.settings) {
       for (const value of setting.values) check(setting.flag, value)
       refuseKubernetes(setting)
@@ -46,7 +46,7 @@ export class FlagValues {
   }
 
   /** The last value; `null` if unset. */
-  said(name: string): GivenValue | null {
+  last(name: string): GivenValue | null {
     return this.list(name).at(-1) ?? null
   }
 
@@ -56,9 +56,9 @@ export class FlagValues {
     return origin === 'default' ? `--${name}` : source
   }
 
-  /** All values; empty if unset. */
+  /** The text of the last value; empty if unset. */
   text(name: string): string {
-    return this.said(name)?.text ?? ''
+    return this.last(name)?.text ?? ''
   }
 
   boolean(name: string): boolean {
@@ -86,42 +86,42 @@ export function shownValues({ flag, values }: FlagSetting): string[] {
   return values.map(({ text }) => (flag.secret ? '********' : text.replace(/(:\/\/)[^/@,]*@/g, '$1********@')))
 }
 
-function settle(flag: Flag, given: readonly string[] | undefined, environment: Environment, notices: string[]) {
+function resolveFlag(flag: Flag, given: readonly string[] | undefined, environment: Environment, notices: string[]) {
   if (given !== undefined) {
     const source = `--${flag.name}`
-    const said = given.map((text) => ({ text, said: `${source} ${flag.secret ? '********' : text}` }))
-    return setting(flag, 'flag', source, flag.kind === 'list' ? said : said.slice(-1))
+    const values = given.map((text) => ({ text, asWritten: `${source} ${flag.secret ? '********' : text}` }))
+    return setting(flag, 'flag', source, flag.kind === 'list' ? values : values.slice(-1))
   }
   const ours = variableOf('FLANNELLETTE', flag.name)
   const theirs = flag.from === 'flannel' ? variableOf('FLANNELD', flag.name) : null
   const set = [ours, theirs].filter((name) => name !== null && (environment[name] ?? '') !== '') as string[]
   const source = set[0]
   if (source === undefined) {
-    return setting(flag, 'default', 'default', [{ text: flag.default, said: `--${flag.name} ${flag.default}` }])
+    return setting(flag, 'default', 'default', [{ text: flag.default, asWritten: `--${flag.name} ${flag.default}` }])
   }
   if (set.length > 1) notices.push(`${ours} and ${theirs} are both set: ${ours} counts`)
   const text = environment[source] ?? ''
-  return setting(flag, 'environment', source, [{ text, said: `${source}=${flag.secret ? '********' : text}` }])
+  return setting(flag, 'environment', source, [{ text, asWritten: `${source}=${flag.secret ? '********' : text}` }])
 }
 
 /** An empty text counts as unset: systemd units pass variables that may be empty. */
-function setting(flag: Flag, origin: FlagSetting['origin'], source: string, said: readonly GivenValue[]): FlagSetting {
+function setting(flag: Flag, origin: FlagSetting['origin'], source: string, given: readonly GivenValue[]): FlagSetting {
   const mayBeEmpty = flag.kind === 'text' || flag.kind === 'list'
-  return { flag, origin, source, values: mayBeEmpty ? said.filter(({ text }) => text !== '') : said }
+  return { flag, origin, source, values: mayBeEmpty ? given.filter(({ text }) => text !== '') : given }
 }
 
-function check(flag: Flag, { text, said }: GivenValue): void {
-  if (flag.kind === 'boolean' && readBoolean(text) === null)
-    throw wrong(said, 'is neither true nor false', 'use true or false')
-  if (flag.kind === 'choice' && !flag.choices.includes(text)) {
-    throw wrong(said, 'is not a choice', `choose one of ${flag.choices.join(', ')}`)
+function check({ kind, choices, range, unit = 'a number' }: Flag, { text, asWritten }: GivenValue): void {
+  if (kind === 'boolean' && readBoolean(text) === null) {
+    throw usageError(`${asWritten} is neither true nor false`, 'use true or false')
   }
-  if (flag.kind === 'integer') {
-    const value = /^\d+$/.test(text) ? Number(text) : Number.NaN
-    const remedy = `give ${flag.counts} from ${flag.least} to ${flag.most}`
-    const problem = /^-?\d+$/.test(text) ? 'is out of range' : 'is not a whole number'
-    if (!(value >= flag.least && value <= flag.most)) throw wrong(said, problem, remedy)
+  if (choices !== undefined && !choices.includes(text)) {
+    throw usageError(`${asWritten} is not a choice`, `choose one of ${choices.join(', ')}`)
   }
+  if (range === undefined) return
+  const [least, most] = range
+  if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return
+  const problem = /^-?\d+$/.test(text) ? 'is out of range' : 'is not a whole number'
+  throw usageError(`${asWritten} ${problem}`, `give ${unit} from ${least} to ${most}`)
 }
 
 /** Go's strconv.ParseBool. */
@@ -134,15 +134,12 @@ function refuseKubernetes({ flag, source, values }: FlagSetting): void {
   if (flag.effect !== 'kubernetes' || values.length === 0) return
   const same = (text: string) => text === flag.default || String(readBoolean(text)) === flag.default
   if (values.every(({ text }) => same(text))) return
-  throw wrong(source, 'is for leases in Kubernetes, which this version does not have', 'use --store etcd or file:DIR')
-}
-
-function wrong(said: string, what: string, remedy: string): FlanneletteError {
-  return new FlanneletteError('usage', `${said} ${what}`, { remedy })
+  const remedy = 'use --store etcd or file:DIR'
+  throw usageError(`${source} is for leases in Kubernetes, which this version does not have`, remedy)
 }
 
 /** Variables that Kubernetes sets in every pod for a service called flannelette. */
-const OF_A_SERVICE = /^FLANNELLETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?)$/
+const SERVICE_VARIABLE = /^FLANNELLETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?)$/
 
 /**
  * Reports variables with our prefix that set nothing, and variables with flannel's prefix whose name is close to that
@@ -153,17 +150,17 @@ function unknownVariables(environment: Environment): string[] {
   const theirs = FLAGS.filter(({ from }) => from === 'flannel').map(({ name }) => variableOf('FLANNELD', name))
   const suggestion = (close: string | null) => (close === null ? '' : `: did you mean ${close}?`)
   return Object.keys(environment).flatMap((name) => {
-    if (ours.includes(name) || theirs.includes(name) || OF_A_SERVICE.test(name)) return []
+    if (ours.includes(name) || theirs.includes(name) || SERVICE_VARIABLE.test(name)) return []
     if (name.startsWith('FLANNELLETTE_')) return [`${name} sets nothing${suggestion(nearest(name, ours))}`]
-    const close = name.startsWith(THEIR_PREFIX) ? nearest(withoutPrefix(name), theirs.map(withoutPrefix)) : null
-    return close === null ? [] : [`${name} sets nothing${suggestion(THEIR_PREFIX + close)}`]
+    const close = name.startsWith(FLANNEL_PREFIX) ? nearest(withoutPrefix(name), theirs.map(withoutPrefix)) : null
+    return close === null ? [] : [`${name} sets nothing${suggestion(FLANNEL_PREFIX + close)}`]
   })
 }
 
-const THEIR_PREFIX = 'FLANNELD_'
-const withoutPrefix = (name: string) => name.slice(THEIR_PREFIX.length)
+const FLANNEL_PREFIX = 'FLANNELD_'
+const withoutPrefix = (name: string) => name.slice(FLANNEL_PREFIX.length)
 
-/** An empty environment, for programs that take settings from the command line only. */
+/** Returns the environment without the variables that set flags. */
 export function withoutFlagVariables(environment: Environment): Record<string, string | undefined> {
   return Object.fromEntries(Object.entries(environment).filter(([name]) => !/^FLANNEL(D|LETTE)_/.test(name)))
 }
@@ -172,7 +169,7 @@ export function withoutFlagVariables(environment: Environment): Record<string, s
  * Converts arguments of Go's flag package to commander's form: one or two dashes, values after `=` or as the next word.
  * @throws FlanneletteError `usage` for a boolean whose value is a separate word, which ends Go's flag parsing
  */
-export function goWords(words: readonly string[]): string[] {
+export function fromGoFlags(words: readonly string[]): string[] {
   const out: string[] = []
   for (let i = 0; i < words.length; i++) {
     const word = words[i]!
@@ -192,9 +189,6 @@ export function goWords(words: readonly string[]): string[] {
 }
 
 function bareBoolean(name: string, next: string | undefined): string {
-  if (next !== undefined && readBoolean(next) !== null) {
-    const remedy = `write --${name}=${next}`
-    throw new FlanneletteError('usage', `--${name} takes its value behind an equals sign`, { remedy })
-  }
-  return 'true'
+  if (next === undefined || readBoolean(next) === null) return 'true'
+  throw usageError(`--${name} takes its value after an equals sign`, `write --${name}=${next}`)
 }

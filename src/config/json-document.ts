@@ -111,10 +111,7 @@ function literal(value: unknown, at: number, text: string): JsonNode {
   return typeof value === 'boolean' ? { kind: 'boolean', at, value } : { kind: 'null', at }
 }
 
-/**
- * Returns the member whose key equals `name` regardless of case; the last one if there are several; `undefined` if
- * there is none.
- */
+/** Returns the value of the last member whose key equals `name` regardless of case. */
 export function memberOf(node: JsonNode, name: string): JsonNode | undefined {
   if (node.kind !== 'object') return undefined
   const wanted = name.toLowerCase()

@@ -7,18 +7,12 @@ import {
   LEAST_IPV6_MTU_BYTES,
 } from '../../dataplane/index.ts'
 
-/** Smallest MTU of an overlay, in bytes. */
-const SMALLEST_OVERLAY_BYTES = LEAST_IPV4_MTU_BYTES
-
-/** Smallest MTU of an overlay that carries IPv6: Linux disables IPv6 on a device with less. */
-const SMALLEST_IPV6_OVERLAY_BYTES = LEAST_IPV6_MTU_BYTES
-
 /** Encapsulation of packets; `none` adds nothing. */
 export type Encapsulation = keyof typeof IPV4_OVERHEAD_BYTES | 'none'
 
 /** @throws Error for `none`, which no caller may pass */
 export function tunnelOf(encapsulation: Encapsulation): Exclude<Encapsulation, 'none'> {
-  if (encapsulation === 'none') throw new Error('there is no tunnel to be made')
+  if (encapsulation === 'none') throw new Error('the backend has no tunnel')
   return encapsulation
 }
 
@@ -31,9 +25,9 @@ export interface MtuChoice {
   readonly warning: string | null
 }
 
-/** Smallest MTU of an overlay that carries these families, in bytes. */
+/** Returns the smallest MTU of an overlay, in bytes: Linux disables IPv6 on a device with less than 1280. */
 export function smallestOverlayBytes(hasIpv6: boolean): number {
-  return hasIpv6 ? SMALLEST_IPV6_OVERLAY_BYTES : SMALLEST_OVERLAY_BYTES
+  return hasIpv6 ? LEAST_IPV6_MTU_BYTES : LEAST_IPV4_MTU_BYTES
 }
 
 /** Overhead of a tunnel in bytes: larger between IPv6 addresses of hosts. */

@@ -1,10 +1,12 @@
 // The network config (`net-conf.json`, or the store's `config` key): flannel's JSON by flannel's rules. Decoding,
 // defaults and the checks of flannel's etcd mode; subnet-range.ts derives fields, backend-config.ts decodes `Backend`.
+
+import type { Ipv6Prefix } from '../../dataplane/index.ts'
 import { sanitize } from '../base/text.ts'
 import { asConfigError, type ConfigError, invalid } from './config-error.ts'
 import { type JsonNode, parseJson } from './json-document.ts'
 import { type FieldKinds, type FieldValues, JsonFields } from './json-fields.ts'
-import { type Ipv6SubnetRange, ipv4Range, ipv6Range, type SubnetRange } from './subnet-range.ts'
+import { IPV4_RULES, IPV6_RULES, type SubnetRange, subnetRange } from './subnet-range.ts'
 
 /** Every backend that flannel knows; spelling as in `Backend.Type`, which is matched regardless of case. */
 export const KNOWN_BACKENDS = [
@@ -39,7 +41,7 @@ export interface NetworkConfig {
   /** `null` with `EnableIPv4` false: IPv6 is enabled then. */
   readonly ipv4: SubnetRange | null
   /** `null` without `EnableIPv6`. */
-  readonly ipv6: Ipv6SubnetRange | null
+  readonly ipv6: SubnetRange<Ipv6Prefix> | null
   readonly enableNftables: boolean
   readonly backendType: BackendType
   /** The raw `Backend` object for the backend's decoder; `null` when absent. */
@@ -49,8 +51,8 @@ export interface NetworkConfig {
 }
 
 /**
- * Decodes and checks a network config. @throws FlanneletteError `config-invalid` with the field, or with line and
- * column if the text is not valid JSON
+ * Decodes and checks a network config.
+ * @throws FlanneletteError `config-invalid` with the field, or with line and column if the text is not valid JSON
  */
 export function parseNetworkConfig(text: string): NetworkConfig {
   return asConfigError(() => readNetworkConfig(text, parseJson(text)))
@@ -65,22 +67,17 @@ export function readNetworkConfig(text: string, document: JsonNode): NetworkConf
   const enableIpv4 = given.EnableIPv4 ?? true
   const enableIpv6 = given.EnableIPv6 ?? false
   if (!enableIpv4 && !enableIpv6) throw noFamily(given)
-  const ipv4 = {
-    network: given.Network,
-    length: given.SubnetLen ?? 0,
-    min: given.SubnetMin ?? 0,
-    max: given.SubnetMax ?? 0,
-  }
+  const ipv4 = { network: given.Network, length: given.SubnetLen, min: given.SubnetMin, max: given.SubnetMax }
   const ipv6 = {
     network: given.IPv6Network,
-    length: given.IPv6SubnetLen ?? 0,
-    min: given.IPv6SubnetMin ?? 0n,
-    max: given.IPv6SubnetMax ?? 0n,
+    length: given.IPv6SubnetLen,
+    min: given.IPv6SubnetMin,
+    max: given.IPv6SubnetMax,
   }
   return {
-    ipv4: enableIpv4 ? ipv4Range(ipv4) : null,
+    ipv4: enableIpv4 ? subnetRange(IPV4_RULES, ipv4) : null,
     ...asConfigError(() => readBackend(text, given.Backend), 'Backend'),
-    ipv6: enableIpv6 ? ipv6Range(ipv6) : null,
+    ipv6: enableIpv6 ? subnetRange(IPV6_RULES, ipv6) : null,
     enableNftables: given.EnableNFTables ?? false,
   }
 }

@@ -13,7 +13,7 @@ import {
   type UnderlayAddress,
   type WorkerDriver,
 } from '../../dataplane/index.ts'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import type { LogFormat } from '../base/log-line.ts'
 import { type EtcdOptions, etcdOptions } from './etcd-options.ts'
 import type { Flag } from './flag-table.ts'
@@ -70,7 +70,7 @@ export interface RunOptions extends UnderlayOptions {
   /** Path of the local socket; absent: in the state directory. */
   readonly apiSocket?: string
   readonly dataplane: DataplaneKind
-  /** Of the userspace dataplane. */
+  /** Settings of the userspace dataplane. */
   readonly userspace: OperatorSettings
   readonly udpChecksum: boolean
   /** Flags that were set and affect tunnels only: it is not known yet if the backend has one. */
@@ -86,16 +86,13 @@ export interface RunOptions extends UnderlayOptions {
 export function runOptions(values: FlagValues): RunOptions {
   const userspace = operatorSettings(values)
   if (userspace.outerDf === 'set') refuseOuterDf(values.choice<DataplaneKind>('dataplane'), userspace.driver)
-  const etcd = etcdOptions(
-    (name) => values.text(name),
-    (name) => values.source(name),
-  )
+  const etcd = etcdOptions(values)
   return {
     store: values.text('store'),
     etcd,
     ...underlayOptions(values),
     subnetFile: values.text('subnet-file'),
-    ...(values.said('docker-opts-file') === null ? {} : { dockerOptsFile: values.text('docker-opts-file') }),
+    ...(values.last('docker-opts-file') === null ? {} : { dockerOptsFile: values.text('docker-opts-file') }),
     stateDirectory: values.text('state-dir'),
     renewMarginMinutes: values.integer('subnet-lease-renew-margin'),
     ipMasq: values.boolean('ip-masq'),
@@ -104,11 +101,11 @@ export function runOptions(values: FlagValues): RunOptions {
     iptablesResyncSeconds: values.integer('iptables-resync'),
     iptablesForwardRules: values.boolean('iptables-forward-rules'),
     blackholeRoute: values.boolean('ip-blackhole-route'),
-    healthzIp: addressText(values.said('healthz-ip')),
+    healthzIp: addressText(values.last('healthz-ip')),
     healthzPort: values.integer('healthz-port'),
-    ...metricsAddress(values.said('metrics-address')),
+    ...metricsAddress(values.last('metrics-address')),
     metricsPeers: values.text('metrics-peers') === 'on',
-    ...(values.said('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
+    ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
     userspace,
     udpChecksum: values.text('udp-checksum') === 'on',
@@ -116,12 +113,7 @@ export function runOptions(values: FlagValues): RunOptions {
     onExit: values.choice('on-exit'),
     logFormat: values.choice('log-format'),
     verbose: values.integer('v') > 0,
-    notices: [
-      ...values.notices,
-      ...flagsWithoutEffect(values),
-      ...idleExclusions(values),
-      ...idleEtcdFlags(values, etcd),
-    ],
+    notices: [...values.notices, ...flagsWithoutEffect(values, etcd)],
   }
 }
 
@@ -142,52 +134,40 @@ function operatorSettings(values: FlagValues): OperatorSettings {
   }
 }
 
-/** A notice for each flag that was set and that the chosen dataplane ignores. */
-function flagsWithoutEffect(values: FlagValues): string[] {
-  const chosen = values.choice<DataplaneKind>('dataplane')
-  if (chosen === 'auto') return [] // either may be chosen
-  return values.settings
-    .filter(({ flag, origin }) => origin !== 'default' && flag.dataplane !== 'both' && flag.dataplane !== chosen)
-    .map(({ source }) => `${source} has no effect with --dataplane ${chosen}`)
+/** Returns a notice for each flag that was set and that other flags make ineffective. */
+function flagsWithoutEffect(values: FlagValues, etcd: EtcdOptions): string[] {
+  const given = values.settings.filter((setting) => setting.origin !== 'default' && setting.values.length > 0)
+  return given.flatMap(({ flag, source }) => {
+    const why = whyIgnored(flag, values, etcd)
+    return why === null ? [] : [`${source} has no effect${why}`]
+  })
 }
 
-/** A notice for masquerading exceptions without masquerading. */
-function idleExclusions(values: FlagValues): string[] {
-  if (values.boolean('ip-masq')) return []
-  const given = values.settings.filter(({ flag, values: some }) => flag.name === 'ip-masq-exclude' && some.length > 0)
-  return given.map(({ source }) => `${source} has no effect without --ip-masq`)
+const TLS_FLAGS = ['etcd-keyfile', 'etcd-certfile', 'etcd-cafile']
+
+/** Returns the reason as the end of the notice; `null` for a flag that has an effect. */
+function whyIgnored({ name, dataplane }: Flag, values: FlagValues, etcd: EtcdOptions): string | null {
+  const chosen = values.choice<DataplaneKind>('dataplane')
+  if (dataplane !== undefined && chosen !== 'auto' && chosen !== dataplane) return ` with --dataplane ${chosen}`
+  if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
+  if (name.startsWith('etcd-') && values.text('store') !== 'etcd') return ` with --store ${values.text('store')}`
+  if (name === 'etcd-password' && etcd.username === null) return ' without --etcd-username'
+  const usesTls = etcd.endpoints.some((endpoint) => endpoint.startsWith('https:'))
+  return TLS_FLAGS.includes(name) && !usesTls ? ': no endpoint of etcd begins with https://' : null
 }
 
 /** Flags that were set and affect tunnels only; DF clear is the default without a tunnel as well. */
 function flagsOfTunnel(values: FlagValues): string[] {
   const chosen = values.choice<DataplaneKind>('dataplane')
   const counts = ({ name, dataplane }: Flag) =>
-    name === 'outer-df' ? values.text(name) === 'set' : dataplane !== 'both' && ['auto', dataplane].includes(chosen)
+    name === 'outer-df' ? values.text(name) === 'set' : dataplane !== undefined && ['auto', dataplane].includes(chosen)
   return values.settings.filter(({ flag, origin }) => origin !== 'default' && counts(flag)).map(({ source }) => source)
 }
 
-/** A notice for each etcd flag without effect. */
-function idleEtcdFlags(values: FlagValues, { endpoints }: EtcdOptions): string[] {
-  const given = values.settings.filter(({ flag, origin }) => origin !== 'default' && flag.name.startsWith('etcd-'))
-  const idle = (names: readonly string[] | null, why: string) =>
-    given
-      .filter(({ flag, values: some }) => some.length > 0 && (names === null || names.includes(flag.name)))
-      .map(({ source }) => `${source} has no effect${why}`)
-  const store = values.text('store')
-  if (store !== 'etcd') return idle(null, ` with --store ${store}`)
-  const plain = endpoints.every((endpoint) => endpoint.startsWith('http:'))
-  return [
-    ...(plain ? idle(TLS_FLAGS, ': no endpoint of etcd begins with https://') : []),
-    ...(values.text('etcd-username') === '' ? idle(['etcd-password'], ' without --etcd-username') : []),
-  ]
-}
-
-const TLS_FLAGS = ['etcd-keyfile', 'etcd-certfile', 'etcd-cafile']
-
 function underlayOptions(values: FlagValues): UnderlayOptions {
-  const canReach = values.said('iface-can-reach')
-  const publicIp = values.said('public-ip')
-  const publicIpv6 = values.said('public-ipv6')
+  const canReach = values.last('iface-can-reach')
+  const publicIp = values.last('public-ip')
+  const publicIpv6 = values.last('public-ipv6')
   return {
     ifaces: values.list('iface').map(({ text }) => text),
     ifaceRegexes: values.list('iface-regex').map(parsePattern),
@@ -210,22 +190,21 @@ function hostIpv6({ text }: GivenValue): bigint | null {
 }
 
 /** @throws FlanneletteError `usage` */
-function refuseHost({ said }: GivenValue, family = ''): never {
-  throw new FlanneletteError('usage', `${said} is not the ${family}address of a host`, {
-    remedy: 'give one, or leave it out',
-  })
+function refuseHost({ asWritten }: GivenValue, family = ''): never {
+  throw usageError(`${asWritten} is not the ${family}address of a host`, 'give one, or leave it out')
 }
 
 /**
- * Parses a Go pattern as far as JavaScript supports it; `(?i)` in front is supported. @throws FlanneletteError `usage`
+ * Parses a Go pattern as far as JavaScript supports it; `(?i)` in front is supported.
+ * @throws FlanneletteError `usage`
  */
-function parsePattern({ text, said }: GivenValue): RegExp {
+function parsePattern({ text, asWritten }: GivenValue): RegExp {
   const [, flags, pattern] = /^(?:\(\?([is]+)\))?([\s\S]*)$/.exec(text)!
   try {
     return new RegExp(pattern!, flags)
   } catch (cause) {
     const why = (cause as Error).message.replace(/^Invalid regular expression: /, '')
-    throw new FlanneletteError('usage', `${said} is not a pattern: ${why}`, { remedy: 'correct it', cause })
+    throw new FlanneletteError('usage', `${asWritten} is not a pattern: ${why}`, { remedy: 'correct it', cause })
   }
 }
 
@@ -233,13 +212,10 @@ function parsePattern({ text, said }: GivenValue): RegExp {
 function addressText(value: GivenValue | null): string {
   if (value === null) return '0.0.0.0'
   if (isIP(value.text) !== 0) return value.text
-  throw new FlanneletteError('usage', `${value.said} is not an IP address`, { remedy: 'give one, such as 127.0.0.1' })
+  throw usageError(`${value.asWritten} is not an IP address`, 'give one, such as 127.0.0.1')
 }
 
-/**
- * `--metrics-address`: `:9401` is on loopback; any other host must be given explicitly. @throws FlanneletteError
- * `usage`
- */
+/** Parses `--metrics-address`; `:9401` is on loopback. @throws FlanneletteError `usage` */
 function metricsAddress(value: GivenValue | null): { metricsAddress?: ListenAddress } {
   if (value === null) return {}
   const [, bracketed, plain, portText = ''] = /^(?:\[(.*)\]|([^:]*)):(\d{1,5})$/.exec(value.text) ?? []
@@ -247,15 +223,16 @@ function metricsAddress(value: GivenValue | null): { metricsAddress?: ListenAddr
   const port = Number(portText)
   if (port > 0 && port < 65_536 && isIP(host) !== 0) return { metricsAddress: { host, port } }
   const remedy = 'give :PORT for loopback, or ADDRESS:PORT'
-  throw new FlanneletteError('usage', `${value.said} is not an address to listen on`, { remedy })
+  throw usageError(`${value.asWritten} is not an address to listen on`, remedy)
 }
 
 /** @throws FlanneletteError `usage` for several workers of a driver that supports only one */
-export function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
+function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
   if (workers === 1 || driver === 'offload' || driver === 'plain') return
-  throw new FlanneletteError('usage', `--driver ${driver} supports one worker, not ${workers}`, {
-    remedy: 'leave --workers out, or use --driver offload',
-  })
+  throw usageError(
+    `--driver ${driver} supports one worker, not ${workers}`,
+    'leave --workers out, or use --driver offload',
+  )
 }
 
 /**
@@ -266,28 +243,24 @@ export function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
  */
 function refuseOuterDf(dataplane: DataplaneKind, driver: WorkerDriver): void {
   if (dataplane !== 'userspace') {
-    throw new FlanneletteError(
-      'usage',
-      `--outer-df set cannot be used with --dataplane ${dataplane}: the kernel would not inform pods`,
-      {
-        remedy: 'leave --outer-df out, or use --dataplane userspace',
-      },
-    )
+    const message = `--outer-df set cannot be used with --dataplane ${dataplane}: the kernel would not inform pods`
+    throw usageError(message, 'leave --outer-df out, or use --dataplane userspace')
   }
   if (driver === 'offload' || driver === 'plain') return
-  throw new FlanneletteError('usage', `--driver ${driver} cannot set DF on tunnel packets`, {
-    remedy: 'leave --outer-df out, or use --driver offload or plain',
-  })
+  throw usageError(
+    `--driver ${driver} cannot set DF on tunnel packets`,
+    'leave --outer-df out, or use --driver offload or plain',
+  )
 }
 
 function parseExclusion(value: GivenValue): Prefix {
   const prefix = parseCidr(value)
   if (prefix.length > 0) return prefix
-  throw new FlanneletteError('usage', `${value.said} covers all addresses`, { remedy: 'leave --ip-masq out instead' })
+  throw usageError(`${value.asWritten} covers all addresses`, 'leave --ip-masq out instead')
 }
 
-function parseCidr({ text, said }: GivenValue): Prefix {
+function parseCidr({ text, asWritten }: GivenValue): Prefix {
   const prefix = parsePrefix(text) ?? parseIpv6Prefix(text)
   if (prefix !== null) return prefix
-  throw new FlanneletteError('usage', `${said} is not a CIDR`, { remedy: 'give one as 10.8.0.0/16 or fd00:8::/64' })
+  throw usageError(`${asWritten} is not a CIDR`, 'give one as 10.8.0.0/16 or fd00:8::/64')
 }

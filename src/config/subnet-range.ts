@@ -1,8 +1,7 @@
 // The subnets that a network config assigns, by flannel's rules: defaults, derived fields, and checks in flannel's
 // order. The rules are the same for both families, with addresses as bigints.
 import {
-  formatIpv4,
-  formatIpv6,
+  formatAddress,
   formatPrefix,
   type Ipv4Prefix,
   type Ipv6Prefix,
@@ -13,35 +12,27 @@ import {
 } from '../../dataplane/index.ts'
 import { invalid } from './config-error.ts'
 
-/** Subnets that can be assigned. Addresses are unsigned 32-bit numbers. */
-export interface SubnetRange {
-  readonly network: Ipv4Prefix
-  /** Prefix length of a node's subnet, 2 to 30. */
+/** Subnets that can be assigned. Addresses are unsigned: 32-bit numbers for IPv4, 128-bit bigints for IPv6. */
+export interface SubnetRange<Network extends Prefix = Ipv4Prefix> {
+  readonly network: Network
+  /** Prefix length of a node's subnet, 2 to 30 (IPv6: 126). */
   readonly subnetLength: number
   /** Address of the first subnet that may be assigned. */
-  readonly subnetMin: number
+  readonly subnetMin: Network['address']
   /** Address of the last subnet that may be assigned. */
-  readonly subnetMax: number
+  readonly subnetMax: Network['address']
 }
 
-/** Subnets of IPv6: addresses are unsigned 128-bit numbers, the length is 2 to 126. */
-export interface Ipv6SubnetRange {
-  readonly network: Ipv6Prefix
-  readonly subnetLength: number
-  readonly subnetMin: bigint
-  readonly subnetMax: bigint
-}
-
-/** Values of the config; 0 for an absent field, as in flannel. */
-export interface GivenRange<Network extends Prefix> {
+/** Values of the config; `null` and 0 both mean absent, as in flannel. */
+interface GivenRange<Network extends Prefix> {
   readonly network: Network | null
-  readonly length: number
-  readonly min: Network['address']
-  readonly max: Network['address']
+  readonly length: number | null
+  readonly min: Network['address'] | null
+  readonly max: Network['address'] | null
 }
 
 /** The differences between the address families. */
-interface Family {
+interface Family<Network extends Prefix = Prefix> {
   /** Prefix of the names of its fields: `IPv6SubnetLen`. */
   readonly prefix: string
   readonly bits: number
@@ -50,44 +41,49 @@ interface Family {
   readonly example: string
   /** Ranges that contain no pod addresses. */
   readonly unusable: readonly Prefix[]
-  format(address: bigint): string
+  toAddress(value: bigint): Network['address']
 }
 
-const IPV4: Family = {
+export const IPV4_RULES: Family<Ipv4Prefix> = {
   prefix: '',
   bits: 32,
   defaultLength: 24,
   example: '10.244.0.0/16',
   unusable: NON_UNICAST_PREFIXES,
-  format: (address) => formatIpv4(Number(address)),
+  toAddress: Number,
 }
 
-const IPV6: Family = {
+export const IPV6_RULES: Family<Ipv6Prefix> = {
   prefix: 'IPv6',
   bits: 128,
   defaultLength: 64,
   example: 'fd00:10:244::/48',
   unusable: NON_UNICAST_IPV6_PREFIXES,
-  format: formatIpv6,
+  toAddress: BigInt,
 }
 
 /** @throws FlanneletteError `config-invalid` naming the field; the first failure in flannel's order wins */
-export function ipv4Range({ network, length, min, max }: GivenRange<Ipv4Prefix>): SubnetRange {
-  const present = requireNetwork(IPV4, network)
-  const range = derive(IPV4, present, length, BigInt(min), BigInt(max))
-  return {
-    network: present,
-    subnetLength: range.length,
-    subnetMin: Number(range.min),
-    subnetMax: Number(range.max),
+export function subnetRange<P extends Prefix>(family: Family<P>, given: GivenRange<P>): SubnetRange<P> {
+  const { prefix, toAddress } = family
+  const format = (value: bigint) => formatAddress(toAddress(value))
+  const network = requireNetwork(family, given.network)
+  const length = checkedLength(family, network, given.length ?? 0)
+  const size = 1n << BigInt(family.bits - length)
+  const first = BigInt(network.address)
+  const end = first + (1n << BigInt(family.bits - network.length))
+  // The first subnet is left out on purpose: its address is that of the network itself.
+  const min = BigInt(given.min || first + size)
+  const max = BigInt(given.max || end - size)
+  const bounds = Object.entries({ [`${prefix}SubnetMin`]: min, [`${prefix}SubnetMax`]: max })
+  for (const [field, value] of bounds) {
+    if (value >= first && value < end) continue
+    throw invalid(field, `${format(value)} lies outside ${prefix}Network ${formatPrefix(network)}`)
   }
-}
-
-/** @throws FlanneletteError `config-invalid` naming the field; the first failure in flannel's order wins */
-export function ipv6Range({ network, length, min, max }: GivenRange<Ipv6Prefix>): Ipv6SubnetRange {
-  const present = requireNetwork(IPV6, network)
-  const range = derive(IPV6, present, length, min, max)
-  return { network: present, subnetLength: range.length, subnetMin: range.min, subnetMax: range.max }
+  for (const [field, value] of bounds) {
+    if (value % size !== 0n) throw invalid(field, `${format(value)} is not the first address of a /${length}`)
+  }
+  if (min > max) throw invalid(`${prefix}SubnetMin`, `${format(min)} is above ${prefix}SubnetMax ${format(max)}`)
+  return { network, subnetLength: length, subnetMin: toAddress(min), subnetMax: toAddress(max) }
 }
 
 function requireNetwork<Network extends Prefix>(family: Family, network: Network | null): Network {
@@ -102,35 +98,6 @@ function requireNetwork<Network extends Prefix>(family: Family, network: Network
     `${formatPrefix(network)} overlaps ${formatPrefix(special)}, which contains no pod addresses`,
     `use a private network, for example ${family.example}`,
   )
-}
-
-function derive(family: Family, network: Prefix, givenLength: number, givenMin: bigint, givenMax: bigint) {
-  const { format } = family
-  const name = (field: string) => `${family.prefix}${field}`
-  const sizeOfLength = (bits: number) => 1n << BigInt(family.bits - bits)
-  const first = BigInt(network.address)
-  const end = first + sizeOfLength(network.length)
-  const length = checkedLength(family, network, givenLength)
-  const size = sizeOfLength(length)
-  for (const [field, value] of [
-    [name('SubnetMin'), givenMin],
-    [name('SubnetMax'), givenMax],
-  ] as const) {
-    if (value !== 0n && (value < first || value >= end)) {
-      throw invalid(field, `${format(value)} lies outside ${name('Network')} ${formatPrefix(network)}`)
-    }
-  }
-  // The first subnet is left out on purpose: its address is that of the network itself.
-  const min = givenMin === 0n ? first + size : givenMin
-  const max = givenMax === 0n ? end - size : givenMax
-  for (const [field, value] of [
-    [name('SubnetMin'), min],
-    [name('SubnetMax'), max],
-  ] as const) {
-    if (value % size !== 0n) throw invalid(field, `${format(value)} is not the first address of a /${length}`)
-  }
-  if (min > max) throw invalid(name('SubnetMin'), `${format(min)} lies behind ${name('SubnetMax')} ${format(max)}`)
-  return { length, min, max }
 }
 
 /** Checks that a subnet has at least two bits for pods, and a network at least two bits for subnets. */

@@ -8,7 +8,6 @@ import { maskSecrets, maskWords } from '../base/secrets.ts'
 import { attempt, run } from '../host/command.ts'
 import { wordsOf } from '../instances/daemon-arguments.ts'
 import type { Facts } from './facts.ts'
-import { DEFAULT_CNI_DIRECTORY } from './gather.ts'
 
 interface BundleOptions {
   /** Path of the archive; an existing file is replaced. */
@@ -18,7 +17,7 @@ interface BundleOptions {
   readonly report: { readonly text: string; readonly json: string }
   /** A log file of the daemon, in addition to journalctl's log. */
   readonly logFile?: string | undefined
-  readonly cniDirectory?: string
+  readonly cniDirectory: string
 }
 
 export interface BundledFile {
@@ -42,8 +41,8 @@ const LOG_BYTES = 4 * 1024 * 1024
 const PROGRAM_MS = 10_000
 
 /**
- * Resolves with the names of the packed files. @throws FlanneletteError `host-command` when the archive cannot be
- * written
+ * Resolves with the names of the packed files.
+ * @throws FlanneletteError `host-command` when the archive cannot be written
  */
 export async function writeBundle(options: BundleOptions): Promise<BundledFile[]> {
   const directory = mkdtempSync(join(tmpdir(), 'flannelette-bundle-'))
@@ -69,22 +68,18 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
 
 async function contents({ facts, report, logFile, cniDirectory }: BundleOptions): Promise<Entry[]> {
   const { view, subnetFilePath, engineOptions, cniConfigs } = facts
-  const fileIn =
-    (prefix: string, directory: string) =>
-    (name: string): Entry => {
-      return [`${prefix}-${name}`, fileText(join(directory, name))]
-    }
+  const stateFiles = ['status.json', 'lease.json', 'leases.json', 'mac']
   const settings = SETTING_FILES.filter((path) => existsSync(path))
   return [
     ['doctor.txt', report.text],
     ['doctor.json', report.json],
-    ...['status.json', 'lease.json', 'leases.json', 'mac'].map(fileIn('state', view.stateDirectory)),
+    ...stateFiles.map((file): Entry => [`state-${file}`, fileText(join(view.stateDirectory, file))]),
     ['subnet.env', fileText(subnetFilePath)],
     ['daemon-process.txt', daemonProcess(facts)],
     ['os-release.txt', fileText('/etc/os-release')],
     ...settings.map((path): Entry => [path.slice(1).replaceAll('/', '-'), fileText(path)]),
     ...(engineOptions === null ? [] : [['engine-options.env', engineOptions.text] as const]),
-    ...(cniConfigs ?? []).map(({ file }) => fileIn('cni', cniDirectory ?? DEFAULT_CNI_DIRECTORY)(file)),
+    ...(cniConfigs ?? []).map(({ file }): Entry => [`cni-${file}`, fileText(join(cniDirectory, file))]),
     ...(logFile === undefined ? [] : [['daemon.log', fileText(logFile)] as const]),
     ...(await Promise.all(commands(facts).map(async ([name, command]) => [name, await outputOf(command)] as const))),
   ]

@@ -55,7 +55,7 @@ export interface Facts {
   readonly openFileLimit: Reading<number>
   readonly view: NodeView
   /** True if the daemon is in another network namespace than doctor, which then cannot read the daemon's network. */
-  readonly elsewhere: boolean
+  readonly inOtherNamespace: boolean
   /** The daemon's command line, word by word. */
   readonly daemonArguments: Reading<readonly string[]>
   /** Path of the daemon's local socket. */
@@ -67,7 +67,7 @@ export interface Facts {
   /** The daemon's counters a second later; `null` when they were not read again. */
   readonly laterCounters: Readonly<Record<string, number>> | null
   readonly links: Reading<readonly LinkInfo[]>
-  /** Main table. */
+  /** Routes of the main table. */
   readonly routes: Readonly<Record<IpFamily, Reading<readonly RouteInfo[]>>>
   /** By path below /proc/sys; absent: no such setting, or not readable. */
   readonly settings: ReadonlyMap<string, string>
@@ -101,4 +101,9 @@ export function overlayName({ view }: Facts): string {
 export function overlayNames(facts: Facts): string[] {
   const second = facts.view.status?.node?.ipv6Device
   return [overlayName(facts), ...(second ? [second.device] : [])]
+}
+
+/** The UDP port of the tunnel; flannel's default before a daemon has reported it. */
+export function tunnelPort({ view }: Facts): number {
+  return view.status?.node?.port ?? 8472
 }

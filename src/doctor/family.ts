@@ -4,12 +4,12 @@ import type { Facts } from './facts.ts'
 import { familyOf, type IpFamily } from './ping/path.ts'
 
 /** Files and programs by which operators read and change the settings of a family. */
-export const FAMILY_WORDS = {
+export const FAMILY_TOOLS = {
   IPv4: {
     networkKey: 'Network',
     showRoutes: 'ip route show',
     filterProgram: 'iptables',
-    nftWord: 'ip',
+    nftFamily: 'ip',
     forwarding: 'net.ipv4.ip_forward',
     forwardingIsOn: 'ip_forward is on',
   },
@@ -17,7 +17,7 @@ export const FAMILY_WORDS = {
     networkKey: 'IPv6Network',
     showRoutes: 'ip -6 route show',
     filterProgram: 'ip6tables',
-    nftWord: 'ip6',
+    nftFamily: 'ip6',
     forwarding: 'net.ipv6.conf.all.forwarding',
     forwardingIsOn: 'forwarding of IPv6 is on',
   },
@@ -29,7 +29,7 @@ export interface CarriedNetwork {
   readonly network: Prefix
   /** The overlay device by which packets to it leave; empty without a tunnel. */
   readonly device: string
-  /** Networks of this host, of both families. */
+  /** This host's address on the underlay of that device. */
   readonly underlayAddress: number | bigint
 }
 

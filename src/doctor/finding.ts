@@ -24,7 +24,7 @@ export interface Check {
   /** Kebab-case; `docs/troubleshooting.md#doctor-<id>`. */
   readonly id: string
   /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
-  readonly ofTunnel?: true
+  readonly needsTunnel?: true
   /** A pure function; returns no finding when the check does not apply to this host. */
   readonly judge: (facts: Facts) => readonly Finding[]
 }

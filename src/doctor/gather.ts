@@ -15,7 +15,7 @@ import { mayConfigureNetwork, sharesNetwork } from '../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../instances/daemon-arguments.ts'
 import { droppedPackets } from '../status/drop-counts.ts'
 import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
-import { FAMILY_WORDS } from './family.ts'
+import { FAMILY_TOOLS } from './family.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
 import type { IpFamily } from './ping/path.ts'
@@ -28,13 +28,11 @@ interface GatherOptions {
   readonly cniDirectory: string
   /** True if the tunnels of every peer are probed; otherwise a few peers are probed with large packets. */
   readonly askEveryPeer: boolean
-  /** Files that may contain options of a container engine. */
-  readonly engineOptionFiles: readonly string[]
 }
 
 export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
 /** Output files of mk-docker-opts.sh and similar scripts. */
-export const ENGINE_OPTION_FILES = ['/run/docker_opts.env', '/run/flannel/docker', '/run/flannel_docker_opts.env']
+const ENGINE_OPTION_FILES = ['/run/docker_opts.env', '/run/flannel/docker', '/run/flannel_docker_opts.env']
 
 /** Time limit of a program, milliseconds. */
 const PROGRAM_MS = 5000
@@ -47,10 +45,10 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const view = await askNodeView(options.stateDirectory)
   const pid = view.alive ? (view.status?.pid ?? null) : null
   const apiSocket = apiSocketOf(pid, options.stateDirectory)
-  const elsewhere = pid !== null && !sharesNetwork(pid)
+  const inOtherNamespace = pid !== null && !sharesNetwork(pid)
   // In another network namespace doctor would read the network of another host.
   const readHere: ReadHere = <T>(read: () => Promise<T>) =>
-    elsewhere ? Promise.resolve(unread<T>('the daemon runs in another network namespace')) : attemptRead(read)
+    inOtherNamespace ? Promise.resolve(unread<T>('the daemon runs in another network namespace')) : attemptRead(read)
   const daemonArguments =
     pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(async () => wordsOf(pid))
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
@@ -64,19 +62,19 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     ...network,
     now: Date.now(),
     view,
-    elsewhere,
+    inOtherNamespace,
     daemonArguments,
     apiSocket,
     apiAnswers,
     laterCounters,
     stateProblem: system.root ? storageProblem(options.stateDirectory) : null,
-    settings: elsewhere ? new Map() : readSettings(network.links),
+    settings: inOtherNamespace ? new Map() : readSettings(network.links),
     // After the counters were read: otherwise these packets would count as traffic of pods.
     largePackets: !options.askEveryPeer && view.alive ? await readHere(() => askForLargePackets(view)) : null,
-    peerMatrix: options.askEveryPeer && !elsewhere ? await askForMatrix(view) : null,
+    peerMatrix: options.askEveryPeer && !inOtherNamespace ? await askForMatrix(view) : null,
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
-    engineOptions: readEngineOptions(daemonArguments, options.engineOptionFiles),
+    engineOptions: readEngineOptions(daemonArguments),
     cniConfigs: readCniConfigs(options.cniDirectory),
   }
 }
@@ -176,7 +174,6 @@ function vxlanSupport(kernelRelease: string): Facts['vxlan'] {
   const directory = `/lib/modules/${kernelRelease}`
   const lists = (file: string) => /\/vxlan\.ko/.test(readFileSync(`${directory}/${file}`, 'latin1'))
   try {
-    accessSync(directory)
     if (lists('modules.builtin')) return 'present'
     return lists('modules.dep') ? 'loadable' : 'absent'
   } catch {
@@ -211,7 +208,7 @@ async function awaitAll<T extends object>(promises: T): Promise<{ [Key in keyof 
 
 /** iptables (ip6tables) and nftables; it is enough if one of them can be read. */
 async function readFirewall(family: IpFamily, ruleset: Promise<Reading<string>>): Promise<FirewallChain[]> {
-  const { filterProgram: program } = FAMILY_WORDS[family]
+  const { filterProgram: program } = FAMILY_TOOLS[family]
   const ofProgram = await attemptRead(async () => {
     return chainsOfIptables(await run([program, '-S'], { timeoutMs: PROGRAM_MS }), program)
   })
@@ -259,15 +256,15 @@ export function parseManaged(nmcli: string, networkctl: string): ManagedDevice[]
   })
   const byNetworkd = networkctl.split('\n').flatMap((line) => {
     const [, device, , , setup] = line.trim().split(/\s+/)
-    const leftAlone = setup === undefined || setup === 'unmanaged' || setup === 'pending'
-    return device === undefined || leftAlone ? [] : [{ device, by: 'systemd-networkd' } as const]
+    const isUnmanaged = setup === undefined || setup === 'unmanaged' || setup === 'pending'
+    return device === undefined || isUnmanaged ? [] : [{ device, by: 'systemd-networkd' } as const]
   })
   return [...byManager, ...byNetworkd]
 }
 
 const SETTINGS = ['net/ipv4/ip_forward', 'net/bridge/bridge-nf-call-iptables', 'net/ipv6/conf/all/forwarding']
 /** Settings of each device, and of `all`. */
-const DEVICE_SETTINGS = ['rp_filter', 'forwarding', 'accept_local']
+const DEVICE_SETTINGS = ['rp_filter', 'forwarding']
 
 function readSettings(links: Facts['links']): Map<string, string> {
   const names = links.readable ? links.value.map(({ ifname }) => ifname) : []
@@ -293,12 +290,9 @@ function readOrNull(path: string, quiet = false): string | null {
 }
 
 /** From the paths of the daemon's flags, else from the usual paths. */
-function readEngineOptions(
-  daemonArguments: Facts['daemonArguments'],
-  usual: readonly string[],
-): Facts['engineOptions'] {
+function readEngineOptions(daemonArguments: Facts['daemonArguments']): Facts['engineOptions'] {
   const named = daemonArguments.readable ? optionOf(daemonArguments.value, 'docker-opts-file') : null
-  for (const path of named === null ? usual : [named]) {
+  for (const path of named === null ? ENGINE_OPTION_FILES : [named]) {
     const text = readOrNull(path, true)
     if (text !== null) return { path, text }
   }

@@ -70,8 +70,8 @@ function isDaemon(pid: number): boolean {
 }
 
 /**
- * Returns whether a daemon answers on its local socket, with any answer. @throws Error when doctor may not open it (not
- * root)
+ * Returns whether a daemon answers on its local socket, with any answer.
+ * @throws Error when doctor may not open it (not root)
  */
 export function socketAnswers(socketPath: string): Promise<boolean> {
   return new Promise((resolve, reject) => {

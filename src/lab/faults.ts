@@ -1,6 +1,6 @@
 // Faults on the underlay as data, and the nftables rules that cause them. Loss and cuts are rules of the switch's
 // forward hook, duplication of its ingress hook; with a direct link they are in the ingress hooks of the hosts. Pure.
-import { FlanneletteError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import { replaceTable } from '../host/firewall/nftables.ts'
 import { type HostPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
@@ -75,9 +75,7 @@ function directRuleset({ hosts }: FaultTarget, faults: readonly Fault[]): string
     if (fault.kind === 'cut') drops.push('drop')
     if (fault.kind === 'loss') drops.push(...lossRules(hosts, fault.percent))
     if (fault.kind === 'duplicate') {
-      throw new FlanneletteError('usage', 'a direct link cannot duplicate packets', {
-        remedy: 'bring the lab up without --direct',
-      })
+      throw usageError('a direct link cannot duplicate packets', 'bring the lab up without --direct')
     }
   }
   const hook = `type filter hook ingress device "${UNDERLAY_INTERFACE}" priority 0`
@@ -99,14 +97,10 @@ function chance(percent: number): string {
 export function parsePercent(text: string): number {
   const percent = Number(/^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1])
   if (percent > 0 && percent * PARTS_PER_PERCENT < 1) {
-    throw new FlanneletteError('usage', `${text} is a smaller share than nft can draw`, {
-      remedy: `use ${1 / PARTS_PER_PERCENT} % or more`,
-    })
+    throw usageError(`${text} is a smaller share than nft can draw`, `use ${1 / PARTS_PER_PERCENT} % or more`)
   }
   if (percent > 0 && percent <= 100) return percent
-  throw new FlanneletteError('usage', `"${text}" is not a percentage of packets`, {
-    remedy: 'use a percentage such as 1 or 0.5',
-  })
+  throw usageError(`"${text}" is not a percentage of packets`, 'use a percentage such as 1 or 0.5')
 }
 
 /** Adds a fault; a second loss or duplication replaces the first. */
@@ -122,18 +116,17 @@ export function addFault(faults: readonly Fault[], fault: Fault): Fault[] {
 export function checkFault(fault: Fault): void {
   if (fault.kind !== 'cut' || new Set(fault.hosts).size === fault.hosts.length) return
   const host = fault.hosts.join(' and ')
-  throw new FlanneletteError('usage', `there is no path between ${host} to cut`, {
-    remedy: 'name two different hosts, or one alone to cut it off',
-  })
+  throw usageError(`there is no path between ${host} to cut`, 'name two different hosts, or one alone to cut it off')
 }
 
 /** @throws FlanneletteError `usage` unless `what` is a kind of fault or one of the hosts */
 export function checkHealing(what: string, hosts: readonly { readonly name: string }[]): void {
   const known = [...KINDS, ...hosts.map((host) => host.name)]
   if (known.includes(what)) return
-  throw new FlanneletteError('usage', `"${what}" is neither a fault nor a host`, {
-    remedy: `name one of ${known.join(', ')}, or nothing to heal everything`,
-  })
+  throw usageError(
+    `"${what}" is neither a fault nor a host`,
+    `name one of ${known.join(', ')}, or nothing to heal everything`,
+  )
 }
 
 /** Faults that remain after healing `what`: a kind, a host's name, or everything when absent. */

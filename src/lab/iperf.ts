@@ -1,6 +1,6 @@
 // Throughput between two members of a lab, by iperf3: a one-off server in one namespace, a client in the other.
 import { spawn } from 'node:child_process'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { attempt, commandFailure, inNamespace, run } from '../host/command.ts'
 import type { AddressFamily, Endpoint } from './ping.ts'
 import { checkCount } from './plan.ts'
@@ -8,15 +8,15 @@ import { checkCount } from './plan.ts'
 export interface IperfOptions {
   /** Default 4. */
   readonly family?: AddressFamily
-  readonly udp?: boolean
+  readonly udp?: boolean | undefined
   /** As iperf3 writes it: `100M`; UDP only, there 1 Mbit/s when absent. */
-  readonly bitrate?: string
+  readonly bitrate?: string | undefined
   /** Bytes of a datagram (16 to 65,507), or of a write with TCP (1 to 1,048,576). */
-  readonly lengthBytes?: number
+  readonly lengthBytes?: number | undefined
   /** 1 to 86,400; default 3. */
   readonly seconds?: number
   /** Parallel streams, 1 to 128; default 1. */
-  readonly streams?: number
+  readonly streams?: number | undefined
   /** Port of the server; absent: the first free one from 5201 on. */
   readonly port?: number
   /** Ends both sides when it fires. */
@@ -76,9 +76,7 @@ function checkOptions({ seconds, streams, lengthBytes, bitrate, udp }: IperfOpti
     else checkCount('--length', lengthBytes, 1, 1_048_576)
   }
   if (bitrate !== undefined && !BITRATE.test(bitrate)) {
-    throw new FlanneletteError('usage', `--bitrate ${bitrate} is not a bit rate`, {
-      remedy: 'use bits per second such as 500000, 100M or 2.5G',
-    })
+    throw usageError(`--bitrate ${bitrate} is not a bit rate`, 'use bits per second such as 500000, 100M or 2.5G')
   }
 }
 
@@ -125,7 +123,7 @@ async function startServerOnFreePort(at: Endpoint, { port, signal }: IperfOption
     if (portIsBusy && port === undefined && candidate < FIRST_PORT + PORTS - 1) continue
     const where = portIsBusy ? ` on port ${candidate}` : ''
     throw new FlanneletteError('host-command', `iperf3 does not listen in ${at.name}${where}: ${started}`, {
-      ...(portIsBusy ? { remedy: 'wait until the other measurement has ended' } : {}),
+      remedy: portIsBusy ? 'wait until the other measurement has ended' : '',
     })
   }
 }
@@ -134,11 +132,7 @@ async function startServerOnFreePort(at: Endpoint, { port, signal }: IperfOption
 function startServer(at: Endpoint, port: number, signal?: AbortSignal): Promise<Server | string> {
   const argv = inNamespace(at.namespace, ['iperf3', '-s', '-1', '-p', String(port), '--forceflush'])
   const [program = '', ...words] = argv
-  const child = spawn(program, words, {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    killSignal: 'SIGKILL',
-    ...(signal === undefined ? {} : { signal }),
-  })
+  const child = spawn(program, words, { stdio: ['ignore', 'pipe', 'pipe'], killSignal: 'SIGKILL', signal })
   const gone = new Promise<void>((resolve) => child.on('close', () => resolve()))
   const end = (): Promise<void> => {
     child.kill('SIGKILL')

@@ -5,12 +5,13 @@ import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
 import type { Fault } from './faults.ts'
 import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
-/** The files of one lab. */
+/** Holds one directory for each lab. */
 export const LABS_DIRECTORY = '/run/flannelette/lab'
 
 export interface LabHost extends Omit<HostPlan, 'subnet' | 'ipv6Subnet'> {
@@ -44,28 +45,14 @@ export interface LabState {
   readonly faults: readonly Fault[]
 }
 
-export interface LabFiles {
-  readonly directory: string
-  readonly state: string
-  readonly store: string
-}
-
 /** Files that the hosts of a lab share. */
-export function labFiles(name: string): LabFiles {
+export function labFiles(name: string) {
   const directory = `${LABS_DIRECTORY}/${name}`
   return { directory, state: `${directory}/state.json`, store: `${directory}/store` }
 }
 
-export interface HostFiles {
-  readonly directory: string
-  readonly subnetFile: string
-  readonly stateDirectory: string
-  readonly statusFile: string
-  readonly log: string
-}
-
 /** Files of the daemon of one host. */
-export function hostFiles(lab: string, host: string): HostFiles {
+export function hostFiles(lab: string, host: string) {
   const directory = `${labFiles(lab).directory}/${host}`
   const stateDirectory = `${directory}/state`
   return {
@@ -82,11 +69,10 @@ export function hostFiles(lab: string, host: string): HostFiles {
  * no other process sees a lab without a state. Returns false when the name is taken.
  */
 export function claimLab(state: LabState): boolean {
-  sweepHalfClaims()
+  removeStaleClaims()
   const { directory } = labFiles(state.name)
   const prepared = `${LABS_DIRECTORY}/.${state.name}-${process.pid}`
-  const content = `${JSON.stringify(state, null, 2)}\n`
-  writeFileAtomically(`${prepared}/state.json`, content, { mode: 0o644, durable: false })
+  writeLabState(state, `${prepared}/state.json`)
   try {
     renameSync(prepared, directory)
     return true
@@ -112,15 +98,12 @@ function readState(path: string): LabState | null {
 }
 
 /** Replaces the state as a whole. */
-export function writeLabState(state: LabState): void {
-  writeFileAtomically(labFiles(state.name).state, `${JSON.stringify(state, null, 2)}\n`, {
-    mode: 0o644,
-    durable: false,
-  })
+export function writeLabState(state: LabState, path = labFiles(state.name).state): void {
+  writeFileAtomically(path, jsonText(state), { mode: 0o644, durable: false })
 }
 
 /** Removes directories of processes that died while they claimed a name: `.NAME-PID`, not yet renamed. */
-function sweepHalfClaims(): void {
+function removeStaleClaims(): void {
   if (!existsSync(LABS_DIRECTORY)) return
   for (const entry of readdirSync(LABS_DIRECTORY)) {
     const pid = /^\..*-(\d+)$/.exec(entry)?.[1]
@@ -135,7 +118,7 @@ export function removeLabFiles(name: string): boolean {
   const { directory } = labFiles(name)
   const present = existsSync(directory)
   rmSync(directory, { recursive: true, force: true })
-  sweepHalfClaims()
+  removeStaleClaims()
   if (removeEmptyDirectory(LABS_DIRECTORY)) removeEmptyDirectory(dirname(LABS_DIRECTORY))
   return present
 }
@@ -163,12 +146,10 @@ export function requireLabState(name: string): LabState {
 
 /** The lab's host on which a process runs. */
 export interface LabContext {
-  readonly lab: string
-  readonly host: string
   readonly stateDirectory: string
   readonly subnetFile: string
   readonly log: string
-  /** Returns the public address of each host by its name. */
+  /** The public address of each host by its name. */
   readonly names: ReadonlyMap<string, string>
 }
 
@@ -188,7 +169,7 @@ export function currentLabHost(): LabContext | null {
     if (host === undefined) continue
     const { stateDirectory, subnetFile, log } = hostFiles(lab, host.name)
     const names = new Map(hosts.map(({ name, underlayAddress }) => [name, underlayAddress]))
-    return { lab, host: host.name, stateDirectory, subnetFile, log, names }
+    return { stateDirectory, subnetFile, log, names }
   }
   return null
 }

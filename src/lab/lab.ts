@@ -2,7 +2,7 @@
 // line, the tests and the benchmark use this class. A lab consists of its namespaces and its state file: no resource is
 // held between calls, and any process may open it again.
 import { writeFileAtomically } from '../base/atomic-file.ts'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { loadRuleset } from '../host/firewall/nftables.ts'
 import { identify, isAlive, signal, waitGone } from '../host/process.ts'
@@ -19,16 +19,8 @@ import {
   withoutFaults,
 } from './faults.ts'
 import { type IperfOptions, type IperfResult, iperf } from './iperf.ts'
-import {
-  claimLab,
-  type LabHost,
-  type LabPod,
-  type LabState,
-  labFiles,
-  requireLabState,
-  writeLabState,
-} from './lab-state.ts'
-import { buildLab, occupancy, type Progress, type Removed, tearDown, type UpContext } from './lifecycle.ts'
+import { type LabHost, type LabPod, type LabState, labFiles, requireLabState, writeLabState } from './lab-state.ts'
+import { buildLab, claimName, type Removed, tearDown, type UpContext } from './lifecycle.ts'
 import { type AddressFamily, type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
 
@@ -76,7 +68,7 @@ export class Lab {
       pods: [],
       faults: [],
     }
-    await claim(state, context.progress)
+    await claimName(state, context.progress)
     try {
       const config = { mode: 0o644, durable: false }
       writeFileAtomically(`${labFiles(whole.name).store}/config`, networkConfigJson(plan, whole), config)
@@ -148,13 +140,14 @@ export class Lab {
     const pod = pods.find((candidate) => [candidate.name, candidate.address, candidate.ipv6Address].includes(name))
     if (pod !== undefined) {
       const address = family === 6 || name === pod.ipv6Address ? pod.ipv6Address : pod.address
-      if (address === null) throw withoutIpv6(name, 'bring the lab up with --ipv6 or --family dual')
+      if (address === null)
+        throw usageError(`${name} has no IPv6 address`, 'bring the lab up with --ipv6 or --family dual')
       return { name: pod.name, namespace: pod.namespace, address }
     }
     const host = hosts.find((one) => [one.name, one.underlayAddress, one.underlayIpv6].includes(name))
     if (host !== undefined) {
       const address = family === 6 || name === host.underlayIpv6 ? host.underlayIpv6 : host.underlayAddress
-      if (address === null) throw withoutIpv6(name, 'the underlay is IPv4: name pods')
+      if (address === null) throw usageError(`${name} has no IPv6 address`, 'the underlay is IPv4: name pods')
       return { name: host.name, namespace: host.namespace, address }
     }
     throw unknownMember(name, [...this.#state.hosts, ...this.#state.pods])
@@ -210,8 +203,7 @@ export class Lab {
 
   /** Starts a host's daemon (again) without waiting for it. */
   startDaemon(name: string): void {
-    const host = this.host(name)
-    this.#replaceHost({ ...stored(host), daemon: startDaemon(this.#state.options, host) })
+    this.#setDaemon(name, startDaemon(this.#state.options, this.host(name)))
   }
 
   /** Starts a host's daemon again and waits until it is ready and has its peers. */
@@ -229,7 +221,7 @@ export class Lab {
       })
     }
     await waitGone([daemon], 2_000)
-    this.#replaceHost({ ...stored(this.host(name)), daemon: null })
+    this.#setDaemon(name, null)
   }
 
   async #replaceFaults(faults: readonly Fault[]): Promise<void> {
@@ -238,8 +230,8 @@ export class Lab {
     this.#save({ ...this.#state, faults })
   }
 
-  #replaceHost(host: LabHost): void {
-    const hosts = this.#state.hosts.map((known) => (known.name === host.name ? host : known))
+  #setDaemon(name: string, daemon: LabHost['daemon']): void {
+    const hosts = this.#state.hosts.map((host) => (host.name === name ? { ...host, daemon } : host))
     this.#save({ ...this.#state, hosts })
   }
 
@@ -255,38 +247,7 @@ function requireRoot(): void {
   throw new FlanneletteError('not-permitted', 'a lab needs network namespaces', { remedy: 'run it as root' })
 }
 
-/** The part of a report that is written to the state file. */
-function stored({ daemonPid: _pid, alive: _alive, status: _status, ...host }: HostReport): LabHost {
-  return host
-}
-
-/** Takes the name, after removing a stale lab of that name. */
-async function claim(state: LabState, progress: Progress = () => {}): Promise<void> {
-  const { name } = state
-  const found = await occupancy(name)
-  if (found.kind === 'leftover') {
-    progress(`removing the stale lab "${name}": ${found.why}`)
-    await tearDown(name)
-  }
-  if (found.kind === 'up') {
-    throw taken(name, 'is up already', `take it down first: flannelette lab down --name ${name}`)
-  }
-  if (found.kind === 'starting' || !claimLab(state)) {
-    throw taken(name, 'is being started by another process', 'wait for it')
-  }
-}
-
-function taken(name: string, what: string, remedy: string): FlanneletteError {
-  return new FlanneletteError('lab-state', `the lab "${name}" ${what}`, {
-    remedy: `${remedy}, or choose another --name`,
-  })
-}
-
-function withoutIpv6(name: string, remedy: string): FlanneletteError {
-  return new FlanneletteError('usage', `${name} has no IPv6 address`, { remedy })
-}
-
 function unknownMember(name: string, members: readonly { readonly name: string }[]): FlanneletteError {
   const names = members.map((member) => member.name).join(', ')
-  return new FlanneletteError('usage', `there is no "${name}" in this lab`, { remedy: `it has: ${names}` })
+  return usageError(`there is no "${name}" in this lab`, `it has: ${names}`)
 }

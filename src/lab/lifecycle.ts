@@ -11,6 +11,7 @@ import { sweepRegistry } from '../instances/registry.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 import { startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
 import {
+  claimLab,
   hostFiles,
   type LabHost,
   type LabState,
@@ -23,11 +24,9 @@ import {
 import { buildPodNetwork, buildUnderlay } from './network.ts'
 import { belongsToLab, type LabPlan, podAddress } from './plan.ts'
 
-/** Prints one line of progress. */
-export type Progress = (line: string) => void
-
 export interface UpContext {
-  readonly progress?: Progress
+  /** Prints one line of progress. */
+  readonly progress?: (line: string) => void
   /** Aborts the start; the parts built so far are removed. */
   readonly signal?: AbortSignal
   /** True if the calling process removes the lab itself; if it dies before, the next lab of that name removes it. */
@@ -112,13 +111,13 @@ export interface Removed {
 }
 
 /** Longest wait for the daemons to stop, milliseconds. A shutdown takes up to 1.5 s. */
-const DAEMON_PATIENCE_MS = 2500
-const PROCESS_PATIENCE_MS = 1500
+const DAEMON_GRACE_MS = 2500
+const PROCESS_GRACE_MS = 1500
 
 /** Removes all parts of the lab of that name; does nothing if there are none. */
 export async function tearDown(name: string): Promise<Removed> {
   const daemons = (readLabState(name)?.hosts ?? []).flatMap(({ daemon }) => daemon ?? []).filter(isAlive)
-  await endProcesses(daemons, DAEMON_PATIENCE_MS)
+  await endProcesses(daemons, DAEMON_GRACE_MS)
   const namespaces = await existingNamespaces(name)
   await removeNamespaces(namespaces)
   await sweepRegistry().catch(() => {}) // records of killed daemons; not part of the lab
@@ -134,36 +133,38 @@ async function removeNamespaces(names: readonly string[]): Promise<void> {
   const inside = (await Promise.all(names.map(pids))).flat()
   await endProcesses(
     inside.flatMap((pid) => identify(Number(pid)) ?? []),
-    PROCESS_PATIENCE_MS,
+    PROCESS_GRACE_MS,
   )
   const deleteCommands = names.map((name) => `netns delete ${name}`)
   await batchEach('ip', deleteCommands)
 }
 
-export type Occupancy =
-  | { readonly kind: 'free' }
-  /** The namespaces and processes of the lab exist. */
-  | { readonly kind: 'up'; readonly state: LabState }
-  | { readonly kind: 'starting' }
-  /** Parts exist that belong to no running lab. */
-  | { readonly kind: 'leftover'; readonly why: string }
-
-/** The parts that exist under a lab's name. */
-export async function occupancy(name: string): Promise<Occupancy> {
+/** Takes the lab's name, after removing a stale lab of that name. @throws FlanneletteError `lab-state` if it is in use */
+export async function claimName(state: LabState, progress: UpContext['progress']): Promise<void> {
+  const { name } = state
+  const taken = (what: string, remedy: string) =>
+    new FlanneletteError('lab-state', `the lab "${name}" ${what}`, { remedy: `${remedy}, or choose another --name` })
   const namespaces = new Set(await existingNamespaces(name))
-  const state = readLabState(name)
-  const leftover = (why: string) => ({ kind: 'leftover', why }) as const
+  const existing = readLabState(name)
+  const why = whyStale(name, existing, namespaces)
+  if (why !== null) {
+    progress?.(`removing the stale lab "${name}": ${why}`)
+    await tearDown(name)
+  } else if (existing?.phase === 'up') {
+    throw taken('is up already', `take it down first: flannelette lab down --name ${name}`)
+  }
+  if (!claimLab(state)) throw taken('is being started by another process', 'wait for it')
+}
+
+/** Returns why the parts under a name belong to no running lab; `null` if there are none, or the lab starts or runs. */
+function whyStale(name: string, state: LabState | null, namespaces: ReadonlySet<string>): string | null {
   if (state === null) {
-    if (namespaces.size > 0) return leftover(`${pluralize(namespaces.size, 'namespace')} without a state file`)
-    return labNames().includes(name) ? leftover(`files in ${labFiles(name).directory}`) : { kind: 'free' }
+    if (namespaces.size > 0) return `${pluralize(namespaces.size, 'namespace')} without a state file`
+    return labNames().includes(name) ? `files in ${labFiles(name).directory}` : null
   }
-  if (state.phase === 'starting') {
-    return isAlive(state.starter) ? { kind: 'starting' } : leftover('its start was interrupted')
-  }
-  if (state.owned && !isAlive(state.starter)) return leftover('the command that held it is gone')
+  if (state.phase === 'starting') return isAlive(state.starter) ? null : 'its start was interrupted'
+  if (state.owned && !isAlive(state.starter)) return 'the command that held it is gone'
   const missing = [...state.hosts, ...state.pods].filter((member) => !namespaces.has(member.namespace))
-  if (missing.length > 0) return leftover(`${missing.length} of its namespaces are gone`)
-  const dead = state.hosts.filter(({ daemon }) => daemon !== null && !isAlive(daemon))
-  if (dead.length > 0 && dead.length === state.hosts.length) return leftover('all its daemons are gone')
-  return { kind: 'up', state }
+  if (missing.length > 0) return `${missing.length} of its namespaces are gone`
+  return state.hosts.every(({ daemon }) => daemon !== null && !isAlive(daemon)) ? 'all its daemons are gone' : null
 }

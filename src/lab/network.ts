@@ -55,7 +55,7 @@ async function setUpRouter(namespace: string): Promise<void> {
   for (const name of ['all', ...SWITCHES]) await writeSetting(`net/ipv4/conf/${name}/send_redirects`, 0, { namespace })
 }
 
-/** Runs commands in the switch's namespace, or in the first host's when there is no switch. */
+/** Returns the `ip` commands for the switch's namespace, or for the first host's when there is no switch. */
 export function linkCommands(plan: LabPlan): string[] {
   if (plan.switchNamespace === null) {
     const peer = plan.hosts[1]?.namespace
@@ -115,12 +115,12 @@ function routeCommands({ router }: HostPlan): string[] {
 function addressCommands({ subnet, underlayAddress, underlayIpv6 }: HostPlan): string[] {
   const ipv4 = `address add ${underlayAddress}/${UNDERLAY_PREFIX_LENGTH} brd + dev ${UNDERLAY_INTERFACE}`
   const ipv6 = `address add ${underlayIpv6}/${UNDERLAY_IPV6_PREFIX_LENGTH} dev ${UNDERLAY_INTERFACE} nodad`
-  // With a link-local address a router would probe the neighbours that it forwards to.
+  // The kernel needs a link-local address to solicit the neighbours that it forwards to.
   const linkLocal = `address add fe80::${underlayIpv6?.split('::')[1]}/64 dev ${UNDERLAY_INTERFACE} nodad`
   return [...(subnet === null ? [] : [ipv4]), ...(underlayIpv6 === null ? [] : [ipv6, linkLocal])]
 }
 
-/** Milliseconds until the kernel allows a new IPv6 address to be used, which takes a carrier. */
+/** Longest wait for a new IPv6 address, milliseconds: it is usable only once the link has a carrier. */
 const IPV6_LIMIT_MS = 5000
 const IPV6_POLL_MS = 10
 
@@ -152,10 +152,7 @@ export interface PodNetwork {
   readonly pods: readonly Pick<PodPlan, 'name' | 'namespace' | 'number'>[]
 }
 
-/**
- * Sets up the bridge of the host, the interfaces of the pods, and the routes of both. @throws FlanneletteError
- * `host-command`
- */
+/** Sets up the host's bridge, and interfaces and routes of the pods. @throws FlanneletteError `host-command` */
 export async function buildPodNetwork(network: PodNetwork): Promise<void> {
   const where = { namespace: network.hostNamespace }
   await batch('ip', bridgeCommands(network), where)
@@ -172,8 +169,8 @@ function isIpv6({ address }: Prefix): boolean {
 
 /** No other interface has an IPv6 address of the lab: duplicate address detection is not needed. */
 function addAddress(address: string, subnet: Prefix, device: string): string {
-  const options = isIpv6(subnet) ? { before: '', after: ' nodad' } : { before: ' brd +', after: '' }
-  return `address add ${address}/${subnet.length}${options.before} dev ${device}${options.after}`
+  const command = `address add ${address}/${subnet.length}`
+  return isIpv6(subnet) ? `${command} dev ${device} nodad` : `${command} brd + dev ${device}`
 }
 
 function bridgeCommands({ subnets, mtuBytes, pods }: PodNetwork): string[] {
@@ -186,7 +183,7 @@ function bridgeCommands({ subnets, mtuBytes, pods }: PodNetwork): string[] {
     `link add cni0 mtu ${mtuBytes} type bridge mcast_snooping 0`,
     'link set dev cni0 addrgenmode none',
     ...subnets.map((subnet) => addAddress(bridgeAddress(subnet), subnet, 'cni0')),
-    // With a link-local address a router would probe the neighbours that it forwards to.
+    // The kernel needs a link-local address to solicit the neighbours that it forwards to.
     ...(subnets.some(isIpv6) ? ['address add fe80::1/64 dev cni0 nodad'] : []),
     'link set dev cni0 up',
     ...ports,

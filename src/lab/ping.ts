@@ -1,5 +1,6 @@
 // Pings between members of a lab: one pair, or every ordered pair as a matrix.
 import { FlanneletteError } from '../base/errors.ts'
+import { mapConcurrently } from '../base/serial-queue.ts'
 import { type EchoOptions, echo, echoHeaderBytes } from '../host/echo.ts'
 import { checkCount } from './plan.ts'
 
@@ -19,7 +20,7 @@ export interface PingOptions {
   /** Echo requests per pair, 1 to 10,000; default 1. */
   readonly count?: number
   /** Payload bytes, 0 to 65,507; default 56, as ping's own. */
-  readonly sizeBytes?: number
+  readonly sizeBytes?: number | undefined
   /** Sets DF: no router may fragment. */
   readonly dontFragment?: boolean
   /** Milliseconds to wait for an answer, at least 1; default 4000. */
@@ -64,14 +65,5 @@ export async function ping(from: Endpoint, to: Endpoint, options: PingOptions = 
 /** Every ordered pair of different members, in the order of the list. */
 export async function pingAll(members: readonly Endpoint[], options: PingOptions = {}): Promise<PingResult[]> {
   const pairs = members.flatMap((from) => members.filter((to) => to !== from).map((to) => ({ from, to })))
-  const results: PingResult[] = []
-  let next = 0
-  const worker = async () => {
-    for (let index = next++; index < pairs.length; index = next++) {
-      const pair = pairs[index]
-      if (pair !== undefined) results[index] = await ping(pair.from, pair.to, options)
-    }
-  }
-  await Promise.all(Array.from({ length: PARALLEL }, worker))
-  return results
+  return mapConcurrently(pairs, PARALLEL, ({ from, to }) => ping(from, to, options))
 }

@@ -10,19 +10,19 @@ import {
   parseIpv4,
   parseIpv6,
 } from '../../dataplane/index.ts'
-import { FlanneletteError } from '../base/errors.ts'
+import { usageError } from '../base/errors.ts'
 import type { DataplaneKind } from '../config/options.ts'
 
 /** Behaviour of the links between hosts; network.ts translates it to device features. */
-export type UnderlayKind = 'veth' | 'uso' | 'wire'
-export const UNDERLAY_KINDS: readonly UnderlayKind[] = ['veth', 'uso', 'wire']
+export const UNDERLAY_KINDS = ['veth', 'uso', 'wire'] as const
+export type UnderlayKind = (typeof UNDERLAY_KINDS)[number]
 
-export type LabBackend = 'vxlan' | 'udp' | 'host-gw'
-export const LAB_BACKENDS: readonly LabBackend[] = ['vxlan', 'udp', 'host-gw']
+export const LAB_BACKENDS = ['vxlan', 'udp', 'host-gw'] as const
+type LabBackend = (typeof LAB_BACKENDS)[number]
 
 /** Families of the addresses of hosts and pods, and of the tunnels between them. */
-export type LabFamily = 'ipv4' | 'ipv6' | 'dual'
-export const LAB_FAMILIES: readonly LabFamily[] = ['ipv4', 'ipv6', 'dual']
+export const LAB_FAMILIES = ['ipv4', 'ipv6', 'dual'] as const
+type LabFamily = (typeof LAB_FAMILIES)[number]
 
 export interface LabOptions {
   /** Letters and digits; several labs with different names may run at once. */
@@ -187,48 +187,49 @@ function checkOptions(options: LabOptions): void {
   const { name, hosts, pods, kernel, auto, direct, routed, backend, family, ipv6, udpChecksum } = options
   checkLabName(name)
   if (kernel.length > 0 && backend !== 'vxlan') {
-    throw usage(
+    throw usageError(
       `--kernel needs --backend vxlan: the kernel has no ${backend} tunnel of this kind`,
       'leave one of them out',
     )
   }
   if (family !== 'ipv4' && backend === 'udp') {
-    throw usage(`--family ${family} needs another backend: ${backend} carries IPv4 only`, 'leave one out')
+    throw usageError(`--family ${family} needs another backend: ${backend} carries IPv4 only`, 'leave one out')
   }
   if (family !== 'ipv4' && ipv6) {
-    throw usage(`--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`, 'leave one out')
+    throw usageError(`--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`, 'leave one out')
   }
-  if (ipv6 && backend !== 'vxlan') throw usage('--ipv6 needs --backend vxlan, whose tunnels carry it', 'leave one out')
+  if (ipv6 && backend !== 'vxlan')
+    throw usageError('--ipv6 needs --backend vxlan, whose tunnels carry it', 'leave one out')
   checkCount('--hosts', hosts, 1, MAX_HOSTS)
   checkCount('--pods', pods, 0, MAX_PODS)
   checkHosts('--kernel', kernel, hosts)
   checkHosts('--auto', auto, hosts)
   checkHosts('--routed', routed, hosts)
   const both = kernel.find((host) => auto.includes(host))
-  if (both !== undefined) throw usage(`--kernel and --auto both name ${both}`, 'name it in one of them')
+  if (both !== undefined) throw usageError(`--kernel and --auto both name ${both}`, 'name it in one of them')
   if (!udpChecksum && kernel.length + auto.length === 0) {
-    throw usage('--udp-checksum off needs a host of --kernel or --auto', 'name one, or leave it out')
+    throw usageError('--udp-checksum off needs a host of --kernel or --auto', 'name one, or leave it out')
   }
   checkRoutes(options)
-  if (direct && hosts !== 2) throw usage('--direct joins exactly two hosts', 'use it with --hosts 2')
+  if (direct && hosts !== 2) throw usageError('--direct joins exactly two hosts', 'use it with --hosts 2')
 }
 
 function checkRoutes({ direct, routed, directRouting, backend, family }: LabOptions): void {
-  if (directRouting && backend !== 'vxlan') throw usage('--direct-routing needs --backend vxlan', 'leave one out')
+  if (directRouting && backend !== 'vxlan') throw usageError('--direct-routing needs --backend vxlan', 'leave one out')
   if (routed.length === 0) return
-  if (direct) throw usage('--direct cannot be combined with --routed', 'leave one out')
+  if (direct) throw usageError('--direct cannot be combined with --routed', 'leave one out')
   if (family !== 'ipv4')
-    throw usage(`the router of --routed carries IPv4 only, not --family ${family}`, 'leave one out')
+    throw usageError(`the router of --routed carries IPv4 only, not --family ${family}`, 'leave one out')
   if (backend !== 'host-gw') return
-  throw usage('--routed needs routes through a router, and host-gw routes need hosts on one link', 'leave one out')
+  throw usageError('--routed needs routes through a router, and host-gw routes need hosts on one link', 'leave one out')
 }
 
 function checkHosts(option: string, names: readonly string[], hosts: number): void {
   for (const [index, name] of names.entries()) {
-    if (names.indexOf(name) < index) throw usage(`${option} names ${name} twice`, 'name each host once')
+    if (names.indexOf(name) < index) throw usageError(`${option} names ${name} twice`, 'name each host once')
     const number = /^host([1-9]\d*)$/.exec(name)?.[1]
     if (number === undefined || Number(number) > hosts) {
-      throw usage(`${option} names "${name}", which this lab does not have`, `hosts are host1 to host${hosts}`)
+      throw usageError(`${option} names "${name}", which this lab does not have`, `hosts are host1 to host${hosts}`)
     }
   }
 }
@@ -236,18 +237,14 @@ function checkHosts(option: string, names: readonly string[], hosts: number): vo
 /** The name becomes part of paths and namespaces. @throws FlanneletteError `usage` */
 export function checkLabName(name: string): void {
   if (NAME.test(name)) return
-  throw usage(`the lab name "${name}" is not valid`, 'use up to 16 lower-case letters and digits, a letter first')
+  throw usageError(`the lab name "${name}" is not valid`, 'use up to 16 lower-case letters and digits, a letter first')
 }
 
 /** @throws FlanneletteError `usage` unless it is a whole number in this range */
 export function checkCount(option: string, value: number, least: number, most: number): void {
   if (Number.isInteger(value) && value >= least && value <= most) return
   const problem = Number.isInteger(value) ? 'is out of range' : 'is not a whole number'
-  throw usage(`${option} ${value} ${problem}`, `use ${least} to ${most}`)
-}
-
-function usage(message: string, remedy: string): FlanneletteError {
-  return new FlanneletteError('usage', message, { remedy })
+  throw usageError(`${option} ${value} ${problem}`, `use ${least} to ${most}`)
 }
 
 function namespaceOf(lab: string, member: string): string {

@@ -13,7 +13,7 @@ import {
 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
-import type { Ipv6SubnetRange, SubnetRange } from '../config/subnet-range.ts'
+import type { SubnetRange } from '../config/subnet-range.ts'
 import { addressFamily, identityInWords, identityOf, type Lease, type LeaseKey, leaseKey } from './lease.ts'
 import type { AcquireRequest } from './lease-store.ts'
 
@@ -22,7 +22,7 @@ import type { AcquireRequest } from './lease-store.ts'
  */
 export const MAX_CANDIDATES = 100
 
-type FamilyRange = SubnetRange | Ipv6SubnetRange
+type FamilyRange = SubnetRange<Prefix>
 
 /** The ranges of a network's subnets. */
 export type NetworkRanges = Pick<NetworkConfig, 'ipv4' | 'ipv6'>

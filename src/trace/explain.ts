@@ -27,7 +27,7 @@ function sentenceFor(step: Step): string {
         ? `no lease covers ${formatAddress(step.destination)} (table generation ${step.generation})`
         : `${formatAddress(step.destination)} is behind ${vtepText(step.entry)} (table generation ${step.generation})`
     case 'fit':
-      return `${step.length} bytes, the tunnel takes ${step.mtuBytes}`
+      return `${step.length} bytes, the tunnel MTU is ${step.mtuBytes}`
     case 'segment':
       return `segment ${step.index + 1}: ${step.headerLength + step.payloadLength} bytes`
     case 'checksum':
@@ -36,21 +36,12 @@ function sentenceFor(step: Step): string {
       return `${step.headerLength} bytes of tunnel header in front, outer ECN ${ecnText(step.outerTos)}`
     case 'send':
       return `${pluralize(step.packets, 'packet')}, ${step.bytes} bytes to ${endpoint(step)}${outcome(step.errno)}`
-    default:
-      return inboundSentence(step)
-  }
-}
-
-type InboundStep = Exclude<Step, { kind: 'tun-read' | 'lookup' | 'fit' | 'segment' | 'checksum' | 'encap' | 'send' }>
-
-function inboundSentence(step: InboundStep): string {
-  switch (step.kind) {
     case 'receive':
       return `${step.length} bytes from ${endpoint(step)}${
         step.segmentSize > 0 ? `, a GRO batch of ${step.segmentSize} bytes each` : ''
       }`
     case 'decap':
-      return `tunnel header is ours and for us: ${step.length} bytes inside`
+      return `tunnel header accepted: ${step.length} bytes inside`
     case 'source-check':
       return step.entry === null
         ? `no lease covers the inner source ${formatAddress(step.source)}`

@@ -26,7 +26,7 @@ export function examine(facts: Facts): ReportedFinding[] {
   const hasTunnel = facts.view.status?.node?.device !== ''
   return GROUPS.flatMap((group) =>
     CHECKS[group]
-      .filter(({ ofTunnel }) => hasTunnel || ofTunnel === undefined)
+      .filter(({ needsTunnel }) => hasTunnel || needsTunnel === undefined)
       .flatMap(({ id, judge }) =>
         judge(facts).map((finding) => ({ check: id, group, ...finding, docs: `docs/troubleshooting.md#doctor-${id}` })),
       ),

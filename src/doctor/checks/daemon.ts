@@ -6,7 +6,7 @@ import { type Condition, type ConditionCode, condition, messageOf, remedyOf } fr
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import { endInWords } from '../../status/status-line.ts'
-import type { Facts } from '../facts.ts'
+import { type Facts, tunnelPort } from '../facts.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { PeerView } from '../node-view.ts'
 import { silenceAdvice } from './peers.ts'
@@ -17,10 +17,10 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'network-namespace', judge: networkNamespace },
   { id: 'api-socket', judge: apiSocket },
   { id: 'state-directory', judge: stateDirectory },
-  { id: 'drops', ofTunnel: true, judge: drops },
-  { id: 'silence', ofTunnel: true, judge: silence },
+  { id: 'drops', needsTunnel: true, judge: drops },
+  { id: 'silence', needsTunnel: true, judge: silence },
   { id: 'peers', judge: peers },
-  { id: 'offenders', ofTunnel: true, judge: rejectedSources },
+  { id: 'offenders', needsTunnel: true, judge: rejectedSources },
   { id: 'duplicate-identity', judge: duplicateIdentity },
 ]
 
@@ -80,9 +80,9 @@ function hostAccess({ view }: Facts): Finding[] {
   return found.map(({ message, remedy }) => warning(`the daemon (pid ${pid}): ${message}`, remedy ?? ''))
 }
 
-function networkNamespace({ view, elsewhere }: Facts): Finding[] {
+function networkNamespace({ view, inOtherNamespace }: Facts): Finding[] {
   if (!view.alive) return []
-  if (!elsewhere) return [ok('doctor and daemon are in the same network namespace')]
+  if (!inOtherNamespace) return [ok('doctor and daemon are in the same network namespace')]
   const pid = view.status?.pid ?? 'PID'
   const message = `the daemon (pid ${pid}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
   return [error(message, `nsenter -t ${pid} -n flannelette doctor --state-dir ${view.stateDirectory}`)]
@@ -108,8 +108,8 @@ function drops({ view, laterCounters }: Facts): Finding[] {
   const before = dropCounts(view.status?.counters ?? {})
   if (before.length === 0) return [unreadable('dropped packets: the daemon does not count them now')]
   // Every host sends some of these: they indicate no fault.
-  const isOfNote = ({ reason }: DropCount) => reason !== 'link-local-or-multicast'
-  const now = (laterCounters === null ? before : dropCounts(laterCounters)).filter(isOfNote)
+  const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast'
+  const now = (laterCounters === null ? before : dropCounts(laterCounters)).filter(isRelevant)
   const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))
   const grown = now.flatMap(({ direction, reason, packets }) => {
     const more = packets - (known.get(`${direction} ${reason}`) ?? 0)
@@ -142,8 +142,8 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
     'peers have another MAC of this node: its lease in the store is not the one that the daemon wrote (cloned node, edited lease): restart the daemon',
   'inner-destination-foreign':
     'peers send packets for a subnet that this node does not hold: two nodes with one public address, or an old lease',
-  'unknown-peer': 'the check "offenders" names who sends',
-  'inner-source-spoofed': 'the check "offenders" names who sends',
+  'unknown-peer': 'the check "offenders" lists the senders',
+  'inner-source-spoofed': 'the check "offenders" lists the senders',
   'bad-checksum':
     'packets are damaged on the path or by an offload: ethtool -K DEVICE tx-udp-segmentation off on the sender',
 }
@@ -160,23 +160,22 @@ const ENOUGH_SENT = 100
 /** Time after the last answer until a peer that is sent to counts as silent, milliseconds. */
 const SILENCE_MS = 30_000
 
-function silence({ view }: Facts): Finding[] {
-  const { status, peers } = view
-  if (status === null || !view.alive || peers.length === 0) return []
+function silence(facts: Facts): Finding[] {
+  const { status, peers, alive } = facts.view
+  const port = tunnelPort(facts)
+  if (status === null || !alive || peers.length === 0) return []
   const silent = peers.filter(isSilent)
   const { 'outbound.packets.passed': sent, 'inbound.packets.passed': received } = status.counters
   if (silent.length === 0) {
     if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
     if (received > 0) return [ok('packets are sent and received')]
     if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
-    return [
-      warning(`${sent} packets were sent to peers and none received`, silenceAdvice(status.node, peers[0]!.publicIp)),
-    ]
+    return [warning(`${sent} packets were sent to peers and none received`, silenceAdvice(port, peers[0]!.publicIp))]
   }
   return silent.map((peer) => {
     const since = peer.traffic?.lastReceived ?? 'it was added'
     const message = `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
-    return warning(message, silenceAdvice(status.node, peer.publicIp))
+    return warning(message, silenceAdvice(port, peer.publicIp))
   })
 }
 
@@ -189,16 +188,16 @@ function isSilent({ traffic, state }: PeerView): boolean {
 }
 
 /** Most findings of one kind that are shown one by one. */
-const SHOWN_SINGLY = 8
+const MOST_SHOWN = 8
 
 /** Shows the first of thousands of findings of one kind, and counts the rest. */
 function shortened(found: readonly Finding[]): readonly Finding[] {
-  const rest = found.length - SHOWN_SINGLY
+  const rest = found.length - MOST_SHOWN
   if (rest <= 0) return found
-  return [...found.slice(0, SHOWN_SINGLY), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
+  return [...found.slice(0, MOST_SHOWN), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
 }
 
-function warned(one: Condition): Finding {
+function warningOf(one: Condition): Finding {
   return warning(messageOf(one), remedyOf(one) ?? '')
 }
 
@@ -210,9 +209,15 @@ function peers({ view }: Facts): Finding[] {
     const message = `peer ${publicIp} (${subnet}) is not used: ${reason}: ${detail}`
     return warning(message, `correct it ${owner}, or delete its lease`)
   })
-  const conflicts = status.conflicts.map((example) => warned(condition('leases-conflict', '', { count: 1, example })))
+  const conflicts = status.conflicts.map((example) =>
+    warningOf(condition('leases-conflict', '', { count: 1, example })),
+  )
   const pending = condition('peers-pending', '', { count: status.pendingPeers })
-  const all = [...shortened(leftOut), ...shortened(conflicts), ...(status.pendingPeers === 0 ? [] : [warned(pending)])]
+  const all = [
+    ...shortened(leftOut),
+    ...shortened(conflicts),
+    ...(status.pendingPeers === 0 ? [] : [warningOf(pending)]),
+  ]
   return all.length === 0 ? [ok(`${pluralize(status.peers.length, 'peer')}, all in use`)] : all
 }
 
@@ -238,12 +243,12 @@ function duplicateIdentity(facts: Facts): Finding[] {
   const { status } = facts.view
   if (status === null) return []
   const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
-  const sameMac = doubles(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
+  const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
     const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of them can be reached`
     const remedy = 'stop one daemon, delete "mac" and "lease.json" in its --state-dir, start it again'
     return error(message, `two nodes were cloned: ${remedy}`)
   })
-  const sameAddress = doubles(all.map(({ publicIp, subnet }) => [publicIp, subnet])).map(([address, subnets]) => {
+  const sameAddress = duplicates(all.map(({ publicIp, subnet }) => [publicIp, subnet])).map(([address, subnets]) => {
     const remedy = `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
     return error(`the public address ${address} has the leases ${subnets.join(' and ')}`, remedy)
   })
@@ -266,7 +271,7 @@ function macTaken({ view, links }: Facts): Finding[] {
 }
 
 /** Returns keys that occur more than once, with their values. */
-function doubles(pairs: readonly (readonly [string | null, string])[]): [string, string[]][] {
+function duplicates(pairs: readonly (readonly [string | null, string])[]): [string, string[]][] {
   const byKey = new Map<string, string[]>()
   for (const [key, value] of pairs) {
     if (key !== null && key !== NO_MAC) byKey.set(key, [...(byKey.get(key) ?? []), value])

@@ -2,7 +2,7 @@
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { forwards } from '../../host/firewall/base-chains.ts'
 import { type Facts, overlayName, overlayNames } from '../facts.ts'
-import { carriedNetworks, FAMILY_WORDS, tunnelFamilies } from '../family.ts'
+import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../family.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { IpFamily } from '../ping/path.ts'
 
@@ -10,7 +10,7 @@ export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', judge: ipForward },
   { id: 'forward-policy', judge: forwardPolicy },
   { id: 'br-netfilter', judge: bridgeNetfilter },
-  { id: 'managed-device', ofTunnel: true, judge: managedDevice },
+  { id: 'managed-device', needsTunnel: true, judge: managedDevice },
 ]
 
 function ipForward(facts: Facts): Finding[] {
@@ -19,7 +19,7 @@ function ipForward(facts: Facts): Finding[] {
 }
 
 function judgeForwarding(family: IpFamily, { settings, links }: Facts): Finding[] {
-  const { forwarding, forwardingIsOn } = FAMILY_WORDS[family]
+  const { forwarding, forwardingIsOn } = FAMILY_TOOLS[family]
   const value = settings.get(forwarding.replaceAll('.', '/'))
   if (value === undefined) return [unreadable(`${forwarding} is not readable`)]
   if (value === '0') {
@@ -49,7 +49,7 @@ const EVERYTHING: Prefix = { address: 0, length: 0 }
 
 /** `network`: `null` before a daemon has reported it; then only a rule that accepts everything suffices. */
 function judgeChains(family: IpFamily, network: Prefix | null, facts: Facts): Finding[] {
-  const { filterProgram, nftWord } = FAMILY_WORDS[family]
+  const { filterProgram, nftFamily } = FAMILY_TOOLS[family]
   const firewall = facts.firewall[family]
   if (!firewall.readable) return [unreadable(`firewall (${family}): ${firewall.why}`)]
   const devices = [...overlayNames(facts).filter((name) => name !== ''), 'cni0']
@@ -62,14 +62,14 @@ function judgeChains(family: IpFamily, network: Prefix | null, facts: Facts): Fi
     const message = `${name} drops by default and no rule accepts ${cidr}: pods of other hosts are unreachable`
     const remedy = name.startsWith(filterProgram)
       ? `${filterProgram} -I FORWARD -s ${cidr} -j ACCEPT; ${filterProgram} -I FORWARD -d ${cidr} -j ACCEPT`
-      : `add to that chain: ${nftWord} saddr ${cidr} accept; ${nftWord} daddr ${cidr} accept`
+      : `add to that chain: ${nftFamily} saddr ${cidr} accept; ${nftFamily} daddr ${cidr} accept`
     return facts.view.alive ? error(message, remedy) : warning(message, remedy)
   })
 }
 
-function bridgeNetfilter({ settings, cniConfigs, elsewhere }: Facts): Finding[] {
+function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
   const value = settings.get('net/bridge/bridge-nf-call-iptables')
-  if (elsewhere) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
+  if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
   if (value === '1') return [ok('bridged packets pass iptables (br_netfilter)')]
   const what = value === undefined ? 'the module br_netfilter is not loaded' : 'net.bridge.bridge-nf-call-iptables is 0'
   const message = `${what}: services may fail between pods of this host`

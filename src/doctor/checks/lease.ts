@@ -1,5 +1,5 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
-import { containsPrefix, type Prefix, parseIpv6Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
+import { containsPrefix, type Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
 import { formatSpan } from '../../base/text.ts'
 import { optionOf } from '../../instances/daemon-arguments.ts'
 import { parseSubnetFile } from '../../state/subnet-file.ts'
@@ -7,7 +7,8 @@ import { messageOf } from '../../status/conditions.ts'
 import { unreachableInWords } from '../../status/status-line.ts'
 import { unreadableCondition } from '../../status/unreadable-leases.ts'
 import type { Facts } from '../facts.ts'
-import { type Check, error, type Finding, ok, unreadable, warning } from '../finding.ts'
+import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { subnetOf } from '../ping/path.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'store', judge: store },
@@ -42,8 +43,8 @@ function lease(facts: Facts): Finding[] {
     found.push(error(message, 'the network config was changed: restart the daemon'))
   }
   if (node !== null && !hasAddress(facts, own.publicIp) && own.publicIp !== node.underlayAddress) {
-    const message = `peers send to ${own.publicIp}, which is no address of this host (the socket has ${node.underlayAddress})`
-    found.push({ severity: 'note', message, remedy: 'right behind NAT; else leave --public-ip out' })
+    const message = `peers send to ${own.publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
+    found.push(note(message, 'this is correct behind NAT; otherwise leave --public-ip out'))
   }
   return [...found, judgeExpiry(own, facts.now)]
 }
@@ -66,17 +67,17 @@ function hasAddress({ links }: Facts, address: string): boolean {
 }
 
 function subnetFile(facts: Facts): Finding[] {
-  const { subnetFile: looked, subnetFilePath: path } = facts
-  if (!looked.readable) return [unreadable(`${path}: ${looked.why}`)]
-  if (looked.value === null) return [missingSubnetFile(facts)]
-  return judgeSubnetFile(facts, looked.value)
+  const { subnetFile: reading, subnetFilePath: path } = facts
+  if (!reading.readable) return [unreadable(`${path}: ${reading.why}`)]
+  if (reading.value === null) return [missingSubnetFile(facts)]
+  return judgeSubnetFile(facts, reading.value)
 }
 
 /** Pods cannot be created without the file; the usual reasons are distinguished. */
 function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Facts): Finding {
-  const elsewhere = daemonArguments.readable ? optionOf(daemonArguments.value, 'subnet-file') : null
-  if (elsewhere !== null && elsewhere !== path) {
-    const message = `${path} is missing: the daemon writes ${elsewhere}`
+  const written = daemonArguments.readable ? optionOf(daemonArguments.value, 'subnet-file') : null
+  if (written !== null && written !== path) {
+    const message = `${path} is missing: the daemon writes ${written}`
     return warning(message, `CNI plugins read ${path}: set their subnetFile, or leave --subnet-file out`)
   }
   if (!view.alive) {
@@ -94,9 +95,8 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
 }
 
 function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): Finding[] {
-  const remembered = parseSubnetFile(text)
   const { status } = view
-  const { subnet, network, ipv6Subnet, ipv6Network } = remembered
+  const { subnet, network, ipv6Subnet, ipv6Network } = parseSubnetFile(text)
   const [own, whole] = subnet === null && network === null ? [ipv6Subnet, ipv6Network] : [subnet, network]
   if (own === null || whole === null) {
     return [error(`${path} contains no FLANNEL_SUBNET or FLANNEL_NETWORK`, 'remove it and restart the daemon')]
@@ -105,7 +105,7 @@ function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): F
   const found: Finding[] = []
   const lineOf = (name: string) => new RegExp(`^${name}=(.*)$`, 'm').exec(text)?.[1] ?? ''
   const differs = (what: string, has: Prefix | null, wanted: string | null | undefined) => {
-    const prefix = parsePrefix(wanted ?? '') ?? parseIpv6Prefix(wanted ?? '')
+    const prefix = subnetOf(wanted ?? null)
     if (prefix === null || (has !== null && samePrefix(has, prefix))) return
     const inFile = lineOf(what) || 'nothing'
     const message = `${path} says ${what} ${inFile}, the daemon ${wanted}: new pods get addresses of another node`
@@ -132,7 +132,7 @@ function unreadableLeases({ view }: Facts): Finding[] {
   const found = unreadableCondition(summary)
   if (found === null) return [ok('all leases in the store can be read')]
   const message = `${messageOf(found)}; its node is unreachable, unless its lease was read before`
-  return [warning(message, howToLook(store.name, summary.examples[0]!.key))]
+  return [warning(message, inspectionAdvice(store.name, summary.examples[0]!.key))]
 }
 
 /**
@@ -142,7 +142,7 @@ function unreadableLeases({ view }: Facts): Finding[] {
 const PLAIN_KEY = /^[\w./:&-]+$/
 
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
-function howToLook(store: string, key: string): string {
+function inspectionAdvice(store: string, key: string): string {
   const isPlain = PLAIN_KEY.test(key)
   const owner = 'start the daemon of its node again, or delete it if no node has it'
   if (store.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`

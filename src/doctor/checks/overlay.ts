@@ -12,19 +12,19 @@ import { judgeOverlayDevice } from '../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../host/routes/network-overlap.ts'
 import { isOurPeerRoute } from '../../host/routes/route-entry.ts'
 import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../status/peer-paths.ts'
-import { type Facts, overlayNames } from '../facts.ts'
-import { type CarriedNetwork, carriedNetworks, FAMILY_WORDS } from '../family.ts'
+import { type Facts, overlayNames, tunnelPort } from '../facts.ts'
+import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { NodeView } from '../node-view.ts'
 import { leaseSubnets } from '../ping/path.ts'
-import { RETRIED } from '../ping/steps.ts'
+import { RETRY_REMEDY } from '../ping/steps.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
-  { id: 'overlay-device', ofTunnel: true, judge: overlayDevice },
-  { id: 'kernel-vtep', ofTunnel: true, judge: kernelVtep },
-  { id: 'network-route', ofTunnel: true, judge: networkRoute },
+  { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
+  { id: 'kernel-vtep', needsTunnel: true, judge: kernelVtep },
+  { id: 'network-route', needsTunnel: true, judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
-  { id: 'rp-filter', ofTunnel: true, judge: rpFilter },
+  { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
 ]
 
 function overlayDevice(facts: Facts): Finding[] {
@@ -53,7 +53,7 @@ function kernelVtep(facts: Facts): Finding[] {
   if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
   const isKernel = view.status?.dataplane === 'kernel'
   const names = overlayNames(facts)
-  const port = view.status?.node?.port ?? 8472
+  const port = tunnelPort(facts)
   const found = links.value.filter((link) => {
     return isConflictingVtep(link, names, port) && !(isKernel && names.includes(link.ifname))
   })
@@ -86,7 +86,7 @@ function judgeNetworkRoute(carried: CarriedNetwork, { view, routes: all }: Facts
   const text = formatPrefix(network)
   const found: Finding[] = []
   if (overlap !== null) {
-    const { networkKey } = FAMILY_WORDS[family]
+    const { networkKey } = FAMILY_TOOLS[family]
     found.push(error(`the pod network ${text} ${overlap}`, `choose another ${networkKey}, or delete that route`))
   }
   if (view.alive && view.status?.dataplane === 'userspace' && !hasNetworkRoute(routes.value, network, deviceName)) {
@@ -106,10 +106,7 @@ function hasNetworkRoute(routes: readonly RouteInfo[], network: Prefix, device: 
   })
 }
 
-/**
- * Routes of other programs that divert parts of the pod network from the tunnel: an error if a peer's pods are
- * affected.
- */
+/** Reports other programs' routes that divert a part of the pod network; as an error if a peer is affected. */
 function partialRoutes(
   routes: readonly RouteInfo[],
   { family, network, device }: CarriedNetwork,
@@ -124,9 +121,9 @@ function partialRoutes(
     if (prefix === null || dev === device || samePrefix(prefix, network)) return []
     if (!containsPrefix(network, prefix) || own.some((subnet) => overlaps(subnet, prefix))) return []
     const via = gateway === undefined ? '' : ` via ${gateway}`
-    const whither = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
-    const message = `${formatPrefix(prefix)} of the pod network leads ${whither}, not into ${device}`
-    const remedy = `find its program, such as a container network: ${FAMILY_WORDS[family].showRoutes} ${dst}; use another range there`
+    const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
+    const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
+    const remedy = `find its program, such as a container network: ${FAMILY_TOOLS[family].showRoutes} ${dst}; use another range there`
     const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => overlaps(subnet, prefix)))
     if (hit.length === 0) return [warning(message, remedy)]
     return [error(`${message}: pods of ${hit.map(({ publicIp }) => publicIp).join(', ')} are unreachable`, remedy)]
@@ -141,9 +138,9 @@ function peerRoutes({ view }: Facts): Finding[] {
   const pending = pendingGroups(view.peers).flatMap((group) => judgePending(group, view))
   const conflicting = paths
     .filter(isWarned)
-    .map(({ subnet, publicIp, why, remedy }) => warning(`${subnet} (${publicIp}): ${why}`, remedy ?? RETRIED))
-  const unwell = [...pending, ...conflicting]
-  if (unwell.length > 0) return unwell
+    .map(({ subnet, publicIp, why, remedy }) => warning(`${subnet} (${publicIp}): ${why}`, remedy ?? RETRY_REMEDY))
+  const problems = [...pending, ...conflicting]
+  if (problems.length > 0) return problems
   const direct = paths.filter(({ way }) => way === 'direct').length
   return [ok(`${direct} of ${paths.length} subnets of peers are reached by routes, without a tunnel`)]
 }
@@ -151,7 +148,7 @@ function peerRoutes({ view }: Facts): Finding[] {
 function judgePending(group: PendingGroup, { status }: NodeView): Finding[] {
   // The daemon does not know if a command of the operator works.
   const finding = status?.dataplane === 'commands' ? warning : error
-  return pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRIED))
+  return pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRY_REMEDY))
 }
 
 function rpFilter({ view, settings, routes: { IPv4: routes }, links }: Facts): Finding[] {

@@ -1,6 +1,5 @@
 // The check of the answers to `doctor --peers`: one finding for each tunnel with a problem.
-import type { DaemonStatus } from '../../status/daemon-status.ts'
-import type { Facts } from '../facts.ts'
+import { type Facts, tunnelPort } from '../facts.ts'
 import { type Check, error, type Finding, note, warning } from '../finding.ts'
 import type { PathOrigin, TunnelDevice } from '../ping/path.ts'
 import type { MatrixRow, TunnelRow } from '../ping/peer-matrix.ts'
@@ -8,18 +7,18 @@ import { holeAdvice } from '../ping/sizes.ts'
 
 export const PEER_CHECKS: readonly Check[] = [{ id: 'peer-matrix', judge: peerMatrix }]
 
-function peerMatrix({ peerMatrix: matrix, view }: Facts): Finding[] {
-  if (matrix === null) return []
-  const { rows, local } = matrix
-  return rows.flatMap((row) => judgePeer(row, local, view.status?.node ?? null))
+function peerMatrix(facts: Facts): Finding[] {
+  if (facts.peerMatrix === null) return []
+  const { rows, local } = facts.peerMatrix
+  return rows.flatMap((row) => judgePeer(row, local, tunnelPort(facts)))
 }
 
-function judgePeer(row: MatrixRow, local: PathOrigin, node: DaemonStatus['node']): Finding[] {
+function judgePeer(row: MatrixRow, local: PathOrigin, port: number): Finding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
-  const found = judgeTunnel(row, local.tunnels.IPv4, local, node)
+  const found = judgeTunnel(row, local.tunnels.IPv4, local, port)
   if (ipv6Tunnel !== undefined) {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    return [...found, ...judgeTunnel(ipv6Tunnel, local.tunnels.IPv6, local, node)]
+    return [...found, ...judgeTunnel(ipv6Tunnel, local.tunnels.IPv6, local, port)]
   }
   if (vtepMs === null || ipv6Ms !== null) return found
   return [error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, `flannelette ping ${publicIp}`)]
@@ -30,7 +29,7 @@ function isGone({ refused, vtepMs, underlayMs }: TunnelRow): boolean {
   return refused || (vtepMs === null && underlayMs === null)
 }
 
-function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, node: DaemonStatus['node']): Finding[] {
+function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, port: number): Finding[] {
   const { publicIp } = row
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
@@ -43,10 +42,9 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, no
     ]
   }
   if (row.vtepMs === null) {
-    const message = `${name} answers ICMP, but not through the tunnel`
-    return [error(message, silenceAdvice(node, publicIp))]
+    return [error(`${name} answers ICMP, but not through the tunnel`, silenceAdvice(port, publicIp))]
   }
-  if (!row.whole) return [holeIn(row, name, tunnel, local)]
+  if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {
     return [
       warning(`${name} does not receive fragmented packets`, 'check that no firewall on the path drops fragments'),
@@ -57,7 +55,12 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, no
 }
 
 /** Packets of the overlay's MTU do not reach a peer: a router reports a smaller limit, or they are lost silently. */
-function holeIn({ sizes, publicIp }: TunnelRow, name: string, tunnel: TunnelDevice, local: PathOrigin): Finding {
+function judgeSmallPath(
+  { sizes, publicIp }: TunnelRow,
+  name: string,
+  tunnel: TunnelDevice,
+  local: PathOrigin,
+): Finding {
   const { largestBytes: largest, namedBytes } = sizes ?? { largestBytes: null, namedBytes: null }
   const full = tunnel.mtuBytes
   const ping = `flannelette ping ${publicIp}`
@@ -73,8 +76,7 @@ function holeIn({ sizes, publicIp }: TunnelRow, name: string, tunnel: TunnelDevi
 }
 
 /** The usual reasons for a tunnel without an answer, and how to distinguish them. */
-export function silenceAdvice(node: DaemonStatus['node'], peer: string): string {
-  const port = node?.port ?? 8472
+export function silenceAdvice(port: number, peer: string): string {
   return [
     `firewall: on ${peer} tcpdump -ni any udp port ${port} shows nothing (a firewall on the path), or flannelette doctor there shows the rule (the peer's own)`,
     `hypervisor that uses UDP ${port} for its own VXLAN: plain bytes (echo x | nc -u ${peer} ${port}) arrive there, VXLAN does not; choose another Backend.Port`,

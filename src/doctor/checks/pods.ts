@@ -1,12 +1,5 @@
-// Checks of the way from subnet.env to the pods: bridge, CNI configs, options of a container engine.
-import {
-  containsPrefix,
-  formatPrefix,
-  type Ipv4Prefix,
-  overlaps,
-  parsePrefix,
-  samePrefix,
-} from '../../../dataplane/index.ts'
+// Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
+import { formatPrefix, type Ipv4Prefix, overlaps, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { type Facts, overlayName } from '../facts.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -42,8 +35,10 @@ function addressesOf(links: readonly LinkInfo[]): InterfaceAddress[] {
   )
 }
 
-function isBridge({ linkinfo }: LinkInfo): boolean {
-  return linkinfo?.info_kind === 'bridge'
+/** Returns the addresses of bridges with such a name whose prefix is not the subnet. */
+function wrongAddresses(links: readonly LinkInfo[], name: RegExp, subnet: Ipv4Prefix): InterfaceAddress[] {
+  const bridges = links.filter(({ ifname, linkinfo }) => name.test(ifname) && linkinfo?.info_kind === 'bridge')
+  return addressesOf(bridges).filter(({ prefix }) => !samePrefix(prefix, subnet))
 }
 
 function bridgeAddress(facts: Facts): Finding[] {
@@ -51,9 +46,8 @@ function bridgeAddress(facts: Facts): Finding[] {
   const subnet = ownSubnet(facts)
   if (subnet === null) return []
   if (!links.readable) return [unreadable(`bridges: ${links.why}`)]
-  const bridges = links.value.filter((link) => /^cni/.test(link.ifname) && isBridge(link))
-  const wrong = addressesOf(bridges).filter(({ prefix }) => !samePrefix(prefix, subnet))
-  if (wrong.length === 0) return [ok('the bridge of the pods is in the own subnet, or not created yet')]
+  const wrong = wrongAddresses(links.value, /^cni/, subnet)
+  if (wrong.length === 0) return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
   return wrong.map(({ ifname, text }) => {
     const message = `${ifname} has ${text}, but the subnet of this node is ${formatPrefix(subnet)}: new pods cannot be created`
     return error(message, `drain the node, then: ip link delete ${ifname} (the CNI plugin creates it again)`)
@@ -68,11 +62,11 @@ function subnetTwice(facts: Facts): Finding[] {
   const others = links.value.filter(({ ifname }) => ifname !== overlayName(facts))
   const covering = addressesOf(others).filter(({ prefix }) => prefix.length < 32 && overlaps(prefix, subnet))
   const names = [...new Set(covering.map(({ ifname }) => ifname))]
-  if (names.length < 2) return [ok('the own subnet is on one interface at most')]
+  if (names.length < 2) return [ok("this node's subnet is on one interface at most")]
   const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
   const spare = names.find((name) => name !== 'cni0')
   const remedy = `delete the one that pods do not use: ip link delete ${spare}`
-  return [error(`two interfaces cover the own subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
+  return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
 }
 
 function cniOrder({ cniConfigs }: Facts): Finding[] {
@@ -107,20 +101,10 @@ function engineOptions(facts: Facts): Finding[] {
 /** The bridge of a container engine that was started before the options were written. */
 function engineBridge({ links }: Facts, subnet: Ipv4Prefix): Finding[] {
   if (!links.readable) return []
-  const bridges = links.value.filter((link) => link.ifname === 'docker0' && isBridge(link))
-  const wrong = addressesOf(bridges).filter(({ prefix }) => !samePrefix(prefix, subnet))
-  return wrong.map(({ text }) => {
+  return wrongAddresses(links.value, /^docker0$/, subnet).map(({ text }) => {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
     return warning(message, 'restart the container engine: it was started with older options')
   })
-}
-
-/** A packet from a pod of this host to a pod of another host. */
-interface PodToPod {
-  readonly network: Ipv4Prefix
-  readonly subnet: Ipv4Prefix
-  /** The device by which it leaves. */
-  readonly device: string
 }
 
 function podsMasqueraded(facts: Facts): Finding[] {
@@ -131,7 +115,7 @@ function podsMasqueraded(facts: Facts): Finding[] {
   if (node === null || network === null || subnet === null) return []
   if (!natRules.readable) return [unreadable(`iptables, table nat: ${natRules.why}`)]
   const device = node.device === '' ? node.underlayInterface : node.device
-  const found = natRules.value.filter((line) => translatesPods(line, { network, subnet, device }))
+  const found = natRules.value.filter((line) => translatesPods(line, network, subnet, device))
   if (found.length === 0) return [ok('no rule of another program changes the source of packets between pods')]
   return found.map((line) => {
     const rule = line.replace(/^-A POSTROUTING /, '')
@@ -142,9 +126,10 @@ function podsMasqueraded(facts: Facts): Finding[] {
 }
 
 /**
- * Judges a rule of another program by the prefixes in it; a rule that matches a mark, protocol or port is not judged.
+ * Returns whether a rule of another program translates packets from `subnet` to other pods of `network` that leave by
+ * `device`. A rule that matches a mark, protocol or port is not judged.
  */
-function translatesPods(line: string, { network, subnet, device }: PodToPod): boolean {
+function translatesPods(line: string, network: Ipv4Prefix, subnet: Ipv4Prefix, device: string): boolean {
   const text = line.replace(/ -m comment --comment ("[^"]*"|\S+)/, '')
   if (!/ -j (MASQUERADE|SNAT)\b/.test(text) || / -[mp] /.test(text) || line.includes('"flanneld ')) return false
   const matches = (flag: string, holds: (word: string) => boolean) => {
@@ -153,7 +138,7 @@ function translatesPods(line: string, { network, subnet, device }: PodToPod): bo
   }
   const within = (word: string, whole: Ipv4Prefix) => {
     const prefix = parsePrefix(word)
-    return prefix !== null && (containsPrefix(prefix, whole) || containsPrefix(whole, prefix))
+    return prefix !== null && overlaps(prefix, whole)
   }
   return (
     matches('-s', (word) => within(word, subnet)) &&

@@ -6,13 +6,13 @@ import { type Check, error, type Finding, note, ok, unreadable, warning } from '
 export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'node-version', judge: nodeVersion },
   { id: 'koffi', judge: koffi },
-  { id: 'tun-device', ofTunnel: true, judge: tunDevice },
-  { id: 'vxlan-module', ofTunnel: true, judge: vxlanModule },
+  { id: 'tun-device', needsTunnel: true, judge: tunDevice },
+  { id: 'vxlan-module', needsTunnel: true, judge: vxlanModule },
   { id: 'dataplane', judge: dataplane },
   { id: 'capability', judge: capability },
   { id: 'file-limit', judge: fileLimit },
-  { id: 'udp-segments', ofTunnel: true, judge: udpSegments },
-  { id: 'udp-merging', ofTunnel: true, judge: udpMerging },
+  { id: 'udp-segments', needsTunnel: true, judge: udpSegments },
+  { id: 'udp-merging', needsTunnel: true, judge: udpMerging },
   { id: 'features', judge: features },
 ]
 

@@ -4,20 +4,20 @@ import { admitsPort, dropsPort } from '../../host/firewall/base-chains.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { chooseUnderlay } from '../../host/underlay-interface.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
-import type { Facts, PortSocket } from '../facts.ts'
-import { FAMILY_WORDS, tunnelFamilies } from '../family.ts'
+import { type Facts, type PortSocket, tunnelPort } from '../facts.ts'
+import { FAMILY_TOOLS, tunnelFamilies } from '../family.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { isHole } from '../ping/large-packets.ts'
+import { isBlackHole } from '../ping/large-packets.ts'
 import { familyOf, type IpFamily, overheadOf } from '../ping/path.ts'
 import { icmpAdvice } from '../ping/sizes.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', judge: underlayInterface },
-  { id: 'mtu', ofTunnel: true, judge: mtu },
+  { id: 'mtu', needsTunnel: true, judge: mtu },
   { id: 'large-packets', judge: largePackets },
-  { id: 'offloads', ofTunnel: true, judge: offloads },
-  { id: 'port-owner', ofTunnel: true, judge: portOwner },
-  { id: 'firewall-port', ofTunnel: true, judge: firewallPort },
+  { id: 'offloads', needsTunnel: true, judge: offloads },
+  { id: 'port-owner', needsTunnel: true, judge: portOwner },
+  { id: 'firewall-port', needsTunnel: true, judge: firewallPort },
 ]
 
 type Node = NonNullable<DaemonStatus['node']>
@@ -91,14 +91,14 @@ function mtu({ view, links }: Facts): Finding[] {
   return found.some(({ severity }) => severity !== 'note') ? found : [...found, ok(`MTU ${node.mtu} = ${sum}`)]
 }
 
-/** Commands that take longer measure the size that passes; the remedy lists them. */
+/** Reports MTU black holes. The remedy names the slower commands that measure the size that passes. */
 function largePackets({ view, largePackets: probes }: Facts): Finding[] {
   if (probes === null) return []
   if (!probes.readable) return [unreadable(`large packets: ${probes.why}`)]
   if (probes.value.length === 0) return []
   const answering = probes.value.filter(({ smallPasses }) => smallPasses)
   if (answering.length === 0) return [note('large packets: no probed peer answers')]
-  const holes = answering.filter(isHole)
+  const holes = answering.filter(isBlackHole)
   if (holes.length === 0) {
     const peers = answering.map(({ publicIp }) => publicIp).join(', ')
     return [ok(`no large packets are lost on the path to ${peers}`)]
@@ -135,11 +135,6 @@ function holdersOf({ holders }: PortSocket): string {
   return holders.map(({ program, pid }) => `${program} (pid ${pid})`).join(', ')
 }
 
-/** The UDP port of the tunnel; flannel's default before a daemon has reported it. */
-function tunnelPort({ view }: Facts): number {
-  return view.status?.node?.port ?? 8472
-}
-
 function portOwner(facts: Facts): Finding[] {
   const { udpPorts, view, root } = facts
   if (!udpPorts.readable) return [unreadable(`UDP ports: ${udpPorts.why}`)]
@@ -163,7 +158,7 @@ function portOwner(facts: Facts): Finding[] {
   if (sockets.length === 0) {
     return [error(`no process listens on UDP port ${port}`, 'restart the daemon and keep its log')]
   }
-  if (view.status?.dataplane === 'kernel') return [ok(`UDP port ${port} is the kernel's VTEP's`)]
+  if (view.status?.dataplane === 'kernel') return [ok(`UDP port ${port} is held by the kernel's VTEP`)]
   if (!root) return [unreadable(`processes that hold UDP port ${port}: only root can read them`)]
   const remedy = 'ip -d link show type vxlan; delete the device if no program needs it'
   return [error(`UDP port ${port} is held by the kernel, not by the daemon`, remedy)]
@@ -187,7 +182,7 @@ function judgePort(family: IpFamily, facts: Facts): Finding[] {
   const from = peersText(peers)
   if (closed.length === 0) return [ok(`the firewall accepts UDP ${port}; needed from ${from}`)]
   const message = `${closed.map(({ name }) => name).join(', ')} drops by default and no rule accepts UDP port ${port}`
-  const { filterProgram } = FAMILY_WORDS[family]
+  const { filterProgram } = FAMILY_TOOLS[family]
   return [warning(message, `${filterProgram} -I INPUT -p udp --dport ${port} -j ACCEPT, or by name for ${from}`)]
 }
 

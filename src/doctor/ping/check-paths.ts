@@ -19,7 +19,7 @@ interface CheckOptions {
 }
 
 /** The reason for which no path is checked; a peer has paths unless this node's tunnel is not known. */
-const NOTHING_TO_ASK: Readonly<Record<Target['kind'], string>> = {
+const SKIP_REASONS: Readonly<Record<Target['kind'], string>> = {
   peer: 'no daemon has reported the overlay device',
   self: 'this node itself',
   'left-out': 'its lease is not used',
@@ -39,16 +39,16 @@ export async function* checkPaths(target: Target, view: NodeView, options: Check
     return
   }
   const publicIp = target.kind === 'peer' || target.kind === 'self' ? target.lease.publicIp : target.publicIp
-  const why = publicIp === null ? 'no node to probe' : NOTHING_TO_ASK[target.kind]
+  const why = publicIp === null ? 'no node to probe' : SKIP_REASONS[target.kind]
   const host = { publicIp: publicIp ?? '', port: local?.port ?? 0 }
   const notTaken = outcome('skipped', why)
-  yield report('underlay', publicIp === null ? notTaken : await askHost(host, patiently(options), probes), signal)
+  yield report('underlay', publicIp === null ? notTaken : await askHost(host, askWithRetry(options), probes), signal)
   for (const name of ['vtep', 'sizes', 'pod-side'] as const) yield report(name, notTaken, signal)
 }
 
 async function* takeSteps(paths: readonly Path[], options: CheckOptions): AsyncGenerator<StepResult> {
   const { probes, signal } = options
-  const ask = patiently(options)
+  const ask = askWithRetry(options)
   const underlay = memoizeByObject((path: Path) => askHost(path, ask, probes))
   const vtep = memoizeByObject((path: Path) => ask(path.answeringIp))
   const run: PingRun = { paths, probes, signal, ask, underlay, vtep }
@@ -83,7 +83,7 @@ function skipped({ kind, beside, tunnel }: Path, step: StepKind): Outcome {
 }
 
 /** Repeats a series without any answer: on a busy host a whole series may be late. */
-function patiently({ probes, count, signal }: CheckOptions): Ask {
+function askWithRetry({ probes, count, signal }: CheckOptions): Ask {
   return async (address) => {
     const result = await probes.echo(address, { count, signal })
     return result.received > 0 || result.refusal !== '' ? result : probes.echo(address, { count, signal })

@@ -56,10 +56,10 @@ async function probe(path: Path, ask: Ask): Promise<LargePacketProbe> {
   }
   const found = await once()
   // On a busy host a whole series may be late.
-  return isHole(found) ? once() : found
+  return isBlackHole(found) ? once() : found
 }
 
 /** Small packets are answered, large ones are not, and no limit is reported. */
-export function isHole({ smallPasses, largePasses, limitBytes }: LargePacketProbe): boolean {
+export function isBlackHole({ smallPasses, largePasses, limitBytes }: LargePacketProbe): boolean {
   return smallPasses && !largePasses && limitBytes === null
 }

@@ -46,12 +46,11 @@ export interface Path {
   readonly tunnel: TunnelDevice
   /** UDP port that is probed on the peer's host; 0 if its tunnel is probed along another path, or does not exist. */
   readonly port: number
-  /**
-   * Address of the peer's host, the address that answers along this path (the VTEP, or the host itself), and that of
-   * the pods' bridge.
-   */
+  /** Address of the peer's host. */
   readonly publicIp: string
+  /** The address that answers along this path: the VTEP, or the host itself. */
   readonly answeringIp: string
+  /** Address of the bridge of the peer's pods. */
   readonly bridgeIp: string
   /** Subnet of the peer, text form. */
   readonly subnet: string
@@ -79,7 +78,7 @@ export interface Subnets {
   readonly ipv6Subnet?: string | null
 }
 
-/** The subnets that can be parsed. */
+/** Returns the subnets of a lease that can be parsed. */
 export function leaseSubnets({ subnet, ipv6Subnet = null }: Subnets): Prefix[] {
   return [subnet, ipv6Subnet].flatMap((text) => subnetOf(text) ?? [])
 }
@@ -181,19 +180,15 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
   }
 }
 
-/** Of an address in text form. */
+/** Returns the family of an address in text form. */
 export function familyOf(address: string): IpFamily {
   return address.includes(':') ? 'IPv6' : 'IPv4'
 }
 
 /** Bytes that this node's tunnel adds to each packet; 0 without a tunnel. */
-export function overheadOf({
-  device,
-  vni,
-  underlayAddress,
-}: Pick<NonNullable<DaemonStatus['node']>, 'device' | 'vni' | 'underlayAddress'>): number {
-  if (device === '') return 0
-  return overheadBytes(vni === 0 ? 'udp' : 'vxlan', familyOf(underlayAddress) === 'IPv6')
+export function overheadOf(node: { device: string; vni: number; underlayAddress: string }): number {
+  if (node.device === '') return 0
+  return overheadBytes(node.vni === 0 ? 'udp' : 'vxlan', familyOf(node.underlayAddress) === 'IPv6')
 }
 
 /** The smallest valid Backend.MTU: all tunnels derive their MTU from it, and pods with IPv6 need 1280 bytes in each. */

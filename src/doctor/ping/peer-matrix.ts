@@ -1,5 +1,7 @@
 // `doctor --peers`: the same probes to every peer through each tunnel to it, several peers at a time. checks/peers.ts
 // judges the answers.
+
+import { mapConcurrently } from '../../base/serial-queue.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, tunnelsTo } from './path.ts'
 import { type Ask, askSize, askUnderlay, type Probes } from './probes.ts'
@@ -14,11 +16,9 @@ export interface TunnelRow {
   /** Average round trips in milliseconds, `null` without an answer. */
   readonly underlayMs: number | null
   readonly vtepMs: number | null
-  /**
-   * True if a packet as large as the overlay's MTU passes whole, and one of 1.5 times that size when it may be
-   * fragmented.
-   */
+  /** True if a packet as large as the overlay's MTU passes with DF set. */
   readonly whole: boolean
+  /** True if a packet of 1.5 times that size passes in fragments. */
   readonly fragmented: boolean
   /** The largest size that passes if the full size does not; absent if it does, or if no packet passes the tunnel. */
   readonly sizes?: LargestPacket
@@ -37,15 +37,8 @@ const SERIES = { count: 2, waitMs: 1000, intervalMs: 100, anyAnswer: true } as c
 
 /** Probes every peer of the status (or of the persisted leases). */
 export async function askPeers(view: NodeView, local: PathOrigin, probes: Probes): Promise<MatrixRow[]> {
-  const peers = view.peers.map((peer) => tunnelsTo(peer, local)).entries()
-  const rows: MatrixRow[][] = []
-  const worker = async () => {
-    for (const [index, [first, second]] of peers) {
-      rows[index] = first === undefined ? [] : [await askPeer(first, second, probes)]
-    }
-  }
-  await Promise.all(Array.from({ length: PARALLEL }, worker))
-  return rows.flat()
+  const peers = view.peers.map((peer) => tunnelsTo(peer, local)).filter((tunnels) => tunnels.length > 0)
+  return mapConcurrently(peers, PARALLEL, ([first, second]) => askPeer(first!, second, probes))
 }
 
 async function askPeer(first: Path, second: Path | undefined, probes: Probes): Promise<MatrixRow> {
@@ -70,8 +63,8 @@ async function askTunnel(path: Path, ask: Ask, probes: Probes): Promise<TunnelRo
     askSize(answeringIp, full, ask),
     ask(answeringIp, { packetBytes: Math.floor(full * 1.5), dontFragment: false }),
   ])
-  const isHoled = tunnel.received > 0 && !whole.passes
-  const sizes = isHoled ? await findLargest(full, (bytes) => askSize(answeringIp, bytes, ask)) : null
+  const losesLarge = tunnel.received > 0 && !whole.passes
+  const sizes = losesLarge ? await findLargest(full, (bytes) => askSize(answeringIp, bytes, ask)) : null
   // Two late answers are not a black hole.
   const passes = whole.passes || sizes?.largestBytes === full
   return {

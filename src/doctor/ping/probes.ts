@@ -9,9 +9,9 @@ import type { SizeAnswer } from './sizes.ts'
 
 /** The next hop of a packet. */
 export interface Hop {
-  /** Name. */
+  /** Name of the outgoing interface. */
   readonly device: string
-  /** Text form; `null` where the destination is on the link itself. */
+  /** Address of the gateway; `null` where the destination is on the link itself. */
   readonly gateway: string | null
 }
 
@@ -27,17 +27,8 @@ export interface Probes {
 /** Sends a series of echo requests with fixed number and time limit; the other options are given per call. */
 export type Ask = (address: string, more?: Partial<EchoOptions>) => Promise<EchoResult>
 
-interface UnderlayAnswer {
-  readonly echoes: EchoResult
-  readonly udp: UdpAnswer
-}
-
 /** Probes the peer's host itself, and at the same time if the UDP port of its tunnel is refused. */
-export async function askUnderlay(
-  { publicIp, port }: Pick<Path, 'publicIp' | 'port'>,
-  ask: Ask,
-  probes: Probes,
-): Promise<UnderlayAnswer> {
+export async function askUnderlay({ publicIp, port }: Pick<Path, 'publicIp' | 'port'>, ask: Ask, probes: Probes) {
   const [echoes, udp] = await Promise.all([
     ask(publicIp),
     port === 0 ? ('silent' as const) : probes.askUdpPort(publicIp, port),
@@ -80,8 +71,8 @@ export function networkProbes(status: DaemonStatus | null): Probes {
 }
 
 /**
- * Returns this node with the present MTU of its underlay interface. @throws FlanneletteError `host-command` when `ip`
- * cannot run
+ * Returns this node with the present MTU of its underlay interface.
+ * @throws FlanneletteError `host-command` when `ip` cannot run
  */
 export async function readPathOrigin(status: DaemonStatus | null): Promise<PathOrigin | null> {
   const node = status?.node ?? null

@@ -18,7 +18,7 @@ export interface LargestPacket {
 }
 
 /** Number of sizes probed at the same time. */
-const WIDTH = 8
+const PARALLEL = 8
 
 /** Every IPv4 host accepts packets of this size (RFC 791): smaller sizes are not tried. */
 const SMALLEST_BYTES = 576
@@ -59,10 +59,10 @@ export async function findLargest(
   return { largestBytes: largest < SMALLEST_BYTES ? null : largest, namedBytes }
 }
 
-/** Returns up to {@link WIDTH} sizes spread over the open interval. */
+/** Returns up to {@link PARALLEL} sizes spread over the open interval. */
 function between(low: number, high: number): number[] {
   const room = high - low - 1
-  const count = Math.min(WIDTH, room)
+  const count = Math.min(PARALLEL, room)
   return Array.from({ length: count }, (_, index) => low + Math.ceil(((index + 1) * room) / count))
 }
 
@@ -79,7 +79,7 @@ export function judgeTunnelSizes(
   const { mtuBytes: expected, overheadBytes } = tunnel
   const { underlayMtuBytes: whole } = local
   const path = underlay?.largestBytes ?? null
-  const holed = path !== null && path < whole
+  const isPathSmaller = path !== null && path < whole
   const tooLarge = expected + overheadBytes > whole
   const needed = tooLarge
     ? `${expected} + ${overheadBytes} is more than the underlay's ${whole}`
@@ -94,7 +94,7 @@ export function judgeTunnelSizes(
       const next = smallPathAdvice(tunnel, local, largest + overheadBytes)
       return outcome('warning', `${text}; pods learn the limit by ICMP and adapt`, next)
     }
-    if (holed) return outcome('bad', text, smallPathAdvice(tunnel, local, path) + icmpAdvice(tunnel, local))
+    if (isPathSmaller) return outcome('bad', text, smallPathAdvice(tunnel, local, path) + icmpAdvice(tunnel, local))
     const next =
       largest === 0
         ? `find what drops large UDP between the nodes: tracepath -n -l ${whole} on both`
@@ -107,7 +107,7 @@ export function judgeTunnelSizes(
     const next = `each packet of ${expected} is fragmented into two: set Backend.MTU to ${whole} or leave it out`
     return outcome('warning', text, next)
   }
-  if (holed) {
+  if (isPathSmaller) {
     const where = tunnel.underlayFamily === 'IPv6' ? 'before they leave' : 'on the path'
     const next = smallPathAdvice(tunnel, local, path)
     return outcome('warning', `${text} of ${whole}: large packets are fragmented ${where}`, next)
@@ -116,9 +116,9 @@ export function judgeTunnelSizes(
 }
 
 function holeText({ largestBytes, namedBytes }: LargestPacket, expected: number): string {
-  const fate = namedBytes === null ? 'are lost' : `are refused (reported limit: ${namedBytes})`
-  if (largestBytes === null) return `no large packet passes, ${SMALLEST_BYTES} to ${expected} ${fate}`
-  return `${largestBytes} passes, ${largestBytes + 1} to ${expected} ${fate}`
+  const effect = namedBytes === null ? 'are lost' : `are refused (reported limit: ${namedBytes})`
+  if (largestBytes === null) return `no large packet passes, ${SMALLEST_BYTES} to ${expected} ${effect}`
+  return `${largestBytes} passes, ${largestBytes + 1} to ${expected} ${effect}`
 }
 
 /** Compares the sizes that a route passes with the MTU of its link; pods may send less. */

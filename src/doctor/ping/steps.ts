@@ -132,11 +132,11 @@ function isSameAddress(one: string | null, other: string): boolean {
 }
 
 function pending({ subnet, why, remedy }: Path): Outcome {
-  return outcome('bad', `${subnet} is pending: ${why}`, remedy ?? RETRIED)
+  return outcome('bad', `${subnet} is pending: ${why}`, remedy ?? RETRY_REMEDY)
 }
 
 /** The remedy for a pending subnet if the daemon has none for the reason. */
-export const RETRIED = 'the daemon tries again by itself; its log shows each change'
+export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows each change'
 
 /** Three requests, so that one lost packet has no effect; an answer that takes longer counts as lost, milliseconds. */
 const SIZE_SERIES: EchoOptions = { count: 3, intervalMs: 50, waitMs: 800 }

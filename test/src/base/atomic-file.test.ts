@@ -5,7 +5,6 @@ import {
   openSync,
   readdirSync,
   readFileSync,
-  readSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -40,8 +39,7 @@ describe.each([
     await write(path, 'old', OPTIONS)
     const fd = openSync(path, 'r')
     await write(path, 'new and longer', { ...OPTIONS, durable: false })
-    const bytes = Buffer.alloc(20)
-    expect(bytes.toString('utf8', 0, readSync(fd, bytes))).toBe('old')
+    expect(readFileSync(fd, 'utf8')).toBe('old')
     closeSync(fd)
     expect(readFileSync(path, 'utf8')).toBe('new and longer')
   })
@@ -68,7 +66,7 @@ describe.each([
   })
 })
 
-test('sweeping removes half-made files and nothing else', () => {
+test('sweeping removes temporary files and nothing else', () => {
   const directory = temporaryDirectory()
   for (const name of ['.12-3.tmp', '.12-3-0a1b2c3d.tmp', '.hidden', 'file', 'x.tmp'])
     writeFileSync(`${directory}/${name}`, '')
@@ -76,7 +74,7 @@ test('sweeping removes half-made files and nothing else', () => {
   expect(readdirSync(directory).sort()).toEqual(['.hidden', 'file', 'x.tmp'])
 })
 
-describe('a trial', () => {
+describe('writingProblem', () => {
   test('leaves nothing, neither a file nor a directory that is still missing', () => {
     const directory = temporaryDirectory()
     expect([writingProblem(`${directory}/file`), writingProblem(`${directory}/a/b/file`)]).toEqual([null, null])
@@ -85,14 +83,10 @@ describe('a trial', () => {
 
   test.each([
     ['a directory', () => temporaryDirectory(), /^it is a directory$/],
-    [
-      'below nothing, where nothing can be made',
-      () => '/proc/none/file',
-      /^cannot create a file in \/proc \(E[A-Z]+\)$/,
-    ],
-    ['in a file', () => `${aFile()}/file`, /file is no directory$|\(ENOTDIR\)$/],
-    ['below a file', () => `${aFile()}/a/b/file`, /file is no directory$|\(ENOTDIR\)$/],
-    ['behind a link to nothing', () => `${deadLink()}/file`, /link is not a directory$/],
+    ['below /proc', () => '/proc/none/file', /^cannot create a file in \/proc \(E[A-Z]+\)$/],
+    ['in a file', () => `${aFile()}/file`, /file is not a directory$|\(ENOTDIR\)$/],
+    ['below a file', () => `${aFile()}/a/b/file`, /file is not a directory$|\(ENOTDIR\)$/],
+    ['below a dangling link', () => `${deadLink()}/file`, /link is not a directory$/],
   ])('tells why a file cannot be written: %s', (_, path, problem) => {
     const wanted = path()
     expect(writingProblem(wanted)).toMatch(problem)
@@ -103,7 +97,7 @@ describe('a trial', () => {
     expect(writingProblem('/dev/null')).toBe('it is not a regular file')
   })
 
-  test('does not judge a file that is there, which may be left as it is, and leaves it alone', () => {
+  test('accepts an existing file without touching it', () => {
     const path = aFile()
     const { ino, ctimeMs } = statSync(path)
     expect([writingProblem(path), writingProblem('/proc/version')]).toEqual([null, null])

@@ -1,4 +1,4 @@
-// The machine's clock, and waiting that can be broken off.
+// The machine's clock, and delays that can be aborted.
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { delay, LONGEST_TIMER_MS, systemClock } from '../../../src/base/clock.ts'
@@ -15,19 +15,14 @@ test('boot time is what the kernel says, suspend included', () => {
 test('a timer fires once, after its delay', async () => {
   const clock = systemClock()
   const started = clock.bootMs()
-  let fired = 0
-  await new Promise<void>((resolve) => {
-    clock.after(30, () => {
-      fired++
-      resolve()
-    })
-  })
+  const fire = vi.fn(clock.bootMs)
+  clock.after(30, fire)
+  await vi.waitFor(() => expect(fire).toHaveBeenCalledOnce(), 10_000)
   // Boot time comes in steps of 10 ms.
-  expect(clock.bootMs() - started).toBeGreaterThanOrEqual(20)
-  expect(fired).toBe(1)
+  expect(fire.mock.results[0]!.value - started).toBeGreaterThanOrEqual(20)
 })
 
-test('a process without files left to open goes on in time', async () => {
+test('the clock works without free file descriptors', async () => {
   const clock = systemClock()
   const before = clock.bootMs()
   exhaustFiles()
@@ -35,27 +30,21 @@ test('a process without files left to open goes on in time', async () => {
   expect(clock.bootMs() - before).toBeGreaterThanOrEqual(20)
 })
 
-test('no long delay is trusted to one timer', () => {
-  const armed: number[] = []
-  const spy = vi.spyOn(globalThis, 'setTimeout').mockImplementation(((_: unknown, ms: number) => {
-    armed.push(ms)
-    return 0
-  }) as unknown as typeof setTimeout)
+test('a long delay is split into short timers', () => {
+  const spy = vi.spyOn(globalThis, 'setTimeout')
   onTestFinished(() => spy.mockRestore())
-  systemClock().after(24 * 3600_000, () => {})
-  expect(armed).toEqual([LONGEST_TIMER_MS])
+  systemClock()
+    .after(24 * 3600_000, vi.fn())
+    .cancel()
+  expect(spy.mock.calls).toEqual([[expect.any(Function), LONGEST_TIMER_MS]])
 })
 
 test('a cancelled timer does not fire', async () => {
   const clock = systemClock()
-  let fired = false
-  clock
-    .after(1, () => {
-      fired = true
-    })
-    .cancel()
-  await new Promise((resolve) => clock.after(15, () => resolve(undefined)))
-  expect(fired).toBe(false)
+  const fire = vi.fn()
+  clock.after(1, fire).cancel()
+  await delay(clock, 15)
+  expect(fire).not.toHaveBeenCalled()
 })
 
 test('a delay ends by time, by its signal, and at once when that was aborted before', async () => {

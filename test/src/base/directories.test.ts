@@ -11,12 +11,9 @@ test('a directory is made with its parents, and may be there already', () => {
   expect(statSync(path).isDirectory()).toBe(true)
 })
 
-test.each(['/proc/flannelette', '/proc/flannelette/deeper'])(
-  '%s, where the kernel makes no directory, is an error and no endless attempt',
-  (path) => {
-    expect(() => makeDirectory(path)).toThrow(/ENOENT/)
-  },
-)
+test.each(['/proc/flannelette', '/proc/flannelette/deeper'])('%s, which cannot be created, is an error', (path) => {
+  expect(() => makeDirectory(path)).toThrow(/ENOENT/)
+})
 
 test('a file in place of a directory is an error', () => {
   const file = `${temporaryDirectory()}/file`
@@ -25,7 +22,7 @@ test('a file in place of a directory is an error', () => {
   expect(() => makeDirectory(`${file}/below`)).toThrow(/ENOTDIR|EEXIST/)
 })
 
-test('what lies behind a file, a link in a circle or one that leads nowhere is no directory', () => {
+test('a path through a file, a link loop or a dangling link is not a directory', () => {
   const path = temporaryDirectory()
   writeFileSync(`${path}/file`, '')
   symlinkSync('circle', `${path}/circle`)
@@ -34,7 +31,7 @@ test('what lies behind a file, a link in a circle or one that leads nowhere is n
   expect(below.filter((name) => isDirectory(`${path}/${name}`))).toEqual(['.'])
 })
 
-test('a directory goes when it is empty, stays with what is in it, and may be gone already', () => {
+test('only an empty directory is removed; a missing one counts as removed', () => {
   const path = `${temporaryDirectory()}/a`
   makeDirectory(`${path}/b`)
   writeFileSync(`${path}/b/file`, '')

@@ -1,10 +1,10 @@
-// Exclusion by a file that its holder may take away.
+// File locks whose holder removes or replaces the file.
 import { rmSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-test('who waited for a file that was removed holds the one that is there now', async () => {
+test('a waiting process locks a new file if the old one was removed', async () => {
   const path = `${temporaryDirectory()}/lock`
   const first = await holdFileLock(path, 0)
   const waiting = holdFileLock(path, 10_000)
@@ -17,7 +17,7 @@ test('who waited for a file that was removed holds the one that is there now', a
   expect(await holdFileLock(path, 0)).not.toBeNull()
 })
 
-test('who waited for a file that was replaced waits for the new one', async () => {
+test('a waiting process keeps waiting if the file was replaced and locked again', async () => {
   const path = `${temporaryDirectory()}/lock`
   const first = await holdFileLock(path, 0)
   const waiting = holdFileLock(path, 100)

@@ -28,7 +28,7 @@ test('a JSON line has level, time, event, sentence and values', () => {
   })
 })
 
-test('a text line says the same to people', () => {
+test('a text line has the same content', () => {
   const { log, written } = make('text')
   log.warn('config-missing', 'waiting', { path: '/a b', tries: 2, list: [1] })
   expect(written).toEqual(['2026-01-01T00:00:00.000Z WARN  config-missing waiting path="/a b" tries=2 list=[1]\n'])
@@ -52,7 +52,7 @@ test('systemd gets the priorities of syslog', () => {
   expect(written.map((line) => line.slice(0, 3))).toEqual(['<7>', '<6>', '<4>', '<3>'])
 })
 
-test('systemd reads the stream that it names, and no other', () => {
+test('only the stream in JOURNAL_STREAM counts as the journal', () => {
   const file = openSync(`${temporaryDirectory()}/log`, 'w')
   onTestFinished(() => closeSync(file))
   const { dev, ino } = fstatSync(file)
@@ -153,7 +153,7 @@ describe('a change of state', () => {
     expect(events(written)).toEqual(Array(2).fill(['underlay-lost', 'underlay-back']).flat())
   })
 
-  test('to and fro all the time is written six times a minute, and at the end of it as it stands', async () => {
+  test('that flaps is written six times a minute, the final state last', async () => {
     const { log, written, clock } = make('json')
     for (let second = 0; second < 120; second++) {
       log.warn('store-disconnected', 'store etcd is away')
@@ -170,7 +170,7 @@ describe('a change of state', () => {
     expect(JSON.parse(written.at(-1)!)).toMatchObject({ msg: 'store etcd is away' })
   })
 
-  test('to and fro of one pair keeps no other, nor those of many peers, from being written', async () => {
+  test('that flaps suppresses neither other pairs nor events of peers', async () => {
     const { log, written } = make('json')
     for (let peer = 0; peer < 50; peer++) log.warn('peer-pending', `no route to peer ${peer}`)
     for (let peer = 0; peer < 50; peer++) log.info('peer-programmed', `peer ${peer} is programmed`)
@@ -185,7 +185,7 @@ describe('a change of state', () => {
     expect(JSON.parse(written.at(-1)!)).toMatchObject({ event: 'underlay-back' })
   })
 
-  test('between two warnings as well', () => {
+  test('is written each time also if both events are warnings or errors', () => {
     const { log, written } = make('json')
     for (let round = 0; round < 2; round++) {
       log.error('device-lost', 'flannel.1 is gone')
@@ -194,7 +194,7 @@ describe('a change of state', () => {
     expect(events(written)).toEqual(['device-lost', 'device-restored', 'device-lost', 'device-restored'])
   })
 
-  test('comes after the count of what it ends, and what repeats without it is still counted', () => {
+  test('flushes the count of the opposite event, which is then counted again', () => {
     const { log, written, clock } = make('json')
     for (let round = 0; round < 5; round++) log.error('device-lost', 'flannel.1 is gone')
     log.warn('device-restored', 'flannel.1 is there again')
@@ -205,7 +205,7 @@ describe('a change of state', () => {
     expect(clock.timers).toBe(0)
   })
 
-  test('does not make other repetitions news', () => {
+  test('does not reset the counts of other events', () => {
     const { log, written } = make('json')
     for (let round = 0; round < 3; round++) {
       log.warn('store-call-failed', 'no answer')
@@ -214,7 +214,7 @@ describe('a change of state', () => {
     expect(events(written).filter((event) => event === 'store-call-failed')).toHaveLength(1)
   })
 
-  test('is one that the code tells of', () => {
+  test('names only events that the sources log', () => {
     const code = projectFiles()
       .filter(({ path }) => path.startsWith('src/') && path !== 'src/base/log.ts')
       .map(({ text }) => text)

@@ -8,7 +8,7 @@ function reconciler(options: Partial<ReconcilerOptions> = {}) {
   const clock = new VirtualClock()
   const checks: number[] = []
   const watch = { kick: () => {}, stopped: 0 }
-  const host: { found: boolean | number; isIntact: boolean } = { found: true, isIntact: true }
+  const host: { found: boolean | number } = { found: true }
   const loop = new Reconciler({
     clock,
     intervalMs: 10_000,
@@ -77,7 +77,7 @@ describe('a reconciler', () => {
     expect(clock.timers).toBe(0)
   })
 
-  test('checks once for each failing probe, and not while the probe is content', async () => {
+  test('checks once for each failing probe, and not while the probe passes', async () => {
     const state = { isIntact: true }
     const { clock, checks } = reconciler(probed(() => state.isIntact))
     await clock.advance(3000)

@@ -1,4 +1,4 @@
-// No secret leaves in a bundle: planted ones in every dress that flags, variables and configs have.
+// Masks secrets in every notation of flags, variables and configs.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { MASK, maskSecrets, maskWords } from '../../../src/base/secrets.ts'
@@ -59,12 +59,15 @@ describe('what is masked', () => {
   })
 })
 
-test.each(['a', 'a.', '://', 'x-', 'password', '\\"', 'eyJ', '@'])('a megabyte of %j is masked in no time', (part) => {
-  const text = `{"VtepMAC":"${part.repeat(1_000_000 / part.length)}","password":"hunter2"}`
-  expect(cpuMsOf(() => expect(maskSecrets(text)).not.toContain('hunter2'))).toBeLessThan(2000)
-})
+test.each(['a', 'a.', '://', 'x-', 'password', '\\"', 'eyJ', '@'])(
+  'a megabyte of %j is masked in under 2 s',
+  (part) => {
+    const text = `{"VtepMAC":"${part.repeat(1_000_000 / part.length)}","password":"hunter2"}`
+    expect(cpuMsOf(() => expect(maskSecrets(text)).not.toContain('hunter2'))).toBeLessThan(2000)
+  },
+)
 
-test('a secret longer than any word leaves nothing of itself', () => {
+test('a secret longer than any word is removed completely', () => {
   expect(maskSecrets(`token=eyJ${'a'.repeat(5000)}.b.c end`)).toMatch(
     /^\S*‹\d+ characters left out› end$|^token=‹masked› end$/,
   )

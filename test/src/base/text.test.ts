@@ -2,14 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { escapeControls, formatSpan, pluralize, sanitize } from '../../../src/base/text.ts'
 
-describe('a count with its noun', () => {
-  test.each([
-    [0, '0 hosts'],
-    [1, '1 host'],
-    [2, '2 hosts'],
-  ])('%d', (count, text) => {
-    expect(pluralize(count, 'host')).toBe(text)
-  })
+test('a noun agrees with its count', () => {
+  expect([0, 1, 2].map((count) => pluralize(count, 'host'))).toEqual(['0 hosts', '1 host', '2 hosts'])
 })
 
 describe('a time span', () => {

@@ -1,7 +1,7 @@
 // `flannelette docker-opts` from file to file.
 import { existsSync, lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test, vi } from 'vitest'
-import { main } from '../../../src/main.ts'
+import { runMain } from '../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const routes: object[] = []
@@ -15,11 +15,8 @@ async function dockerOpts(...words: string[]) {
   const from = `${directory}/subnet.env`
   const to = `${directory}/docker.env`
   writeFileSync(from, 'FLANNEL_SUBNET=10.1.74.1/24\nFLANNEL_MTU=1472\nFLANNEL_IPMASQ=true\n')
-  let err = ''
-  const write = (text: string) => {
-    err += text
-  }
-  const code = await main(['docker-opts', '-f', from, '-d', to, ...words], { out: write, err: write })
+  const { code, out, err } = await runMain('docker-opts', '-f', from, '-d', to, ...words)
+  expect(out).toBe('')
   return { code, err, text: existsSync(to) ? readFileSync(to, 'utf8') : '' }
 }
 

@@ -2,16 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { type DoctorReport, doctorJson, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
 import { pingStepText } from '../../../src/cli/ping-node.ts'
-import {
-  error,
-  type Finding,
-  note,
-  ok,
-  type ReportedFinding,
-  unreadable,
-  warning,
-} from '../../../src/doctor/finding.ts'
-import { main } from '../../../src/main.ts'
+import type { Finding, ReportedFinding } from '../../../src/doctor/finding.ts'
+import { error, note, ok, unreadable, warning } from '../../../src/doctor/finding.ts'
 
 const TERMINAL = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }
@@ -22,21 +14,21 @@ const report = (findings: readonly ReportedFinding[], more: Partial<DoctorReport
   return { at: '2026-03-01T12:00:00.000Z', findings, peers: null, strict: false, ...more }
 }
 const GOOD = finding('system', 'koffi', ok('the koffi library loads'))
-const KNOWN = finding('underlay', 'offloads', note('GRO is off', 'turn it on'))
-const BLIND = finding('host', 'forward-policy', unreadable('firewall: not permitted'))
-const ODD = finding('lease', 'store', warning('the store is away', 'start it'))
+const NOTE = finding('underlay', 'offloads', note('GRO is off', 'turn it on'))
+const UNREADABLE = finding('host', 'forward-policy', unreadable('firewall: not permitted'))
+const WARNING = finding('lease', 'store', warning('the store is away', 'start it'))
 const BAD = finding('host', 'ip-forward', error('ip_forward is 0 − off', 'sysctl -w net.ipv4.ip_forward=1'))
 
 describe("doctor's report", () => {
   test('is one line when all is well', () => {
-    expect(doctorText(report([GOOD, KNOWN]), TERMINAL, false)).toBe('nothing wrong found in 2 checks\n')
-    expect(doctorText(report([GOOD, BLIND]), TERMINAL, false)).toBe(
+    expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe('nothing wrong found in 2 checks\n')
+    expect(doctorText(report([GOOD, UNREADABLE]), TERMINAL, false)).toBe(
       'nothing wrong found in 2 checks; 1 thing could not be checked (-v says which and why)\n',
     )
   })
 
   test('groups what is wrong, each with remedy and docs', () => {
-    expect(doctorText(report([GOOD, ODD, BAD]), TERMINAL, false)).toBe(
+    expect(doctorText(report([GOOD, WARNING, BAD]), TERMINAL, false)).toBe(
       [
         'lease',
         '  !    the store is away',
@@ -55,7 +47,7 @@ describe("doctor's report", () => {
   })
 
   test('lists everything with -v, in ASCII where need be', () => {
-    const text = doctorText(report([GOOD, KNOWN, BLIND, BAD]), ASCII, true)
+    const text = doctorText(report([GOOD, NOTE, UNREADABLE, BAD]), ASCII, true)
     expect(text).toMatch(/^ {2}OK {3}the koffi/m)
     expect(text).toMatch(/^ {2}i {4}GRO is off\n {7}-> turn it on$/m)
     expect(text).toMatch(/^ {2}\? {4}firewall: not permitted$/m)
@@ -72,9 +64,9 @@ describe("doctor's report", () => {
   })
 
   test.each([
-    [[GOOD, KNOWN, BLIND], false, true],
-    [[ODD], false, true],
-    [[ODD], true, false],
+    [[GOOD, NOTE, UNREADABLE], false, true],
+    [[WARNING], false, true],
+    [[WARNING], true, false],
     [[BAD], false, false],
   ] as const)('is healthy or not: %#', (findings, strict, healthy) => {
     expect(summaryOf(report(findings, { strict })).healthy).toBe(healthy)
@@ -103,17 +95,4 @@ test('a step is a line, and one more for what to do', () => {
     '  VTEP      OK   ICMP 10.244.2.0: no answer  0.31 ms\n',
   )
   expect(pingStepText({ ...step, verdict: 'unproven', next: null }, TERMINAL)).toMatch(/^ {2}VTEP {6}\? {4}ICMP/)
-})
-
-test.each([
-  [['ping', 'host9'], /"host9" does not belong to any node; give a public address/],
-  [['ping', '192.0.2.2', '--timeout', '30'], /--timeout.*must be a duration/],
-  [['ping', '192.0.2.2', '--timeout', '25h'], /at most 24h/],
-  [['ping', '192.0.2.2', '-n', 'x'], /--count NaN is not a whole number/],
-  [['doctor', '--peer'], /unknown option '--peer'.*--peers/],
-])('wrong usage is exit code 2: %j', async (argv, line) => {
-  const said: string[] = []
-  const code = await main(argv, { out: (text) => void said.push(text), err: (text) => void said.push(text) })
-  expect(said.join('')).toMatch(line)
-  expect({ code, lines: said.join('').split('\n').length }).toEqual({ code: 2, lines: 2 })
 })

@@ -1,4 +1,4 @@
-// The last word of `run`: in the form of its log, where a program reads that one.
+// The last line of `run`: in the form of its log, where a program reads that one.
 import { describe, expect, test } from 'vitest'
 import { failureFormOf, failureLine } from '../../../src/cli/failure-line.ts'
 import { main } from '../../../src/main.ts'
@@ -50,7 +50,7 @@ describe('the line', () => {
 test.each([
   ['an unknown flag', ['--ifcae', 'eth0'], 'usage', /^unknown option '--ifcae'.*; see flannelette run --help$/],
   ['a bad value', ['--workers', '99'], 'usage', /^--workers 99 is out of range; give .* from 1 to 16$/],
-  ['a truth behind a blank', ['--ip-masq', 'false'], 'usage', /^--ip-masq takes its value.*; write --ip-masq=false$/],
+  ['a detached boolean', ['--ip-masq', 'false'], 'usage', /^--ip-masq takes its value.*; write --ip-masq=false$/],
 ])('%s is one JSON line', async (_, words, code, sentence) => {
   const written: string[] = []
   const output = { out: () => {}, err: (text: string) => void written.push(text), form: 'json' as const }

@@ -1,4 +1,4 @@
-// What a command does when it is interrupted, and when its output finds no taker.
+// What a command does when it is interrupted, and when its output cannot be written.
 import { EventEmitter } from 'node:events'
 import { expect, test, vi } from 'vitest'
 import { outputLoss, surviveLostOutput } from '../../../src/cli/interruption.ts'

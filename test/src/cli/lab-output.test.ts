@@ -9,13 +9,9 @@ import { LAB_DEFAULTS, planLab } from '../../../src/lab/plan.ts'
 const PLAIN = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }
 const COLOUR = { colour: true, unicode: true }
-const result = (from: string, to: string, received: number) => ({
-  from,
-  to,
-  sent: 1,
-  received,
-  averageMs: received === 0 ? null : 0.25,
-})
+const result = (from: string, to: string, received: number) => {
+  return { from, to, sent: 1, received, averageMs: received === 0 ? null : 0.25 }
+}
 
 describe('a table', () => {
   test('lines its columns up and leaves no blanks at the ends', () => {
@@ -43,7 +39,7 @@ describe('the ping matrix', () => {
     expect(pingMatrix(results, PLAIN)).toBe('ms  a  b\na   ·  ✓ 0.25\nb   ✗  ·\n1 of 2 pings answered\n')
   })
 
-  test('does without characters that cannot be shown', () => {
+  test('has an ASCII form', () => {
     expect(pingMatrix(results, ASCII)).toBe('ms  a     b\na   -     OK 0.25\nb   FAIL  -\n1 of 2 pings answered\n')
   })
 
@@ -83,17 +79,9 @@ test.each([
   expect(formatBitrate(bits)).toBe(text)
 })
 
-test('datagrams that the receiver was too slow for are told from those that the network lost', () => {
-  const measured = {
-    from: 'a',
-    to: 'b',
-    protocol: 'udp',
-    seconds: 1,
-    bitsPerSecond: 1e8,
-    bytes: 1,
-    retransmits: null,
-  } as const
-  const udp = { ...measured, packets: 100, lostPackets: 3 }
+test('socket buffer overflows are shown apart from network loss', () => {
+  const measured = { from: 'a', to: 'b', protocol: 'udp', seconds: 1, bitsPerSecond: 1e8, bytes: 1 } as const
+  const udp = { ...measured, retransmits: null, packets: 100, lostPackets: 3 }
   expect(iperfText({ ...udp, overflowedPackets: 2 })).toBe(
     'a to b: UDP 100 Mbit/s in 1.0 s, 3 of 100 datagrams lost, 2 of them by a full socket buffer in b\n',
   )
@@ -102,12 +90,10 @@ test('datagrams that the receiver was too slow for are told from those that the 
 
 describe('the status of a lab', () => {
   const host = (name: string, counters: Record<string, number>, dataplane = 'userspace') => {
-    const place = { name, dataplane, underlayAddress: '192.168.56.11', subnet: '10.244.1.0/24' }
+    const planned = { name, dataplane, underlayAddress: '192.168.56.11', subnet: '10.244.1.0/24' }
     const driver = dataplane === 'kernel' ? 'kernel' : 'plain'
-    return {
-      ...place,
-      ...{ alive: true, daemonPid: 7, status: { state: 'ready', dataplane, driver, peers: [], counters } },
-    } as never
+    const status = { state: 'ready', dataplane, driver, peers: [], counters }
+    return { ...planned, alive: true, daemonPid: 7, status } as never
   }
   const text = (...hosts: never[]) =>
     labStatusText({ name: 'lab', options: LAB_DEFAULTS, hosts, pods: [], faults: [] }, PLAIN)
@@ -116,9 +102,9 @@ describe('the status of a lab', () => {
     const status = { state: 'ready', dataplane: 'userspace', driver: 'offload', peers: [], counters: {} }
     const why = 'auto: this kernel has no vxlan devices'
     const chooser = { ...(host('host2', {}) as object), dataplane: 'auto', status: { ...status, dataplaneWhy: why } }
-    const told = text(host('host1', {}), chooser as never)
-    expect(told).toMatch(/^host2 +userspace +offload /m)
-    expect(told).toContain('\n\nhost2: userspace (auto: this kernel has no vxlan devices)\n')
+    const printed = text(host('host1', {}), chooser as never)
+    expect(printed).toMatch(/^host2 +userspace +offload /m)
+    expect(printed).toContain('\n\nhost2: userspace (auto: this kernel has no vxlan devices)\n')
     expect(text(host('host1', {}))).not.toContain('host1:')
   })
 
@@ -127,9 +113,9 @@ describe('the status of a lab', () => {
     const lines = text(host('host1', drops), host('host2', { 'inbound.dropped.vni-unknown': 12 })).split('\n')
     const start = lines.findIndex((line) => line.startsWith('DROPPED'))
     expect(lines.slice(start, start + 4)).toEqual([
-      'DROPPED  ON     WAY       REASON',
-      '12       host2  inbound   vni-unknown',
-      '2        host1  outbound  no-route',
+      'DROPPED  ON     DIRECTION  REASON',
+      '12       host2  inbound    vni-unknown',
+      '2        host1  outbound   no-route',
       '',
     ])
   })

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Ajv2020 } from 'ajv/dist/2020.js'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
 import { parseDuration } from '../../../src/cli/option-values.ts'
 import { statusCommand } from '../../../src/cli/status.ts'
@@ -20,28 +20,27 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 const PART = '10.244.2.128/25 dev eth1 proto static'
+const PEER = HEALTHY.peers[0]!
 const PLAIN = { colour: false, unicode: true }
 const live = (status: DaemonStatus) => reportOf({ isLive: true, status })
-const textOf = (status: DaemonStatus, wide = false) => statusText(live(status), PLAIN, TAKEN_MS, wide)
+const textOf = (difference: Partial<DaemonStatus>, wide = false) =>
+  statusText(live({ ...HEALTHY, ...difference }), PLAIN, TAKEN_MS, wide)
 
 /** Runs the command against a state directory. */
 async function run(stateDirectory: string, ...words: string[]) {
-  let out = ''
-  let told = ''
-  let code: number | undefined
-  const command = statusCommand({
-    out: (text) => {
-      out += text
-    },
-    exit: (given) => {
-      code = given
-    },
-    tell: (text) => {
-      told += text
-    },
-  }).exitOverride()
-  await command.parseAsync(['--state-dir', stateDirectory, ...words], { from: 'user' })
-  return { out, code, told }
+  const out: string[] = []
+  const err: string[] = []
+  const exit = vi.fn()
+  const command = statusCommand({ out: (text) => out.push(text), err: (text) => err.push(text) }, exit)
+  await command.exitOverride().parseAsync(['--state-dir', stateDirectory, ...words], { from: 'user' })
+  return { code: exit.mock.lastCall?.[0], out: out.join(''), err: err.join('') }
+}
+
+/** Returns a state directory whose status.json has this text. */
+function withStatusFile(text: string): string {
+  const directory = temporaryDirectory()
+  writeFileSync(join(directory, 'status.json'), text)
+  return directory
 }
 
 /** A daemon that answers with what `current` gives, and the state directory that it is in. */
@@ -56,20 +55,20 @@ async function daemonWith(current: () => DaemonStatus): Promise<string> {
 test.each([
   ['none', 'no dataplane'],
   ['commands', 'commands of the extension'],
-] as const)('a node whose packets we do not move (%s) says so, and claims no device', (dataplane, words) => {
+] as const)('a node without a dataplane (%s) says so, and shows no device', (dataplane, words) => {
   const node = { ...HEALTHY.node!, device: '', vni: 0, port: 0, mtu: 1500 }
-  const text = textOf({ ...HEALTHY, dataplane, driver: 'none', node })
+  const text = textOf({ dataplane, driver: 'none', node })
   expect(text).toContain(` · ${words} · `)
   expect(text).toMatch(/^device +none, MTU 1500$/m)
 })
 
 describe('where the daemon is found', () => {
-  test('is told to the command that comes next, when it is not the usual place', async () => {
+  test('is part of the suggested command, unless it is the default', async () => {
     const directory = await daemonWith(() => HEALTHY)
     expect((await run(directory)).out).toContain(`next: flannelette ping 192.0.2.2 --state-dir ${directory}\n`)
   })
 
-  test('on the socket that it was told to make, when nothing is said', async () => {
+  test('on its --api-socket, without a flag of status', async () => {
     const directory = temporaryDirectory()
     const elsewhere = join(temporaryDirectory(), 'other.sock')
     const argv = ['-e', 'console.log(); setInterval(() => {}, 1000)', 'run', `--api-socket=${elsewhere}`]
@@ -85,7 +84,7 @@ describe('where the daemon is found', () => {
 })
 
 describe('one screen', () => {
-  test('tells a node that is well in few words', () => {
+  test('summarizes a healthy node', () => {
     const text = textOf(HEALTHY)
     expect(text).toContain('✓ 192.0.2.1 ready · userspace dataplane, offload · pid 4242\n')
     expect(text).toContain('lease      10.244.1.0/24, held\n')
@@ -98,89 +97,76 @@ describe('one screen', () => {
 
   test('tells by which path peers are reached where there are several, and which routes conflict', () => {
     expect(textOf(HEALTHY)).not.toMatch(/ PATH /)
-    const [peer] = HEALTHY.peers
     const subnet = '10.244.2.0/24'
     const by = (way: 'direct' | 'tunnel' | 'none', reason: Condition | null = null) => ({
-      ...peer!,
+      ...PEER,
       ways: [{ subnet, way, ...reasonStatus(reason) }],
     })
-    expect(textOf({ ...HEALTHY, peers: [by('direct')] })).toMatch(
-      /SUBNET +PATH +STATE.*\n.*10\.244\.2\.0\/24 +direct +✓/,
-    )
+    expect(textOf({ peers: [by('direct')] })).toMatch(/SUBNET +PATH +STATE.*\n.*10\.244\.2\.0\/24 +direct +✓/)
     const route = '10.244.2.0/24 dev eth1 proto static'
-    const hidden = textOf({ ...HEALTHY, peers: [by('tunnel', condition('direct-route-conflict', subnet, { route }))] })
+    const hidden = textOf({ peers: [by('tunnel', condition('direct-route-conflict', subnet, { route }))] })
     expect(hidden).toContain(
       `warning: 10.244.2.0/24 (192.0.2.2): a conflicting route prevents direct routing: ${route}; if`,
     )
     const partial = (others: number) => condition('route-conflict-partial', subnet, { route: PART, others })
-    const halved = textOf({ ...HEALTHY, peers: [by('tunnel', partial(0))] })
+    const halved = textOf({ peers: [by('tunnel', partial(0))] })
     const part = `a conflicting route takes a part of its packets: ${PART}`
     expect(halved).toContain(`warning: 10.244.2.0/24 (192.0.2.2): ${part}; if no program needs it: ip route delete`)
-    const cut = textOf({ ...HEALTHY, peers: [by('tunnel', partial(7))] })
+    const cut = textOf({ peers: [by('tunnel', partial(7))] })
     expect(cut).toContain(`${part}, and 7 others; if`)
     const node = { ...HEALTHY.node!, device: '', vni: 0, port: 0, mtu: 1500 }
     const missing = condition('neighbour-missing', subnet, { gateway: '192.0.2.2', device: 'eth0', said: 'no route' })
-    const lost = textOf({ ...HEALTHY, dataplane: 'routes', driver: 'none', node, peers: [by('none', missing)] })
+    const lost = textOf({ dataplane: 'routes', driver: 'none', node, peers: [by('none', missing)] })
     expect(lost).toContain(
       'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route); check',
     )
-    expect(textOf({ ...HEALTHY, peers: [by('none', condition('route-conflict', subnet, { route }))] })).toContain(
+    expect(textOf({ peers: [by('none', condition('route-conflict', subnet, { route }))] })).toContain(
       `is pending: a conflicting route takes its packets: ${route}; if no program needs it: ip route delete ${route}\n`,
     )
     expect(lost).toContain('ready · routes of the kernel, no tunnel · pid 4242\n')
     expect(lost).toMatch(/\ndevice +none, MTU 1500\n/)
   })
 
-  test('tells of a thousand leases that cannot be read in one line with one of them', () => {
+  test('shows a thousand unreadable leases as one line with an example', () => {
     const examples = [{ key: '/net/subnets/x', why: 'its name is not a lease key' }]
-    const text = textOf({ ...HEALTHY, unreadableLeases: { count: 1000, examples } })
+    const text = textOf({ unreadableLeases: { count: 1000, examples } })
     const line = '1000 leases in the store cannot be read, such as /net/subnets/x: its name is not a lease key'
     expect(text.split('\n').filter((one) => one.includes('cannot be read'))).toEqual([`warning: ${line}`])
-    expect(textOf({ ...HEALTHY, unreadableLeases: { count: 0, examples: [] } })).toBe(textOf(HEALTHY))
+    expect(textOf({ unreadableLeases: { count: 0, examples: [] } })).toBe(textOf(HEALTHY))
   })
 
   test('names the peers that an extension’s command has not worked for, and quotes it', () => {
-    const [peer] = HEALTHY.peers
     const data = { command: 'SubnetAddCommand', failures: 3, said: 'exit code 2: no such device' }
-    const reason = condition('extension-command-failed', peer!.subnet, data)
-    const pending = { ...peer!, ways: [{ subnet: peer!.subnet, way: 'none' as const, ...reasonStatus(reason) }] }
-    const other = { ...peer!, publicIp: '192.0.2.4', subnet: '10.244.4.0/24', ways: [] }
-    const status = {
-      ...HEALTHY,
-      dataplane: 'commands',
-      driver: 'none',
-      peers: [pending, other],
-      pendingPeers: 1,
-    } as const
-    const text = textOf(status)
+    const reason = condition('extension-command-failed', PEER.subnet, data)
+    const pending = { ...PEER, ways: [{ subnet: PEER.subnet, way: 'none' as const, ...reasonStatus(reason) }] }
+    const other = { ...PEER, publicIp: '192.0.2.4', subnet: '10.244.4.0/24', ways: [] }
+    const text = textOf({ dataplane: 'commands', driver: 'none', peers: [pending, other], pendingPeers: 1 })
     expect(text).toMatch(
       /SUBNET +PATH .*\n192\.0\.2\.2 +10\.244\.2\.0\/24 +pending .*\n192\.0\.2\.4 +10\.244\.4\.0\/24 +- /,
     )
     expect(text).toContain(`warning: 10.244.2.0/24 (192.0.2.2) is pending: ${messageOf(reason)}; fix the cause`)
   })
 
-  test('tells of drops no more than is counted', () => {
-    expect(textOf({ ...HEALTHY, counters: {} })).toContain('dropped packets are not counted\n')
+  test('shows only the drop counters that exist', () => {
+    expect(textOf({ counters: {} })).toContain('dropped packets are not counted\n')
     const device = { 'outbound.dropped': 2, 'outbound.errors': 1, 'inbound.dropped': 0, 'inbound.errors': 0 }
-    const text = textOf({ ...HEALTHY, dataplane: 'kernel', driver: 'kernel', counters: device })
+    const text = textOf({ dataplane: 'kernel', driver: 'kernel', counters: device })
     expect(text).toMatch(/\n3 +outbound +kernel +the kernel's device dropped them, and reports no reason\n/)
   })
 
   test('has a column for path MTUs while there is one', () => {
     expect(textOf(HEALTHY)).not.toContain('PATH MTU')
-    const [peer] = HEALTHY.peers
     const text = textOf({
-      ...HEALTHY,
       peers: [
-        { ...peer!, pathMtu: 1350 },
-        { ...peer!, publicIp: '192.0.2.4' },
+        { ...PEER, pathMtu: 1350 },
+        { ...PEER, publicIp: '192.0.2.4' },
       ],
     })
     expect(text).toMatch(/RECEIVED +PATH MTU\n192\.0\.2\.2 .* 1350\n192\.0\.2\.4 .* -\n/)
   })
 
   test('puts a peer that does not answer first, and names the command that tells why', () => {
-    const text = textOf({ ...HEALTHY, peers: [...HEALTHY.peers, SILENT_PEER] })
+    const text = textOf({ peers: [...HEALTHY.peers, SILENT_PEER] })
     expect(text).toMatch(/PEER.*\n192\.0\.2\.3 .*✗ sending, no answer +2s ago +never +43 +0\n192\.0\.2\.2 /)
     expect(text).toContain(
       'warning: sending to 192.0.2.3 (10.244.3.0/24), but no packets are received; flannelette ping 192.0.2.3\n',
@@ -191,14 +177,10 @@ describe('one screen', () => {
   test('tells drops with their sentence, most packets first, and every kind of trouble', () => {
     const text = textOf(TROUBLED)
     expect(text).toMatch(/42 +outbound +no-route +no lease covers the destination.*\n7 +inbound +rx-queue-full/)
-    for (const words of [
-      'the store is unreachable',
-      'incompatible: host-gw',
-      'rejected packets from 192.0.2.66 with inner source 10.244.9.9',
-      'udp-gso',
-    ]) {
-      expect(text).toContain(words)
-    }
+    expect(text).toContain('the store is unreachable')
+    expect(text).toContain('incompatible: host-gw')
+    expect(text).toContain('rejected packets from 192.0.2.66 with inner source 10.244.9.9')
+    expect(text).toContain('udp-gso')
   })
 
   test('of a start tells whether the store answers, and what is waited for', () => {
@@ -214,12 +196,12 @@ describe('one screen', () => {
 
   test('stays one screen with ten thousand peers; -o wide shows all', () => {
     const peers = Array.from({ length: 10_000 }, (_, n) => ({
-      ...HEALTHY.peers[0]!,
+      ...PEER,
       publicIp: `10.0.${n >> 8}.${n & 255}`,
     }))
-    expect(textOf({ ...HEALTHY, peers }).split('\n').length).toBeLessThan(40)
-    expect(textOf({ ...HEALTHY, peers })).toContain('and 9985 more: -o wide\n')
-    expect(textOf({ ...HEALTHY, peers }, true).split('\n').length).toBeGreaterThan(10_000)
+    expect(textOf({ peers }).split('\n').length).toBeLessThan(40)
+    expect(textOf({ peers })).toContain('and 9985 more: -o wide\n')
+    expect(textOf({ peers }, true).split('\n').length).toBeGreaterThan(10_000)
   })
 
   test('is ASCII where nothing else can be shown', () => {
@@ -229,13 +211,13 @@ describe('one screen', () => {
   })
 
   test('says why a dataplane was chosen', () => {
-    const text = textOf({ ...HEALTHY, dataplane: 'kernel', dataplaneWhy: 'auto: this kernel has vxlan devices' })
+    const text = textOf({ dataplane: 'kernel', dataplaneWhy: 'auto: this kernel has vxlan devices' })
     expect(text).toContain('ready · kernel dataplane (auto: this kernel has vxlan devices) · pid 4242\n')
   })
 
   test('of a kernel dataplane, which counts for the whole device, leaves peers uncounted', () => {
     const peers = HEALTHY.peers.map((peer) => ({ ...peer, state: null, traffic: null }))
-    expect(textOf({ ...HEALTHY, peers })).toMatch(/not counted +- +- +- +-\n/)
+    expect(textOf({ peers })).toMatch(/not counted +- +- +- +-\n/)
   })
 })
 
@@ -259,86 +241,68 @@ describe('the command', () => {
     expect(code).toBe(0)
   })
 
-  test('shows what a dead daemon said last, says that it is dead, and what to do', async () => {
-    const directory = temporaryDirectory()
-    writeFileSync(join(directory, 'status.json'), JSON.stringify(HEALTHY))
-    const { out, code } = await run(directory)
+  test('shows the last status of a dead daemon, says that it is dead, and what to do', async () => {
+    const { out, code } = await run(withStatusFile(JSON.stringify(HEALTHY)))
     expect(code).toBe(4)
     expect(out).toContain('192.0.2.1 not answering')
     expect(out).toContain('warning: the daemon (pid 4242) does not answer')
     expect(out).toContain('next: systemctl restart flannelette')
   })
 
+  const NO_LEASE = { state: 'stopping', lease: null, node: null }
+  const READ_LOG = 'journalctl -u flannelette -e; systemctl start flannelette'
   test.each([
     ['was stopped', { state: 'stopping' }, 'stopped', 'was stopped', 'systemctl start flannelette'],
-    [
-      ...['refused to start', { state: 'stopping', lease: null, node: null }, 'not started'],
-      ...['ended before it had a lease', 'journalctl -u flannelette -e; systemctl start flannelette'],
-    ],
-    [
-      ...['has lost its lease', { state: 'lost' }, 'lost', 'lost its lease and ended'],
-      'journalctl -u flannelette -e; systemctl start flannelette',
-    ],
-  ] as const)(
-    'says of a daemon that %s just that, and which command is next',
-    async (_, last, heading, words, next) => {
-      const directory = temporaryDirectory()
-      writeFileSync(join(directory, 'status.json'), JSON.stringify({ ...HEALTHY, ...last }))
-      const { out, code } = await run(directory)
-      expect(code).toBe(4)
-      expect(out).toMatch(new RegExp(`^✗ .* ${heading} · `))
-      expect(out).toContain(`warning: the daemon (pid 4242) ${words}: this is its last status\n`)
-      expect(out).toContain(`\nnext: ${next}\n`)
-    },
-  )
-
-  test('fails with a way out where no daemon ever was', async () => {
-    const failure = expect.objectContaining({
-      code: 'daemon-unreachable',
-      exitCode: 4,
-      remedy: expect.stringMatching(/run/),
-    })
-    await expect(run(temporaryDirectory())).rejects.toEqual(failure)
+    ['refused to start', NO_LEASE, 'not started', 'ended before it had a lease', READ_LOG],
+    ['has lost its lease', { state: 'lost' }, 'lost', 'lost its lease and ended', READ_LOG],
+  ] as const)('reports a daemon that %s, and the next command', async (_, last, heading, words, next) => {
+    const { out, code } = await run(withStatusFile(JSON.stringify({ ...HEALTHY, ...last })))
+    expect(code).toBe(4)
+    expect(out).toMatch(new RegExp(`^✗ .* ${heading} · `))
+    expect(out).toContain(`warning: the daemon (pid 4242) ${words}: this is its last status\n`)
+    expect(out).toContain(`\nnext: ${next}\n`)
   })
 
-  test('speaks JSON and YAML of one content, and names', async () => {
-    const place = await daemonWith(() => TROUBLED)
-    const { out } = await run(place, '-o', 'json')
+  test('fails with a remedy if no daemon has run', async () => {
+    const failure = { code: 'daemon-unreachable', exitCode: 4, remedy: expect.stringMatching(/run/) }
+    await expect(run(temporaryDirectory())).rejects.toMatchObject(failure)
+  })
+
+  test('prints the same content as JSON and YAML, and the names of peers', async () => {
+    const directory = await daemonWith(() => TROUBLED)
+    const { out } = await run(directory, '-o', 'json')
     expect(JSON.parse(out)).toMatchObject({ version: 1, daemon: 'running', ready: false, status: TROUBLED })
-    expect((await run(place, '--json')).out).toBe(out)
-    expect(parse((await run(place, '-o', 'yaml')).out)).toEqual(JSON.parse(out))
-    expect((await run(place, '-o', 'name')).out).toBe('peer/192.0.2.2\npeer/192.0.2.3\n')
+    expect((await run(directory, '--json')).out).toBe(out)
+    expect(parse((await run(directory, '-o', 'yaml')).out)).toEqual(JSON.parse(out))
+    expect((await run(directory, '-o', 'name')).out).toBe('peer/192.0.2.2\npeer/192.0.2.3\n')
   })
 
   test('waits until the node is ready, or has so many peers', async () => {
     let asked = 0
-    const place = await daemonWith(() => (++asked < 3 ? { ...HEALTHY, state: 'starting', peers: [] } : HEALTHY))
-    expect(await run(place, '--wait')).toMatchObject({ code: 0, out: expect.stringContaining('192.0.2.1 ready') })
-    expect(await run(place, '--wait', '--for', 'peers=1')).toMatchObject({ code: 0 })
+    const directory = await daemonWith(() => (++asked < 3 ? { ...HEALTHY, state: 'starting', peers: [] } : HEALTHY))
+    expect(await run(directory, '--wait')).toMatchObject({ code: 0, out: expect.stringContaining('192.0.2.1 ready') })
+    expect(await run(directory, '--wait', '--for', 'peers=1')).toMatchObject({ code: 0 })
   })
 
   test.each(['', 'null', '[]', '"x"', '{"version":1}', JSON.stringify({ ...HEALTHY, version: 7 }), '\u0000\u0001'])(
-    'takes a status file that holds %j for none',
+    'ignores a status file that holds %j',
     async (text) => {
-      const directory = temporaryDirectory()
-      writeFileSync(join(directory, 'status.json'), text)
-      await expect(run(directory)).rejects.toMatchObject({
-        ...{ code: 'daemon-unreachable', message: expect.stringMatching(/^no daemon answers at /) },
+      await expect(run(withStatusFile(text))).rejects.toMatchObject({
+        code: 'daemon-unreachable',
+        message: expect.stringMatching(/^no daemon answers at /),
       })
     },
   )
 
-  test('tells of a daemon with another form of answer', async () => {
-    const place = await daemonWith(() => ({ ...HEALTHY, version: 2 as 1 }))
-    await expect(run(place)).rejects.toMatchObject({
-      ...{
-        code: 'daemon-unreachable',
-        message: expect.stringMatching(/the answer of .* is a status of version 2, not 1$/),
-      },
+  test('reports a status of another version', async () => {
+    const directory = await daemonWith(() => ({ ...HEALTHY, version: 2 as 1 }))
+    await expect(run(directory)).rejects.toMatchObject({
+      code: 'daemon-unreachable',
+      message: expect.stringMatching(/the answer of .* is a status of version 2, not 1$/),
     })
   })
 
-  test('shows nothing that a terminal would obey, but its colours', () => {
+  test('escapes control characters, except its colours', () => {
     const peer = {
       subnet: '10.244.9.0/24',
       publicIp: '192.0.2.9',
@@ -352,18 +316,19 @@ describe('the command', () => {
   })
 
   test('gives up at the time limit with 3, with a daemon or without', async () => {
-    const place = await daemonWith(() => HEALTHY)
-    expect(await run(place, '--wait', '--for', 'peers=2', '--timeout', '150ms')).toMatchObject({
-      ...{ code: 3, told: 'not 2 peers within 0.15 s\n' },
+    const directory = await daemonWith(() => HEALTHY)
+    expect(await run(directory, '--wait', '--for', 'peers=2', '--timeout', '150ms')).toMatchObject({
+      code: 3,
+      err: 'not 2 peers within 0.15 s\n',
     })
     const without = await run(temporaryDirectory(), '--wait', '--timeout', '1ms')
     expect(without).toMatchObject({ code: 3, out: '' })
-    expect(without.told).toMatch(/^not ready within 0\.001 s: no daemon answers at .*api\.sock; start it/)
+    expect(without.err).toMatch(/^not ready within 0\.001 s: no daemon answers at .*api\.sock; start it/)
   })
 
-  test('peers that are pending are none to wait for', async () => {
-    const place = await daemonWith(() => ({ ...HEALTHY, pendingPeers: 1 }))
-    expect(await run(place, '--wait', '--for', 'peers=1', '--timeout', '1ms')).toMatchObject({ code: 3 })
+  test('does not count pending peers for --for peers=N', async () => {
+    const directory = await daemonWith(() => ({ ...HEALTHY, pendingPeers: 1 }))
+    expect(await run(directory, '--wait', '--for', 'peers=1', '--timeout', '1ms')).toMatchObject({ code: 3 })
   })
 })
 

@@ -8,7 +8,7 @@ const config = (backend: Record<string, unknown>, more: Record<string, unknown> 
   JSON.stringify({ Network: '10.5.0.0/16', Backend: { Type: 'extension', ...backend }, ...more })
 const backendOf = (text: string) => decodeBackend(parseNetworkConfig(text))
 
-test('commands are read by flannel’s names; one that is missing or blank is none', () => {
+test('commands are read by flannel’s names; a missing or blank one is null', () => {
   expect(
     backendOf(config({ PreStartupCommand: ' make key ', subnetaddcommand: 'up', PostStartupCommand: ' ' })),
   ).toEqual({
@@ -68,7 +68,7 @@ test.each([
   expect(finding?.message).toContain('set Backend.Shell to true')
 })
 
-test('with a shell, and for plain words with variables, nothing is said', () => {
+test('with a shell, and for plain words with variables, there is no finding', () => {
   const texts = [
     config({ SubnetAddCommand: 'a; b | c', Shell: true }),
     config({ SubnetAddCommand: `ip route replace $SUBNET via \${PUBLIC_IP} dev eth0` }),
@@ -87,19 +87,4 @@ test('a command that is no string is an error at its place', () => {
   expect(checkNetworkConfig(config({ SubnetAddCommand: ['a'] })).findings).toMatchObject([
     { severity: 'error', field: 'Backend.SubnetAddCommand' },
   ])
-})
-
-test.each([
-  ['wireguard', /separate WireGuard or IPsec tunnels/],
-  ['ipsec', /separate WireGuard or IPsec tunnels/],
-  ['ipip', /use "vxlan"/],
-  ['tencent-vpc', /use "alloc"/],
-])('%s is refused with what to do instead', (Type, remedy) => {
-  expect(() => backendOf(config({ Type }))).toThrow(
-    expect.objectContaining({
-      code: 'config-invalid',
-      message: expect.stringContaining(`"${Type}" is not supported`),
-      remedy: expect.stringMatching(remedy),
-    }),
-  )
 })

@@ -1,13 +1,18 @@
 // The tunnel backends' own options: defaults, ranges, and clear words for what this version does not do.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { FlanneletteError } from '../../../src/base/errors.ts'
 import { decodeBackend, vxlanDeviceName, vxlanIpv6DeviceName } from '../../../src/config/backend-config.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { refusalOf, resultOrError } from '../../support/commands/operator-input.ts'
 
-function backendOf(backend: object) {
-  return decodeBackend(parseNetworkConfig(JSON.stringify({ Network: '10.244.0.0/16', Backend: backend })))
+function backendOf(Backend: object, networks: object = { Network: '10.244.0.0/16' }) {
+  return decodeBackend(parseNetworkConfig(JSON.stringify({ ...networks, Backend })))
 }
+
+const IPV6 = { EnableIPv6: true, IPv6Network: 'fd00::/48' }
+const dual = (backend: object) => backendOf(backend, { Network: '10.244.0.0/16', ...IPV6 })
+const alone = (backend: object) => backendOf(backend, { EnableIPv4: false, ...IPV6 })
+const refusal = (decode: () => unknown) => refusalOf(decode, 'config-invalid')
 
 test('defaults are those of flannel on Linux', () => {
   expect(backendOf({ Type: 'vxlan' })).toEqual({
@@ -26,17 +31,19 @@ test('defaults are those of flannel on Linux', () => {
   })
 })
 
-test('a port or an MTU of 0 is the default', () => {
-  expect(backendOf({ Type: 'vxlan', Port: 0, MTU: 0 })).toMatchObject({ port: 8472, mtuBytes: null })
-})
-
-test('VNI, port and MTU come from the config', () => {
-  const backend = { Type: 'VXLAN', vni: 0x010203, port: 4789, mtu: 1420 }
-  expect(backendOf(backend)).toMatchObject({ vni: 0x010203, port: 4789, mtuBytes: 1420 })
-})
-
-test.each([1, 16777215])('VNI %i is accepted', (vni) => {
-  expect(backendOf({ Type: 'vxlan', VNI: vni }).vni).toBe(vni)
+test.each([
+  ['0 as the default', { Port: 0, MTU: 0 }, { port: 8472, mtuBytes: null }],
+  ['any case', { Type: 'VXLAN', vni: 0x010203, port: 4789, mtu: 1420 }, { vni: 0x010203, port: 4789, mtuBytes: 1420 }],
+  ['the lowest VNI', { VNI: 1 }, { vni: 1 }],
+  ['the highest VNI', { VNI: 16777215 }, { vni: 16777215 }],
+  ['DirectRouting on', { DirectRouting: true }, { directRouting: true, notices: [] }],
+  ['DirectRouting off', { DirectRouting: false }, { directRouting: false, notices: [] }],
+  ['GBP, with a notice', { GBP: true }, { groupPolicy: true, notices: [expect.stringContaining('GBP')] }],
+  ['Learning, with a notice', { Learning: true }, { learning: true, notices: [expect.stringContaining('Learning')] }],
+  ['IPv6OverIPv4 alone, with a notice', { IPv6OverIPv4: true }, { notices: [expect.stringContaining('EnableIPv6')] }],
+  ['the keys of Windows', { MacPrefix: '0E-2A', Name: 'x' }, { notices: [] }],
+])('vxlan accepts %s', (_, keys, decoded) => {
+  expect(backendOf({ Type: 'vxlan', ...keys })).toMatchObject(decoded)
 })
 
 test.each([
@@ -50,35 +57,16 @@ test.each([
   ['MTU', 625],
   ['MTU', -1],
 ])('%s %j is refused by name', (field, value) => {
-  expect(() => backendOf({ Type: 'vxlan', [field]: value })).toThrow(
-    expect.objectContaining({ code: 'config-invalid', exitCode: 2, message: expect.stringContaining(field) }),
-  )
+  expect(refusal(() => backendOf({ Type: 'vxlan', [field]: value })).message).toContain(field)
 })
 
 test.each([
   ['through a tunnel over IPv6', {}, 1350],
   ['through the one over IPv4', { IPv6OverIPv4: true }, 1330],
 ])('with IPv6 %s an MTU leaves it the 1280 bytes that it needs', (_, keys, least) => {
-  const ipv6 = { EnableIPv6: true, IPv6Network: 'fd00:10:244::/48' }
-  const withMtu = (MTU: number) => {
-    const Backend = { Type: 'vxlan', MTU, ...keys }
-    return decodeBackend(parseNetworkConfig(JSON.stringify({ Network: '10.244.0.0/16', ...ipv6, Backend })))
-  }
+  const withMtu = (MTU: number) => dual({ Type: 'vxlan', MTU, ...keys })
   expect(withMtu(least).mtuBytes).toBe(least)
-  expect(() => withMtu(least - 1)).toThrow(
-    expect.objectContaining({
-      exitCode: 2,
-      message: expect.stringContaining(`MTU must be the underlay's MTU, ${least} to`),
-    }),
-  )
-})
-
-test.each(['GBP', 'Learning'])('%s is accepted, with a notice of what it needs', (field) => {
-  expect(backendOf({ Type: 'vxlan', [field]: true }).notices).toEqual([expect.stringContaining(field)])
-})
-
-test.each([true, false])('DirectRouting %s is taken over without a word', (DirectRouting) => {
-  expect(backendOf({ Type: 'vxlan', DirectRouting })).toMatchObject({ directRouting: DirectRouting, notices: [] })
+  expect(refusal(() => withMtu(least - 1)).message).toContain(`MTU must be the underlay's MTU, ${least} to`)
 })
 
 test('host-gw has a type in its leases, and neither device nor port', () => {
@@ -87,18 +75,15 @@ test('host-gw has a type in its leases, and neither device nor port', () => {
   expect(backendOf({ Type: 'host-gw' })).toMatchObject({ ...nothing, leaseType: 'host-gw', plain, underlay: 'ipv4' })
 })
 
-test('marks and learning are in the decoded config', () => {
-  expect(backendOf({ Type: 'vxlan', GBP: true, Learning: true })).toMatchObject({ groupPolicy: true, learning: true })
-})
-
-test('options of other systems are ignored', () => {
-  expect(backendOf({ Type: 'vxlan', MacPrefix: '0E-2A', Name: 'x' }).notices).toEqual([])
-})
-
-test.each(['ipip', 'wireguard'])('backend %s is refused as unsupported, with a remedy', (type) => {
-  expect(() => backendOf({ Type: type })).toThrow(
-    expect.objectContaining({ exitCode: 2, oneLine: expect.stringMatching(new RegExp(`"${type}".*vxlan`)) }),
-  )
+test.each([
+  ['wireguard', /separate WireGuard or IPsec tunnels.*vxlan/],
+  ['ipsec', /separate WireGuard or IPsec tunnels/],
+  ['ipip', /use "vxlan"/],
+  ['tencent-vpc', /use "alloc"/],
+])('%s is refused as unsupported, with an alternative', (Type, alternative) => {
+  const { message, remedy } = refusal(() => backendOf({ Type }))
+  expect(message).toContain(`"${Type}" is not supported`)
+  expect(remedy).toMatch(alternative)
 })
 
 test('device names fit into what Linux allows, for every VNI', () => {
@@ -107,22 +92,15 @@ test('device names fit into what Linux allows, for every VNI', () => {
 })
 
 test('plain UDP has a port, the device flannel0 and no type in its leases', () => {
-  const expected = {
-    ...{ encapsulation: 'udp', leaseType: '', underlay: 'ipv4', deviceName: 'flannel0', ipv6DeviceName: null },
-    ...{ vni: 0, mtuBytes: null, notices: [] },
-  }
+  const devices = { underlay: 'ipv4', deviceName: 'flannel0', ipv6DeviceName: null }
+  const expected = { encapsulation: 'udp', leaseType: '', ...devices, vni: 0, mtuBytes: null, notices: [] }
   expect(backendOf({ Type: 'udp' })).toEqual({ ...expected, port: 8285 })
   expect(backendOf({ Type: 'udp', Port: 9000 })).toEqual({ ...expected, port: 9000 })
   const none = decodeBackend(parseNetworkConfig('{"Network": "10.244.0.0/16"}'))
   expect(none).toMatchObject({ encapsulation: 'udp', port: 8285 })
 })
 
-const dual = (backend: object) => {
-  const config = { Network: '10.244.0.0/16', EnableIPv6: true, IPv6Network: 'fd00::/48', Backend: backend }
-  return decodeBackend(parseNetworkConfig(JSON.stringify(config)))
-}
-
-test('IPv6 rides through the IPv4 tunnel when the config says so, by a key in any case', () => {
+test('IPv6 uses the IPv4 tunnel when the config says so, by a key in any case', () => {
   expect(dual({ Type: 'vxlan', IPv6OverIPv4: true })).toEqual(backendOf({ Type: 'vxlan' }))
   expect(dual({ Type: 'vxlan', ipv6overipv4: true }).notices).toEqual([])
 })
@@ -135,22 +113,9 @@ test.each([{ Type: 'vxlan' }, { Type: 'vxlan', IPv6OverIPv4: false }, { Type: 'v
   },
 )
 
-const alone = (backend: object) => {
-  const config = { EnableIPv4: false, EnableIPv6: true, IPv6Network: 'fd00::/48', Backend: backend }
-  return decodeBackend(parseNetworkConfig(JSON.stringify(config)))
-}
-
 test('IPv6 alone has that device only', () => {
   const names = { underlay: 'ipv6', deviceName: 'flannel-v6.7', ipv6DeviceName: null }
   expect(alone({ Type: 'vxlan', VNI: 7 })).toEqual({ ...backendOf({ Type: 'vxlan', VNI: 7 }), ...names })
-})
-
-test('IPv6 cannot ride over an IPv4 that is switched off', () => {
-  expect(() => alone({ Type: 'vxlan', IPv6OverIPv4: true })).toThrow(/IPv6OverIPv4 is true, but EnableIPv4 is false/)
-})
-
-test.each([{ Type: 'udp' }, { Type: 'udp', IPv6OverIPv4: true }])('IPv6 alone with %j is refused', (backend) => {
-  expect(() => alone(backend)).toThrow(/"udp" carries IPv4 only/)
 })
 
 test('every VNI gives a name of the IPv6 device that Linux takes, and no two the same one', () => {
@@ -159,18 +124,14 @@ test('every VNI gives a name of the IPv6 device that Linux takes, and no two the
   for (const name of names) expect(name.length).toBeLessThan(16)
 })
 
-test('the key must be true or false', () => {
-  expect(() => dual({ Type: 'vxlan', IPv6OverIPv4: 'yes' })).toThrow(/IPv6OverIPv4 must be true or false/)
-})
-
-test('plain UDP carries no IPv6, whatever is said', () => {
-  expect(() => dual({ Type: 'udp', IPv6OverIPv4: true })).toThrow(
-    expect.objectContaining({ code: 'config-invalid', message: expect.stringContaining('"udp" carries IPv4 only') }),
-  )
-})
-
-test('the key without EnableIPv6 is said to have no effect', () => {
-  expect(backendOf({ Type: 'vxlan', IPv6OverIPv4: true }).notices).toEqual([expect.stringContaining('EnableIPv6')])
+test.each([
+  [{ Type: 'vxlan', IPv6OverIPv4: true }, 'IPv6OverIPv4 is true, but EnableIPv4 is false', alone],
+  [{ Type: 'vxlan', IPv6OverIPv4: 'yes' }, 'IPv6OverIPv4 must be true or false', dual],
+  [{ Type: 'udp' }, '"udp" carries IPv4 only', alone],
+  [{ Type: 'udp', IPv6OverIPv4: true }, '"udp" carries IPv4 only', alone],
+  [{ Type: 'udp', IPv6OverIPv4: true }, '"udp" carries IPv4 only', dual],
+])('IPv6 with %j is refused: %s (%#)', (backend, message, decode) => {
+  expect(refusal(() => decode(backend)).message).toContain(message)
 })
 
 test('random options are taken within their ranges or refused, never anything else', () => {
@@ -181,21 +142,13 @@ test('random options are taken within their ranges or refused, never anything el
   )
   fc.assert(
     fc.property(options, fc.constantFrom('vxlan', 'udp'), (more, type) => {
-      let backend: ReturnType<typeof backendOf>
-      try {
-        backend = backendOf({ ...more, Type: type })
-      } catch (error) {
-        expect(error).toBeInstanceOf(FlanneletteError)
-        return
-      }
+      const backend = resultOrError(() => backendOf({ ...more, Type: type }))
+      if (backend instanceof Error) return
       const { vni, port, mtuBytes } = backend
-      const whole = [vni, port, mtuBytes ?? 1].every(Number.isInteger)
-      expect([whole, vni < 1 << 24, port > 0 && port < 1 << 16, (mtuBytes ?? 0) < 1 << 16]).toEqual([
-        true,
-        true,
-        true,
-        true,
-      ])
+      expect([vni, port, mtuBytes ?? 1].every(Number.isInteger)).toBe(true)
+      expect(vni).toBeLessThan(1 << 24)
+      expect(port).toBeGreaterThan(0)
+      expect(Math.max(port, mtuBytes ?? 0)).toBeLessThan(1 << 16)
     }),
   )
 })

@@ -1,9 +1,10 @@
-// A network config as a person wants it judged: every mistake with its field and place, and what it comes to.
+// `config check`: every error with its field and position, and the derived values.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { decodeBackend } from '../../../src/config/backend-config.ts'
 import { checkNetworkConfig } from '../../../src/config/check-network-config.ts'
-import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { NETWORK_KEYS, parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { resultOrError } from '../../support/commands/operator-input.ts'
 import { cpuMsOf } from '../../support/host/this-process.ts'
 
 /** `3:5 error SubnetLen` for each finding. */
@@ -12,7 +13,7 @@ const findingsOf = (text: string) =>
 const messagesOf = (text: string) => checkNetworkConfig(text).findings.map(({ message }) => message)
 
 describe('a good config', () => {
-  test('says what it comes to', () => {
+  test('has derived values', () => {
     const { findings, derived } = checkNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}')
     expect(findings).toEqual([])
     expect(derived).toEqual({
@@ -63,7 +64,7 @@ describe('a good config', () => {
     expect(derived).not.toHaveProperty('Network')
   })
 
-  test('without a backend is told what that means', () => {
+  test('without a backend gets a warning about the default', () => {
     const { findings, derived } = checkNetworkConfig('{"network":"10.244.0.0/28"}')
     expect(findings).toMatchObject([{ severity: 'warning', message: expect.stringContaining('taking "udp"') }])
     expect(derived).toMatchObject({ backend: 'udp', device: 'flannel0', capacity: '3 nodes, 1 pods each' })
@@ -108,83 +109,51 @@ describe('every mistake is found, with its place', () => {
   })
 
   test.each([
-    ['no JSON', '{"Network"', '1:11 error ', /ends here: expected ":"/],
-    ['no object', '[]', '1:1 error ', /must be an object/],
-    ['no network', '{"Backend":{"Type":"vxlan"}}', '1:1 error Network', /^Network is missing$/],
-    ['no type', '{"Network":"10.0.0.0/8","Backend":{}}', '1:35 error Backend', /^Backend has no Type$/],
-    [
-      'an unknown type',
-      '{"Network":"10.0.0.0/8","Backend":{"Type":"vlan"}}',
-      '1:43 error Backend.Type',
-      /"vlan" is unknown/,
-    ],
-    [
-      'one not run',
-      '{"Network":"10.0.0.0/8","Backend":{"Type":"ipip"}}',
-      '1:43 error Backend.Type',
-      /"ipip" is not supp/,
-    ],
-    [
-      'a backend that is a word',
-      '{"Network":"10.0.0.0/8","Backend":"vxlan"}',
-      '1:35 error Backend',
-      /must be an object/,
-    ],
-    ['a /32', '{"Network":"10.0.0.0/32","Backend":{"Type":"udp"}}', '1:12 error Network', /too small for four subnets/],
-    [
-      'a length of 31',
-      '{"Network":"10.0.0.0/8","SubnetLen":31,"Backend":{"Type":"udp"}}',
-      '1:37 error SubnetLen',
-      /larger than 30/,
-    ],
-  ])('%s', (_, text, finding, message) => {
+    ['{"Network"', '1:11 error ', /ends here: expected ":"/],
+    ['[]', '1:1 error ', /must be an object/],
+    ['{"Backend":{"Type":"vxlan"}}', '1:1 error Network', /^Network is missing$/],
+    ['{"Network":"10.0.0.0/8","Backend":{}}', '1:35 error Backend', /^Backend has no Type$/],
+    ['{"Network":"10.0.0.0/8","Backend":{"Type":"vlan"}}', '1:43 error Backend.Type', /"vlan" is unknown/],
+    ['{"Network":"10.0.0.0/8","Backend":{"Type":"ipip"}}', '1:43 error Backend.Type', /"ipip" is not supp/],
+    ['{"Network":"10.0.0.0/8","Backend":"vxlan"}', '1:35 error Backend', /must be an object/],
+    ['{"Network":"10.0.0.0/32","Backend":{"Type":"udp"}}', '1:12 error Network', /too small for four subnets/],
+    ['{"Network":"10.0.0.0/8","SubnetLen":31,"Backend":{"Type":"udp"}}', '1:37 error SubnetLen', /larger than 30/],
+  ])('%s', (text, finding, message) => {
     expect(findingsOf(text)).toEqual([finding])
     expect(messagesOf(text)[0]).toMatch(message)
     expect(checkNetworkConfig(text).derived).toBeNull()
   })
 })
 
-describe('of families that are switched off and on', () => {
-  const backend = '"Backend":{"Type":"vxlan"}'
-  const must = 'error EnableIPv6 must be true where EnableIPv4 is false'
-  const missing = 'error IPv6Network is missing'
-  const sentencesOf = (text: string) =>
-    checkNetworkConfig(text).findings.map(({ severity, message }) => `${severity} ${message}`)
+describe('EnableIPv4 and EnableIPv6', () => {
+  const Network = '10.244.0.0/16'
+  const IPv6Network = 'fd00::/48'
+  const must = 'EnableIPv6 must be true where EnableIPv4 is false'
+  const missing = 'IPv6Network is missing'
+  const udp = '"udp" carries IPv4 only'
 
-  test.each<[string, string[]]>([
-    [`{"EnableIPv4":false,${backend}}`, [must, missing]],
-    [`{"EnableIPv4":false,"EnableIPv6":false,${backend}}`, [must, missing]],
-    [`{"EnableIPv4":false,"EnableIPv6":true,${backend}}`, [missing]],
-    [`{"EnableIPv4":false,"IPv6Network":"fd00::/48",${backend}}`, [must]],
-    [`{"EnableIPv4":false,"IPv6Network":"fd00::/48","Network":"10.244.0.0/16",${backend}}`, [must]],
+  // EnableIPv4 is false and the backend is vxlan, unless the row says otherwise.
+  test.each([
+    [{}, [must, missing]],
+    [{ EnableIPv6: false }, [must, missing]],
+    [{ EnableIPv6: true }, [missing]],
+    [{ IPv6Network }, [must]],
+    [{ IPv6Network, Network }, [must]],
+    [{ IPv6Network: 'fd00::/127' }, [must, 'IPv6Network fd00::/127 is too small for four subnets']],
+    [{ Network }, ['EnableIPv4 is false and EnableIPv6 is not true: pods would have no addresses']],
+    [{ Backend: undefined }, [must, missing, `Backend is missing, and flannel's default ${udp}`]],
     [
-      `{"EnableIPv4":false,"IPv6Network":"fd00::/127",${backend}}`,
-      [must, 'error IPv6Network fd00::/127 is too small for four subnets'],
+      { EnableIPv6: true, IPv6Network, Backend: { Type: 'udp' } },
+      [`EnableIPv6 cannot be combined with this Backend: ${udp}`],
     ],
-    [
-      `{"EnableIPv4":false,"Network":"10.244.0.0/16",${backend}}`,
-      ['error EnableIPv4 is false and EnableIPv6 is not true: pods would have no addresses'],
-    ],
-    [
-      '{"EnableIPv4":false}',
-      [must, missing, `error Backend is missing, and flannel's default "udp" carries IPv4 only`],
-    ],
-    [
-      '{"EnableIPv4":false,"EnableIPv6":true,"IPv6Network":"fd00::/48","Backend":{"Type":"udp"}}',
-      ['error EnableIPv6 cannot be combined with this Backend: "udp" carries IPv4 only'],
-    ],
-    [
-      `{"EnableIPv4":false,"EnableIPv6":"yes","IPv6Network":"fd00::/48",${backend}}`,
-      ['error EnableIPv6 must be true or false'],
-    ],
-    [
-      `{"EnableIPv4":"no","EnableIPv6":true,"IPv6Network":"fd00::/48",${backend}}`,
-      ['error EnableIPv4 must be true or false'],
-    ],
-    [`{"EnableIPv4":"no","Network":"10.244.0.0/16",${backend}}`, ['error EnableIPv4 must be true or false']],
-    [`{"Network":"10.244.0.0/16","EnableIPv6":true,${backend}}`, [missing]],
-  ])('%s: what is wrong, and nothing that only follows from it', (text, sentences) => {
-    expect(sentencesOf(text).sort()).toEqual(sentences.sort())
+    [{ EnableIPv6: 'yes', IPv6Network }, ['EnableIPv6 must be true or false']],
+    [{ EnableIPv4: 'no', EnableIPv6: true, IPv6Network }, ['EnableIPv4 must be true or false']],
+    [{ EnableIPv4: 'no', Network }, ['EnableIPv4 must be true or false']],
+    [{ EnableIPv4: undefined, Network, EnableIPv6: true }, [missing]],
+  ])('%o has its errors, and no follow-up errors', (keys, errors) => {
+    const { findings } = checkNetworkConfig(JSON.stringify({ EnableIPv4: false, Backend: { Type: 'vxlan' }, ...keys }))
+    expect(findings.map(({ message }) => message).sort()).toEqual(errors.sort())
+    expect(findings.filter(({ severity }) => severity !== 'error')).toEqual([])
   })
 
   test.each([
@@ -192,7 +161,7 @@ describe('of families that are switched off and on', () => {
     [',"IPv6Network":"fd00::/48"', 'set EnableIPv6 to true, or leave EnableIPv4 out and add a Network'],
     [',"Network":"10.244.0.0/16"', 'leave EnableIPv4 out, or set EnableIPv6 to true and add an IPv6Network'],
     [',"Network":"10.0.0.0/9","IPv6Network":"fd00::/48"', 'set EnableIPv6 to true, or leave EnableIPv4 out'],
-  ])('a start without any of them, with "%s" beside, names all that it takes', (more, remedy) => {
+  ])('with both off and "%s", the remedy names every missing key', (more, remedy) => {
     expect(() => parseNetworkConfig(`{"EnableIPv4":false${more}}`)).toThrow(expect.objectContaining({ remedy }))
   })
 })
@@ -226,46 +195,23 @@ describe('keys', () => {
     expect(messages.every((message) => message.length < 200 && !/[\p{Cc}\p{Cf}]/u.test(message))).toBe(true)
   })
 
-  test('that stand there twice, in whatever case, are told', () => {
+  test('that are repeated, in any case, get a warning', () => {
     const text = '{"Network":"10.0.0.0/8","network":"10.1.0.0/16","Backend":{"Type":"vxlan"}}'
     expect(findingsOf(text)).toEqual(['1:2 warning Network'])
     expect(checkNetworkConfig(text).derived?.Network).toBe('10.1.0.0/16')
   })
 
-  test('without effect are told', () => {
+  test('without effect get a warning', () => {
     const text = '{"Network":"10.0.0.0/8","Backend":{"Type":"vxlan","Learning":true}}'
     expect(findingsOf(text)).toEqual(['1:62 warning Backend.Learning'])
   })
 })
 
 test('a config is good here exactly when a node would start with it', () => {
-  const scalar = fc.constantFrom<unknown>(
-    true,
-    false,
-    null,
-    0,
-    1,
-    24,
-    30,
-    31,
-    9000,
-    -1,
-    'vxlan',
-    'udp',
-    'ipip',
-    '10.0.0.0/16',
-  )
-  const value = fc.oneof(scalar, fc.constantFrom('10.0.1.0', 'fd00::/48', 'fd00:0:0:1::', '10.0.0.0/29'))
-  const keys = [
-    'EnableIPv4',
-    'EnableIPv6',
-    'SubnetLen',
-    'SubnetMin',
-    'SubnetMax',
-    'IPv6Network',
-    'IPv6SubnetLen',
-    'other',
-  ]
+  const addresses = ['10.0.0.0/16', '10.0.1.0', 'fd00::/48', 'fd00:0:0:1::', '10.0.0.0/29']
+  const scalars = [true, false, null, 0, 1, 24, 30, 31, 9000, -1, 'vxlan', 'udp', 'ipip']
+  const value = fc.oneof(fc.constantFrom(...scalars), fc.constantFrom(...addresses))
+  const keys = [...Object.keys(NETWORK_KEYS).filter((key) => key !== 'Network' && key !== 'Backend'), 'other']
   const backendKeys = ['VNI', 'Port', 'MTU', 'GBP', 'IPv6OverIPv4', 'Learning']
   const some = (names: string[]) => fc.dictionary(fc.constantFrom(...names), value, { maxKeys: 3 })
   const backend = fc.record({ Type: fc.constantFrom<unknown>('vxlan', 'udp', 'x', 7), more: some(backendKeys) })
@@ -273,12 +219,7 @@ test('a config is good here exactly when a node would start with it', () => {
   fc.assert(
     fc.property(config, ({ Network, more, backend: { Type, more: moreBackend } }) => {
       const text = JSON.stringify({ Network, ...more, Backend: { Type, ...moreBackend } })
-      let starts = true
-      try {
-        decodeBackend(parseNetworkConfig(text))
-      } catch {
-        starts = false
-      }
+      const starts = !(resultOrError(() => decodeBackend(parseNetworkConfig(text))) instanceof Error)
       const { findings, derived } = checkNetworkConfig(text)
       expect([derived !== null, findings.some(({ severity }) => severity === 'error')]).toEqual([starts, !starts])
     }),

@@ -1,4 +1,4 @@
-// The JSON reader agrees with the engine's own on every document, and says where a bad one breaks.
+// The JSON reader agrees with JSON.parse on every document, and says where a bad one breaks.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { JsonProblem, memberOf, parseJson, positionOf, toPlain } from '../../../src/config/json-document.ts'

@@ -1,29 +1,34 @@
 // Network config: flannel's JSON rules, derived fields, checks, and messages that name field and place.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { formatIpv4, formatIpv6 } from '../../../dataplane/wire/address.ts'
+import { formatAddress } from '../../../dataplane/index.ts'
 import { formatPrefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
-import { FlanneletteError } from '../../../src/base/errors.ts'
 import { KNOWN_BACKENDS, parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { refusalOf, resultOrError } from '../../support/commands/operator-input.ts'
 
 function parse(config: unknown) {
   return parseNetworkConfig(typeof config === 'string' ? config : JSON.stringify(config))
 }
 
 /** The range as people write it. */
-function range(config: unknown): string {
-  const { subnetLength, subnetMin, subnetMax } = parse(config).ipv4!
-  return `/${subnetLength} ${formatIpv4(subnetMin)} ${formatIpv4(subnetMax)}`
+function range(config: unknown, family: 'ipv4' | 'ipv6' = 'ipv4'): string {
+  const { subnetLength, subnetMin, subnetMax } = parse(config)[family]!
+  return `/${subnetLength} ${formatAddress(subnetMin)} ${formatAddress(subnetMax)}`
 }
 
-function refusal(config: unknown): FlanneletteError {
-  try {
-    parse(config)
-  } catch (error) {
-    if (error instanceof FlanneletteError) return error
-    throw error
-  }
-  throw new Error(`accepted: ${JSON.stringify(config)}`)
+const refusal = (config: unknown) => refusalOf(() => parse(config), 'config-invalid')
+
+/** Expects at least three aligned subnets, from the second of the network to its last, unless the config is refused. */
+function expectAlignedRange(config: object, family: 'ipv4' | 'ipv6', networkLength: number): void {
+  const parsed = resultOrError(() => parse(config))
+  if (parsed instanceof Error) return
+  const { network, subnetLength, subnetMin, subnetMax } = parsed[family]!
+  const sizeOf = (length: number) => 1n << BigInt((family === 'ipv4' ? 32 : 128) - length)
+  const size = sizeOf(subnetLength)
+  expect(BigInt(subnetMin)).toBe(BigInt(network.address) + size)
+  expect(BigInt(subnetMax)).toBe(BigInt(network.address) + sizeOf(networkLength) - size)
+  expect(BigInt(subnetMin) % size).toBe(0n)
+  expect((BigInt(subnetMax) - BigInt(subnetMin)) / size).toBeGreaterThanOrEqual(2n)
 }
 
 describe('defaults', () => {
@@ -44,10 +49,6 @@ describe('defaults', () => {
   test('what is given is kept', () => {
     const config = { Network: '10.3.0.0/16', SubnetMin: '10.3.5.0', SubnetMax: '10.3.8.0', SubnetLen: 28 }
     expect(range(config)).toBe('/28 10.3.5.0 10.3.8.0')
-  })
-
-  test('an address of 0.0.0.0 counts as not given', () => {
-    expect(range({ Network: '10.3.0.0/16', SubnetMin: '0.0.0.0' })).toBe('/24 10.3.1.0 10.3.255.0')
   })
 
   test('host bits of the network are cleared', () => {
@@ -71,7 +72,6 @@ describe('defaults', () => {
 test.each(['0.0.0.0/1', '0.0.0.0/8', '127.0.0.0/8', '127.5.0.0/16', '128.0.0.0/1', '224.0.0.0/4', '240.0.0.0/8'])(
   'network %s, which contains no pod addresses, is refused',
   (network) => {
-    expect(refusal({ Network: network })).toMatchObject({ code: 'config-invalid', exitCode: 2 })
     expect(refusal({ Network: network }).message).toContain(`Network ${network}`)
   },
 )
@@ -87,13 +87,12 @@ describe('JSON as Go reads it', () => {
     expect(parse(text).backendType).toBe('vxlan')
   })
 
-  test('unknown keys are ignored', () => {
-    expect(range({ Network: '10.3.0.0/16', Colour: [1, { a: null }] })).toBe('/24 10.3.1.0 10.3.255.0')
-  })
-
-  test('null counts as absent for numbers and booleans', () => {
-    const config = { Network: '10.3.0.0/16', SubnetLen: null, EnableIPv4: null, EnableIPv6: null }
-    expect(range(config)).toBe('/24 10.3.1.0 10.3.255.0')
+  test.each([
+    ['unknown keys', { Colour: [1, { a: null }] }],
+    ['null for numbers and booleans', { SubnetLen: null, EnableIPv4: null, EnableIPv6: null }],
+    ['the address 0.0.0.0', { SubnetMin: '0.0.0.0' }],
+  ])('ignores %s', (_, keys) => {
+    expect(range({ Network: '10.3.0.0/16', ...keys })).toBe('/24 10.3.1.0 10.3.255.0')
   })
 
   test.each([
@@ -113,7 +112,6 @@ describe('JSON as Go reads it', () => {
     ['["10.3.0.0/16"]', 'network config', 'line 1, column 1'],
   ])('%s is refused by field and place', (text, field, place) => {
     const error = refusal(text)
-    expect([error.code, error.exitCode]).toEqual(['config-invalid', 2])
     expect(error.message).toContain(field)
     expect(error.message).toContain(place)
   })
@@ -130,15 +128,7 @@ describe('JSON as Go reads it', () => {
 
   test('random text is decoded or refused, never anything else', () => {
     const soup = fc.string({ unit: fc.constantFrom(...'{}[]":, \n', 'Network', '10.3.0.0/16', '1', '\\', 'true', '-') })
-    fc.assert(
-      fc.property(fc.oneof(fc.string(), soup, fc.json()), (text) => {
-        try {
-          parseNetworkConfig(text)
-        } catch (error) {
-          expect(error).toBeInstanceOf(FlanneletteError)
-        }
-      }),
-    )
+    fc.assert(fc.property(fc.oneof(fc.string(), soup, fc.json()), (text) => void resultOrError(() => parse(text))))
   })
 })
 
@@ -164,7 +154,6 @@ describe('impossible networks are refused', () => {
     ['no family', { Network: '10.0.0.0/16', EnableIPv4: false }, 'EnableIPv4'],
   ])('%s', (_, config, field) => {
     const error = refusal(config)
-    expect([error.code, error.exitCode]).toEqual(['config-invalid', 2])
     expect(error.message).toContain(field)
     expect(error.remedy).not.toBe('')
   })
@@ -179,30 +168,15 @@ describe('impossible networks are refused', () => {
     const prefix = fc.tuple(octet, octet, octet, octet, fc.integer({ min: 0, max: 32 }))
     fc.assert(
       fc.property(prefix, fc.integer({ min: 0, max: 33 }), ([a, b, c, d, length], subnetLength) => {
-        let config: ReturnType<typeof parse>
-        try {
-          config = parse({ Network: `${a}.${b}.${c}.${d}/${length}`, SubnetLen: subnetLength })
-        } catch (error) {
-          expect(error).toBeInstanceOf(FlanneletteError)
-          return
-        }
-        const size = 2 ** (32 - config.ipv4!.subnetLength)
-        const end = config.ipv4!.network.address + 2 ** (32 - config.ipv4!.network.length)
-        expect(config.ipv4!.subnetMin).toBe(config.ipv4!.network.address + size)
-        expect(config.ipv4!.subnetMax).toBe(end - size)
-        expect(config.ipv4!.subnetMin % size).toBe(0)
-        expect((config.ipv4!.subnetMax - config.ipv4!.subnetMin) / size).toBeGreaterThanOrEqual(2)
+        expectAlignedRange({ Network: `${a}.${b}.${c}.${d}/${length}`, SubnetLen: subnetLength }, 'ipv4', length)
       }),
     )
   })
 })
 
 describe('IPv6', () => {
-  const ipv6 = (more: object) => parse({ Network: '10.244.0.0/16', EnableIPv6: true, ...more })
-  const ipv6Range = (more: object) => {
-    const half = ipv6(more).ipv6
-    return half === null ? null : `/${half.subnetLength} ${formatIpv6(half.subnetMin)} ${formatIpv6(half.subnetMax)}`
-  }
+  const DUAL = { Network: '10.244.0.0/16', EnableIPv6: true, IPv6Network: 'fc00::/48' }
+  const ipv6Range = (more: object) => range({ ...DUAL, ...more }, 'ipv6')
 
   test.each([
     ['fc00::/48', '/64 fc00:0:0:1:: fc00:0:0:ffff::'],
@@ -215,7 +189,7 @@ describe('IPv6', () => {
     expect(ipv6Range({ IPv6Network: network })).toBe(expected)
   })
 
-  test('is what it says', () => {
+  test('keeps the given range', () => {
     const given = { IPv6SubnetMin: 'fc00:0:0:1::', IPv6SubnetMax: 'FC00:0:0:F:0:0:0:0', IPv6SubnetLen: 124 }
     expect(ipv6Range({ IPv6Network: 'fc00::1/48', ...given })).toBe('/124 fc00:0:0:1:: fc00:0:0:f::')
   })
@@ -230,43 +204,34 @@ describe('IPv6', () => {
   })
 
   test.each([
-    ['no network', {}, 'IPv6Network'],
+    ['no network', { IPv6Network: undefined }, 'IPv6Network'],
     ['everything', { IPv6Network: '::/0' }, 'IPv6Network'],
-    ['subnets of two addresses', { IPv6Network: 'fc00::/48', IPv6SubnetLen: 127 }, 'IPv6SubnetLen'],
-    ['fewer than four subnets', { IPv6Network: 'fc00::/48', IPv6SubnetLen: 49 }, 'IPv6SubnetLen'],
+    ['subnets of two addresses', { IPv6SubnetLen: 127 }, 'IPv6SubnetLen'],
+    ['fewer than four subnets', { IPv6SubnetLen: 49 }, 'IPv6SubnetLen'],
     ['a /125', { IPv6Network: 'fc00::/125' }, 'IPv6Network'],
-    ['a first subnet outside', { IPv6Network: 'fc00::/48', IPv6SubnetMin: 'fc00:0:1::' }, 'IPv6SubnetMin'],
-    ['a last subnet outside', { IPv6Network: 'fc00::/48', IPv6SubnetMax: 'fbff::' }, 'IPv6SubnetMax'],
-    [
-      'an IPv4 address, which is a mapped one',
-      { IPv6Network: 'fc00::/48', IPv6SubnetMin: '10.0.0.1' },
-      'IPv6SubnetMin',
-    ],
-    ['a first subnet off its boundary', { IPv6Network: 'fc00::/48', IPv6SubnetMin: 'fc00:0:0:1::1' }, 'IPv6SubnetMin'],
-    ['a last subnet off its boundary', { IPv6Network: 'fc00::/48', IPv6SubnetMax: 'fc00:0:0:f::1' }, 'IPv6SubnetMax'],
-    [
-      'an empty range',
-      { IPv6Network: 'fc00::/48', IPv6SubnetMin: 'fc00:0:0:9::', IPv6SubnetMax: 'fc00:0:0:8::' },
-      'IPv6SubnetMin',
-    ],
+    ['a first subnet outside', { IPv6SubnetMin: 'fc00:0:1::' }, 'IPv6SubnetMin'],
+    ['a last subnet outside', { IPv6SubnetMax: 'fbff::' }, 'IPv6SubnetMax'],
+    ['an IPv4 address, which is a mapped one', { IPv6SubnetMin: '10.0.0.1' }, 'IPv6SubnetMin'],
+    ['a first subnet off its boundary', { IPv6SubnetMin: 'fc00:0:0:1::1' }, 'IPv6SubnetMin'],
+    ['a last subnet off its boundary', { IPv6SubnetMax: 'fc00:0:0:f::1' }, 'IPv6SubnetMax'],
+    ['an empty range', { IPv6SubnetMin: 'fc00:0:0:9::', IPv6SubnetMax: 'fc00:0:0:8::' }, 'IPv6SubnetMin'],
     ['an IPv4 network', { IPv6Network: '10.0.0.0/16' }, 'IPv6Network'],
     ['a null network', { IPv6Network: null }, 'IPv6Network'],
     ['link-local addresses', { IPv6Network: 'fe80::/64' }, 'IPv6Network'],
     ['multicast', { IPv6Network: 'ff00::/16' }, 'IPv6Network'],
     ['loopback', { IPv6Network: '::/64' }, 'IPv6Network'],
   ])('with %s is refused by field', (_, more, field) => {
-    const error = refusal({ Network: '10.244.0.0/16', EnableIPv6: true, ...more })
-    expect([error.code, error.exitCode]).toEqual(['config-invalid', 2])
+    const error = refusal({ ...DUAL, ...more })
     expect(error.message).toContain(field)
     expect(error.remedy).not.toBe('')
   })
 
-  test('may be all there is: an IPv4 network is not asked for then, and not used', () => {
+  test('may be the only family: Network is then ignored', () => {
     const alone = parse({ EnableIPv4: false, EnableIPv6: true, IPv6Network: 'fc00::/48', Network: '10.0.0.0/29' })
     expect([alone.ipv4, formatPrefix(alone.ipv6!.network)]).toEqual([null, 'fc00::/48'])
   })
 
-  test('is missed where it is all there is, whatever stands before it', () => {
+  test('as the only family needs IPv6Network, even if Network is given', () => {
     const error = refusal({ EnableIPv6: true, EnableIPv4: false, Network: '10.244.0.0/16' })
     expect([error.exitCode, error.message]).toEqual([2, expect.stringContaining('IPv6Network')])
   })
@@ -279,19 +244,8 @@ describe('IPv6', () => {
     const address = fc.bigInt({ min: 1n << 124n, max: (0xfen << 120n) - 1n })
     fc.assert(
       fc.property(address, fc.integer({ min: 0, max: 128 }), fc.integer({ min: 0, max: 129 }), (start, length, len) => {
-        const network = { address: start, length }
-        let half: NonNullable<ReturnType<typeof ipv6>['ipv6']>
-        try {
-          half = ipv6({ IPv6Network: formatPrefix(network), IPv6SubnetLen: len }).ipv6!
-        } catch (error) {
-          expect(error).toBeInstanceOf(FlanneletteError)
-          return
-        }
-        const size = 1n << BigInt(128 - half.subnetLength)
-        expect(half.subnetMin).toBe(half.network.address + size)
-        expect(half.subnetMax).toBe(half.network.address + (1n << BigInt(128 - length)) - size)
-        expect(half.subnetMin % size).toBe(0n)
-        expect((half.subnetMax - half.subnetMin) / size).toBeGreaterThanOrEqual(2n)
+        const IPv6Network = formatPrefix({ address: start, length })
+        expectAlignedRange({ ...DUAL, IPv6Network, IPv6SubnetLen: len }, 'ipv6', length)
       }),
     )
   })

@@ -1,54 +1,47 @@
-// What flags come to as options: values that need more than a list of choices.
+// Decodes flags to options: values that need more than a list of choices.
 import { describe, expect, test } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { DRIVERS } from '../../../src/config/flag-table.ts'
-import { FlagValues } from '../../../src/config/flag-values.ts'
-import { type RunOptions, refuseWorkersOf, runOptions } from '../../../src/config/options.ts'
+import { runOptions } from '../../../src/config/options.ts'
+import { type Flags, flagValues, refusalOf } from '../../support/commands/operator-input.ts'
 import { ip6 } from '../../support/engine/packets.ts'
 
-const optionsOf = (flags: Readonly<Record<string, string>>): RunOptions =>
-  runOptions(new FlagValues(new Map(Object.entries(flags).map(([name, text]) => [name, [text]])), {}))
+const optionsOf = (flags: Flags) => runOptions(flagValues(flags))
 const usage = expect.objectContaining({ code: 'usage', exitCode: 2 })
 
-test('a public address is dotted decimal', () => {
-  expect(optionsOf({ 'public-ip': '192.0.2.1' }).publicIp).toBe(parseIpv4('192.0.2.1'))
+test.each([
+  ['public-ip', '192.0.2.1', { publicIp: parseIpv4('192.0.2.1') }],
+  ['subnet-lease-renew-margin', '1', { renewMarginMinutes: 1 }],
+  ['subnet-lease-renew-margin', '60', { renewMarginMinutes: 60 }],
+  ['subnet-lease-renew-margin', '1439', { renewMarginMinutes: 1439 }],
+  ['etcd-endpoints', 'https://a:2379, https://b:2379,', { etcd: { endpoints: ['https://a:2379', 'https://b:2379'] } }],
+  ['healthz-ip', '::1', { healthzIp: '::1' }],
+  ['metrics-address', ':9401', { metricsAddress: { host: '127.0.0.1', port: 9401 } }],
+  ['metrics-address', '[::1]:9401', { metricsAddress: { host: '::1', port: 9401 } }],
+  ['metrics-address', '0.0.0.0:80', { metricsAddress: { host: '0.0.0.0', port: 80 } }],
+])('--%s accepts %j', (flag, text, options) => {
+  expect(optionsOf({ [flag]: text })).toMatchObject(options)
 })
 
-test.each([
-  '0.0.0.0',
-  '192.0.2',
-  '192.0.2.256',
-  '192.0.02.1',
-  'host',
-  '0.1.2.3',
-  '127.0.0.1',
-  '224.0.0.1',
-  '255.255.255.255',
-])('%j is no public address, and none to be reached', (text) => {
-  expect(() => optionsOf({ 'public-ip': text })).toThrow(usage)
-  expect(() => optionsOf({ 'iface-can-reach': text })).toThrow(usage)
+const MALFORMED = ['192.0.2', '192.0.2.256', '192.0.02.1', 'host']
+const NOT_UNICAST = ['0.0.0.0', '0.1.2.3', '127.0.0.1', '224.0.0.1', '255.255.255.255']
+
+describe.each([
+  ['public-ip', [...MALFORMED, ...NOT_UNICAST]],
+  ['iface-can-reach', [...MALFORMED, ...NOT_UNICAST]],
+  ['public-ipv6', ['::', '::1', 'fe80::1', 'ff02::1', '::ffff:192.0.2.1', '192.0.2.1', 'fd00::1%eth0', 'host']],
+  ['subnet-lease-renew-margin', ['0', '1440', '-1', '1.5', 'x', '']],
+  ['healthz-ip', ['localhost']],
+  ['metrics-address', ['9401', ':0', ':65536', 'localhost:9401', '::1:9401']],
+])('--%s', (flag, texts) => {
+  test.each(texts)('refuses %j', (text) => expect(() => optionsOf({ [flag]: text })).toThrow(usage))
 })
 
 test('addresses of IPv6 are taken where one is asked for, or any', () => {
   const { publicIpv6, ifaceCanReach } = optionsOf({ 'public-ipv6': '2001:db8::1', 'iface-can-reach': '2001:db8::2' })
   expect([publicIpv6, ifaceCanReach]).toEqual([ip6('2001:db8::1'), ip6('2001:db8::2')])
   expect(() => optionsOf({ 'public-ip': '2001:db8::1' })).toThrow(/not the IPv4 address of a host/)
-})
-
-test.each(['::', '::1', 'fe80::1', 'ff02::1', '::ffff:192.0.2.1', '192.0.2.1', 'fd00::1%eth0', 'host'])(
-  '%j is no public IPv6 address',
-  (text) => {
-    expect(() => optionsOf({ 'public-ipv6': text })).toThrow(usage)
-  },
-)
-
-test.each([1, 60, 1439])('a renew margin of %i minutes is taken', (minutes) => {
-  expect(optionsOf({ 'subnet-lease-renew-margin': String(minutes) }).renewMarginMinutes).toBe(minutes)
-})
-
-test.each(['0', '1440', '-1', '1.5', 'x', ''])('a renew margin of %j is refused', (text) => {
-  expect(() => optionsOf({ 'subnet-lease-renew-margin': text })).toThrow(usage)
 })
 
 describe('a pattern for interfaces', () => {
@@ -62,83 +55,41 @@ describe('a pattern for interfaces', () => {
   })
 })
 
-test('etcd endpoints are separated by commas, blanks around them do not count', () => {
-  const { etcd } = optionsOf({ 'etcd-endpoints': 'https://a:2379, https://b:2379,' })
-  expect(etcd.endpoints).toEqual(['https://a:2379', 'https://b:2379'])
-})
-
 test.each([
   [{ FLANNELD_ETCD_ENDPOINTS: 'htps://a:1' }, /^FLANNELD_ETCD_ENDPOINTS: htps:\/\/a:1 is not an endpoint/],
   [{ FLANNELD_ETCD_ENDPOINTS: ' , ' }, /^FLANNELD_ETCD_ENDPOINTS contains no server/],
   [{ FLANNELLETTE_ETCD_KEYFILE: 'a.key' }, /^FLANNELLETTE_ETCD_KEYFILE without --etcd-certfile/],
-])('a complaint about etcd names the variable that it came from: %j', (environment, words) => {
-  const wrong = expect.objectContaining({ exitCode: 2, message: expect.stringMatching(words) })
-  expect(() => runOptions(new FlagValues(new Map(), environment))).toThrow(wrong)
+])('an error about etcd names the variable that it came from: %j', (environment, words) => {
+  expect(refusalOf(() => runOptions(flagValues({}, environment))).message).toMatch(words)
 })
 
-test('health listens on an address', () => {
-  expect(optionsOf({ 'healthz-ip': '::1' }).healthzIp).toBe('::1')
-  expect(() => optionsOf({ 'healthz-ip': 'localhost' })).toThrow(usage)
+test.each(DRIVERS)('one worker suits the %s driver; several workers and DF need offload or plain', (driver) => {
+  expect(optionsOf({ driver, workers: '1' }).userspace.workers).toBe(1)
+  if (driver === 'dgram' || driver === 'raw') {
+    expect(refusalOf(() => optionsOf({ driver, workers: '2' })).message).toContain(driver)
+    expect(refusalOf(() => optionsOf({ driver, 'outer-df': 'set' })).message).toContain(driver)
+  } else {
+    const { userspace } = optionsOf({ driver, workers: '2', 'outer-df': 'set' })
+    expect(userspace).toMatchObject({ workers: 2, outerDf: 'set' })
+  }
 })
 
-test.each([
-  [':9401', '127.0.0.1', 9401],
-  ['[::1]:9401', '::1', 9401],
-  ['0.0.0.0:80', '0.0.0.0', 80],
-])('metrics listen on %s', (text, host, port) => {
-  expect(optionsOf({ 'metrics-address': text }).metricsAddress).toEqual({ host, port })
-})
-
-test.each(['9401', ':0', ':65536', 'localhost:9401', '::1:9401'])('metrics do not listen on %s', (text) => {
-  expect(() => optionsOf({ 'metrics-address': text })).toThrow(usage)
-})
-
-test.each(DRIVERS)('the %s driver may have one worker', (driver) => {
-  expect(() => refuseWorkersOf(driver, 1)).not.toThrow()
-})
-
-test('several workers are for the drivers with separate threads', () => {
-  const refused = DRIVERS.filter((driver) => {
-    try {
-      refuseWorkersOf(driver, 2)
-      return false
-    } catch (error) {
-      expect(error).toMatchObject({ code: 'usage', exitCode: 2, message: expect.stringContaining(driver) })
-      return true
-    }
-  })
-  expect(refused).toEqual(['dgram', 'raw'])
-})
-
-test('DF is for the drivers whose kernel says which packet was too large, and not for its own VTEP, which tells no pod', () => {
-  const refused = DRIVERS.filter((driver) => {
-    try {
-      return optionsOf({ driver, 'outer-df': 'set' }).userspace.outerDf !== 'set'
-    } catch (error) {
-      expect(error).toMatchObject({ code: 'usage', exitCode: 2, message: expect.stringContaining(driver) })
-      return true
-    }
-  })
-  expect(refused).toEqual(['dgram', 'raw'])
+test('DF is clear by default, and must be clear with the kernel dataplane', () => {
   expect(() => optionsOf({ dataplane: 'kernel', 'outer-df': 'set' })).toThrow(/cannot be used with --dataplane kernel/)
   expect(optionsOf({ dataplane: 'kernel', 'outer-df': 'clear' }).userspace.outerDf).toBe('clear')
   expect(optionsOf({ driver: 'raw' }).userspace.outerDf).toBe('clear')
 })
 
-test('flags that were set and that only a tunnel looks at are known by name, where the chosen dataplane looks at them', () => {
-  const flags = { 'outer-df': 'set', workers: '2', 'ip-masq': 'true' }
-  expect(optionsOf(flags).tunnelFlags).toEqual(['--outer-df', '--workers'])
-  expect(optionsOf({ 'outer-df': 'clear' }).tunnelFlags).toEqual([])
-  expect(optionsOf({ dataplane: 'kernel', workers: '2', 'udp-checksum': 'off' }).tunnelFlags).toEqual([
-    '--udp-checksum',
-  ])
-  expect(optionsOf({ dataplane: 'auto', workers: '2', 'udp-checksum': 'off' }).tunnelFlags).toEqual([
-    '--workers',
-    '--udp-checksum',
-  ])
+test.each<[Flags, string[]]>([
+  [{ 'outer-df': 'set', workers: '2', 'ip-masq': 'true' }, ['--outer-df', '--workers']],
+  [{ 'outer-df': 'clear' }, []],
+  [{ dataplane: 'kernel', workers: '2', 'udp-checksum': 'off' }, ['--udp-checksum']],
+  [{ dataplane: 'auto', workers: '2', 'udp-checksum': 'off' }, ['--workers', '--udp-checksum']],
+])('of %j, the flags that need a tunnel are %j', (flags, names) => {
+  expect(optionsOf(flags).tunnelFlags).toEqual(names)
 })
 
-describe('addresses to which pods keep their own', () => {
+describe('destinations of --ip-masq-exclude', () => {
   test('are prefixes of both families, and without effect where nothing is masqueraded', () => {
     const given = { 'ip-masq': 'true', 'ip-masq-exclude': '192.0.2.9/24' }
     expect(optionsOf(given)).toMatchObject({ ipMasqExclude: [parsePrefix('192.0.2.0/24')], notices: [] })
@@ -160,8 +111,8 @@ describe('etcd flags without effect are reported', () => {
   const TLS = { 'etcd-cafile': 'ca.pem', 'etcd-certfile': 'a.pem', 'etcd-keyfile': 'a.key' }
 
   test.each([
-    ['a certificate where etcd is spoken to in plain text', { ...TLS, 'etcd-endpoints': 'http://a:1' }, 3],
-    ['none when one endpoint is spoken to by TLS', { ...TLS, 'etcd-endpoints': 'http://a:1,https://b:2' }, 0],
+    ['a certificate without an https endpoint', { ...TLS, 'etcd-endpoints': 'http://a:1' }, 3],
+    ['none when one endpoint uses TLS', { ...TLS, 'etcd-endpoints': 'http://a:1,https://b:2' }, 0],
     ['a password without a user', { 'etcd-password': 'hunter2' }, 1],
     ['none with both', { 'etcd-password': 'hunter2', 'etcd-username': 'u' }, 0],
     ['all of them where leases are in a directory', { ...TLS, 'etcd-prefix': '/x', store: 'file:/store' }, 4],

@@ -5,21 +5,15 @@ import { expect, onTestFinished, test } from 'vitest'
 import { writeBundle } from '../../../src/doctor/bundle.ts'
 import { gatherFacts } from '../../../src/doctor/gather.ts'
 import { run } from '../../../src/host/command.ts'
-import { status } from '../../support/host/doctor-facts.ts'
+import { status } from '../../support/commands/doctor-facts.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const SECRET = 'hunter2'
 
 /** A process that looks like a daemon, with secrets in its flags and variables. Resolves when both can be read. */
 async function daemon(): Promise<number> {
-  const argv = [
-    '-e',
-    'console.log(); setInterval(() => {}, 1000)',
-    'run',
-    '--etcd-password',
-    SECRET,
-    `--token=${SECRET}`,
-  ]
+  const script = 'console.log(); setInterval(() => {}, 1000)'
+  const argv = ['-e', script, 'run', '--etcd-password', SECRET, `--token=${SECRET}`]
   const env = { ...process.env, FLANNELD_ETCD_PASSWORD: `${SECRET} two`, OTHER_SECRET: SECRET, FLANNELD_IFACE: 'eth7' }
   const child = spawn(process.execPath, argv, { env, stdio: ['ignore', 'pipe', 'ignore'] })
   onTestFinished(() => void child.kill('SIGKILL'))
@@ -40,13 +34,7 @@ function plant(directory: string, pid: number) {
   writeFileSync(`${cniDirectory}/10-flannel.conflist`, `{"plugins": [{"type": "flannel", "token": "${SECRET}"}]}`)
   const key = `-----BEGIN EC PRIVATE KEY-----\n${SECRET}\n-----END EC PRIVATE KEY-----`
   writeFileSync(`${directory}/daemon.log`, `{"msg":"Authorization: Bearer ${SECRET}"}\n${key}\nlast line\n`)
-  return {
-    stateDirectory,
-    cniDirectory,
-    subnetFile: `${directory}/none.env`,
-    engineOptionFiles: [],
-    askEveryPeer: false,
-  }
+  return { stateDirectory, cniDirectory, subnetFile: `${directory}/none.env`, askEveryPeer: false }
 }
 
 async function bundle(directory: string, pid: number): Promise<{ names: string[]; text: string }> {
@@ -65,12 +53,9 @@ async function bundle(directory: string, pid: number): Promise<{ names: string[]
 test('a bundle holds what is needed and no secret', async () => {
   const { names, text } = await bundle(temporaryDirectory(), await daemon())
   expect(text).not.toContain(SECRET)
-  for (const part of ['doctor.txt', 'doctor.json', 'state-status.json', 'state-lease.json', 'daemon.log']) {
-    expect(names).toContain(part)
-  }
-  for (const part of ['ip-route.txt', 'nft-ruleset.txt', 'cni-10-flannel.conflist', 'ethtool-k-eth0.txt']) {
-    expect(names).toContain(part)
-  }
+  const own = ['doctor.txt', 'doctor.json', 'state-status.json', 'state-lease.json', 'daemon.log']
+  const ofHost = ['ip-route.txt', 'nft-ruleset.txt', 'cni-10-flannel.conflist', 'ethtool-k-eth0.txt']
+  expect(names).toEqual(expect.arrayContaining([...own, ...ofHost]))
   expect(text).toMatch(/run --etcd-password ‹masked› --token=‹masked›\nFLANNELD_ETCD_PASSWORD=‹masked›\n/)
   expect(text).toContain('FLANNELD_IFACE=eth7')
   expect(text).toContain('https://root:‹masked›@192.0.2.1:2379 does not answer')
@@ -88,10 +73,8 @@ test('a bundle that cannot be written says so and leaves nothing', async () => {
   const directory = temporaryDirectory()
   const facts = await gatherFacts(plant(directory, 4_194_305))
   const path = `${directory}/not/there.tar.gz`
-  await expect(writeBundle({ path, facts, report: { text: '', json: '' } })).rejects.toMatchObject({
-    code: 'host-command',
-    exitCode: 1,
-  })
+  const writing = writeBundle({ path, facts, report: { text: '', json: '' }, cniDirectory: directory })
+  await expect(writing).rejects.toMatchObject({ code: 'host-command', exitCode: 1 })
   expect(existsSync(path)).toBe(false)
   expect(readFileSync(`${directory}/daemon.log`, 'utf8')).toContain(SECRET) // the host itself is left alone
 })

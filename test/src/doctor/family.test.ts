@@ -5,133 +5,113 @@ import type { Facts } from '../../../src/doctor/facts.ts'
 import { chainsOfIptables } from '../../../src/host/firewall/base-chains.ts'
 import type { RouteInfo } from '../../../src/host/ip.ts'
 import {
-  expectFinding,
+  firewallOf,
   IPV6_ROUTES,
   ip6tables,
-  ipv6Firewall,
-  ipv6Routes,
-  type Row,
-  settings,
+  readable,
+  routesOf,
+  sysctl,
+  testCheck,
   UNREADABLE,
   withIpv6,
   withIpv6Alone,
-} from '../../support/host/doctor-facts.ts'
+} from '../../support/commands/doctor-facts.ts'
 
-const routes = (...more: RouteInfo[]) => ipv6Routes({ readable: true, value: [...IPV6_ROUTES, ...more] })
+const routes = (...more: RouteInfo[]) => routesOf('IPv6', readable([...IPV6_ROUTES, ...more]))
 const WITHOUT_NETWORK = IPV6_ROUTES.filter(({ dst }) => dst !== 'fd00:10:244::/48')
-const NO_NETWORK_ROUTE = ipv6Routes({ readable: true, value: WITHOUT_NETWORK })
-const OFF: Partial<Facts> = { settings: settings(['net/ipv6/conf/all/forwarding', '0']) }
+const NO_NETWORK_ROUTE = routesOf('IPv6', readable(WITHOUT_NETWORK))
+const OFF: Partial<Facts> = sysctl('net/ipv6/conf/all/forwarding', '0')
 const DROP = '-A INPUT -p udp -m udp --dport 8472 -j DROP'
 
-/** What is found both beside IPv4 and alone. */
-type Node = (facts: Partial<Facts>) => Facts
-const routesOf = (node: Node, third: string): readonly Row[] => [
-  ['network-route', 'there', node({}), 'ok', /fd00:10:244::\/48 leads into flannel-v6\.1/],
-  [
-    'network-route',
-    'missing',
-    node(NO_NETWORK_ROUTE),
-    'error',
-    /route of fd00:10:244::\/48 into flannel-v6\.1 is missing/,
-  ],
-  [
-    'network-route',
-    'of another program',
-    node(routes({ dst: 'fd00:10:244::/48', dev: 'tun9' })),
-    'error',
-    /fd00:10:244::\/48 already has a route of another program: dev tun9/,
-  ],
-  [
-    'network-route',
-    'a part elsewhere',
-    node(routes({ dst: 'fd00:10:244:7::/64', dev: 'br-1' })),
-    'warning',
-    /fd00:10:244:7::\/64 of the pod network leads to br-1, not into flannel-v6\.1/,
-  ],
-  [
-    'network-route',
-    "a single pod's, of a peer",
-    node(routes({ dst: 'fd00:10:244:3::17', gateway: 'fe80::9', dev: 'eth0' })),
-    'error',
-    new RegExp(`fd00:10:244:3::17/128 .* via fe80::9 to eth0, .*: pods of ${third} are unreachable`),
-  ],
-  [
-    'network-route',
-    'its own subnet ends here',
-    node(routes({ dst: 'fd00:10:244:1::/64', type: 'blackhole', protocol: '142' })),
-    'ok',
-    /leads into flannel-v6\.1/,
-  ],
-  ['network-route', 'not seen', node(ipv6Routes(UNREADABLE)), 'unseen', /routes of IPv6: not permitted/],
-]
+const HOSTS = [
+  ['beside IPv4', withIpv6, '192\\.0\\.2\\.3'],
+  ['alone', withIpv6Alone, '2001:db8::3'],
+] as const
 
-const filtersOf = (node: Node): readonly Row[] => [
-  ['ip-forward', 'off', node(OFF), 'error', /net\.ipv6\.conf\.all\.forwarding is 0/],
-  [
-    'forward-policy',
-    'drops',
-    node(ip6tables('-P FORWARD DROP', '-A FORWARD -s 10.244.0.0/16 -j ACCEPT')),
-    'error',
-    /^ip6tables FORWARD drops by default and no rule accepts fd00:10:244::\/48/,
-  ],
-  [
-    'forward-policy',
-    'accepts the network',
-    node(ip6tables('-P FORWARD DROP', '-A FORWARD -s fd00:10::/32 -j ACCEPT')),
-    'ok',
-    /no firewall chain .*\(IPv6\)/,
-  ],
-  ['forward-policy', 'not seen', node(ipv6Firewall(UNREADABLE)), 'unseen', /firewall \(IPv6\): not permitted/],
-  [
-    'firewall-port',
-    'closed',
-    node(ip6tables('-P INPUT DROP', '-A INPUT -p udp -m udp --dport 4789 -j ACCEPT')),
-    'warning',
-    /^ip6tables INPUT drops by default and no rule accepts UDP port 8472/,
-  ],
-  [
-    'firewall-port',
-    'dropped',
-    node(ip6tables('-P INPUT ACCEPT', DROP)),
-    'error',
-    /^ip6tables INPUT has a rule that drops/,
-  ],
-  [
-    'firewall-port',
-    'a peer dropped',
-    node(ip6tables('-P INPUT ACCEPT', '-A INPUT -s 2001:db8::3/128 -j DROP')),
-    'error',
-    /^ip6tables INPUT has a rule that drops/,
-  ],
-  [
-    'firewall-port',
-    'another host dropped',
-    node(ip6tables('-P INPUT ACCEPT', '-A INPUT -s 2001:db8::3:4/128 -j DROP')),
-    'ok',
-    /accepts UDP 8472; needed from 2001:db8::2, 2001:db8::3$/,
-  ],
-]
-
-describe.each([
-  ['beside IPv4', [...routesOf(withIpv6, '192\\.0\\.2\\.3'), ...filtersOf(withIpv6)]],
-  ['alone', [...routesOf(withIpv6Alone, '2001:db8::3'), ...filtersOf(withIpv6Alone)]],
-] as const)('IPv6 %s', (_, rows) => {
-  test.each(rows)('%s: %s', (id, _what, facts, severity, message) => expectFinding(id, facts, severity, message))
+describe.each(HOSTS)('routes of IPv6 %s', (_, node, third) => {
+  testCheck('network-route', [
+    ['there', node({}), 'ok', 'fd00:10:244::/48 leads into flannel-v6.1'],
+    ['missing', node(NO_NETWORK_ROUTE), 'error', 'route of fd00:10:244::/48 into flannel-v6.1 is missing'],
+    [
+      'of another program',
+      node(routes({ dst: 'fd00:10:244::/48', dev: 'tun9' })),
+      'error',
+      'fd00:10:244::/48 already has a route of another program: dev tun9',
+    ],
+    [
+      'a part elsewhere',
+      node(routes({ dst: 'fd00:10:244:7::/64', dev: 'br-1' })),
+      'warning',
+      'fd00:10:244:7::/64 of the pod network leads to br-1, not into flannel-v6.1',
+    ],
+    [
+      "a single pod's, of a peer",
+      node(routes({ dst: 'fd00:10:244:3::17', gateway: 'fe80::9', dev: 'eth0' })),
+      'error',
+      new RegExp(`fd00:10:244:3::17/128 .* via fe80::9 to eth0, .*: pods of ${third} are unreachable`),
+    ],
+    [
+      'a blackhole for the own subnet',
+      node(routes({ dst: 'fd00:10:244:1::/64', type: 'blackhole', protocol: '142' })),
+      'ok',
+      'leads into flannel-v6.1',
+    ],
+    ['unreadable', node(routesOf('IPv6', UNREADABLE)), 'unseen', /routes of IPv6: not permitted/],
+  ])
 })
 
-test.each([
-  ['beside IPv4', withIpv6()],
-  ['alone', withIpv6Alone()],
-])('a healthy host with IPv6 %s has nothing that is bad or unreadable', (_, facts) => {
-  expect(examine(facts).filter(({ severity }) => severity !== 'ok' && severity !== 'note')).toEqual([])
+describe.each(HOSTS)('filters of IPv6 %s', (_, node) => {
+  testCheck('ip-forward', [['off', node(OFF), 'error', 'net.ipv6.conf.all.forwarding is 0']])
+
+  testCheck('forward-policy', [
+    [
+      'drops',
+      node(ip6tables('-P FORWARD DROP', '-A FORWARD -s 10.244.0.0/16 -j ACCEPT')),
+      'error',
+      /^ip6tables FORWARD drops by default and no rule accepts fd00:10:244::\/48/,
+    ],
+    [
+      'accepts the network',
+      node(ip6tables('-P FORWARD DROP', '-A FORWARD -s fd00:10::/32 -j ACCEPT')),
+      'ok',
+      /no firewall chain .*\(IPv6\)/,
+    ],
+    ['unreadable', node(firewallOf('IPv6', UNREADABLE)), 'unseen', 'firewall (IPv6): not permitted'],
+  ])
+
+  testCheck('firewall-port', [
+    [
+      'closed',
+      node(ip6tables('-P INPUT DROP', '-A INPUT -p udp -m udp --dport 4789 -j ACCEPT')),
+      'warning',
+      /^ip6tables INPUT drops by default and no rule accepts UDP port 8472/,
+    ],
+    ['dropped', node(ip6tables('-P INPUT ACCEPT', DROP)), 'error', /^ip6tables INPUT has a rule that drops/],
+    [
+      'a peer dropped',
+      node(ip6tables('-P INPUT ACCEPT', '-A INPUT -s 2001:db8::3/128 -j DROP')),
+      'error',
+      /^ip6tables INPUT has a rule that drops/,
+    ],
+    [
+      'another host dropped',
+      node(ip6tables('-P INPUT ACCEPT', '-A INPUT -s 2001:db8::3:4/128 -j DROP')),
+      'ok',
+      /accepts UDP 8472; needed from 2001:db8::2, 2001:db8::3$/,
+    ],
+  ])
 })
 
-test('what is wrong with IPv6 alone is said of IPv6 alone, and a chain for both families once', () => {
+test.each(HOSTS)('a healthy host with IPv6 %s has no problem and nothing unreadable', (_, node) => {
+  expect(examine(node()).filter(({ severity }) => severity !== 'ok' && severity !== 'note')).toEqual([])
+})
+
+test('a fault of IPv6 is reported for IPv6 only, and a chain of both families once', () => {
   const bad = (facts: Facts) =>
     examine(facts).flatMap(({ severity, remedy }) => (severity === 'error' || severity === 'warning' ? [remedy] : []))
   expect(bad(withIpv6(OFF))).toEqual([expect.stringContaining('net.ipv6.conf.all.forwarding=1')])
   const value = [{ ...chainsOfIptables(`-P INPUT ACCEPT\n${DROP}`)[0]!, name: 'nft inet filter input' }]
-  const chains = { readable: true, value } as const
+  const chains = readable(value)
   expect(bad(withIpv6({ firewall: { IPv4: chains, IPv6: chains } }))).toEqual([
     expect.stringContaining('nft -a list chain inet filter input'),
   ])

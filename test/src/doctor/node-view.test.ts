@@ -9,12 +9,12 @@ import { HEALTHY } from '../../support/docs/status-example.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 test.each([
-  ['a half', JSON.stringify(HEALTHY).slice(0, 300), /JSON|string/],
+  ['truncated', JSON.stringify(HEALTHY).slice(0, 300), /JSON|string/],
   ['of another version', JSON.stringify({ ...HEALTHY, version: 2 }), /^it is a status of version 2, not 1$/],
   ['without its parts', '{"version":1}', /^it is a status without pid$/],
   ['with a part of another kind', JSON.stringify({ ...HEALTHY, peers: [7] }), /^it is a status without peers$/],
   ['of another kind', '[1]', /^it is not a status$/],
-  ['no words at all', 'null', /^it is not a status$/],
+  ['null', 'null', /^it is not a status$/],
   ['nothing', '', /JSON/],
 ])('a status file that is %s is not used, and the reason is reported', async (_, text, problem) => {
   const directory = temporaryDirectory()

@@ -11,6 +11,7 @@ import {
   parsePercent,
   withoutFaults,
 } from '../../../src/lab/faults.ts'
+import { refusalOf } from '../../support/commands/operator-input.ts'
 
 const HOSTS = [1, 2].map((n) => ({
   name: `host${n}`,
@@ -53,7 +54,7 @@ describe('the switch’s rules', () => {
     )
   })
 
-  test('can do everything and nearly nothing', () => {
+  test('express 100 % and the smallest share', () => {
     expect(ruleset({ kind: 'loss', percent: 100 })).toContain('<= 99999')
     expect(ruleset({ kind: 'loss', percent: 0.0001 })).toContain('<= 0 ')
   })
@@ -64,7 +65,7 @@ describe('the switch’s rules', () => {
     expect(ruleset(CUT_PATH)).not.toMatch(/iifname "host1" drop/)
   })
 
-  test('do not know of killed daemons', () => {
+  test('do not change for a killed daemon', () => {
     expect(ruleset(CRASH)).toBe(ruleset())
   })
 })
@@ -109,17 +110,15 @@ describe('faults in force', () => {
 test('a path is cut between two different hosts', () => {
   checkFault(CUT)
   checkFault(CUT_PATH)
-  expect(() => checkFault({ kind: 'cut', hosts: ['host1', 'host1'] })).toThrow(
-    expect.objectContaining({ code: 'usage', remedy: expect.stringContaining('two different hosts') }),
+  expect(refusalOf(() => checkFault({ kind: 'cut', hosts: ['host1', 'host1'] })).remedy).toContain(
+    'two different hosts',
   )
 })
 
 test('only kinds of faults and hosts of the lab can be healed', () => {
   for (const what of ['loss', 'duplicate', 'cut', 'crash', 'host2']) checkHealing(what, HOSTS)
   for (const what of ['nonsense', 'host3', '']) {
-    expect(() => checkHealing(what, HOSTS)).toThrow(
-      expect.objectContaining({ code: 'usage', remedy: expect.stringContaining('crash, host1, host2') }),
-    )
+    expect(refusalOf(() => checkHealing(what, HOSTS)).remedy).toContain('crash, host1, host2')
   }
 })
 
@@ -137,7 +136,7 @@ test.each(['', '0', '101', '-1', 'many', '1e1', '5 %%'])('"%s" is no share', (te
   expect(() => parsePercent(text)).toThrow(/not a percentage of packets/)
 })
 
-test('healing everything, crashes or a host starts daemons that do not run; healing the wires does not', () => {
+test('healing everything, crashes or a host starts daemons that do not run; healing the underlay does not', () => {
   expect([undefined, 'crash', 'host2'].map((what) => healsDaemonOf('host2', what))).toEqual([true, true, true])
   expect(['loss', 'cut', 'host1'].map((what) => healsDaemonOf('host2', what))).toEqual([false, false, false])
 })

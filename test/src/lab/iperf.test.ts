@@ -10,15 +10,10 @@ import {
 } from '../../../src/lab/iperf.ts'
 
 describe('an iperf3 report', () => {
-  test('of TCP is the receiver’s account', () => {
-    const report = parseReport(
-      JSON.stringify({
-        end: {
-          sum_sent: { seconds: 2, bytes: 1100, bits_per_second: 4400, retransmits: 7 },
-          sum_received: { seconds: 2, bytes: 1000, bits_per_second: 4000 },
-        },
-      }),
-    )
+  test('of TCP has the receiver’s figures', () => {
+    const sent = { seconds: 2, bytes: 1100, bits_per_second: 4400, retransmits: 7 }
+    const received = { seconds: 2, bytes: 1000, bits_per_second: 4000 }
+    const report = parseReport(JSON.stringify({ end: { sum_sent: sent, sum_received: received } }))
     expect(summarize(report ?? {}, false)).toEqual({
       protocol: 'tcp',
       seconds: 2,
@@ -40,7 +35,7 @@ describe('an iperf3 report', () => {
     })
   })
 
-  test('that is not JSON is told apart', () => {
+  test('that is not JSON is null', () => {
     expect(parseReport('iperf3: error - unable to connect')).toBeNull()
     expect(summarize({}, false)).toMatchObject({ bitsPerSecond: 0, bytes: 0 })
   })

@@ -1,19 +1,12 @@
 // What a lab will consist of, from its options alone.
 import { describe, expect, test } from 'vitest'
 import { formatPrefix } from '../../../dataplane/wire/prefix.ts'
-import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { linkCommands } from '../../../src/lab/network.ts'
 import { belongsToLab, LAB_DEFAULTS, networkConfigJson, planLab, podAddress } from '../../../src/lab/plan.ts'
+import { refusalOf } from '../../support/commands/operator-input.ts'
 
 const plan = (options: Partial<typeof LAB_DEFAULTS> = {}) => planLab({ ...LAB_DEFAULTS, ...options })
-const complaint = (options: Partial<typeof LAB_DEFAULTS>) => {
-  try {
-    plan(options)
-  } catch (error) {
-    return error as FlanneletteError
-  }
-  throw new Error('nothing was refused')
-}
+const refusal = (options: Partial<typeof LAB_DEFAULTS>) => refusalOf(() => plan(options))
 
 describe('a planned lab', () => {
   test('has hosts and pods whose names and addresses tell where they belong', () => {
@@ -79,23 +72,24 @@ describe('a planned lab', () => {
     ])
     expect(linkCommands(plan()).join()).not.toMatch(/switch2|address add/)
   })
-
-  test.each([
-    [{ directRouting: true }, { Type: 'vxlan', VNI: 1, DirectRouting: true }],
-    [{ backend: 'host-gw' as const }, { Type: 'host-gw' }],
-  ])('with %o asks its daemons for that', (options, Backend) => {
-    expect(JSON.parse(networkConfigJson(plan(options), { ...LAB_DEFAULTS, ...options }))).toMatchObject({ Backend })
-  })
-
-  test('hands its daemons a config that flannel understands', () => {
-    expect(JSON.parse(networkConfigJson(plan(), LAB_DEFAULTS))).toEqual({
-      Network: '10.244.0.0/16',
-      Backend: { Type: 'vxlan', VNI: 1 },
-    })
-  })
 })
 
-describe('a lab that cannot be is refused as wrong usage, with what can be', () => {
+const Network = '10.244.0.0/16'
+const IPV6 = { EnableIPv6: true, IPv6Network: 'fd00:10:244::/48' }
+const VXLAN = { Type: 'vxlan', VNI: 1 }
+
+test.each([
+  [{}, { Network, Backend: VXLAN }],
+  [{ directRouting: true }, { Network, Backend: { ...VXLAN, DirectRouting: true } }],
+  [{ backend: 'host-gw' }, { Network, Backend: { Type: 'host-gw' } }],
+  [{ family: 'dual' }, { Network, ...IPV6, Backend: VXLAN }],
+  [{ family: 'ipv6' }, { EnableIPv4: false, ...IPV6, Backend: VXLAN }],
+  [{ ipv6: true }, { Network, ...IPV6, Backend: { ...VXLAN, IPv6OverIPv4: true } }],
+] as const)('the network config of a lab with %o', (options, config) => {
+  expect(JSON.parse(networkConfigJson(plan(options), { ...LAB_DEFAULTS, ...options }))).toEqual(config)
+})
+
+describe('impossible options are refused with a remedy', () => {
   test.each([
     [{ name: 'My Lab' }, 'lower-case letters and digits'],
     [{ name: 'a-b' }, 'lower-case letters and digits'],
@@ -120,9 +114,7 @@ describe('a lab that cannot be is refused as wrong usage, with what can be', () 
     [{ backend: 'host-gw' as const, routed: ['host3'] }, 'leave one out'],
     [{ backend: 'udp' as const, directRouting: true }, 'leave one out'],
   ])('%o', (options, remedy) => {
-    const error = complaint(options)
-    expect(error.code).toBe('usage')
-    expect(error.remedy).toContain(remedy)
+    expect(refusal(options).remedy).toContain(remedy)
   })
 })
 
@@ -148,28 +140,16 @@ describe('a lab with tunnels over IPv6', () => {
       ['192.168.56.12', 'fd00:192:168:56::12'],
     ])
     expect([network === null, hosts[0]!.subnet === null, hosts[0]!.ipv6Subnet === null]).toEqual([false, false, false])
-    expect(JSON.parse(networkConfigJson(plan({ family: 'dual' }), { ...LAB_DEFAULTS, family: 'dual' }))).toEqual({
-      Network: '10.244.0.0/16',
-      EnableIPv6: true,
-      IPv6Network: 'fd00:10:244::/48',
-      Backend: { Type: 'vxlan', VNI: 1 },
-    })
   })
 
   test('or of IPv6 alone', () => {
     const { hosts, network } = plan({ family: 'ipv6' })
     expect([hosts[0]!.underlayAddress, hosts[0]!.subnet, network]).toEqual(['fd00:192:168:56::11', null, null])
-    expect(JSON.parse(networkConfigJson(plan({ family: 'ipv6' }), { ...LAB_DEFAULTS, family: 'ipv6' }))).toEqual({
-      EnableIPv4: false,
-      EnableIPv6: true,
-      IPv6Network: 'fd00:10:244::/48',
-      Backend: { Type: 'vxlan', VNI: 1 },
-    })
   })
 
   test('needs the vxlan backend, and has no use for IPv6 over IPv4', () => {
-    expect(complaint({ family: 'dual', backend: 'udp' }).message).toContain('--family dual')
-    expect(complaint({ family: 'ipv6', ipv6: true }).message).toContain('--ipv6')
+    expect(refusal({ family: 'dual', backend: 'udp' }).message).toContain('--family dual')
+    expect(refusal({ family: 'ipv6', ipv6: true }).message).toContain('--ipv6')
   })
 })
 
@@ -182,16 +162,7 @@ describe('a lab with IPv6', () => {
     expect(podAddress(hosts[0]!.ipv6Subnet!, 1)).toBe('fd00:10:244:1::2')
   })
 
-  test('hands its daemons a config that says how IPv6 crosses', () => {
-    expect(JSON.parse(networkConfigJson(plan({ ipv6: true }), LAB_DEFAULTS))).toEqual({
-      Network: '10.244.0.0/16',
-      EnableIPv6: true,
-      IPv6Network: 'fd00:10:244::/48',
-      Backend: { Type: 'vxlan', VNI: 1, IPv6OverIPv4: true },
-    })
-  })
-
   test('needs the vxlan backend', () => {
-    expect(complaint({ ipv6: true, backend: 'udp' }).message).toContain('--ipv6')
+    expect(refusal({ ipv6: true, backend: 'udp' }).message).toContain('--ipv6')
   })
 })

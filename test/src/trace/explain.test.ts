@@ -7,6 +7,8 @@ import { ip } from '../../support/engine/packets.ts'
 
 const entry: ForwardingEntry = entryFor(NODE_B)
 
+const node = (number: number) => ({ address: ip(`192.0.2.${number}`), port: 8472 })
+
 const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>, string] } = {
   'tun-read': [
     { kind: 'tun-read', id: 1, at: 0, length: 9000, gsoType: 1, gsoSize: 1398, needsChecksum: true },
@@ -16,7 +18,7 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
     { kind: 'lookup', id: 1, destination: ip('10.244.2.3'), generation: 7, entry },
     '10.244.2.3 is behind 10.244.2.0/24 → 192.0.2.2 (VTEP 0a:00:00:00:00:02) (table generation 7)',
   ],
-  fit: [{ kind: 'fit', id: 1, length: 84, mtuBytes: 1450 }, '84 bytes, the tunnel takes 1450'],
+  fit: [{ kind: 'fit', id: 1, length: 84, mtuBytes: 1450 }, '84 bytes, the tunnel MTU is 1450'],
   segment: [
     { kind: 'segment', id: 2, parent: 1, index: 2, at: 0, headerLength: 40, payloadAt: 0, payloadLength: 60 },
     'segment 3: 100 bytes',
@@ -27,35 +29,14 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
     '22 bytes of tunnel header in front, outer ECN ECT(0)',
   ],
   send: [
-    {
-      kind: 'send',
-      message: 1,
-      address: ip('192.0.2.2'),
-      port: 8472,
-      packets: 3,
-      bytes: 318,
-      segmentSize: 106,
-      errno: 101,
-    },
+    { kind: 'send', message: 1, ...node(2), packets: 3, bytes: 318, segmentSize: 106, errno: 101 },
     '3 packets, 318 bytes to 192.0.2.2:8472: failed, errno 101',
   ],
   receive: [
-    {
-      kind: 'receive',
-      datagram: 1,
-      at: 0,
-      length: 318,
-      address: ip('192.0.2.1'),
-      port: 8472,
-      tos: 0,
-      segmentSize: 106,
-    },
+    { kind: 'receive', datagram: 1, at: 0, length: 318, ...node(1), tos: 0, segmentSize: 106 },
     '318 bytes from 192.0.2.1:8472, a GRO batch of 106 bytes each',
   ],
-  decap: [
-    { kind: 'decap', id: 1, datagram: 1, at: 0, length: 84 },
-    'tunnel header is ours and for us: 84 bytes inside',
-  ],
+  decap: [{ kind: 'decap', id: 1, datagram: 1, at: 0, length: 84 }, 'tunnel header accepted: 84 bytes inside'],
   'source-check': [
     { kind: 'source-check', id: 1, source: ip('10.244.7.9'), generation: 7, entry: null },
     'no lease covers the inner source 10.244.7.9',

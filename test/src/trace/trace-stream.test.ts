@@ -2,7 +2,7 @@
 // engine stops recording when the last reader hangs up.
 import { join } from 'node:path'
 import fc from 'fast-check'
-import { afterEach, describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import type { RecordedStep } from '../../../dataplane/index.ts'
 import type { Tracer } from '../../../src/backend/backend.ts'
 import { ApiServer } from '../../../src/observe/api-server.ts'
@@ -21,32 +21,20 @@ const recorded = (n: number): RecordedStep => ({
 class FakeTracer implements Tracer {
   readonly isStarted = true
   readonly asked: number[] = []
-  see: (steps: readonly RecordedStep[]) => void = () => {}
+  emit: (steps: readonly RecordedStep[]) => void = () => {}
 
   trace(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void {
     this.asked.push(steps)
-    this.see = onSteps ?? (() => {})
+    this.emit = onSteps ?? (() => {})
   }
 }
 
-const servers: ApiServer[] = []
-afterEach(() => {
-  for (const server of servers.splice(0)) server.stop()
-})
-
-const noStatus = () => {
-  throw new Error('no test asks')
-}
-
-const apiServer = (directory: string, tracer: Tracer | null) =>
-  new ApiServer({ path: join(directory, API_SOCKET), tracer: () => tracer, status: noStatus })
-
-async function serve(tracer: Tracer | null): Promise<string> {
-  const directory = temporaryDirectory()
-  const server = apiServer(directory, tracer)
-  servers.push(server)
+/** Starts a daemon's local API and returns the path of its socket. */
+async function serve(tracer: Tracer | null, path = join(temporaryDirectory(), API_SOCKET)): Promise<string> {
+  const server = new ApiServer({ path, tracer: () => tracer, status: () => expect.unreachable() })
   await server.start()
-  return join(directory, API_SOCKET)
+  onTestFinished(() => server.stop())
+  return path
 }
 
 describe('a step line', () => {
@@ -75,8 +63,8 @@ describe('the trace stream', () => {
     const tracer = new FakeTracer()
     const trace = await openTrace(await serve(tracer), 3)
     expect(tracer.asked).toEqual([3])
-    tracer.see([recorded(0), recorded(1)])
-    tracer.see([recorded(2)])
+    tracer.emit([recorded(0), recorded(1)])
+    tracer.emit([recorded(2)])
     await expect.poll(() => trace.steps).toEqual([recorded(0), recorded(1), recorded(2)])
     trace.close()
     expect(tracer.asked).toEqual([3])
@@ -102,13 +90,8 @@ describe('the trace stream', () => {
   })
 
   it('takes over the socket of a daemon that died', async () => {
-    const directory = temporaryDirectory()
-    for (let start = 0; start < 2; start++) {
-      const server = apiServer(directory, new FakeTracer())
-      servers.push(server)
-      await server.start()
-    }
-    const trace = await openTrace(join(directory, API_SOCKET), 5)
+    const path = await serve(new FakeTracer())
+    const trace = await openTrace(await serve(new FakeTracer(), path), 5)
     trace.close()
   })
 })

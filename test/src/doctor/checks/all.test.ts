@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { CHECKS, examine } from '../../../../src/doctor/checks/all.ts'
-import { healthy, neverRun, status, UNREADABLE, withStatus } from '../../../support/host/doctor-facts.ts'
+import { healthy, neverRun, readable, status, UNREADABLE, withStatus } from '../../../support/commands/doctor-facts.ts'
 
 const IDS = Object.values(CHECKS).flatMap((checks) => checks.map(({ id }) => id))
 
@@ -13,14 +13,14 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   expect(silent).toEqual(['peer-matrix']) // peers are compared only with --peers
 })
 
-test('asks a node whose backend has no device for none, nor for a port', () => {
+test('skips the checks of device and port for a backend without a tunnel', () => {
   const { node } = status()
   const facts = withStatus({
     dataplane: 'none',
     driver: 'none',
     node: { ...node!, device: '', vni: 0, port: 0 },
   })
-  const findings = examine({ ...facts, tunProblem: 'ENOENT', udpPorts: { readable: true, value: [] }, vxlan: 'absent' })
+  const findings = examine({ ...facts, tunProblem: 'ENOENT', udpPorts: readable([]), vxlan: 'absent' })
   expect(findings.filter(({ severity }) => severity === 'error' || severity === 'warning')).toEqual([])
   expect(findings.map(({ check }) => check)).not.toContain('overlay-device')
   expect(findings.map(({ check }) => check)).toContain('lease')

@@ -1,65 +1,52 @@
 // What doctor finds between subnet.env and the pods: bridges, CNI, a container engine, and rules of other programs that
 // masquerade packets from pod to pod.
-import { describe, expect, test } from 'vitest'
-import { POD_CHECKS } from '../../../../src/doctor/checks/pods.ts'
-import { bridge, expectFinding, healthy, links, type Row, withNode } from '../../../support/host/doctor-facts.ts'
+import { expect, test } from 'vitest'
+import {
+  bridge,
+  expectFinding,
+  findingsOf,
+  healthy,
+  links,
+  readable,
+  testCheck,
+  UNREADABLE,
+  withNode,
+} from '../../../support/commands/doctor-facts.ts'
 
-const ROWS: readonly Row[] = [
+const BRIDGE = { file: '05-other.conf', types: ['bridge'] }
+const FLANNEL = { file: '10-flannel.conflist', types: ['flannel'] }
+
+testCheck('bridge-address', [
   [
-    'bridge-address',
     'of a previous subnet',
-    healthy({ links: links(bridge('cni0', '10.244.8.1/24')) }),
+    links(bridge('cni0', '10.244.8.1/24')),
     'error',
-    /cni0 has 10\.244\.8\.1\/24, but the subnet of this node is 10\.244\.1\.0\/24/,
+    'cni0 has 10.244.8.1/24, but the subnet of this node is 10.244.1.0/24',
   ],
-  [
-    'subnet-twice',
-    'two bridges',
-    healthy({ links: links(bridge('docker0', '10.244.1.1/24')) }),
-    'error',
-    /two interfaces cover .* cni0 .* docker0/,
-  ],
-  [
-    'cni-order',
-    'another first',
-    healthy({
-      cniConfigs: [
-        { file: '05-other.conf', types: ['bridge'] },
-        { file: '10-flannel.conflist', types: ['flannel'] },
-      ],
-    }),
-    'error',
-    /05-other\.conf \(bridge\), then 10-flannel/,
-  ],
-  [
-    'cni-order',
-    'none of ours',
-    healthy({ cniConfigs: [{ file: 'x.conf', types: ['ptp'] }] }),
-    'note',
-    /no CNI config uses/,
-  ],
-  ['cni-order', 'empty', healthy({ cniConfigs: [] }), 'note', /no config/],
-  [
-    'engine-options',
-    'old',
-    healthy({ engineOptions: { path: '/run/o', text: 'DOCKER_OPTS="--bip=10.244.8.1/24"' } }),
-    'error',
-    /--bip=10\.244\.8\.1\/24, but the subnet of this node is 10\.244\.1\.0/,
-  ],
-  [
-    'engine-options',
-    'an engine started before',
-    healthy({ links: links(bridge('docker0', '172.17.0.1/16')) }),
-    'warning',
-    /docker0 has 172\.17\.0\.1\/16/,
-  ],
-]
+])
 
-test.each(ROWS)('%s: %s', (id, _what, facts, severity, message) => expectFinding(id, facts, severity, message))
+testCheck('subnet-twice', [
+  ['two bridges', links(bridge('docker0', '10.244.1.1/24')), 'error', /two interfaces cover .* cni0 .* docker0/],
+])
+
+testCheck('cni-order', [
+  ['another first', { cniConfigs: [BRIDGE, FLANNEL] }, 'error', '05-other.conf (bridge), then 10-flannel'],
+  ['none of ours', { cniConfigs: [{ file: 'x.conf', types: ['ptp'] }] }, 'note', /no CNI config uses/],
+  ['empty', { cniConfigs: [] }, 'note', /no config/],
+])
+
+testCheck('engine-options', [
+  [
+    'old',
+    { engineOptions: { path: '/run/o', text: 'DOCKER_OPTS="--bip=10.244.8.1/24"' } },
+    'error',
+    '--bip=10.244.8.1/24, but the subnet of this node is 10.244.1.0',
+  ],
+  ['an engine started before', links(bridge('docker0', '172.17.0.1/16')), 'warning', 'docker0 has 172.17.0.1/16'],
+])
 
 const ID = 'pods-masqueraded'
-const rules = (...lines: string[]) =>
-  ({ readable: true, value: lines.map((line) => `-A POSTROUTING ${line}`) }) as const
+const rules = (...lines: string[]) => readable(lines.map((line) => `-A POSTROUTING ${line}`))
 const host = (...lines: string[]) => healthy({ natRules: rules(...lines) })
 
 test.each([
@@ -72,7 +59,7 @@ test.each([
   ['one with a comment', '-s 10.244.1.0/24 -m comment --comment "my own" -j MASQUERADE'],
 ])('%s is reported, with what removes it', (_, rule) => {
   expectFinding(ID, host(rule), 'warning', /which receive the host's address: /)
-  const [found] = POD_CHECKS.find(({ id }) => id === ID)!.judge(host(rule))
+  const [found] = findingsOf(ID, host(rule))
   expect(found?.message).toContain(rule)
   expect(found?.remedy).toContain(`iptables -t nat -D POSTROUTING ${rule}`)
 })
@@ -88,17 +75,13 @@ test.each([
   ['that the daemon made', '-s 10.244.0.0/16 ! -d 224.0.0.0/4 -m comment --comment "flanneld masq" -j MASQUERADE'],
   ['that translates nothing', '-s 10.244.0.0/16 -j ACCEPT'],
   ['that leads to rules of other programs', '-j KUBE-POSTROUTING'],
-])('a rule %s is not', (_, rule) => {
+])('a rule %s is not reported', (_, rule) => {
   expectFinding(ID, host(rule), 'ok', /no rule of another program/)
 })
 
-describe('without a tunnel', () => {
-  test('packets to other hosts leave by the underlay', () => {
-    const facts = { ...withNode({ device: '', vni: 0, port: 0 }), natRules: rules('-o eth0 -j MASQUERADE') }
-    expectFinding(ID, facts, 'warning', /-o eth0 -j MASQUERADE/)
-  })
-})
+const HOST_GW = withNode({ device: '', vni: 0, port: 0 })
 
-test('rules that cannot be read are not judged', () => {
-  expectFinding(ID, healthy({ natRules: { readable: false, why: 'not permitted' } }), 'unseen', /nat: not permitted/)
-})
+testCheck(ID, [
+  ['without a tunnel', { ...HOST_GW, natRules: rules('-o eth0 -j MASQUERADE') }, 'warning', /-o eth0 -j MASQUERADE/],
+  ['unreadable', { natRules: UNREADABLE }, 'unseen', /nat: not permitted/],
+])

@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeView } from '../../../../src/doctor/node-view.ts'
 import { checkPaths } from '../../../../src/doctor/ping/check-paths.ts'
-import type { Hop } from '../../../../src/doctor/ping/probes.ts'
 import { findTarget } from '../../../../src/doctor/ping/target.ts'
 import {
   into,
@@ -13,22 +12,19 @@ import {
   stepOf,
   stepsTo,
   verdictsOf,
-} from '../../../support/events/described-network.ts'
+} from '../../../support/commands/described-network.ts'
 import {
   healthy,
   neverRun,
   peer,
   withIpv6Alone,
   withoutDaemon,
+  withPeers,
   withStatus,
-} from '../../../support/host/doctor-facts.ts'
+} from '../../../support/commands/doctor-facts.ts'
 
 const ALL = ['192.0.2.2', '10.244.2.0', '10.244.2.1']
 const LIMITS = { '10.244.2.0': 1450, '192.0.2.2': 1500 }
-
-/** A route that leads past the tunnel. */
-const TO_ETH0 = (): Hop => into('eth0')
-const NOWHERE = () => null
 
 const ping = (network: Network, word = '192.0.2.2', view: NodeView = healthy().view, local = LOCAL) => {
   return stepsTo(word, view, local, network)
@@ -55,75 +51,49 @@ describe('ping', () => {
     ])
   })
 
-  test.each([
-    ['nothing answers', { answers: [] }, 'good bad bad skipped skipped', 'underlay', /neither ICMP nor the tunnel/],
-    ['ICMP is blocked, the tunnel works', { answers: ALL.slice(1) }, 'good unproven good good good', 'underlay', null],
-    [
-      'the tunnel is blocked',
-      { answers: ALL.slice(0, 1) },
-      'good good bad skipped skipped',
-      'vtep',
-      /firewall or a hypervisor/,
-    ],
-    [
-      'a route leads past the tunnel',
-      { answers: ALL.slice(0, 1), hopTo: TO_ETH0 },
-      'good good bad skipped skipped',
-      'vtep',
-      /a route takes it to eth0, not into flannel\.1: ip route get 10\.244\.2\.0/,
-    ],
-    [
-      'no route at all',
-      { answers: ALL.slice(0, 1), hopTo: NOWHERE },
-      'good good bad skipped skipped',
-      'vtep',
-      /no route to 10\.244\.2\.0/,
-    ],
-    [
-      'no program listens',
-      { answers: ALL.slice(0, 1), refused: true },
-      'good bad bad skipped skipped',
-      'underlay',
-      /ss -lunp/,
-    ],
-    [
-      'a router says no',
-      { answers: [], refusal: 'Destination Host Unreachable from 192.0.2.9' },
-      'good bad bad skipped skipped',
-      'underlay',
-      /^check that it is up: ip neigh show to 192\.0\.2\.2; ip route get/,
-    ],
-    [
-      'the bridge is missing',
-      { answers: ALL.slice(0, 2) },
-      'good good good good bad',
-      'pod-side',
-      /ip address show to 10\.244\.2\.1/,
-    ],
-    [
-      'packets are lost',
-      { answers: ALL, received: 2 },
-      'good warning warning good warning',
-      'vtep',
-      /packets are lost/,
-    ],
-    [
-      'a hole in the MTU',
-      { answers: ALL, limits: { '10.244.2.0': 1350, '192.0.2.2': 1400 } },
-      'good good good bad good',
-      'sizes',
-      /passes 1400 of 1500 bytes: set Backend\.MTU to 1400 \(overlay 1350\)/,
-    ],
-  ] as const)('%s', async (_, network, expected, name, next) => {
-    const steps = await ping({ limits: LIMITS, ...network })
-    expect(verdictsOf(steps)).toBe(expected)
-    const step = stepOf(steps, name)
-    if (next === null) expect(step.next).toBeNull()
-    else expect(step.next).toMatch(next)
+  test('blocked ICMP on the underlay is no fault if the tunnel works', async () => {
+    const steps = await ping({ answers: ALL.slice(1), limits: LIMITS })
+    expect(verdictsOf(steps)).toBe('good unproven good good good')
+    expect(stepOf(steps, 'underlay').next).toBeNull()
   })
 
-  test('names the hole', async () => {
+  const refusal = 'Destination Host Unreachable from 192.0.2.9'
+  test.each([
+    ['nothing answers', {}, /neither ICMP nor the tunnel/],
+    ['no program listens', { answers: ALL.slice(0, 1), refused: true }, /ss -lunp/],
+    ['a router refuses', { refusal }, /^check that it is up: ip neigh show to 192\.0\.2\.2; ip route get/],
+  ])('fails at the underlay if %s', async (_, network, next) => {
+    const steps = await ping({ answers: [], limits: LIMITS, ...network })
+    expect(verdictsOf(steps)).toBe('good bad bad skipped skipped')
+    expect(stepOf(steps, 'underlay').next).toMatch(next)
+  })
+
+  test.each([
+    ['the tunnel is blocked', into('flannel.1'), 'firewall or a hypervisor'],
+    ['a route bypasses it', into('eth0'), 'a route takes it to eth0, not into flannel.1: ip route get 10.244.2.0'],
+    ['there is no route', null, 'no route to 10.244.2.0'],
+  ])('fails at the VTEP if %s', async (_, hop, next) => {
+    const steps = await ping({ answers: ALL.slice(0, 1), limits: LIMITS, hopTo: () => hop })
+    expect(verdictsOf(steps)).toBe('good good bad skipped skipped')
+    expect(stepOf(steps, 'vtep').next).toContain(next)
+  })
+
+  test('fails at the pod side if the bridge is missing', async () => {
+    const steps = await ping({ answers: ALL.slice(0, 2), limits: LIMITS })
+    expect(verdictsOf(steps)).toBe('good good good good bad')
+    expect(stepOf(steps, 'pod-side').next).toContain('ip address show to 10.244.2.1')
+  })
+
+  test('warns of packet loss', async () => {
+    const steps = await ping({ answers: ALL, limits: LIMITS, received: 2 })
+    expect(verdictsOf(steps)).toBe('good warning warning good warning')
+    expect(stepOf(steps, 'vtep').next).toContain('packets are lost')
+  })
+
+  test('measures an MTU black hole', async () => {
     const steps = await ping({ answers: ALL, limits: { '10.244.2.0': 1350, '192.0.2.2': 1400 } })
+    expect(verdictsOf(steps)).toBe('good good good bad good')
+    expect(stepOf(steps, 'sizes').next).toContain('passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1350)')
     expect(stepOf(steps, 'sizes').text).toBe('1350 passes, 1351 to 1450 are lost; expected 1450 (1500 − 50)')
   })
 
@@ -137,35 +107,25 @@ describe('ping', () => {
 })
 
 describe('the first step', () => {
-  const expired = withStatus({ peers: [peer(2, { expiresAt: '2026-03-01T11:58:00Z' })] as never }).view
+  const expired = withPeers(peer(2, { expiresAt: '2026-03-01T11:58:00Z' })).view
   const leftOut = [{ subnet: '10.244.2.0/24', publicIp: '192.0.2.2', reason: 'no-mac', detail: 'no VTEP MAC' }]
-  const kept = { ...neverRun().view, peers: [peer(2)] }
+  const hung = { ...healthy().view, answers: false }
+  const persisted = { ...neverRun().view, peers: [peer(2)] }
 
   test.each([
     ['expired', '192.0.2.2', expired, 'bad', /expired 2m ago/],
     ['not used', '192.0.2.2', withStatus({ peers: [], leftOut }).view, 'bad', /is not used: no-mac: no VTEP MAC/],
     ['of a daemon that is gone', '192.0.2.2', withoutDaemon().view, 'warning', /the daemon does not run/],
-    ['persisted by a previous daemon', '192.0.2.2', kept, 'warning', /as a previous daemon stored it/],
+    ['persisted by a previous daemon', '192.0.2.2', persisted, 'warning', /as a previous daemon stored it/],
     ['its own', '10.244.1.7', healthy().view, 'bad', /this node's own/],
-    [
-      'in no subnet',
-      '10.244.9.7',
-      healthy().view,
-      'bad',
-      /no lease covers it; nearest: 10\.244\.3\.0\/24 of 192\.0\.2\.3/,
-    ],
-    [
-      'known from a daemon that hangs',
-      '192.0.2.2',
-      { ...healthy().view, answers: false },
-      'warning',
-      /the daemon runs, but does not answer/,
-    ],
+    ['in no subnet', '10.244.9.7', healthy().view, 'bad', 'no lease covers it; nearest: 10.244.3.0/24 of 192.0.2.3'],
+    ['known from a daemon that hangs', '192.0.2.2', hung, 'warning', /the daemon runs, but does not answer/],
     ['a host without a lease', '192.0.2.77', healthy().view, 'bad', /no lease covers it/],
     ['unknown, as all are', '192.0.2.2', neverRun().view, 'bad', /no peer is known/],
   ] as const)('a lease that is %s', async (_, word, view, verdict, text) => {
     const [store] = await ping({ answers: ALL }, word, view)
-    expect(store).toMatchObject({ name: 'store', verdict, text: expect.stringMatching(text) })
+    expect(store).toMatchObject({ name: 'store', verdict })
+    expect(store?.text).toMatch(text)
   })
 
   test('a step that is not taken says why', async () => {
@@ -175,14 +135,9 @@ describe('the first step', () => {
   })
 })
 
-const withIpv6Peer = (): NodeView => {
-  const peers = [peer(2, { ipv6Subnet: 'fd00:0:0:2::/64' })]
-  return withStatus({ peers: peers as never }).view
-}
-
 describe('with IPv6 on both ends', () => {
   const ipv6Ping = (answers: readonly string[], local = ONE_TUNNEL) =>
-    ping({ answers, limits: LIMITS }, '192.0.2.2', withIpv6Peer(), local)
+    ping({ answers, limits: LIMITS }, '192.0.2.2', withPeers(peer(2, { ipv6Subnet: 'fd00:0:0:2::/64' })).view, local)
 
   test('the IPv6 address of the VTEP has its step', async () => {
     const steps = await ipv6Ping([...ALL, 'fd00:0:0:2::'])

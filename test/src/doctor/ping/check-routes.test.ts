@@ -14,16 +14,18 @@ import {
   stepsTo,
   TWO_TUNNELS,
   withMtu,
-} from '../../../support/events/described-network.ts'
-import { peer, withStatus } from '../../../support/host/doctor-facts.ts'
+} from '../../../support/commands/described-network.ts'
+import { peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 const HOST = '192.0.2.2'
 const BRIDGE = '10.244.2.1'
 const IPV6 = { host: '2001:db8::2', bridge: 'fd00:0:0:2::1', subnet: 'fd00:0:0:2::/64' }
 const ALL = [HOST, BRIDGE, IPV6.host, IPV6.bridge]
-/** What is asked of each family where neither takes a tunnel. */
-const IPV4_WELL = ['store good', 'underlay good', 'route good', 'sizes good', 'pod-side good']
-const IPV6_WELL = ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 good']
+/** The steps of a healthy path without a tunnel. */
+const IPV4_GOOD = ['store good', 'underlay good', 'route good', 'sizes good', 'pod-side good']
+const IPV6_GOOD = ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 good']
+const UP_TO_VTEP = ['store good', 'underlay good', 'vtep good']
+const THROUGH_TUNNEL = { way: 'tunnel', answers: [...ALL, '10.244.2.0'], hop: into('flannel.1') } as const
 const SUBNET = '10.244.2.0/24'
 const CONFLICT = condition('route-conflict', SUBNET, { route: '10.244.2.0/24 dev eth1 proto static' })
 const noNeighbour = (subnet: string, gateway: string) => {
@@ -37,7 +39,7 @@ type Way = 'direct' | 'tunnel' | 'none'
 interface Situation {
   readonly answers?: readonly string[]
   readonly refusal?: string
-  /** Of the links to the host's IPv4 address and to its IPv6 address. */
+  /** MTUs of the paths to the host's IPv4 address and to its IPv6 address. */
   readonly limitBytes?: number
   readonly ipv6LimitBytes?: number
   /** Next hops of packets for the pods of each family; absent: the peer on eth0. */
@@ -46,7 +48,7 @@ interface Situation {
   /** How the daemon reaches the subnet, and why. */
   readonly way?: Way
   readonly reason?: Condition
-  /** The same for the IPv6 subnet; absent: the peer has none. */
+  /** How the daemon reaches the IPv6 subnet; absent: the peer has none. */
   readonly ipv6Way?: Way
   readonly ipv6Reason?: Condition
   /** Of the peer; `null`: its lease has no IPv6 address of the host. */
@@ -66,7 +68,7 @@ async function ping(situation: Situation = {}, local = HOST_GW) {
   const ways = [{ subnet: SUBNET, way, ...reasonStatus(reason) }]
   const ipv6Ways = ipv6Way === undefined ? [] : [{ subnet: IPV6.subnet, way: ipv6Way, ...reasonStatus(ipv6Reason) }]
   const [ipv6Subnet, publicIpv6] = ipv6Way === undefined ? [null, null] : [IPV6.subnet, ipv6Host]
-  const { view } = withStatus({ peers: [peer(2, { ipv6Subnet, publicIpv6, ways: [...ways, ...ipv6Ways] })] as never })
+  const { view } = withPeers(peer(2, { ipv6Subnet, publicIpv6, ways: [...ways, ...ipv6Ways] }))
   const steps = await stepsTo(HOST, view, local, probes)
   const ports = [...probes.ports]
   const matrix = await askPeers(view, local, probes)
@@ -76,7 +78,7 @@ async function ping(situation: Situation = {}, local = HOST_GW) {
 describe('without a tunnel', () => {
   test('a path that passes has a route in place of a VTEP, the sizes of the link, and asks for no port', async () => {
     const { steps, verdicts, ports, matrix } = await ping()
-    expect(verdicts).toEqual(['store good', 'underlay good', 'route good', 'sizes good', 'pod-side good'])
+    expect(verdicts).toEqual(IPV4_GOOD)
     expect(steps.slice(2, 4).map(({ text }) => text)).toEqual([
       '10.244.2.0/24 via 192.0.2.2 on eth0, without a tunnel',
       '1500 passes, the whole MTU of the link; pods send up to 1500',
@@ -86,37 +88,22 @@ describe('without a tunnel', () => {
   })
 
   test('a subnet that is pending beside a tunnel is reported with its reason, and is not asked', async () => {
-    const situation = {
-      way: 'tunnel',
-      ipv6Way: 'none',
-      ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host),
-      answers: [HOST, BRIDGE, '10.244.2.0'],
-    } as const
-    const { verdicts, steps } = await ping({ ...situation, hop: into('flannel.1') }, ONE_TUNNEL)
-    expect(verdicts).toEqual([
-      'store good',
-      'underlay good',
-      'vtep good',
-      'vtep-ipv6 bad',
-      'sizes good',
-      'pod-side good',
-    ])
+    const ipv6Reason = noNeighbour(IPV6.subnet, IPV6.host)
+    const { verdicts, steps } = await ping({ ...THROUGH_TUNNEL, ipv6Way: 'none', ipv6Reason }, ONE_TUNNEL)
+    expect(verdicts).toEqual([...UP_TO_VTEP, 'vtep-ipv6 bad', 'sizes good', 'pod-side good'])
     expect(steps[3]).toMatchObject({
       text: 'fd00:0:0:2::/64 is pending: 2001:db8::2 is not on the link of eth0 (No route to host)',
       next: expect.stringMatching(/check the route: ip route get 2001:db8::2/),
     })
   })
 
-  test('a neighbour that a route leads to past the tunnel takes the same steps', async () => {
+  test('a peer of DirectRouting takes the same steps', async () => {
     const { verdicts } = await ping({}, LOCAL)
-    expect(verdicts).toEqual(['store good', 'underlay good', 'route good', 'sizes good', 'pod-side good'])
+    expect(verdicts).toEqual(IPV4_GOOD)
   })
 
   test('a peer that takes the tunnel is asked through it', async () => {
-    const { verdicts } = await ping(
-      { way: 'tunnel', answers: [HOST, BRIDGE, '10.244.2.0'], hop: into('flannel.1') },
-      LOCAL,
-    )
+    const { verdicts } = await ping(THROUGH_TUNNEL, LOCAL)
     expect(verdicts[2]).toBe('vtep good')
   })
 
@@ -124,20 +111,12 @@ describe('without a tunnel', () => {
     ['conflicts', CONFLICT, /a conflicting route takes its packets/, /ip route delete 10\.244\.2\.0\/24/],
     ['has no neighbour', noNeighbour(SUBNET, HOST), /not on the link/, /check the route: ip route get 192\.0\.2\.2/],
     ['cannot start', UNDERLAY_GONE, /is pending: the underlay address 192\.0\.2\.1 is gone/, /ip address show/],
-    [
-      'the host refuses',
-      refused(SUBNET, 'No buffer space'),
-      /route or entry: No buffer space/,
-      /tries again by itself/,
-    ],
-  ])(
-    'a route that %s is reported with its remedy, and nothing is asked along it',
-    async (_what, reason, text, next) => {
-      const { steps, verdicts } = await ping({ way: 'none', reason })
-      expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped'])
-      expect(steps[2]).toMatchObject({ text: expect.stringMatching(text), next: expect.stringMatching(next) })
-    },
-  )
+    ['is refused', refused(SUBNET, 'No buffer space'), /route or entry: No buffer space/, /tries again by itself/],
+  ])('a route that %s is reported with its remedy, and not probed', async (_what, reason, text, next) => {
+    const { steps, verdicts } = await ping({ way: 'none', reason })
+    expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped'])
+    expect(steps[2]).toMatchObject({ text: expect.stringMatching(text), next: expect.stringMatching(next) })
+  })
 
   test('a tunnel that a conflicting route replaces is not asked: the route is reported', async () => {
     const { steps, verdicts } = await ping({ way: 'none', reason: CONFLICT }, LOCAL)
@@ -146,31 +125,21 @@ describe('without a tunnel', () => {
   })
 
   test.each([
-    [null, /there is no route to 10\.244\.2\.1/],
-    [into('tun9'), /a route takes 10\.244\.2\.1 to tun9/],
-  ])('a route to %o is found although the daemon does not know yet', async (hop, text) => {
+    [null, 'there is no route to 10.244.2.1'],
+    [into('tun9'), 'a route takes 10.244.2.1 to tun9'],
+    [into('eth0'), 'a route takes 10.244.2.1 to eth0'],
+    [{ device: 'eth0', gateway: '192.0.2.9' }, 'a route takes 10.244.2.1 to 192.0.2.9 on eth0'],
+  ])('the wrong next hop %o is found before the daemon notices it', async (hop, text) => {
     const { steps, verdicts } = await ping({ hop })
-    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', expect.stringMatching(text)])
+    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', `${text}, not via 192.0.2.2 on eth0`])
   })
 
   test.each([
-    ['192.0.2.9', 'a route takes 10.244.2.1 to 192.0.2.9 on eth0, not via 192.0.2.2 on eth0'],
-    [null, 'a route takes 10.244.2.1 to eth0, not via 192.0.2.2 on eth0'],
-  ])('a route on the same link through %s is found as well', async (gateway, text) => {
-    const { steps, verdicts } = await ping({ hop: { device: 'eth0', gateway } })
-    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', text])
-  })
-
-  test.each([
-    [HOST_GW, 'bad', /^1400 passes of the link's 1500; pods send up to 1500$/],
-    [withMtu(LOCAL, 1380), 'warning', /^1400 passes of the link's 1500; pods send up to 1380$/],
+    [HOST_GW, 'bad', "1400 passes of the link's 1500; pods send up to 1500"],
+    [withMtu(LOCAL, 1380), 'warning', "1400 passes of the link's 1500; pods send up to 1380"],
   ])('a link that takes less is measured', async (local, verdict, text) => {
     const { steps } = await ping({ limitBytes: 1400 }, local)
-    expect(steps[3]).toMatchObject({
-      verdict,
-      text: expect.stringMatching(text),
-      next: expect.stringMatching(/tracepath/),
-    })
+    expect(steps[3]).toMatchObject({ verdict, text, next: expect.stringMatching(/tracepath/) })
   })
 
   test('a host that answers no ICMP is not measured, and its pods are asked all the same', async () => {
@@ -188,7 +157,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
     ['neighbours past their tunnels', TWO_TUNNELS, 1430],
   ])('takes the same steps as IPv4, with %s', async (_, local, pods) => {
     const { steps, verdicts, matrix } = await ping({ ipv6Way: 'direct' }, local)
-    expect(verdicts).toEqual([...IPV4_WELL, ...IPV6_WELL])
+    expect(verdicts).toEqual([...IPV4_GOOD, ...IPV6_GOOD])
     expect(steps.slice(-4).map(({ text }) => text)).toEqual([
       'ICMP 2001:db8::2: answers',
       'fd00:0:0:2::/64 via 2001:db8::2 on eth0, without a tunnel',
@@ -198,87 +167,69 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
     if (local === DUAL) expect(matrix[0]).not.toHaveProperty('ipv6Ms')
   })
 
-  test.each<[string, Situation, string[], number, RegExp]>([
+  test.each<[string, Situation, string[], RegExp]>([
     [
-      'the host’s address is no neighbour’s',
+      'neighbour discovery fails',
       { answers: without(IPV6.host, IPV6.bridge), refusal: 'Destination unreachable: Address unreachable' },
       ['underlay-ipv6 bad', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
-      0,
       /check that it is up: ip neigh show to 2001:db8::2/,
     ],
     [
       'ICMPv6 is dropped there',
       { answers: without(IPV6.host, IPV6.bridge) },
       ['underlay-ipv6 unproven', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
-      3,
       /ip neigh show to 2001:db8::2; .*host 2001:db8::2 and icmp6'; ip6tables -S INPUT there; on 2001:db8::2: check that a pod has run/,
     ],
     [
       'only the pods are silent',
       { answers: without(IPV6.bridge) },
       ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 bad'],
-      3,
       /^on 2001:db8::2: check that a pod has run there: .*net\.ipv6\.conf\.all\.forwarding/,
-    ],
-    [
-      'a route leads elsewhere',
-      { ipv6Hop: into('tun9') },
-      ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped'],
-      1,
-      /^ip route get fd00:0:0:2::1/,
-    ],
-    [
-      'a route with a lower metric leads to another host',
-      { ipv6Hop: { device: 'eth0', gateway: '2001:db8::9' } },
-      ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped'],
-      1,
-      /^ip route get fd00:0:0:2::1/,
-    ],
-    [
-      'it is pending',
-      { ipv6Way: 'none', ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host) },
-      ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped'],
-      1,
-      /check the route: ip route get 2001:db8::2/,
     ],
     [
       'the link takes less',
       { ipv6LimitBytes: 1400 },
       ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 bad', 'pod-side-ipv6 good'],
-      2,
       /tracepath -n -l 1500 2001:db8::2/,
     ],
-  ])('is reported by the step that fails, and IPv4 is well: %s', async (_, situation, expected, bad, next) => {
+  ])('is reported by the step that fails, and IPv4 is well: %s', async (_, situation, expected, next) => {
     const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)
-    expect(verdicts).toEqual([...IPV4_WELL, ...expected])
-    expect(steps[IPV4_WELL.length + bad]?.next).toMatch(next)
+    expect(verdicts).toEqual([...IPV4_GOOD, ...expected])
+    expect(steps.find(({ verdict }) => verdict === 'bad')?.next).toMatch(next)
   })
 
-  test('of a peer without an IPv6 address there is only what is pending', async () => {
+  const PENDING = { ipv6Way: 'none', ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host) } as const
+  test.each([
+    ['leads to another device', { ipv6Hop: into('tun9') }, /^ip route get fd00:0:0:2::1/],
+    ['leads to another host', { ipv6Hop: { device: 'eth0', gateway: '2001:db8::9' } }, /^ip route get fd00:0:0:2::1/],
+    ['is pending', PENDING, 'check the route: ip route get 2001:db8::2'],
+  ])('stops at a route that %s', async (_, situation, next) => {
+    const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)
+    const ipv6 = ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped']
+    expect(verdicts).toEqual([...IPV4_GOOD, ...ipv6])
+    expect(steps.at(-3)?.next).toMatch(next)
+  })
+
+  test('to a host without an IPv6 address has a step only if it is pending', async () => {
     const situation = { ipv6Host: null, ipv6Reason: refused(IPV6.subnet, 'no more memory') }
     const { verdicts, steps } = await ping({ ...situation, ipv6Way: 'none' }, DUAL)
-    expect(verdicts).toEqual([...IPV4_WELL, 'route-ipv6 bad'])
+    expect(verdicts).toEqual([...IPV4_GOOD, 'route-ipv6 bad'])
     expect(steps.at(-1)?.text).toBe('fd00:0:0:2::/64 is pending: the kernel refused its route or entry: no more memory')
-    expect((await ping({ ...situation, ipv6Way: 'direct' }, DUAL)).verdicts).toEqual(IPV4_WELL)
+    expect((await ping({ ...situation, ipv6Way: 'direct' }, DUAL)).verdicts).toEqual(IPV4_GOOD)
   })
 
   test('has the route that it should, however its gateway is written', async () => {
     const { verdicts } = await ping({ ipv6Way: 'direct', ipv6Hop: { device: 'eth0', gateway: '2001:DB8:0::2' } }, DUAL)
-    expect(verdicts).toEqual([...IPV4_WELL, ...IPV6_WELL])
+    expect(verdicts).toEqual([...IPV4_GOOD, ...IPV6_GOOD])
   })
 
   test('is asked where IPv4 is not reached', async () => {
     const { verdicts } = await ping({ ipv6Way: 'direct', way: 'none', reason: CONFLICT }, DUAL)
-    expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped', ...IPV6_WELL])
+    expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped', ...IPV6_GOOD])
   })
 
-  test('is asked past the tunnel where IPv4 alone takes it', async () => {
-    const answers = [...ALL, '10.244.2.0']
-    const situation = { way: 'tunnel', ipv6Way: 'direct', answers, hop: into('flannel.1') } as const
-    const { verdicts } = await ping(situation, TWO_TUNNELS)
-    expect(verdicts).toEqual([
-      ...['store good', 'underlay good', 'vtep good', 'sizes good', 'pod-side good'],
-      ...IPV6_WELL,
-    ])
+  test('is probed along its route if only IPv4 uses the tunnel', async () => {
+    const { verdicts } = await ping({ ...THROUGH_TUNNEL, ipv6Way: 'direct' }, TWO_TUNNELS)
+    expect(verdicts).toEqual([...UP_TO_VTEP, 'sizes good', 'pod-side good', ...IPV6_GOOD])
   })
 })

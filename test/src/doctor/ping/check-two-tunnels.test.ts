@@ -2,10 +2,9 @@
 // underlay, device, sizes and remedies.
 import { describe, expect, test } from 'vitest'
 import { doctorText } from '../../../../src/cli/doctor-output.ts'
-import { examine } from '../../../../src/doctor/checks/all.ts'
 import type { StepResult } from '../../../../src/doctor/ping/outcome.ts'
 import type { PathOrigin } from '../../../../src/doctor/ping/path.ts'
-import { askPeers } from '../../../../src/doctor/ping/peer-matrix.ts'
+import { askPeers, type MatrixRow } from '../../../../src/doctor/ping/peer-matrix.ts'
 import {
   into,
   type Network,
@@ -15,15 +14,18 @@ import {
   stepsTo,
   TWO_TUNNELS,
   verdictsOf,
-} from '../../../support/events/described-network.ts'
-import { withIpv6 } from '../../../support/host/doctor-facts.ts'
+} from '../../../support/commands/described-network.ts'
+import { findingsOf, withIpv6 } from '../../../support/commands/doctor-facts.ts'
 
-const TELLING: PathOrigin = { ...TWO_TUNNELS, outerDf: 'set' }
+const WITH_DF: PathOrigin = { ...TWO_TUNNELS, outerDf: 'set' }
 const IPV4 = { host: '192.0.2.2', vtep: '10.244.2.0', bridge: '10.244.2.1' }
 const IPV6 = { host: '2001:db8::2', vtep: 'fd00:10:244:2::' }
 const ALL = [...Object.values(IPV4), ...Object.values(IPV6)]
-/** As all should be: the VTEPs by their devices, the hosts by the link. */
+const without = (...silent: string[]) => ({ answers: ALL.filter((one) => !silent.includes(one)) })
+/** Path MTUs of a healthy network. */
 const WHOLE = { [IPV4.vtep]: 1450, [IPV6.vtep]: 1430, [IPV4.host]: 1500, [IPV6.host]: 1500 }
+
+const namesOf = (steps: readonly StepResult[]) => steps.map(({ name }) => name)
 
 describe('ping', () => {
   const ping = (network: Network, local = TWO_TUNNELS, word = IPV4.host, { view } = withIpv6()) => {
@@ -43,7 +45,7 @@ describe('ping', () => {
   ] as const)('its underlay, its VTEP and its sizes are steps: %s', async (_, answers, expected, next) => {
     const steps = await ping({ answers, limits: WHOLE })
     const names = ['store', 'underlay', 'vtep', 'underlay-ipv6', 'vtep-ipv6', 'sizes', 'sizes-ipv6', 'pod-side']
-    expect(steps.map(({ name }) => name)).toEqual(names)
+    expect(namesOf(steps)).toEqual(names)
     expect(verdictsOf(steps.slice(3, 7))).toBe(expected)
     if (next !== null) expect(stepOf(steps, 'underlay-ipv6').next).toMatch(next)
   })
@@ -67,23 +69,17 @@ describe('ping', () => {
   const hopTo = (address: string) => {
     return address.includes(':') ? into('flannel-v6.1') : { device: 'eth0', gateway: IPV4.host }
   }
-  const past = ['store', 'underlay', 'route', 'sizes', 'pod-side']
+  const routeSteps = ['store', 'underlay', 'route', 'sizes', 'pod-side']
 
   test('the tunnel of IPv6 is checked where IPv4 takes a route past its tunnel', async () => {
     const steps = await ping({ answers: ALL, limits: WHOLE, hopTo }, TWO_TUNNELS, IPV4.host, direct('tunnel'))
-    expect(steps.map(({ name }) => name)).toEqual([...past, 'underlay-ipv6', 'vtep-ipv6', 'sizes-ipv6'])
+    expect(namesOf(steps)).toEqual([...routeSteps, 'underlay-ipv6', 'vtep-ipv6', 'sizes-ipv6'])
     expect(verdictsOf(steps)).toBe('good good good good good good good good')
     expect(stepOf(steps, 'sizes-ipv6').text).toMatch(/^over IPv6: 1430 passes, 1431 too big for the tunnel/)
   })
 
   test.each([
-    [
-      'passes nothing',
-      { answers: ALL.filter((one) => one !== IPV6.vtep) },
-      'bad',
-      'skipped',
-      /^IPv4 does not use its tunnel/,
-    ],
+    ['passes nothing', without(IPV6.vtep), 'bad', 'skipped', /^IPv4 does not use its tunnel/],
     ['has a hole', { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 } }, 'good', 'bad', null],
   ] as const)('a tunnel that %s is reported beside a direct route', async (_, network, vtep, sizes, next) => {
     const steps = await ping({ limits: WHOLE, hopTo, ...network }, TWO_TUNNELS, IPV4.host, direct('tunnel'))
@@ -99,7 +95,7 @@ describe('ping', () => {
       return ping(network, ONE_TUNNEL, IPV4.host, direct('tunnel'))
     }
     const steps = await through({ [IPV6.vtep]: 1350 })
-    expect(steps.map(({ name }) => name)).toEqual([...past, 'vtep-ipv6', 'sizes-ipv6'])
+    expect(namesOf(steps)).toEqual([...routeSteps, 'vtep-ipv6', 'sizes-ipv6'])
     expect(stepOf(steps, 'sizes-ipv6')).toMatchObject({
       verdict: 'bad',
       text: expect.stringMatching(/^over IPv4: 1350/),
@@ -116,14 +112,11 @@ describe('ping', () => {
     }
     const silent = { answers: [IPV4.host, IPV4.bridge, IPV6.host, 'fd00:10:244:2::1'], limits: WHOLE }
     const steps = await ping({ ...silent, hopTo: byLink }, TWO_TUNNELS, IPV4.host, direct('direct'))
-    expect(steps.map(({ name }) => name)).toEqual([
-      ...past,
-      ...['underlay-ipv6', 'route-ipv6', 'sizes-ipv6', 'pod-side-ipv6'],
-    ])
+    expect(namesOf(steps)).toEqual([...routeSteps, 'underlay-ipv6', 'route-ipv6', 'sizes-ipv6', 'pod-side-ipv6'])
     expect(verdictsOf(steps)).toBe(Array(9).fill('good').join(' '))
   })
 
-  const told = 'let ICMPv6 "packet too big" of the routers reach the nodes'
+  const allowIcmp = 'let ICMPv6 "packet too big" of the routers reach the nodes'
   const small = { ...WHOLE, [IPV6.vtep]: 1330, [IPV6.host]: 1400 }
   test.each<[string, PathOrigin, Partial<Network>, StepResult['verdict'], string, string]>([
     [
@@ -132,15 +125,15 @@ describe('ping', () => {
       { limits: small },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1330) on all nodes, or raise the MTU of the path; or ${told}`,
+      `passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1330) on all nodes, or raise the MTU of the path; or ${allowIcmp}`,
     ],
     [
       'a hole, the underlay not proven',
-      TELLING,
-      { limits: small, answers: ALL.filter((one) => one !== IPV6.host) },
+      WITH_DF,
+      { limits: small, ...without(IPV6.host) },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `pass 1400: set Backend.MTU to 1400 on all nodes, or find what drops larger UDP; or ${told}`,
+      `pass 1400: set Backend.MTU to 1400 on all nodes, or find what drops larger UDP; or ${allowIcmp}`,
     ],
     [
       'a path that is too small for IPv6 of pods',
@@ -148,12 +141,12 @@ describe('ping', () => {
       { limits: { ...small, [IPV6.vtep]: 1230, [IPV6.host]: 1300 } },
       'bad',
       'over IPv6: 1230 passes, 1231 to 1430 are lost; expected 1430 (1500 − 70)',
-      `the path passes 1300 of 1500 bytes, and packets of pods need 1350 there: raise the MTU of the path; or ${told}`,
+      `the path passes 1300 of 1500 bytes, and packets of pods need 1350 there: raise the MTU of the path; or ${allowIcmp}`,
     ],
     [
       'a small path that is reported to pods',
-      TELLING,
-      { limits: small, tells: true },
+      WITH_DF,
+      { limits: small, reportsLimit: true },
       'warning',
       'over IPv6: 1330 passes, 1331 to 1430 are refused (reported limit: 1330); expected 1430 (1500 − 70); pods learn the limit by ICMP and adapt',
       'set Backend.MTU to 1400 (overlay 1330)',
@@ -166,31 +159,29 @@ describe('ping', () => {
       'underlay passes 1400 of 1500: large packets are fragmented before they leave',
       'set Backend.MTU to 1400 (overlay 1330)',
     ],
-  ])(
-    '%s of the IPv6 tunnel is measured, and that over IPv4 is good',
-    async (_, local, network, verdict, text, next) => {
-      const steps = await ping({ answers: ALL, ...network }, local)
-      expect(stepOf(steps, 'sizes').verdict).toBe('good')
-      const step = stepOf(steps, 'sizes-ipv6')
-      expect(step).toMatchObject({ verdict, text: expect.stringContaining(text), next: expect.stringContaining(next) })
-      expect(step.next).not.toMatch(/outer-df/)
-    },
-  )
+  ])('%s of the IPv6 tunnel is measured there only', async (_, local, network, verdict, text, next) => {
+    const steps = await ping({ answers: ALL, ...network }, local)
+    expect(stepOf(steps, 'sizes').verdict).toBe('good')
+    const step = stepOf(steps, 'sizes-ipv6')
+    expect(step).toMatchObject({ verdict, text: expect.stringContaining(text), next: expect.stringContaining(next) })
+    expect(step.next).not.toMatch(/outer-df/)
+  })
 
-  test('Backend.MTU is one for both: over IPv4 it is not advised to be too small for the other', async () => {
+  test('the remedy for IPv4 suggests no Backend.MTU that is too small for the IPv6 tunnel', async () => {
     const steps = await ping({ answers: ALL, limits: { ...WHOLE, [IPV4.vtep]: 1290, [IPV4.host]: 1340 } })
     expect(stepOf(steps, 'sizes').next).toMatch(/passes 1340 of 1500 bytes, and packets of pods need 1350 there/)
   })
 })
 
 describe('the peer matrix', () => {
+  const tableOf = (peers: MatrixRow[]) =>
+    doctorText({ at: '', findings: [], peers, strict: false }, { colour: false, unicode: true }, false)
   const facts = withIpv6({}, { peers: withIpv6().view.peers.slice(0, 1) as never })
   const ask = (network: Network, local = TWO_TUNNELS) => askPeers(facts.view, local, probesOf(network))
   const judged = async (network: Network, local = TWO_TUNNELS) => {
     const rows = await ask({ limits: WHOLE, ...network }, local)
-    return examine({ ...facts, peerMatrix: { rows, local } }).filter(({ check }) => check === 'peer-matrix')
+    return findingsOf('peer-matrix', { ...facts, peerMatrix: { rows, local } })
   }
-  const without = (...gone: string[]) => ({ answers: ALL.filter((one) => !gone.includes(one)) })
 
   test('has a row for each tunnel, and nothing to say where all is well', async () => {
     expect(await judged({ answers: ALL })).toEqual([])
@@ -198,8 +189,7 @@ describe('the peer matrix', () => {
     const good = { refused: false, underlayMs: 0.25, vtepMs: 0.25, whole: true, fragmented: true }
     const ipv6Tunnel = { publicIp: IPV6.host, subnet: 'fd00:10:244:2::/64', ...good }
     expect(peers).toEqual([{ publicIp: IPV4.host, subnet: '10.244.2.0/24', ...good, ipv6Ms: 0.25, ipv6Tunnel }])
-    const report = { at: '', findings: [], peers, strict: false }
-    expect(doctorText(report, { colour: false, unicode: true }, false).split('\n').slice(0, 3)).toEqual([
+    expect(tableOf(peers).split('\n').slice(0, 3)).toEqual([
       'PEER         SUBNET              UNDERLAY  TUNNEL   FULL SIZE  FRAGMENTS',
       '192.0.2.2    10.244.2.0/24       0.25 ms   0.25 ms  ✓          ✓',
       '2001:db8::2  fd00:10:244:2::/64  0.25 ms   0.25 ms  ✓          ✓',
@@ -217,14 +207,14 @@ describe('the peer matrix', () => {
     ],
     [
       'a small path, reported',
-      { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 }, tells: true },
-      TELLING,
+      { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 }, reportsLimit: true },
+      WITH_DF,
       'note',
       /up to 1330 of 1430 bytes; pods learn the limit by ICMP/,
       /flannelette ping 2001:db8::2$/,
     ],
     [
-      'a tunnel that is blocked',
+      'a blocked tunnel',
       without(IPV6.vtep),
       TWO_TUNNELS,
       'error',
@@ -232,7 +222,7 @@ describe('the peer matrix', () => {
       /firewall/,
     ],
     [
-      'an underlay that breaks',
+      'an outage',
       without(IPV6.vtep, IPV6.host),
       TWO_TUNNELS,
       'error',
@@ -255,10 +245,7 @@ describe('the peer matrix', () => {
     const peers = await ask(without(IPV6.vtep), ONE_TUNNEL)
     expect(peers[0]).toMatchObject({ ipv6Ms: null, vtepMs: 0.25 })
     expect(peers[0]).not.toHaveProperty('ipv6Tunnel')
-    const report = { at: '', findings: [], peers, strict: false }
-    expect(doctorText(report, { colour: false, unicode: true }, false)).toMatch(
-      /TUNNEL +IPV6 +FULL.*\n.* 0\.25 ms +✗ +✓/,
-    )
+    expect(tableOf(peers)).toMatch(/TUNNEL +IPV6 +FULL.*\n.* 0\.25 ms +✗ +✓/)
     expect(await judged(without(IPV6.vtep), ONE_TUNNEL)).toMatchObject([
       { message: expect.stringMatching(/^192\.0\.2\.2 .* is reached by IPv4, but not by IPv6$/) },
     ])

@@ -1,16 +1,16 @@
 // The quick probe for a hole in the MTU: which peers are asked, with what, for how long, and what is found.
 import { describe, expect, test } from 'vitest'
-import type { PeerView } from '../../../../src/doctor/node-view.ts'
 import { PEERS_ASKED, probeLargePackets } from '../../../../src/doctor/ping/large-packets.ts'
-import { HOST_GW, LOCAL, type Network, probesOf, TWO_TUNNELS } from '../../../support/events/described-network.ts'
-import { peer, withIpv6, withStatus } from '../../../support/host/doctor-facts.ts'
+import type { PeerStatus } from '../../../../src/status/daemon-status.ts'
+import { HOST_GW, LOCAL, type Network, probesOf, TWO_TUNNELS } from '../../../support/commands/described-network.ts'
+import { peer, withIpv6, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 const VTEP = '10.244.2.0'
 /** A network in which packets larger than `limit` to one VTEP do not pass. */
 const network = (limit: number, more: Partial<Network> = {}) => {
   return probesOf({ answers: [VTEP], limits: { [VTEP]: limit }, ...more })
 }
-const viewOf = (...peers: PeerView[]) => withStatus({ peers: peers as never }).view
+const viewOf = (...peers: PeerStatus[]) => withPeers(...peers).view
 const one = viewOf(peer(2, { state: 'active' }))
 
 describe('which peers are asked', () => {
@@ -54,7 +54,7 @@ describe('what is found', () => {
   test.each([
     ['all passes', network(1450), { largePasses: true, limitBytes: null }, 1],
     ['large ones vanish, and are tried twice', network(1350), { largePasses: false, limitBytes: null }, 2],
-    ['a limit is named', network(1350, { tells: true }), { largePasses: false, limitBytes: 1350 }, 1],
+    ['a limit is named', network(1350, { reportsLimit: true }), { largePasses: false, limitBytes: 1350 }, 1],
     ['answers were late the first time', network(1450, { late: 1 }), { largePasses: true, limitBytes: null }, 2],
   ])('%s', async (_, probes, expected, series) => {
     const [found] = await probeLargePackets(one, LOCAL, probes)
@@ -62,7 +62,7 @@ describe('what is found', () => {
     expect(probes.echoes).toHaveLength(2 * series)
   })
 
-  test('nothing that answers costs more than two seconds', async () => {
+  test('two series take less than two seconds', async () => {
     const probes = network(1350)
     await probeLargePackets(one, LOCAL, probes)
     const longest = probes.echoes.map(

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import type { PeerView } from '../../../../src/doctor/node-view.ts'
 import { type PathOrigin, pathsTo, tunnelsTo } from '../../../../src/doctor/ping/path.ts'
-import { HOST_GW, LOCAL, ONE_TUNNEL, TWO_TUNNELS } from '../../../support/events/described-network.ts'
-import { peer, withIpv6, withIpv6Alone } from '../../../support/host/doctor-facts.ts'
+import { HOST_GW, LOCAL, ONE_TUNNEL, TWO_TUNNELS } from '../../../support/commands/described-network.ts'
+import { peer, withIpv6, withIpv6Alone } from '../../../support/commands/doctor-facts.ts'
 
 const DUAL = withIpv6().view.peers[0]!
 const HOST = '192.0.2.2'
@@ -72,7 +72,7 @@ describe('paths to a peer', () => {
     expect(described(pathsTo(pending, local))).toEqual([['route', 'flannel-v6.1', HOST6, ROUTE[3]]])
   })
 
-  test('that peers are compared by are the tunnels, whatever routes lead past them', () => {
+  test('for the peer matrix are the tunnels, even with direct routes', () => {
     expect(described(tunnelsTo(by('direct', 'direct'), TWO_TUNNELS))).toEqual([TUNNEL, SEPARATE])
     expect(described(tunnelsTo(DUAL, DUAL_HOST_GW))).toEqual([['route', '', HOST, ROUTE[3]!]])
   })

@@ -1,19 +1,15 @@
 // The same questions to every peer, over a network that is only described: what their answers mean.
 import { expect, test } from 'vitest'
-import { examine } from '../../../../src/doctor/checks/all.ts'
-import type { PathOrigin } from '../../../../src/doctor/ping/path.ts'
 import { askPeers } from '../../../../src/doctor/ping/peer-matrix.ts'
-import { LOCAL, type Network, probesOf } from '../../../support/events/described-network.ts'
-import { peer, withStatus } from '../../../support/host/doctor-facts.ts'
-
-/** As LOCAL, with DF set. */
-const TELLING: PathOrigin = { ...LOCAL, outerDf: 'set' }
+import { type Network, probesOf, WITH_DF } from '../../../support/commands/described-network.ts'
+import { findingsOf, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 const ALL = ['192.0.2.2', '10.244.2.0', '10.244.2.1']
+const SMALL = { answers: ALL, limits: { '10.244.2.0': 1400 } }
 const judged = async (network: Network) => {
-  const facts = withStatus({ peers: [peer(2)] as never })
-  const rows = await askPeers(facts.view, TELLING, probesOf(network))
-  return examine({ ...facts, peerMatrix: { rows, local: TELLING } }).filter(({ check }) => check === 'peer-matrix')
+  const facts = withPeers(peer(2))
+  const rows = await askPeers(facts.view, WITH_DF, probesOf(network))
+  return findingsOf('peer-matrix', { ...facts, peerMatrix: { rows, local: WITH_DF } })
 }
 
 test.each([
@@ -21,15 +17,10 @@ test.each([
   ['dead', { answers: [] }, 'error', /answers neither/],
   ['no daemon', { answers: ALL.slice(0, 1), refused: true }, 'error', /refuses UDP/],
   ['blocked', { answers: ALL.slice(0, 1) }, 'error', /but not through the tunnel/],
+  ['a hole', SMALL, 'error', /up to 1400 bytes, those of 1401 to 1450 are lost: there is an MTU black hole/],
   [
-    'a hole',
-    { answers: ALL, limits: { '10.244.2.0': 1400 } },
-    'error',
-    /up to 1400 bytes, those of 1401 to 1450 are lost: there is an MTU black hole/,
-  ],
-  [
-    'a small path, reported',
-    { answers: ALL, limits: { '10.244.2.0': 1400 }, tells: true },
+    'a reported limit',
+    { ...SMALL, reportsLimit: true },
     'note',
     /up to 1400 of 1450 bytes; pods learn the limit by ICMP/,
   ],

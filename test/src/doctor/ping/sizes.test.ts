@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { PathOrigin } from '../../../../src/doctor/ping/path.ts'
 import { findLargest, judgeTunnelSizes, type SizeAnswer } from '../../../../src/doctor/ping/sizes.ts'
-import { LOCAL } from '../../../support/events/described-network.ts'
+import { LOCAL, WITH_DF } from '../../../support/commands/described-network.ts'
 
 /** A path with a limit: `named` when a router reports it. */
 function path(limit: number, named: boolean) {
@@ -51,7 +51,7 @@ describe('the search', () => {
     )
   })
 
-  test('believes a path that passes what it has refused a moment before', async () => {
+  test('accepts a size that passes after it was refused', async () => {
     const asked: number[] = []
     const ask = async (bytes: number): Promise<SizeAnswer> => {
       asked.push(bytes)
@@ -61,7 +61,7 @@ describe('the search', () => {
     expect(asked).toEqual([1450, 1449, 1450])
   })
 
-  test('ends, and believes the largest that passed, whatever is lost', async () => {
+  test('ends, and returns the largest size that passed, whatever is lost', async () => {
     const answers = fc.infiniteStream(fc.boolean())
     await fc.assert(
       fc.asyncProperty(answers, async (stream) => {
@@ -77,9 +77,6 @@ describe('the search', () => {
   })
 })
 
-/** As LOCAL, with DF set. */
-const TELLING: PathOrigin = { ...LOCAL, outerDf: 'set' }
-
 const largest = (largestBytes: number | null, namedBytes: number | null = null) => ({ largestBytes, namedBytes })
 const refused = { passes: false, limitBytes: 1450 }
 const judge = (local: PathOrigin, ...measured: [ReturnType<typeof largest>, ReturnType<typeof largest> | null]) => {
@@ -93,56 +90,32 @@ test.each([
   const nextOf = (local: PathOrigin) => judge(local, largest(1350), underlay).next
   expect(nextOf(LOCAL)).toMatch(/set Backend\.MTU to 1400/)
   expect(nextOf(LOCAL)).not.toMatch(/ICMP|outer-df/)
-  expect(nextOf(TELLING)).toMatch(
+  expect(nextOf(WITH_DF)).toMatch(
     /set Backend\.MTU to 1400 .*; or let ICMP .* reach the nodes; or .* --outer-df clear$/,
   )
 })
 
 test.each([
-  [
-    'fragmented on the path',
-    LOCAL,
-    largest(1450),
-    largest(1400, 1400),
-    'warning',
-    /passes 1400 of 1500: large packets are fragmented/,
-  ],
-  ['not proven below', LOCAL, largest(1450), null, 'good', /underlay not proven/],
-  [
-    'a limit that a router names',
-    LOCAL,
-    largest(1350, 1350),
-    largest(1400),
-    'bad',
-    /are refused \(reported limit: 1350\)/,
-  ],
-  [
-    'an MTU that never fitted, and large packets are lost',
-    { ...LOCAL, underlayMtuBytes: 1400 },
-    largest(1350),
-    largest(1400),
-    'bad',
-    /expected 1450 \(1450 \+ 50 is more than the underlay's 1400\)$/,
-  ],
-  [
-    'a small path that is reported to pods',
-    TELLING,
-    largest(1350, 1350),
-    largest(1400),
-    'warning',
-    /1350\); .*pods learn the limit by ICMP and adapt/,
-  ],
-  ['a small path that is not reported, with DF set', TELLING, largest(1350), null, 'bad', /1351 to 1450 are lost/],
-  ['a limit named that is not what passes', TELLING, largest(1300, 1350), null, 'bad', /1300 passes/],
-  ['nothing large', LOCAL, largest(null), null, 'bad', /no large packet passes, 576 to 1450 are lost/],
-  [
-    'an MTU that does not fit',
-    { ...LOCAL, underlayMtuBytes: 1480 },
-    largest(1450),
-    largest(1480),
-    'warning',
-    /1450 passes/,
-  ],
-] as const)('%s', (_, local, tunnel, underlay, verdict, text) => {
-  expect(judge(local, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
+  ['fragments', largest(1450), largest(1400, 1400), 'warning', /passes 1400 of 1500: large packets are fragmented/],
+  ['an underlay that does not answer', largest(1450), null, 'good', /underlay not proven/],
+  ['a reported limit', largest(1350, 1350), largest(1400), 'bad', /are refused \(reported limit: 1350\)/],
+  ['nothing large', largest(null), null, 'bad', /no large packet passes, 576 to 1450 are lost/],
+])('with DF clear: %s', (_, tunnel, underlay, verdict, text) => {
+  expect(judge(LOCAL, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
+})
+
+test.each([
+  ['reported', largest(1350, 1350), largest(1400), 'warning', /1350\); .*pods learn the limit by ICMP and adapt/],
+  ['not reported', largest(1350), null, 'bad', /1351 to 1450 are lost/],
+  ['below the reported one', largest(1300, 1350), null, 'bad', /1300 passes/],
+])('with DF set: a path MTU that is %s', (_, tunnel, underlay, verdict, text) => {
+  expect(judge(WITH_DF, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })
+})
+
+test.each([
+  [1400, 1350, 'bad', /expected 1450 \(1450 \+ 50 is more than the underlay's 1400\)$/],
+  [1480, 1450, 'warning', /1450 passes/],
+])('an overlay MTU too large for an underlay of %i, where %i passes', (underlayMtuBytes, passes, verdict, text) => {
+  const found = judge({ ...LOCAL, underlayMtuBytes }, largest(passes), largest(underlayMtuBytes))
+  expect(found).toMatchObject({ verdict, text: expect.stringMatching(text) })
 })

@@ -1,7 +1,7 @@
-// Whom a word on the command line of `ping` means.
+// Finds the node that the argument of `ping` names.
 import { expect, test } from 'vitest'
 import { findTarget } from '../../../../src/doctor/ping/target.ts'
-import { healthy, peer, withStatus } from '../../../support/host/doctor-facts.ts'
+import { healthy, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 test('a node is found by public address, subnet, any address in it, and by name', () => {
   const { view } = healthy()
@@ -10,7 +10,7 @@ test('a node is found by public address, subnet, any address in it, and by name'
     expect(findTarget(word, view, names)).toMatchObject({ kind: 'peer', lease: { publicIp: '192.0.2.2' } })
   }
   const peers = [peer(2, { ipv6Subnet: 'fd00:0:0:2::/64' })]
-  const dual = withStatus({ peers: peers as never }).view
+  const dual = withPeers(...peers).view
   for (const word of ['fd00:0:0:2::/64', 'fd00:0:0:2::17']) {
     expect(findTarget(word, dual)).toMatchObject({ kind: 'peer', lease: { publicIp: '192.0.2.2' } })
   }

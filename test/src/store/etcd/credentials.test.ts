@@ -4,10 +4,11 @@ import { beforeEach, expect, test } from 'vitest'
 import { etcdOptions } from '../../../../src/config/etcd-options.ts'
 import { isInstalled } from '../../../../src/host/command.ts'
 import { readTlsMaterial } from '../../../../src/store/etcd/credentials.ts'
+import { flagValues } from '../../../support/commands/operator-input.ts'
 import { makeCertificates } from '../../../support/etcd/certificates.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
-const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions((flag) => flags[flag] ?? '')
+const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions(flagValues(flags))
 
 beforeEach((context) => {
   if (!isInstalled('openssl')) context.skip('openssl, which makes the certificates, is not installed')

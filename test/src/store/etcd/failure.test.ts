@@ -2,8 +2,9 @@
 import { expect, test } from 'vitest'
 import { etcdOptions } from '../../../../src/config/etcd-options.ts'
 import { failureOf, storeError } from '../../../../src/store/etcd/failure.ts'
+import { flagValues } from '../../../support/commands/operator-input.ts'
 
-const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions((flag) => flags[flag] ?? '')
+const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions(flagValues(flags))
 
 const OPTIONS = optionsOf({ 'etcd-endpoints': 'https://a:1', 'etcd-prefix': '/x' })
 

@@ -1,4 +1,4 @@
-// A network that is only described: which addresses answer, how large packets pass, and who reports a limit. Doctor and
+// A simulated network: which addresses answer, how large packets pass, and who reports a limit. Doctor and
 // ping are given it in place of the real one.
 import type { NodeView } from '../../../src/doctor/node-view.ts'
 import { checkPaths } from '../../../src/doctor/ping/check-paths.ts'
@@ -7,20 +7,10 @@ import type { PathOrigin, TunnelDevice } from '../../../src/doctor/ping/path.ts'
 import type { Hop, Probes } from '../../../src/doctor/ping/probes.ts'
 import { findTarget } from '../../../src/doctor/ping/target.ts'
 import type { EchoOptions, EchoResult } from '../../../src/host/echo.ts'
-import { NOW } from '../host/doctor-facts.ts'
+import { NOW } from './doctor-facts.ts'
 
-const IPV4_TUNNEL: TunnelDevice = {
-  underlayFamily: 'IPv4',
-  device: 'flannel.1',
-  mtuBytes: 1450,
-  overheadBytes: 50,
-}
-const IPV6_TUNNEL: TunnelDevice = {
-  underlayFamily: 'IPv6',
-  device: 'flannel-v6.1',
-  mtuBytes: 1430,
-  overheadBytes: 70,
-}
+const IPV4_TUNNEL: TunnelDevice = { underlayFamily: 'IPv4', device: 'flannel.1', mtuBytes: 1450, overheadBytes: 50 }
+const IPV6_TUNNEL: TunnelDevice = { underlayFamily: 'IPv6', device: 'flannel-v6.1', mtuBytes: 1430, overheadBytes: 70 }
 const NO_TUNNEL: TunnelDevice = { underlayFamily: 'IPv4', device: '', mtuBytes: 1500, overheadBytes: 0 }
 
 /** A node with IPv4 only. */
@@ -32,6 +22,8 @@ export const LOCAL: PathOrigin = {
   carriesIpv6: false,
   tunnels: { IPv4: IPV4_TUNNEL, IPv6: IPV4_TUNNEL },
 }
+
+export const WITH_DF: PathOrigin = { ...LOCAL, outerDf: 'set' }
 
 /** A node with a tunnel of each family. */
 export const TWO_TUNNELS: PathOrigin = {
@@ -57,10 +49,10 @@ export interface Network {
   /** Largest packet that passes to each, bytes; default everything. */
   readonly limits?: Readonly<Record<string, number>>
   /** True if a packet that is too large is answered with the limit. */
-  readonly tells?: boolean
+  readonly reportsLimit?: boolean
   /** True if the UDP port is refused. */
   readonly refused?: boolean
-  /** What is said in place of an answer. */
+  /** The ICMP error in place of an answer. */
   readonly refusal?: string
   /** Answers to each series of echoes. */
   readonly received?: number
@@ -70,20 +62,13 @@ export interface Network {
   readonly hopTo?: (address: string) => Hop | null
 }
 
-/** The network's probes, and what they were asked. */
-export interface DescribedProbes extends Probes {
-  readonly echoes: { readonly address: string; readonly options: EchoOptions }[]
-  readonly ports: number[]
-}
-
-export function probesOf(network: Network): DescribedProbes {
-  const { answers, limits = {}, tells = false, refused = false, refusal = '', received } = network
+/** Returns the network's probes, which record their calls in `echoes` and `ports`. */
+export function probesOf(network: Network) {
+  const { answers, limits = {}, reportsLimit = false, refused = false, refusal = '', received } = network
   let late = network.late ?? 0
   const echoes: { address: string; options: EchoOptions }[] = []
   const ports: number[] = []
-  return {
-    echoes,
-    ports,
+  const probes: Probes = {
     echo: async (address, options): Promise<EchoResult> => {
       echoes.push({ address, options })
       const { count, packetBytes = 84, dontFragment = false } = options
@@ -94,7 +79,7 @@ export function probesOf(network: Network): DescribedProbes {
         sent: count,
         received: answered,
         averageMs: answered > 0 ? 0.25 : null,
-        tooBig: isTooBig && tells ? { limitBytes: limits[address]!, by: null } : null,
+        tooBig: isTooBig && reportsLimit ? { limitBytes: limits[address]!, by: null } : null,
         refusal: answered > 0 || answers.includes(address) ? '' : refusal,
       }
     },
@@ -102,9 +87,10 @@ export function probesOf(network: Network): DescribedProbes {
       ports.push(port)
       return refused ? 'refused' : 'silent'
     },
-    hopTo: async (address) => network.hopTo?.(address) ?? (network.hopTo ? null : into('flannel.1')),
+    hopTo: async (address) => (network.hopTo ? network.hopTo(address) : into('flannel.1')),
     now: () => NOW,
   }
+  return { ...probes, echoes, ports }
 }
 
 /** The next hop of packets that enter a device. */

@@ -1,25 +1,25 @@
-// A healthy host as doctor's facts, and ways to spoil one thing at a time.
-import { expect } from 'vitest'
+// A healthy host as doctor's facts, and builders that change one fact at a time.
+import { expect, test } from 'vitest'
 import { examine } from '../../../src/doctor/checks/all.ts'
 import type { Facts } from '../../../src/doctor/facts.ts'
 import type { Severity } from '../../../src/doctor/finding.ts'
-import type { PeerView } from '../../../src/doctor/node-view.ts'
 import type { LargePacketProbe } from '../../../src/doctor/ping/large-packets.ts'
+import type { IpFamily } from '../../../src/doctor/ping/path.ts'
 import { chainsOfIptables } from '../../../src/host/firewall/base-chains.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import type { DaemonStatus, PeerStatus } from '../../../src/status/daemon-status.ts'
+import { HEALTHY } from '../docs/status-example.ts'
 
 /** When the facts were gathered. */
 export const NOW = Date.parse('2026-03-01T12:00:00Z')
 const PID = 4711
 
+export const readable = <const T>(value: T) => ({ readable: true, value }) as const
+
 /** A value that this user may not read. */
 export const UNREADABLE = { readable: false, why: 'not permitted' } as const
 
-type Node = NonNullable<DaemonStatus['node']>
-type OwnLease = NonNullable<DaemonStatus['lease']>
-
-export function peer(number: number, more: Partial<PeerView> = {}): PeerView {
+export function peer(number: number, more: Partial<PeerStatus> = {}): PeerStatus {
   return {
     subnet: `10.244.${number}.0/24`,
     ipv6Subnet: null,
@@ -28,57 +28,35 @@ export function peer(number: number, more: Partial<PeerView> = {}): PeerView {
     vtepMac: `0a:00:00:00:00:0${number}`,
     expiresAt: '2026-03-02T11:00:00.000Z',
     revision: 7,
+    state: null,
+    pathMtu: null,
+    traffic: null,
+    ways: null,
     ...more,
   }
 }
 
-const NODE: Node = {
-  device: 'flannel.1',
-  vni: 1,
-  port: 8472,
-  mac: '0a:00:00:00:00:01',
-  underlayInterface: 'eth0',
-  underlayAddress: '192.0.2.1',
-  overlayAddress: '10.244.1.0',
-  network: '10.244.0.0/16',
-  overlayIpv6: null,
-  ipv6Network: null,
-  mtu: 1450,
-}
+const NODE = HEALTHY.node!
+const LEASE = { ...HEALTHY.lease!, expiresAt: peer(1).expiresAt }
 
-const LEASE = { ...peer(1), state: 'held', renewedAt: '2026-03-01T11:00:00.000Z' } as unknown as OwnLease
-
-/** As a healthy daemon writes it, with one difference. Fields that doctor does not read may be missing. */
+/** Returns the status of a healthy daemon, with differences. */
 export function status(more: Partial<DaemonStatus> = {}): DaemonStatus {
   return {
-    version: 1,
+    ...HEALTHY,
     since: '2026-03-01T11:59:59.000Z',
     pid: PID,
-    state: 'ready',
-    dataplane: 'userspace',
-    entropy: '16 source ports',
-    driver: 'offload',
-    features: { 'udp-gso': { on: true, why: 'self-test passed' }, 'tun-gso-udp': { on: true, why: 'tried at work' } },
-    store: { name: 'file:/run/store', reachable: true, why: '' },
-    node: NODE,
+    features: { 'udp-gso': { on: true, why: 'self-test passed' }, 'tun-gso-udp': { on: true, why: 'probed' } },
     lease: LEASE,
-    generation: 3,
-    peers: [peer(2), peer(3)] as unknown as DaemonStatus['peers'],
-    pendingPeers: 0,
-    conditions: [],
-    moreConditions: 0,
-    leftOut: [],
-    conflicts: [],
-    unreadableLeases: { count: 0, examples: [] },
-    offenders: [],
+    peers: [peer(2), peer(3)],
     counters: { 'outbound.packets.passed': 500, 'inbound.packets.passed': 400, 'inbound.dropped.vni-unknown': 0 },
     ...more,
-  } as DaemonStatus
+  }
 }
 
-export const withNode = (more: Partial<Node>): Facts => withStatus({ node: { ...NODE, ...more } })
+export const withPeers = (...peers: PeerStatus[]): Facts => withStatus({ peers })
+export const withNode = (more: Partial<typeof NODE>): Facts => withStatus({ node: { ...NODE, ...more } })
 
-/** What a node with IPv6 beside IPv4 carries it by. */
+/** The second overlay device of a dual-stack node. */
 export const IPV6_DEVICE = {
   device: 'flannel-v6.1',
   mac: '0a:06:00:00:00:01',
@@ -86,7 +64,7 @@ export const IPV6_DEVICE = {
   mtu: 1430,
 }
 
-/** The same with IPv6 beside IPv4, through a separate tunnel. */
+/** Returns a healthy dual-stack host with a separate tunnel for IPv6. */
 export function withIpv6(more: Partial<Facts> = {}, status: Partial<DaemonStatus> = {}): Facts {
   const ipv6Network = 'fd00:10:244::/48'
   const node = { ...NODE, overlayIpv6: 'fd00:10:244:1::', ipv6Network, ipv6Device: IPV6_DEVICE }
@@ -94,13 +72,13 @@ export function withIpv6(more: Partial<Facts> = {}, status: Partial<DaemonStatus
     ipv6Subnet: `fd00:10:244:${number}::/64`,
     publicIpv6: `2001:db8::${number}`,
   })
-  const peers = [2, 3].map((number) => peer(number, ipv6(number))) as unknown as DaemonStatus['peers']
-  const subnetFile = { readable: true, value: `${SUBNET_FILE}${IPV6_SUBNET_FILE}` } as const
-  const facts = { links: links(...IPV6_LINKS), subnetFile, ...more }
+  const peers = [2, 3].map((number) => peer(number, ipv6(number)))
+  const subnetFile = readable(`${SUBNET_FILE}${IPV6_SUBNET_FILE}`)
+  const facts = { ...links(...IPV6_LINKS), subnetFile, ...more }
   return withStatus({ node, lease: { ...LEASE, ...ipv6(1) }, peers, ...status }, facts)
 }
 
-/** The same with nothing but IPv6. */
+/** Returns a healthy host without IPv4. */
 export function withIpv6Alone(more: Partial<Facts> = {}): Facts {
   const network = 'fd00:10:244::/48'
   const own = { device: 'flannel-v6.1', underlayAddress: '2001:db8::1', overlayAddress: 'fd00:10:244:1::', mtu: 1430 }
@@ -110,33 +88,24 @@ export function withIpv6Alone(more: Partial<Facts> = {}): Facts {
     const publicIp = `2001:db8::${number}`
     return { subnet, ipv6Subnet: subnet, publicIp, publicIpv6: publicIp }
   }
-  const peers = [2, 3].map((number) => peer(number, lease(number))) as unknown as DaemonStatus['peers']
-  const tooMuch = ['flannel.1', 'cni0']
-  const value = [...LINKS.filter(({ ifname }) => !['eth0', ...tooMuch].includes(ifname)), ...IPV6_LINKS]
+  const peers = [2, 3].map((number) => peer(number, lease(number)))
   const facts: Partial<Facts> = {
-    links: { readable: true, value },
-    subnetFile: { readable: true, value: `${IPV6_SUBNET_FILE}FLANNEL_MTU=1430\nFLANNEL_IPMASQ=false\n` },
+    links: readable([LINKS[0]!, ...IPV6_LINKS]),
+    subnetFile: readable(`${IPV6_SUBNET_FILE}FLANNEL_MTU=1430\nFLANNEL_IPMASQ=false\n`),
     ...more,
   }
   return withStatus({ node, lease: { ...LEASE, ...lease(1) }, peers }, facts)
 }
 
-export const withLease = (more: Partial<OwnLease>): Facts => withStatus({ lease: { ...LEASE, ...more } })
+export const withLease = (more: Partial<typeof LEASE>): Facts => withStatus({ lease: { ...LEASE, ...more } })
 
-/** What came of a small packet and a large one to a peer, with one difference. */
+/** Returns a successful probe of a peer, with differences. */
 export function largeProbe(number: number, more: Partial<LargePacketProbe> = {}): LargePacketProbe {
-  return {
-    publicIp: `192.0.2.${number}`,
-    subnet: `10.244.${number}.0/24`,
-    bytes: 1450,
-    smallPasses: true,
-    largePasses: true,
-    limitBytes: null,
-    ...more,
-  }
+  const { publicIp, subnet } = peer(number)
+  return { publicIp, subnet, bytes: 1450, smallPasses: true, largePasses: true, limitBytes: null, ...more }
 }
 
-/** Facts of a host whose running daemon says something else. */
+/** Facts of a host whose running daemon has another status. */
 export function withStatus(more: Partial<DaemonStatus>, facts: Partial<Facts> = {}): Facts {
   const changed = status(more)
   return healthy({ view: { ...healthy().view, status: changed, peers: changed.peers }, ...facts })
@@ -186,21 +155,16 @@ const IPV6_LINKS: readonly LinkInfo[] = [
   link('flannel-v6.1', { ...LINKS[2], ifname: 'flannel-v6.1', mtu: 1430, addr_info: [address('fd00:10:244:1::/128')] }),
 ]
 
-/** The links, with some of them changed or added. */
-export function links(...changed: readonly LinkInfo[]): Facts['links'] {
+/** Replaces or adds links. */
+export function links(...changed: readonly LinkInfo[]): Partial<Facts> {
   const names = changed.map(({ ifname }) => ifname)
-  return { readable: true, value: [...LINKS.filter(({ ifname }) => !names.includes(ifname)), ...changed] }
+  return { links: readable([...LINKS.filter(({ ifname }) => !names.includes(ifname)), ...changed]) }
 }
 
-/** The links but for one. */
-export function without(name: string): Facts['links'] {
-  return { readable: true, value: LINKS.filter(({ ifname }) => ifname !== name) }
-}
+export const withoutLink = (name: string) => ({ links: readable(LINKS.filter(({ ifname }) => ifname !== name)) })
 
-/** The links, with another overlay device. */
-export function tun(more: Partial<LinkInfo>): Facts['links'] {
-  return links({ ...LINKS[2]!, ...more })
-}
+/** Changes the overlay device. */
+export const tun = (more: Partial<LinkInfo>) => links({ ...LINKS[2]!, ...more })
 
 export function bridge(ifname: string, cidr: string, mtu = 1450): LinkInfo {
   return link(ifname, { mtu, linkinfo: { info_kind: 'bridge' }, addr_info: [address(cidr)] })
@@ -234,49 +198,26 @@ const SETTINGS: readonly (readonly [string, string])[] = [
   ['net/ipv4/conf/cni0/forwarding', '1'],
 ]
 
-export function settings(...changed: readonly (readonly [string, string])[]): Facts['settings'] {
-  return new Map([...SETTINGS, ...changed])
+export const sysctl = (path: string, value: string) => ({ settings: new Map(SETTINGS).set(path, value) })
+
+/** Replaces the routes of one family. */
+export function routesOf(family: IpFamily, reading: Facts['routes'][IpFamily]): Partial<Facts> {
+  return { routes: { ...healthy().routes, [family]: reading } }
 }
 
-function openChain(program: string): Facts['firewall']['IPv4'] {
-  return { readable: true, value: [{ name: `${program} FORWARD`, hook: 'forward', policy: 'accept', rules: [] }] }
+/** Replaces the firewall of one family. */
+export function firewallOf(family: IpFamily, reading: Facts['firewall'][IpFamily]): Partial<Facts> {
+  return { firewall: { ...healthy().firewall, [family]: reading } }
 }
 
-/** The routes of one family; those of the other are as they should be. */
-export function ipv4Routes(IPv4: Facts['routes']['IPv4']): Partial<Facts> {
-  return { routes: { IPv4, IPv6: { readable: true, value: IPV6_ROUTES } } }
-}
+/** Parses a firewall from the lines that `program -S` lists. */
+const chains = (program: 'iptables' | 'ip6tables', ...lines: string[]) =>
+  readable(chainsOfIptables(lines.join('\n'), program))
+export const iptables = (...lines: string[]) => firewallOf('IPv4', chains('iptables', ...lines))
+export const ip6tables = (...lines: string[]) => firewallOf('IPv6', chains('ip6tables', ...lines))
 
-export function ipv6Routes(IPv6: Facts['routes']['IPv6']): Partial<Facts> {
-  return { routes: { IPv4: { readable: true, value: ROUTES }, IPv6 } }
-}
-
-/** The filters of one family; those of the other let everything pass. */
-export function ipv4Firewall(IPv4: Facts['firewall']['IPv4']): Partial<Facts> {
-  return { firewall: { IPv4, IPv6: openChain('ip6tables') } }
-}
-
-export function ipv6Firewall(IPv6: Facts['firewall']['IPv6']): Partial<Facts> {
-  return { firewall: { IPv4: openChain('iptables'), IPv6 } }
-}
-
-/** A firewall by the lines that its program lists. */
-export function iptables(...lines: string[]): Partial<Facts> {
-  return ipv4Firewall({ readable: true, value: chainsOfIptables(lines.join('\n')) })
-}
-
-export function ip6tables(...lines: string[]): Partial<Facts> {
-  return ipv6Firewall({ readable: true, value: chainsOfIptables(lines.join('\n'), 'ip6tables') })
-}
-
-export const SUBNET_FILE = [
-  'FLANNEL_NETWORK=10.244.0.0/16',
-  'FLANNEL_SUBNET=10.244.1.1/24',
-  'FLANNEL_MTU=1450',
-  'FLANNEL_IPMASQ=false',
-  '',
-].join('\n')
-
+export const SUBNET_FILE =
+  'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=false\n'
 const IPV6_SUBNET_FILE = 'FLANNEL_IPV6_NETWORK=fd00:10:244::/48\nFLANNEL_IPV6_SUBNET=fd00:10:244:1::1/64\n'
 
 /** A host on which nothing is wrong, with one difference. */
@@ -290,9 +231,9 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     koffiProblem: '',
     tunProblem: null,
     vxlan: 'present',
-    mayConfigure: { readable: true, value: true },
-    openFileLimit: { readable: true, value: 65536 },
-    elsewhere: false,
+    mayConfigure: readable(true),
+    openFileLimit: readable(65536),
+    inOtherNamespace: false,
     apiSocket: '/var/lib/flannelette/api.sock',
     stateProblem: null,
     view: {
@@ -302,37 +243,43 @@ export function healthy(more: Partial<Facts> = {}): Facts {
       alive: true,
       peers: daemon.peers,
     },
-    daemonArguments: { readable: true, value: ['node', 'launcher.cjs', 'run', '--store', 'file:/run/store'] },
-    apiAnswers: { readable: true, value: true },
+    daemonArguments: readable(['node', 'launcher.cjs', 'run', '--store', 'file:/run/store']),
+    apiAnswers: readable(true),
     laterCounters: null,
-    links: { readable: true, value: LINKS },
-    routes: { IPv4: { readable: true, value: ROUTES }, IPv6: { readable: true, value: IPV6_ROUTES } },
-    settings: settings(),
-    offloads: { readable: true, value: { 'generic-receive-offload': true, 'tx-udp-segmentation': true } },
-    udpPorts: {
-      readable: true,
-      value: [{ port: 8472, address: '192.0.2.1', holders: [{ pid: PID, program: 'node' }] }],
-    },
-    firewall: { IPv4: openChain('iptables'), IPv6: openChain('ip6tables') },
-    natRules: { readable: true, value: ['-A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE'] },
-    largePackets: { readable: true, value: [largeProbe(2), largeProbe(3)] },
+    links: readable(LINKS),
+    routes: { IPv4: readable(ROUTES), IPv6: readable(IPV6_ROUTES) },
+    settings: new Map(SETTINGS),
+    offloads: readable({ 'generic-receive-offload': true, 'tx-udp-segmentation': true }),
+    udpPorts: readable([{ port: 8472, address: '192.0.2.1', holders: [{ pid: PID, program: 'node' }] }]),
+    firewall: { IPv4: chains('iptables', '-P FORWARD ACCEPT'), IPv6: chains('ip6tables', '-P FORWARD ACCEPT') },
+    natRules: readable(['-A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE']),
+    largePackets: readable([largeProbe(2), largeProbe(3)]),
     peerMatrix: null,
-    managed: { readable: true, value: [] },
+    managed: readable([]),
     subnetFilePath: '/run/flannel/subnet.env',
-    subnetFile: { readable: true, value: SUBNET_FILE },
+    subnetFile: readable(SUBNET_FILE),
     engineOptions: { path: '/run/docker_opts.env', text: 'DOCKER_OPTS=" --bip=10.244.1.1/24 --mtu=1450"\n' },
     cniConfigs: [{ file: '10-flannel.conflist', types: ['flannel', 'portmap'] }],
     ...more,
   }
 }
 
-/** Check, what is wrong, the host, and what is said of it. */
-export type Row = readonly [check: string, what: string, facts: Facts, severity: Severity, message: RegExp]
+export const findingsOf = (id: string, facts: Facts) => examine(facts).filter(({ check }) => check === id)
 
-/** The check says so, and says what to do about it when it is bad. */
-export function expectFinding(id: string, facts: Facts, severity: Severity, message: RegExp): void {
-  const findings = examine(facts).filter(({ check }) => check === id)
-  const found = findings.find((finding) => message.test(finding.message))
-  expect(found, JSON.stringify(findings)).toMatchObject({ severity, check: id })
+/** Expects a finding whose message matches or contains `message`; an error or a warning must have a remedy. */
+export function expectFinding(id: string, facts: Facts, severity: Severity, message: RegExp | string): void {
+  const findings = findingsOf(id, facts)
+  const matches = (text: string) => (typeof message === 'string' ? text.includes(message) : message.test(text))
+  const found = findings.find((finding) => matches(finding.message))
+  expect(found, JSON.stringify(findings)).toMatchObject({ severity })
   if (severity === 'error' || severity === 'warning') expect(found?.remedy).toMatch(/\w/)
+}
+
+type Row = readonly [title: string, difference: Partial<Facts>, severity: Severity, message: RegExp | string]
+
+/** Declares one test for each row: the check reports this finding on a healthy host with that difference. */
+export function testCheck(id: string, rows: readonly Row[]): void {
+  test.each(rows)(`${id}: %s`, (_, difference, severity, message) => {
+    expectFinding(id, healthy(difference), severity, message)
+  })
 }

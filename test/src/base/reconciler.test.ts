@@ -132,3 +132,13 @@ describe('a reconciler', () => {
     expect([watch.stopped, clock.timers]).toEqual([1, 0])
   })
 })
+
+test('a burst of kicks causes one check, and a stop cancels the check of a pending kick', async () => {
+  const { clock, checks, loop } = reconciler()
+  for (let kick = 0; kick < 5; kick++) loop.kick()
+  await clock.advance(6000)
+  loop.kick()
+  await loop.stop()
+  await clock.advance(60_000)
+  expect(checks).toEqual([0])
+})

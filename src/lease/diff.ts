@@ -1,4 +1,6 @@
-// Order of leases, and the differences between two sets of them. Pure.
+// Lists of leases in address order: search, update, and the differences between two lists.
+
+import { isDeepStrictEqual } from 'node:util'
 import { overlaps, type Prefix } from '../../dataplane/index.ts'
 import { hasKey, type Lease, type LeaseAttributes, type LeaseKey, leaseKey } from './lease.ts'
 
@@ -39,8 +41,8 @@ export function sameAttributes(a: LeaseAttributes, b: LeaseAttributes): boolean 
     a.publicIp === b.publicIp &&
     a.publicIpv6 === b.publicIpv6 &&
     a.backendType === b.backendType &&
-    sameData(a.backendData, b.backendData) &&
-    sameData(a.backendV6Data, b.backendV6Data)
+    isDeepStrictEqual(a.backendData, b.backendData) &&
+    isDeepStrictEqual(a.backendV6Data, b.backendV6Data)
   )
 }
 
@@ -70,13 +72,28 @@ export function byAddress(a: Prefix, b: Prefix): number {
   return a.length - b.length
 }
 
-function sameData(a: unknown, b: unknown): boolean {
-  return a === b || canonical(a) === canonical(b)
+/** Returns the first lease for the same subnet in a list in address order, `null` if there is none. */
+export function leaseFor(leases: readonly Lease[], own: Lease): Lease | null {
+  const found = leases[lowerBound(leases, own, bySubnet)]
+  return found !== undefined && bySubnet(found, own) === 0 ? found : null
 }
 
-function canonical(value: unknown): string {
-  return JSON.stringify(value, (_, part: unknown) => {
-    if (typeof part !== 'object' || part === null || Array.isArray(part)) return part
-    return Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)))
-  })
+/** Removes `old`, a member of the list, and inserts `lease`; either may be `null`. The list stays in address order. */
+export function replaceLease(leases: Lease[], old: Lease | null, lease: Lease | null): void {
+  if (old === lease) return
+  if (old !== null) leases.splice(leases.indexOf(old, lowerBound(leases, old, inAddressOrder)), 1)
+  const afterEquals = (a: Lease, b: Lease) => inAddressOrder(a, b) || -1
+  if (lease !== null) leases.splice(lowerBound(leases, lease, afterEquals), 0, lease)
+}
+
+/** Returns the index of the first lease that is not ordered before `lease`, by binary search. */
+function lowerBound(leases: readonly Lease[], lease: Lease, compare: (a: Lease, b: Lease) => number): number {
+  let low = 0
+  let high = leases.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (compare(leases[middle]!, lease) < 0) low = middle + 1
+    else high = middle
+  }
+  return low
 }

@@ -4,8 +4,16 @@
 import type { Prefix, UnderlayAddress } from '../../dataplane/index.ts'
 import type { Clock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import type { Log } from '../base/log.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
+
+export interface StoreOptions {
+  readonly clock: Clock
+  readonly log: Log
+  /** Numbers in [0, 1), for the choice among free subnets and for pauses. */
+  readonly random: () => number
+}
 
 export interface AcquireRequest {
   readonly network: NetworkConfig

@@ -96,11 +96,6 @@ export function sameSubnet(a: Lease, b: Lease): boolean {
   return samePrefix(a.tunnels[0].subnet, b.tunnels[0].subnet)
 }
 
-/** Returns the lease for the same subnet, `null` if there is none. */
-export function leaseFor(leases: readonly Lease[], own: Lease): Lease | null {
-  return leases.find((lease) => sameSubnet(lease, own)) ?? null
-}
-
 /** Returns whether the lease has exactly this key. */
 export function hasKey({ tunnels }: Lease, key: LeaseKey): boolean {
   return tunnels.length === key.length && tunnels.every(({ subnet }, index) => samePrefix(subnet, key[index]!))

@@ -11,7 +11,7 @@ import type { Log } from '../base/log.ts'
 import { memoizeByObject } from '../base/memoize.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { type Lease, leaseKey, type TunnelFamily } from '../lease/lease.ts'
-import { formatLeaseFile, parseLeaseFile } from '../store/file/lease-files.ts'
+import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 
 /** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
 export const API_SOCKET = 'api.sock'

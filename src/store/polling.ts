@@ -12,10 +12,8 @@ export interface PolledSource {
   nextReadMs(): number
 }
 
-export interface SnapshotSource extends PolledSource {
-  /** All live leases. @throws FlanneletteError `store-unreadable` */
-  snapshot(): Omit<Extract<LeaseNews, { type: 'snapshot' }>, 'type'>
-}
+/** Returns all live leases. @throws FlanneletteError `store-unreadable` */
+type ReadSnapshot = () => Omit<Extract<LeaseNews, { type: 'snapshot' }>, 'type'>
 
 /** See `LeaseStore.awaitNetworkConfig`. */
 export async function awaitConfig(source: PolledSource, exists: () => boolean, signal: AbortSignal): Promise<void> {
@@ -23,10 +21,10 @@ export async function awaitConfig(source: PolledSource, exists: () => boolean, s
 }
 
 /** See `LeaseStore.watch`. */
-export async function* watchSnapshots(source: SnapshotSource, signal: AbortSignal): AsyncGenerator<LeaseNews> {
+export async function* watchSnapshots(source: PolledSource, snapshot: ReadSnapshot, signal: AbortSignal) {
   let last = ''
   for await (const _ of reads(source, signal)) {
-    const news = read(source)
+    const news = read(snapshot)
     const seen = fingerprint(news)
     if (seen === last) continue
     last = seen
@@ -53,9 +51,9 @@ async function* reads(source: PolledSource, signal: AbortSignal): AsyncGenerator
   }
 }
 
-function read(source: SnapshotSource): LeaseNews {
+function read(snapshot: ReadSnapshot): LeaseNews {
   try {
-    return { type: 'snapshot', ...source.snapshot() }
+    return { type: 'snapshot', ...snapshot() }
   } catch (error) {
     if (error instanceof FlanneletteError) return { type: 'disconnected', why: error.message }
     throw error

@@ -80,7 +80,7 @@ export class EtcdConnection implements EtcdCalls {
     const end = (error: Error) => {
       if (over) return
       over = true
-      this.#leave(link)
+      this.#disconnect(link)
       const failure = failureOf(error, link.endpoint, this.#options)
       listener.onEnd(failure.kind === 'compacted' ? new CompactedError(0) : storeError([failure], this.#name, error))
     }
@@ -98,7 +98,7 @@ export class EtcdConnection implements EtcdCalls {
         requestProgress: () => void (over || stream.write({ progress_request: {} })),
         cancel: () => {
           over = true
-          this.#leave(link) // a watch is cancelled because it is silent, or because the store is closed
+          this.#disconnect(link) // a watch is cancelled because it is silent, or because the store is closed
           stream.cancel()
         },
       }
@@ -126,10 +126,10 @@ export class EtcdConnection implements EtcdCalls {
         const failure = failureOf(error, link.endpoint, this.#options)
         if (failure.kind === 'compacted') throw new CompactedError(0)
         failures.push(failure)
-        this.#leave(link)
+        this.#disconnect(link)
         left--
-        if (failure.kind === 'no-auth-here' && this.#withAuth) this.#disableAuth()
-        else if (!failure.elsewhere || left <= 0) throw storeError(failures, this.#name, error)
+        if (failure.kind === 'auth-disabled' && this.#withAuth) this.#disableAuth()
+        else if (!failure.tryNext || left <= 0) throw storeError(failures, this.#name, error)
       }
     }
   }
@@ -142,7 +142,7 @@ export class EtcdConnection implements EtcdCalls {
   }
 
   /** The next call uses another endpoint, and in any case another connection. */
-  #leave(link: Link): void {
+  #disconnect(link: Link): void {
     if (this.#link !== link) return
     this.#link = null
     this.#index++

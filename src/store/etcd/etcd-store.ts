@@ -6,24 +6,43 @@
 // lease and reads again.
 import { FlanneletteError } from '../../base/errors.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { chooseSubnets, type SubnetChoice } from '../../lease/allocate.ts'
+import { LEASE_TTL_MS, leaseConflict } from '../../lease/allocations.ts'
+import { collide } from '../../lease/diff.ts'
+import { formatLeaseValue, makeLease } from '../../lease/flannel-json.ts'
 import { type Lease, leaseKey, sameSubnet } from '../../lease/lease.ts'
-import type { AcquireRequest, LeaseNews, LeaseStore } from '../../lease/lease-store.ts'
-import type { EtcdCalls, KeyRange, WatchMessage } from './calls.ts'
+import type { AcquireRequest, LeaseNews, LeaseStore, StoreOptions } from '../../lease/lease-store.ts'
+import type { ChangeAnswer, EtcdCalls, KeyCondition, KeyRange, KeyValue, WatchMessage } from './calls.ts'
 import { EtcdConnection } from './connection.ts'
-import { LeaseKeys } from './lease-table.ts'
+import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
-import { type EtcdStoreOptions, LeaseWriter } from './lease-writer.ts'
 import { WatchSession } from './watch-session.ts'
 
-/** @throws FlanneletteError `usage` when a TLS file cannot be read */
-export function openEtcdStore(etcd: EtcdOptions, options: EtcdStoreOptions): LeaseStore {
-  const name = etcdStoreName(etcd)
-  return new EtcdStore(name, etcd.prefix, new EtcdConnection(etcd, name, options.log), options)
+/** Number of lost races after which acquiring fails, as with flannel. */
+const RACE_RETRIES = 10
+
+/** The etcd lease of a key, and its expiry by the wall clock. `null`: a reservation. */
+type Lifetime = { readonly leaseId: string; readonly expiresAtMs: number } | null
+
+/** The parts of one transaction besides writing a lease. */
+interface Write {
+  readonly when: readonly KeyCondition[]
+  readonly deletes?: readonly string[]
+  /** For a key that does not exist yet: the revision of the read that found no key. */
+  readonly absentAt?: number
 }
 
-/** `etcd:http://10.0.0.1:2379,http://10.0.0.2:2379/coreos.com/network`; the order of the endpoints is ignored. */
-function etcdStoreName({ endpoints, prefix }: Pick<EtcdOptions, 'endpoints' | 'prefix'>): string {
-  return `etcd:${[...endpoints].sort().join(',')}${prefix}`
+interface Written {
+  /** `null`: a condition did not hold, or an earlier lease overlaps the subnets. */
+  readonly lease: Lease | null
+  readonly answer: ChangeAnswer
+}
+
+/** @throws FlanneletteError `usage` when a TLS file cannot be read */
+export function openEtcdStore(etcd: EtcdOptions, options: StoreOptions): LeaseStore {
+  // `etcd:http://10.0.0.1:2379,http://10.0.0.2:2379/coreos.com/network`, in whatever order the endpoints are given.
+  const name = `etcd:${etcd.endpoints.toSorted().join(',')}${etcd.prefix}`
+  return new EtcdStore(name, etcd.prefix, new EtcdConnection(etcd, name, options.log), options)
 }
 
 export class EtcdStore implements LeaseStore {
@@ -33,11 +52,10 @@ export class EtcdStore implements LeaseStore {
   readonly #prefix: string
   readonly #configKey: KeyRange
   readonly #calls: EtcdCalls
-  readonly #options: EtcdStoreOptions
+  readonly #options: StoreOptions
   readonly #keys: LeaseKeys
-  readonly #writer: LeaseWriter
 
-  constructor(name: string, prefix: string, calls: EtcdCalls, options: EtcdStoreOptions) {
+  constructor(name: string, prefix: string, calls: EtcdCalls, options: StoreOptions) {
     this.name = name
     // One character per byte, as in all keys here.
     this.#prefix = Buffer.from(prefix).toString('latin1')
@@ -45,7 +63,6 @@ export class EtcdStore implements LeaseStore {
     this.#calls = calls
     this.#options = options
     this.#keys = new LeaseKeys(this.#prefix, options.clock, options.log)
-    this.#writer = new LeaseWriter(calls, this.#keys, options)
   }
 
   async readNetworkConfig(): Promise<string> {
@@ -54,9 +71,7 @@ export class EtcdStore implements LeaseStore {
   }
 
   async awaitNetworkConfig(signal: AbortSignal): Promise<void> {
-    const session = new WatchSession(this.#options.clock, this.name)
-    const end = () => session.fail(new FlanneletteError('interrupted', 'the wait was ended'))
-    signal.addEventListener('abort', end)
+    const session = new WatchSession(this.#options.clock, this.name, signal)
     try {
       const { pairs, revision } = await this.#calls.range(this.#configKey)
       if (pairs.length > 0 || signal.aborted) return
@@ -67,21 +82,35 @@ export class EtcdStore implements LeaseStore {
       // The caller reads the config again after a while, and then gets the error.
       if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
     } finally {
-      signal.removeEventListener('abort', end)
-      end()
+      session.close()
     }
   }
 
-  acquire(request: AcquireRequest): Promise<Lease> {
-    return this.#writer.acquire(request)
+  async acquire(request: AcquireRequest): Promise<Lease> {
+    for (let attempt = 1; attempt <= RACE_RETRIES; attempt++) {
+      const table = await this.#list()
+      const choice = await this.#choose(request, table)
+      const { lease } =
+        choice.action === 'adopt'
+          ? await this.#adopt(request, choice, table)
+          : await this.#create(request, choice, table)
+      if (lease !== null) return lease
+    }
+    const message = `other nodes took the chosen subnet ${RACE_RETRIES} times in a row`
+    throw new FlanneletteError('lease-conflict', message, { remedy: 'the daemon tries again', retryable: true })
   }
 
-  renew(lease: Lease): Promise<Lease> {
-    return this.#writer.renew(lease)
+  async renew(lease: Lease): Promise<Lease> {
+    const written = await this.#write(lease, { when: [this.#unchanged(lease)] })
+    if (written.lease !== null) return written.lease
+    const rival = this.#rivalIn(written.answer.pairs, lease)
+    if (rival !== null) throw leaseConflict(lease, rival)
+    return this.#restore(lease)
   }
 
-  release(lease: Lease): Promise<void> {
-    return this.#writer.release(lease)
+  async release(lease: Lease): Promise<void> {
+    const key = this.#keyOf(lease)
+    await this.#calls.commit({ when: [this.#unchanged(lease)], deletes: [key], readOtherwise: { from: key, to: null } })
   }
 
   async read(own: Lease): Promise<Lease | null> {
@@ -89,7 +118,7 @@ export class EtcdStore implements LeaseStore {
     const newestFirst = [...pairs].sort((a, b) => b.modRevision - a.modRevision)
     for (const pair of newestFirst) {
       const { lease, leaseId } = this.#keys.read(pair)
-      if (lease !== null && sameSubnet(lease, own)) return await this.#writer.dated(lease, leaseId)
+      if (lease !== null && sameSubnet(lease, own)) return await this.#withExpiry(lease, leaseId)
     }
     return null
   }
@@ -124,4 +153,165 @@ export class EtcdStore implements LeaseStore {
       return false
     }
   }
+
+  /** Returns the lease with the server's expiry, which is requested for own leases only. */
+  async #withExpiry(lease: Lease, leaseId: string | null): Promise<Lease> {
+    if (leaseId === null) return lease
+    const left = await this.#calls.timeToLive(leaseId)
+    return { ...lease, expiresAtMs: this.#options.clock.wallMs() + (left ?? 0) * 1000 }
+  }
+
+  async #list(): Promise<LeaseTable> {
+    const table = new LeaseTable(this.#keys)
+    await table.list(this.#calls)
+    return table
+  }
+
+  /** @throws FlanneletteError `out-of-subnets` */
+  async #choose(request: AcquireRequest, table: LeaseTable): Promise<SubnetChoice> {
+    const choose = (leases: readonly Lease[]) => chooseSubnets(request, leases, table.blocked, this.#options.random)
+    try {
+      return choose(table.leases)
+    } catch (error) {
+      if (!(error instanceof FlanneletteError) || error.code !== 'out-of-subnets') throw error
+      // All lifetimes are equal: the lease written longest ago expires first. One call reports that time to the
+      // operator.
+      const [oldest] = table.leases.filter(({ expiresAtMs }) => expiresAtMs !== null).sort(byRevision)
+      if (oldest === undefined) throw error
+      const dated = await this.#withExpiry(oldest, table.sourceOf(oldest)?.leaseId ?? null)
+      return choose(table.leases.map((lease) => (lease === oldest ? dated : lease)))
+    }
+  }
+
+  async #adopt(
+    request: AcquireRequest,
+    { lease, discard }: Extract<SubnetChoice, { action: 'adopt' }>,
+    table: LeaseTable,
+  ): Promise<Written> {
+    const existing = await this.#withExpiry(lease, table.sourceOf(lease)?.leaseId ?? null)
+    const adopted = makeLease(leaseKey(lease), request.attributes(existing), lease.expiresAtMs, lease.revision)
+    return this.#write(adopted, {
+      when: [lease, ...discard].map((old) => this.#unchanged(old)),
+      deletes: discard.map((old) => this.#keyOf(old)),
+    })
+  }
+
+  async #create(
+    request: AcquireRequest,
+    { subnets, discard, note }: Extract<SubnetChoice, { action: 'create' }>,
+    table: LeaseTable,
+  ): Promise<Written> {
+    const { log, clock } = this.#options
+    if (note !== null) log.warn('previous-subnet-unavailable', note)
+    const isReplaced = discard.some((old) => collide(old, subnets))
+    const free = isReplaced ? { from: this.#keys.keyOf(subnets), to: null } : this.#keys.rivalsOf(subnets)
+    const attributes = request.attributes(discard[0] ?? null)
+    return this.#write(makeLease(subnets, attributes, clock.wallMs() + LEASE_TTL_MS, 0), {
+      when: [{ ...free, version: 0 }, ...discard.map((old) => this.#unchanged(old))],
+      deletes: discard.map((old) => this.#keyOf(old)),
+      absentAt: table.revision,
+    })
+  }
+
+  /**
+   * The key is gone, or contains no lease. Writes the lease again unless another lease took some of the subnets
+   * meanwhile.
+   */
+  async #restore(lease: Lease): Promise<Lease> {
+    const table = await this.#list()
+    const other = table.leases.find((candidate) => collide(candidate, leaseKey(lease)))
+    if (other !== undefined) throw leaseConflict(lease, other)
+    const key = this.#keyOf(lease)
+    const unreadable = table.known(key)
+    const condition: KeyCondition =
+      unreadable === undefined
+        ? { ...this.#keys.rivalsOf(leaseKey(lease)), version: 0 }
+        : { from: key, to: null, modRevision: unreadable.modRevision }
+    const written = await this.#write(lease, { when: [condition], absentAt: table.revision })
+    if (written.lease !== null) return written.lease
+    const rival = this.#rivalIn(written.answer.pairs, lease)
+    if (rival !== null) throw leaseConflict(lease, rival)
+    const message = `the own lease ${key} cannot be restored: its key contains something else`
+    throw new FlanneletteError('store-unreadable', message, { remedy: 'delete that key', retryable: true })
+  }
+
+  #unchanged(lease: Lease): KeyCondition {
+    return { from: this.#keyOf(lease), to: null, modRevision: lease.revision }
+  }
+
+  #keyOf(lease: Lease): string {
+    return this.#keys.keyOf(leaseKey(lease))
+  }
+
+  /** Returns the lease among these that overlaps the subnets; of several the latest. */
+  #rivalIn(pairs: readonly KeyValue[], lease: Lease): Lease | null {
+    const held = pairs.flatMap((pair) => this.#keys.read(pair).lease ?? [])
+    const rivals = held.filter((other) => collide(other, leaseKey(lease)) && other.revision !== lease.revision)
+    return rivals.sort(byRevision).at(-1) ?? null
+  }
+
+  /**
+   * Writes the lease with a fresh lifetime if all conditions hold; a lease without an expiry is written as a
+   * reservation.
+   */
+  async #write(lease: Lease, { when, deletes = [], absentAt }: Write): Promise<Written> {
+    const lifetime = lease.expiresAtMs === null ? null : await this.#grant()
+    const put = {
+      key: this.#keyOf(lease),
+      value: formatLeaseValue(lease.attributes),
+      leaseId: lifetime?.leaseId ?? null,
+    }
+    const readAfter = absentAt === undefined ? {} : { readAfter: { ...this.#keys.range, minModRevision: absentAt + 1 } }
+    const readOtherwise = this.#keys.rivalsOf(leaseKey(lease))
+    const commit = this.#calls.commit({ when, puts: [put], deletes, ...readAfter, readOtherwise })
+    const answer = await commit.catch(async (error: unknown) => {
+      // The write may have happened nevertheless: revoking its etcd lease now would delete a renewed key.
+      if (absentAt !== undefined) await this.#revoke(lifetime)
+      throw error
+    })
+    // After a first attempt without an answer the second one fails: then the key has our etcd lease.
+    const mine = answer.pairs.find(
+      ({ key, value, leaseId }) => key === put.key && value === put.value && leaseId === lifetime?.leaseId,
+    )
+    const revision = answer.done ? answer.revision : mine?.modRevision
+    if (revision !== undefined) {
+      const written = { ...lease, expiresAtMs: lifetime?.expiresAtMs ?? null, revision }
+      if (absentAt === undefined || !this.#isLater(written, answer.pairs)) return { lease: written, answer }
+      await this.release(written)
+    }
+    await this.#revoke(lifetime)
+    return { lease: null, answer }
+  }
+
+  /**
+   * No condition of a transaction covers IPv6 subnets or overlaps: of two leases that collide the later one is deleted.
+   */
+  #isLater(lease: Lease, pairs: readonly KeyValue[]): boolean {
+    const key = this.#keyOf(lease)
+    return pairs.some((pair) => {
+      const other = pair.key === key ? null : this.#keys.read(pair).lease
+      return other !== null && collide(other, leaseKey(lease)) && pair.createRevision < lease.revision
+    })
+  }
+
+  async #grant(): Promise<Lifetime> {
+    const grantedAtMs = this.#options.clock.wallMs()
+    const { id, ttlSeconds } = await this.#calls.grant(LEASE_TTL_MS / 1000)
+    return { leaseId: id, expiresAtMs: grantedAtMs + ttlSeconds * 1000 }
+  }
+
+  /** Best effort: an etcd lease that is not revoked expires. */
+  async #revoke(lifetime: Lifetime): Promise<void> {
+    if (lifetime === null) return
+    await this.#calls.revoke(lifetime.leaseId).catch((error: unknown) => {
+      this.#options.log.debug(
+        'etcd-lease-left',
+        `etcd lease ${lifetime.leaseId} could not be revoked: ${String(error)}`,
+      )
+    })
+  }
+}
+
+function byRevision(a: Lease, b: Lease): number {
+  return a.revision - b.revision
 }

@@ -2,11 +2,11 @@
 import { FlanneletteError } from '../../base/errors.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 
-/** `away`: another endpoint, or this endpoint later, may answer. `refused`: the operator has to change a setting. */
+/** `unreachable`: another endpoint, or this endpoint later, may answer. `refused`: the operator has to change a setting. */
 export interface EtcdFailure {
-  readonly kind: 'away' | 'refused' | 'no-auth-here' | 'compacted'
+  readonly kind: 'unreachable' | 'refused' | 'auth-disabled' | 'compacted'
   /** True if another endpoint of the list may succeed. */
-  readonly elsewhere: boolean
+  readonly tryNext: boolean
   readonly endpoint: string
   readonly why: string
   readonly remedy: string
@@ -22,15 +22,17 @@ export function failureOf(error: unknown, endpoint: string, options: EtcdOptions
   const text = error instanceof Error ? error.message : String(error)
   const [, , status = '', details = text] = STATUS.exec(text) ?? []
   const base = { endpoint, why: details, remedy: `check that etcd runs at ${endpoint}` }
-  if (/required revision has been compacted/.test(text)) return { ...base, kind: 'compacted', elsewhere: false }
-  if (/authentication is not enabled/.test(text)) return { ...base, kind: 'no-auth-here', elsewhere: false }
-  return loginFailure(text, base, options) ?? tlsFailure(text, base) ?? { ...base, ...absence(status, text, base) }
+  if (/required revision has been compacted/.test(text)) return { ...base, kind: 'compacted', tryNext: false }
+  if (/authentication is not enabled/.test(text)) return { ...base, kind: 'auth-disabled', tryNext: false }
+  return (
+    loginFailure(text, base, options) ?? tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base) }
+  )
 }
 
 type Base = Pick<EtcdFailure, 'endpoint' | 'why' | 'remedy'>
 
 function loginFailure(text: string, base: Base, { username, prefix }: EtcdOptions): EtcdFailure | null {
-  const refused = { endpoint: base.endpoint, kind: 'refused', elsewhere: false } as const
+  const refused = { endpoint: base.endpoint, kind: 'refused', tryNext: false } as const
   if (/authentication failed|invalid auth token|UNAUTHENTICATED/.test(text)) {
     const why = `authentication failed for user "${username ?? ''}"`
     return { ...refused, why, remedy: 'check --etcd-username and --etcd-password' }
@@ -49,30 +51,30 @@ function tlsFailure(text: string, base: Base): EtcdFailure | null {
   const remedy = /bad certificate|certificate required|unknown ca/i.test(text)
     ? 'give a client certificate that etcd trusts with --etcd-certfile and --etcd-keyfile'
     : 'give the CA of its certificate with --etcd-cafile, and an endpoint name that is in the certificate'
-  return { kind: 'refused', elsewhere: true, endpoint: base.endpoint, why, remedy }
+  return { kind: 'refused', tryNext: true, endpoint: base.endpoint, why, remedy }
 }
 
-function absence(status: string, text: string, base: Base): Omit<EtcdFailure, 'endpoint'> {
-  const away = { kind: 'away', elsewhere: true, remedy: base.remedy } as const
-  if (/ECONNREFUSED/.test(text)) return { ...away, why: 'connection refused' }
+function connectionFailure(status: string, text: string, base: Base): Omit<EtcdFailure, 'endpoint'> {
+  const unreachable = { kind: 'unreachable', tryNext: true, remedy: base.remedy } as const
+  if (/ECONNREFUSED/.test(text)) return { ...unreachable, why: 'connection refused' }
   if (/ENOTFOUND|EAI_AGAIN|Name resolution failed/.test(text)) {
-    return { ...away, why: 'its name cannot be resolved', remedy: 'check --etcd-endpoints and the name service' }
+    return { ...unreachable, why: 'its name cannot be resolved', remedy: 'check --etcd-endpoints and the name service' }
   }
-  if (/EHOSTUNREACH|ENETUNREACH/.test(text)) return { ...away, why: 'no route to it' }
-  if (status === 'DEADLINE_EXCEEDED') return { ...away, why: 'no answer in time' }
+  if (/EHOSTUNREACH|ENETUNREACH/.test(text)) return { ...unreachable, why: 'no route to it' }
+  if (status === 'DEADLINE_EXCEEDED') return { ...unreachable, why: 'no answer in time' }
   if (/no leader|request timed out|leader changed/.test(text)) {
-    return { ...away, why: 'its cluster has no leader', remedy: 'check that most members of the cluster run' }
+    return { ...unreachable, why: 'its cluster has no leader', remedy: 'check that most members of the cluster run' }
   }
   if (/database space exceeded/.test(text)) {
     const remedy = 'compact and defragment it, then etcdctl alarm disarm'
-    return { ...away, elsewhere: false, why: 'its database is full', remedy }
+    return { ...unreachable, tryNext: false, why: 'its database is full', remedy }
   }
   if (/Connection dropped|ECONNRESET|Protocol error|Failed to connect|before secure TLS/i.test(text)) {
     const [other, speaks] = base.endpoint.startsWith('https:') ? ['http', 'does not speak'] : ['https', 'speaks']
     const remedy = `check that etcd runs at ${base.endpoint}; if it ${speaks} TLS, give ${other}:// in --etcd-endpoints`
-    return { ...away, why: 'it closed the connection', remedy }
+    return { ...unreachable, why: 'it closed the connection', remedy }
   }
-  return { ...away, why: lastReason(base.why) }
+  return { ...unreachable, why: lastReason(base.why) }
 }
 
 /** grpc-js appends the cause to its message, and a time, which would make every line of the log a different one. */
@@ -87,15 +89,13 @@ function lastReason(words: string): string {
 /** Returns the error for a call that failed on all endpoints that were tried. */
 export function storeError(failures: readonly EtcdFailure[], storeName: string, cause: unknown): FlanneletteError {
   const refused = failures.findLast(({ kind }) => kind === 'refused')
-  const told = refused ?? failures.at(-1)!
-  const all = failures
-    .map(({ endpoint, why }) => `${endpoint}: ${why}`)
-    .filter((line, at, lines) => lines.indexOf(line) === at)
-    .sort() // the same failures give the same line of the log, in whatever order the endpoints were tried
+  const decisive = refused ?? failures.at(-1)!
+  // Sorted: the same failures give the same line of the log, in whatever order the endpoints were tried.
+  const all = [...new Set(failures.map(({ endpoint, why }) => `${endpoint}: ${why}`))].sort()
   if (refused === undefined) {
     const message = `store ${storeName} cannot be reached (${all.join('; ')})`
-    return new FlanneletteError('store-unreadable', message, { remedy: told.remedy, retryable: true, cause })
+    return new FlanneletteError('store-unreadable', message, { remedy: decisive.remedy, retryable: true, cause })
   }
-  const message = `store ${storeName} refuses us (${all.join('; ')})`
-  return new FlanneletteError('store-refused', message, { remedy: told.remedy, cause })
+  const message = `store ${storeName} refuses access (${all.join('; ')})`
+  return new FlanneletteError('store-refused', message, { remedy: decisive.remedy, cause })
 }

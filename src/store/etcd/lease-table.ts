@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { sanitize } from '../../base/text.ts'
 import { LEASE_TTL_MS } from '../../lease/allocations.ts'
-import { sortedLeases } from '../../lease/diff.ts'
+import { replaceLease } from '../../lease/diff.ts'
 import { formatSubnetKey, makeLease, parseLeaseValue, parseSubnetKey } from '../../lease/flannel-json.ts'
 import type { Lease, LeaseKey } from '../../lease/lease.ts'
 import type { UnreadableEntry } from '../../lease/lease-store.ts'
@@ -113,10 +113,11 @@ function inUtf8(key: string): string {
 
 export class LeaseTable {
   readonly #keys: LeaseKeys
-  #known = new Map<string, KnownKey>()
+  readonly #known = new Map<string, KnownKey>()
   #revision = 0
-  /** Lists derived from `#known`; `null` from a change until they are next requested. */
-  #lists: { readonly leases: readonly Lease[]; readonly unreadable: readonly UnreadableEntry[] } | null = null
+  /** The leases of `#known`, kept in address order: an event causes no sort. */
+  readonly #leases: Lease[] = []
+  readonly #unreadable = new Map<string, UnreadableEntry>()
 
   constructor(keys: LeaseKeys) {
     this.#keys = keys
@@ -127,26 +128,14 @@ export class LeaseTable {
     return this.#revision
   }
 
-  /** In address order. */
+  /** A copy, in address order. */
   get leases(): readonly Lease[] {
-    return this.#read().leases
+    return [...this.#leases]
   }
 
   /** Keys whose content is not a lease. */
   get unreadable(): readonly UnreadableEntry[] {
-    return this.#read().unreadable
-  }
-
-  #read() {
-    if (this.#lists !== null) return this.#lists
-    const leases: Lease[] = []
-    const unreadable: UnreadableEntry[] = []
-    for (const known of this.#known.values()) {
-      if (known.lease !== null) leases.push(known.lease)
-      if (known.unreadable !== null) unreadable.push(known.unreadable)
-    }
-    this.#lists = { leases: sortedLeases(leases), unreadable }
-    return this.#lists
+    return [...this.#unreadable.values()]
   }
 
   get blocked(): Prefix[] {
@@ -168,11 +157,10 @@ export class LeaseTable {
     for (let listing = 1; ; listing++) {
       try {
         const { pairs, revision } = await readAll(calls, this.#keys.range)
-        const known = new Map(pairs.map((pair) => [pair.key, this.#keys.read(pair, this.#known.get(pair.key))]))
-        for (const key of this.#known.keys()) if (!known.has(key)) this.#keys.forget(key)
-        this.#known = known
+        const listed = new Set(pairs.map(({ key }) => key))
+        for (const key of this.#known.keys()) if (!listed.has(key)) this.#delete(key)
+        for (const pair of pairs) this.#put(pair)
         this.#revision = revision
-        this.#lists = null
         return
       } catch (error) {
         if (!(error instanceof CompactedError) || listing === MAX_LISTINGS) throw error
@@ -183,16 +171,11 @@ export class LeaseTable {
   /** Applies the events of a message. Returns true if it had any. */
   apply({ events }: WatchMessage): boolean {
     for (const { type, pair } of events) {
-      if (type === 'put') {
-        this.#known.set(pair.key, this.#keys.read(pair, this.#known.get(pair.key)))
-      } else {
-        this.#known.delete(pair.key)
-        this.#keys.forget(pair.key)
-      }
+      if (type === 'put') this.#put(pair)
+      else this.#delete(pair.key)
     }
     const last = events.at(-1)
     if (last === undefined) return false
-    this.#lists = null
     // Not the message's own revision: a watch that is catching up reports a revision ahead of the events it has
     // delivered.
     this.reach(last.pair.modRevision)
@@ -202,6 +185,22 @@ export class LeaseTable {
   /** Records that no change up to that revision is missing here. */
   reach(revision: number): void {
     this.#revision = Math.max(this.#revision, revision)
+  }
+
+  #put(pair: KeyValue): void {
+    const before = this.#known.get(pair.key)
+    const known = this.#keys.read(pair, before)
+    this.#known.set(pair.key, known)
+    replaceLease(this.#leases, before?.lease ?? null, known.lease)
+    if (known.unreadable === null) this.#unreadable.delete(pair.key)
+    else this.#unreadable.set(pair.key, known.unreadable)
+  }
+
+  #delete(key: string): void {
+    replaceLease(this.#leases, this.#known.get(key)?.lease ?? null, null)
+    this.#known.delete(key)
+    this.#unreadable.delete(key)
+    this.#keys.forget(key)
   }
 }
 

@@ -9,7 +9,6 @@
 // message means that there are no changes up to its revision, but servers before 3.4.25 and 3.5.8 may send it while
 // events are still pending: it is trusted only when the next progress message has arrived.
 import { type Clock, delay } from '../../base/clock.ts'
-import { FlanneletteError } from '../../base/errors.ts'
 import type { LeaseNews } from '../../lease/lease-store.ts'
 import { CompactedError, type EtcdCalls, type WatchMessage } from './calls.ts'
 import { type LeaseKeys, LeaseTable } from './lease-table.ts'
@@ -51,17 +50,14 @@ export class LeaseWatch {
   async *run(signal: AbortSignal): AsyncGenerator<LeaseNews> {
     const { clock, name } = this.#options
     while (!signal.aborted) {
-      const session = new WatchSession(clock, name)
-      const abort = () => session.fail(new FlanneletteError('interrupted', 'the watch was ended'))
-      signal.addEventListener('abort', abort)
+      const session = new WatchSession(clock, name, signal)
       let failure: unknown
       try {
         yield* this.#follow(session)
       } catch (error) {
         failure = error
       } finally {
-        signal.removeEventListener('abort', abort)
-        abort()
+        session.close()
       }
       if (signal.aborted) return
       const pauseMs = this.#afterFailure(failure, session)

@@ -22,9 +22,10 @@ const CONFIRM_MS = 250
 export class WatchSession {
   readonly #clock: Clock
   readonly #name: string
+  readonly #signal: AbortSignal
   readonly #openedAtMs: number
   #stream: WatchStream | null = null
-  #received: WatchMessage[] = []
+  readonly #received: WatchMessage[] = []
   #failure: Error | null = null
   #wake: () => void = () => {}
   #receivedAtMs: number
@@ -33,10 +34,12 @@ export class WatchSession {
   #confirmed = false
   #timer: Timer | null = null
 
-  /** `name` is the name of the store in messages. */
-  constructor(clock: Clock, name: string) {
+  /** `name` is the name of the store in messages. The session is closed when `signal` aborts. */
+  constructor(clock: Clock, name: string, signal: AbortSignal) {
     this.#clock = clock
     this.#name = name
+    this.#signal = signal
+    signal.addEventListener('abort', this.close)
     this.#openedAtMs = clock.bootMs()
     this.#receivedAtMs = this.#openedAtMs
   }
@@ -49,24 +52,16 @@ export class WatchSession {
     this.#arm(OPEN_LIMIT_MS)
     const opening = calls.watch(range, fromRevision, {
       onMessage: (message) => this.#receive(message),
-      onEnd: (error) => this.fail(error),
+      onEnd: (error) => this.#fail(error),
     })
-    opening.then((stream) => this.#keep(stream)).catch((error) => this.fail(error as Error))
-    while (!this.#confirmed) {
-      if (this.#failure !== null) throw this.#failure
-      await this.#wakeUp()
-    }
+    opening.then((stream) => this.#keep(stream)).catch((error) => this.#fail(error as Error))
+    while (!this.#confirmed) await this.#nextEvent()
   }
 
   /** Returns the messages received since the last call, at least one. @throws the reason for which the stream ended */
   async next(): Promise<readonly WatchMessage[]> {
-    while (this.#received.length === 0) {
-      if (this.#failure !== null) throw this.#failure
-      await this.#wakeUp()
-    }
-    const received = this.#received
-    this.#received = []
-    return received
+    while (this.#received.length === 0) await this.#nextEvent()
+    return this.#received.splice(0)
   }
 
   /** Milliseconds since the session began. */
@@ -74,10 +69,13 @@ export class WatchSession {
     return this.#clock.bootMs() - this.#openedAtMs
   }
 
+  readonly close = (): void => this.#fail(new FlanneletteError('interrupted', 'the watch was ended'))
+
   /** Ends the stream; a waiting caller receives the error. */
-  fail(error: Error): void {
+  #fail(error: Error): void {
     if (this.#failure !== null) return
     this.#failure = error
+    this.#signal.removeEventListener('abort', this.close)
     this.#timer?.cancel()
     this.#stream?.cancel()
     this.#wake()
@@ -92,9 +90,9 @@ export class WatchSession {
     if (this.#failure !== null) return
     this.#receivedAtMs = this.#clock.bootMs()
     if (message.compactRevision !== 0) {
-      this.fail(new CompactedError(message.compactRevision))
+      this.#fail(new CompactedError(message.compactRevision))
     } else if (message.canceled) {
-      this.fail(this.#away(`the server cancelled the watch: ${message.reason || 'no reason'}`))
+      this.#fail(this.#unreachable(`the server cancelled the watch: ${message.reason || 'no reason'}`))
     } else if (message.created) {
       this.#created = true
       this.#arm(CONFIRM_MS)
@@ -114,25 +112,27 @@ export class WatchSession {
   #check(): void {
     const silentMs = this.#clock.bootMs() - this.#receivedAtMs
     if (!this.#created || (!this.#confirmed && this.ageMs >= OPEN_LIMIT_MS)) {
-      this.fail(this.#away(`no watch within ${OPEN_LIMIT_MS / 1000} s`))
+      this.#fail(this.#unreachable(`no watch within ${OPEN_LIMIT_MS / 1000} s`))
     } else if (!this.#confirmed) {
       this.#stream?.requestProgress()
       this.#arm(CONFIRM_MS)
     } else if (silentMs >= SILENCE_LIMIT_MS) {
-      this.fail(this.#away(`the watch said nothing for ${Math.round(silentMs / 1000)} s`))
+      this.#fail(this.#unreachable(`the watch received no message for ${Math.round(silentMs / 1000)} s`))
     } else {
       if (silentMs >= PROGRESS_MS) this.#stream?.requestProgress()
       this.#arm(CHECK_MS)
     }
   }
 
-  #wakeUp(): Promise<void> {
+  /** Resolves at the next message or failure. @throws the reason for which the stream ended earlier */
+  #nextEvent(): Promise<void> {
+    if (this.#failure !== null) throw this.#failure
     return new Promise((resolve) => {
       this.#wake = resolve
     })
   }
 
-  #away(why: string): FlanneletteError {
+  #unreachable(why: string): FlanneletteError {
     const remedy = 'check that etcd and the network to it work'
     return new FlanneletteError('store-unreadable', `store ${this.#name}: ${why}`, { remedy, retryable: true })
   }

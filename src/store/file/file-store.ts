@@ -10,36 +10,29 @@
 // expires.
 import { existsSync, type FSWatcher, mkdirSync, readFileSync, rmSync, statSync, watch } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
-import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { withFileLock } from '../../base/file-lock.ts'
-import type { Log } from '../../base/log.ts'
 import { Allocations, type LeaseChange } from '../../lease/allocations.ts'
-import { type Lease, leaseFor } from '../../lease/lease.ts'
-import type { AcquireRequest, LeaseNews, LeaseStore, UnreadableEntry } from '../../lease/lease-store.ts'
-import { awaitConfig, watchSnapshots } from '../polling.ts'
-import { LARGEST_REVISION, LeaseFiles } from './lease-files.ts'
+import { leaseFor } from '../../lease/diff.ts'
+import type { Lease } from '../../lease/lease.ts'
+import { LARGEST_REVISION } from '../../lease/lease-file.ts'
+import type { AcquireRequest, LeaseNews, LeaseStore, StoreOptions, UnreadableEntry } from '../../lease/lease-store.ts'
+import { awaitConfig, type PolledSource, watchSnapshots } from '../polling.ts'
+import { LeaseFiles } from './lease-files.ts'
 
 /** Longest wait of a change for the lock, in milliseconds; then it fails (retryable). */
 const LOCK_PATIENCE_MS = 5000
 const POLL_MS = 1000
-
-export interface FileStoreOptions {
-  readonly clock: Clock
-  readonly log: Log
-  /** Numbers in [0, 1), for the choice among free subnets. */
-  readonly random: () => number
-}
 
 export class FileStore implements LeaseStore {
   readonly name: string
   readonly renewal = 'by-margin'
   readonly remote = false
   readonly #directory: string
-  readonly #options: FileStoreOptions
+  readonly #options: StoreOptions
   readonly #files: LeaseFiles
 
-  constructor(directory: string, options: FileStoreOptions) {
+  constructor(directory: string, options: StoreOptions) {
     this.name = `file:${directory}`
     this.#directory = directory
     this.#options = options
@@ -60,12 +53,7 @@ export class FileStore implements LeaseStore {
   }
 
   awaitNetworkConfig(signal: AbortSignal): Promise<void> {
-    const source = {
-      clock: this.#options.clock,
-      nextReadMs: () => POLL_MS,
-      subscribe: (wake: () => void) => watchDirectory(this.#directory, wake),
-    }
-    return awaitConfig(source, () => existsSync(`${this.#directory}/config`), signal)
+    return awaitConfig(this.#polled(this.#directory), () => existsSync(`${this.#directory}/config`), signal)
   }
 
   acquire(request: AcquireRequest): Promise<Lease> {
@@ -87,21 +75,20 @@ export class FileStore implements LeaseStore {
   }
 
   watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
-    const source = {
-      clock: this.#options.clock,
-      nextReadMs: () => POLL_MS,
-      subscribe: (wake: () => void) => watchDirectory(`${this.#directory}/subnets`, wake),
-      snapshot: () => {
-        const { allocations, unreadable } = this.#read()
-        return { revision: allocations.revision, leases: allocations.leases(), unreadable }
-      },
+    const snapshot = () => {
+      const { allocations, unreadable } = this.#read()
+      return { revision: allocations.revision, leases: allocations.leases(), unreadable }
     }
-    return watchSnapshots(source, signal)
+    return watchSnapshots(this.#polled(`${this.#directory}/subnets`), snapshot, signal)
   }
 
   async publishReady(): Promise<void> {}
 
   async close(): Promise<void> {}
+
+  #polled(path: string): PolledSource {
+    return { clock: this.#options.clock, nextReadMs: () => POLL_MS, subscribe: (wake) => watchDirectory(path, wake) }
+  }
 
   async #change<T>(operation: (allocations: Allocations) => T): Promise<T> {
     this.#requireDirectory()

@@ -3,12 +3,13 @@
 import { type Clock, LONGEST_TIMER_MS } from '../../../src/base/clock.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import { Allocations } from '../../../src/lease/allocations.ts'
-import { type Lease, leaseFor } from '../../../src/lease/lease.ts'
-import type { AcquireRequest, LeaseNews, LeaseStore } from '../../../src/lease/lease-store.ts'
-import { awaitConfig, watchSnapshots } from '../../../src/store/polling.ts'
+import { leaseFor } from '../../../src/lease/diff.ts'
+import type { Lease } from '../../../src/lease/lease.ts'
+import type { LeaseStore } from '../../../src/lease/lease-store.ts'
+import { awaitConfig, type PolledSource, watchSnapshots } from '../../../src/store/polling.ts'
 
 /** The data that several stores share. */
-export class MemoryLeases {
+export class MemoryLeases implements PolledSource {
   readonly clock: Clock
   #config: string | null
   #leases: readonly Lease[] = []
@@ -47,25 +48,57 @@ export class MemoryLeases {
     this.#wake()
   }
 
-  open(random: () => number, note: (sentence: string) => void = () => {}): LeaseStore {
-    return new MemoryStore(this, random, note)
+  /** One node's store. It is a plain object, so that a test can replace a member: `{ ...store, renew }`. */
+  open(random = () => 0, note: (sentence: string) => void = () => {}): LeaseStore {
+    const snapshot = () => ({ revision: this.allocations().revision, leases: this.leases(), unreadable: [] })
+    return {
+      name: 'memory',
+      renewal: 'by-margin',
+      remote: false,
+      readNetworkConfig: async () => this.#readConfig(),
+      awaitNetworkConfig: (signal) => awaitConfig(this, () => this.#config !== null, signal),
+      acquire: (request) => this.#change((allocations) => allocations.acquire(request, random, note)),
+      renew: (lease) => this.#change((allocations) => allocations.renew(lease)),
+      release: (lease) => this.#change((allocations) => allocations.release(lease)),
+      read: async (own) => leaseFor(this.leases(), own),
+      watch: (signal) => watchSnapshots(this, snapshot, signal),
+      publishReady: async () => {},
+      close: async () => {},
+    }
+  }
+
+  /** Live leases in address order. */
+  leases(): Lease[] {
+    return this.allocations().leases()
   }
 
   /** @throws FlanneletteError `store-unreadable` during an outage */
   allocations(): Allocations {
-    this.requireReadable()
+    this.#requireReadable()
     this.#followWallClock()
     return new Allocations(this.#leases, this.#revision, this.clock.wallMs())
   }
 
-  commit(allocations: Allocations): void {
-    if (allocations.changes.length === 0) return
+  async #change<T>(operation: (allocations: Allocations) => T): Promise<T> {
+    const allocations = this.allocations()
+    const result = operation(allocations)
+    if (allocations.changes.length === 0) return result
     this.#leases = allocations.leases()
     this.#revision = allocations.revision
     this.#wake()
+    return result
   }
 
-  requireReadable(): void {
+  #readConfig(): string {
+    this.#requireReadable()
+    if (this.#config !== null) return this.#config
+    throw new FlanneletteError('config-missing', 'the memory store holds no network config', {
+      remedy: 'set one',
+      retryable: true,
+    })
+  }
+
+  #requireReadable(): void {
     if (this.#outage === null) return
     const remedy = 'end the outage'
     throw new FlanneletteError('store-unreadable', `memory store: ${this.#outage}`, { remedy, retryable: true })
@@ -76,8 +109,8 @@ export class MemoryLeases {
     return () => this.#watchers.delete(wake)
   }
 
-  /** Every change is told to watchers; only an expiry comes by itself. */
-  untilNextExpiryMs(): number {
+  /** Returns the time until the next expiry; every other change wakes the watchers. */
+  nextReadMs(): number {
     const lifetimes = this.#leases.map((lease) => (lease.expiresAtMs ?? Number.POSITIVE_INFINITY) - this.clock.wallMs())
     return Math.min(LONGEST_TIMER_MS, ...lifetimes.filter((ms) => ms > 0))
   }
@@ -95,82 +128,5 @@ export class MemoryLeases {
 
   #wake(): void {
     for (const wake of this.#watchers) wake()
-  }
-}
-
-class MemoryStore implements LeaseStore {
-  readonly name = 'memory'
-  readonly renewal = 'by-margin'
-  readonly remote = false
-  readonly #shared: MemoryLeases
-  readonly #random: () => number
-  readonly #note: (sentence: string) => void
-
-  constructor(shared: MemoryLeases, random: () => number, note: (sentence: string) => void) {
-    this.#shared = shared
-    this.#random = random
-    this.#note = note
-  }
-
-  async readNetworkConfig(): Promise<string> {
-    this.#shared.requireReadable()
-    const { config } = this.#shared
-    if (config !== null) return config
-    const remedy = 'set one'
-    throw new FlanneletteError('config-missing', 'the memory store holds no network config', {
-      remedy,
-      retryable: true,
-    })
-  }
-
-  awaitNetworkConfig(signal: AbortSignal): Promise<void> {
-    const shared = this.#shared
-    const source = {
-      clock: shared.clock,
-      nextReadMs: () => LONGEST_TIMER_MS,
-      subscribe: (wake: () => void) => shared.subscribe(wake),
-    }
-    return awaitConfig(source, () => shared.config !== null, signal)
-  }
-
-  async acquire(request: AcquireRequest): Promise<Lease> {
-    return this.#change((allocations) => allocations.acquire(request, this.#random, this.#note))
-  }
-
-  async renew(lease: Lease): Promise<Lease> {
-    return this.#change((allocations) => allocations.renew(lease))
-  }
-
-  async release(lease: Lease): Promise<void> {
-    this.#change((allocations) => allocations.release(lease))
-  }
-
-  async read(own: Lease): Promise<Lease | null> {
-    return leaseFor(this.#shared.allocations().leases(), own)
-  }
-
-  watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
-    const shared = this.#shared
-    const source = {
-      clock: shared.clock,
-      nextReadMs: () => shared.untilNextExpiryMs(),
-      subscribe: (wake: () => void) => shared.subscribe(wake),
-      snapshot: () => {
-        const allocations = shared.allocations()
-        return { revision: allocations.revision, leases: allocations.leases(), unreadable: [] }
-      },
-    }
-    return watchSnapshots(source, signal)
-  }
-
-  async publishReady(): Promise<void> {}
-
-  async close(): Promise<void> {}
-
-  #change<T>(operation: (allocations: Allocations) => T): T {
-    const allocations = this.#shared.allocations()
-    const result = operation(allocations)
-    this.#shared.commit(allocations)
-    return result
   }
 }

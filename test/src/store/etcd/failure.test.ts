@@ -16,7 +16,7 @@ test('a handshake that fails is told by its reason alone, the same in every proc
   )
   expect(failures[0]).toEqual(failures[1])
   expect(storeError(failures, 'etcd', null).oneLine).toBe(
-    'store etcd refuses us (https://a:1: no TLS connection: sslv3 alert bad certificate); ' +
+    'store etcd refuses access (https://a:1: no TLS connection: sslv3 alert bad certificate); ' +
       'give a client certificate that etcd trusts with --etcd-certfile and --etcd-keyfile',
   )
 })

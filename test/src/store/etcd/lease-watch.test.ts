@@ -1,9 +1,14 @@
 // The watch over leases against a server that does what a test says, on a clock that a test moves.
+import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { silentLog } from '../../../../src/base/log.ts'
+import { sortedLeases } from '../../../../src/lease/diff.ts'
 import { formatLeaseValue } from '../../../../src/lease/flannel-json.ts'
 import { nameOf } from '../../../../src/lease/lease.ts'
 import type { LeaseNews } from '../../../../src/lease/lease-store.ts'
+import type { WatchMessage } from '../../../../src/store/etcd/calls.ts'
 import { EtcdStore } from '../../../../src/store/etcd/etcd-store.ts'
+import { LeaseKeys, LeaseTable } from '../../../../src/store/etcd/lease-table.ts'
 import {
   FIRST_BACKOFF_MS,
   LONGEST_BACKOFF_MS,
@@ -157,7 +162,10 @@ describe('a silent stream', () => {
     etcd.silent = true
     const before = etcd.asked.length
     await clock.advance(SILENCE_LIMIT_MS)
-    expect(news.at(-1)).toMatchObject({ type: 'disconnected', why: expect.stringMatching(/said nothing for 25 s/) })
+    expect(news.at(-1)).toMatchObject({
+      type: 'disconnected',
+      why: expect.stringMatching(/received no message for 25 s/),
+    })
     put('10.244.2.0/24')
     etcd.silent = false
     await clock.advance(LONGEST_BACKOFF_MS)
@@ -333,4 +341,20 @@ test('a consumer that is still at work when the watch is ended holds no stream, 
   end.abort()
   expect([etcd.streams, clock.timers]).toEqual([0, 0])
   expect(await watch.next()).toMatchObject({ done: true })
+})
+
+test('after any events the table lists what collecting and sorting all keys gives', () => {
+  const keys = ['10.0.2.0/24', '10.0.10.0/24', '10.0.2.0/23', '10.0.2.0/24&fd00::-64', 'planted'].map(keyOf)
+  const values = fc.constantFrom(valueWith(1), valueWith(2), '{bad', null)
+  const check = (writes: [string, string | null][]) => {
+    const table = new LeaseTable(new LeaseKeys(PREFIX, new VirtualClock(), silentLog))
+    const events: WatchMessage['events'] = writes.map(([key, value], modRevision) => ({
+      type: value === null ? 'delete' : 'put',
+      pair: { key, value: value ?? '', createRevision: 0, modRevision, leaseId: null },
+    }))
+    table.apply({ events } as WatchMessage)
+    expect(table.leases).toEqual(sortedLeases(keys.flatMap((key) => table.known(key)?.lease ?? [])))
+    expect(new Set(table.unreadable)).toEqual(new Set(keys.flatMap((key) => table.known(key)?.unreadable ?? [])))
+  }
+  fc.assert(fc.property(fc.array(fc.tuple(fc.constantFrom(...keys), values), { size: 'medium' }), check))
 })

@@ -1,5 +1,6 @@
 // `flannelette run` as a process: the only place that names concrete stores and dataplanes, and that handles signals.
 import { resolve } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { formatAddress } from '../dataplane/index.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
@@ -19,8 +20,7 @@ import { isRoute, sharedMonitor } from './host/route-monitor.ts'
 import { routeTable } from './host/routes/route-table.ts'
 import { selectUnderlay } from './host/underlay-interface.ts'
 import { OwnInstance } from './instances/own-instance.ts'
-import type { LeaseStore } from './lease/lease-store.ts'
-import { withDeadline } from './lease/lease-store.ts'
+import { type LeaseStore, withDeadline } from './lease/lease-store.ts'
 import { HostIntegration } from './node/host-integration.ts'
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
@@ -50,7 +50,8 @@ export async function runDaemon(options: RunOptions): Promise<number> {
   const log = openLog(options, clock)
   for (const notice of options.notices) log.warn('option-without-effect', notice)
   const onTerminal = process.stdin.isTTY || process.stderr.isTTY
-  const signals = new SignalWait(onTerminal ? [...STOP_SIGNALS, 'SIGHUP'] : STOP_SIGNALS)
+  // On a terminal SIGHUP means that the terminal was closed.
+  const signal = firstSignal(onTerminal ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'])
   const watch = sharedMonitor(['link', 'address', 'route'])
   const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
   const routes = { log, clock, table: routeTable(), watch }
@@ -63,7 +64,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     openBackend: (config) => openBackend(config, host),
     unopenedBackend: reportUnopened(host),
     state,
-    hostWork: hostIntegration(options, clock, log, instance),
+    hostWork: new HostIntegration({ ...options, clock, log, instance }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
     ipMasq: options.ipMasq,
     clock,
@@ -85,7 +86,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
   const operations = new Operations({ report: () => agent.report(), store, clock, log, run: options })
   try {
     await operations.start()
-    return await live(agent, operations, signals, options, log)
+    return await serve(agent, operations, signal, options, log)
   } finally {
     operations.stop()
     instance.unregister()
@@ -101,11 +102,11 @@ function openLog({ logFormat: format, verbose }: RunOptions, clock: Clock) {
 /** SIGHUP checks the host again. It must not end the pod network: operators send it to all daemons of a host. */
 function resync(agent: NodeAgent, log: Log): void {
   const rest = 'flags, variables and the network config take a restart'
-  log.info('reload', `SIGHUP: looking at rules, routes and the config in the store now; ${rest}`)
+  log.info('reload', `SIGHUP: checking rules, routes and the config in the store now; ${rest}`)
   agent.resync()
 }
 
-/** Without a state directory the node cannot start while its store is unreadable: then the directory is not made either. */
+/** Fails a first start whose local store is unreadable, before the state directory is created. */
 async function requireStore(store: LeaseStore, clock: Clock): Promise<void> {
   if (store.remote) return // the start waits for it
   try {
@@ -115,51 +116,33 @@ async function requireStore(store: LeaseStore, clock: Clock): Promise<void> {
   }
 }
 
-async function live(agent: NodeAgent, operations: Operations, signals: SignalWait, options: RunOptions, log: Log) {
+/** Starts the node, and stops it at the signal. Resolves with the exit code. */
+async function serve(agent: NodeAgent, operations: Operations, signal: Promise<string>, options: RunOptions, log: Log) {
   const starting = agent.start().then(() => operations.ready())
-  starting.catch(() => {}) // a start may fail after a signal has interrupted it
-  const first = await Promise.race([starting.then(() => 'started' as const), signals.first])
-  const event = first === 'started' ? await Promise.race([agent.lost, signals.first]) : first
+  const event = await Promise.race([starting.then(() => agent.lost), signal])
   if (event instanceof FlanneletteError) return EXIT.failed
   operations.stopping()
-  log.info(
-    'stopping',
-    `${event}: stopping, ${options.onExit === 'keep' ? 'device, routes and rules stay' : 'removing all'}`,
-  )
-  await Promise.race([agent.stop(options.onExit), cutOff(log, STOP_LIMIT_MS[options.onExit])])
+  const { onExit } = options
+  log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? 'device, routes and rules stay' : 'removing all'}`)
+  const limitMs = STOP_LIMIT_MS[onExit]
+  const outcome = await Promise.race([agent.stop(onExit), setTimeout(limitMs, 'late', { ref: false })])
+  if (outcome === 'late') log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was aborted`)
   log.info('stopped', 'stopped')
   return EXIT.ok
 }
 
-function cutOff(log: Log, limitMs: number): Promise<void> {
+/** Resolves with the first of the signals; a second one ends the process at once. */
+function firstSignal(names: readonly NodeJS.Signals[]): Promise<string> {
   return new Promise((resolve) => {
-    const timer = setTimeout(() => {
-      log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was cut off`)
-      resolve()
-    }, limitMs)
-    timer.unref()
+    let isFirst = true
+    for (const name of names) {
+      process.on(name, () => {
+        if (!isFirst) process.exit(EXIT.interrupted)
+        isFirst = false
+        resolve(name)
+      })
+    }
   })
-}
-
-const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT']
-
-/** Waits for the first of the signals; a second one ends the process at once. */
-class SignalWait {
-  readonly first: Promise<NodeJS.Signals>
-
-  /** SIGHUP is among `names` where there is a terminal: then it means that the terminal was closed. */
-  constructor(names: readonly NodeJS.Signals[]) {
-    this.first = new Promise((resolve) => {
-      let seen = false
-      for (const name of names) {
-        process.on(name, () => {
-          if (seen) process.exit(EXIT.interrupted)
-          seen = true
-          resolve(name)
-        })
-      }
-    })
-  }
 }
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
@@ -175,20 +158,6 @@ async function openStore({ store, etcd }: RunOptions, log: Log, clock: Clock): P
     throw new FlanneletteError('usage', `--store ${store} is not known`, { remedy })
   }
   return new FileStore(resolve(directory), { clock, log, random: Math.random })
-}
-
-function hostIntegration(options: RunOptions, clock: Clock, log: Log, instance: OwnInstance): HostIntegration {
-  return new HostIntegration({
-    instance,
-    clock,
-    log,
-    masquerade: options.ipMasq,
-    unmasqueraded: options.ipMasqExclude,
-    randomFully: options.ipMasqFullyRandom,
-    forwardRules: options.iptablesForwardRules,
-    blackholeRoute: options.blackholeRoute,
-    resyncMs: options.iptablesResyncSeconds * 1000,
-  })
 }
 
 function backendHost(

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { API_SOCKET } from '../state/state-directory.ts'
 
-/** Returns its command line. @throws Error when there is no such process, or it may not be read */
+/** Returns the command line of a process. @throws Error when there is no such process, or it may not be read */
 export function wordsOf(pid: number): string[] {
   return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').filter(Boolean)
 }
@@ -20,7 +20,7 @@ export function optionOf(words: readonly string[], name: string): string | null 
   return null
 }
 
-/** Returns its local socket: as its flags or variables say, else in its state directory. `pid`: `null` if unknown. */
+/** Returns a daemon's local socket: from its flags or variables, else in its state directory. `pid`: `null` if unknown. */
 export function apiSocketOf(pid: number | null, stateDirectory: string): string {
   const standard = join(stateDirectory, API_SOCKET)
   if (pid === null) return standard

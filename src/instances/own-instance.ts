@@ -9,6 +9,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import {
+  CHECK_PATIENCE_MS,
   holdGuard,
   type Identity,
   type Instance,
@@ -24,8 +25,6 @@ import {
 
 /** More than the number of daemons on any host. */
 const MOST_INSTANCES = 32
-/** Longest wait, milliseconds, for another process that locks a stale record to check it. */
-const CHECK_PATIENCE_MS = 20
 /** Longest wait, milliseconds, for a daemon that is stopping. */
 const IDENTITY_PATIENCE_MS = 2000
 const IDENTITY_RETRY_MS = 50

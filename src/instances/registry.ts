@@ -18,7 +18,7 @@ const GUARD = 'lock'
 /** Longest wait for the guard, milliseconds; a claim takes a few. */
 const GUARD_PATIENCE_MS = 2000
 /** Longest wait for the lock of a record, milliseconds; a process that only checks a record holds its lock for less. */
-const CHECK_PATIENCE_MS = 20
+export const CHECK_PATIENCE_MS = 20
 /** Network namespace and number. */
 const RECORD = /^(\d+)-(\d+)$/
 

@@ -1,7 +1,8 @@
 // Reads the status of a node for commands: from the local socket of its daemon, else from the last status file.
 import { readFileSync } from 'node:fs'
-import { request } from 'node:http'
+import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { FlanneletteError } from '../base/errors.ts'
 import { sanitize } from '../base/text.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
@@ -18,9 +19,9 @@ export interface StatusLocation {
 }
 
 /** @throws FlanneletteError `daemon-unreachable` if there is neither a daemon nor a status file */
-export async function findStatus(place: StatusLocation): Promise<StatusFound> {
-  const last = lastStatus(place.stateDirectory)
-  const socket = place.apiSocket ?? apiSocketOf(last?.pid ?? null, place.stateDirectory)
+export async function findStatus(location: StatusLocation): Promise<StatusFound> {
+  const last = lastStatus(location.stateDirectory)
+  const socket = location.apiSocket ?? apiSocketOf(last?.pid ?? null, location.stateDirectory)
   try {
     return { isLive: true, status: await askStatus(socket) }
   } catch (error) {
@@ -46,31 +47,14 @@ export async function findStatus(place: StatusLocation): Promise<StatusFound> {
  * @throws Error without an answer, StatusProblem when it is not a status
  */
 export async function askStatus(socketPath: string, limitMs = ANSWER_LIMIT_MS): Promise<DaemonStatus> {
-  return statusIn(await askSocket(socketPath, '/status', limitMs))
-}
-
-function askSocket(socketPath: string, path: string, limitMs: number): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const call = request({ socketPath, path, timeout: limitMs }, (response) => {
-      let text = ''
-      response.setEncoding('utf8')
-      response.on('data', (more: string) => {
-        text += more
-      })
-      response.on('error', reject)
-      response.on('end', () => {
-        if (response.statusCode !== 200) return reject(new Error(text.trim()))
-        try {
-          resolve(JSON.parse(text))
-        } catch (error) {
-          reject(error)
-        }
-      })
-    })
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const call = get({ socketPath, path: '/status', timeout: limitMs }, resolve)
     call.on('timeout', () => call.destroy(new Error('no answer in time')))
     call.on('error', reject)
-    call.end()
   })
+  const body = await text(response)
+  if (response.statusCode !== 200) throw new Error(body.trim())
+  return statusIn(JSON.parse(body))
 }
 
 function lastStatus(directory: string): DaemonStatus | null {

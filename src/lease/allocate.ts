@@ -62,7 +62,7 @@ export function chooseSubnets(
     const held = own.flatMap(leaseKey).find((subnet) => fitsRange(range, subnet))
     if (held !== undefined) return held
     const previous = request.previousSubnets.find((subnet) => isOfFamily(range, subnet))
-    const note = previous === undefined ? null : whyNotAgain(range, previous, publicIp, leases, blocked)
+    const note = previous === undefined ? null : whyUnavailable(range, previous, publicIp, leases, blocked)
     if (previous !== undefined && note === null) return previous
     if (note !== null) notes.push(note)
     const subnet = allocate(range, taken, random)
@@ -122,7 +122,7 @@ export function fitsNetwork(network: NetworkRanges, { tunnels }: Lease): boolean
   return ranges.length === tunnels.length && ranges.every((range, index) => fitsRange(range, tunnels[index]!.subnet))
 }
 
-function whyNotAgain(
+function whyUnavailable(
   range: FamilyRange,
   previous: Prefix,
   publicIp: UnderlayAddress,

@@ -42,6 +42,19 @@ export interface LeaseManagerOptions {
   onLost(error: FlanneletteError): void
 }
 
+export interface LeaseReport {
+  readonly lease: Lease
+  readonly state: LeaseState
+  /** True if its lifetime is over without a renewal: the store may have given the subnet to another node. */
+  readonly isExpired: boolean
+  /** Wall-clock time of the last renewal by this process, `null` before the first. */
+  readonly renewedWallMs: number | null
+  /** Negative when it is overdue; `null` for a lease that needs none. */
+  readonly renewalDueInMs: number | null
+  /** Entries of the store that hold no lease. */
+  readonly unreadable: readonly UnreadableEntry[]
+}
+
 type Snapshot = Extract<LeaseNews, { type: 'snapshot' }>
 
 /** Pause before a watch that ended is started again. */
@@ -81,29 +94,17 @@ export class LeaseManager {
     return this.#own.lease
   }
 
-  get state(): LeaseState {
-    return leaseState(this.#own, this.#options.clock.bootMs())
-  }
-
-  /** Entries of the last snapshot that contain no lease. */
-  get unreadable(): readonly UnreadableEntry[] {
-    return this.#unreadable
-  }
-
-  /** Wall-clock time of the last successful write in this process, `null` before the first. */
-  get lastRenewalWallMs(): number | null {
-    return this.#lastRenewalWallMs
-  }
-
-  /** True if its lifetime is over without a renewal: the store may have given the subnet to another node. */
-  get isExpired(): boolean {
-    return this.#options.clock.bootMs() >= this.#own.expiresAtMs
-  }
-
-  /** Milliseconds until a renewal is due, negative when it is overdue; `null` for a lease that needs none. */
-  get renewalDueInMs(): number | null {
-    const dueMs = this.#own.renewAtMs - this.#options.clock.bootMs()
-    return Number.isFinite(dueMs) ? dueMs : null
+  report(): LeaseReport {
+    const { lease, renewAtMs, expiresAtMs } = this.#own
+    const nowMs = this.#options.clock.bootMs()
+    return {
+      lease,
+      state: leaseState(this.#own, nowMs),
+      isExpired: nowMs >= expiresAtMs,
+      renewedWallMs: this.#lastRenewalWallMs,
+      renewalDueInMs: Number.isFinite(renewAtMs) ? renewAtMs - nowMs : null,
+      unreadable: this.#unreadable,
+    }
   }
 
   start(): void {
@@ -132,7 +133,7 @@ export class LeaseManager {
    */
   async wake(): Promise<boolean> {
     this.#lastTickBootMs = this.#options.clock.bootMs()
-    await this.#inTurn(() => this.#readAgain())
+    await this.#enqueue(() => this.#readAgain())
     return this.#own.kind !== 'lost'
   }
 
@@ -158,7 +159,7 @@ export class LeaseManager {
       const now = clock.bootMs()
       const wasSuspended = now - this.#lastTickBootMs > 2 * LONGEST_TIMER_MS
       this.#lastTickBootMs = now
-      void this.#inTurn(() => this.#tick(now, wasSuspended)).finally(() => this.#armTick())
+      void this.#enqueue(() => this.#tick(now, wasSuspended)).finally(() => this.#armTick())
     })
   }
 
@@ -188,7 +189,7 @@ export class LeaseManager {
     const { store, clock } = this.#options
     this.#apply({ type: 'write-sent', ...what })
     try {
-      this.#take(await this.#call(store.renew(lease)))
+      this.#confirm(await this.#call(store.renew(lease)))
       this.#lastRenewalWallMs = clock.wallMs()
       return true
     } catch (error) {
@@ -220,8 +221,8 @@ export class LeaseManager {
       try {
         for await (const news of store.watch(signal)) {
           if (this.#done) return
-          if (news.type === 'disconnected') this.#tellStore(false, news.why)
-          else await this.#inTurn(() => this.#receive(news))
+          if (news.type === 'disconnected') this.#reportStore(false, news.why)
+          else await this.#enqueue(() => this.#receive(news))
         }
       } catch (error) {
         this.#failed(error)
@@ -242,11 +243,11 @@ export class LeaseManager {
     if (isUnreadable && (seen === null || !isOutdated)) await this.#replaceUnreadable(seen ?? inSnapshot, revision)
     else await this.#validate(seen, revision)
     if (this.#done) return
-    this.#tellStore(true, '')
+    this.#reportStore(true, '')
     this.#options.onLeases(leases)
   }
 
-  #tellStore(reachable: boolean, why: string): void {
+  #reportStore(reachable: boolean, why: string): void {
     if (this.#store?.reachable === reachable && this.#store.why === why) return
     this.#store = { reachable, why }
     this.#options.onStore(reachable, why)
@@ -259,13 +260,13 @@ export class LeaseManager {
     const { log } = this.#options
     if (this.#done || this.#own.kind === 'lost') return
     if (seen === null) {
-      const cause = this.isExpired ? 'expired' : 'deleted by another program'
+      const cause = this.report().isExpired ? 'expired' : 'deleted by another program'
       const fields = storeRevision === null ? { cause } : { cause, revision: storeRevision }
       log.error('lease-gone', `own lease ${nameOf(this.lease)} is gone (${cause}): writing it again`, fields)
       return this.#renew()
     }
     const verdict = judgeOwnKey(seen, this.#own)
-    if (verdict === 'ours') this.#take(seen)
+    if (verdict === 'ours') this.#confirm(seen)
     else if (verdict !== 'same') this.#lose(verdict)
   }
 
@@ -287,7 +288,7 @@ export class LeaseManager {
     await this.#renew().catch((error) => this.#failed(error))
   }
 
-  #take(lease: Lease): void {
+  #confirm(lease: Lease): void {
     this.#apply({ type: 'confirmed', lease, ...this.#schedule(lease) })
     this.#options.onOwnLease(lease)
   }
@@ -317,7 +318,7 @@ export class LeaseManager {
   // --- calls ---
 
   /** Runs a step after all earlier steps. A failure of the step is logged and changes the state of the lease. */
-  #inTurn(step: () => Promise<void>): Promise<void> {
+  #enqueue(step: () => Promise<void>): Promise<void> {
     return this.#queue.run(async () => {
       if (this.#done) return
       await step().catch((error) => this.#failed(error))

@@ -9,7 +9,7 @@
 //
 // The content of the own key in the store, and the consequence:
 //   as it was written              nothing
-// gone                           written again by compare-and-swap, or lost when another node took the subnet
+//   gone                           written again by compare-and-swap, or lost when another node took the subnet
 //   unreadable as a lease          written again by compare-and-swap: it is not a claim of another node
 //   a lease of another node        lost
 //   ours, at a later revision      a write of ours whose answer did not arrive, or a reservation made by an operator:

@@ -31,7 +31,7 @@ import {
   tunnelFor,
 } from './lease.ts'
 
-/** Reason for which a lease is left out; a word of the status. */
+/** Reason for which a lease is left out; the status shows it. */
 type LeftOutReason =
   | 'incompatible-backend'
   | 'undecodable-data'
@@ -45,10 +45,7 @@ type LeftOutReason =
 
 export interface LeftOutPeer {
   readonly lease: Lease
-  /**
-   * A lease or tunnel that is left out: the first subnet stands for the whole lease, its IPv6 subnet for that tunnel
-   * alone.
-   */
+  /** The first subnet if the whole lease is left out; the IPv6 subnet if only that tunnel is. */
   readonly subnet: string
   readonly reason: LeftOutReason
   /** For operators: `incompatible: host-gw`. */
@@ -76,11 +73,8 @@ export interface PeerSelection {
 }
 
 export interface SelectionConfig extends PodNetworks {
-  /**
-   * True if one route leads each network into the tunnel, including addresses without a lease. Absent: each lease has
-   * its own route.
-   */
-  readonly isLedWhole?: boolean
+  /** True if one route sends a whole pod network into the tunnel. Default: each lease has its own route. */
+  readonly hasNetworkRoute?: boolean
 }
 
 /** Most conflicts of a family in the result: n leases for one subnet have n² of them. */
@@ -158,7 +152,7 @@ function whyNotTunnel(
   if (overlaps(subnet, own.subnet)) {
     return { reason: 'overlaps-own-subnet', detail: `it overlaps the ${which}subnet of this node` }
   }
-  // Without VTEPs IPv6 needs no address: without an address, routes to the subnet are left out.
+  // A backend without VTEPs checks the IPv6 address itself, when it plans its routes.
   if (family === 'ipv6' && backendType !== 'vxlan') return null
   if (own.publicAddress === null) {
     return isCarriedByIpv4(lease) ? null : { reason: 'undecodable-data', detail: 'its IPv6 VTEP is not the IPv4 one' }
@@ -170,7 +164,7 @@ function whyNotTunnel(
   if (publicAddress === own.publicAddress) {
     return { reason: 'own-address', detail: `it has the public ${which}address of this node` }
   }
-  const where = overlayAround(publicAddress, [subnet, own.subnet], config.isLedWhole === true ? network : null)
+  const where = overlayAround(publicAddress, [subnet, own.subnet], config.hasNetworkRoute === true ? network : null)
   if (where !== null) {
     return { reason: 'address-inside-overlay', detail: `its public ${which}address lies inside ${where}` }
   }
@@ -197,12 +191,16 @@ function whyOutside(network: Prefix | null, subnet: Prefix): Verdict | null {
 
 /**
  * Returns the part of the overlay that contains the address, `null` if it is outside: packets to an address inside
- * would be encapsulated again without end. `ledWhole`: a network that is routed into the tunnel as a whole.
+ * would be encapsulated again without end. `routedNetwork`: a network that is routed into the tunnel as a whole.
  */
-function overlayAround(address: UnderlayAddress, subnets: readonly Prefix[], ledWhole: Prefix | null): string | null {
+function overlayAround(
+  address: UnderlayAddress,
+  subnets: readonly Prefix[],
+  routedNetwork: Prefix | null,
+): string | null {
   if (subnets.some((subnet) => containsAddress(subnet, address))) return 'a pod subnet'
-  if (ledWhole === null || !containsAddress(ledWhole, address)) return null
-  return `the pod network ${formatPrefix(ledWhole)}`
+  if (routedNetwork === null || !containsAddress(routedNetwork, address)) return null
+  return `the pod network ${formatPrefix(routedNetwork)}`
 }
 
 /**

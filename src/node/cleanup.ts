@@ -50,33 +50,33 @@ export interface CleanupPlan {
 
 /** Files of a state directory that only a running daemon needs. */
 const RUNTIME_FILES = ['status.json', 'api.sock', 'lock']
-const MEMORY_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
+const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
 
 /**
- * Finds what is ours. Changes nothing. @throws FlanneletteError `device-busy` while the daemon of this state directory runs,
+ * Lists what flannelette left on the host. @throws FlanneletteError `device-busy` while the daemon of this state directory runs,
  * or one that has not recorded what it uses, `host-command`, `not-permitted`
  */
 export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan> {
   if (!isNetworkAdmin()) {
-    const message = 'rules and devices of this host are not shown to you: CAP_NET_ADMIN is missing'
+    const message = 'cannot list the rules and devices of this host: CAP_NET_ADMIN is missing'
     throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root, also with --dry-run' })
   }
   if (existsSync(lockOf(options))) {
     const release = await holdFileLock(lockOf(options), 0)
-    if (release === null) throw running(pidIn(options.stateDirectory))
+    if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
     release()
   }
   return findAll(options)
 }
 
-/** The plan at this moment. @throws FlanneletteError as planCleanup, but for the daemon of this directory */
+/** Plans without a check of the state directory's lock. @throws FlanneletteError as planCleanup */
 async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
   const { stateDirectory, subnetFile } = options
   const registry = registryOf(options)
   const instances = await listInstances(registry)
   const inUse = inUseBy(instances)
   // A daemon that has not recorded what it uses may use anything that looks like ours.
-  if (inUse === null) throw running(instances.find(({ resources }) => resources === null)?.pid || null)
+  if (inUse === null) throw daemonRunningError(instances.find(({ resources }) => resources === null)?.pid || null)
   const found = await findStaleEntries(namespaceOf(options), inUse)
   const kept = instances.map((other) => `what the daemon of ${other.stateDirectory} (pid ${other.pid}) uses stays`)
   const files: string[] = []
@@ -84,10 +84,13 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
     kept.push(`${subnetFile} stays with it`)
   } else if (existsSync(subnetFile)) {
     if (isOurSubnetFile(options, found.addresses)) files.push(...publishedFiles(options))
-    else kept.push(`${subnetFile} stays: it names a subnet that this node has no memory of`)
+    else
+      kept.push(
+        `${subnetFile} stays: it names a subnet that is neither in the state directory nor on a device of this node`,
+      )
   }
   files.push(...(await staleRecords(registry)))
-  const names = [...(options.state ? MEMORY_FILES : []), ...RUNTIME_FILES]
+  const names = [...(options.state ? PERSISTED_FILES : []), ...RUNTIME_FILES]
   files.push(...names.map((name) => `${stateDirectory}/${name}`).filter((path) => existsSync(path)))
   const emptied = (path: string) => readdirSync(path).every((name) => files.includes(`${path}/${name}`))
   const directories = [registry, stateDirectory].filter((path) => isDirectory(path) && emptied(path))
@@ -110,10 +113,10 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
 export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan): Promise<readonly CleanupStep[]> {
   const registry = registryOf(options)
   const release = isDirectory(options.stateDirectory) ? await holdFileLock(lockOf(options), 0) : () => {}
-  if (release === null) throw running(pidIn(options.stateDirectory))
+  if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
   const failures: unknown[] = []
   // Last: stale locks, which a daemon may have taken again, and directories, which hold our lock until then.
-  const isLast = (step: CleanupStep) => step.kind === 'directory' || isRuntimeFile(step, options)
+  const isLast = (step: CleanupStep) => step.kind === 'directory' || isRegistryFile(step, options)
   const left: CleanupStep[] = []
   const runtime = dirname(registry)
   const isFresh = !isDirectory(runtime)
@@ -139,7 +142,7 @@ export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan
 }
 
 /** The lock of an instance, which is removed only while this process holds it. */
-function isRuntimeFile(step: CleanupStep, options: CleanupOptions): boolean {
+function isRegistryFile(step: CleanupStep, options: CleanupOptions): boolean {
   return step.kind === 'file' && dirname(step.path) === registryOf(options)
 }
 
@@ -164,7 +167,7 @@ async function runStep(step: CleanupStep, where: Pick<CommandOptions, 'namespace
   return runRemoval(step, where)
 }
 
-function running(pid: number | null): FlanneletteError {
+function daemonRunningError(pid: number | null): FlanneletteError {
   const who = pid === null ? 'a daemon' : `a daemon (pid ${pid})`
   return new FlanneletteError('device-busy', `${who} runs on this host`, {
     remedy: `stop it first${pid === null ? '' : `: kill ${pid}`}`,

@@ -1,12 +1,13 @@
 // The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
 // other processes flush rules that they did not write.
-import { formatPrefix, type Prefix } from '../../dataplane/index.ts'
+import { formatPrefix } from '../../dataplane/index.ts'
 import { type LocalNode, localNetworks } from '../backend/node.ts'
 import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { Reconciler } from '../base/reconciler.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
+import type { RunOptions } from '../config/options.ts'
 import { FirewallRules } from '../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, forwardPolicyProblem } from '../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../host/firewall/rules.ts'
@@ -25,21 +26,13 @@ import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition } from '../status/conditions.ts'
 import type { HostWork } from './agent-options.ts'
 
-export interface HostIntegrationOptions {
+type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
+
+export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'blackholeRoute'> {
   readonly clock: Clock
   readonly log: Log
-  /** Masquerade pod traffic that leaves the overlay network. */
-  readonly masquerade: boolean
-  /** Destinations of either family to which pod traffic is not masqueraded. Default: none. */
-  readonly unmasqueraded?: readonly Prefix[]
-  /** Choose masqueraded ports at random where the kernel can. */
-  readonly randomFully: boolean
-  /** Accept forwarded packets of pods. */
-  readonly forwardRules: boolean
-  readonly blackholeRoute: boolean
-  readonly resyncMs: number
-  /** This daemon in the registry of the host's daemons. Default: no other daemon runs. */
-  readonly instance?: Pick<OwnInstance, 'number' | 'others' | 'isRegistered'>
+  /** This daemon in the registry of the host's daemons. */
+  readonly instance: Pick<OwnInstance, 'number' | 'others' | 'isRegistered'>
 }
 
 export class HostIntegration implements HostWork {
@@ -63,28 +56,28 @@ export class HostIntegration implements HostWork {
 
   /** Resolves once rules and route are in place, or the reason is logged; later checks try again. */
   async start(node: LocalNode, mode: FirewallMode): Promise<void> {
-    const { masquerade, unmasqueraded = [], forwardRules, randomFully, log, instance } = this.#options
-    const { blackholeRoute, resyncMs, clock } = this.#options
+    const { ipMasq, ipMasqExclude, ipMasqFullyRandom, iptablesForwardRules, log, instance } = this.#options
+    const { blackholeRoute, iptablesResyncSeconds, clock } = this.#options
     const networks = networksOf(node)
     this.#networks = networks
     if (mode === 'iptables') {
       const missing = bridgeNetfilterProblem(networks.map(({ family }) => family))
       if (missing !== null) log.warn('bridge-netfilter-missing', `${missing.message}; ${missing.remedy}`)
     }
-    if (forwardRules) await this.#warnOfPolicies(mode)
+    if (iptablesForwardRules) await this.#warnOfPolicies(mode)
     const rules = new FirewallRules({
       mode,
       networks,
-      masquerade,
-      unmasqueraded,
-      forward: forwardRules,
-      randomFully,
-      instance: instance?.number ?? 1,
+      masquerade: ipMasq,
+      unmasqueraded: ipMasqExclude,
+      forward: iptablesForwardRules,
+      randomFully: ipMasqFullyRandom,
+      instance: instance.number,
     })
     if (this.#isStopped) return
     this.#rules = rules
     const queue = new SerialQueue()
-    const intervalMs = rules.isWanted || blackholeRoute ? resyncMs : Number.POSITIVE_INFINITY
+    const intervalMs = rules.isWanted || blackholeRoute ? iptablesResyncSeconds * 1000 : Number.POSITIVE_INFINITY
     this.#loop = new Reconciler({ clock, queue, intervalMs, check: () => this.#check() })
     void this.#loop.run()
     const devices = node.tunnels.map(({ deviceName }) => deviceName)
@@ -104,7 +97,7 @@ export class HostIntegration implements HostWork {
       return
     }
     const inUse = await this.#usedByOtherDaemons()
-    if (inUse === null) return // it may use what this daemon would take for its own
+    if (inUse === null) return // another daemon may use entries that look stale
     const { commands } = await findStaleEntries({}, inUse)
     for (const command of commands) await runRemoval(command)
   }
@@ -125,7 +118,7 @@ export class HostIntegration implements HostWork {
 
   /** Resolves with the rules that are missing. Most hosts forward even without forward rules. */
   async #checkRules(): Promise<readonly Condition[]> {
-    const { log, masquerade } = this.#options
+    const { log, ipMasq } = this.#options
     const { repaired = [], failures = [] } = (await this.#rules?.sync()) ?? {}
     if (repaired.length > 0) {
       const faults = { faults: repaired.join('; ') }
@@ -135,7 +128,7 @@ export class HostIntegration implements HostWork {
     if (failures.length === 0) this.#wasComplete = true
     return failures.map(({ program, error }) => {
       const data = { said: error.message, remedy: remedyIn(error) }
-      return condition(masquerade ? 'masquerade-missing' : 'forward-rules-missing', program, data)
+      return condition(ipMasq ? 'masquerade-missing' : 'forward-rules-missing', program, data)
     })
   }
 
@@ -167,7 +160,7 @@ export class HostIntegration implements HostWork {
 
   /** Resolves with `null` while another daemon of this host has not recorded what it uses. */
   async #usedByOtherDaemons(): Promise<InUse | null> {
-    return inUseBy((await this.#options.instance?.others()) ?? [])
+    return inUseBy(await this.#options.instance.others())
   }
 
   #isOwn(dst: string): boolean {
@@ -180,13 +173,13 @@ export class HostIntegration implements HostWork {
     const { log, instance } = this.#options
     if (this.#isStopped) return
     try {
-      const others = (await instance?.others()) ?? []
+      const others = await instance.others()
       const inUse = inUseBy(others)
       for (const { argv } of await rules.removeStale(new Set(others.map(({ number }) => number)))) {
         log.info('firewall-leftover-removed', `removed rules of an earlier start by ${argv.join(' ')}`)
       }
       // Without a registry another daemon may run unnoticed.
-      if (inUse === null || instance?.isRegistered !== true) return
+      if (inUse === null || !instance.isRegistered) return
       for (const name of await removeStaleDevices([...devices, ...inUse.devices])) {
         log.info('device-leftover-removed', `removed ${name}, the device of an earlier start`)
       }

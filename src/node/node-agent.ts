@@ -1,4 +1,4 @@
-// The life of one node, from its options to forwarding and back.
+// The life cycle of a node: start, changes at run time, stop.
 //
 // Theory of operation. A start takes these steps, each after the one before:
 //   1. state         MAC, own lease and last leases from the state directory; a subnet.env that contradicts them is removed;
@@ -12,13 +12,13 @@
 //   6. device        the backend is started: address and route; the device is persistent from here on
 //   7. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile
 //   8. subnet.env    and Docker options made from it: pods may start; `ready`
-// A start that fails after step 5 gives back a new lease.
+// A start that fails after step 5 releases a new lease.
 // A running node follows the underlay: sockets and lease take a changed address; device, workers and subnet.env take a
 // changed MTU. Each validated snapshot goes to the backend. A lost lease ends the node: forwarding stops and subnet.env
 // is removed, since it would give pods addresses of another node.
 import { formatMac } from '../../dataplane/index.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
-import { type LocalNode, localNetworks, networkFor } from '../backend/node.ts'
+import type { LocalNode } from '../backend/node.ts'
 import type { FlanneletteError } from '../base/errors.ts'
 import type { Reconciler } from '../base/reconciler.ts'
 import type { UnderlayInterface } from '../host/underlay-interface.ts'
@@ -32,13 +32,13 @@ import { leaseStatus } from '../status/lease-status.ts'
 import { type AgentState, type NodeStage, needsAttention, stateOf } from '../status/node-state.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { checkConfig } from './config-check.ts'
-import { localNode, movedTo, podNetworks, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
-import { leaseConditions, leaseReport, type NodeReport, type StoreReport } from './node-report.ts'
+import { localNode, movedTo, podNetworks, subnetsOfNode, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
+import { leaseConditions, type NodeReport, type StoreReport } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
 import { addressesOfLease, refusePodAddresses, whyNotStart } from './own-addresses.ts'
 import { PeerUpdates } from './peer-updates.ts'
 import type { OnStore } from './start-config.ts'
-import { planStart, removeStaleSubnet, type StartPlan } from './start-plan.ts'
+import { planStart, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { UnderlayFollower } from './underlay-follower.ts'
 
 export class NodeAgent {
@@ -59,16 +59,16 @@ export class NodeAgent {
   #follower: UnderlayFollower | null = null
   /** The last move to another underlay address or MTU; a stop waits for it. */
   #moving: Promise<void> = Promise.resolve()
-  /** A new lease of this start, which is given back if the start fails. */
+  /** A new lease of this start, which is released if the start fails. */
   #newLease: Lease | null = null
-  #firstLeases!: () => void
-  #announceLoss!: (error: FlanneletteError) => void
+  #resolveFirstSnapshot!: () => void
+  #resolveLost!: (error: FlanneletteError) => void
   readonly #firstSnapshot = new Promise<void>((resolve) => {
-    this.#firstLeases = resolve
+    this.#resolveFirstSnapshot = resolve
   })
   /** Resolves with the reason when the lease is lost; the agent has then already stopped forwarding. */
   readonly lost = new Promise<FlanneletteError>((resolve) => {
-    this.#announceLoss = resolve
+    this.#resolveLost = resolve
   })
 
   constructor(options: AgentOptions) {
@@ -90,8 +90,9 @@ export class NodeAgent {
       const plan = await planStart(this.#options, signal, this.#onStore)
       const obtained = await this.#join(plan)
       if (obtained.isNew) this.#newLease = obtained.lease
-      if (signal.aborted) return await this.#openedBackend.stop('keep')
       const node = localNode(plan.node, obtained.lease)
+      removeStaleFiles(subnetsOfNode(node), this.#options)
+      if (signal.aborted) return await this.#openedBackend.stop('keep')
       await this.#openedBackend.start(node)
       this.#node = node
       const mode = plan.config.enableNftables ? 'nftables' : 'iptables'
@@ -137,7 +138,7 @@ export class NodeAgent {
   report(): NodeReport {
     const missing = this.#options.hostWork.conditions()
     const backend = this.#backend?.report() ?? this.#options.unopenedBackend
-    const lease = this.#manager === null ? null : leaseReport(this.#manager)
+    const lease = this.#manager?.report() ?? null
     const peers = this.#peers.report(backend.paths)
     const hostProblem = missing.find(needsAttention)
     return {
@@ -165,7 +166,7 @@ export class NodeAgent {
     return isReachable ? [] : [condition('store-unreachable', name, { said })]
   }
 
-  /** Of an underlay address that is gone only the condition of the backend is listed, if it has one. */
+  /** Lists a missing underlay address once: the backend's condition replaces the follower's. */
   #backendConditions({ conditions }: BackendReport): readonly Condition[] {
     if (this.#node === null) return [condition('dataplane-not-started', 'dataplane', {})]
     const gone = new Set(conditions.flatMap(({ code, subject }) => (code === 'underlay-gone' ? [subject] : [])))
@@ -187,18 +188,11 @@ export class NodeAgent {
     await claimResources?.(plan.node, backend.report().dataplane)
     const leaseData = await backend.prepare(plan.node)
     await claimIdentity(identityOf(plan.addresses))
-    const obtained = await obtainLease({
-      options: this.#options,
-      plan,
-      leaseData,
-      signal: this.#stopping.signal,
-      onStore: this.#onStore,
-    })
-    removeStaleSubnet(plan, obtained.lease, this.#options)
-    return obtained
+    const { signal } = this.#stopping
+    return obtainLease({ options: this.#options, plan, leaseData, signal, onStore: this.#onStore })
   }
 
-  /** Called during the start; then the lease manager reports changes. */
+  /** Records the state of the store for the report. */
   readonly #onStore: OnStore = (isReachable, why) => {
     this.#store = { name: this.#options.store.name, isReachable, why }
   }
@@ -228,8 +222,8 @@ export class NodeAgent {
   }
 
   #offerPeers(leases: readonly Lease[], own: Lease, { config }: StartPlan, why: string): Promise<void> {
-    const isLedWhole = this.#openedBackend.report().dataplane === 'userspace'
-    return this.#peers.offer(leases, own, { ...podNetworks(config), isLedWhole }, why)
+    const hasNetworkRoute = this.#openedBackend.report().dataplane === 'userspace'
+    return this.#peers.offer(leases, own, { ...podNetworks(config), hasNetworkRoute }, why)
   }
 
   #onLeases(leases: readonly Lease[], plan: StartPlan): void {
@@ -238,7 +232,7 @@ export class NodeAgent {
     const generation = this.#peers.generation
     void this.#offerPeers(leases, own, plan, generation === 0 ? 'first leases' : 'lease change').then(async () => {
       if (this.#peers.generation !== generation) await this.#persisted.offer(leases)
-      this.#firstLeases()
+      this.#resolveFirstSnapshot()
     })
   }
 
@@ -257,21 +251,12 @@ export class NodeAgent {
     await this.#moving.catch(() => {})
     const stopped = Promise.all([this.#openedBackend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
     await stopped.catch((failure: unknown) => log.error('stop-failed', String(failure)))
-    this.#announceLoss(error)
+    this.#resolveLost(error)
   }
 
   #publish(node: LocalNode): void {
-    const networks = localNetworks(node)
-    const ipv4 = networkFor(networks, 'ipv4')
-    const ipv6 = networkFor(networks, 'ipv6')
-    publishSubnet(this.#options, {
-      network: ipv4?.network ?? null,
-      subnet: ipv4?.subnet ?? null,
-      ipv6Network: ipv6?.network ?? null,
-      ipv6Subnet: ipv6?.subnet ?? null,
-      mtuBytes: node.tunnels[0].mtuBytes,
-      ipMasq: this.#options.ipMasq,
-    })
+    const { mtuBytes } = node.tunnels[0]
+    publishSubnet(this.#options, { ...subnetsOfNode(node), mtuBytes, ipMasq: this.#options.ipMasq })
   }
 
   /** Called at the end of a start: a failed one must not persist the lease that it acquired. */
@@ -320,7 +305,6 @@ export class NodeAgent {
         return this.#moving
       },
     })
-    this.#follower.start()
   }
 
   /** Moves the sockets before the lease: peers send to the new address as soon as they see it. */
@@ -366,7 +350,7 @@ export class NodeAgent {
     this.#manager?.stop()
     void this.#configCheck?.stop()
     this.#peers.close()
-    this.#firstLeases()
+    this.#resolveFirstSnapshot()
   }
 
   async #undoStart(): Promise<void> {
@@ -374,11 +358,11 @@ export class NodeAgent {
     const { hostWork, store } = this.#options
     const mode = this.#node === null ? 'keep' : 'remove'
     await Promise.allSettled([this.#backend?.stop(mode), hostWork.stop(mode), this.#persisted.close()])
-    await this.#giveBack()
+    await this.#releaseNewLease()
     await store.close()
   }
 
-  async #giveBack(): Promise<void> {
+  async #releaseNewLease(): Promise<void> {
     if (this.#newLease === null) return
     const { store, clock, log } = this.#options
     const lease = this.#manager?.lease ?? this.#newLease

@@ -1,12 +1,14 @@
-// This node as its backend is to know it: planned from the network config and the underlay, completed by the lease, and changed
+// The description of this node for its backend: planned from the network config and the underlay, completed by the lease, and changed
 // when the underlay changes.
 import { formatAddress, formatPrefix, type UnderlayAddress } from '../../dataplane/index.ts'
 import {
   type LocalNetwork,
   type LocalNode,
   type LocalTunnel,
+  localNetworks,
   mapTunnels,
   type NodePlan,
+  networkFor,
   type PlannedTunnel,
 } from '../backend/node.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -17,6 +19,7 @@ import type { NetworkConfig } from '../config/network-config.ts'
 import type { UnderlayInterface } from '../host/underlay-interface.ts'
 import type { NetworkResources } from '../instances/registry.ts'
 import { addressFamily, type Lease, networkOf, type PodNetworks, type TunnelFamily, tunnelFor } from '../lease/lease.ts'
+import type { NodeSubnets } from '../state/subnet-file.ts'
 import type { DataplaneName } from '../status/daemon-status.ts'
 
 const FAMILIES: readonly TunnelFamily[] = ['ipv4', 'ipv6']
@@ -63,7 +66,7 @@ function planTunnel(
   const mtu = chooseMtu(backend.encapsulation, underlay.mtuBytes, backend.mtuBytes, family === 'ipv6')
   const least = smallestOverlayBytes(carriesIpv6(networks))
   if (mtu.overlayBytes < least) {
-    const message = `the underlay leaves too little for packets: ${mtu.how}, at least ${least} are needed`
+    const message = `the MTU of the underlay is too small: ${mtu.how}, at least ${least} are needed`
     throw new FlanneletteError('interface-unsuitable', message, { remedy: 'choose another interface with --iface' })
   }
   // Without devices all MTUs are the same.
@@ -89,6 +92,13 @@ export function localNode(plan: NodePlan, lease: Lease): LocalNode {
     return { ...tunnel, networks, mac: tunnelFor(lease, addressFamily(tunnel.underlayAddress))?.vtepMac ?? 0 }
   })
   return { ...plan, tunnels }
+}
+
+/** The networks and subnets of a node, as subnet.env lists them. */
+export function subnetsOfNode(node: LocalNode): NodeSubnets {
+  const { network = null, subnet = null } = networkFor(localNetworks(node), 'ipv4') ?? {}
+  const ipv6 = networkFor(localNetworks(node), 'ipv6')
+  return { network, subnet, ipv6Network: ipv6?.network ?? null, ipv6Subnet: ipv6?.subnet ?? null }
 }
 
 /** The node on another interface, or with other addresses of it. */

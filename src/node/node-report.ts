@@ -2,9 +2,7 @@
 import type { BackendReport } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 import { type Lease, nameOf } from '../lease/lease.ts'
-import type { LeaseManager } from '../lease/lease-manager.ts'
-import type { UnreadableEntry } from '../lease/lease-store.ts'
-import type { LeaseState } from '../lease/own-lease.ts'
+import type { LeaseReport } from '../lease/lease-manager.ts'
 import type { LeaseConflict, LeftOutPeer } from '../lease/peer-selection.ts'
 import { type Condition, condition } from '../status/conditions.ts'
 import type { NodeStage } from '../status/node-state.ts'
@@ -31,18 +29,6 @@ export interface StoreReport {
   readonly why: string
 }
 
-export interface LeaseReport {
-  readonly lease: Lease
-  readonly state: LeaseState
-  readonly isExpired: boolean
-  /** Wall-clock time of the last renewal by this process, `null` before the first. */
-  readonly renewedWallMs: number | null
-  /** Negative when it is overdue; `null` for a lease that needs none. */
-  readonly renewalDueInMs: number | null
-  /** Entries of the store that hold no lease. */
-  readonly unreadable: readonly UnreadableEntry[]
-}
-
 export interface PeersReport {
   /** Peers in force. */
   readonly peers: readonly Lease[]
@@ -54,17 +40,6 @@ export interface PeersReport {
   readonly changedWallMs: number | null
   readonly leftOut: readonly LeftOutPeer[]
   readonly conflicts: readonly LeaseConflict[]
-}
-
-export function leaseReport(manager: LeaseManager): LeaseReport {
-  return {
-    lease: manager.lease,
-    state: manager.state,
-    isExpired: manager.isExpired,
-    renewedWallMs: manager.lastRenewalWallMs,
-    renewalDueInMs: manager.renewalDueInMs,
-    unreadable: manager.unreadable,
-  }
 }
 
 export function leaseConditions(report: LeaseReport | null): readonly Condition[] {

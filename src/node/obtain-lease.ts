@@ -3,11 +3,20 @@ import { formatMac } from '../../dataplane/index.ts'
 import { delay } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { fitsNetwork } from '../lease/allocate.ts'
-import { identityOf, type Lease, leaseKey, subnetsInWords } from '../lease/lease.ts'
+import { vxlanData } from '../lease/flannel-json.ts'
+import {
+  addressFamily,
+  identityOf,
+  type Lease,
+  type LeaseAttributes,
+  leaseKey,
+  subnetsInWords,
+  type TunnelFamily,
+  tunnelFor,
+} from '../lease/lease.ts'
 import { withDeadline } from '../lease/lease-store.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
-import { ownAttributes } from './own-attributes.ts'
 import {
   FIRST_RETRY_MS,
   isOutage,
@@ -29,7 +38,7 @@ export interface ObtainedLease {
 export interface LeaseSearch {
   readonly options: AgentOptions
   readonly plan: StartPlan
-  /** Result of the backend's preparation. */
+  /** Result of the backend's preparation: the backend data of a backend without VTEPs. */
   readonly leaseData: unknown
   readonly signal: AbortSignal
   readonly onStore: OnStore
@@ -54,7 +63,7 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   }
   const lease = usableLease(plan)
   if (lease === null) throw outage
-  const why = outage.code === 'config-invalid' ? 'the config in the store cannot be used' : 'the store is away'
+  const why = outage.code === 'config-invalid' ? 'the config in the store cannot be used' : 'the store is unreachable'
   log.warn('degraded-start', `${why} (${outage.message}): starting from the persisted lease ${subnetsInWords(lease)}`)
   return { lease, isNew: false, isConfirmed: false }
 }
@@ -70,8 +79,9 @@ function usableLease({ persisted, addresses, config }: StartPlan): Lease | null 
  * Tries again when the network is full, when another node was faster, and when a store is unreachable without which the
  * node cannot start. @throws FlanneletteError of the store otherwise
  */
-async function acquire({ options, plan, leaseData, signal, onStore }: LeaseSearch) {
-  const { store, clock, log, state, random } = options
+async function acquire(search: LeaseSearch) {
+  const { options, plan, signal, onStore } = search
+  const { store, clock, log } = options
   const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
   const file = readSubnetFile(options.subnetFile)
   const published = [file?.subnet ?? null, file?.ipv6Subnet ?? null].filter((subnet) => subnet !== null)
@@ -82,7 +92,7 @@ async function acquire({ options, plan, leaseData, signal, onStore }: LeaseSearc
     previousSubnets: [...persisted, ...published],
     attributes: (existing: Lease | null) => {
       isNew = existing === null
-      return ownAttributes({ plan, state, random, leaseData }, existing)
+      return ownAttributes(search, existing)
     },
   }
   for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
@@ -100,4 +110,48 @@ async function acquire({ options, plan, leaseData, signal, onStore }: LeaseSearc
       await delay(clock, isUnreachable(error) ? UNREACHABLE_RETRY_MS : backoffMs, signal)
     }
   }
+}
+
+/** The attributes of the own lease. `existing`: the lease of this node in the store. */
+function ownAttributes(search: LeaseSearch, existing: Lease | null): LeaseAttributes {
+  const { addresses, backend, node } = search.plan
+  const data: { ipv4?: unknown; ipv6?: unknown } = {}
+  for (const { underlayAddress, networks } of node.tunnels) {
+    const ofTunnel =
+      backend.encapsulation === 'vxlan'
+        ? vxlanData(backend.vni, vtepMac(search, existing, addressFamily(underlayAddress)))
+        : search.leaseData
+    for (const { family } of networks) data[family] = ofTunnel
+  }
+  return {
+    ...addresses,
+    backendType: backend.leaseType,
+    ...(data.ipv4 === undefined ? {} : { backendData: data.ipv4 }),
+    ...(data.ipv6 === undefined ? {} : { backendV6Data: data.ipv6 }),
+  }
+}
+
+/**
+ * The MAC of the device over that family: the persisted one, else that of the existing lease, else a new one. A MAC that was
+ * persisted under another public address is not used: the lease of that time may live for a day, or it is the lease of the
+ * host that this one is a copy of, and a kernel that finds a MAC in two leases sends to one of them only.
+ */
+function vtepMac({ plan, options }: LeaseSearch, existing: Lease | null, family: TunnelFamily): number {
+  const { persisted, addresses } = plan
+  const isSameNode = persisted === null || identityOf(persisted.lease.attributes) === identityOf(addresses)
+  const own = isSameNode ? options.state.readMac(family) : null
+  return own ?? (existing === null ? null : deviceMac(existing, family)) ?? randomMac(options.random)
+}
+
+/** The MAC of the device over that family in a lease; `null` where IPv6 packets went through the device over IPv4. */
+function deviceMac(lease: Lease, family: TunnelFamily): number | null {
+  const mac = tunnelFor(lease, family)?.vtepMac ?? null
+  return family === 'ipv6' && mac === tunnelFor(lease, 'ipv4')?.vtepMac ? null : mac
+}
+
+/** A random locally administered unicast MAC, IEEE 802. */
+export function randomMac(random: () => number): number {
+  const octets = Array.from({ length: 6 }, () => Math.floor(random() * 256))
+  octets[0] = (octets[0]! & 0xfe) | 0x02
+  return octets.reduce((mac, octet) => mac * 256 + octet, 0)
 }

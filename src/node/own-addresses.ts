@@ -86,7 +86,7 @@ export function refuseOtherGateway(
   })
 }
 
-/** Why this node would not start with such a config, in one sentence; empty when nothing is known against it. */
+/** Why this node would not start with such a config, in one sentence; empty if it would. */
 export function whyNotStart(rawConfig: string, own: OwnAddresses): string {
   try {
     const config = parseNetworkConfig(rawConfig)

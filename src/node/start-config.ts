@@ -12,23 +12,18 @@ export const LONGEST_RETRY_MS = 30_000
 /** Delay between two calls to a server that does not answer, as with flannel. */
 export const UNREACHABLE_RETRY_MS = 1000
 
-/** Delay from the news of a config to its reading, milliseconds: the writer of a file may not have finished. */
+/** Delay before a config that has just appeared is read, milliseconds: the writer of a file may not have finished. */
 const SETTLE_MS = 500
 
 /** Called with whether the store answers, and with what the start waits for; empty for nothing. */
 export type OnStore = (isReachable: boolean, why: string) => void
 
-interface DecodedConfig {
+export interface StartConfig {
   readonly rawConfig: string
   readonly config: NetworkConfig
   readonly backend: BackendConfig
-}
-
-interface ConfigSearch {
-  readonly options: AgentOptions
-  readonly persisted: PersistedLease | null
-  readonly signal: AbortSignal
-  readonly onStore: OnStore
+  /** Set when the store is unreachable, or holds a config that cannot be used: the config is the persisted one. */
+  readonly outage: FlanneletteError | null
 }
 
 /**
@@ -36,19 +31,19 @@ interface ConfigSearch {
  * not answer. A node with a persisted lease starts with the config persisted with it, also while a server holds a config that
  * cannot be used; `outage` is the reason. @throws FlanneletteError `config-invalid`, and of the store
  */
-export async function readConfig({
-  options,
-  persisted,
-  signal,
-  onStore,
-}: ConfigSearch): Promise<DecodedConfig & { readonly outage: FlanneletteError | null }> {
+export async function readConfig(
+  options: AgentOptions,
+  persisted: PersistedLease | null,
+  signal: AbortSignal,
+  onStore: OnStore,
+): Promise<StartConfig> {
   const { store, clock, log } = options
   const known = persisted === null ? null : decodeOrNull(persisted.config)
   for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
     try {
       const read = decode(await withDeadline(clock, store.readNetworkConfig(), store.name))
       onStore(true, '')
-      return { ...read, outage: null }
+      return read
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
       const { code, oneLine } = error
@@ -80,12 +75,12 @@ async function awaitConfig({ store, clock }: AgentOptions, longestMs: number, si
 }
 
 /** @throws FlanneletteError `config-invalid` */
-function decode(rawConfig: string): DecodedConfig {
+function decode(rawConfig: string): StartConfig {
   const config = parseNetworkConfig(rawConfig)
-  return { rawConfig, config, backend: decodeBackend(config) }
+  return { rawConfig, config, backend: decodeBackend(config), outage: null }
 }
 
-function decodeOrNull(rawConfig: string): DecodedConfig | null {
+function decodeOrNull(rawConfig: string): StartConfig | null {
   try {
     return decode(rawConfig)
   } catch {

@@ -2,31 +2,24 @@
 // the node that follows from them.
 import { formatAddress, formatIpv6 } from '../../dataplane/index.ts'
 import type { NodePlan } from '../backend/node.ts'
-import type { FlanneletteError } from '../base/errors.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import { checkNetworkConfig } from '../config/check-network-config.ts'
-import type { NetworkConfig } from '../config/network-config.ts'
 import type { UnderlayInterface } from '../host/underlay-interface.ts'
-import { addressFamily, identityInWords, type Lease, type PublicAddresses, tunnelFor } from '../lease/lease.ts'
+import { addressFamily, identityInWords, type PublicAddresses, tunnelFor } from '../lease/lease.ts'
 import { tryPublishing, withdrawStale } from '../state/published-subnet.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
 import type { KnownSubnets } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
-import { type OnStore, readConfig } from './start-config.ts'
+import { type OnStore, readConfig, type StartConfig } from './start-config.ts'
 
-export interface StartPlan {
-  readonly rawConfig: string
-  readonly config: NetworkConfig
-  readonly backend: BackendConfig
+export interface StartPlan extends StartConfig {
   readonly underlay: UnderlayInterface
   readonly addresses: PublicAddresses
   readonly node: NodePlan
   /** Own lease of an earlier run. */
   readonly persisted: PersistedLease | null
-  /** Set when the store is unreachable, or holds a config that cannot be used: the config is the persisted one. */
-  readonly outage: FlanneletteError | null
 }
 
 /** @throws FlanneletteError when the node cannot start */
@@ -36,7 +29,7 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   const persisted = state.readLease()
   removeStaleFiles(persisted === null ? {} : { subnet: tunnelFor(persisted.lease, 'ipv4')?.subnet ?? null }, options)
   tryPublishing(options)
-  const { rawConfig, config, backend, outage } = await readConfig({ options, persisted, signal, onStore })
+  const { rawConfig, config, backend, outage } = await readConfig(options, persisted, signal, onStore)
   for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
   const networks = podNetworks(config)
   removeStaleFiles(networks, options)
@@ -51,14 +44,8 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   return { rawConfig, config, backend, underlay, addresses, node, persisted, outage }
 }
 
-/** Removes published files that contradict the lease of this node. */
-export function removeStaleSubnet({ config }: StartPlan, lease: Lease, options: AgentOptions): void {
-  const subnet = tunnelFor(lease, 'ipv4')?.subnet ?? null
-  const ipv6Subnet = tunnelFor(lease, 'ipv6')?.subnet ?? null
-  removeStaleFiles({ ...podNetworks(config), subnet, ipv6Subnet }, options)
-}
-
-function removeStaleFiles(known: KnownSubnets, options: AgentOptions) {
+/** Removes published files that contradict what is known of this node. */
+export function removeStaleFiles(known: KnownSubnets, options: AgentOptions) {
   for (const path of withdrawStale(options, known)) {
     options.log.warn('subnet-file-stale', `${path} did not match this node's network or lease and was removed`)
   }
@@ -71,15 +58,12 @@ function logUnderlay(
 ): void {
   for (const sentence of underlay.passedOver) log.warn('underlay-passed-over', sentence)
   const ipv6 = addresses.publicIpv6
-  log.info(
-    'underlay-chosen',
-    `underlay interface ${underlay.name}, address ${underlay.addresses.map(formatAddress).join(' and ')}`,
-    {
-      how: underlay.how,
-      publicIp: identityInWords(addresses),
-      ...(ipv6 === null ? {} : { publicIpv6: formatIpv6(ipv6) }),
-    },
-  )
+  const own = underlay.addresses.map(formatAddress).join(' and ')
+  log.info('underlay-chosen', `underlay interface ${underlay.name}, address ${own}`, {
+    how: underlay.how,
+    publicIp: identityInWords(addresses),
+    ...(ipv6 === null ? {} : { publicIpv6: formatIpv6(ipv6) }),
+  })
   if (ipv6 === null && publicAddresses.some((address) => addressFamily(address) === 'ipv6')) {
     log.warn('option-without-effect', '--public-ipv6 has no effect: the network config has no tunnel over IPv6')
   }

@@ -15,10 +15,11 @@ import { publicAddressFlag } from './own-addresses.ts'
 
 /** How long a new address must stay before a lease is written for it, milliseconds. */
 const SETTLE_MS = 5000
-/** Longest and shortest time between two checks, milliseconds. */
+/** Longest time between two checks, milliseconds. */
 const CHECK_MS = 10_000
+/** Shortest time between two checks, milliseconds. */
 const REST_MS = 500
-/** Until the next check while there is no address at all, milliseconds: a route that the rule waits for kicks no check. */
+/** Interval while no interface is usable, milliseconds: the watch does not report a new default route. */
 const SEARCH_MS = 1000
 
 export interface UnderlayWatch {
@@ -53,7 +54,7 @@ export class UnderlayFollower {
   /** Set while checks fail. */
   #unfollowed: Condition | null = null
   readonly #conditionLog: ConditionLog
-  #loop: Reconciler | null = null
+  readonly #loop: Reconciler
   #isStopped = false
 
   constructor(current: UnderlayInterface, options: UnderlayFollowerOptions) {
@@ -61,20 +62,17 @@ export class UnderlayFollower {
     this.#mtuBytes = current.mtuBytes
     this.#options = options
     this.#conditionLog = new ConditionLog(options.log)
+    const { clock, watch } = options
+    this.#loop = new Reconciler({ clock, watch, check: () => this.#check(), intervalMs: CHECK_MS, restMs: REST_MS })
   }
 
   get conditions(): readonly Condition[] {
     return [...this.#missing, this.#fixed, this.#unfollowed].filter((one) => one !== null)
   }
 
-  start(): void {
-    const { clock, watch } = this.#options
-    this.#loop = new Reconciler({ clock, watch, check: () => this.#check(), intervalMs: CHECK_MS, restMs: REST_MS })
-  }
-
   stop(): void {
     this.#isStopped = true
-    void this.#loop?.stop()
+    void this.#loop.stop()
   }
 
   /** Resolves with the milliseconds until the next check. */
@@ -137,7 +135,7 @@ export class UnderlayFollower {
     this.#current = to
     this.#missing = []
     this.#next = null
-    const words = `the underlay is ${inWords(to)} now, it was ${inWords(from)}`
+    const words = `the underlay is ${describeUnderlay(to)} now, it was ${describeUnderlay(from)}`
     this.#options.log.info('underlay-moved', words, { how: to.how })
     await this.#compareMtu(to.mtuBytes)
   }
@@ -149,7 +147,7 @@ export class UnderlayFollower {
   }
 }
 
-function inWords({ name, addresses }: UnderlayInterface): string {
+function describeUnderlay({ name, addresses }: UnderlayInterface): string {
   return `${addresses.map(formatAddress).join(' and ')} on ${name}`
 }
 

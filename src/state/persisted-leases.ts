@@ -5,15 +5,12 @@
 import type { Clock } from '../base/clock.ts'
 import { Reconciler } from '../base/reconciler.ts'
 import type { Lease } from '../lease/lease.ts'
+import type { StateDirectory } from './state-directory.ts'
 
 /** Milliseconds from one write to the next. */
 export const REST_MS = 1000
 
-/** Where they are written; see StateDirectory. */
-export interface LeaseStorage {
-  /** Resolves when they are on disk, or cannot be. */
-  writeLeases(leases: readonly Lease[]): Promise<void>
-}
+type LeaseStorage = Pick<StateDirectory, 'writeLeases'>
 
 export class PersistedLeases {
   readonly #storage: LeaseStorage
@@ -27,7 +24,7 @@ export class PersistedLeases {
     this.#loop = new Reconciler({ clock, check, intervalMs: Number.POSITIVE_INFINITY, restMs: REST_MS })
   }
 
-  /** Resolves when the first set is written; later sets are written after the rest. */
+  /** Resolves when the first set is written; later sets are written in the background. */
   async offer(leases: readonly Lease[]): Promise<void> {
     this.#unwritten = leases
     if (!this.#isFirst) return this.#loop.kick()

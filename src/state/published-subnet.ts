@@ -8,7 +8,6 @@ import {
   formatSubnetFile,
   type KnownSubnets,
   removeStaleSubnetFile,
-  removeSubnetFile,
   type SubnetFile,
   unwritable,
   writeSubnetFile,
@@ -50,41 +49,37 @@ export function publishSubnet({ subnetFile, dockerOptsFile }: PublishedFiles, su
 /** Removes both; not an error when they are not there. */
 export function withdrawSubnet({ subnetFile, dockerOptsFile }: PublishedFiles): void {
   if (dockerOptsFile !== undefined) rmSync(dockerOptsFile, { force: true })
-  removeSubnetFile(subnetFile)
+  rmSync(subnetFile, { force: true })
 }
 
 /** Removes files that contradict the known state, and options not made from subnet.env. Returns their paths. */
 export function withdrawStale({ subnetFile, dockerOptsFile }: PublishedFiles, known: KnownSubnets): string[] {
   const removed = removeStaleSubnetFile(subnetFile, known) ? [subnetFile] : []
   if (dockerOptsFile === undefined) return removed
-  if (textOf(dockerOptsFile) === null || agree(dockerOptsFile, subnetFile)) return removed
+  if (textOf(dockerOptsFile) === null || isDerived(dockerOptsFile, subnetFile)) return removed
   rmSync(dockerOptsFile, { force: true })
   return [...removed, dockerOptsFile]
 }
 
 /** subnet.env, and the options if they were made from it. */
 export function publishedFiles({ subnetFile, dockerOptsFile }: PublishedFiles): string[] {
-  return dockerOptsFile !== undefined && agree(dockerOptsFile, subnetFile) ? [dockerOptsFile, subnetFile] : [subnetFile]
+  return dockerOptsFile !== undefined && isDerived(dockerOptsFile, subnetFile)
+    ? [dockerOptsFile, subnetFile]
+    : [subnetFile]
 }
 
-function agree(dockerOptsFile: string, subnetFile: string): boolean {
-  const env = textOf(subnetFile)
-  const options = textOf(dockerOptsFile)
-  return env !== null && options !== null && options === optionsOrNull(env)
+/** Returns false also if a file is missing or invalid: any program may have written it. */
+function isDerived(dockerOptsFile: string, subnetFile: string): boolean {
+  try {
+    return holdsAlready(dockerOptsFile, optionsFor(readFileSync(subnetFile, 'utf8')))
+  } catch {
+    return false
+  }
 }
 
 /** The options as `flannelette docker-opts` without flags writes them. */
 function optionsFor(subnetFile: string): string {
   return dockerOptions(subnetFile, {}, { individual: true, combined: true, key: 'DOCKER_OPTS', ipMasq: true })
-}
-
-/** Options from a file that any program may have written: `null` if there are none. */
-function optionsOrNull(subnetFile: string): string | null {
-  try {
-    return optionsFor(subnetFile)
-  } catch {
-    return null
-  }
 }
 
 function writeOptions(path: string, text: string): void {

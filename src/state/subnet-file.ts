@@ -108,13 +108,8 @@ export function removeStaleSubnetFile(path: string, known: KnownSubnets): boolea
   const remembered = readSubnetFile(path)
   if (remembered === null) return false
   if (NAMES.every((name) => agrees(remembered[name], known[name]))) return false
-  removeSubnetFile(path)
-  return true
-}
-
-/** Removes the file; not an error when there is none. */
-export function removeSubnetFile(path: string): void {
   rmSync(path, { force: true })
+  return true
 }
 
 function agrees(remembered: Prefix | null, known: Prefix | null | undefined): boolean {

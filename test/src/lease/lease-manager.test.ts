@@ -137,7 +137,7 @@ describe('renewal', () => {
     for (const [index, at] of attempts.slice(1).entries()) expect(at - attempts[index]!).toBeLessThanOrEqual(60_000)
     shared.setOutage(null)
     await clock.advance(60 * SECOND)
-    expect([manager.state, manager.lease.expiresAtMs! > clock.wallMs() + 23 * HOUR]).toEqual(['held', true])
+    expect([manager.report().state, manager.lease.expiresAtMs! > clock.wallMs() + 23 * HOUR]).toEqual(['held', true])
   })
 
   test('is tried again at most 60 s later when the store does not answer at all', async () => {
@@ -213,7 +213,7 @@ describe('after a suspend', () => {
     clock.suspend(2 * LEASE_TTL_MS)
     await clock.advance(30 * SECOND)
     expect(losses).toEqual([])
-    expect([manager.state, manager.lease.tunnels[0].subnet]).toEqual(['held', lease.tunnels[0].subnet])
+    expect([manager.report().state, manager.lease.tunnels[0].subnet]).toEqual(['held', lease.tunnels[0].subnet])
     expect(owned.at(-1)?.expiresAtMs).toBeGreaterThan(clock.wallMs() + 23 * HOUR)
   })
 
@@ -224,7 +224,7 @@ describe('after a suspend', () => {
     const theirs = peerLease(SUBNET, '192.0.2.9', '0a:00:00:00:00:09')
     shared.edit(() => [{ ...theirs, revision: 50 }])
     await clock.advance(30 * SECOND)
-    expect(manager.state).toBe('lost')
+    expect(manager.report().state).toBe('lost')
     expect(losses).toEqual([
       expect.objectContaining({ code: 'lease-conflict', message: expect.stringContaining('192.0.2.9') }),
     ])
@@ -265,11 +265,11 @@ describe('the own lease under a running node', () => {
     await clock.advance(10 * SECOND)
     shared.setOutage('away')
     await clock.advance(LEASE_TTL_MS)
-    expect(manager.state).toBe('suspect')
+    expect(manager.report().state).toBe('suspect')
     shared.setOutage(null)
     await clock.advance(5 * SECOND)
     expect(log.of('lease-gone')[0]?.fields).toMatchObject({ cause: 'expired' })
-    expect([manager.state, await stored()]).toEqual(['held', manager.lease])
+    expect([manager.report().state, await stored()]).toEqual(['held', manager.lease])
   })
 
   test('taken by another node: lost once, with the cause, and never written again', async () => {
@@ -281,7 +281,7 @@ describe('the own lease under a running node', () => {
       expect.stringMatching(/owner changed.*192\.0\.2\.9 \(revision \d+\)/),
     ])
     await clock.advance(3 * LEASE_TTL_MS)
-    expect([manager.state, losses.length, renewalsOf(calls)]).toEqual(['lost', 1, []])
+    expect([manager.report().state, losses.length, renewalsOf(calls)]).toEqual(['lost', 1, []])
     expect(await stored()).toBeNull()
   })
 
@@ -353,16 +353,16 @@ describe('a store that was away', () => {
     await clock.advance(10 * SECOND)
     shared.setOutage('away')
     await clock.advance(2 * LEASE_TTL_MS)
-    expect([losses, manager.state]).toEqual([[], 'suspect'])
+    expect([losses, manager.report().state]).toEqual([[], 'suspect'])
   })
 })
 
 describe('a lease kept from the last run', () => {
   test('is suspect until the store confirms it, which is tried at once', async () => {
     const { clock, manager, losses } = await makeManager({ confirmed: false })
-    expect(manager.state).toBe('suspect')
+    expect(manager.report().state).toBe('suspect')
     await clock.advance(2 * SECOND)
-    expect([manager.state, losses]).toEqual(['held', []])
+    expect([manager.report().state, losses]).toEqual(['held', []])
   })
 
   test('that the last run renewed just before it died is still ours', async () => {
@@ -371,7 +371,7 @@ describe('a lease kept from the last run', () => {
       before: (shared) => overwrite(shared, {}),
     })
     await clock.advance(5 * SECOND)
-    expect([manager.state, losses]).toEqual(['held', []])
+    expect([manager.report().state, losses]).toEqual(['held', []])
     expect(manager.lease.revision).toBeGreaterThan(lease.revision)
   })
 
@@ -381,7 +381,7 @@ describe('a lease kept from the last run', () => {
       before: (shared) => overwrite(shared, { attributes: { ...OWN, publicIp: parseIpv4('192.0.2.9')! } }),
     })
     await clock.advance(5 * SECOND)
-    expect([manager.state, losses.length]).toEqual(['lost', 1])
+    expect([manager.report().state, losses.length]).toEqual(['lost', 1])
   })
 })
 

@@ -64,7 +64,7 @@ describe('behind a compaction', () => {
     expect(log.of('lease-gone')).toMatchObject([
       { level: 'error', message: expect.stringContaining('deleted by another program') },
     ])
-    expect([manager.state, losses, (await stored())?.value]).toEqual(['held', [], formatLeaseValue(OWN)])
+    expect([manager.report().state, losses, (await stored())?.value]).toEqual(['held', [], formatLeaseValue(OWN)])
     etcd.put('/net/subnets/10.244.2.0-24', THEIRS, '7')
     await clock.advance(1000)
     expect(snapshots.at(-1)?.map(nameOf)).toEqual([SUBNET, '10.244.2.0/24'])
@@ -78,7 +78,7 @@ describe('behind a compaction', () => {
       etcd.delete(KEY)
       etcd.put(KEY, THEIRS, '7')
     })
-    expect([manager.state, losses.map(({ message }) => message)]).toEqual([
+    expect([manager.report().state, losses.map(({ message }) => message)]).toEqual([
       'lost',
       [expect.stringContaining('192.0.2.9')],
     ])
@@ -98,7 +98,7 @@ describe('something that is no lease on the own key', () => {
       expect(log.of('lease-overwritten').map(({ level }) => level)).toEqual(['warn'])
       const pair = await stored()
       expect([pair?.value, pair?.leaseId]).toEqual([formatLeaseValue(OWN), expect.stringMatching(/^1\d+$/)])
-      expect([manager.state, losses, manager.lease.revision]).toEqual(['held', [], pair?.modRevision])
+      expect([manager.report().state, losses, manager.lease.revision]).toEqual(['held', [], pair?.modRevision])
       const { length } = etcd.asked
       await clock.advance(60_000)
       expect(etcd.asked.slice(length).filter((call) => call === 'commit')).toEqual([])
@@ -131,7 +131,7 @@ describe('something that is no lease on the own key', () => {
     etcd.put(KEY, THEIRS, '7')
     etcd.put(KEY, 'rubbish')
     await clock.advance(10_000)
-    expect([manager.state, losses.length, (await stored())?.value]).toEqual(['lost', 1, 'rubbish'])
+    expect([manager.report().state, losses.length, (await stored())?.value]).toEqual(['lost', 1, 'rubbish'])
   })
 
   test('while the subnet went to another node under another key is a loss', async () => {
@@ -140,7 +140,7 @@ describe('something that is no lease on the own key', () => {
     etcd.put(KEY, 'rubbish')
     etcd.put(`${KEY}&fd00:1::-64`, THEIRS, '7')
     await clock.advance(10_000)
-    expect([manager.state, losses.length, (await stored())?.value]).toEqual(['lost', 1, 'rubbish'])
+    expect([manager.report().state, losses.length, (await stored())?.value]).toEqual(['lost', 1, 'rubbish'])
   })
 
   test('that cannot be overwritten now is, once the store works again; peers are told of all the same', async () => {
@@ -194,13 +194,13 @@ describe('a worker noticed that the machine was suspended', () => {
     const { etcd, manager, losses, stored } = await holding()
     etcd.breakStreams() // a suspended machine has heard nothing
     etcd.put(KEY, THEIRS, '7')
-    expect([await manager.wake(), manager.state, losses.length]).toEqual([false, 'lost', 1])
+    expect([await manager.wake(), manager.report().state, losses.length]).toEqual([false, 'lost', 1])
     expect(await stored()).toMatchObject({ value: THEIRS })
   })
 
   test('a store that is away takes nothing away', async () => {
     const { etcd, manager } = await holding()
     etcd.away = true
-    expect([await manager.wake(), manager.state]).toEqual([true, 'held'])
+    expect([await manager.wake(), manager.report().state]).toEqual([true, 'held'])
   })
 })

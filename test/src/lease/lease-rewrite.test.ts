@@ -46,7 +46,7 @@ test('is the same lease with another address, and lives 24 hours from then on', 
   expect(stored()).toEqual([{ ...alteredLease(lease, MOVED, lease.revision + 1), expiresAtMs }])
   await manager.rewrite(MOVED)
   await clock.advance(60_000)
-  expect([manager.state, losses, stored()[0]?.revision]).toEqual(['held', [], lease.revision + 1])
+  expect([manager.report().state, losses, stored()[0]?.revision]).toEqual(['held', [], lease.revision + 1])
 })
 
 test('whose answer got lost is recognised as our own', async () => {
@@ -67,7 +67,7 @@ test('whose answer got lost is recognised as our own', async () => {
   deaf = false
   await clock.advance(60_000)
   await manager.rewrite(MOVED)
-  expect([manager.state, losses, manager.lease]).toEqual(['held', [], stored()[0]])
+  expect([manager.report().state, losses, manager.lease]).toEqual(['held', [], stored()[0]])
   expect(manager.lease.attributes).toEqual(MOVED)
 })
 
@@ -85,5 +85,5 @@ test('over a key that another program has written meanwhile writes nothing, and 
   const theirs = alteredLease(lease, { publicIp: 7 }, lease.revision + 5)
   shared.edit(() => [theirs])
   await manager.rewrite(MOVED)
-  expect([stored(), manager.state, losses.length]).toEqual([[theirs], 'lost', 1])
+  expect([stored(), manager.report().state, losses.length]).toEqual([[theirs], 'lost', 1])
 })

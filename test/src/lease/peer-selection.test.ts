@@ -91,7 +91,7 @@ describe('selectPeers', () => {
   test('an address elsewhere in the pod network loops where one route leads all of it into the tunnel, else not', () => {
     const lease = peerLease('10.244.2.0/24', '10.244.9.7', '0a:00:00:00:00:02')
     expect(selectPeers([OWN, lease], OWN, POD_NETWORKS).peers).toEqual([lease])
-    expect(selectPeers([OWN, lease, C], OWN, { ...POD_NETWORKS, isLedWhole: true })).toMatchObject({
+    expect(selectPeers([OWN, lease, C], OWN, { ...POD_NETWORKS, hasNetworkRoute: true })).toMatchObject({
       peers: [C],
       leftOut: [
         {

@@ -60,7 +60,7 @@ describe('a node with both tunnels', () => {
 
   test('uses no tunnel whose address lies elsewhere in a pod network that is led into the tunnel as a whole', () => {
     const lease = alteredLease(dualLease(2), { publicIpv6: ip6('fd00:10:244:9::7') })
-    const { peers, leftOut } = selectPeers([own, lease], own, { ...POD_NETWORKS, isLedWhole: true })
+    const { peers, leftOut } = selectPeers([own, lease], own, { ...POD_NETWORKS, hasNetworkRoute: true })
     expect(peers).toEqual([withSubnets(lease, '10.244.2.0/24')])
     expect(leftOut.map(({ reason, detail }) => [reason, detail])).toEqual([
       ['address-inside-overlay', 'its public IPv6 address lies inside the pod network fd00:10:244::/48'],

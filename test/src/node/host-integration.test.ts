@@ -10,7 +10,7 @@ import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const NODE = localNodeWith({ networks: [IPV4_NETWORK] })
 
-function withoutPrograms(changes: { masquerade: boolean; forwardRules: boolean; blackholeRoute?: boolean }) {
+function withoutPrograms(changes: { ipMasq: boolean; iptablesForwardRules: boolean; blackholeRoute?: boolean }) {
   const path = process.env.PATH
   process.env.PATH = temporaryDirectory()
   onTestFinished(() => {
@@ -18,7 +18,9 @@ function withoutPrograms(changes: { masquerade: boolean; forwardRules: boolean; 
   })
   const clock = new VirtualClock()
   const log = new RecordingLog()
-  const host = new HostIntegration({ clock, log, randomFully: true, blackholeRoute: false, resyncMs: 5000, ...changes })
+  const flags = { ipMasqExclude: [], ipMasqFullyRandom: true, blackholeRoute: false, iptablesResyncSeconds: 5 }
+  const instance = { number: 1, isRegistered: false, others: async () => [] }
+  const host = new HostIntegration({ clock, log, instance, ...flags, ...changes })
   onTestFinished(() => host.stop('keep'))
   const failures = () => log.of('firewall-failed')
   const found = new Set<readonly Condition[]>()
@@ -28,7 +30,7 @@ function withoutPrograms(changes: { masquerade: boolean; forwardRules: boolean; 
 }
 
 test('the missing program is named with its package; a node that is to masquerade lacks something', async () => {
-  const { host, failures } = withoutPrograms({ masquerade: true, forwardRules: true })
+  const { host, failures } = withoutPrograms({ ipMasq: true, iptablesForwardRules: true })
   await host.start(NODE, 'iptables')
   expect(failures()).toMatchObject([
     { level: 'error', message: expect.stringContaining('`iptables` is missing; install it: apt-get install iptables') },
@@ -37,7 +39,7 @@ test('the missing program is named with its package; a node that is to masquerad
 })
 
 test('it is tried again every resync, and no more after a stop', async () => {
-  const { clock, host, failures, attempts } = withoutPrograms({ masquerade: true, forwardRules: true })
+  const { clock, host, failures, attempts } = withoutPrograms({ ipMasq: true, iptablesForwardRules: true })
   await host.start(NODE, 'nftables')
   await clock.advance(4999)
   expect(attempts()).toBe(1)
@@ -49,7 +51,7 @@ test('it is tried again every resync, and no more after a stop', async () => {
 })
 
 test('a check that is asked for comes at once, and the next one a whole resync later', async () => {
-  const { clock, host, attempts } = withoutPrograms({ masquerade: true, forwardRules: true })
+  const { clock, host, attempts } = withoutPrograms({ ipMasq: true, iptablesForwardRules: true })
   host.resync() // before the start there is nothing to check
   await host.start(NODE, 'iptables')
   await clock.advance(3000)
@@ -66,19 +68,19 @@ test('a check that is asked for comes at once, and the next one a whole resync l
 })
 
 test('without forward rules a node has all it needs, and with nothing to keep it does nothing', async () => {
-  const forward = withoutPrograms({ masquerade: false, forwardRules: true })
+  const forward = withoutPrograms({ ipMasq: false, iptablesForwardRules: true })
   await forward.host.start(NODE, 'iptables')
   expect(forward.failures()).toMatchObject([{ level: 'warn' }])
   expect(forward.host.conditions().filter(needsAttention)).toEqual([])
   expect(forward.host.conditions().map(({ code }) => code)).toEqual(['forward-rules-missing'])
-  const nothing = withoutPrograms({ masquerade: false, forwardRules: false })
+  const nothing = withoutPrograms({ ipMasq: false, iptablesForwardRules: false })
   await nothing.host.start(NODE, 'iptables')
   await nothing.clock.advance(20_000)
   expect(nothing.failures()).toEqual([])
 })
 
 test('a blackhole route that cannot be made is missing, with what to do', async () => {
-  const { host } = withoutPrograms({ masquerade: false, forwardRules: false, blackholeRoute: true })
+  const { host } = withoutPrograms({ ipMasq: false, iptablesForwardRules: false, blackholeRoute: true })
   await host.start(NODE, 'iptables')
   const data = { said: 'the program `ip` is missing', remedy: 'install it: apt-get install iproute2' }
   expect(host.conditions()).toEqual([condition('blackhole-route-missing', '10.244.1.0/24', data)])

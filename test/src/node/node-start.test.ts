@@ -6,7 +6,7 @@ import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/w
 import { localNetworks, networkFor } from '../../../src/backend/node.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import { nameOf } from '../../../src/lease/lease.ts'
-import { randomMac } from '../../../src/node/own-attributes.ts'
+import { randomMac } from '../../../src/node/obtain-lease.ts'
 import { StateDirectory } from '../../../src/state/state-directory.ts'
 import { writeSubnetFile } from '../../../src/state/subnet-file.ts'
 import { DUAL_CONFIG } from '../../support/etcd/store-harness.ts'

@@ -178,7 +178,7 @@ describe('lease files', () => {
       writeFileSync(fileOf('10.244.6.0-24'), rubbish)
       await clock.advance(1000)
       expect(await open().read(lease)).toEqual(manager.lease)
-      expect([manager.state, log.of('lease-overwritten').length, onLost.mock.calls]).toEqual(['held', 1, []])
+      expect([manager.report().state, log.of('lease-overwritten').length, onLost.mock.calls]).toEqual(['held', 1, []])
       await clock.advance(60_000)
       expect([manager.lease.revision, log.of('lease-overwritten').length]).toEqual([lease.revision + 1, 1])
     },

@@ -1,6 +1,5 @@
 // What every lease store must do. Each implementation runs this suite from its own test file.
 import { describe, expect, test, vi } from 'vitest'
-import { formatPrefix } from '../../dataplane/wire/prefix.ts'
 import { LONGEST_TIMER_MS } from '../../src/base/clock.ts'
 import { LEASE_TTL_MS } from '../../src/lease/allocations.ts'
 import { type Lease, nameOf, subnetTexts } from '../../src/lease/lease.ts'
@@ -113,9 +112,7 @@ function acquireRules(make: Make): void {
   })
 
   test('the previous subnet is taken when it is free', async () => {
-    expect(formatPrefix((await make().open().acquire(request(A, '10.244.6.0/24'))).tunnels[0].subnet)).toBe(
-      '10.244.6.0/24',
-    )
+    expect(nameOf(await make().open().acquire(request(A, '10.244.6.0/24')))).toBe('10.244.6.0/24')
   })
 
   test('a previous subnet that now belongs to another host is neither taken nor written to', async () => {
@@ -131,7 +128,7 @@ function acquireRules(make: Make): void {
     await open().acquire(request(A, '10.244.6.0/24'))
     await clock.advance(LEASE_TTL_MS + 1000)
     expect(await open().read(peerLease('10.244.6.0/24', A, MAC))).toBeNull()
-    expect(formatPrefix((await open().acquire(request(A, '10.244.6.0/24'))).tunnels[0].subnet)).toBe('10.244.6.0/24')
+    expect(nameOf(await open().acquire(request(A, '10.244.6.0/24')))).toBe('10.244.6.0/24')
   })
 
   test('a reservation for the node’s address is used and stays without expiry', async () => {

@@ -7,11 +7,12 @@ import { type NetworkConfig, parseNetworkConfig } from '../../../src/config/netw
 import type { SubnetRange } from '../../../src/config/subnet-range.ts'
 import { allocate, chooseSubnets, fitsRange, MAX_CANDIDATES } from '../../../src/lease/allocate.ts'
 import { type Lease, leaseKey } from '../../../src/lease/lease.ts'
-import { peerLease, prefixes } from '../../support/host/peer-lease.ts'
+import { hostLease, peerLease, prefixes } from '../../support/host/peer-lease.ts'
 
 const MAC = '0a:00:00:00:00:01'
 const A = parseIpv4('192.0.2.1')!
 const RANGE = rangeOf('10.244.0.0/16')
+const draws = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
 function rangeOf(network: string, more: object = {}): NetworkConfig {
   return parseNetworkConfig(JSON.stringify({ Network: network, ...more }))
@@ -30,32 +31,30 @@ function outcome(choice: ReturnType<typeof choose>): string {
 
 describe('chooseSubnets', () => {
   test('the lease that carries our public address is taken over, whatever is remembered', () => {
-    const leases = [peerLease('10.244.7.0/24', '192.0.2.1', MAC), peerLease('10.244.8.0/24', '192.0.2.2', MAC)]
+    const leases = [hostLease(1, '10.244.7.0/24'), hostLease(2, '10.244.8.0/24')]
     expect(outcome(choose(leases, '10.244.9.0/24'))).toBe('adopt 10.244.7.0/24')
   })
 
   test('own leases that no longer fit the config are discarded, their subnets stay taken this time', () => {
     const small = rangeOf('10.244.0.0/16', { SubnetMin: '10.244.1.0', SubnetMax: '10.244.2.0' })
-    const old = [peerLease('10.244.9.0/24', '192.0.2.1', MAC), peerLease('10.244.1.0/25', '192.0.2.1', MAC)]
+    const old = [hostLease(1, '10.244.9.0/24'), hostLease(1, '10.244.1.0/25')]
     const choice = choose(old, null, small)
     expect(outcome(choice)).toBe('create 10.244.2.0/24')
     expect(choice.discard).toEqual(old)
   })
 
   test('a remembered subnet that is free is taken again', () => {
-    expect(outcome(choose([peerLease('10.244.2.0/24', '192.0.2.2', MAC)], '10.244.1.0/24'))).toBe(
-      'create 10.244.1.0/24',
-    )
+    expect(outcome(choose([hostLease(2)], '10.244.1.0/24'))).toBe('create 10.244.1.0/24')
   })
 
   test('a remembered subnet of another node is left alone, and the note names both addresses', () => {
-    const choice = choose([peerLease('10.244.6.0/24', '192.0.2.9', MAC)], '10.244.6.0/24')
+    const choice = choose([hostLease(9, '10.244.6.0/24')], '10.244.6.0/24')
     expect(outcome(choice)).toBe('create 10.244.1.0/24')
     expect(choice).toMatchObject({ note: expect.stringMatching(/10\.244\.6\.0\/24.*192\.0\.2\.9.*192\.0\.2\.1\b/) })
   })
 
   test.each([
-    ['a lease that overlaps it', [peerLease('10.244.6.128/25', '192.0.2.9', MAC)], []],
+    ['a lease that overlaps it', [hostLease(9, '10.244.6.128/25')], []],
     ['a lease that cannot be read', [], [parsePrefix('10.244.6.0/24')!]],
   ])('a remembered subnet under %s is not taken', (_, leases, blocked) => {
     expect(outcome(choose(leases, '10.244.6.0/24', RANGE, blocked))).toBe('create 10.244.1.0/24')
@@ -101,19 +100,13 @@ describe('allocate', () => {
     const range = rangeOf('10.244.0.0/20', { SubnetLen: 26 }).ipv4!
     const taken = fc
       .tuple(fc.integer({ min: 0, max: 4095 }), fc.integer({ min: 20, max: 32 }))
-      .map(([offset, length]) => {
-        return prefixAround(range.network.address + offset, length)
-      })
+      .map(([offset, length]) => prefixAround(range.network.address + offset, length))
     fc.assert(
-      fc.property(
-        fc.array(taken, { maxLength: 60 }),
-        fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
-        (set, draw) => {
-          const free = naive(range, set)
-          const expected = free[Math.floor(draw * free.length)] ?? null
-          expect(allocate(range, set, () => draw)).toEqual(expected)
-        },
-      ),
+      fc.property(fc.array(taken, { maxLength: 60 }), draws, (set, draw) => {
+        const free = naive(range, set)
+        const expected = free[Math.floor(draw * free.length)] ?? null
+        expect(allocate(range, set, () => draw)).toEqual(expected)
+      }),
     )
   })
 
@@ -127,12 +120,7 @@ test('a subnet fits a range by its bounds and its length', () => {
   const range = rangeOf('10.244.0.0/16', { SubnetMin: '10.244.2.0', SubnetMax: '10.244.4.0' }).ipv4!
   const fits = (text: string) => fitsRange(range, parsePrefix(text)!)
   expect(['10.244.2.0/24', '10.244.4.0/24'].map(fits)).toEqual([true, true])
-  expect(['10.244.1.0/24', '10.244.5.0/24', '10.244.2.0/25', '10.244.2.0/23'].map(fits)).toEqual([
-    false,
-    false,
-    false,
-    false,
-  ])
+  expect(['10.244.1.0/24', '10.244.5.0/24', '10.244.2.0/25', '10.244.2.0/23'].filter(fits)).toEqual([])
 })
 
 describe('with an IPv6 subnet', () => {
@@ -183,13 +171,15 @@ describe('with an IPv6 subnet', () => {
 
   test.each(['fd00:10:245::/64', 'fd00:10:244::/64', 'fd00:10:244:7::/65'])(
     'own lease with %s, which the range does not give out, gets another one',
-    (half) => {
-      expect(outcome(chooseDual([lease(7, '192.0.2.1', half)]))).toMatch(/^create 10\.244\.7\.0\/24 fd00:10:244:[18]::/)
+    (prefix) => {
+      expect(outcome(chooseDual([lease(7, '192.0.2.1', prefix)]))).toMatch(
+        /^create 10\.244\.7\.0\/24 fd00:10:244:[18]::/,
+      )
     },
   )
 
   test('own lease whose IPv4 subnet does not fit any more keeps its IPv6 subnet', () => {
-    const old = peerLease('10.99.7.0/24', '192.0.2.1', MAC, 'fd00:10:244:7::/64')
+    const old = hostLease(1, '10.99.7.0/24', 'fd00:10:244:7::/64')
     const choice = chooseDual([old], ['10.99.7.0/24', 'fd00:10:244:7::/64'])
     expect(outcome(choice)).toBe('create 10.244.1.0/24 fd00:10:244:7::/64')
   })
@@ -199,16 +189,19 @@ describe('with an IPv6 subnet', () => {
     expect(outcome(chooseDual([lease(2, '192.0.2.2', 'fd00::/9')], null, range))).toBe('create 10.244.1.0/24 fd80::/64')
   })
 
-  test.each(['::/0', 'f000::/4'])('a lease that holds %s, up to the last address there is, ends the search', (half) => {
-    const range = rangeOf('10.244.0.0/16', { EnableIPv6: true, IPv6Network: 'fd00::/8' })
-    expect(() => chooseDual([lease(2, '192.0.2.2', half)], null, range)).toThrow(/out of subnets/)
-    expect(allocate(RANGE.ipv4!, [parsePrefix('0.0.0.0/0')!], () => 0)).toBeNull()
-  })
+  test.each(['::/0', 'f000::/4'])(
+    'a lease that holds %s, up to the last address there is, ends the search',
+    (prefix) => {
+      const range = rangeOf('10.244.0.0/16', { EnableIPv6: true, IPv6Network: 'fd00::/8' })
+      expect(() => chooseDual([lease(2, '192.0.2.2', prefix)], null, range)).toThrow(/out of subnets/)
+      expect(allocate(RANGE.ipv4!, [parsePrefix('0.0.0.0/0')!], () => 0)).toBeNull()
+    },
+  )
 
   test('a full IPv6 network is named as such', () => {
     const range = rangeOf('10.244.0.0/16', { EnableIPv6: true, IPv6Network: 'fd00::/62' })
     const taken = ['fd00:0:0:1::/64', 'fd00:0:0:2::/64', 'fd00:0:0:3::/64']
-    const leases = taken.map((half, index) => lease(index + 2, `192.0.2.${index + 2}`, half))
+    const leases = taken.map((prefix, index) => lease(index + 2, `192.0.2.${index + 2}`, prefix))
     expect(() => chooseDual(leases, null, range)).toThrow(
       expect.objectContaining({
         code: 'out-of-subnets',
@@ -218,14 +211,11 @@ describe('with an IPv6 subnet', () => {
   })
 
   test('what is given out is in the range, free, and one of the first hundred', () => {
-    const half = fc
+    const prefix = fc
       .tuple(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 52, max: 80 }))
-      .map(([number, length]) => {
-        return prefixAround(DUAL.ipv6!.network.address + (BigInt(number) << 64n), length)
-      })
-    const draws = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
+      .map(([number, length]) => prefixAround(DUAL.ipv6!.network.address + (BigInt(number) << 64n), length))
     fc.assert(
-      fc.property(fc.array(half, { maxLength: 40 }), draws, (taken, draw) => {
+      fc.property(fc.array(prefix, { maxLength: 40 }), draws, (taken, draw) => {
         const free = []
         for (let at = DUAL.ipv6!.subnetMin; at <= DUAL.ipv6!.subnetMin + 600n * (1n << 64n); at += 1n << 64n) {
           const subnet = { address: at, length: 64 }

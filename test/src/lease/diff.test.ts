@@ -3,23 +3,13 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { diffLeases, sameAttributes, sortedLeases } from '../../../src/lease/diff.ts'
 import { type LeaseAttributes, nameOf } from '../../../src/lease/lease.ts'
-import { alteredLease, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
+import { ANY_LEASES } from '../../support/etcd/store-harness.ts'
+import { alteredLease, hostLease, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
 
-const B = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')
-const C = peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03')
+const B = hostLease(2)
+const C = hostLease(3)
 
-const lease = fc
-  .record({
-    third: fc.integer({ min: 0, max: 7 }),
-    length: fc.constantFrom(22, 24, 25),
-    host: fc.integer({ min: 1, max: 4 }),
-    mac: fc.integer({ min: 1, max: 3 }),
-    revision: fc.integer({ min: 1, max: 1000 }),
-  })
-  .map(({ third, length, host, mac, revision }) => {
-    return { ...peerLease(`10.244.${third}.0/${length}`, `192.0.2.${host}`, `0a:00:00:00:00:0${mac}`), revision }
-  })
-const leases = fc.uniqueArray(lease, { selector: nameOf, maxLength: 12 }).map(sortedLeases)
+const leases = ANY_LEASES.map(sortedLeases)
 
 describe('diffLeases', () => {
   test('a changed MAC alone is an update', () => {
@@ -68,7 +58,7 @@ describe('diffLeases', () => {
 })
 
 test('an IPv6 subnet that changes is an update of its lease', () => {
-  const before = peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03', 'fd00:10:244:3::/64')
+  const before = hostLease(3, '10.244.3.0/24', 'fd00:10:244:3::/64')
   const after = withSubnets(before, '10.244.3.0/24', 'fd00:10:244:9::/64')
   expect(diffLeases([before], [after])).toEqual({ added: [], updated: [after], removed: [] })
   expect(diffLeases([before], [before]).updated).toEqual([])

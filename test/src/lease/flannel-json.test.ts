@@ -17,22 +17,13 @@ import { prefixes } from '../../support/host/peer-lease.ts'
 import { cpuMsOf } from '../../support/host/this-process.ts'
 
 describe('keys', () => {
-  test('an IPv4 key is written as it was read', () => {
-    const key = parseSubnetKey('10.12.13.0-24')
-    expect(key).toEqual(prefixes('10.12.13.0/24'))
-    expect(formatSubnetKey(key!)).toBe('10.12.13.0-24')
-  })
-
-  test('a dual-stack key is written as it was read', () => {
-    const key = parseSubnetKey('10.12.13.0-24&fd00:12:13::-56')
-    expect(key).toEqual(prefixes('10.12.13.0/24', 'fd00:12:13::/56'))
-    expect(formatSubnetKey(key!)).toBe('10.12.13.0-24&fd00:12:13::-56')
-  })
-
-  test('a key without IPv4 has flannel’s word for none in its place', () => {
-    const key = parseSubnetKey('0.0.0.0-0&fd00:12:13::-56')
-    expect(key).toEqual(prefixes('fd00:12:13::/56'))
-    expect(formatSubnetKey(key!)).toBe('0.0.0.0-0&fd00:12:13::-56')
+  test.each([
+    ['10.12.13.0-24', ['10.12.13.0/24']],
+    ['10.12.13.0-24&fd00:12:13::-56', ['10.12.13.0/24', 'fd00:12:13::/56']],
+    ['0.0.0.0-0&fd00:12:13::-56', ['fd00:12:13::/56']],
+  ])('%s is read and written as %j', (text, subnets) => {
+    expect(parseSubnetKey(text)).toEqual(prefixes(...subnets))
+    expect(formatSubnetKey(prefixes(...subnets))).toBe(text)
   })
 
   test.each([

@@ -4,34 +4,22 @@ import { describe, expect, test } from 'vitest'
 import { overlaps } from '../../../dataplane/wire/prefix.ts'
 import { type Lease, nameOf } from '../../../src/lease/lease.ts'
 import { describeConflict, MOST_CONFLICTS, selectPeers } from '../../../src/lease/peer-selection.ts'
-import { peerLease, withSubnets } from '../../support/host/peer-lease.ts'
+import { ANY_LEASES } from '../../support/etcd/store-harness.ts'
+import { hostLease, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
 import { cpuMsOf } from '../../support/host/this-process.ts'
 
-const OWN = peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:00:01')
-const B = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')
+const OWN = hostLease(1)
+const B = hostLease(2)
 /** No lease lies outside of these networks. */
 const ALL = { network: null, ipv6Network: null }
 
 const conflictsOf = (leases: readonly Lease[]) => selectPeers(leases, OWN, ALL).conflicts
 
-const lease = fc
-  .record({
-    third: fc.integer({ min: 0, max: 7 }),
-    length: fc.constantFrom(22, 24, 25),
-    host: fc.integer({ min: 1, max: 4 }),
-    mac: fc.integer({ min: 1, max: 3 }),
-    revision: fc.integer({ min: 1, max: 1000 }),
-  })
-  .map(({ third, length, host, mac, revision }) => {
-    return { ...peerLease(`10.244.${third}.0/${length}`, `192.0.2.${host}`, `0a:00:00:00:00:0${mac}`), revision }
-  })
-const leases = fc.uniqueArray(lease, { selector: nameOf, maxLength: 12 })
-
 describe('conflicts', () => {
   test('one subnet of two nodes, and overlapping ones, are named with keys and addresses', () => {
-    const twin = peerLease('10.244.2.0/24', '192.0.2.9', '0a:00:00:00:00:09')
-    const half = peerLease('10.244.2.128/25', '192.0.2.3', '0a:00:00:00:00:03')
-    const sentences = conflictsOf([half, twin, B]).map(describeConflict)
+    const twin = hostLease(9, '10.244.2.0/24')
+    const smaller = hostLease(3, '10.244.2.128/25')
+    const sentences = conflictsOf([smaller, twin, B]).map(describeConflict)
     expect(sentences).toHaveLength(3)
     expect(sentences.join('\n')).toMatch(
       /10\.244\.2\.0\/24 of 192\.0\.2\.\d and 10\.244\.2\.0\/24 of 192\.0\.2\.\d are the same/,
@@ -42,7 +30,7 @@ describe('conflicts', () => {
   })
 
   test('two leases of one node are no conflict', () => {
-    expect(conflictsOf([B, peerLease('10.244.2.0/25', '192.0.2.2', '0a:00:00:00:00:02')])).toEqual([])
+    expect(conflictsOf([B, hostLease(2, '10.244.2.0/25')])).toEqual([])
   })
 
   test('of thousands of leases for one subnet as many are named as an operator reads', () => {
@@ -54,22 +42,20 @@ describe('conflicts', () => {
 
   test('a hundred thousand keys of one node for one subnet take no longer than as many subnets', () => {
     const crowd = Array.from({ length: 100_000 }, (_, n) =>
-      peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02', `fd00:${n >> 16}:${(n & 0xffff).toString(16)}::/64`),
+      hostLease(2, '10.244.2.0/24', `fd00:${n >> 16}:${(n & 0xffff).toString(16)}::/64`),
     )
     expect(cpuMsOf(() => expect(conflictsOf(crowd)).toEqual([]))).toBeLessThan(10_000)
   })
 
   test('each of several keys of one node for one subnet conflicts with what another node has of it', () => {
-    const keys = ['fd00:1::/64', 'fd00:2::/64'].map((ipv6Subnet) =>
-      peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02', ipv6Subnet),
-    )
-    expect(conflictsOf([...keys, peerLease('10.244.2.128/25', '192.0.2.3', '0a:00:00:00:00:03')])).toHaveLength(2)
+    const keys = ['fd00:1::/64', 'fd00:2::/64'].map((ipv6Subnet) => hostLease(2, '10.244.2.0/24', ipv6Subnet))
+    expect(conflictsOf([...keys, hostLease(3, '10.244.2.128/25')])).toHaveLength(2)
   })
 
   test('finds exactly the pairs that comparing each with each finds', () => {
     const key = (one: Lease) => `${nameOf(one)} ${one.attributes.publicIp}`
     fc.assert(
-      fc.property(leases, (set) => {
+      fc.property(ANY_LEASES, (set) => {
         const naive = set.flatMap((a, index) => {
           const later = set.slice(index + 1)
           const rivals = later.filter(

@@ -1,20 +1,18 @@
 // Keeping a lease: renewal on its own clock, suspend, outages, revocation, and other hosts that want the same subnet.
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
-import type { FlanneletteError } from '../../../src/base/errors.ts'
-import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { FlanneletteError } from '../../../src/base/errors.ts'
 import { LEASE_TTL_MS } from '../../../src/lease/allocations.ts'
 import { type Lease, nameOf } from '../../../src/lease/lease.ts'
-import { LeaseManager } from '../../../src/lease/lease-manager.ts'
 import type { LeaseStore } from '../../../src/lease/lease-store.ts'
+import { A, request, startManager } from '../../support/etcd/store-harness.ts'
 import { MemoryLeases } from '../../support/host/memory-store.ts'
-import { alteredLease, peerLease, prefixes } from '../../support/host/peer-lease.ts'
+import { alteredLease, hostLease } from '../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'
 
 const SUBNET = '10.244.1.0/24'
-const CONFIG = parseNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}')
-const OWN = peerLease(SUBNET, '192.0.2.1', '0a:00:00:00:00:01').attributes
+const OWN = hostLease(1, SUBNET).attributes
 const MARGIN_MS = 3600_000
 const SECOND = 1000
 const HOUR = 3600 * SECOND
@@ -31,8 +29,10 @@ interface Options {
   granted?(clock: VirtualClock): void
   /** What happened in the store before the manager started. */
   before?(shared: MemoryLeases): void
-  /** Changes the store before the manager sees it. */
-  wrap?(store: LeaseStore): LeaseStore
+  /** Returns members that replace those of the store. */
+  replace?(store: LeaseStore): Partial<LeaseStore>
+  /** How long the manager runs before the test begins. */
+  readonly afterMs?: number
 }
 
 async function makeManager(options: Options = {}) {
@@ -40,35 +40,17 @@ async function makeManager(options: Options = {}) {
   const shared = new MemoryLeases(clock, null)
   const log = new RecordingLog()
   const calls: Call[] = []
-  const inner = shared.open(() => 0)
-  const lease = await inner.acquire({
-    network: CONFIG,
-    publicIp: OWN.publicIp,
-    previousSubnets: prefixes(SUBNET),
-    attributes: () => OWN,
-  })
+  const inner = shared.open()
+  const lease = await inner.acquire(request(A, SUBNET))
   options.granted?.(clock)
-  const store = recorded(inner, clock, calls)
-  const snapshots: (readonly Lease[])[] = []
-  const owned: Lease[] = []
-  const reachable: boolean[] = []
-  const losses: FlanneletteError[] = []
-  const manager = new LeaseManager(lease, options.confirmed ?? true, {
-    store: options.wrap?.(store) ?? store,
-    clock,
-    log,
-    renewMarginMs: MARGIN_MS,
-    onLeases: (leases) => snapshots.push(leases),
-    onOwnLease: (own) => owned.push(own),
-    onStore: (is) => reachable.push(is),
-    onLost: (error) => losses.push(error),
-  })
   options.before?.(shared)
-  manager.start()
-  onTestFinished(() => manager.stop())
+  const recording = recorded(inner, clock, calls)
+  const store = { ...recording, ...options.replace?.(recording) }
+  const running = startManager(lease, { store, clock, log }, options.confirmed)
+  if (options.afterMs !== undefined) await clock.advance(options.afterMs)
   const remove = () => shared.edit((leases) => leases.filter((one) => nameOf(one) !== SUBNET))
   const stored = async () => inner.read(lease)
-  return { clock, shared, log, calls, lease, manager, snapshots, owned, reachable, losses, remove, stored }
+  return { clock, shared, log, calls, lease, remove, stored, ...running }
 }
 
 /** Another program writes our key. */
@@ -84,25 +66,25 @@ function overwrite(shared: MemoryLeases, { attributes = OWN, ...change }: Partia
 /** The same store, writing down when it is asked. */
 function recorded(store: LeaseStore, clock: VirtualClock, calls: Call[]): LeaseStore {
   return {
-    name: store.name,
-    renewal: store.renewal,
-    remote: store.remote,
-    readNetworkConfig: () => store.readNetworkConfig(),
-    awaitNetworkConfig: (signal) => store.awaitNetworkConfig(signal),
-    acquire: (request) => store.acquire(request),
+    ...store,
     renew: (lease) => {
       calls.push({ name: 'renew', atMs: clock.bootMs() })
       return store.renew(lease)
     },
-    release: (lease) => store.release(lease),
     read: (subnet) => {
       calls.push({ name: 'read', atMs: clock.bootMs() })
       return store.read(subnet)
     },
-    watch: (signal) => store.watch(signal),
-    publishReady: () => store.publishReady(),
-    close: () => store.close(),
   }
+}
+
+/** The first write takes effect, and its call fails. */
+function losingFirstAnswer(store: LeaseStore): Partial<LeaseStore> {
+  const renew = vi.fn(store.renew).mockImplementationOnce(async (lease) => {
+    await store.renew(lease)
+    throw new FlanneletteError('store-unreadable', 'no answer', { retryable: true })
+  })
+  return { renew }
 }
 
 function renewalsOf(calls: readonly Call[]): number[] {
@@ -143,9 +125,7 @@ describe('renewal', () => {
   test('is tried again at most 60 s later when the store does not answer at all', async () => {
     const times: number[] = []
     const { clock } = await makeManager({
-      wrap: (store) => ({
-        ...store,
-        watch: (signal) => store.watch(signal),
+      replace: () => ({
         renew: () => {
           times.push(clock.bootMs())
           return new Promise(() => {})
@@ -159,10 +139,7 @@ describe('renewal', () => {
   })
 
   test('does not depend on the watch: one that hangs for ever changes nothing', async () => {
-    const hanging = {
-      [Symbol.asyncIterator]: () => ({ next: () => new Promise<IteratorResult<never>>(() => {}) }),
-    }
-    const { clock, calls } = await makeManager({ wrap: (store) => ({ ...store, watch: () => hanging }) })
+    const { clock, calls } = await makeManager({ replace: () => ({ watch: silence }) })
     await clock.advance(2 * 82_800 * SECOND)
     expect(renewalsOf(calls)).toEqual([82_800 * SECOND, 2 * 82_800 * SECOND])
   })
@@ -182,25 +159,14 @@ describe('renewal', () => {
   })
 
   test('a renewal whose answer got lost is recognised as our own', async () => {
-    let lost = false
-    const { clock, losses, manager, stored } = await makeManager({
-      wrap: (store) => ({
-        ...store,
-        renew: async (lease) => {
-          const renewed = await store.renew(lease)
-          if (lost) return renewed
-          lost = true
-          throw new Error('connection reset')
-        },
-      }),
-    })
+    const { clock, log, losses, manager, stored } = await makeManager({ replace: losingFirstAnswer })
     await clock.advance(82_900 * SECOND)
-    expect([lost, losses]).toEqual([true, []])
+    expect([log.of('store-call-failed').length, losses]).toEqual([1, []])
     expect(manager.lease).toEqual(await stored())
   })
 
   test('a store that keeps leases by itself is never asked to renew', async () => {
-    const { clock, calls } = await makeManager({ wrap: (store) => ({ ...store, renewal: 'never' }) })
+    const { clock, calls } = await makeManager({ replace: () => ({ renewal: 'never' }) })
     await clock.advance(2 * LEASE_TTL_MS)
     expect(renewalsOf(calls)).toEqual([])
   })
@@ -208,8 +174,7 @@ describe('renewal', () => {
 
 describe('after a suspend', () => {
   test('longer than the lifetime the same subnet is taken again within one tick, when it is free', async () => {
-    const { clock, owned, manager, lease, losses } = await makeManager()
-    await clock.advance(60 * SECOND)
+    const { clock, owned, manager, lease, losses } = await makeManager({ afterMs: 60 * SECOND })
     clock.suspend(2 * LEASE_TTL_MS)
     await clock.advance(30 * SECOND)
     expect(losses).toEqual([])
@@ -218,21 +183,20 @@ describe('after a suspend', () => {
   })
 
   test('a subnet that was taken meanwhile is lost, and the other key is not written', async () => {
-    const { clock, shared, losses, manager } = await makeManager()
-    await clock.advance(60 * SECOND)
+    const { clock, shared, losses, manager } = await makeManager({ afterMs: 60 * SECOND })
     clock.suspend(2 * LEASE_TTL_MS)
-    const theirs = peerLease(SUBNET, '192.0.2.9', '0a:00:00:00:00:09')
+    const theirs = hostLease(9, SUBNET)
     shared.edit(() => [{ ...theirs, revision: 50 }])
     await clock.advance(30 * SECOND)
     expect(manager.report().state).toBe('lost')
     expect(losses).toEqual([
       expect.objectContaining({ code: 'lease-conflict', message: expect.stringContaining('192.0.2.9') }),
     ])
-    expect(shared.allocations().leases()).toEqual([{ ...theirs, revision: 50 }])
+    expect(shared.leases()).toEqual([{ ...theirs, revision: 50 }])
   })
 
   test('the own key is read before anything is written', async () => {
-    const { clock, calls } = await makeManager({ wrap: (store) => ({ ...store, watch: () => silence() }) })
+    const { clock, calls } = await makeManager({ replace: () => ({ watch: silence }) })
     await clock.advance(60 * SECOND)
     clock.suspend(LEASE_TTL_MS)
     await clock.advance(30 * SECOND)
@@ -246,8 +210,7 @@ async function* silence(): AsyncGenerator<never> {
 
 describe('the own lease under a running node', () => {
   test('deleted by another program: one error with the cause and the revision, and it is back within 5 s', async () => {
-    const { clock, log, remove, stored, losses, manager } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, log, remove, stored, losses, manager } = await makeManager({ afterMs: 10 * SECOND })
     remove()
     await clock.advance(5 * SECOND)
     expect(log.of('lease-gone')).toEqual([
@@ -261,8 +224,7 @@ describe('the own lease under a running node', () => {
   })
 
   test('expired: said so, and put back', async () => {
-    const { clock, shared, log, stored, manager } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, log, stored, manager } = await makeManager({ afterMs: 10 * SECOND })
     shared.setOutage('away')
     await clock.advance(LEASE_TTL_MS)
     expect(manager.report().state).toBe('suspect')
@@ -273,8 +235,7 @@ describe('the own lease under a running node', () => {
   })
 
   test('taken by another node: lost once, with the cause, and never written again', async () => {
-    const { clock, shared, losses, manager, calls, stored } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, losses, manager, calls, stored } = await makeManager({ afterMs: 10 * SECOND })
     overwrite(shared, { attributes: { ...OWN, publicIp: parseIpv4('192.0.2.9')! } })
     await clock.advance(5 * SECOND)
     expect(losses.map((error) => error.message)).toEqual([
@@ -286,16 +247,14 @@ describe('the own lease under a running node', () => {
   })
 
   test('written by another host with our address: lost, with the flags that help', async () => {
-    const { clock, shared, losses } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, losses } = await makeManager({ afterMs: 10 * SECOND })
     overwrite(shared, {})
     await clock.advance(5 * SECOND)
     expect(losses.map((error) => error.oneLine)).toEqual([expect.stringMatching(/192\.0\.2\.1.*--iface.*--public-ip/)])
   })
 
   test('made a reservation by an operator: taken over, not renewed any more', async () => {
-    const { clock, shared, losses, manager, calls } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, losses, manager, calls } = await makeManager({ afterMs: 10 * SECOND })
     overwrite(shared, { expiresAtMs: null })
     await clock.advance(2 * LEASE_TTL_MS)
     expect([losses, manager.lease.expiresAtMs, renewalsOf(calls)]).toEqual([[], null, []])
@@ -321,13 +280,12 @@ describe('the own lease under a running node', () => {
 
 describe('a store that was away', () => {
   test('is asked for the own key before its snapshot is used', async () => {
-    const { clock, shared, calls, snapshots, reachable } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, calls, snapshots, reachable } = await makeManager({ afterMs: 10 * SECOND })
     const before = snapshots.length
     shared.setOutage('away')
     await clock.advance(10 * SECOND)
     shared.setOutage(null)
-    shared.edit((leases) => [...leases, peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')])
+    shared.edit((leases) => [...leases, hostLease(2)])
     await clock.advance(5 * SECOND)
     expect(calls.map((call) => call.name)).toEqual(['read'])
     expect(snapshots.slice(before).map((leases) => leases.length)).toEqual([2])
@@ -335,22 +293,20 @@ describe('a store that was away', () => {
   })
 
   test('and gave our subnet away: lost, nothing written, the snapshot not used', async () => {
-    const { clock, shared, losses, snapshots } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, losses, snapshots } = await makeManager({ afterMs: 10 * SECOND })
     const before = snapshots.length
     shared.setOutage('away')
     await clock.advance(48 * HOUR)
-    const theirs = { ...peerLease(SUBNET, '192.0.2.9', '0a:00:00:00:00:09'), revision: 50 }
+    const theirs = { ...hostLease(9, SUBNET), revision: 50 }
     shared.edit(() => [theirs])
     shared.setOutage(null)
     await clock.advance(35 * SECOND)
     expect([losses.length, snapshots.length]).toEqual([1, before])
-    expect(shared.allocations().leases()).toEqual([theirs])
+    expect(shared.leases()).toEqual([theirs])
   })
 
   test('for longer than the lifetime is no loss by itself', async () => {
-    const { clock, shared, losses, manager } = await makeManager()
-    await clock.advance(10 * SECOND)
+    const { clock, shared, losses, manager } = await makeManager({ afterMs: 10 * SECOND })
     shared.setOutage('away')
     await clock.advance(2 * LEASE_TTL_MS)
     expect([losses, manager.report().state]).toEqual([[], 'suspect'])
@@ -386,11 +342,42 @@ describe('a lease kept from the last run', () => {
 })
 
 test('after a stop nothing runs any more', async () => {
-  const { clock, manager, calls, shared, snapshots } = await makeManager()
-  await clock.advance(10 * SECOND)
+  const { clock, manager, calls, shared, snapshots } = await makeManager({ afterMs: 10 * SECOND })
   manager.stop()
   const before = snapshots.length
   shared.edit(() => [])
   await clock.advance(2 * LEASE_TTL_MS)
   expect([calls, snapshots.length, clock.timers]).toEqual([[], before, 0])
+})
+
+describe('a rewrite', () => {
+  const MOVED = { ...OWN, publicIp: parseIpv4('192.0.2.77')! }
+
+  test('is the same lease with another address, and lives 24 hours from then on', async () => {
+    const { clock, lease, manager, losses, shared } = await makeManager()
+    await clock.advance(3600_000)
+    await manager.rewrite(MOVED)
+    const expiresAtMs = lease.expiresAtMs! + 3600_000
+    expect(shared.leases()).toEqual([{ ...alteredLease(lease, MOVED, lease.revision + 1), expiresAtMs }])
+    await manager.rewrite(MOVED)
+    await clock.advance(60_000)
+    expect([manager.report().state, losses, shared.leases()[0]?.revision]).toEqual(['held', [], lease.revision + 1])
+  })
+
+  test('whose answer got lost is recognised as our own', async () => {
+    const { clock, shared, manager, losses } = await makeManager({ afterMs: 0, replace: losingFirstAnswer })
+    await expect(manager.rewrite(MOVED)).rejects.toMatchObject({ code: 'store-unreadable' })
+    await clock.advance(60_000)
+    await manager.rewrite(MOVED)
+    expect([manager.report().state, losses, manager.lease]).toEqual(['held', [], shared.leases()[0]])
+    expect(manager.lease.attributes).toEqual(MOVED)
+  })
+
+  test('over a key that another program has written meanwhile writes nothing, and the lease is lost', async () => {
+    const { shared, lease, manager, losses } = await makeManager({ replace: () => ({ watch: silence }) })
+    const theirs = alteredLease(lease, { publicIp: 7 }, lease.revision + 5)
+    shared.edit(() => [theirs])
+    await manager.rewrite(MOVED)
+    expect([shared.leases(), manager.report().state, losses.length]).toEqual([[theirs], 'lost', 1])
+  })
 })

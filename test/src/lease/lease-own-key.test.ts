@@ -1,66 +1,39 @@
-// What became of the own key: behind a compaction, while the machine slept, and when another program overwrote it with what
-// is no lease. A manager on the store for etcd, and an etcd in memory.
-import { describe, expect, onTestFinished, test } from 'vitest'
+// The own key after a compaction, a suspend, or an invalid write of another program; on an etcd in memory.
+import { describe, expect, test, vi } from 'vitest'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { formatLeaseValue } from '../../../src/lease/flannel-json.ts'
-import { type Lease, nameOf } from '../../../src/lease/lease.ts'
-import { LeaseManager } from '../../../src/lease/lease-manager.ts'
-import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
-import { StubEtcd } from '../../support/etcd/stub-etcd.ts'
-import { peerLease, prefixes } from '../../support/host/peer-lease.ts'
-import { RecordingLog } from '../../support/host/recording-log.ts'
-import { VirtualClock } from '../../support/host/virtual-clock.ts'
+import { nameOf } from '../../../src/lease/lease.ts'
+import { A, request, startManager } from '../../support/etcd/store-harness.ts'
+import { stubStore } from '../../support/etcd/stub-etcd.ts'
+import { hostLease } from '../../support/host/peer-lease.ts'
 
 const SUBNET = '10.244.1.0/24'
 const KEY = '/net/subnets/10.244.1.0-24'
-const OWN = peerLease(SUBNET, '192.0.2.1', '0a:00:00:00:00:01').attributes
-const THEIRS = formatLeaseValue(peerLease(SUBNET, '192.0.2.9', '0a:00:00:00:00:09').attributes)
+const OWN = hostLease(1, SUBNET).attributes
+const THEIRS = formatLeaseValue(hostLease(9, SUBNET).attributes)
 
 /** A node that holds its lease and watches. */
 async function holding() {
-  const clock = new VirtualClock()
-  const etcd = new StubEtcd(clock)
-  const log = new RecordingLog()
-  const store = new EtcdStore('etcd', '/net', etcd, { clock, log, random: () => 0 })
-  const lease = await store.acquire({
-    network: parseNetworkConfig('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'),
-    publicIp: OWN.publicIp,
-    previousSubnets: prefixes(SUBNET),
-    attributes: () => OWN,
-  })
-  const snapshots: (readonly Lease[])[] = []
-  const losses: FlanneletteError[] = []
-  const manager = new LeaseManager(lease, true, {
-    store,
-    clock,
-    log,
-    renewMarginMs: 3600_000,
-    onLeases: (leases) => snapshots.push(leases),
-    onOwnLease: () => {},
-    onStore: () => {},
-    onLost: (error) => losses.push(error),
-  })
-  manager.start()
-  onTestFinished(() => manager.stop())
+  const { clock, etcd, log, store } = stubStore()
+  const { manager, snapshots, losses } = startManager(await store.acquire(request(A, SUBNET)), { store, clock, log })
   await clock.advance(1000)
   expect(snapshots).toHaveLength(1)
   const stored = async () => (await etcd.range({ from: KEY, to: null })).pairs[0]
   /** The watch breaks; what happens then is compacted before it is back. */
-  const behindCompaction = async (what: () => void) => {
+  const whileCompacted = async (what: () => void) => {
     etcd.breakStreams()
     what()
     etcd.put('/elsewhere', 'x')
     etcd.compact()
     await clock.advance(10_000)
   }
-  return { clock, etcd, log, manager, losses, snapshots, stored, behindCompaction }
+  return { clock, etcd, log, manager, losses, snapshots, stored, whileCompacted }
 }
 
 describe('behind a compaction', () => {
   test('a deletion is told once, and the lease put back; the watch goes on', async () => {
-    const { clock, etcd, log, manager, losses, snapshots, stored, behindCompaction } = await holding()
-    await behindCompaction(() => etcd.delete(KEY))
+    const { clock, etcd, log, manager, losses, snapshots, stored, whileCompacted } = await holding()
+    await whileCompacted(() => etcd.delete(KEY))
     expect(log.of('lease-gone')).toMatchObject([
       { level: 'error', message: expect.stringContaining('deleted by another program') },
     ])
@@ -73,22 +46,18 @@ describe('behind a compaction', () => {
   })
 
   test('another owner is a loss, told once, and his key is not written', async () => {
-    const { etcd, manager, losses, stored, behindCompaction } = await holding()
-    await behindCompaction(() => {
+    const { etcd, manager, losses, stored, whileCompacted } = await holding()
+    await whileCompacted(() => {
       etcd.delete(KEY)
       etcd.put(KEY, THEIRS, '7')
     })
-    expect([manager.report().state, losses.map(({ message }) => message)]).toEqual([
-      'lost',
-      [expect.stringContaining('192.0.2.9')],
-    ])
+    expect(manager.report().state).toEqual('lost')
+    expect(losses.map(({ message }) => message)).toEqual([expect.stringContaining('192.0.2.9')])
     expect(await stored()).toMatchObject({ value: THEIRS, leaseId: '7' })
   })
 })
 
 describe('something that is no lease on the own key', () => {
-  const writes = (etcd: StubEtcd) => etcd.asked.filter((call) => call === 'commit').length
-
   test.each(['', 'rubbish', '{"PublicIP":', '{"PublicIP":"999.1.1.1"}', '[]', '\u0000\u00ff'])(
     'is told once and overwritten within a second: %j',
     async (rubbish) => {
@@ -108,19 +77,19 @@ describe('something that is no lease on the own key', () => {
 
   test('that comes again each second is answered at most twice in half a minute, and in the end overwritten', async () => {
     const { clock, etcd, losses, stored } = await holding()
-    const before = writes(etcd)
+    const before = etcd.count('commit')
     for (let second = 0; second < 120; second++) {
       etcd.put(KEY, `rubbish ${second}`)
       await clock.advance(1000)
     }
-    expect(writes(etcd) - before).toBeLessThanOrEqual(2 * 2 * (120 / 30 + 1)) // each renewal is tried as such first
+    expect(etcd.count('commit') - before).toBeLessThanOrEqual(2 * 2 * (120 / 30 + 1)) // each renewal is tried as such first
     await clock.advance(30_000)
     expect([losses, (await stored())?.value]).toEqual([[], formatLeaseValue(OWN)])
   })
 
   test('behind a compaction is overwritten as well', async () => {
-    const { log, stored, behindCompaction, etcd } = await holding()
-    await behindCompaction(() => etcd.put(KEY, 'rubbish'))
+    const { log, stored, whileCompacted, etcd } = await holding()
+    await whileCompacted(() => etcd.put(KEY, 'rubbish'))
     expect([log.of('lease-overwritten').length, log.of('lease-gone')]).toEqual([1, []])
     expect((await stored())?.value).toBe(formatLeaseValue(OWN))
   })
@@ -145,16 +114,14 @@ describe('something that is no lease on the own key', () => {
 
   test('that cannot be overwritten now is, once the store works again; peers are told of all the same', async () => {
     const { clock, etcd, log, snapshots, stored } = await holding()
-    const commit = etcd.commit.bind(etcd)
-    etcd.commit = async () => {
-      throw new FlanneletteError('store-unreadable', 'no leader', { retryable: true })
-    }
+    const failure = new FlanneletteError('store-unreadable', 'no leader', { retryable: true })
+    const commit = vi.spyOn(etcd, 'commit').mockRejectedValue(failure)
     etcd.put(KEY, 'rubbish')
     etcd.put('/net/subnets/10.244.2.0-24', THEIRS, '7')
     await clock.advance(5000)
     expect(snapshots.at(-1)?.map(nameOf)).toEqual([SUBNET, '10.244.2.0/24'])
     expect(log.of('store-call-failed').length).toBeGreaterThan(0)
-    etcd.commit = commit
+    commit.mockRestore()
     await clock.advance(60_000)
     expect((await stored())?.value).toBe(formatLeaseValue(OWN))
   })
@@ -182,12 +149,10 @@ describe('something that is no lease on the own key', () => {
 })
 
 describe('a worker noticed that the machine was suspended', () => {
-  const reads = (etcd: StubEtcd) => etcd.asked.filter((call) => call.startsWith('range')).length
-
   test('the own key is read at once; as it was it is still ours', async () => {
     const { etcd, manager } = await holding()
-    const before = reads(etcd)
-    expect([await manager.wake(), reads(etcd)]).toEqual([true, before + 1])
+    const before = etcd.count('range')
+    expect([await manager.wake(), etcd.count('range')]).toEqual([true, before + 1])
   })
 
   test('another owner is a loss before anything else is done', async () => {

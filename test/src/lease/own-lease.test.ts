@@ -15,6 +15,8 @@ type Claimed = Exclude<OwnLease, { kind: 'lost' }>
 const HELD: Claimed = { kind: 'held', lease: OWN, renewAtMs: 600, expiresAtMs: 1000, unanswered: null }
 const RENEWAL = { renewal: true, attributes: null }
 const MOVE = { renewal: false, attributes: MOVED }
+const BOTH = { renewal: true, attributes: MOVED }
+const FAILED = { kind: 'renewal-failed', unanswered: RENEWAL } as const
 const lost = new FlanneletteError('lease-conflict', 'gone')
 
 describe('transitions', () => {
@@ -23,36 +25,16 @@ describe('transitions', () => {
 
   test.each<[string, Partial<Claimed>, OwnLeaseEvent, Partial<Claimed>]>([
     ['a renewal that is sent changes no state', {}, sent(RENEWAL), { kind: 'held', unanswered: RENEWAL }],
-    ['a renewal that failed', { unanswered: RENEWAL }, failedAt(700), { kind: 'renewal-failed', unanswered: RENEWAL }],
-    ['and fails again', { kind: 'renewal-failed', unanswered: RENEWAL }, failedAt(730), { kind: 'renewal-failed' }],
-    [
-      'and fails after the lifetime',
-      { kind: 'renewal-failed', unanswered: RENEWAL },
-      failedAt(1000),
-      { kind: 'expired' },
-    ],
+    ['a renewal that failed', { unanswered: RENEWAL }, failedAt(700), FAILED],
+    ['and fails again', FAILED, failedAt(730), { kind: 'renewal-failed' }],
+    ['and fails after the lifetime', FAILED, failedAt(1000), { kind: 'expired' }],
     ['another call that failed', {}, failedAt(300), { kind: 'held', unanswered: null }],
-    [
-      'a move that failed is no failed renewal',
-      { unanswered: MOVE },
-      failedAt(300),
-      { kind: 'held', unanswered: MOVE },
-    ],
+    ['a failed move is not a renewal', { unanswered: MOVE }, failedAt(300), { kind: 'held', unanswered: MOVE }],
     ['any call that failed after the lifetime', {}, failedAt(1001), { kind: 'expired' }],
     ['a failure while unconfirmed', { kind: 'unconfirmed' }, failedAt(1001), { kind: 'unconfirmed' }],
     ['expired is not left by a failure', { kind: 'expired' }, failedAt(1100), { kind: 'expired' }],
-    [
-      'a renewal after a move without an answer',
-      { unanswered: MOVE },
-      sent(RENEWAL),
-      { unanswered: { renewal: true, attributes: MOVED } },
-    ],
-    [
-      'a move after a renewal without an answer',
-      { unanswered: RENEWAL },
-      sent(MOVE),
-      { unanswered: { renewal: true, attributes: MOVED } },
-    ],
+    ['a renewal after a move without an answer', { unanswered: MOVE }, sent(RENEWAL), { unanswered: BOTH }],
+    ['a move after a renewal without an answer', { unanswered: RENEWAL }, sent(MOVE), { unanswered: BOTH }],
     ['an own key that must be written now', {}, { type: 'renewal-due', atMs: 300 }, { kind: 'held', renewAtMs: 300 }],
     ['the same when a renewal is overdue', {}, { type: 'renewal-due', atMs: 700 }, { renewAtMs: 600 }],
   ])('%s', (_, before, event, after) => {
@@ -62,7 +44,7 @@ describe('transitions', () => {
 
   test.each(['unconfirmed', 'held', 'renewal-failed', 'expired'] as const)('confirmed by the store when %s', (kind) => {
     const lease = { ...OWN, revision: 6, expiresAtMs: 2000 }
-    const own: OwnLease = { ...HELD, kind, unanswered: { renewal: true, attributes: MOVED } }
+    const own: OwnLease = { ...HELD, kind, unanswered: BOTH }
     const event: OwnLeaseEvent = { type: 'confirmed', lease, renewAtMs: 1600, expiresAtMs: 2000 }
     expect(nextState(own, event)).toEqual({ kind: 'held', lease, renewAtMs: 1600, expiresAtMs: 2000, unanswered: null })
   })
@@ -106,9 +88,9 @@ describe('a lease at the own key', () => {
     return found instanceof FlanneletteError ? found.message : found
   }
 
-  test.each<[string, 'same' | 'ours' | RegExp, Seen, Partial<Claimed>]>([
+  test.each<[string, 'same' | 'ours', Seen, Partial<Claimed>]>([
     ['as it was written', 'same', {}, {}],
-    ['as it was written, after a renewal that failed', 'same', {}, { kind: 'renewal-failed', unanswered: RENEWAL }],
+    ['as it was written, after a renewal that failed', 'same', {}, FAILED],
     ['as it was written, not confirmed yet', 'ours', {}, { kind: 'unconfirmed' }],
     ['as it was written, after its lifetime', 'ours', {}, { kind: 'expired', unanswered: RENEWAL }],
     ['of an earlier revision, from a backup of the store', 'ours', { revision: 3 }, {}],
@@ -116,33 +98,19 @@ describe('a lease at the own key', () => {
     ['of a later one, while unconfirmed', 'ours', { revision: 9 }, { kind: 'unconfirmed' }],
     ['with what a move has tried to write', 'ours', { revision: 9, attributes: MOVED }, { unanswered: MOVE }],
     ['made a reservation', 'ours', { revision: 9, expiresAtMs: null }, {}],
-    [
-      'of a later revision that this daemon did not write',
-      /second daemon here, uses our public address/,
-      { revision: 9 },
-      {},
-    ],
-    [
-      'with our address and another MAC',
-      /uses our public address 192\.0\.2\.1/,
-      { revision: 9, attributes: otherMac },
-      { unanswered: RENEWAL },
-    ],
-    [
-      'with another IPv6 subnet',
-      /uses our public address/,
-      { revision: 9, ipv6Subnet: 'fd00::/64' },
-      { unanswered: RENEWAL },
-    ],
-    [
-      'of another node',
-      /owner changed\): it belongs to 192\.0\.2\.7 \(revision 9\)/,
-      { revision: 9, attributes: OTHER },
-      { unanswered: RENEWAL },
-    ],
-  ])('%s', (_, expected, seen, own) => {
-    const found = verdict(seen, own)
-    if (typeof expected === 'string') expect(found).toBe(expected)
-    else expect(found).toMatch(expected)
+  ])('%s is %s', (_, expected, seen, own) => {
+    expect(verdict(seen, own)).toBe(expected)
+  })
+
+  test('of a later revision that this daemon did not write is a loss', () => {
+    expect(verdict({ revision: 9 })).toMatch(/second daemon here, uses our public address/)
+  })
+
+  test.each<[string, Seen, RegExp]>([
+    ['with our address and another MAC', { attributes: otherMac }, /uses our public address 192\.0\.2\.1/],
+    ['with another IPv6 subnet', { ipv6Subnet: 'fd00::/64' }, /uses our public address/],
+    ['of another node', { attributes: OTHER }, /owner changed\): it belongs to 192\.0\.2\.7 \(revision 9\)/],
+  ])('%s is a loss, also after a write without an answer', (_, seen, message) => {
+    expect(verdict({ ...seen, revision: 9 }, { unanswered: RENEWAL })).toMatch(message)
   })
 })

@@ -8,7 +8,7 @@ import { makeLease } from '../../../src/lease/flannel-json.ts'
 import { type Lease, type LeaseAttributes, nameOf } from '../../../src/lease/lease.ts'
 import { selectPeers } from '../../../src/lease/peer-selection.ts'
 import { forwardingEntries } from '../../../src/lease/peer-vtep.ts'
-import { alteredLease, ipv6TextOf, POD_NETWORKS, peerLease } from '../../support/host/peer-lease.ts'
+import { alteredLease, hostLease, ipv6TextOf, POD_NETWORKS, peerLease } from '../../support/host/peer-lease.ts'
 
 const VXLAN = {
   encapsulation: 'vxlan',
@@ -17,9 +17,9 @@ const VXLAN = {
   port: 8472,
   vni: 1,
 } as const
-const OWN = peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:00:01')
-const B = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')
-const C = peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03')
+const OWN = hostLease(1)
+const B = hostLease(2)
+const C = hostLease(3)
 
 function select(...leases: Lease[]) {
   const { peers, leftOut } = selectPeers(leases, OWN, POD_NETWORKS)
@@ -37,56 +37,37 @@ describe('selectPeers', () => {
     expect(left?.detail).toMatch(/^incompatible: [\x20-\x7e]{40}…$/)
   })
 
-  test.each(['host-gw', 'wireguard', ''])('a lease of backend %j is incompatible, and named so', (backendType) => {
-    const { peers, leftOut } = select(alteredLease(B, { backendType }), C)
-    expect(peers).toEqual(['10.244.3.0/24'])
-    expect(leftOut).toMatchObject([
-      { reason: 'incompatible-backend', detail: expect.stringMatching(/^incompatible: ./) },
-    ])
-    expect(leftOut[0]?.detail).toContain(backendType)
+  /** Returns why a lease is left out, and checks that another peer is not affected. */
+  function whyLeftOut(lease: Lease): string {
+    const { peers, leftOut } = select(OWN, lease, hostLease(8))
+    expect([peers, leftOut.length]).toEqual([['10.244.8.0/24'], 1])
+    return `${leftOut[0]?.reason}: ${leftOut[0]?.detail}`
+  }
+
+  test.each(['host-gw', 'wireguard', ''])('a lease of backend %j is incompatible', (backendType) => {
+    const name = backendType || 'udp or alloc'
+    expect(whyLeftOut(alteredLease(B, { backendType }))).toBe(`incompatible-backend: incompatible: ${name}`)
   })
 
-  test.each<[string, Partial<LeaseAttributes>]>([
-    ['no data', { backendData: null }],
-    ['an empty MAC, as Windows nodes write first', { backendData: { VNI: 4096, VtepMAC: '' } }],
-    ['no IPv4 address', { publicIp: 0 }],
-  ])('a lease with %s costs only itself', (_, change) => {
-    const { peers, leftOut } = select(alteredLease(B, change), C)
-    expect(peers).toEqual(['10.244.3.0/24'])
-    expect(leftOut).toMatchObject([{ reason: 'undecodable-data' }])
+  test.each<[string, string, Partial<LeaseAttributes>]>([
+    ['no data', 'undecodable-data', { backendData: null }],
+    ['an empty MAC, as Windows nodes write first', 'undecodable-data', { backendData: { VNI: 4096, VtepMAC: '' } }],
+    ['no IPv4 address', 'undecodable-data', { publicIp: 0 }],
+    ['the address of this node', 'own-address', { publicIp: OWN.attributes.publicIp }],
+    ['an address in its subnet', 'address-inside-overlay', { publicIp: parseIpv4('10.244.2.7')! }],
+    ['an address in our subnet', 'address-inside-overlay', { publicIp: parseIpv4('10.244.1.7')! }],
+  ])('a lease with %s is left out: %s', (_, reason, change) => {
+    expect(whyLeftOut(alteredLease(B, change))).toContain(`${reason}: `)
   })
 
-  test.each(['10.244.1.0/24', '10.244.1.128/25', '10.244.0.0/22'])(
-    '%s of another node overlaps ours and is left out',
-    (subnet) => {
-      const { peers, leftOut } = select(OWN, peerLease(subnet, '192.0.2.9', '0a:00:00:00:00:09'))
-      expect(peers).toEqual([])
-      expect(leftOut).toMatchObject([{ reason: 'overlaps-own-subnet' }])
-    },
-  )
-
-  test.each(['0.1.2.3', '127.0.0.1', '224.0.0.9', '255.255.255.255'])(
-    'a lease with the public address %s, which is no host’s, is left out',
-    (address) => {
-      const { peers, leftOut } = select(alteredLease(B, { publicIp: parseIpv4(address)! }), C)
-      expect(peers).toEqual(['10.244.3.0/24'])
-      expect(leftOut).toMatchObject([{ reason: 'address-not-unicast', detail: expect.stringContaining(address) }])
-    },
-  )
-
-  test('another lease with our own address is left out: we would send to ourselves', () => {
-    expect(select(OWN, alteredLease(B, { publicIp: OWN.attributes.publicIp })).leftOut).toMatchObject([
-      { reason: 'own-address' },
-    ])
+  test.each(['10.244.1.0/24', '10.244.1.128/25', '10.244.0.0/22'])('%s of another node overlaps ours', (subnet) => {
+    expect(whyLeftOut(hostLease(9, subnet))).toContain('overlaps-own-subnet: ')
   })
 
-  test.each(['10.244.2.7', '10.244.1.7'])(
-    'a lease whose address %s is that of a pod is left out: it would loop',
-    (address) => {
-      const { peers, leftOut } = select(OWN, peerLease('10.244.2.0/24', address, '0a:00:00:00:00:02'))
-      expect([peers, leftOut.map((one) => one.reason)]).toEqual([[], ['address-inside-overlay']])
-    },
-  )
+  test.each(['0.1.2.3', '127.0.0.1', '224.0.0.9', '255.255.255.255'])('%s is not a public address', (address) => {
+    const lease = alteredLease(B, { publicIp: parseIpv4(address)! })
+    expect(whyLeftOut(lease)).toContain(`address-not-unicast: its public address ${address} `)
+  })
 
   test('an address elsewhere in the pod network loops where one route leads all of it into the tunnel, else not', () => {
     const lease = peerLease('10.244.2.0/24', '10.244.9.7', '0a:00:00:00:00:02')
@@ -94,10 +75,7 @@ describe('selectPeers', () => {
     expect(selectPeers([OWN, lease, C], OWN, { ...POD_NETWORKS, hasNetworkRoute: true })).toMatchObject({
       peers: [C],
       leftOut: [
-        {
-          reason: 'address-inside-overlay',
-          detail: 'its public address lies inside the pod network 10.244.0.0/16',
-        },
+        { reason: 'address-inside-overlay', detail: 'its public address lies inside the pod network 10.244.0.0/16' },
       ],
     })
   })
@@ -116,16 +94,12 @@ describe('selectPeers', () => {
   test.each(['0.0.0.0/1', '10.245.2.0/24', '192.0.2.128/25', '127.0.0.0/8', '8.8.8.8/31'])(
     '%s is no subnet of the pod network: a route to it would take what is not of pods',
     (subnet) => {
-      const { peers, leftOut } = select(OWN, peerLease(subnet, '198.51.100.9', '0a:00:00:00:00:09'), C)
-      expect(peers).toEqual(['10.244.3.0/24'])
-      expect(leftOut).toMatchObject([
-        { reason: 'outside-network', detail: 'it lies outside the pod network 10.244.0.0/16' },
-      ])
+      expect(whyLeftOut(hostLease(9, subnet))).toBe('outside-network: it lies outside the pod network 10.244.0.0/16')
     },
   )
 
   test('a smaller subnet inside a larger one stays: the longest prefix decides packet by packet', () => {
-    expect(select(B, peerLease('10.244.2.128/25', '192.0.2.3', '0a:00:00:00:00:03')).peers).toHaveLength(2)
+    expect(select(B, hostLease(3, '10.244.2.128/25')).peers).toHaveLength(2)
   })
 
   test('every lease is a peer, left out, or our own; no peer overlaps our subnet; order does not matter', () => {

@@ -9,14 +9,14 @@ import { ip, ip6 } from '../../support/engine/packets.ts'
 import {
   alteredLease,
   dualLease,
+  hostLease,
   ipv6Lease,
   POD_NETWORKS,
-  peerLease,
   withSubnets,
 } from '../../support/host/peer-lease.ts'
 
 const OF_NODE_2 = 'fd00:10:244:2::/64'
-const IPV4_ALONE = peerLease('10.244.5.0/24', '192.0.2.5', '0a:00:00:00:00:05')
+const IPV4_ALONE = hostLease(5)
 
 function select(own: Lease, ...leases: Lease[]) {
   const { peers, leftOut } = selectPeers(leases, own, POD_NETWORKS)
@@ -133,7 +133,7 @@ describe('a node without IPv4', () => {
 })
 
 test('a node with IPv4 alone leaves a lease of IPv6 alone out, and keeps the IPv4 subnet of a lease with both', () => {
-  const own = peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:00:01')
+  const own = hostLease(1)
   expect(select(own, dualLease(2), ipv6Lease(3))).toEqual({
     peers: [['10.244.2.0/24']],
     leftOut: [['fd00:10:244:3::/64', 'other-family']],

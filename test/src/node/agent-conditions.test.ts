@@ -4,15 +4,15 @@ import { LEASE_TTL_MS } from '../../../src/lease/allocations.ts'
 import { HealthWatch, LONGEST_LAG_MS } from '../../../src/observe/health.ts'
 import { statusOf } from '../../../src/observe/status-file.ts'
 import { condition } from '../../../src/status/conditions.ts'
-import { makeHost, remote, started } from '../../support/host/agent-host.ts'
+import { makeHost, running } from '../../support/host/agent-host.ts'
 import { pendingWith } from '../../support/host/fake-backend.ts'
 import { following } from '../../support/host/following-host.ts'
-import { peerLease } from '../../support/host/peer-lease.ts'
+import { hostLease } from '../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { settle } from '../../support/host/virtual-clock.ts'
 
 const SUBNET = '10.244.2.0/24'
-const PEER = peerLease(SUBNET, '192.0.2.2', '0a:00:00:00:00:02')
+const PEER = hostLease(2, SUBNET)
 const REFUSED = condition('peer-refused-by-kernel', SUBNET, { said: 'no buffer space' })
 
 type Raising = { readonly conditions: readonly { readonly code: string }[] }
@@ -32,16 +32,14 @@ test('a start lacks all that it is to bring, and says what it waits for', async 
 })
 
 test('a node that forwards has none, and one that stops says so', async () => {
-  const { agent } = await started(makeHost())
+  const { agent } = await running()
   expect(codes(agent.report())).toEqual([])
   await agent.stop('keep')
   expect(agent.report().conditions[0]).toEqual(condition('node-not-running', 'node', { stage: 'stopping' }))
 })
 
 test('a store that is away costs its own condition, then that of the lease, then the lease', async () => {
-  const host = makeHost()
-  const store = host.shared.open(() => 0)
-  const { agent } = await started(host, { store: { ...remote(store), remote: false } })
+  const { host, agent } = await running()
   host.shared.setOutage('switched off')
   await settle()
   expect(agent.report().conditions).toMatchObject([
@@ -69,11 +67,9 @@ test('peers that were never programmed make a node unready, later ones degraded'
 })
 
 test('a table that the backend refuses, and leases in conflict, have one condition each', async () => {
-  const host = makeHost()
-  host.shared.edit(() => [PEER])
-  const { agent, backend } = await started(host)
+  const { host, agent, backend } = await running({}, { peers: [PEER] })
   backend.peersFailures.push(new Error('no memory'))
-  host.shared.edit((leases) => [...leases, peerLease('10.244.2.128/25', '192.0.2.3', '0a:00:00:00:00:03')])
+  host.shared.edit((leases) => [...leases, hostLease(3, '10.244.2.128/25')])
   await settle()
   expect(agent.report().conditions).toEqual([
     condition('peers-not-programmed', 'peers', { said: 'no memory' }),
@@ -124,9 +120,7 @@ test('conditions that no other code logs are logged by the health watch, when th
 })
 
 test('the status lists what holds for the node, for its peers and for its counters, by descending severity', async () => {
-  const host = makeHost()
-  host.shared.edit(() => [PEER])
-  const { agent, backend } = await started(host)
+  const { host, agent, backend } = await running({}, { peers: [PEER] })
   backend.reported.paths = pendingWith({ [SUBNET]: REFUSED })
   backend.reported.conditions = [condition('device-lost', 'flannel.1', {})]
   const counted = { outerSource: 0xc0000242, innerSource: 0x0a090001, packets: 1, lastSeenMs: 0 }

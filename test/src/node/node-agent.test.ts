@@ -1,25 +1,34 @@
 // A node's whole life with a store in memory and a backend that forwards nothing.
 import { describe, expect, test } from 'vitest'
 import { formatIpv4, parseIpv4 } from '../../../dataplane/wire/address.ts'
-import { formatPrefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
+import { parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
 import { nameOf } from '../../../src/lease/lease.ts'
-import type { LeaseNews, LeaseStore } from '../../../src/lease/lease-store.ts'
+import type { LeaseNews } from '../../../src/lease/lease-store.ts'
 import { statusOf } from '../../../src/observe/status-file.ts'
 import { StateDirectory } from '../../../src/state/state-directory.ts'
 import { condition } from '../../../src/status/conditions.ts'
-import { CONFIG, ETH0, FakeHostWork, type Host, makeHost, started, subnetOf } from '../../support/host/agent-host.ts'
-import { peerLease } from '../../support/host/peer-lease.ts'
+import {
+  CONFIG,
+  closeGate,
+  ETH0,
+  FakeHostWork,
+  makeHost,
+  reassignSubnet,
+  running,
+  started,
+  stopped,
+  subnetOf,
+} from '../../support/host/agent-host.ts'
+import { hostLease, peerLease } from '../../support/host/peer-lease.ts'
 import { settle } from '../../support/host/virtual-clock.ts'
 
-const B = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')
+const B = hostLease(2)
 
 describe('a start', () => {
   test('goes from lease over device and peers to subnet.env and ready', async () => {
-    const host = makeHost()
-    host.shared.edit(() => [B])
-    const { agent, backend } = await started(host)
+    const { host, agent, backend } = await running({}, { peers: [B] })
     const subnet = subnetOf(agent.report().node)
     expect(agent.state).toBe('ready')
     expect(backend.local).toMatchObject({
@@ -50,10 +59,7 @@ describe('a start', () => {
   test('writes no subnet.env before the backend has its peers', async () => {
     const host = makeHost()
     const { agent, backend } = host.boot()
-    let open = () => {}
-    backend.gate = new Promise((resolve) => {
-      open = resolve
-    })
+    const open = closeGate(backend)
     const starting = agent.start()
     await settle()
     expect([backend.local !== null, host.env(), agent.state]).toEqual([true, null, 'starting'])
@@ -65,10 +71,7 @@ describe('a start', () => {
   test('writes no subnet.env before rules and routes of the host are there, in the mode of the network', async () => {
     const host = makeHost('{"Network":"10.244.0.0/16","EnableNFTables":true,"Backend":{"Type":"vxlan"}}')
     const hostWork = new FakeHostWork()
-    let open = () => {}
-    hostWork.gate = new Promise((resolve) => {
-      open = resolve
-    })
+    const open = closeGate(hostWork)
     const { agent } = host.boot({ hostWork, ipMasq: true })
     const starting = agent.start()
     await settle()
@@ -87,22 +90,13 @@ describe('a start', () => {
       condition('forward-rules-missing', 'nft', data),
       condition('masquerade-missing', 'iptables', data),
     ]
-    const host = makeHost()
-    const { agent } = await started(host, { hostWork })
+    const { host, agent } = await running({ hostWork })
     expect(statusOf(agent.report(), host)).toMatchObject({
       state: 'degraded',
       hostProblem: 'pods are not masqueraded: no iptables',
     })
     hostWork.missing = [condition('forward-rules-missing', 'nft', data)]
     expect(agent.state).toBe('ready')
-  })
-
-  test('whose backend refuses leaves no subnet.env', async () => {
-    const host = makeHost()
-    const { agent, backend } = host.boot()
-    backend.startFailures.push(new FlanneletteError('port-busy', 'port 8472 is busy', { remedy: 'free it' }))
-    await expect(agent.start()).rejects.toMatchObject({ code: 'port-busy' })
-    expect([host.env(), backend.stops, host.clock.timers]).toEqual([null, ['keep'], 0])
   })
 
   test('whose backend cannot start writes nothing to the store, which other nodes watch', async () => {
@@ -112,32 +106,29 @@ describe('a start', () => {
     const { agent, backend } = host.boot()
     backend.prepareFailures.push(new FlanneletteError('port-busy', 'port 8472 is busy', { remedy: 'free it' }))
     await expect(agent.start()).rejects.toMatchObject({ code: 'port-busy' })
-    expect([host.shared.allocations().leases(), backend.local]).toEqual([[mine], null])
+    expect([host.shared.leases(), backend.local]).toEqual([[mine], null])
   })
 
-  test('that fails after all gives back a lease that was new, and remembers none', async () => {
+  test('whose backend fails releases a new lease, persists none, and leaves no subnet.env', async () => {
     const host = makeHost()
     const { agent, backend } = host.boot()
     backend.startFailures.push(new FlanneletteError('host-command', 'no'))
     await expect(agent.start()).rejects.toMatchObject({ code: 'host-command' })
-    expect(host.shared.allocations().leases()).toEqual([])
+    expect(host.shared.leases()).toEqual([])
+    expect([host.env(), backend.stops, host.clock.timers]).toEqual([null, ['keep'], 0])
     expect(new StateDirectory(`${host.directory}/state`, host.log).readLease()).toBeNull()
   })
 
   test('that fails after all keeps a lease that was ours before', async () => {
-    const host = makeHost()
-    const first = await started(host)
-    await first.agent.stop('keep')
+    const { host, first } = await stopped()
     const { agent, backend } = host.boot()
     backend.startFailures.push(new FlanneletteError('host-command', 'no'))
     await expect(agent.start()).rejects.toMatchObject({ code: 'host-command' })
-    expect(host.shared.allocations().leases()).toMatchObject([
-      { tunnels: [{ subnet: subnetOf(first.agent.report().node) }] },
-    ])
+    expect(host.shared.leases()).toMatchObject([{ tunnels: [{ subnet: subnetOf(first.agent.report().node) }] }])
   })
 
   test('leaves a node degraded while its backend cannot forward packets, also without peers', async () => {
-    const { agent, backend } = await started(makeHost())
+    const { agent, backend } = await running()
     backend.reported.conditions = [condition('underlay-gone', '192.0.2.1', { interface: 'eth0', address: '192.0.2.1' })]
     expect(agent.state).toBe('degraded')
     backend.reported.conditions = []
@@ -156,20 +147,18 @@ describe('a start', () => {
 })
 
 describe('a start while the store is away', () => {
-  async function restartedWithoutStore(host: Host) {
-    host.shared.edit(() => [B])
-    const first = await started(host)
+  async function restartedWithoutStore() {
+    const { host, ...first } = await running({}, { peers: [B] })
     await host.clock.advance(5000)
     await first.agent.stop('keep')
     const env = host.env()
     host.shared.setOutage('switched off')
     const second = await started(host)
-    return { first, second, env }
+    return { host, first, second, env }
   }
 
   test('forwards from the persisted lease and peers, degraded, with the same subnet.env', async () => {
-    const host = makeHost()
-    const { first, second, env } = await restartedWithoutStore(host)
+    const { host, first, second, env } = await restartedWithoutStore()
     expect(second.agent.state).toBe('degraded')
     expect(second.agent.report().node).toEqual(first.agent.report().node)
     expect(second.backend.subnets).toEqual(['10.244.2.0/24'])
@@ -181,28 +170,23 @@ describe('a start while the store is away', () => {
   })
 
   test('is confirmed when the store is back, and takes changes from there', async () => {
-    const host = makeHost()
-    const { second } = await restartedWithoutStore(host)
+    const { host, second } = await restartedWithoutStore()
     host.shared.setOutage(null)
-    host.shared.edit((leases) => [...leases, peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03')])
+    host.shared.edit((leases) => [...leases, hostLease(3)])
     await host.clock.advance(5000)
     expect([second.agent.state, second.backend.subnets]).toEqual(['ready', ['10.244.2.0/24', '10.244.3.0/24']])
   })
 
   test('ends when the store is back and our subnet belongs to another node', async () => {
-    const host = makeHost()
-    const { second } = await restartedWithoutStore(host)
-    const subnet = formatPrefix(subnetOf(second.agent.report().node))
-    host.shared.edit(() => [{ ...peerLease(subnet, '192.0.2.9', '0a:00:00:00:00:09'), revision: 90 }])
+    const { host, second } = await restartedWithoutStore()
+    reassignSubnet(host, second.agent)
     host.shared.setOutage(null)
     await host.clock.advance(5000)
     expect(await second.agent.lost).toMatchObject({ code: 'lease-conflict' })
   })
 
   test('is refused when the persisted lease was for another address', async () => {
-    const host = makeHost()
-    const first = await started(host)
-    await first.agent.stop('keep')
+    const { host } = await stopped()
     host.shared.setOutage('switched off')
     const moved: UnderlayInterface = { ...ETH0, addresses: [parseIpv4('192.0.2.77')!] }
     await expect(started(host, { selectUnderlay: async () => moved })).rejects.toMatchObject({
@@ -213,8 +197,7 @@ describe('a start while the store is away', () => {
 
 describe('a running node', () => {
   test('follows peers that come, change only their MAC, and go', async () => {
-    const host = makeHost()
-    const { backend } = await started(host)
+    const { host, backend } = await running()
     host.shared.edit((leases) => [...leases, B])
     await host.clock.advance(1000)
     expect(backend.subnets).toEqual(['10.244.2.0/24'])
@@ -228,9 +211,7 @@ describe('a running node', () => {
   })
 
   test('keeps its peers while the store is away, degraded, and says so once', async () => {
-    const host = makeHost()
-    host.shared.edit(() => [B])
-    const { agent, backend } = await started(host)
+    const { host, agent, backend } = await running({}, { peers: [B] })
     host.shared.setOutage('switched off')
     await host.clock.advance(3600_000)
     expect([agent.state, backend.subnets]).toEqual(['degraded', ['10.244.2.0/24']])
@@ -243,7 +224,7 @@ describe('a running node', () => {
   test('through 1,000 failures of its watch is degraded and hands no table over; ready within 2 s of the last', async () => {
     const host = makeHost()
     host.shared.edit(() => [B])
-    const store = host.shared.open(() => 0)
+    const store = host.shared.open()
     let failures = -1 // not yet
     async function* watch(signal: AbortSignal): AsyncGenerator<LeaseNews> {
       if (failures < 0) for await (const news of store.watch(AbortSignal.any([signal, broken.signal]))) yield news
@@ -252,7 +233,7 @@ describe('a running node', () => {
       yield { type: 'disconnected', why: 'connection reset' }
     }
     const broken = new AbortController()
-    const { agent, backend } = await started(host, { store: withWatch(store, watch) })
+    const { agent, backend } = await started(host, { store: { ...store, watch } })
     const { length } = backend.tables
     broken.abort()
     await host.clock.advance(2000)
@@ -265,8 +246,7 @@ describe('a running node', () => {
   })
 
   test('reports of an unreachable store why it is unreachable now', async () => {
-    const host = makeHost()
-    const { agent } = await started(host)
+    const { host, agent } = await running()
     for (const why of ['switched off', 'wrong password', 'wrong password']) {
       host.shared.setOutage(why)
       await settle()
@@ -279,12 +259,11 @@ describe('a running node', () => {
   })
 
   test('says once what changed in the config in the store, and that it takes a restart', async () => {
-    const host = makeHost()
-    const { backend } = await started(host)
+    const { host, backend } = await running()
     const tables = backend.tables.length
     host.shared.config = '{"Network":"10.99.0.0/16","Backend":{"Type":"vxlan"}}'
     await host.clock.advance(900_000)
-    expect(host.log.of('config-changed').map(({ message }) => message)).toEqual([
+    expect(host.log.messages('config-changed')).toEqual([
       'the network config in the store has changed (Network): restart this node to use it',
     ])
     host.shared.setOutage('switched off')
@@ -297,9 +276,8 @@ describe('a running node', () => {
   })
 
   test('that is asked for a resync checks rules and config at once, and at the interval after that', async () => {
-    const host = makeHost()
     const hostWork = new FakeHostWork()
-    const { agent } = await started(host, { hostWork })
+    const { host, agent } = await running({ hostWork })
     host.shared.config = '{"Network":"10.99.0.0/16","Backend":{"Type":"vxlan"}}'
     agent.resync()
     await host.clock.advance(0)
@@ -313,9 +291,7 @@ describe('a running node', () => {
   })
 
   test('three renewals change neither subnet.env nor the table', async () => {
-    const host = makeHost()
-    host.shared.edit(() => [B])
-    const { agent, backend } = await started(host)
+    const { host, agent, backend } = await running({}, { peers: [B] })
     const before = [host.env(), agent.report().node]
     const { revision } = agent.report().lease!.lease
     await host.clock.advance(3 * 23 * 3600_000 + 1000)
@@ -325,10 +301,8 @@ describe('a running node', () => {
   })
 
   test('whose lease went to another node stops forwarding and removes subnet.env', async () => {
-    const host = makeHost()
-    const { agent, backend } = await started(host)
-    const subnet = formatPrefix(subnetOf(agent.report().node))
-    host.shared.edit(() => [{ ...peerLease(subnet, '192.0.2.9', '0a:00:00:00:00:09'), revision: 90 }])
+    const { host, agent, backend } = await running()
+    reassignSubnet(host, agent)
     await host.clock.advance(1000)
     expect(await agent.lost).toMatchObject({ code: 'lease-conflict', exitCode: 1 })
     expect([agent.state, backend.stops, host.env()]).toEqual(['lost', ['keep'], null])
@@ -336,35 +310,24 @@ describe('a running node', () => {
   })
 
   test('with leases in conflict is degraded and names them', async () => {
-    const host = makeHost()
-    const { agent } = await started(host)
-    host.shared.edit((leases) => [...leases, B, peerLease('10.244.2.128/25', '192.0.2.3', '0a:00:00:00:00:03')])
+    const { host, agent } = await running()
+    host.shared.edit((leases) => [...leases, B, hostLease(3, '10.244.2.128/25')])
     await host.clock.advance(1000)
     expect(agent.state).toBe('degraded')
     expect(statusOf(agent.report(), host).conflicts).toEqual([expect.stringMatching(/192\.0\.2\.2.*192\.0\.2\.3/)])
   })
 })
 
-function withWatch(store: LeaseStore, watch: LeaseStore['watch']): LeaseStore {
-  const get = (target: LeaseStore, name: keyof LeaseStore) => {
-    const member = name === 'watch' ? watch : target[name]
-    return typeof member === 'function' ? member.bind(target) : member
-  }
-  return new Proxy(store, { get: (target, name) => get(target, name as keyof LeaseStore) })
-}
-
 describe('a stop', () => {
   test('keeps device and subnet.env', async () => {
-    const host = makeHost()
-    const { agent, backend } = await started(host)
+    const { host, agent, backend } = await running()
     await agent.stop('keep')
     expect([backend.stops, host.env() !== null, host.clock.timers]).toEqual([['keep'], true, 0])
-    expect(host.shared.allocations().leases()).toHaveLength(1)
+    expect(host.shared.leases()).toHaveLength(1)
   })
 
   test('with removal takes both away', async () => {
-    const host = makeHost()
-    const { agent, backend } = await started(host)
+    const { host, agent, backend } = await running()
     await agent.stop('remove')
     expect([backend.stops, host.env()]).toEqual([['remove'], null])
   })
@@ -377,7 +340,7 @@ test('an underlay whose MTU leaves no room is refused before there is a lease or
     code: 'interface-unsuitable',
     message: expect.stringContaining('underlay 600 − overhead 50 = 550'),
   })
-  expect([backend.plan, host.env(), host.shared.allocations().leases()]).toEqual([null, null, []])
+  expect([backend.plan, host.env(), host.shared.leases()]).toEqual([null, null, []])
 })
 
 test('the MTU of the config is the underlay MTU, the same on device, file and log', async () => {

@@ -6,7 +6,7 @@ import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
 import { identityOf, subnetTexts } from '../../../src/lease/lease.ts'
 import { ip, ip6 } from '../../support/engine/packets.ts'
 import { DUAL_CONFIG } from '../../support/etcd/store-harness.ts'
-import { ETH0, makeHost, started } from '../../support/host/agent-host.ts'
+import { ETH0, makeHost, running, started, stopped } from '../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../support/host/following-host.ts'
 import { ipv6TextOf } from '../../support/host/peer-lease.ts'
 
@@ -17,14 +17,13 @@ const ETH0_BOTH: UnderlayInterface = { ...ETH0, addresses: [ETH0.addresses[0], i
 const ETH0_ALONE: UnderlayInterface = { ...ETH0, addresses: [ip6(IPV6_TEXT)] }
 const SETTLED_MS = 6000
 
-const leaseOf = (host: ReturnType<typeof makeHost>) => host.shared.allocations().leases()[0]!
+const leaseOf = (host: ReturnType<typeof makeHost>) => host.shared.leases()[0]!
 const onBoth = { selectUnderlay: async () => ETH0_BOTH }
 const onIpv6 = { selectUnderlay: async () => ETH0_ALONE }
 
 describe('a node with both', () => {
   test('says both addresses and two MACs, and has two devices', async () => {
-    const host = makeHost(BOTH)
-    const { backend, agent } = await started(host, onBoth)
+    const { host, backend, agent } = await running(onBoth, { config: BOTH })
     const { attributes, tunnels } = leaseOf(host)
     expect([attributes.publicIp, attributes.publicIpv6]).toEqual([ETH0.addresses[0], ip6(IPV6_TEXT)])
     const [tunnel, overIpv6] = backend.local!.tunnels
@@ -32,15 +31,12 @@ describe('a node with both', () => {
     expect(overIpv6).toMatchObject({ deviceName: 'flannel-v6.1', underlayAddress: ip6(IPV6_TEXT), mtuBytes: 1430 })
     expect(formatMac(overIpv6!.mac)).toMatch(/^.[26ae]:/)
     expect(overIpv6!.mac).not.toBe(tunnel.mac)
-    expect([agent.report().node!.tunnels[0].mtuBytes, host.env()]).toEqual([
-      1450,
-      expect.stringContaining('FLANNEL_MTU=1450\n'),
-    ])
+    expect(agent.report().node!.tunnels[0].mtuBytes).toEqual(1450)
+    expect(host.env()).toEqual(expect.stringContaining('FLANNEL_MTU=1450\n'))
   })
 
   test('keeps both MACs over a restart, from its own memory', async () => {
-    const host = makeHost(BOTH)
-    const first = await started(host, onBoth)
+    const { host, ...first } = await running(onBoth, { config: BOTH })
     const { mac } = first.agent.report().node!.tunnels[0]
     const ipv6Mac = first.agent.report().node!.tunnels[1]!.mac
     await first.agent.stop('keep')
@@ -50,9 +46,7 @@ describe('a node with both', () => {
   })
 
   test('takes a separate MAC for IPv6 where its lease had none but that of IPv4', async () => {
-    const host = makeHost(DUAL_CONFIG)
-    const first = await started(host)
-    await first.agent.stop('keep')
+    const { host, first } = await stopped({}, DUAL_CONFIG)
     host.shared.config = BOTH
     const { agent } = await started(host, onBoth)
     expect(agent.report().node!.tunnels[0].mac).toBe(first.agent.report().node!.tunnels[0].mac)
@@ -61,21 +55,16 @@ describe('a node with both', () => {
   })
 
   test('tells peers the public addresses that it was given', async () => {
-    const host = makeHost(BOTH)
-    const { backend } = await started(host, {
-      ...onBoth,
-      publicAddresses: [ip('203.0.113.5'), ip6('2001:db8:9::5')],
-    })
+    const publicAddresses = [ip('203.0.113.5'), ip6('2001:db8:9::5')]
+    const { host, backend } = await running({ ...onBoth, publicAddresses }, { config: BOTH })
     expect(leaseOf(host).attributes).toMatchObject({ publicIp: ip('203.0.113.5'), publicIpv6: ip6('2001:db8:9::5') })
-    expect([backend.local!.tunnels[0].underlayAddress, backend.local!.tunnels[1]!.underlayAddress]).toEqual([
-      ETH0.addresses[0],
-      ip6(IPV6_TEXT),
-    ])
+    expect(backend.local!.tunnels[0].underlayAddress).toEqual(ETH0.addresses[0])
+    expect(backend.local!.tunnels[1]!.underlayAddress).toEqual(ip6(IPV6_TEXT))
   })
 
   test('on an underlay that leaves IPv6 too little does not start', async () => {
-    const narrow = { selectUnderlay: async () => ({ ...ETH0_BOTH, mtuBytes: 1349 }) }
-    await expect(started(makeHost(BOTH), narrow)).rejects.toMatchObject({
+    const small = { selectUnderlay: async () => ({ ...ETH0_BOTH, mtuBytes: 1349 }) }
+    await expect(started(makeHost(BOTH), small)).rejects.toMatchObject({
       code: 'interface-unsuitable',
       message: expect.stringContaining('1349 − overhead 70 = 1279, at least 1280'),
     })
@@ -89,22 +78,20 @@ describe('its underlay', () => {
   test('that gets another IPv6 address is followed; lease, subnets and IPv4 stay', async () => {
     const node = await following({}, BOTH, first)
     const before = node.lease()
-    node.choose({ ...ETH0_BOTH, addresses: [ETH0.addresses[0], ip6('2001:db8::9')] })
-    node.carry([OLD_TEXT, '2001:db8::9'])
+    node.readdress(OLD_TEXT, '2001:db8::9')
     await node.clock.advance(SETTLED_MS)
     expect(subnetTexts(node.lease())).toEqual(subnetTexts(before))
     expect(node.lease().attributes).toEqual({ ...before.attributes, publicIpv6: ip6('2001:db8::9') })
     expect(node.backend.local?.tunnels[1]?.underlayAddress).toBe(ip6('2001:db8::9'))
-    expect(node.said('underlay-moved')[0]?.message).toContain('192.0.2.1 and 2001:db8::9 on eth0 now')
+    expect(node.log.of('underlay-moved')[0]?.message).toContain('192.0.2.1 and 2001:db8::9 on eth0 now')
   })
 
   test('that loses one which was fixed is waited for', async () => {
     const node = await following({ publicAddresses: [ip6(IPV6_TEXT)] }, BOTH, first)
-    node.choose({ ...ETH0_BOTH, addresses: [ETH0.addresses[0], ip6('2001:db8::9')] })
-    node.carry([OLD_TEXT, '2001:db8::9'])
+    node.readdress(OLD_TEXT, '2001:db8::9')
     await node.clock.advance(60_000)
-    expect([node.revision(), node.said('underlay-fixed').length]).toEqual([node.written, 1])
-    expect(node.said('underlay-fixed')[0]?.message).toContain('2001:db8::1 is pinned by --public-ipv6')
+    expect([node.revision(), node.log.of('underlay-fixed').length]).toEqual([node.written, 1])
+    expect(node.log.of('underlay-fixed')[0]?.message).toContain('2001:db8::1 is pinned by --public-ipv6')
   })
 
   test('with another MTU is followed by both devices', async () => {
@@ -120,7 +107,7 @@ describe('its underlay', () => {
     node.carry(first.texts, 1349)
     await node.clock.advance(50)
     expect([node.backend.local?.tunnels[0].mtuBytes, node.backend.local?.tunnels[1]?.mtuBytes]).toEqual([1450, 1430])
-    expect(node.said('underlay-mtu-unfollowed')[0]?.message).toContain('1280')
+    expect(node.log.of('underlay-mtu-unfollowed')[0]?.message).toContain('1280')
   })
 })
 
@@ -146,8 +133,7 @@ describe('a node without IPv4', () => {
   })
 
   test('has the same lease and MAC after a restart, also while the store is away', async () => {
-    const host = makeHost(ALONE)
-    const first = await started(host, onIpv6)
+    const { host, ...first } = await running(onIpv6, { config: ALONE })
     const lease = leaseOf(host)
     await first.agent.stop('keep')
     const again = await started(host, onIpv6)
@@ -159,19 +145,10 @@ describe('a node without IPv4', () => {
   })
 
   test('takes no other node’s lease, whose IPv4 address is the same, none', async () => {
-    const host = makeHost(ALONE)
-    await started(host, onIpv6)
-    const other = await started(
-      { ...makeHost(ALONE), shared: host.shared },
-      {
-        selectUnderlay: async () => ({ ...ETH0, addresses: [ip6('2001:db8::2')] }),
-        store: host.shared.open(() => 0.9),
-      },
-    )
-    const identities = host.shared
-      .allocations()
-      .leases()
-      .map(({ attributes }) => identityOf(attributes))
+    const { host } = await running(onIpv6, { config: ALONE })
+    const underlay: UnderlayInterface = { ...ETH0, addresses: [ip6('2001:db8::2')] }
+    const other = await running({ selectUnderlay: async () => underlay, store: host.shared.open(() => 0.9) })
+    const identities = host.shared.leases().map(({ attributes }) => identityOf(attributes))
     expect(new Set(identities)).toEqual(new Set([ip6(IPV6_TEXT), ip6('2001:db8::2')]))
     expect(other.agent.state).toBe('ready')
   })
@@ -179,8 +156,7 @@ describe('a node without IPv4', () => {
   test('moves with its address and keeps its subnet', async () => {
     const node = await following({}, ALONE, { choice: ETH0_ALONE, texts: [IPV6_TEXT] })
     const before = node.lease()
-    node.choose({ ...ETH0_ALONE, addresses: [ip6('2001:db8::9')] })
-    node.carry(['2001:db8::9'])
+    node.readdress('2001:db8::9')
     await node.clock.advance(SETTLED_MS)
     expect(ipv6TextOf(node.lease())).toBe(ipv6TextOf(before))
     expect(node.lease().attributes.publicIpv6).toBe(ip6('2001:db8::9'))
@@ -189,8 +165,7 @@ describe('a node without IPv4', () => {
 })
 
 test('--public-ipv6 where no tunnel goes over IPv6 is said to have no effect', async () => {
-  const host = makeHost()
-  await started(host, { publicAddresses: [ip6('2001:db8::5')] })
+  const { host } = await running({ publicAddresses: [ip6('2001:db8::5')] })
   expect(host.log.of('option-without-effect')[0]?.message).toContain('--public-ipv6')
   expect(leaseOf(host).attributes.publicIpv6).toBeNull()
 })

@@ -1,27 +1,21 @@
 // The node after a change of the underlay.
 import { describe, expect, test } from 'vitest'
-import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
-import type { LocalNode, LocalTunnel } from '../../../src/backend/node.ts'
+import type { LocalNode } from '../../../src/backend/node.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
 import { movedTo, usesUnderlay, withUnderlayMtu } from '../../../src/node/node-plan.ts'
 import { ip, ip6 } from '../../support/engine/packets.ts'
+import { IPV4_NETWORK, IPV6_NETWORK, localNodeWith } from '../../support/host/local-vtep.ts'
 
-const OVER_IPV4 = {
-  deviceName: 'flannel.1',
-  underlayAddress: ip('192.0.2.1'),
-  mtuBytes: 1450,
-  mac: 4,
-  networks: [{ family: 'ipv4', network: parsePrefix('10.244.0.0/16')!, subnet: parsePrefix('10.244.1.0/24')! }],
-} satisfies LocalTunnel
+const NODE = localNodeWith({ networks: [IPV4_NETWORK] })
+const [OVER_IPV4] = NODE.tunnels
 const OVER_IPV6 = {
   deviceName: 'flannel-v6.1',
   underlayAddress: ip6('2001:db8::1'),
   mtuBytes: 1430,
   mac: 6,
-  networks: [{ family: 'ipv6', network: parseIpv6Prefix('fd00::/48')!, subnet: parseIpv6Prefix('fd00:0:0:1::/64')! }],
-} satisfies LocalTunnel
-const NODE: LocalNode = { encapsulation: 'vxlan', vni: 1, port: 8472, underlayInterface: 'eth0', tunnels: [OVER_IPV4] }
-const DUAL: LocalNode = { ...NODE, tunnels: [OVER_IPV4, OVER_IPV6] }
+  networks: [IPV6_NETWORK],
+}
+const DUAL = localNodeWith(OVER_IPV4, OVER_IPV6)
 const eth1 = (...addresses: UnderlayInterface['addresses']) => ({ name: 'eth1', addresses }) as UnderlayInterface
 
 test('a move takes each tunnel to the address of its family', () => {

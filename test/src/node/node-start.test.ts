@@ -10,8 +10,8 @@ import { randomMac } from '../../../src/node/obtain-lease.ts'
 import { StateDirectory } from '../../../src/state/state-directory.ts'
 import { writeSubnetFile } from '../../../src/state/subnet-file.ts'
 import { DUAL_CONFIG } from '../../support/etcd/store-harness.ts'
-import { CONFIG, ETH0, makeHost, remote, started, subnetOf } from '../../support/host/agent-host.ts'
-import { ipv6TextOf, peerLease } from '../../support/host/peer-lease.ts'
+import { ETH0, makeHost, remote, running, started, stopped, subnetOf } from '../../support/host/agent-host.ts'
+import { hostLease, ipv6TextOf, peerLease } from '../../support/host/peer-lease.ts'
 
 const ENV_77 = 'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.77.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=false\n'
 
@@ -23,53 +23,43 @@ function subnetFile(network: string, subnet: string) {
 
 describe('a start', () => {
   test('publishes the MAC that the device gets, locally administered and unicast', async () => {
-    const host = makeHost()
-    const { agent, backend } = await started(host)
-    const lease = host.shared.allocations().leases()[0]!
+    const { host, agent, backend } = await running()
+    const lease = host.shared.leases()[0]!
     expect(lease.tunnels[0].vtepMac).toBe(backend.local!.tunnels[0].mac)
     expect(formatMac(agent.report().node!.tunnels[0].mac)).toMatch(/^.[26ae]:/)
     for (const draw of [0, 0.5, 0.999999]) expect(formatMac(randomMac(() => draw))).toMatch(/^.[26ae]:/)
   })
 
   test.each([
-    ['an invalid network', '{"Network":"10.0.0.0/29"}', 'config-invalid', /Network/],
-    ['text that is no JSON', '{\n"Network"', 'config-invalid', /line 2/],
-    [
-      'a backend that is not supported',
-      '{"Network":"10.0.0.0/16","Backend":{"Type":"ipip"}}',
-      'config-invalid',
-      /"ipip".*use "vxlan"/,
-    ],
-    ['IPv6 without a network', '{"Network":"10.0.0.0/16","EnableIPv6":true}', 'config-invalid', /IPv6Network/],
+    ['an invalid network', '{"Network":"10.0.0.0/29"}', /Network/],
+    ['text that is no JSON', '{\n"Network"', /line 2/],
+    ['an unsupported backend', '{"Network":"10.0.0.0/16","Backend":{"Type":"ipip"}}', /"ipip".*use "vxlan"/],
+    ['IPv6 without a network', '{"Network":"10.0.0.0/16","EnableIPv6":true}', /IPv6Network/],
     [
       'IPv6 over plain UDP',
       '{"Network":"10.0.0.0/16","EnableIPv6":true,"IPv6Network":"fd00::/48","Backend":{"Type":"udp"}}',
-      'config-invalid',
       /EnableIPv6.*"udp" carries IPv4 only/,
     ],
-  ])('with %s fails in one line, without a lease, a device or a file', async (_, config, code, words) => {
+  ])('with %s fails in one line, without a lease, a device or a file', async (_, config, words) => {
     const host = makeHost(config)
     const { agent, backend } = host.boot()
     const error = (await agent.start().catch((thrown: unknown) => thrown)) as FlanneletteError
-    expect([error.code, error.exitCode]).toEqual([code, 2])
+    expect([error.code, error.exitCode]).toEqual(['config-invalid', 2])
     expect(error.oneLine).toMatch(words)
     expect(error.oneLine).not.toContain('\n')
-    expect([host.shared.allocations().leases(), backend.local, host.env()]).toEqual([[], null, null])
+    expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
   })
 
   test.each([
-    ['host-gw', { Type: 'host-gw' }, 1],
-    ['alloc', { Type: 'alloc' }, 1],
-    ['vxlan', { Type: 'vxlan' }, 0],
-  ])(
-    'with the backend %s says of flags of a tunnel once that they have no effect, or nothing',
-    async (type, backend, times) => {
-      const host = makeHost(JSON.stringify({ Network: '10.244.0.0/16', Backend: backend }))
-      await started(host, { tunnelFlags: ['--outer-df'] })
-      const said = host.log.of('option-without-effect').map(({ message }) => message)
-      expect(said).toEqual(Array(times).fill(`--outer-df has no effect: the backend ${type} has no tunnel`))
-    },
-  )
+    ['host-gw', 1],
+    ['alloc', 1],
+    ['vxlan', 0],
+  ])('with the backend %s warns %i times that a tunnel flag has no effect', async (type, times) => {
+    const host = makeHost(JSON.stringify({ Network: '10.244.0.0/16', Backend: { Type: type } }))
+    await started(host, { tunnelFlags: ['--outer-df'] })
+    const said = host.log.messages('option-without-effect')
+    expect(said).toEqual(Array(times).fill(`--outer-df has no effect: the backend ${type} has no tunnel`))
+  })
 
   test('with a store that cannot be read and nothing persisted fails with exit code 1', async () => {
     const host = makeHost()
@@ -80,7 +70,7 @@ describe('a start', () => {
   test('with a server that is away and nothing persisted asks it every second, says so, and goes on when it comes', async () => {
     const host = makeHost()
     host.shared.setOutage('switched off')
-    const { agent } = host.boot({ store: remote(host.shared.open(() => 0)) })
+    const { agent } = host.boot({ store: remote(host) })
     const starting = agent.start()
     await host.clock.advance(9500)
     expect([agent.state, host.env()]).toEqual(['starting', null])
@@ -94,7 +84,7 @@ describe('a start', () => {
   test('whose server goes away between config and lease waits for it as well', async () => {
     const host = makeHost()
     const { agent } = host.boot({
-      store: remote(host.shared.open(() => 0)),
+      store: remote(host),
       claimIdentity: async () => host.shared.setOutage('switched off'),
     })
     const starting = agent.start()
@@ -109,10 +99,7 @@ describe('a start', () => {
   test('with a server that refuses fails without a persisted lease, and forwards from a persisted one', async () => {
     const host = makeHost()
     const refused = new FlanneletteError('store-refused', 'wrong password', { remedy: 'another one' })
-    const refusing = () => ({
-      ...remote(host.shared.open(() => 0)),
-      readNetworkConfig: () => Promise.reject(refused),
-    })
+    const refusing = () => ({ ...remote(host), readNetworkConfig: () => Promise.reject(refused) })
     await expect(host.boot({ store: refusing() }).agent.start()).rejects.toMatchObject({ code: 'store-refused' })
     const { agent } = await started(host)
     await agent.stop('keep')
@@ -149,19 +136,13 @@ describe('identity', () => {
     for (const start of ['first', 'second']) {
       const { agent } = await started(host, { publicAddresses: [publicIp] })
       expect([start, agent.report().node?.tunnels[0].underlayAddress]).toEqual([start, ETH0.addresses[0]])
-      expect(
-        host.shared
-          .allocations()
-          .leases()
-          .map(({ attributes }) => attributes.publicIp),
-      ).toEqual([publicIp])
+      expect(host.shared.leases().map(({ attributes }) => attributes.publicIp)).toEqual([publicIp])
       await agent.stop('keep')
     }
   })
 
   test('the log always says which interface and address, and how they were chosen', async () => {
-    const host = makeHost()
-    await started(host)
+    const { host } = await running()
     expect(host.log.of('underlay-chosen')).toEqual([
       expect.objectContaining({
         message: expect.stringMatching(/eth0.*192\.0\.2\.1/),
@@ -174,10 +155,8 @@ describe('identity', () => {
     const host = makeHost()
     host.shared.edit(() => [peerLease('10.244.9.0/24', '192.0.2.1', '0e:00:00:00:00:77')])
     const { agent } = await started(host)
-    expect([formatPrefix(subnetOf(agent.report().node)), formatMac(agent.report().node!.tunnels[0].mac)]).toEqual([
-      '10.244.9.0/24',
-      '0e:00:00:00:00:77',
-    ])
+    expect(formatPrefix(subnetOf(agent.report().node))).toEqual('10.244.9.0/24')
+    expect(formatMac(agent.report().node!.tunnels[0].mac)).toEqual('0e:00:00:00:00:77')
   })
 
   test('the MAC of the state directory wins over that of the lease', async () => {
@@ -188,7 +167,7 @@ describe('identity', () => {
     state.writeMac(0x0a_00_00_00_00_01, 'ipv4')
     const { agent } = await started(host)
     expect(formatMac(agent.report().node!.tunnels[0].mac)).toBe('0a:00:00:00:00:01')
-    expect(host.shared.allocations().leases()[0]!.tunnels[0].vtepMac).toBe(0x0a_00_00_00_00_01)
+    expect(host.shared.leases()[0]!.tunnels[0].vtepMac).toBe(0x0a_00_00_00_00_01)
   })
 
   test('a start under another public address, or of a copied host, has its own MAC; a start under the previous address has the previous one', async () => {
@@ -197,32 +176,26 @@ describe('identity', () => {
     const macs: (number | null)[] = []
     for (const publicIp of addresses) {
       const { agent, backend } = await started(host, { publicAddresses: [publicIp] })
-      const own = host.shared
-        .allocations()
-        .leases()
-        .find(({ attributes }) => attributes.publicIp === publicIp)!
+      const own = host.shared.leases().find(({ attributes }) => attributes.publicIp === publicIp)!
       macs.push(own.tunnels[0].vtepMac)
       expect(backend.local!.tunnels[0].mac).toBe(macs.at(-1))
       await agent.stop('keep')
     }
     expect(macs[1]).not.toBe(macs[0])
     expect(macs[2]).toBe(macs[0])
-    const inStore = host.shared
-      .allocations()
-      .leases()
-      .map(({ tunnels }) => tunnels[0].vtepMac)
+    const inStore = host.shared.leases().map(({ tunnels }) => tunnels[0].vtepMac)
     expect(new Set(inStore).size).toBe(2)
   })
 
   test('a subnet file whose subnet now belongs to another host gives us another one; theirs is untouched', async () => {
     const host = makeHost()
-    const theirs = peerLease('10.244.1.0/24', '192.0.2.9', '0a:00:00:00:00:09')
+    const theirs = hostLease(9, '10.244.1.0/24')
     host.shared.edit(() => [theirs])
     writeSubnetFile(host.subnetFile, subnetFile('10.244.0.0/16', '10.244.1.0/24'))
     const { agent } = await started(host)
     expect(formatPrefix(subnetOf(agent.report().node))).not.toBe('10.244.1.0/24')
-    expect(host.shared.allocations().leases()).toContainEqual(theirs)
-    expect(host.log.of('previous-subnet-unavailable').map((line) => line.message)).toEqual([
+    expect(host.shared.leases()).toContainEqual(theirs)
+    expect(host.log.messages('previous-subnet-unavailable')).toEqual([
       expect.stringMatching(/192\.0\.2\.9.*192\.0\.2\.1\b/),
     ])
     expect(host.env()).toContain(formatIpv4(subnetOf(agent.report().node).address + 1))
@@ -231,8 +204,7 @@ describe('identity', () => {
 
 describe('a restart', () => {
   test('gives the same subnet and MAC and the same bytes in subnet.env', async () => {
-    const host = makeHost()
-    const first = await started(host)
+    const { host, ...first } = await running()
     const before = host.env()
     await first.agent.stop('keep')
     expect(host.env()).toBe(before)
@@ -242,11 +214,9 @@ describe('a restart', () => {
   })
 
   test('after the lease expired gives the same subnet again when it is free', async () => {
-    const host = makeHost()
-    const first = await started(host)
-    await first.agent.stop('keep')
+    const { host, first } = await stopped()
     host.clock.suspend(48 * 3600_000)
-    expect(host.shared.allocations().leases()).toEqual([])
+    expect(host.shared.leases()).toEqual([])
     const second = await started(host)
     expect(second.agent.report().node).toEqual(first.agent.report().node)
   })
@@ -262,9 +232,7 @@ describe('a restart', () => {
   })
 
   test('removes a subnet.env that contradicts the persisted lease even while the store is still awaited', async () => {
-    const host = makeHost()
-    const first = await started(host)
-    await first.agent.stop('keep')
+    const { host } = await stopped()
     writeFileSync(host.subnetFile, ENV_77)
     host.shared.config = null
     const { agent } = host.boot()
@@ -277,12 +245,11 @@ describe('a restart', () => {
 })
 
 describe('a start with IPv6', () => {
-  const ipv6SubnetOf = (host: ReturnType<typeof makeHost>) => ipv6TextOf(host.shared.allocations().leases()[0]!)
+  const ipv6SubnetOf = (host: ReturnType<typeof makeHost>) => ipv6TextOf(host.shared.leases()[0]!)
 
   test('takes a subnet of each family, with one MAC for both, and tells the dataplane and subnet.env', async () => {
-    const host = makeHost(DUAL_CONFIG)
-    const { agent, backend } = await started(host)
-    const [lease] = host.shared.allocations().leases()
+    const { host, agent, backend } = await running({}, { config: DUAL_CONFIG })
+    const [lease] = host.shared.leases()
     expect(lease?.attributes.publicIpv6).toBeNull()
     expect(lease?.attributes.backendV6Data).toEqual(lease?.attributes.backendData)
     const ipv6 = networkFor(localNetworks(backend.local!), 'ipv6')!
@@ -293,12 +260,11 @@ describe('a start with IPv6', () => {
     expect(host.env()).toContain(`FLANNEL_IPV6_SUBNET=${ipv6Subnet?.replace('::/64', '::1/64')}\n`)
     expect(agent.state).toBe('ready')
     const both = `${nameOf(lease!)} and ${ipv6Subnet}`
-    expect(host.log.of('lease-acquired').map(({ message }) => message)).toEqual([`lease ${both} is ours`])
+    expect(host.log.messages('lease-acquired')).toEqual([`lease ${both} is ours`])
   })
 
   test('has the same IPv6 subnet again after a restart, from the state directory though the lease is gone', async () => {
-    const host = makeHost(DUAL_CONFIG)
-    await (await started(host)).agent.stop('keep')
+    const { host } = await stopped({}, DUAL_CONFIG)
     const before = ipv6SubnetOf(host)
     host.shared.edit(() => [])
     await started(host)
@@ -306,8 +272,7 @@ describe('a start with IPv6', () => {
   })
 
   test('forwards by the persisted subnets while the store is away', async () => {
-    const host = makeHost(DUAL_CONFIG)
-    await (await started(host)).agent.stop('keep')
+    const { host } = await stopped({}, DUAL_CONFIG)
     const before = host.env()
     host.shared.setOutage('switched off')
     const { agent, backend } = await started(host)
@@ -317,27 +282,24 @@ describe('a start with IPv6', () => {
   })
 
   test('keeps the IPv4 subnet of before, and removes the subnet.env that knows no IPv6', async () => {
-    const host = makeHost(CONFIG)
-    const first = await started(host)
-    await first.agent.stop('keep')
+    const { host, first } = await stopped()
     host.shared.config = DUAL_CONFIG
     const second = await started(host)
     expect(subnetOf(second.agent.report().node)).toEqual(subnetOf(first.agent.report().node))
     expect(host.log.of('subnet-file-stale')).toHaveLength(1)
     expect(host.env()).toContain('FLANNEL_IPV6_SUBNET=')
-    expect(host.shared.allocations().leases()).toHaveLength(1)
+    expect(host.shared.leases()).toHaveLength(1)
   })
 
   test('is refused on an underlay whose MTU leaves IPv6 no room, before there is a lease', async () => {
     const host = makeHost(DUAL_CONFIG)
-    const narrow = { selectUnderlay: async () => ({ ...ETH0, mtuBytes: 1329 }) }
-    await expect(host.boot(narrow).agent.start()).rejects.toMatchObject({
+    const small = { selectUnderlay: async () => ({ ...ETH0, mtuBytes: 1329 }) }
+    await expect(host.boot(small).agent.start()).rejects.toMatchObject({
       code: 'interface-unsuitable',
       message: expect.stringContaining('at least 1280'),
     })
-    expect(host.shared.allocations().leases()).toEqual([])
-    expect((await started(host, { selectUnderlay: async () => ({ ...ETH0, mtuBytes: 1330 }) })).agent.state).toBe(
-      'ready',
-    )
+    expect(host.shared.leases()).toEqual([])
+    const { agent } = await started(host, { selectUnderlay: async () => ({ ...ETH0, mtuBytes: 1330 }) })
+    expect(agent.state).toBe('ready')
   })
 })

@@ -6,8 +6,9 @@ import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { decodeBackend } from '../../../src/config/backend-config.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
+import { podNetworks } from '../../../src/node/node-plan.ts'
 import { refusePodAddresses } from '../../../src/node/own-addresses.ts'
-import { CONFIG, ETH0, makeHost, started } from '../../support/host/agent-host.ts'
+import { CONFIG, ETH0, makeHost, running } from '../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../support/host/following-host.ts'
 
 const INSIDE = parseIpv4('10.244.7.7')!
@@ -15,16 +16,16 @@ const OUTSIDE = parseIpv4('203.0.113.5')!
 const INSIDE_IPV6 = parseIpv6('fd00:10:244:7::7')!
 const OUTSIDE_IPV6 = parseIpv6('2001:db8::1')!
 
-type Own = Parameters<typeof refusePodAddresses>[2]
+const IPV4 = { Network: '10.244.0.0/16', Backend: { Type: 'vxlan' } }
+const DUAL = { ...IPV4, EnableIPv6: true, IPv6Network: 'fd00:10:244::/48' }
+const IPV6 = { ...DUAL, EnableIPv4: false, Network: undefined }
+const HOST_GW = { Backend: { Type: 'host-gw' } }
 
-/** What a start says of such addresses, with exit code; `null` when nothing. */
-function refusal(own: Partial<Own>, backend: object, ipv6: 'EnableIPv4' | 'EnableIPv6' | '' = '') {
-  const both = ipv6 === '' ? {} : { EnableIPv6: true, IPv6Network: 'fd00:10:244::/48' }
-  const ipv4 = ipv6 === 'EnableIPv4' ? { EnableIPv4: false } : { Network: '10.244.0.0/16' }
-  const config = parseNetworkConfig(JSON.stringify({ ...ipv4, ...both, Backend: backend }))
-  const networks = { network: config.ipv4?.network ?? null, ipv6Network: config.ipv6?.network ?? null }
+/** Code, exit code and message with which a start refuses the addresses; `null` if it accepts them. */
+function refusal(json: object, addresses: UnderlayInterface['addresses'], ...publicAddresses: (number | bigint)[]) {
+  const config = parseNetworkConfig(JSON.stringify(json))
   try {
-    refusePodAddresses(networks, decodeBackend(config), { underlay: ETH0, publicAddresses: [], ...own })
+    refusePodAddresses(podNetworks(config), decodeBackend(config), { underlay: { addresses }, publicAddresses })
     return null
   } catch (error) {
     const { code, exitCode, oneLine } = error as FlanneletteError
@@ -32,79 +33,36 @@ function refusal(own: Partial<Own>, backend: object, ipv6: 'EnableIPv4' | 'Enabl
   }
 }
 
-const VXLAN = { Type: 'vxlan' }
-const DUAL_ETH0: UnderlayInterface = { ...ETH0, addresses: [ETH0.addresses[0], OUTSIDE_IPV6] }
-
-test.each<[string, Partial<Own>, object, 'EnableIPv4' | 'EnableIPv6' | '', RegExp]>([
-  [
-    '--public-ip',
-    { publicAddresses: [INSIDE] },
-    VXLAN,
-    '',
+test.each(['vxlan', 'udp'])('--public-ip inside the pod network of %s is refused with a remedy', (Type) => {
+  expect(refusal({ ...IPV4, Backend: { Type } }, [OUTSIDE], INSIDE)).toMatch(
     /^network-overlap 1 --public-ip 10\.244\.7\.7 lies inside the pod network 10\.244\.0\.0\/16: .*leave --public-ip out/,
-  ],
-  ['--public-ip with plain UDP', { publicAddresses: [INSIDE] }, { Type: 'udp' }, '', /^network-overlap 1 --public-ip/],
-  [
-    '--public-ipv6',
-    { underlay: DUAL_ETH0, publicAddresses: [INSIDE_IPV6] },
-    VXLAN,
-    'EnableIPv6',
-    /--public-ipv6 fd00:10:244:7::7 lies inside the pod network fd00:10:244::\/48/,
-  ],
-  [
-    'the address of the interface',
-    { underlay: { addresses: [INSIDE] } },
-    { Type: 'host-gw' },
-    '',
-    /10\.244\.0\.0\/16 covers this host's own address 10\.244\.7\.7; choose another Network/,
-  ],
-  [
-    'the address of the interface, which --public-ip repeats',
-    { underlay: { addresses: [INSIDE] }, publicAddresses: [INSIDE] },
-    VXLAN,
-    '',
-    /covers this host's own address 10\.244\.7\.7/,
-  ],
-  [
-    'its IPv6 address beside that of IPv4',
-    { underlay: { ...ETH0, addresses: [ETH0.addresses[0], INSIDE_IPV6] } },
-    { Type: 'host-gw' },
-    'EnableIPv6',
-    /covers this host's own address fd00:10:244:7::7; choose another IPv6Network/,
-  ],
-  [
-    'its IPv6 address alone',
-    { underlay: { addresses: [INSIDE_IPV6] } },
-    VXLAN,
-    'EnableIPv4',
-    /covers this host's own address fd00:10:244:7::7/,
-  ],
-])('%s inside the pod network is refused, with what to do', (_, own, backend, ipv6, words) => {
-  expect(refusal(own, backend, ipv6)).toMatch(words)
+  )
 })
 
-test.each<[string, Partial<Own>, object, 'EnableIPv4' | 'EnableIPv6' | '']>([
-  ['an address beside it', { publicAddresses: [OUTSIDE] }, VXLAN, ''],
-  [
-    '--public-ip inside the pod network of a backend without a tunnel',
-    { publicAddresses: [INSIDE] },
-    { Type: 'alloc' },
-    '',
-  ],
-  [
-    'an IPv6 address that no tunnel uses',
-    { publicAddresses: [INSIDE_IPV6] },
-    { ...VXLAN, IPv6OverIPv4: true },
-    'EnableIPv6',
-  ],
-  [
-    'an IPv4 address that no tunnel uses',
-    { underlay: { addresses: [OUTSIDE_IPV6] }, publicAddresses: [INSIDE] },
-    VXLAN,
-    'EnableIPv4',
-  ],
-])('%s is not refused', (_, own, backend, ipv6) => {
-  expect(refusal(own, backend, ipv6)).toBeNull()
+test('--public-ipv6 inside the pod network is refused', () => {
+  const message = '--public-ipv6 fd00:10:244:7::7 lies inside the pod network fd00:10:244::/48'
+  expect(refusal(DUAL, [OUTSIDE, OUTSIDE_IPV6], INSIDE_IPV6)).toContain(message)
+})
+
+test('an interface address inside the pod network is refused, also if --public-ip repeats it', () => {
+  const message = "10.244.0.0/16 covers this host's own address 10.244.7.7; choose another Network"
+  expect(refusal({ ...IPV4, ...HOST_GW }, [INSIDE])).toContain(message)
+  expect(refusal(IPV4, [INSIDE], INSIDE)).toContain(message)
+})
+
+test('an IPv6 interface address inside the pod network is refused, beside IPv4 and alone', () => {
+  const message = "covers this host's own address fd00:10:244:7::7; choose another IPv6Network"
+  expect(refusal({ ...DUAL, ...HOST_GW }, [OUTSIDE, INSIDE_IPV6])).toContain(message)
+  expect(refusal(IPV6, [INSIDE_IPV6])).toContain(message)
+})
+
+test.each([
+  ['outside the pod network', IPV4, ETH0.addresses[0], OUTSIDE],
+  ['of a backend without a tunnel', { ...IPV4, Backend: { Type: 'alloc' } }, OUTSIDE, INSIDE],
+  ['of IPv6 that no tunnel uses', { ...DUAL, Backend: { Type: 'vxlan', IPv6OverIPv4: true } }, OUTSIDE, INSIDE_IPV6],
+  ['of IPv4 that no tunnel uses', IPV6, OUTSIDE_IPV6, INSIDE],
+])('a public address %s is accepted', (_, config, address, publicAddress) => {
+  expect(refusal(config, [address], publicAddress)).toBeNull()
 })
 
 describe('a node', () => {
@@ -112,19 +70,17 @@ describe('a node', () => {
     const host = makeHost()
     const { agent, backend } = host.boot({ publicAddresses: [INSIDE] })
     await expect(agent.start()).rejects.toMatchObject({ code: 'network-overlap', exitCode: 1 })
-    expect([host.shared.allocations().leases(), backend.local, host.env()]).toEqual([[], null, null])
+    expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
   })
 
   test('does not move to an address of pods, says so, and moves to the next one', async () => {
     const node = await following()
-    node.choose({ ...ETH0, addresses: [INSIDE] })
-    node.carry(['10.244.7.7'])
+    node.readdress('10.244.7.7')
     await node.clock.advance(30_000)
     expect(node.lease().attributes.publicIp).toBe(ETH0.addresses[0])
     expect(node.backend.local?.tunnels[0].underlayAddress).toBe(ETH0.addresses[0])
-    expect(node.said('underlay-unfollowed')[0]?.message).toContain("covers this host's own address 10.244.7.7")
-    node.choose({ ...ETH0, addresses: [OUTSIDE] })
-    node.carry(['203.0.113.5'])
+    expect(node.log.of('underlay-unfollowed')[0]?.message).toContain("covers this host's own address 10.244.7.7")
+    node.readdress('203.0.113.5')
     await node.clock.advance(30_000)
     expect(node.lease().attributes.publicIp).toBe(OUTSIDE)
   })
@@ -136,8 +92,7 @@ describe('a node', () => {
   }
 
   test('says of a changed config that it could not start with it, and why', async () => {
-    const host = makeHost()
-    await started(host, { publicAddresses: [OUTSIDE] })
+    const { host } = await running({ publicAddresses: [OUTSIDE] })
     const said = 'the network config in the store has changed'
     expect(await changedTo(host, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(
       `${said} (Network), and this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
@@ -154,8 +109,7 @@ describe('a node', () => {
 
   test('judges it by the address that the node has moved to', async () => {
     const node = await following()
-    node.choose({ ...ETH0, addresses: [OUTSIDE] })
-    node.carry(['203.0.113.5'])
+    node.readdress('203.0.113.5')
     await node.clock.advance(30_000)
     expect(OLD_TEXT).toMatch(/^192\.0\./)
     expect(await changedTo(node, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(/restart this node/)

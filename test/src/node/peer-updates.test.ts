@@ -1,28 +1,30 @@
 // Hand-over of peers: one at a time, the latest set, only when it differs.
 import { expect, test } from 'vitest'
+import type { Lease } from '../../../src/lease/lease.ts'
 import { PeerUpdates } from '../../../src/node/peer-updates.ts'
 import { NO_PATHS } from '../../../src/status/peer-paths.ts'
-import { makeHost, started } from '../../support/host/agent-host.ts'
+import { closeGate, running } from '../../support/host/agent-host.ts'
 import { FakeBackend } from '../../support/host/fake-backend.ts'
-import { alteredLease, POD_NETWORKS, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
+import { alteredLease, hostLease, POD_NETWORKS, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
 
-const OWN = peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:00:01')
-const B = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')
-const C = peerLease('10.244.3.0/24', '192.0.2.3', '0a:00:00:00:00:03')
+const OWN = hostLease(1)
+const B = hostLease(2)
+const C = hostLease(3)
 
 function make() {
   const clock = new VirtualClock()
   const backend = new FakeBackend()
   const log = new RecordingLog()
   const updates = new PeerUpdates({ setPeers: (peers, cause) => backend.setPeers(peers, cause), clock, log })
-  return { clock, backend, log, updates, report: () => updates.report(NO_PATHS) }
+  const offer = (leases: Lease[], why = 'lease change') => updates.offer(leases, OWN, POD_NETWORKS, why)
+  return { clock, backend, log, updates, offer, report: () => updates.report(NO_PATHS) }
 }
 
 test('the first set is handed over even when it is empty', async () => {
-  const { backend, updates } = make()
-  await updates.offer([OWN], OWN, POD_NETWORKS, 'first leases')
+  const { backend, updates, offer } = make()
+  await offer([OWN], 'first leases')
   expect([backend.tables, updates.generation]).toEqual([[{ peers: [], cause: 'first leases:' }], 1])
 })
 
@@ -32,19 +34,17 @@ test('a peer with an address in the pod network is a peer for a backend that rou
     ['userspace', []],
     ['kernel', [lease]],
   ] as const) {
-    const host = makeHost()
-    host.shared.edit(() => [lease])
-    const { agent } = await started(host, { openBackend: async () => new FakeBackend(kind) })
+    const { agent } = await running({ openBackend: async () => new FakeBackend(kind) }, { peers: [lease] })
     expect(agent.report().peers.peers).toEqual(peers)
   }
 })
 
 test('the cause says what was added, changed and removed', async () => {
-  const { backend, updates } = make()
-  await updates.offer([OWN, B], OWN, POD_NETWORKS, 'first leases')
+  const { backend, offer } = make()
+  await offer([OWN, B], 'first leases')
   const rebooted = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:99')
-  await updates.offer([OWN, rebooted, C], OWN, POD_NETWORKS, 'lease change')
-  await updates.offer([OWN, C], OWN, POD_NETWORKS, 'lease change')
+  await offer([OWN, rebooted, C])
+  await offer([OWN, C])
   expect(backend.tables.map((table) => table.cause)).toEqual([
     'first leases: +10.244.2.0/24',
     'lease change: +10.244.3.0/24 ~10.244.2.0/24',
@@ -53,48 +53,43 @@ test('the cause says what was added, changed and removed', async () => {
 })
 
 test('a lease outside the network is left out, and contradicts no other', async () => {
-  const { updates, report } = make()
-  const stray = peerLease('0.0.0.0/1', '192.0.2.9', '0a:00:00:00:00:09')
-  const halfStray = withSubnets(C, '10.244.3.0/24', '::/1')
+  const { offer, report } = make()
+  const stray = hostLease(9, '0.0.0.0/1')
+  const strayIpv6 = withSubnets(C, '10.244.3.0/24', '::/1')
   const dual = withSubnets(B, '10.244.2.0/24', 'fd00:10:244:2::/64')
-  const twin = peerLease('10.244.2.0/24', '192.0.2.8', '0a:00:00:00:00:08')
-  await updates.offer([stray, OWN, dual, halfStray], OWN, POD_NETWORKS, 'first leases')
+  const twin = hostLease(8, '10.244.2.0/24')
+  await offer([stray, OWN, dual, strayIpv6], 'first leases')
   expect(report().conflicts).toEqual([])
   expect(report().leftOut.map(({ subnet, reason }) => [subnet, reason])).toContainEqual([
     '0.0.0.0/1',
     'outside-network',
   ])
-  await updates.offer([stray, OWN, dual, twin], OWN, POD_NETWORKS, 'lease change')
+  await offer([stray, OWN, dual, twin])
   expect(report().conflicts).toHaveLength(1)
 })
 
 test('a long cause is cut to a few names and a number', async () => {
-  const { backend, updates } = make()
-  const many = Array.from({ length: 40 }, (_, index) =>
-    peerLease(`10.244.${index + 2}.0/24`, '192.0.2.2', '0a:00:00:00:00:02'),
-  )
-  await updates.offer(many, OWN, POD_NETWORKS, 'first leases')
+  const { backend, offer } = make()
+  const many = Array.from({ length: 40 }, (_, index) => hostLease(2, `10.244.${index + 2}.0/24`))
+  await offer(many, 'first leases')
   expect(backend.tables[0]?.cause).toMatch(/\+10\.244\.6\.0\/24 and 35 more$/)
 })
 
 test('a renewal hands nothing over, but is known', async () => {
-  const { backend, updates, report } = make()
-  await updates.offer([OWN, B], OWN, POD_NETWORKS, 'first leases')
+  const { backend, offer, report } = make()
+  await offer([OWN, B], 'first leases')
   const renewed = { ...B, revision: 9, expiresAtMs: 5 }
-  await updates.offer([OWN, renewed], OWN, POD_NETWORKS, 'lease change')
+  await offer([OWN, renewed])
   expect([backend.tables.length, report().peers]).toEqual([1, [renewed]])
 })
 
 test('sets that come during a hand-over are merged, and the latest one is what remains', async () => {
-  const { backend, updates, report } = make()
-  await updates.offer([OWN], OWN, POD_NETWORKS, 'first leases')
-  let open = () => {}
-  backend.gate = new Promise((resolve) => {
-    open = resolve
-  })
-  const offers = [updates.offer([OWN, B], OWN, POD_NETWORKS, 'lease change')]
+  const { backend, offer, report } = make()
+  await offer([OWN], 'first leases')
+  const open = closeGate(backend)
+  const offers = [offer([OWN, B])]
   await settle()
-  for (const leases of [[OWN, B, C], [OWN]]) offers.push(updates.offer(leases, OWN, POD_NETWORKS, 'lease change'))
+  for (const leases of [[OWN, B, C], [OWN]]) offers.push(offer(leases))
   await settle()
   expect(backend.tables).toHaveLength(1)
   open()
@@ -105,45 +100,42 @@ test('sets that come during a hand-over are merged, and the latest one is what r
 })
 
 test('a hand-over that fails is tried again with the same set', async () => {
-  const { clock, backend, updates, log } = make()
+  const { clock, backend, offer, log } = make()
   backend.peersFailures.push(new Error('no memory'))
-  await updates.offer([OWN, B], OWN, POD_NETWORKS, 'first leases')
+  await offer([OWN, B], 'first leases')
   expect([backend.tables.length, log.of('peers-not-replaced').length]).toEqual([0, 1])
   await clock.advance(5000)
   expect(backend.subnets).toEqual(['10.244.2.0/24'])
 })
 
 test('after a failure even the set that was in force before is handed over again', async () => {
-  const { clock, backend, updates } = make()
-  await updates.offer([OWN, B], OWN, POD_NETWORKS, 'first leases')
+  const { clock, backend, offer } = make()
+  await offer([OWN, B], 'first leases')
   backend.peersFailures.push(new Error('half done'))
-  await updates.offer([OWN, B, C], OWN, POD_NETWORKS, 'lease change')
-  await updates.offer([OWN, B], OWN, POD_NETWORKS, 'lease change')
+  await offer([OWN, B, C])
+  await offer([OWN, B])
   expect([backend.tables.length, backend.subnets]).toEqual([2, ['10.244.2.0/24']])
   await clock.advance(60_000)
   expect(backend.subnets).toEqual(['10.244.2.0/24'])
 })
 
 test('conflicts and left-out peers are warned about once, not with every snapshot', async () => {
-  const { updates, log, report } = make()
-  const twin = peerLease('10.244.2.128/25', '192.0.2.9', '0a:00:00:00:00:09')
+  const { offer, log, report } = make()
+  const twin = hostLease(9, '10.244.2.128/25')
   const foreign = alteredLease(C, { backendType: 'host-gw' })
-  for (let round = 0; round < 3; round++)
-    await updates.offer([OWN, B, twin, foreign], OWN, POD_NETWORKS, 'lease change')
+  for (let round = 0; round < 3; round++) await offer([OWN, B, twin, foreign])
   expect(report().conflicts).toHaveLength(1)
-  expect(log.of('lease-conflict').map((line) => line.message)).toEqual([
-    expect.stringMatching(/10\.244\.2\.0\/24.*192\.0\.2\.9/),
-  ])
+  expect(log.messages('lease-conflict')).toEqual([expect.stringMatching(/10\.244\.2\.0\/24.*192\.0\.2\.9/)])
   expect(log.of('peer-left-out').map((line) => line.fields)).toEqual([{ reason: 'incompatible-backend' }])
 })
 
 test('of thousands of leases that cannot be used, and contradict each other, the first are told and the rest is counted', async () => {
-  const { updates, log, report } = make()
+  const { offer, log, report } = make()
   const leases = Array.from({ length: 3000 }, (_, index) => {
     const lease = peerLease('10.244.2.0/24', `198.51.${index >> 8}.${index & 255}`, '0a:00:00:00:00:09')
     return alteredLease(lease, { backendType: 'host-gw' })
   })
-  await updates.offer([OWN, B, ...leases], OWN, POD_NETWORKS, 'lease change')
+  await offer([OWN, B, ...leases])
   for (const [event, count] of [
     ['peer-left-out', report().leftOut.length],
     ['lease-conflict', report().conflicts.length],
@@ -155,11 +147,11 @@ test('of thousands of leases that cannot be used, and contradict each other, the
 })
 
 test('after close nothing is handed over any more, not even a retry', async () => {
-  const { clock, backend, updates } = make()
+  const { clock, backend, updates, offer } = make()
   backend.peersFailures.push(new Error('no memory'))
-  await updates.offer([OWN, B], OWN, POD_NETWORKS, 'first leases')
+  await offer([OWN, B], 'first leases')
   updates.close()
-  await updates.offer([OWN, C], OWN, POD_NETWORKS, 'lease change')
+  await offer([OWN, C])
   await clock.advance(60_000)
   expect([backend.tables, clock.timers]).toEqual([[], 0])
 })

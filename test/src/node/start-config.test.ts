@@ -1,9 +1,8 @@
 // The network config of a start: what the start waits for, when the persisted config is used, and the log meanwhile.
 import { describe, expect, test } from 'vitest'
-import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
 import { MeteredStore } from '../../../src/store/metered-store.ts'
-import { StubEtcd } from '../../support/etcd/stub-etcd.ts'
-import { CONFIG, makeHost, remote, started, subnetOf } from '../../support/host/agent-host.ts'
+import { stubStore } from '../../support/etcd/stub-etcd.ts'
+import { CONFIG, makeHost, remote, running, started, subnetOf } from '../../support/host/agent-host.ts'
 
 describe('a start', () => {
   test('waits for a missing config with back-off, and continues once it exists', async () => {
@@ -22,10 +21,7 @@ describe('a start', () => {
 
   test('reads a config that appears and disappears no more often', async () => {
     const host = makeHost(null)
-    const store = new MeteredStore(
-      host.shared.open(() => 0),
-      host.clock,
-    )
+    const store = new MeteredStore(host.shared.open(), host.clock)
     const { agent } = host.boot({ store })
     const starting = agent.start()
     await host.clock.advance(20_000)
@@ -43,32 +39,22 @@ describe('a start', () => {
     await starting
   })
 
-  test('ends at once when it is stopped while it waits for a config', async () => {
+  test.each([false, true])('that waits for a config ends at once at a stop (store hangs: %s)', async (hangs) => {
     const host = makeHost(null)
-    const { agent } = host.boot()
-    const starting = agent.start()
-    await host.clock.advance(20_000)
-    await Promise.all([expect(starting).rejects.toMatchObject({ code: 'config-missing' }), agent.stop('keep')])
-    expect(host.clock.timers).toBe(0)
-  })
-
-  test('ends at once also when the store no longer answers', async () => {
-    const host = makeHost(null)
-    const store = remote(host.shared.open(() => 0))
+    const store = { ...host.shared.open(), remote: hangs }
     let isSilent = false
     const readNetworkConfig = () => (isSilent ? new Promise<string>(() => {}) : store.readNetworkConfig())
     const { agent } = host.boot({ store: { ...store, readNetworkConfig } })
     const starting = agent.start()
     await host.clock.advance(20_000)
-    isSilent = true
+    isSilent = hangs
     await Promise.all([expect(starting).rejects.toMatchObject({ code: 'config-missing' }), agent.stop('keep')])
     expect(host.clock.timers).toBe(0)
   })
 
   test('on etcd goes on within a second of the config, though it looks by itself every 30 s only', async () => {
     const host = makeHost(null)
-    const etcd = new StubEtcd(host.clock)
-    const store = new EtcdStore('etcd', '/net', etcd, { clock: host.clock, log: host.log, random: () => 0 })
+    const { etcd, store } = stubStore(host)
     const { agent } = host.boot({ store })
     const starting = agent.start()
     await host.clock.advance(40_000)
@@ -81,15 +67,14 @@ describe('a start', () => {
 
   test.each([true, false])(
     'without a persisted lease ends at a config that cannot be used (remote store: %s)',
-    async (far) => {
+    async (isRemote) => {
       const host = makeHost('{"Network":"10.0.0.0/29"}')
-      const store = host.shared.open(() => 0)
-      const { agent } = host.boot({ store: far ? remote(store) : store })
+      const { agent } = host.boot({ store: { ...host.shared.open(), remote: isRemote } })
       await expect(agent.start()).rejects.toMatchObject({
         code: 'config-invalid',
         message: expect.stringContaining('Network'),
       })
-      expect([host.env(), host.shared.allocations().leases()]).toEqual([null, []])
+      expect([host.env(), host.shared.leases()]).toEqual([null, []])
     },
   )
 
@@ -97,13 +82,12 @@ describe('a start', () => {
     ['text that is no JSON', '{"Network":'],
     ['a backend that is not supported', '{"Network":"10.244.0.0/16","Backend":{"Type":"wireguard"}}'],
   ])('from a persisted lease forwards by the persisted config when the server holds %s', async (_, config) => {
-    const host = makeHost()
-    const { agent } = await started(host)
+    const { host, agent } = await running()
     await agent.stop('keep')
     host.shared.config = config
-    const again = await started(host, { store: remote(host.shared.open(() => 0)) })
+    const again = await started(host, { store: remote(host) })
     expect(subnetOf(again.backend.local)).toEqual(subnetOf(agent.report().node))
-    expect(host.log.of('degraded-start').map(({ message }) => message)).toEqual([
+    expect(host.log.messages('degraded-start')).toEqual([
       expect.stringMatching(
         /^the config in the store cannot be used \(network config: .* from the persisted lease 10\.244\./,
       ),
@@ -115,7 +99,7 @@ describe('a start', () => {
   test('tells of unknown keys in the config', async () => {
     const host = makeHost('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan","Ports":4789,"Learning":true}}')
     await started(host)
-    expect(host.log.of('config-notice').map(({ message }) => message)).toEqual([
+    expect(host.log.messages('config-notice')).toEqual([
       'Backend.Ports is an unknown key: did you mean Port?',
       expect.stringContaining('Backend.Learning has an effect with the kernel dataplane only'),
     ])
@@ -125,13 +109,13 @@ describe('a start', () => {
     const host = makeHost('{"Network":"10.244.0.0/16"}')
     const { backend } = await started(host)
     expect(backend.local).toMatchObject({ encapsulation: 'udp', port: 8285 })
-    expect(host.log.of('config-notice').map(({ message }) => message)).toEqual([expect.stringContaining('"udp"')])
+    expect(host.log.messages('config-notice')).toEqual([expect.stringContaining('"udp"')])
   })
 
   test('does not say of a store that it answers before it has', async () => {
     const host = makeHost()
     host.shared.setOutage('switched off')
-    const { agent } = host.boot({ store: remote(host.shared.open(() => 0)) })
+    const { agent } = host.boot({ store: remote(host) })
     expect(agent.report().store).toMatchObject({ isReachable: false, why: 'not asked yet' })
     const starting = agent.start()
     await host.clock.advance(2500)

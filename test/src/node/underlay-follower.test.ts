@@ -1,10 +1,9 @@
 // A node whose underlay changes while it runs: when it moves, when it stays, and what peers and the store see of it.
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
-import { HealthWatch } from '../../../src/observe/health.ts'
-import { ETH0 } from '../../support/host/agent-host.ts'
+import { ETH0, healthOf } from '../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../support/host/following-host.ts'
 
 const NEW: UnderlayInterface = { ...ETH0, addresses: [parseIpv4('192.0.2.77')!] }
@@ -14,8 +13,7 @@ const LONG_MS = 30_000
 describe('an address that is replaced for good', () => {
   test('is followed after five quiet seconds: sockets move, the lease keeps its subnet', async () => {
     const node = await following()
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(4900)
     expect([node.revision(), node.backend.local?.tunnels[0].underlayAddress]).toEqual([node.written, ETH0.addresses[0]])
     await node.clock.advance(200)
@@ -25,7 +23,7 @@ describe('an address that is replaced for good', () => {
     expect(node.agent.report().node).toEqual(node.backend.local)
     expect(node.lease()).toMatchObject({ tunnels: [{ subnet: node.subnet, publicAddress: NEW.addresses[0] }] })
     expect([node.agent.state, node.revision()]).toEqual(['ready', node.written + 1])
-    expect(node.said('underlay-moved')[0]?.message).toContain('192.0.2.77 on eth0 now, it was 192.0.2.1 on eth0')
+    expect(node.log.of('underlay-moved')[0]?.message).toContain('192.0.2.77 on eth0 now, it was 192.0.2.1 on eth0')
     await node.clock.advance(LONG_MS)
     expect(node.revision()).toBe(node.written + 1)
   })
@@ -39,23 +37,19 @@ describe('an address that is replaced for good', () => {
 
   test('and replaced again meanwhile waits until the last one has stayed', async () => {
     const node = await following()
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(4000)
-    const last: UnderlayInterface = { ...ETH0, addresses: [parseIpv4('192.0.2.88')!] }
-    node.choose(last)
-    node.carry(['192.0.2.88'])
+    node.readdress('192.0.2.88')
     await node.clock.advance(4000)
     expect(node.revision()).toBe(node.written)
     await node.clock.advance(2000)
-    expect(node.lease().attributes.publicIp).toBe(last.addresses[0])
+    expect(node.lease().attributes.publicIp).toBe(parseIpv4('192.0.2.88'))
   })
 
   test('leaves the lease alone where peers were told another address', async () => {
     const publicIp = parseIpv4('203.0.113.5')!
     const node = await following({ publicAddresses: [publicIp] })
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(LONG_MS)
     expect(node.backend.local?.tunnels[0].underlayAddress).toBe(NEW.addresses[0])
     expect([node.lease().attributes.publicIp, node.revision()]).toEqual([publicIp, node.written])
@@ -66,29 +60,21 @@ describe('nothing moves', () => {
   test('when the address is back within five seconds', async () => {
     const node = await following()
     for (let flap = 0; flap < 5; flap++) {
-      node.choose(NEW)
-      node.carry([NEW_TEXT])
+      node.readdress(NEW_TEXT)
       await node.clock.advance(4000)
-      node.choose(ETH0)
-      node.carry([OLD_TEXT])
+      node.readdress(OLD_TEXT)
       await node.clock.advance(4000)
     }
-    expect([node.revision(), node.said('underlay-moved')]).toEqual([node.written, []])
+    expect([node.revision(), node.log.of('underlay-moved')]).toEqual([node.written, []])
   })
 
   test('when the address is pinned by --public-ip; that is said once, and the node degraded until it is back', async () => {
     const node = await following({ publicAddresses: [ETH0.addresses[0]] })
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(LONG_MS)
     expect([node.revision(), node.backend.local?.tunnels[0].underlayAddress]).toEqual([node.written, ETH0.addresses[0]])
-    expect([node.said('underlay-fixed').length, node.agent.state]).toEqual([1, 'degraded'])
-    expect(
-      new HealthWatch(
-        () => node.agent.report(),
-        () => 0,
-      ).check(),
-    ).toMatchObject({
+    expect([node.log.of('underlay-fixed').length, node.agent.state]).toEqual([1, 'degraded'])
+    expect(healthOf(node.agent)).toMatchObject({
       ready: true,
       notes: [
         'peers cannot send to this node: 192.0.2.1 is gone from eth0',
@@ -113,9 +99,8 @@ describe('nothing moves', () => {
     node.choose(new FlanneletteError('interface-unsuitable', 'interface eth0 has no usable IPv4 address'))
     node.carry([])
     await node.clock.advance(LONG_MS)
-    expect([node.revision(), node.said('underlay-unfollowed')]).toEqual([node.written, []])
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    expect([node.revision(), node.log.of('underlay-unfollowed')]).toEqual([node.written, []])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(6000)
     expect(node.lease().attributes.publicIp).toBe(NEW.addresses[0])
   })
@@ -123,18 +108,13 @@ describe('nothing moves', () => {
 
 describe('a move that fails is tried again', () => {
   test('when another daemon of this host has the address', async () => {
-    let others: FlanneletteError | null = null
-    const node = await following({
-      claimIdentity: async () => {
-        if (others !== null) throw others
-      },
-    })
-    others = new FlanneletteError('device-busy', 'another daemon on this host (pid 7) has the address 192.0.2.77')
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    const claimIdentity = vi.fn(async () => {})
+    const node = await following({ claimIdentity })
+    claimIdentity.mockRejectedValue(new FlanneletteError('device-busy', 'another daemon has the address'))
+    node.readdress(NEW_TEXT)
     await node.clock.advance(8000)
-    expect([node.revision(), node.said('underlay-unfollowed').length]).toEqual([node.written, 1])
-    others = null
+    expect([node.revision(), node.log.of('underlay-unfollowed').length]).toEqual([node.written, 1])
+    claimIdentity.mockResolvedValue()
     await node.clock.advance(10_000)
     expect(node.lease().attributes.publicIp).toBe(NEW.addresses[0])
   })
@@ -142,30 +122,22 @@ describe('a move that fails is tried again', () => {
   test('when the sockets cannot be opened', async () => {
     const node = await following()
     node.backend.updateFailures.push(new FlanneletteError('port-busy', 'UDP 192.0.2.77:8472 is in use'))
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(8000)
-    expect([node.agent.report().node?.tunnels[0].underlayAddress, node.revision()]).toEqual([
-      ETH0.addresses[0],
-      node.written,
-    ])
+    expect(node.address()).toEqual(ETH0.addresses[0])
+    expect(node.revision()).toEqual(node.written)
     await node.clock.advance(10_000)
-    expect([node.agent.report().node?.tunnels[0].underlayAddress, node.revision()]).toEqual([
-      NEW.addresses[0],
-      node.written + 1,
-    ])
+    expect(node.address()).toEqual(NEW.addresses[0])
+    expect(node.revision()).toEqual(node.written + 1)
   })
 
   test('when the store is away: sockets have moved, the lease follows once it is back', async () => {
     const node = await following()
     node.shared.setOutage('gone')
-    node.choose(NEW)
-    node.carry([NEW_TEXT])
+    node.readdress(NEW_TEXT)
     await node.clock.advance(20_000)
-    expect([node.agent.report().node?.tunnels[0].underlayAddress, node.agent.state]).toEqual([
-      NEW.addresses[0],
-      'degraded',
-    ])
+    expect(node.address()).toEqual(NEW.addresses[0])
+    expect(node.agent.state).toEqual('degraded')
     node.shared.setOutage(null)
     await node.clock.advance(LONG_MS)
     expect([node.lease().attributes.publicIp, node.agent.state]).toEqual([NEW.addresses[0], 'ready'])

@@ -3,11 +3,9 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/encap/overhead.ts'
-import { formatPrefix } from '../../../dataplane/wire/prefix.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import { ETH0 } from '../../support/host/agent-host.ts'
+import { ETH0, reassignSubnet } from '../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../support/host/following-host.ts'
-import { peerLease } from '../../support/host/peer-lease.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const MOMENT_MS = 50
@@ -17,8 +15,8 @@ const overlayOf = (underlay: number) => underlay - IPV4_OVERHEAD_BYTES.vxlan
 
 type Node = Awaited<ReturnType<typeof following>>
 
-/** The overlay's MTU wherever it is told. */
-const told = ({ agent, backend, env }: Node) => [
+/** The overlay's MTU in the report, the backend and subnet.env. */
+const mtus = ({ agent, backend, env }: Node) => [
   agent.report().node?.tunnels[0].mtuBytes,
   backend.local?.tunnels[0].mtuBytes,
   Number(/^FLANNEL_MTU=(\d+)$/m.exec(env() ?? '')?.[1]),
@@ -32,11 +30,10 @@ test.each([
   const node = await following()
   node.carry([OLD_TEXT], mtu)
   await node.clock.advance(MOMENT_MS)
-  expect(told(node)).toEqual(everywhere(mtu))
-  const others = (text: string | null) => text?.replace(/^FLANNEL_MTU=.*$/m, '')
-  expect(others(node.env())).toContain('FLANNEL_SUBNET=')
+  expect(mtus(node)).toEqual(everywhere(mtu))
+  expect(node.env()).toContain('FLANNEL_SUBNET=')
   await node.clock.advance(NEXT_CHECK_MS)
-  const [line, ...more] = node.said('mtu-changed')
+  const [line, ...more] = node.log.of('mtu-changed')
   expect(more).toEqual([])
   expect(line?.message).toContain(`underlay ${mtu} − overhead 50 = ${overlayOf(mtu)}, it was 1450`)
   expect(line?.message).toContain('existing ones keep theirs')
@@ -48,19 +45,19 @@ test('however often the host changes, the interface is checked twice a second at
   for (const mtu of [1400, 1300, 9000, 1420]) {
     node.carry([OLD_TEXT], mtu)
     await node.clock.advance(MOMENT_MS)
-    expect(told(node)).toEqual(everywhere(1400))
+    expect(mtus(node)).toEqual(everywhere(1400))
   }
   await node.clock.advance(500)
-  expect(told(node)).toEqual(everywhere(1420))
-  expect(node.said('mtu-changed')).toHaveLength(2)
+  expect(mtus(node)).toEqual(everywhere(1420))
+  expect(node.log.of('mtu-changed')).toHaveLength(2)
 })
 
 test('an MTU that the config fixes does not change: a warning says so, and that a smaller interface loses packets', async () => {
   const node = await following({}, '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan","MTU":1500}}')
   node.carry([OLD_TEXT], 1400)
   await node.clock.advance(NEXT_CHECK_MS)
-  expect(told(node)).toEqual(everywhere(1500))
-  const said = node.said('underlay-mtu-unfollowed')
+  expect(mtus(node)).toEqual(everywhere(1500))
+  const said = node.log.of('underlay-mtu-unfollowed')
   expect(said).toHaveLength(1)
   expect(said[0]?.message).toMatch(
     /1400 now, the overlay keeps 1450: Backend\.MTU 1500 .*larger than the interface's 1400/,
@@ -71,11 +68,11 @@ test('one that leaves too little is not followed, and the log has no line when i
   const node = await following()
   node.carry([OLD_TEXT], 600)
   await node.clock.advance(NEXT_CHECK_MS)
-  expect(told(node)).toEqual(everywhere(1500))
-  expect(node.said('underlay-mtu-unfollowed')[0]?.message).toContain('at least 576 are needed')
+  expect(mtus(node)).toEqual(everywhere(1500))
+  expect(node.log.of('underlay-mtu-unfollowed')[0]?.message).toContain('at least 576 are needed')
   node.carry([OLD_TEXT], 1500)
   await node.clock.advance(NEXT_CHECK_MS)
-  expect([node.said('underlay-mtu-unfollowed').length, node.said('mtu-changed').length]).toEqual([1, 0])
+  expect([node.log.of('underlay-mtu-unfollowed').length, node.log.of('mtu-changed').length]).toEqual([1, 0])
 })
 
 test('a change that fails is tried again, and until then no file has it', async () => {
@@ -83,14 +80,14 @@ test('a change that fails is tried again, and until then no file has it', async 
   node.backend.updateFailures.push(new FlanneletteError('host-command', 'ip: Operation not permitted'))
   node.carry([OLD_TEXT], 1400)
   await node.clock.advance(MOMENT_MS)
-  expect([told(node), node.said('underlay-unfollowed').length]).toEqual([everywhere(1500), 1])
+  expect([mtus(node), node.log.of('underlay-unfollowed').length]).toEqual([everywhere(1500), 1])
   await node.clock.advance(NEXT_CHECK_MS)
-  expect([told(node), node.said('mtu-changed').length]).toEqual([everywhere(1400), 1])
+  expect([mtus(node), node.log.of('mtu-changed').length]).toEqual([everywhere(1400), 1])
 })
 
 test('a move to an interface with another MTU takes that as well', async () => {
   const node = await following()
-  const to = { ...ETH0, name: 'eth1', address: ETH0.addresses[0] + 76, mtuBytes: 1400 }
+  const to = { ...ETH0, name: 'eth1', addresses: [ETH0.addresses[0] + 76], mtuBytes: 1400 } as const
   node.choose(to)
   node.carry([])
   await node.clock.advance(NEXT_CHECK_MS)
@@ -98,7 +95,7 @@ test('a move to an interface with another MTU takes that as well', async () => {
     underlayInterface: 'eth1',
     tunnels: [{ underlayAddress: to.addresses[0] }],
   })
-  expect(told(node)).toEqual(everywhere(1400))
+  expect(mtus(node)).toEqual(everywhere(1400))
 })
 
 test('a lease that is lost in the middle of it leaves no subnet.env behind', async () => {
@@ -110,8 +107,7 @@ test('a lease that is lost in the middle of it leaves no subnet.env behind', asy
     })
   node.carry([OLD_TEXT], 1400)
   await node.clock.advance(MOMENT_MS)
-  const others = peerLease(formatPrefix(node.subnet), '192.0.2.9', '0a:00:00:00:00:09')
-  node.shared.edit(() => [{ ...others, revision: 90 }])
+  reassignSubnet(node, node.agent)
   await node.clock.advance(1000)
   finish()
   await node.agent.lost

@@ -1,18 +1,16 @@
 // Docker options beside subnet.env: both say the same subnet, or there are no options.
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { formatPrefix } from '../../../dataplane/wire/prefix.ts'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { publishedFiles } from '../../../src/state/published-subnet.ts'
-import { type Host, makeHost, started, subnetOf } from '../../support/host/agent-host.ts'
-import { peerLease } from '../../support/host/peer-lease.ts'
+import { closeGate, makeHost, reassignSubnet, started } from '../../support/host/agent-host.ts'
 import { settle } from '../../support/host/virtual-clock.ts'
 
 const OLD = 'DOCKER_OPTS=" --bip=10.244.77.1/24 --ip-masq=true --mtu=1450"\n'
 
 /** A host, and how a node on it is told where Docker options go. */
 function dockerHost(config?: string | null) {
-  const host = config === undefined ? makeHost() : makeHost(config)
+  const host = makeHost(config)
   const path = `${host.directory}/run/docker_opts.env`
   const options = () => (existsSync(path) ? readFileSync(path, 'utf8') : null)
   const leave = (text: string, file = path) => {
@@ -24,11 +22,6 @@ function dockerHost(config?: string | null) {
 
 /** First host address and length, as both files have it. */
 const subnetIn = (text: string | null) => /(?:FLANNEL_SUBNET=|--bip=)([\d.]+\/\d+)/.exec(text ?? '')?.[1]
-
-/** Our subnet becomes another node's. */
-function giveAway(host: Host, subnet: string): void {
-  host.shared.edit(() => [{ ...peerLease(subnet, '192.0.2.9', '0a:00:00:00:00:09'), revision: 50 }])
-}
 
 describe('a start', () => {
   test('writes both of one subnet before it is ready; engine and node do not both masquerade', async () => {
@@ -52,16 +45,12 @@ describe('a start', () => {
   test('that gets another subnet has options of that one, and none of the old one while it waits', async () => {
     const { host, wanted, options } = dockerHost()
     const first = await started(host, wanted)
-    const subnet = subnetOf(first.agent.report().node)
     const before = options()
     await first.agent.stop('keep')
     expect(options()).toBe(before)
-    giveAway(host, formatPrefix(subnet))
+    reassignSubnet(host, first.agent)
     const second = host.boot(wanted)
-    let open = () => {}
-    second.backend.gate = new Promise((resolve) => {
-      open = resolve
-    })
+    const open = closeGate(second.backend)
     const starting = second.agent.start()
     await settle()
     expect([options(), host.env()]).toEqual([null, null])
@@ -93,7 +82,7 @@ describe('a start', () => {
     const { agent, backend } = host.boot(files)
     const failure = { code: 'usage', exitCode: 2, oneLine: expect.stringContaining(`choose another with ${flag}`) }
     await expect(agent.start()).rejects.toMatchObject(failure)
-    expect([host.shared.allocations().leases(), backend.local, host.env()]).toEqual([[], null, null])
+    expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
     host.shared.setOutage('away')
     await expect(host.boot({ ...files }).agent.start()).rejects.toMatchObject(failure)
   })
@@ -114,7 +103,7 @@ describe('a start', () => {
 test('a lost lease takes both away', async () => {
   const { host, wanted, options } = dockerHost()
   const { agent } = await started(host, wanted)
-  giveAway(host, formatPrefix(subnetOf(agent.report().node)))
+  reassignSubnet(host, agent)
   await agent.lost
   expect([options(), host.env()]).toEqual([null, null])
 })

@@ -4,16 +4,16 @@ import { once } from 'node:events'
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { StateDirectory } from '../../../src/state/state-directory.ts'
-import { peerLease } from '../../support/host/peer-lease.ts'
+import { hostLease } from '../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const LEASE = {
-  ...peerLease('10.244.1.0/24', '192.0.2.1', '0a:00:00:00:00:01'),
+  ...hostLease(1),
   expiresAtMs: 1_767_225_600_000,
   revision: 7,
 }
-const RESERVED = peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')
+const RESERVED = hostLease(2)
 
 function make(path = `${temporaryDirectory()}/state`) {
   const log = new RecordingLog()
@@ -54,7 +54,7 @@ test.each([
   const { path, state, log } = make()
   writeFileSync(`${path}/${name}`, content)
   expect([state.readMac('ipv4'), state.readLease(), state.readLeases()]).toEqual([null, null, []])
-  expect(log.of('state-unreadable').map((line) => line.message)).toEqual([expect.stringContaining(`${path}/${name}`)])
+  expect(log.messages('state-unreadable')).toEqual([expect.stringContaining(`${path}/${name}`)])
 })
 
 test('a file that cannot be written is warned about and stops nothing', () => {

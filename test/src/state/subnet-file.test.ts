@@ -9,6 +9,7 @@ import {
   type KnownSubnets,
   readSubnetFile,
   removeStaleSubnetFile,
+  type SubnetFile,
   writeSubnetFile,
 } from '../../../src/state/subnet-file.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -28,6 +29,13 @@ const DUAL_TEXT = [
   '',
 ].join('\n')
 const TEXT = 'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=false\n'
+
+/** Returns the path of a new file. */
+function written(file: SubnetFile): string {
+  const path = `${temporaryDirectory()}/subnet.env`
+  writeSubnetFile(path, file)
+  return path
+}
 
 function remembered(text: string) {
   const path = `${temporaryDirectory()}/subnet.env`
@@ -50,34 +58,26 @@ describe('writing', () => {
   })
 
   test('keeps the mode that the operator gave the file', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, FILE)
+    const path = written(FILE)
     chmodSync(path, 0o640)
-    writeSubnetFile(path, FILE)
+    writeSubnetFile(path, { ...FILE, mtuBytes: 1370 })
     expect(statSync(path).mode & 0o777).toBe(0o640)
   })
 
-  test('says whether the node masquerades', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, { ...FILE, ipMasq: true })
-    expect(readFileSync(path, 'utf8')).toBe(TEXT.replace('=false', '=true'))
-  })
-
-  test('of a dual-stack node gives flannel’s bytes too', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, { ...FILE, ...IPV6 })
-    expect(readFileSync(path, 'utf8')).toBe(DUAL_TEXT)
-  })
-
-  test('of a node without IPv4 has the lines of IPv6 alone', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, { ...FILE, network: null, subnet: null, ...IPV6 })
-    expect(readFileSync(path, 'utf8')).toBe(DUAL_TEXT.replace(/^FLANNEL_(NETWORK|SUBNET)=.*\n/gm, ''))
+  test.each([
+    ['that masquerades', { ipMasq: true }, TEXT.replace('=false', '=true')],
+    ['with both families', IPV6, DUAL_TEXT],
+    [
+      'without IPv4',
+      { network: null, subnet: null, ...IPV6 },
+      DUAL_TEXT.replace(/^FLANNEL_(NETWORK|SUBNET).*\n/gm, ''),
+    ],
+  ])('gives flannel’s bytes for a node %s', (_, changes, text) => {
+    expect(readFileSync(written({ ...FILE, ...changes }), 'utf8')).toBe(text)
   })
 
   test('replaces the file whole: a reader that has it open keeps the old one', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, FILE)
+    const path = written(FILE)
     const { ino } = statSync(path)
     writeSubnetFile(path, { ...FILE, mtuBytes: 1370 })
     expect(statSync(path).ino).not.toBe(ino)
@@ -85,8 +85,7 @@ describe('writing', () => {
   })
 
   test('that says the same already is left as it is: a full disk is no reason to end', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, FILE)
+    const path = written(FILE)
     const { ino } = statSync(path)
     writeSubnetFile(path, FILE)
     expect(statSync(path).ino).toBe(ino)
@@ -100,14 +99,8 @@ describe('writing', () => {
   })
 
   test('gives what sh can read', () => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, FILE)
-    chmodSync(path, 0o644)
-    const said = execFileSync('sh', [
-      '-c',
-      `. ${path}; echo $FLANNEL_NETWORK $FLANNEL_SUBNET $FLANNEL_MTU $FLANNEL_IPMASQ`,
-    ])
-    expect(said.toString()).toBe('10.244.0.0/16 10.244.1.1/24 1450 false\n')
+    const script = `. ${written(FILE)}; echo $FLANNEL_NETWORK $FLANNEL_SUBNET $FLANNEL_MTU $FLANNEL_IPMASQ`
+    expect(execFileSync('sh', ['-c', script]).toString()).toBe('10.244.0.0/16 10.244.1.1/24 1450 false\n')
   })
 })
 
@@ -189,8 +182,7 @@ describe('a file that is no longer true', () => {
     ['a subnet that is not known yet', { network: NETWORK }, true],
     ['nothing known yet', {}, true],
   ])('compared with %s', (_, known, stays) => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, FILE)
+    const path = written(FILE)
     expect(removeStaleSubnetFile(path, known)).toBe(!stays)
     expect(existsSync(path)).toBe(stays)
   })
@@ -203,8 +195,7 @@ describe('a file that is no longer true', () => {
     ['another IPv6 subnet', IPV6, { ipv6Subnet: parseIpv6Prefix('fd00:10:244:2::/64') }, false],
     ['another IPv6 network', IPV6, { ipv6Network: parseIpv6Prefix('fd00:99::/48') }, false],
   ])('compared with %s', (_, ipv6, known, stays) => {
-    const path = `${temporaryDirectory()}/subnet.env`
-    writeSubnetFile(path, { ...FILE, ...ipv6 })
+    const path = written({ ...FILE, ...ipv6 })
     expect(removeStaleSubnetFile(path, { network: NETWORK, subnet: SUBNET, ...known })).toBe(!stays)
   })
 

@@ -1,7 +1,11 @@
-// What the compliance suite of lease stores needs of a store under test, and the requests that it makes.
+// For tests of leases and their stores: a store under test, requests, and consumers that record what a store reports.
+import fc from 'fast-check'
+import { onTestFinished } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
+import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { type Lease, type LeaseAttributes, nameOf } from '../../../src/lease/lease.ts'
+import { LeaseManager, type LeaseManagerOptions } from '../../../src/lease/lease-manager.ts'
 import type { AcquireRequest, LeaseNews, LeaseStore } from '../../../src/lease/lease-store.ts'
 import { peerLease, prefixes } from '../host/peer-lease.ts'
 import type { VirtualClock } from '../host/virtual-clock.ts'
@@ -60,3 +64,36 @@ export function collectNews(store: LeaseStore) {
 export function subnetsOf(news: LeaseNews | undefined): string[] | string | undefined {
   return news?.type === 'snapshot' ? news.leases.map(nameOf) : news?.type
 }
+
+/** Runs a lease manager until the end of the test, and records its callbacks. It renews an hour before the expiry. */
+export function startManager(
+  lease: Lease,
+  tools: Pick<LeaseManagerOptions, 'store' | 'clock' | 'log'>,
+  confirmed = true,
+) {
+  const snapshots: (readonly Lease[])[] = []
+  const owned: Lease[] = []
+  const reachable: boolean[] = []
+  const losses: FlanneletteError[] = []
+  const manager = new LeaseManager(lease, confirmed, {
+    ...tools,
+    renewMarginMs: 3600_000,
+    onLeases: (leases) => snapshots.push(leases),
+    onOwnLease: (own) => owned.push(own),
+    onStore: (isReachable) => reachable.push(isReachable),
+    onLost: (error) => losses.push(error),
+  })
+  manager.start()
+  onTestFinished(() => manager.stop())
+  return { manager, snapshots, owned, reachable, losses }
+}
+
+const upTo = (max: number) => fc.integer({ min: 1, max })
+const ANY_LEASE = fc
+  .record({ third: fc.nat(7), length: fc.constantFrom(22, 24, 25), host: upTo(4), mac: upTo(3), revision: upTo(1000) })
+  .map(({ third, length, host, mac, revision }) => {
+    return { ...peerLease(`10.244.${third}.0/${length}`, `192.0.2.${host}`, `0a:00:00:00:00:0${mac}`), revision }
+  })
+
+/** Random leases of a few hosts, for different subnets that often overlap. */
+export const ANY_LEASES = fc.uniqueArray(ANY_LEASE, { selector: nameOf, maxLength: 12 })

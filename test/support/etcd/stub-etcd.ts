@@ -16,15 +16,22 @@ import type {
   WatchMessage,
   WatchStream,
 } from '../../../src/store/etcd/calls.ts'
+import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
+import { RecordingLog } from '../host/recording-log.ts'
+import { VirtualClock } from '../host/virtual-clock.ts'
 
-interface Event {
-  readonly type: 'put' | 'delete'
-  readonly pair: KeyValue
-}
+type Event = WatchMessage['events'][number]
 
 interface Watcher {
   readonly range: KeyRange
   readonly listener: WatchListener
+}
+
+/** An etcd store on an empty stub. */
+export function stubStore({ clock = new VirtualClock(), prefix = '/net', random = (): number => 0 } = {}) {
+  const etcd = new StubEtcd(clock)
+  const log = new RecordingLog()
+  return { clock, etcd, log, store: new EtcdStore('etcd', prefix, etcd, { clock, log, random }) }
 }
 
 export class StubEtcd implements EtcdCalls {
@@ -53,6 +60,11 @@ export class StubEtcd implements EtcdCalls {
   /** Number of open streams. */
   get streams(): number {
     return this.#watchers.size
+  }
+
+  /** How often a call was made: `range`, `commit`, `watch`, … */
+  count(call: string): number {
+    return this.asked.filter((one) => one.startsWith(call)).length
   }
 
   put(key: string, value: string, leaseId: string | null = null): void {
@@ -161,16 +173,16 @@ export class StubEtcd implements EtcdCalls {
     const createRevision = this.#pairs.get(key)?.createRevision ?? this.revision
     const pair = { key, value, leaseId, createRevision, modRevision: this.revision }
     this.#pairs.set(key, pair)
-    this.#tell({ type: 'put', pair })
+    this.#notify({ type: 'put', pair })
   }
 
   #delete(key: string): void {
     if (!this.#pairs.delete(key)) return
     const pair = { key, value: '', leaseId: null, createRevision: 0, modRevision: this.revision }
-    this.#tell({ type: 'delete', pair })
+    this.#notify({ type: 'delete', pair })
   }
 
-  #tell(event: Event): void {
+  #notify(event: Event): void {
     this.#history.push(event)
     for (const { range, listener } of [...this.#watchers]) {
       if (isWithin(range, event.pair.key)) listener.onMessage(this.#message({ events: [event] }))
@@ -189,15 +201,8 @@ export class StubEtcd implements EtcdCalls {
   }
 
   #message(part: Partial<WatchMessage>): WatchMessage {
-    return {
-      revision: this.revision,
-      created: false,
-      canceled: false,
-      reason: '',
-      compactRevision: 0,
-      events: [],
-      ...part,
-    }
+    const progress = { created: false, canceled: false, reason: '', compactRevision: 0, events: [] }
+    return { revision: this.revision, ...progress, ...part }
   }
 }
 

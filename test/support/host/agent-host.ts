@@ -1,5 +1,4 @@
-// A machine in memory on which one daemon after another can run: store, clock, log and files live on, the rest does
-// not.
+// A machine in memory on which one daemon after another runs; store, clock, log and files survive a restart.
 import { existsSync, readFileSync } from 'node:fs'
 import { onTestFinished } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
@@ -8,15 +7,18 @@ import { type LocalNode, localNetworks, networkFor } from '../../../src/backend/
 import { emptyReport } from '../../../src/backend/report.ts'
 import type { FirewallMode } from '../../../src/host/firewall/rules.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
+import { type Lease, nameOf } from '../../../src/lease/lease.ts'
 import type { LeaseStore } from '../../../src/lease/lease-store.ts'
 import type { AgentOptions, HostWork } from '../../../src/node/agent-options.ts'
 import { NodeAgent } from '../../../src/node/node-agent.ts'
+import { HealthWatch } from '../../../src/observe/health.ts'
 import { statusOf } from '../../../src/observe/status-file.ts'
 import { StateDirectory } from '../../../src/state/state-directory.ts'
 import type { Condition } from '../../../src/status/conditions.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { FakeBackend } from './fake-backend.ts'
 import { MemoryLeases } from './memory-store.ts'
+import { hostLease } from './peer-lease.ts'
 import { RecordingLog } from './recording-log.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 import { VirtualClock } from './virtual-clock.ts'
@@ -101,27 +103,47 @@ export function subnetOf(node: LocalNode | null): Ipv4Prefix {
 
 export type Host = ReturnType<typeof makeHost>
 
-/** A node that is through with its start. */
+/** A node whose start has finished. */
 export async function started(host: Host, changes: Partial<AgentOptions> = {}) {
   const node = host.boot(changes)
   await node.agent.start()
   return node
 }
 
-/** The same store, but reached over a network. */
-export function remote(store: LeaseStore): LeaseStore {
-  return {
-    name: store.name,
-    renewal: store.renewal,
-    remote: true,
-    readNetworkConfig: () => store.readNetworkConfig(),
-    awaitNetworkConfig: (signal) => store.awaitNetworkConfig(signal),
-    acquire: (request) => store.acquire(request),
-    renew: (lease) => store.renew(lease),
-    release: (lease) => store.release(lease),
-    read: (subnet) => store.read(subnet),
-    watch: (signal) => store.watch(signal),
-    publishReady: () => store.publishReady(),
-    close: () => store.close(),
-  }
+/** A new host with a started node; `peers` are in the store before the start. */
+export async function running(changes: Partial<AgentOptions> = {}, { config = CONFIG, peers = [] as Lease[] } = {}) {
+  const host = makeHost(config)
+  host.shared.edit(() => peers)
+  return { host, ...(await started(host, changes)) }
+}
+
+/** A host whose node has run and was stopped; lease, state directory and subnet.env remain. */
+export async function stopped(changes: Partial<AgentOptions> = {}, config = CONFIG) {
+  const { host, ...first } = await running(changes, { config })
+  await first.agent.stop('keep')
+  return { host, first }
+}
+
+/** The host's store as one that is reached over a network. */
+export function remote(host: Host): LeaseStore {
+  return { ...host.shared.open(), remote: true }
+}
+
+/** Replaces all leases with a lease of host 9 for the subnet of the agent's node. */
+export function reassignSubnet(host: Host, agent: NodeAgent): void {
+  host.shared.edit(() => [{ ...hostLease(9, nameOf(agent.report().lease!.lease)), revision: 90 }])
+}
+
+/** The health of a node whose event loop has no lag. */
+export function healthOf(agent: NodeAgent) {
+  return new HealthWatch(agent.report.bind(agent), () => 0).check()
+}
+
+/** Blocks a fake at its gate until the returned function is called. */
+export function closeGate(fake: { gate: Promise<void> | null }): () => void {
+  let open = () => {}
+  fake.gate = new Promise((resolve) => {
+    open = resolve
+  })
+  return open
 }

@@ -1,4 +1,7 @@
 // A node in memory that follows its underlay, on a host whose interface the test changes.
+
+import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
+import { mapTunnels } from '../../../src/backend/node.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { AddressInfo, LinkInfo } from '../../../src/host/ip.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
@@ -52,12 +55,18 @@ export async function following(
     ...node,
     subnet: node.agent.report().node!.tunnels[0].networks[0]!.subnet,
     carry,
+    /** Gives the interface these addresses, and makes it the result of the selection. */
+    readdress: (...texts: [string, ...string[]]) => {
+      choice = { ...ETH0, addresses: mapTunnels(texts, (text) => parseIpv4(text) ?? parseIpv6(text)!) }
+      carry(texts)
+    },
     choose: (next: typeof choice) => {
       choice = next
     },
+    /** The underlay address in the agent's report. */
+    address: () => node.agent.report().node?.tunnels[0].underlayAddress,
     written: host.shared.allocations().revision,
     revision: () => host.shared.allocations().revision,
-    lease: () => host.shared.allocations().leases()[0]!,
-    said: (event: string) => host.log.lines.filter((line) => line.event === event),
+    lease: () => host.shared.leases()[0]!,
   }
 }

@@ -18,10 +18,7 @@ leaseStoreCompliance(() => {
     },
     put: (lease) => {
       const revision = shared.allocations().revision + 1
-      shared.edit((leases) => [
-        ...leases.filter((one) => one.tunnels[0].subnet !== lease.tunnels[0].subnet),
-        { ...lease, revision },
-      ])
+      shared.edit((leases) => [...leases.filter((one) => nameOf(one) !== nameOf(lease)), { ...lease, revision }])
     },
     remove: (subnet) => shared.edit((leases) => leases.filter((one) => nameOf(one) !== subnet)),
     setOutage: (away) => shared.setOutage(away ? 'switched off' : null),

@@ -26,12 +26,16 @@ export function peerLease(subnet: string, publicIp: string, mac: string, ipv6Sub
   return makeLease(prefixes(subnet, ...(ipv6Subnet === null ? [] : [ipv6Subnet])), attributes, null, 1)
 }
 
+/** The lease of host 1 to 9, whose address, MAC and default subnet end with that number. */
+export function hostLease(host: number, subnet = `10.244.${host}.0/24`, ipv6Subnet: string | null = null): Lease {
+  return peerLease(subnet, `192.0.2.${host}`, `0a:00:00:00:00:0${host}`, ipv6Subnet)
+}
+
 const IPV6_MAC = (host: number) => `0a:06:00:00:00:0${host}`
 
 /** A vxlan lease of node 1 to 9 whose IPv6 has its own tunnel, with its own MAC. */
 export function dualLease(host: number): Lease {
-  const lease = peerLease(`10.244.${host}.0/24`, `192.0.2.${host}`, `0a:00:00:00:00:0${host}`, ipv6SubnetOf(host))
-  return alteredLease(lease, ipv6Attributes(host))
+  return alteredLease(hostLease(host, undefined, ipv6SubnetOf(host)), ipv6Attributes(host))
 }
 
 /** The same of a node without IPv4. */

@@ -31,4 +31,8 @@ export class RecordingLog implements Log {
   of(event: string): LogLine[] {
     return this.lines.filter((line) => line.event === event)
   }
+
+  messages(event: string): string[] {
+    return this.of(event).map(({ message }) => message)
+  }
 }

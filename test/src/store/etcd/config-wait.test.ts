@@ -1,41 +1,36 @@
-// The wait for a config in etcd: one question and one stream, however both end, and nothing remains open.
+// The wait for a config in etcd: one read and one stream, however both end, and nothing remains open.
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { EtcdStore } from '../../../../src/store/etcd/etcd-store.ts'
-import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
-import { RecordingLog } from '../../../support/host/recording-log.ts'
-import { VirtualClock } from '../../../support/host/virtual-clock.ts'
+import { type StubEtcd, stubStore } from '../../../support/etcd/stub-etcd.ts'
 
 /** A wait that has begun. */
 async function waiting(prepare: (etcd: StubEtcd) => void = () => {}) {
-  const clock = new VirtualClock()
-  const etcd = new StubEtcd(clock)
+  const { clock, etcd, store } = stubStore()
   prepare(etcd)
-  const store = new EtcdStore('etcd', '/net', etcd, { clock, log: new RecordingLog(), random: () => 0 })
   const end = new AbortController()
-  const told = vi.fn()
-  const done = store.awaitNetworkConfig(end.signal).then(told)
+  const resolved = vi.fn()
+  const done = store.awaitNetworkConfig(end.signal).then(resolved)
   onTestFinished(async () => {
     end.abort()
     await done
     expect([clock.timers, etcd.streams]).toEqual([0, 0])
   })
   await clock.advance(1000)
-  return { clock, etcd, told, end }
+  return { clock, etcd, resolved, end }
 }
 
 test('hears of the config, and of nothing else', async () => {
-  const { clock, etcd, told } = await waiting()
+  const { clock, etcd, resolved } = await waiting()
   etcd.put('/net/config2', 'x')
   etcd.put('/net/subnets/10.244.1.0-24', 'x')
   await clock.advance(60_000)
-  expect(told).not.toHaveBeenCalled()
+  expect(resolved).not.toHaveBeenCalled()
   etcd.put('/net/config', '{}')
   await clock.advance(0)
-  expect(told).toHaveBeenCalled()
+  expect(resolved).toHaveBeenCalled()
 })
 
-test('does not miss what was written between the question and the stream', async () => {
-  const { told } = await waiting((etcd) => {
+test('does not miss what was written between the read and the stream', async () => {
+  const { resolved } = await waiting((etcd) => {
     const ask = etcd.range.bind(etcd)
     etcd.range = async (request) => {
       const answer = await ask(request)
@@ -43,16 +38,16 @@ test('does not miss what was written between the question and the stream', async
       return answer
     }
   })
-  expect(told).toHaveBeenCalled()
+  expect(resolved).toHaveBeenCalled()
 })
 
 test('takes a deletion for no config', async () => {
-  const { clock, etcd, told } = await waiting()
+  const { clock, etcd, resolved } = await waiting()
   etcd.put('/net/other', 'x')
   etcd.delete('/net/other')
   etcd.send({ events: [{ type: 'delete', pair: { ...PAIR, modRevision: etcd.revision } }] })
   await clock.advance(1000)
-  expect(told).not.toHaveBeenCalled()
+  expect(resolved).not.toHaveBeenCalled()
 })
 
 const PAIR = { key: '/net/config', value: '', createRevision: 0, modRevision: 0, leaseId: null }
@@ -61,15 +56,15 @@ test.each([
   ['a stream that breaks', (etcd: StubEtcd) => etcd.breakStreams()],
   ['a history that was compacted', (etcd: StubEtcd) => etcd.send({ canceled: true, compactRevision: 9 })],
 ])('asks nothing more after %s, and ends with its signal', async (_, trouble) => {
-  const { clock, etcd, told, end } = await waiting()
+  const { clock, etcd, resolved, end } = await waiting()
   const { length } = etcd.asked
   trouble(etcd)
   etcd.put('/net/config', '{}')
   await clock.advance(60_000)
-  expect([etcd.asked.length, told.mock.calls.length]).toEqual([length, 0])
+  expect([etcd.asked.length, resolved.mock.calls.length]).toEqual([length, 0])
   end.abort()
   await clock.advance(0)
-  expect(told).toHaveBeenCalled()
+  expect(resolved).toHaveBeenCalled()
 })
 
 test('a server that is away is asked once', async () => {

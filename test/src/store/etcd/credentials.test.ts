@@ -1,14 +1,11 @@
-// Files of TLS, before anything is sent: what is wrong with them is said by flag and file.
+// TLS files are checked before a connection is made; an error names flag and file.
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { beforeEach, expect, test } from 'vitest'
-import { etcdOptions } from '../../../../src/config/etcd-options.ts'
 import { isInstalled } from '../../../../src/host/command.ts'
 import { readTlsMaterial } from '../../../../src/store/etcd/credentials.ts'
-import { flagValues } from '../../../support/commands/operator-input.ts'
 import { makeCertificates } from '../../../support/etcd/certificates.ts'
+import { etcdOptionsFor } from '../../../support/etcd/etcd-harness.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
-
-const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions(flagValues(flags))
 
 beforeEach((context) => {
   if (!isInstalled('openssl')) context.skip('openssl, which makes the certificates, is not installed')
@@ -25,15 +22,7 @@ function files() {
 }
 
 const read = (caFile: string, certFile: string, keyFile: string) =>
-  readTlsMaterial(
-    optionsOf({
-      'etcd-endpoints': 'https://a:1',
-      'etcd-prefix': '/x',
-      'etcd-cafile': caFile,
-      'etcd-certfile': certFile,
-      'etcd-keyfile': keyFile,
-    }),
-  )
+  readTlsMaterial({ ...etcdOptionsFor(['https://a:1'], '/x'), caFile, certFile, keyFile })
 
 test('key, certificate and CA that fit are handed on as they are', () => {
   const { ca, cert, key } = files().client
@@ -46,24 +35,12 @@ test.each([
   ['a CA that is broken', 'broken', 'cert', 'key', /^--etcd-cafile .*broken\.pem contains no certificate/],
   ['a CA that is text', 'text', 'cert', 'key', /^--etcd-cafile .*text\.pem contains no PEM/],
   ['a certificate that is broken', 'ca', 'broken', 'key', /^--etcd-certfile .*broken\.pem contains no certificate/],
-  [
-    'a key that is a certificate',
-    'ca',
-    'cert',
-    'cert',
-    /^--etcd-keyfile .*contains no private key without a passphrase/,
-  ],
+  ['a certificate as key', 'ca', 'cert', 'cert', /^--etcd-keyfile .*contains no private key without a passphrase/],
   ['a certificate that is a key', 'ca', 'key', 'key', /^--etcd-certfile .*contains no certificate/],
   ['a file that is missing', 'ca', 'cert', 'missing', /^--etcd-keyfile \/nope cannot be read: ENOENT/],
 ])('%s is wrong usage', (_, ca, cert, key, words) => {
   const { client, unknown, broken, text } = files()
-  const paths: Readonly<Record<string, string>> = {
-    ...client,
-    'foreign key': unknown.key,
-    broken,
-    text,
-    missing: '/nope',
-  }
+  const paths: Record<string, string> = { ...client, 'foreign key': unknown.key, broken, text, missing: '/nope' }
   const wrong = expect.objectContaining({ code: 'usage', exitCode: 2, message: expect.stringMatching(words) })
   expect(() => read(paths[ca]!, paths[cert]!, paths[key]!)).toThrow(wrong)
 })

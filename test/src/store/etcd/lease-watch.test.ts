@@ -4,10 +4,8 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { silentLog } from '../../../../src/base/log.ts'
 import { sortedLeases } from '../../../../src/lease/diff.ts'
 import { formatLeaseValue } from '../../../../src/lease/flannel-json.ts'
-import { nameOf } from '../../../../src/lease/lease.ts'
 import type { LeaseNews } from '../../../../src/lease/lease-store.ts'
 import type { WatchMessage } from '../../../../src/store/etcd/calls.ts'
-import { EtcdStore } from '../../../../src/store/etcd/etcd-store.ts'
 import { LeaseKeys, LeaseTable } from '../../../../src/store/etcd/lease-table.ts'
 import {
   FIRST_BACKOFF_MS,
@@ -15,9 +13,9 @@ import {
   LONGEST_FLAP_BACKOFF_MS,
 } from '../../../../src/store/etcd/lease-watch.ts'
 import { OPEN_LIMIT_MS, PROGRESS_MS, SILENCE_LIMIT_MS } from '../../../../src/store/etcd/watch-session.ts'
-import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
+import { subnetsOf } from '../../../support/etcd/store-harness.ts'
+import { stubStore } from '../../../support/etcd/stub-etcd.ts'
 import { peerLease } from '../../../support/host/peer-lease.ts'
-import { RecordingLog } from '../../../support/host/recording-log.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 import { seededRandom } from '../../../support/wire/seeded-random.ts'
 
@@ -27,10 +25,7 @@ const valueWith = (last: number, mac = '02:00:00:00:00:01') =>
   formatLeaseValue(peerLease('10.244.0.0/24', `192.0.2.${last}`, mac).attributes)
 
 function follow() {
-  const clock = new VirtualClock()
-  const etcd = new StubEtcd(clock)
-  const log = new RecordingLog()
-  const store = new EtcdStore('etcd', PREFIX, etcd, { clock, log, random: seededRandom(5) })
+  const { clock, etcd, log, store } = stubStore({ random: seededRandom(5) })
   const news: LeaseNews[] = []
   const end = new AbortController()
   const start = () => {
@@ -43,14 +38,10 @@ function follow() {
       expect(clock.timers).toBe(0)
       expect(etcd.streams).toBe(0)
     })
-    return done
   }
-  const subnets = () => {
-    const last = news.at(-1)
-    return last?.type === 'snapshot' ? last.leases.map(nameOf) : last?.type
-  }
+  const subnets = () => subnetsOf(news.at(-1))
   const put = (subnet: string, value = valueWith(9)) => etcd.put(keyOf(subnet), value, '7')
-  return { clock, etcd, log, news, start, subnets, put, end }
+  return { clock, etcd, log, news, start, subnets, put, end, store }
 }
 
 /** A watch that has seen one lease. */
@@ -327,9 +318,7 @@ test('a burst becomes few snapshots, the last of which has all', async () => {
 })
 
 test('a consumer that is still at work when the watch is ended holds no stream, and then hears that it is over', async () => {
-  const { clock, etcd, put } = follow()
-  const end = new AbortController()
-  const store = new EtcdStore('etcd', PREFIX, etcd, { clock, log: new RecordingLog(), random: () => 0 })
+  const { clock, etcd, put, end, store } = follow()
   const watch = store.watch(end.signal)[Symbol.asyncIterator]()
   await watch.next()
   const second = watch.next()

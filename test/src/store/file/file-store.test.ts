@@ -3,41 +3,31 @@ import { execFile, execFileSync } from 'node:child_process'
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
-  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { parseIpv4 } from '../../../../dataplane/wire/address.ts'
 import { silentLog } from '../../../../src/base/log.ts'
-import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 import { formatSubnetKey } from '../../../../src/lease/flannel-json.ts'
 import { leaseKey, nameOf } from '../../../../src/lease/lease.ts'
 import { formatLeaseFile } from '../../../../src/lease/lease-file.ts'
-import { LeaseManager } from '../../../../src/lease/lease-manager.ts'
 import { FileStore } from '../../../../src/store/file/file-store.ts'
 import { leaseStoreCompliance } from '../../../compliance/lease-store.ts'
-import { peerLease, prefixes } from '../../../support/host/peer-lease.ts'
+import { CONFIG, MAC, request, startManager } from '../../../support/etcd/store-harness.ts'
+import { peerLease } from '../../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 import { seededRandom } from '../../../support/wire/seeded-random.ts'
 
-const CONFIG = '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'
-const MAC = '0a:00:00:00:00:01'
-
 leaseStoreCompliance(() => {
   const clock = new VirtualClock()
-  const base = mkdtempSync(join(tmpdir(), 'flannelette-test-'))
-  onTestFinished(() => rmSync(base, { recursive: true, force: true }))
+  const base = temporaryDirectory()
   const directory = `${base}/store`
   mkdirSync(`${directory}/subnets`, { recursive: true })
   const fileOf = (subnet: string) => `${directory}/subnets/${subnet.replace('/', '-')}`
@@ -66,15 +56,6 @@ function makeStore() {
   return { directory, clock, log, open, fileOf }
 }
 
-function request(publicIp: string, previous: string | null = null) {
-  return {
-    network: parseNetworkConfig(CONFIG),
-    publicIp: parseIpv4(publicIp)!,
-    previousSubnets: previous === null ? [] : prefixes(previous),
-    attributes: () => peerLease('10.244.0.0/24', publicIp, MAC).attributes,
-  }
-}
-
 const BOOT = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
 /** The second line of a lease that ends when no calendar has a date any more. */
 const FAR = `{"Expires":"2026-01-02T00:00:00Z","Boot":"${BOOT}","ExpiresAtBootMs":${2 ** 53 - 1}}`
@@ -98,7 +79,7 @@ describe('lease files', () => {
     expect(JSON.parse(meta ?? '')).toEqual({
       Expires: '2026-01-02T00:00:00.000Z',
       Revision: 1,
-      Boot: readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim(),
+      Boot: BOOT,
       ExpiresAtBootMs: 24 * 3600 * 1000,
     })
   })
@@ -149,7 +130,7 @@ describe('lease files', () => {
     const store = open()
     await store.acquire(request('192.0.2.1', '10.244.6.0/24'))
     expect(await present(store)).toEqual(['10.244.6.0/24'])
-    expect(log.of('lease-file-unreadable').map((entry) => entry.message)).toEqual([expect.stringContaining(name)])
+    expect(log.messages('lease-file-unreadable')).toEqual([expect.stringContaining(name)])
     const other = await store.acquire(request('192.0.2.2', '10.244.9.0/24'))
     expect(nameOf(other) === '10.244.9.0/24').toBe(name === 'lost+found')
   })
@@ -169,16 +150,12 @@ describe('lease files', () => {
       const { open, fileOf, clock, log } = makeStore()
       const store = open()
       const lease = await store.acquire(request('192.0.2.1', '10.244.6.0/24'))
-      const others = { onLeases: () => {}, onOwnLease: () => {}, onStore: () => {} }
-      const onLost = vi.fn()
-      const manager = new LeaseManager(lease, true, { store, clock, log, renewMarginMs: 3600_000, ...others, onLost })
-      manager.start()
-      onTestFinished(() => manager.stop())
+      const { manager, losses } = startManager(lease, { store, clock, log })
       await clock.advance(1000)
       writeFileSync(fileOf('10.244.6.0-24'), rubbish)
       await clock.advance(1000)
       expect(await open().read(lease)).toEqual(manager.lease)
-      expect([manager.report().state, log.of('lease-overwritten').length, onLost.mock.calls]).toEqual(['held', 1, []])
+      expect([manager.report().state, log.of('lease-overwritten').length, losses]).toEqual(['held', 1, []])
       await clock.advance(60_000)
       expect([manager.lease.revision, log.of('lease-overwritten').length]).toEqual([lease.revision + 1, 1])
     },
@@ -267,15 +244,11 @@ describe('other processes', () => {
     const holder = execFile('sh', ['-c', HOLD, `${directory}/lock`])
     onTestFinished(() => void holder.kill('SIGKILL'))
     await new Promise((resolve) => holder.stdout?.once('data', resolve))
-    let done = false
-    const waiting = open()
-      .acquire(request('192.0.2.1'))
-      .finally(() => {
-        done = true
-      })
+    const done = vi.fn()
+    const waiting = open().acquire(request('192.0.2.1')).finally(done)
     await new Promise((resolve) => setImmediate(resolve))
-    expect(done).toBe(false)
-    expect(statSync(`${directory}/subnets`).isDirectory() && readdirSync(`${directory}/subnets`)).toEqual([])
+    expect(done).not.toHaveBeenCalled()
+    expect(readdirSync(`${directory}/subnets`)).toEqual([])
     holder.stdin?.end()
     await expect(waiting).resolves.toBeDefined()
   })

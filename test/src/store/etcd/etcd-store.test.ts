@@ -1,15 +1,11 @@
 // Acquiring, renewing and releasing leases in etcd, against a server in memory whose answers a test can lose.
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { parseIpv4 } from '../../../../dataplane/wire/address.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
-import { type Lease, type LeaseAttributes, nameOf } from '../../../../src/lease/lease.ts'
-import type { ChangeAnswer, EtcdCalls } from '../../../../src/store/etcd/calls.ts'
-import { EtcdStore } from '../../../../src/store/etcd/etcd-store.ts'
-import { StubEtcd } from '../../../support/etcd/stub-etcd.ts'
+import { type LeaseAttributes, nameOf } from '../../../../src/lease/lease.ts'
+import { stubStore } from '../../../support/etcd/stub-etcd.ts'
 import { ipv6TextOf, prefixes } from '../../../support/host/peer-lease.ts'
-import { RecordingLog } from '../../../support/host/recording-log.ts'
-import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 import { seededRandom } from '../../../support/wire/seeded-random.ts'
 
 const PREFIX = '/coreos.com/network'
@@ -17,12 +13,12 @@ const DAY_MS = 24 * 3600 * 1000
 /** A lease of flannel's `alloc` or `udp` backend. */
 const PLAIN: LeaseAttributes = { publicIp: parseIpv4('1.2.3.4')!, publicIpv6: null, backendType: '' }
 const PLAIN_VALUE = '{"PublicIP":"1.2.3.4","PublicIPv6":null}'
+const THEIRS = '{"PublicIP":"9.9.9.9","PublicIPv6":null}'
+const KEY = `${PREFIX}/subnets/10.3.6.0-24`
 
-function makeStore(wrap: (etcd: EtcdCalls) => EtcdCalls = (etcd) => etcd) {
-  const clock = new VirtualClock()
-  const etcd = new StubEtcd(clock)
-  const log = new RecordingLog()
-  const store = new EtcdStore('etcd', PREFIX, wrap(etcd), { clock, log, random: seededRandom(2) })
+/** `commits` replaces the store's transactions; `commit` is the stub's real one. */
+function makeStore(random = seededRandom(2)) {
+  const { clock, etcd, log, store } = stubStore({ prefix: PREFIX, random })
   const acquire = (previous: string | null = null, network = '10.3.0.0/16', publicIp = PLAIN.publicIp) =>
     store.acquire({
       network: parseNetworkConfig(JSON.stringify({ Network: network })),
@@ -31,25 +27,24 @@ function makeStore(wrap: (etcd: EtcdCalls) => EtcdCalls = (etcd) => etcd) {
       attributes: () => ({ ...PLAIN, publicIp }),
     })
   const pairs = async () => (await etcd.range({ from: `${PREFIX}/subnets/`, to: `${PREFIX}/subnets0` })).pairs
-  return { clock, etcd, log, store, acquire, pairs }
+  const commit = etcd.commit.bind(etcd)
+  return { clock, etcd, log, store, acquire, pairs, commit, commits: vi.spyOn(etcd, 'commit') }
 }
-
-const subnetOf = (lease: Lease) => nameOf(lease)
 
 describe('acquire', () => {
   test('gives a subnet of the range, the same one again, and the remembered one only if it is in the range', async () => {
     const first = await makeStore().acquire()
-    expect(subnetOf(first)).toMatch(/^10\.3\.([1-9]\d*)\.0\/24$/)
+    expect(nameOf(first)).toMatch(/^10\.3\.([1-9]\d*)\.0\/24$/)
     const { acquire } = makeStore()
     expect((await acquire()).tunnels[0].subnet).toEqual((await acquire()).tunnels[0].subnet)
-    expect(subnetOf(await makeStore().acquire('10.3.6.0/24'))).toBe('10.3.6.0/24')
-    expect(subnetOf(await makeStore().acquire('10.4.6.0/24'))).toMatch(/^10\.3\./)
+    expect(nameOf(await makeStore().acquire('10.3.6.0/24'))).toBe('10.3.6.0/24')
+    expect(nameOf(await makeStore().acquire('10.4.6.0/24'))).toMatch(/^10\.3\./)
   })
 
   test('after the config changed gives a subnet of the new network and takes the old lease away', async () => {
     const { acquire, pairs } = makeStore()
     await acquire()
-    expect(subnetOf(await acquire(null, '10.4.0.0/16'))).toMatch(/^10\.4\./)
+    expect(nameOf(await acquire(null, '10.4.0.0/16'))).toMatch(/^10\.4\./)
     expect(await pairs()).toHaveLength(1)
   })
 
@@ -63,7 +58,8 @@ describe('acquire', () => {
   })
 
   test('when another node is faster ten times in a row fails with an error that may pass, and leaves no etcd lease', async () => {
-    const { acquire, etcd } = makeStore((stub) => ({ ...callsOf(stub), commit: async () => REFUSED }))
+    const { acquire, etcd, commits } = makeStore()
+    commits.mockResolvedValue({ done: false, revision: 5, pairs: [] })
     await expect(acquire()).rejects.toMatchObject({ code: 'lease-conflict', retryable: true })
     expect(etcd.grants.size).toBe(0)
     expect(etcd.asked.filter((call) => call === 'range')).toHaveLength(10)
@@ -74,7 +70,7 @@ describe('acquire', () => {
     async (name) => {
       const { acquire, etcd, log } = makeStore()
       etcd.put(`${PREFIX}/subnets/${name}`, PLAIN_VALUE)
-      expect(subnetOf(await acquire('10.3.6.0/24'))).not.toBe('10.3.6.0/24')
+      expect(nameOf(await acquire('10.3.6.0/24'))).not.toBe('10.3.6.0/24')
       expect(log.of('previous-subnet-unavailable')[0]?.message).toMatch(
         /10\.3\.6\.0\/24 has a lease that cannot be read/,
       )
@@ -91,49 +87,23 @@ describe('acquire', () => {
   })
 
   test('of two nodes whose IPv6 subnets collide the later one goes and takes another', async () => {
-    const { etcd, store, log } = makeStore()
-    const theirs = `${PREFIX}/subnets/10.3.7.0-24&fd00:1::-64`
-    let planted = false
-    const racing = new EtcdStore(
-      'etcd',
-      PREFIX,
-      {
-        ...callsOf(etcd),
-        commit: async (change) => {
-          if (!planted) etcd.put(theirs, '{"PublicIP":"9.9.9.9","PublicIPv6":null}', '1')
-          planted = true
-          return etcd.commit(change)
-        },
-      },
-      { clock: new VirtualClock(), log, random: () => 0 },
-    )
+    const { etcd, store, commit, commits } = makeStore(() => 0)
+    commits.mockImplementationOnce((change) => {
+      etcd.put(`${PREFIX}/subnets/10.3.7.0-24&fd00:1::-64`, THEIRS, '1')
+      return commit(change)
+    })
     const network = parseNetworkConfig('{"Network":"10.3.0.0/16","EnableIPv6":true,"IPv6Network":"fd00::/16"}')
-    const lease = await racing.acquire({
+    const lease = await store.acquire({
       network,
       publicIp: PLAIN.publicIp,
       previousSubnets: prefixes('10.3.6.0/24', 'fd00:1::/64'),
       attributes: () => PLAIN,
     })
-    expect(subnetOf(lease)).toBe('10.3.6.0/24')
+    expect(nameOf(lease)).toBe('10.3.6.0/24')
     expect(ipv6TextOf(lease)).not.toBe('fd00:1::/64')
     expect(ipv6TextOf((await store.read(lease))!)).toBe(ipv6TextOf(lease))
   })
 })
-
-const REFUSED: ChangeAnswer = { done: false, revision: 5, pairs: [] }
-
-/** The calls alone, to replace one of them. */
-function callsOf(etcd: EtcdCalls): EtcdCalls {
-  return {
-    range: (request) => etcd.range(request),
-    commit: (change) => etcd.commit(change),
-    grant: (seconds) => etcd.grant(seconds),
-    revoke: (id) => etcd.revoke(id),
-    timeToLive: (id) => etcd.timeToLive(id),
-    watch: (...args) => etcd.watch(...args),
-    close: () => etcd.close(),
-  }
-}
 
 describe('renew', () => {
   test('hangs the same value on a fresh etcd lease and leaves the old one alone', async () => {
@@ -149,24 +119,17 @@ describe('renew', () => {
   test('that loses gives its etcd lease back and writes nothing', async () => {
     const { acquire, store, etcd, pairs } = makeStore()
     const lease = await acquire('10.3.6.0/24')
-    etcd.put(`${PREFIX}/subnets/10.3.6.0-24`, '{"PublicIP":"9.9.9.9","PublicIPv6":null}', '1')
+    etcd.put(KEY, THEIRS, '1')
     await expect(store.renew(lease)).rejects.toMatchObject({ code: 'lease-conflict' })
     expect(etcd.asked.at(-1)).toBe('revoke')
-    expect(await pairs()).toMatchObject([{ value: '{"PublicIP":"9.9.9.9","PublicIPv6":null}' }])
+    expect(await pairs()).toMatchObject([{ value: THEIRS }])
   })
 
   test('whose answer got lost is known as done by the second attempt', async () => {
-    const stub: { again: boolean } = { again: false }
-    const { acquire, store, pairs } = makeStore((etcd) => ({
-      ...callsOf(etcd),
-      // As the connection does it: the same change again, at the next endpoint.
-      commit: async (change) => {
-        if (stub.again) await etcd.commit(change)
-        return await etcd.commit(change)
-      },
-    }))
+    const { acquire, store, pairs, commit, commits } = makeStore()
     const lease = await acquire()
-    stub.again = true
+    // The connection sends the same change again, to the next endpoint.
+    commits.mockImplementation((change) => commit(change).then(() => commit(change)))
     const renewed = await store.renew(lease)
     const [pair] = await pairs()
     expect(renewed.revision).toBe(pair!.modRevision)
@@ -175,17 +138,9 @@ describe('renew', () => {
 
   test('whose outcome is unknown does not give back the etcd lease that the key may hang on', async () => {
     const lost = new FlanneletteError('store-unreadable', 'lost', { retryable: true })
-    const stub: { lose: boolean } = { lose: false }
-    const { acquire, store, pairs, etcd } = makeStore((calls) => ({
-      ...callsOf(calls),
-      commit: async (change) => {
-        const answer = await calls.commit(change)
-        if (stub.lose) throw lost
-        return answer
-      },
-    }))
+    const { acquire, store, pairs, etcd, commit, commits } = makeStore()
     const lease = await acquire()
-    stub.lose = true
+    commits.mockImplementation((change) => commit(change).then(() => Promise.reject(lost)))
     await expect(store.renew(lease)).rejects.toBe(lost)
     expect(etcd.asked).not.toContain('revoke')
     expect(await pairs()).toHaveLength(1)
@@ -203,39 +158,30 @@ describe('renew', () => {
   test('overwrites something that is no lease, as long as it is that', async () => {
     const { acquire, store, etcd, pairs } = makeStore()
     const lease = await acquire('10.3.6.0/24')
-    etcd.put(`${PREFIX}/subnets/10.3.6.0-24`, 'rubbish')
+    etcd.put(KEY, 'rubbish')
     const renewed = await store.renew(lease)
     expect(await pairs()).toMatchObject([{ value: PLAIN_VALUE, modRevision: renewed.revision }])
     expect(etcd.grants.has((await pairs())[0]!.leaseId!)).toBe(true)
   })
 
   test('does not overwrite what another node has put in the place of something that is no lease', async () => {
-    const theirs = '{"PublicIP":"9.9.9.9","PublicIPv6":null}'
-    const key = `${PREFIX}/subnets/10.3.6.0-24`
-    const stub: { left: number } = { left: 0 }
-    const { acquire, store, etcd, pairs } = makeStore((calls) => ({
-      ...callsOf(calls),
-      commit: async (change) => {
-        stub.left -= 1
-        if (stub.left === 0) etcd.put(key, theirs, '1')
-        return await calls.commit(change)
-      },
-    }))
+    const { acquire, store, etcd, pairs, commit, commits } = makeStore()
     const lease = await acquire('10.3.6.0/24')
-    etcd.put(key, 'rubbish')
-    stub.left = 2
+    etcd.put(KEY, 'rubbish')
+    commits.mockImplementationOnce(commit).mockImplementationOnce((change) => {
+      etcd.put(KEY, THEIRS, '1')
+      return commit(change)
+    })
     await expect(store.renew(lease)).rejects.toMatchObject({ code: 'lease-conflict' })
-    expect(await pairs()).toMatchObject([{ value: theirs }])
+    expect(await pairs()).toMatchObject([{ value: THEIRS }])
   })
 
   test('says so when something that is no lease stands beside the place', async () => {
     const { acquire, store, etcd } = makeStore()
     const lease = await acquire('10.3.6.0/24')
-    etcd.delete(`${PREFIX}/subnets/10.3.6.0-24`)
+    etcd.delete(KEY)
     etcd.put(`${PREFIX}/subnets/10.3.6.0-24&fd00:1::-64`, 'rubbish')
-    await expect(store.renew(lease)).rejects.toMatchObject({
-      message: expect.stringContaining('its key contains something else'),
-    })
+    await expect(store.renew(lease)).rejects.toThrow('its key contains something else')
   })
 })
 
@@ -251,9 +197,7 @@ describe('the config', () => {
   test('that stands one level too high is noticed', async () => {
     const { store, etcd } = makeStore()
     etcd.put(PREFIX, '{"Network":"10.3.0.0/16"}')
-    await expect(store.readNetworkConfig()).rejects.toMatchObject({
-      message: expect.stringContaining('/coreos.com/network itself holds JSON'),
-    })
+    await expect(store.readNetworkConfig()).rejects.toThrow('/coreos.com/network itself holds JSON')
   })
 
   test('is handed over as it stands', async () => {

@@ -1,4 +1,4 @@
-// The command line of a running daemon, as others read it.
+// The command line of a running daemon, as other processes read it.
 import { expect, test } from 'vitest'
 import { optionOf } from '../../../src/instances/daemon-arguments.ts'
 

@@ -65,7 +65,7 @@ test('the first daemon of a host has number 1, the next ones follow, and a numbe
   expect((await first.others()).map(({ stateDirectory }) => stateDirectory)).toEqual(['/state/d', '/state/c'])
 })
 
-test('daemons of another network namespace have numbers of their network namespace', async () => {
+test('daemons of another network namespace have separate numbers', async () => {
   writeFileSync(`${directory}/1-1`, '{"pid":1}\n')
   expect((await register('a')).number).toBe(1)
   expect(await listInstances(directory)).toHaveLength(1)
@@ -121,7 +121,7 @@ test('a later claim of a daemon replaces its earlier one', async () => {
   expect((await listInstances(directory)).map(({ resources }) => resources)).toEqual([VXLAN])
 })
 
-test('where the registry cannot be written a daemon runs as if it were alone, and a warning says so', async () => {
+test('where the registry cannot be written a daemon runs as if it were alone, and a warning is logged', async () => {
   const log = new RecordingLog()
   writeFileSync(join(directory, 'file'), '')
   for (const unwritable of ['/proc/none', join(directory, 'file', 'registry')]) {
@@ -161,7 +161,7 @@ describe('an identity', () => {
     })
   })
 
-  test('is another one with another address, or in another store', async () => {
+  test('differs with another address, or in another store', async () => {
     const first = await register('a')
     const second = await register('b')
     await first.claimIdentity(IDENTITY)
@@ -202,7 +202,7 @@ describe('an identity', () => {
 })
 
 describe('a record', () => {
-  test('whose lock is held tells of a daemon, one whose lock is free is stale', async () => {
+  test('whose lock is held belongs to a running daemon, one whose lock is free is stale', async () => {
     writeFileSync(`${directory}/${OWN}-1`, record(4194304))
     const release = await holdFileLock(`${directory}/${OWN}-2`, 0)
     onTestFinished(() => release?.())
@@ -218,7 +218,7 @@ describe('a record', () => {
     expect([await listInstances(directory), await staleRecords(directory)]).toEqual([[], []])
   })
 
-  test('that is being written is that of a daemon of which nothing is known', async () => {
+  test('that is being written counts as a daemon with unknown resources', async () => {
     const release = await holdFileLock(`${directory}/${OWN}-1`, 0)
     onTestFinished(() => release?.())
     expect(inUseBy(await listInstances(directory))).toBeNull()
@@ -253,7 +253,7 @@ test('what is in use is known when every daemon has recorded it', async () => {
 })
 
 describe('a command', () => {
-  test('is about the daemon of the usual directory, and names the others', async () => {
+  test('selects the daemon of the usual directory, and names the others', async () => {
     await register('a')
     await register('b')
     expect(await selectDaemon('/state/b', directory)).toEqual({
@@ -263,14 +263,14 @@ describe('a command', () => {
     })
   })
 
-  test('is about the only daemon that runs, unless the usual directory exists', async () => {
+  test('selects the only daemon that runs, unless the usual directory exists', async () => {
     await register('a')
     expect(await selectDaemon('/state/none', directory)).toMatchObject({ stateDirectory: '/state/a', notice: '' })
     const usual = temporaryDirectory()
     expect(await selectDaemon(usual, directory)).toMatchObject({ stateDirectory: usual, subnetFile: null })
   })
 
-  test('is about none of several', async () => {
+  test('refuses to choose among several daemons', async () => {
     await register('a')
     await register('b')
     await expect(selectDaemon('/state/none', directory)).rejects.toMatchObject({

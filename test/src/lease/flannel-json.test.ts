@@ -45,7 +45,7 @@ describe('keys', () => {
     '0.0.0.0-0',
     '0.0.0.0-0&fd00::',
     '',
-  ])('%j is no key', (text) => {
+  ])('%j is not a key', (text) => {
     expect(parseSubnetKey(text)).toBeNull()
   })
 
@@ -53,7 +53,7 @@ describe('keys', () => {
     expect(parseSubnetKey('/x/y10.12.13.7-24')).toEqual(prefixes('10.12.13.0/24'))
   })
 
-  test('a key as long as etcd takes one is read in no time', () => {
+  test('a key of a million characters is read within a second', () => {
     const spentMs = cpuMsOf(() => {
       for (const tail of ['', '.', '-24', '.0.0.0-24x']) expect(parseSubnetKey('1'.repeat(100_000) + tail)).toBeNull()
       expect(parseSubnetKey(`${'x'.repeat(1_000_000)}10.12.13.0-24`)).toEqual(prefixes('10.12.13.0/24'))
@@ -117,7 +117,7 @@ describe('values', () => {
   })
 })
 
-test('a random value is read or refused, never anything else, and neither is its MAC', () => {
+test('a random value is read or refused, and causes no other error', () => {
   const words = ['PublicIP', 'PublicIPv6', 'BackendType', 'BackendData', '1.2.3.4', 'fd00::1', 'VtepMAC', 'null', '1']
   const soup = fc.string({ unit: fc.constantFrom(...'{}[]":, \\-', ...words) })
   const member = fc.oneof(
@@ -181,7 +181,7 @@ describe('the tunnels of a lease', () => {
     ])
   })
 
-  test('are those of the key, whatever families the value speaks of', () => {
+  test('are those of the key, whatever families the value has', () => {
     expect(tunnelsOf([ipv4Subnet])).toEqual([{ ...ipv4, publicAddress: 7, vtepMac: 0x0a_00_00_00_00_01 }])
     expect(tunnelsOf([ipv6Subnet], { publicIp: 0 })).toEqual([
       { ...ipv6, publicAddress: 9n, vtepMac: 0x0a_00_00_00_00_02 },

@@ -33,7 +33,7 @@ describe('conflicts', () => {
     expect(conflictsOf([B, hostLease(2, '10.244.2.0/25')])).toEqual([])
   })
 
-  test('of thousands of leases for one subnet as many are named as an operator reads', () => {
+  test('the list is bounded for thousands of leases of one subnet', () => {
     const crowd = Array.from({ length: 5000 }, (_, n) =>
       peerLease('10.244.2.0/24', `198.18.${n >> 8}.${n & 255}`, '0a:00:00:00:00:09'),
     )

@@ -63,7 +63,7 @@ function overwrite(shared: MemoryLeases, { attributes = OWN, ...change }: Partia
   })
 }
 
-/** The same store, writing down when it is asked. */
+/** The same store, which records the time of each read and renewal. */
 function recorded(store: LeaseStore, clock: VirtualClock, calls: Call[]): LeaseStore {
   return {
     ...store,
@@ -223,7 +223,7 @@ describe('the own lease under a running node', () => {
     expect(losses).toEqual([])
   })
 
-  test('expired: said so, and put back', async () => {
+  test('expired: logged, and written again', async () => {
     const { clock, shared, log, stored, manager } = await makeManager({ afterMs: 10 * SECOND })
     shared.setOutage('away')
     await clock.advance(LEASE_TTL_MS)
@@ -269,7 +269,7 @@ describe('the own lease under a running node', () => {
     expect([losses, manager.lease.revision]).toEqual([[], lease.revision])
   })
 
-  test('gone between acquire and watch: the first snapshot comes all the same and the lease is put back', async () => {
+  test('gone between acquire and watch: the first snapshot is reported and the lease is written again', async () => {
     const { clock, shared, snapshots, stored, manager } = await makeManager()
     shared.edit(() => [])
     await clock.advance(5 * SECOND)
@@ -278,7 +278,7 @@ describe('the own lease under a running node', () => {
   })
 })
 
-describe('a store that was away', () => {
+describe('a store that was unreachable', () => {
   test('is asked for the own key before its snapshot is used', async () => {
     const { clock, shared, calls, snapshots, reachable } = await makeManager({ afterMs: 10 * SECOND })
     const before = snapshots.length
@@ -305,7 +305,7 @@ describe('a store that was away', () => {
     expect(shared.leases()).toEqual([theirs])
   })
 
-  test('for longer than the lifetime is no loss by itself', async () => {
+  test('for longer than the lifetime is not a loss by itself', async () => {
     const { clock, shared, losses, manager } = await makeManager({ afterMs: 10 * SECOND })
     shared.setOutage('away')
     await clock.advance(2 * LEASE_TTL_MS)

@@ -30,8 +30,8 @@ async function holding() {
   return { clock, etcd, log, manager, losses, snapshots, stored, whileCompacted }
 }
 
-describe('behind a compaction', () => {
-  test('a deletion is told once, and the lease put back; the watch goes on', async () => {
+describe('in compacted history', () => {
+  test('a deletion is reported once, and the lease written again; the watch continues', async () => {
     const { clock, etcd, log, manager, losses, snapshots, stored, whileCompacted } = await holding()
     await whileCompacted(() => etcd.delete(KEY))
     expect(log.of('lease-gone')).toMatchObject([
@@ -45,7 +45,7 @@ describe('behind a compaction', () => {
     expect(log.of('lease-gone')).toHaveLength(1)
   })
 
-  test('another owner is a loss, told once, and his key is not written', async () => {
+  test('another owner is a loss, reported once, and its key is not written', async () => {
     const { etcd, manager, losses, stored, whileCompacted } = await holding()
     await whileCompacted(() => {
       etcd.delete(KEY)
@@ -57,9 +57,9 @@ describe('behind a compaction', () => {
   })
 })
 
-describe('something that is no lease on the own key', () => {
+describe('an invalid value on the own key', () => {
   test.each(['', 'rubbish', '{"PublicIP":', '{"PublicIP":"999.1.1.1"}', '[]', '\u0000\u00ff'])(
-    'is told once and overwritten within a second: %j',
+    'is reported once and overwritten within a second: %j',
     async (rubbish) => {
       const { clock, etcd, log, manager, losses, snapshots, stored } = await holding()
       etcd.put(KEY, rubbish, null)
@@ -87,7 +87,7 @@ describe('something that is no lease on the own key', () => {
     expect([losses, (await stored())?.value]).toEqual([[], formatLeaseValue(OWN)])
   })
 
-  test('behind a compaction is overwritten as well', async () => {
+  test('in compacted history is overwritten as well', async () => {
     const { log, stored, whileCompacted, etcd } = await holding()
     await whileCompacted(() => etcd.put(KEY, 'rubbish'))
     expect([log.of('lease-overwritten').length, log.of('lease-gone')]).toEqual([1, []])
@@ -112,7 +112,7 @@ describe('something that is no lease on the own key', () => {
     expect([manager.report().state, losses.length, (await stored())?.value]).toEqual(['lost', 1, 'rubbish'])
   })
 
-  test('that cannot be overwritten now is, once the store works again; peers are told of all the same', async () => {
+  test('is overwritten once the store accepts writes; peers are reported meanwhile', async () => {
     const { clock, etcd, log, snapshots, stored } = await holding()
     const failure = new FlanneletteError('store-unreadable', 'no leader', { retryable: true })
     const commit = vi.spyOn(etcd, 'commit').mockRejectedValue(failure)
@@ -126,7 +126,7 @@ describe('something that is no lease on the own key', () => {
     expect((await stored())?.value).toBe(formatLeaseValue(OWN))
   })
 
-  test('leaves a reservation one', async () => {
+  test('does not end a reservation', async () => {
     const { clock, etcd, manager, stored } = await holding()
     etcd.put(KEY, formatLeaseValue(OWN), null)
     await clock.advance(1000)
@@ -157,13 +157,13 @@ describe('a worker noticed that the machine was suspended', () => {
 
   test('another owner is a loss before anything else is done', async () => {
     const { etcd, manager, losses, stored } = await holding()
-    etcd.breakStreams() // a suspended machine has heard nothing
+    etcd.breakStreams() // a suspended machine receives no event
     etcd.put(KEY, THEIRS, '7')
     expect([await manager.wake(), manager.report().state, losses.length]).toEqual([false, 'lost', 1])
     expect(await stored()).toMatchObject({ value: THEIRS })
   })
 
-  test('a store that is away takes nothing away', async () => {
+  test('an unreachable store is not a loss', async () => {
     const { etcd, manager } = await holding()
     etcd.away = true
     expect([await manager.wake(), manager.report().state]).toEqual([true, 'held'])

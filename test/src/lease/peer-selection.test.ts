@@ -31,7 +31,7 @@ describe('selectPeers', () => {
     expect(select(C, OWN, B)).toEqual({ peers: ['10.244.2.0/24', '10.244.3.0/24'], leftOut: [] })
   })
 
-  test('a backend of any length and with any character is named in a few', () => {
+  test('a long backend type with control characters is shortened and escaped', () => {
     const odd = alteredLease(B, { backendType: '\u001b[2J'.repeat(100_000) })
     const [left] = selectPeers([odd], OWN, POD_NETWORKS).leftOut
     expect(left?.detail).toMatch(/^incompatible: [\x20-\x7e]{40}…$/)
@@ -92,7 +92,7 @@ describe('selectPeers', () => {
   })
 
   test.each(['0.0.0.0/1', '10.245.2.0/24', '192.0.2.128/25', '127.0.0.0/8', '8.8.8.8/31'])(
-    '%s is no subnet of the pod network: a route to it would take what is not of pods',
+    '%s is not a subnet of the pod network: a route to it would divert other traffic',
     (subnet) => {
       expect(whyLeftOut(hostLease(9, subnet))).toBe('outside-network: it lies outside the pod network 10.244.0.0/16')
     },
@@ -170,7 +170,7 @@ describe('IPv6 subnets', () => {
     expect(entries[1]?.vtep).toEqual(entries[0]?.vtep)
   })
 
-  test('of peers are not asked for by a node without one, silently', () => {
+  test('of peers are ignored silently by a node without IPv6', () => {
     expect(selected([OWN, dual(2)], OWN)).toEqual({ subnets: [null], leftOut: [] })
   })
 

@@ -99,7 +99,7 @@ describe('a node with both tunnels', () => {
 describe('a node without IPv4', () => {
   const own = ipv6Lease(1)
 
-  test('takes all nodes for different ones although they have one IPv4 address, none', () => {
+  test('distinguishes nodes although all have the IPv4 address 0.0.0.0', () => {
     expect(select(own, own, ipv6Lease(2), ipv6Lease(3))).toEqual({
       peers: [['fd00:10:244:2::/64'], ['fd00:10:244:3::/64']],
       leftOut: [],

@@ -18,7 +18,7 @@ const REFUSED = condition('peer-refused-by-kernel', SUBNET, { said: 'no buffer s
 type Raising = { readonly conditions: readonly { readonly code: string }[] }
 const codes = ({ conditions }: Raising) => conditions.map(({ code }) => code)
 
-test('a start lacks all that it is to bring, and says what it waits for', async () => {
+test('a start has a condition for each missing part, and for what it waits for', async () => {
   const { agent } = makeHost(null).boot()
   agent.start().catch(() => {})
   await settle()
@@ -31,14 +31,14 @@ test('a start lacks all that it is to bring, and says what it waits for', async 
   ])
 })
 
-test('a node that forwards has none, and one that stops says so', async () => {
+test('a node that forwards has none, and one that stops has one', async () => {
   const { agent } = await running()
   expect(codes(agent.report())).toEqual([])
   await agent.stop('keep')
   expect(agent.report().conditions[0]).toEqual(condition('node-not-running', 'node', { stage: 'stopping' }))
 })
 
-test('a store that is away costs its own condition, then that of the lease, then the lease', async () => {
+test('a store outage raises store-unreachable, then lease-unconfirmed, then lease-expired', async () => {
   const { host, agent } = await running()
   host.shared.setOutage('switched off')
   await settle()

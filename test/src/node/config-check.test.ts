@@ -13,14 +13,14 @@ async function warningsOf(config: string): Promise<string[]> {
   return log.messages('config-changed')
 }
 
-test('one that is nested without end is another text, and no end of the node', async () => {
+test('one that is nested without end is reported as changed text, and the node continues', async () => {
   const deep = `{"Network":${'['.repeat(200_000)}${']'.repeat(200_000)}}`
   expect(await warningsOf(deep)).toEqual([
     'the network config in the store has changed (the text): restart this node to use it',
   ])
 })
 
-test('names of fields stand in one short line', async () => {
+test('the changed fields are logged in one short line', async () => {
   const odd = Object.fromEntries(Array.from({ length: 5000 }, (_, n) => [`\u001b[2Jkey\n${n}`, n]))
   const [line, ...more] = await warningsOf(JSON.stringify({ ...JSON.parse(CONFIG), ...odd }))
   expect([line!.length < 400, /\p{Cc}/u.test(line!), more]).toEqual([true, false, []])

@@ -29,7 +29,7 @@ function withoutPrograms(changes: { ipMasq: boolean; iptablesForwardRules: boole
   return { clock, host, failures, attempts }
 }
 
-test('the missing program is named with its package; a node that is to masquerade lacks something', async () => {
+test('the missing program is named with its package; missing masquerading is a condition', async () => {
   const { host, failures } = withoutPrograms({ ipMasq: true, iptablesForwardRules: true })
   await host.start(NODE, 'iptables')
   expect(failures()).toMatchObject([
@@ -67,7 +67,7 @@ test('a check that is asked for comes at once, and the next one a whole resync l
   await expect.poll(attempts).toBe(3)
 })
 
-test('without forward rules a node has all it needs, and with nothing to keep it does nothing', async () => {
+test('missing forward rules do not degrade a node; without wanted rules nothing fails', async () => {
   const forward = withoutPrograms({ ipMasq: false, iptablesForwardRules: true })
   await forward.host.start(NODE, 'iptables')
   expect(forward.failures()).toMatchObject([{ level: 'warn' }])

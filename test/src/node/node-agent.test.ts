@@ -119,7 +119,7 @@ describe('a start', () => {
     expect(new StateDirectory(`${host.directory}/state`, host.log).readLease()).toBeNull()
   })
 
-  test('that fails after all keeps a lease that was ours before', async () => {
+  test('that fails keeps a lease that was ours before', async () => {
     const { host, first } = await stopped()
     const { agent, backend } = host.boot()
     backend.startFailures.push(new FlanneletteError('host-command', 'no'))
@@ -146,7 +146,7 @@ describe('a start', () => {
   })
 })
 
-describe('a start while the store is away', () => {
+describe('a start while the store is unreachable', () => {
   async function restartedWithoutStore() {
     const { host, ...first } = await running({}, { peers: [B] })
     await host.clock.advance(5000)
@@ -210,7 +210,7 @@ describe('a running node', () => {
     expect(backend.subnets).toEqual([])
   })
 
-  test('keeps its peers while the store is away, degraded, and says so once', async () => {
+  test('keeps its peers while the store is unreachable, degraded, and logs it once', async () => {
     const { host, agent, backend } = await running({}, { peers: [B] })
     host.shared.setOutage('switched off')
     await host.clock.advance(3600_000)
@@ -326,7 +326,7 @@ describe('a stop', () => {
     expect(host.shared.leases()).toHaveLength(1)
   })
 
-  test('with removal takes both away', async () => {
+  test('with removal removes both', async () => {
     const { host, agent, backend } = await running()
     await agent.stop('remove')
     expect([backend.stops, host.env()]).toEqual([['remove'], null])

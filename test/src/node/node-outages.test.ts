@@ -45,7 +45,7 @@ describe('a renewal that is not answered', () => {
     expect([lease().state, agent.state]).toEqual(['held', 'ready'])
   })
 
-  test('leaves the lease held not a moment longer than it lives', async () => {
+  test('makes the lease suspect exactly at its expiry', async () => {
     const { clock, lease } = await unanswered()
     clock.suspend(LEASE_TTL_MS - 1)
     expect(lease().state).toBe('held')
@@ -78,7 +78,7 @@ describe('a machine that was suspended for longer than the lifetime of its lease
   })
 })
 
-test('a store that was away for two days and gave our subnet away ends forwarding; nothing is written to it', async () => {
+test('a store that was unreachable for two days and gave our subnet away ends forwarding; nothing is written to it', async () => {
   const { host, ...node } = await running()
   host.shared.setOutage('switched off')
   await host.clock.advance(2 * LEASE_TTL_MS)

@@ -22,7 +22,7 @@ const onBoth = { selectUnderlay: async () => ETH0_BOTH }
 const onIpv6 = { selectUnderlay: async () => ETH0_ALONE }
 
 describe('a node with both', () => {
-  test('says both addresses and two MACs, and has two devices', async () => {
+  test('publishes both addresses and two MACs, and has two devices', async () => {
     const { host, backend, agent } = await running(onBoth, { config: BOTH })
     const { attributes, tunnels } = leaseOf(host)
     expect([attributes.publicIp, attributes.publicIpv6]).toEqual([ETH0.addresses[0], ip6(IPV6_TEXT)])
@@ -35,7 +35,7 @@ describe('a node with both', () => {
     expect(host.env()).toEqual(expect.stringContaining('FLANNEL_MTU=1450\n'))
   })
 
-  test('keeps both MACs over a restart, from its own memory', async () => {
+  test('keeps both MACs over a restart, from the state directory', async () => {
     const { host, ...first } = await running(onBoth, { config: BOTH })
     const { mac } = first.agent.report().node!.tunnels[0]
     const ipv6Mac = first.agent.report().node!.tunnels[1]!.mac
@@ -54,7 +54,7 @@ describe('a node with both', () => {
     expect(ipv6TextOf(leaseOf(host))).toBe(ipv6TextOf(first.agent.report().lease!.lease))
   })
 
-  test('tells peers the public addresses that it was given', async () => {
+  test('publishes the public addresses that it was given', async () => {
     const publicAddresses = [ip('203.0.113.5'), ip6('2001:db8:9::5')]
     const { host, backend } = await running({ ...onBoth, publicAddresses }, { config: BOTH })
     expect(leaseOf(host).attributes).toMatchObject({ publicIp: ip('203.0.113.5'), publicIpv6: ip6('2001:db8:9::5') })
@@ -62,7 +62,7 @@ describe('a node with both', () => {
     expect(backend.local!.tunnels[1]!.underlayAddress).toEqual(ip6(IPV6_TEXT))
   })
 
-  test('on an underlay that leaves IPv6 too little does not start', async () => {
+  test('on an underlay whose MTU is too small for IPv6 does not start', async () => {
     const small = { selectUnderlay: async () => ({ ...ETH0_BOTH, mtuBytes: 1349 }) }
     await expect(started(makeHost(BOTH), small)).rejects.toMatchObject({
       code: 'interface-unsuitable',
@@ -86,7 +86,7 @@ describe('its underlay', () => {
     expect(node.log.of('underlay-moved')[0]?.message).toContain('192.0.2.1 and 2001:db8::9 on eth0 now')
   })
 
-  test('that loses one which was fixed is waited for', async () => {
+  test('that loses the address of --public-ipv6 is waited for', async () => {
     const node = await following({ publicAddresses: [ip6(IPV6_TEXT)] }, BOTH, first)
     node.readdress(OLD_TEXT, '2001:db8::9')
     await node.clock.advance(60_000)
@@ -132,7 +132,7 @@ describe('a node without IPv4', () => {
     expect(agent.state).toBe('ready')
   })
 
-  test('has the same lease and MAC after a restart, also while the store is away', async () => {
+  test('has the same lease and MAC after a restart, also while the store is unreachable', async () => {
     const { host, ...first } = await running(onIpv6, { config: ALONE })
     const lease = leaseOf(host)
     await first.agent.stop('keep')
@@ -144,7 +144,7 @@ describe('a node without IPv4', () => {
     expect([agent.state, agent.report().node!.tunnels]).toEqual(['degraded', first.agent.report().node!.tunnels])
   })
 
-  test('takes no other node’s lease, whose IPv4 address is the same, none', async () => {
+  test('takes no other node’s lease, although both have the IPv4 address 0.0.0.0', async () => {
     const { host } = await running(onIpv6, { config: ALONE })
     const underlay: UnderlayInterface = { ...ETH0, addresses: [ip6('2001:db8::2')] }
     const other = await running({ selectUnderlay: async () => underlay, store: host.shared.open(() => 0.9) })

@@ -41,13 +41,13 @@ describe('another MTU of the underlay', () => {
     expect(follow(DUAL, 1400).changed?.tunnels.map(({ mtuBytes }) => mtuBytes)).toEqual([1350, 1330])
   })
 
-  test('that is the one it had is no news', () => {
+  test('that equals the old one changes nothing', () => {
     expect(follow(DUAL, 1500)).toEqual({ changed: null, sentence: null })
   })
 
   test.each([
     ['the config fixes another', NODE, 1400, 1500, /fixed by the config/],
-    ['it leaves IPv6 of pods too little', DUAL, 1345, null, /at least 1280 are needed/],
+    ['it is too small for IPv6', DUAL, 1345, null, /at least 1280 are needed/],
   ])('is not followed where %s', (_, local, bytes, configured, sentence) => {
     expect(follow(local, bytes, configured)).toEqual({ changed: null, sentence: expect.stringMatching(sentence) })
   })

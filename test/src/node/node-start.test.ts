@@ -32,7 +32,7 @@ describe('a start', () => {
 
   test.each([
     ['an invalid network', '{"Network":"10.0.0.0/29"}', /Network/],
-    ['text that is no JSON', '{\n"Network"', /line 2/],
+    ['text that is not JSON', '{\n"Network"', /line 2/],
     ['an unsupported backend', '{"Network":"10.0.0.0/16","Backend":{"Type":"ipip"}}', /"ipip".*use "vxlan"/],
     ['IPv6 without a network', '{"Network":"10.0.0.0/16","EnableIPv6":true}', /IPv6Network/],
     [
@@ -67,7 +67,7 @@ describe('a start', () => {
     await expect(host.boot().agent.start()).rejects.toMatchObject({ code: 'store-unreadable', exitCode: 1 })
   })
 
-  test('with a server that is away and nothing persisted asks it every second, says so, and goes on when it comes', async () => {
+  test('with a server that is unreachable and nothing persisted asks it every second, logs it, and continues when it comes', async () => {
     const host = makeHost()
     host.shared.setOutage('switched off')
     const { agent } = host.boot({ store: remote(host) })
@@ -132,7 +132,7 @@ describe('identity', () => {
   test('the given public address is published, while the socket keeps the interface address', async () => {
     const host = makeHost()
     const publicIp = parseIpv4('203.0.113.5')!
-    // No address of this host, as behind NAT: that keeps no start from its lease, nor the next one.
+    // The address is on no interface, as behind NAT.
     for (const start of ['first', 'second']) {
       const { agent } = await started(host, { publicAddresses: [publicIp] })
       expect([start, agent.report().node?.tunnels[0].underlayAddress]).toEqual([start, ETH0.addresses[0]])
@@ -271,7 +271,7 @@ describe('a start with IPv6', () => {
     expect(ipv6SubnetOf(host)).toBe(before)
   })
 
-  test('forwards by the persisted subnets while the store is away', async () => {
+  test('forwards by the persisted subnets while the store is unreachable', async () => {
     const { host } = await stopped({}, DUAL_CONFIG)
     const before = host.env()
     host.shared.setOutage('switched off')

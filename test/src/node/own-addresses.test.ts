@@ -73,7 +73,7 @@ describe('a node', () => {
     expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
   })
 
-  test('does not move to an address of pods, says so, and moves to the next one', async () => {
+  test('does not move to an address of pods, logs it, and moves to the next one', async () => {
     const node = await following()
     node.readdress('10.244.7.7')
     await node.clock.advance(30_000)

@@ -129,7 +129,7 @@ test('conflicts and left-out peers are warned about once, not with every snapsho
   expect(log.of('peer-left-out').map((line) => line.fields)).toEqual([{ reason: 'incompatible-backend' }])
 })
 
-test('of thousands of leases that cannot be used, and contradict each other, the first are told and the rest is counted', async () => {
+test('of thousands of leases that cannot be used, and contradict each other, the first are reported and the rest is counted', async () => {
   const { offer, log, report } = make()
   const leases = Array.from({ length: 3000 }, (_, index) => {
     const lease = peerLease('10.244.2.0/24', `198.51.${index >> 8}.${index & 255}`, '0a:00:00:00:00:09')

@@ -52,7 +52,7 @@ describe('a start', () => {
     expect(host.clock.timers).toBe(0)
   })
 
-  test('on etcd goes on within a second of the config, though it looks by itself every 30 s only', async () => {
+  test('on etcd continues within a second of the config, although it polls every 30 s only', async () => {
     const host = makeHost(null)
     const { etcd, store } = stubStore(host)
     const { agent } = host.boot({ store })
@@ -79,7 +79,7 @@ describe('a start', () => {
   )
 
   test.each([
-    ['text that is no JSON', '{"Network":'],
+    ['text that is not JSON', '{"Network":'],
     ['a backend that is not supported', '{"Network":"10.244.0.0/16","Backend":{"Type":"wireguard"}}'],
   ])('from a persisted lease forwards by the persisted config when the server holds %s', async (_, config) => {
     const { host, agent } = await running()
@@ -96,7 +96,7 @@ describe('a start', () => {
     expect(host.log.of('config-changed')).toHaveLength(1)
   })
 
-  test('tells of unknown keys in the config', async () => {
+  test('warns of unknown keys in the config', async () => {
     const host = makeHost('{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan","Ports":4789,"Learning":true}}')
     await started(host)
     expect(host.log.messages('config-notice')).toEqual([
@@ -112,7 +112,7 @@ describe('a start', () => {
     expect(host.log.messages('config-notice')).toEqual([expect.stringContaining('"udp"')])
   })
 
-  test('does not say of a store that it answers before it has', async () => {
+  test('reports the store as reachable only after its first answer', async () => {
     const host = makeHost()
     host.shared.setOutage('switched off')
     const { agent } = host.boot({ store: remote(host) })

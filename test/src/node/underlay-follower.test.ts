@@ -10,7 +10,7 @@ const NEW: UnderlayInterface = { ...ETH0, addresses: [parseIpv4('192.0.2.77')!] 
 const NEW_TEXT = '192.0.2.77'
 const LONG_MS = 30_000
 
-describe('an address that is replaced for good', () => {
+describe('an address that is replaced permanently', () => {
   test('is followed after five quiet seconds: sockets move, the lease keeps its subnet', async () => {
     const node = await following()
     node.readdress(NEW_TEXT)
@@ -46,7 +46,7 @@ describe('an address that is replaced for good', () => {
     expect(node.lease().attributes.publicIp).toBe(parseIpv4('192.0.2.88'))
   })
 
-  test('leaves the lease alone where peers were told another address', async () => {
+  test('leaves the lease alone where --public-ip sets another address', async () => {
     const publicIp = parseIpv4('203.0.113.5')!
     const node = await following({ publicAddresses: [publicIp] })
     node.readdress(NEW_TEXT)
@@ -68,7 +68,7 @@ describe('nothing moves', () => {
     expect([node.revision(), node.log.of('underlay-moved')]).toEqual([node.written, []])
   })
 
-  test('when the address is pinned by --public-ip; that is said once, and the node degraded until it is back', async () => {
+  test('when the address is pinned by --public-ip; that is logged once, and the node degraded until it is back', async () => {
     const node = await following({ publicAddresses: [ETH0.addresses[0]] })
     node.readdress(NEW_TEXT)
     await node.clock.advance(LONG_MS)
@@ -131,7 +131,7 @@ describe('a move that fails is tried again', () => {
     expect(node.revision()).toEqual(node.written + 1)
   })
 
-  test('when the store is away: sockets have moved, the lease follows once it is back', async () => {
+  test('when the store is unreachable: sockets have moved, the lease follows once it is back', async () => {
     const node = await following()
     node.shared.setOutage('gone')
     node.readdress(NEW_TEXT)

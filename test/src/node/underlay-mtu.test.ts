@@ -26,7 +26,7 @@ const everywhere = (underlay: number) => Array<number>(3).fill(overlayOf(underla
 test.each([
   ['smaller', 1400],
   ['larger', 9000],
-])('a %s one is in force everywhere within a moment, said once, and nothing else changes', async (_, mtu) => {
+])('a %s one is in force everywhere within a moment, logged once, and nothing else changes', async (_, mtu) => {
   const node = await following()
   node.carry([OLD_TEXT], mtu)
   await node.clock.advance(MOMENT_MS)
@@ -52,7 +52,7 @@ test('however often the host changes, the interface is checked twice a second at
   expect(node.log.of('mtu-changed')).toHaveLength(2)
 })
 
-test('an MTU that the config fixes does not change: a warning says so, and that a smaller interface loses packets', async () => {
+test('an MTU that the config fixes does not change: a warning is logged, and that a smaller interface loses packets', async () => {
   const node = await following({}, '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan","MTU":1500}}')
   node.carry([OLD_TEXT], 1400)
   await node.clock.advance(NEXT_CHECK_MS)
@@ -64,7 +64,7 @@ test('an MTU that the config fixes does not change: a warning says so, and that 
   )
 })
 
-test('one that leaves too little is not followed, and the log has no line when it ends', async () => {
+test('one that is too small is not followed, and the log has no line when it ends', async () => {
   const node = await following()
   node.carry([OLD_TEXT], 600)
   await node.clock.advance(NEXT_CHECK_MS)

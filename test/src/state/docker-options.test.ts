@@ -14,12 +14,12 @@ test.each<[string, Partial<DockerOptionsWanted>, string]>([
   ['with -i one variable an option', { combined: false }, BIP + IPMASQ + MTU],
   ['with -c one variable', { individual: false }, `DOCKER_OPTS="${ALL}"\n`],
   ['with -k another name', { key: 'CUSTOM_KEY' }, `${BIP}${IPMASQ}${MTU}CUSTOM_KEY="${ALL}"\n`],
-  ['with -m no word on masquerading', { ipMasq: false }, `${BIP}${MTU}DOCKER_OPTS=" --bip=10.1.74.1/24 --mtu=1472"\n`],
+  ['with -m no masquerading option', { ipMasq: false }, `${BIP}${MTU}DOCKER_OPTS=" --bip=10.1.74.1/24 --mtu=1472"\n`],
 ])('%s', (_, wanted, text) => {
   expect(dockerOptions(FILE, {}, { ...BOTH, ...wanted })).toBe(text)
 })
 
-test('who masquerades is the opposite of what flannel does', () => {
+test('Docker masquerades only if flannel does not', () => {
   const text = dockerOptions(FILE.replace('=false', '=true'), {}, { ...BOTH, combined: false })
   expect(text).toContain('DOCKER_OPT_IPMASQ="--ip-masq=false"\n')
 })
@@ -30,7 +30,7 @@ test('an FLANNEL_IPMASQ that is neither true nor false is refused, unless it is 
   expect(dockerOptions(file, {}, { ...BOTH, ipMasq: false, combined: false })).toBe(BIP + MTU)
 })
 
-test('options that are there already come along: in front of the new ones, and in alphabetical order', () => {
+test('existing options are kept: in front of the new ones, and in alphabetical order', () => {
   const environment = { DOCKER_OPTS: '--debug', DOCKER_OPT_LOG: '--log-level=warn', PATH: '/bin' }
   expect(dockerOptions(FILE, environment, BOTH)).toBe(
     `${BIP}${IPMASQ}DOCKER_OPT_LOG="--log-level=warn"\n${MTU}` +
@@ -43,6 +43,6 @@ test('without subnet.env there are no options', () => {
   expect(routeToSubnet(null)).toBeNull()
 })
 
-test('the route that must not be there is that to the subnet', () => {
+test('routeToSubnet clears the host bits', () => {
   expect(routeToSubnet(FILE)).toBe('10.1.74.0/24')
 })

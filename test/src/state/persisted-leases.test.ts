@@ -48,7 +48,7 @@ test('of many changes in a second the last is written, at the end of the pause, 
   expect(begun).toEqual([1, 4])
 })
 
-test('a change after a quiet second is written at once; one during a writing is not lost, and never passes it', async () => {
+test('a change after a quiet second is written at once; one during a write is not lost, and never passes it', async () => {
   const { clock, persisted, begun, done } = onSlowDisk()
   void persisted.offer(setOf(1))
   await done()
@@ -64,7 +64,7 @@ test('a change after a quiet second is written at once; one during a writing is 
   expect(begun).toEqual([1, 2, 3])
 })
 
-test('the end waits for a writing, writes what still waits, and leaves no timer behind', async () => {
+test('the end waits for a write, writes what still waits, and leaves no timer behind', async () => {
   const { clock, persisted, begun, done } = onSlowDisk()
   void persisted.offer(setOf(1))
   await settle()

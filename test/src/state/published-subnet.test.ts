@@ -32,7 +32,7 @@ describe('a start', () => {
     expect(options()).toContain('DOCKER_OPT_MTU="--mtu=1450"\n')
   })
 
-  test('takes options away that are not those of subnet.env before it asks the store', async () => {
+  test('removes options that are not those of subnet.env before it asks the store', async () => {
     const { host, wanted, options, leave } = dockerHost(null)
     leave(OLD)
     const { agent } = host.boot(wanted)
@@ -68,7 +68,7 @@ describe('a start', () => {
     await first.agent.stop('keep')
     await started(host, wanted)
     expect([options(), host.env()]).toEqual(before)
-    // Not written again: a disk that is full by then takes nothing away.
+    // Not written again: a restart must succeed on a full disk.
     expect([wanted.dockerOptsFile, host.subnetFile].map((path) => statSync(path).ino)).toEqual(files)
     expect(host.log.of('subnet-file-stale')).toEqual([])
   })
@@ -77,15 +77,18 @@ describe('a start', () => {
     ['--subnet-file', 'a directory', { subnetFile: '/tmp' }],
     ['--subnet-file', 'where nothing can be made', { subnetFile: '/proc/none/subnet.env' }],
     ['--docker-opts-file', 'a directory', { dockerOptsFile: '/tmp' }],
-  ])('whose %s is %s ends before the store knows of it, also while the store is away', async (flag, _, files) => {
-    const host = makeHost()
-    const { agent, backend } = host.boot(files)
-    const failure = { code: 'usage', exitCode: 2, oneLine: expect.stringContaining(`choose another with ${flag}`) }
-    await expect(agent.start()).rejects.toMatchObject(failure)
-    expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
-    host.shared.setOutage('away')
-    await expect(host.boot({ ...files }).agent.start()).rejects.toMatchObject(failure)
-  })
+  ])(
+    'whose %s is %s ends before the store knows of it, also while the store is unreachable',
+    async (flag, _, files) => {
+      const host = makeHost()
+      const { agent, backend } = host.boot(files)
+      const failure = { code: 'usage', exitCode: 2, oneLine: expect.stringContaining(`choose another with ${flag}`) }
+      await expect(agent.start()).rejects.toMatchObject(failure)
+      expect([host.shared.leases(), backend.local, host.env()]).toEqual([[], null, null])
+      host.shared.setOutage('away')
+      await expect(host.boot({ ...files }).agent.start()).rejects.toMatchObject(failure)
+    },
+  )
 
   test('that cannot write one of them leaves neither, and names the flag', async () => {
     const { host, wanted, options, leave } = dockerHost()
@@ -100,7 +103,7 @@ describe('a start', () => {
   })
 })
 
-test('a lost lease takes both away', async () => {
+test('a lost lease removes both', async () => {
   const { host, wanted, options } = dockerHost()
   const { agent } = await started(host, wanted)
   reassignSubnet(host, agent)
@@ -108,7 +111,7 @@ test('a lost lease takes both away', async () => {
   expect([options(), host.env()]).toEqual([null, null])
 })
 
-test('a stop with removal takes both away', async () => {
+test('a stop with removal removes both', async () => {
   const { host, wanted, options } = dockerHost()
   const { agent } = await started(host, wanted)
   await agent.stop('remove')

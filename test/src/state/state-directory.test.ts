@@ -1,4 +1,4 @@
-// What a node remembers across restarts, and how it survives rubbish in its memory.
+// The files of the state directory, also when they are damaged.
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -84,7 +84,7 @@ describe('writing', () => {
     expect(readFileSync(path, 'utf8')).toBe(TEXT.replace('1450', '1370'))
   })
 
-  test('that says the same already is left as it is: a full disk is no reason to end', () => {
+  test('the same content is skipped, so that a full disk does not fail a restart', () => {
     const path = written(FILE)
     const { ino } = statSync(path)
     writeSubnetFile(path, FILE)
@@ -104,7 +104,7 @@ describe('writing', () => {
   })
 })
 
-test('a place that cannot be written to is told with the flag that names another', () => {
+test('the error for an unwritable path names --subnet-file', () => {
   const directory = temporaryDirectory()
   expect(() => writeSubnetFile(directory, FILE)).toThrow(
     expect.objectContaining({ code: 'usage', remedy: 'choose another with --subnet-file' }),
@@ -139,7 +139,7 @@ describe('reading back', () => {
     expect(remembered(text)).toEqual({ network: null, subnet: null, ipv6Network: null, ipv6Subnet: null })
   })
 
-  test('any file of ours survives what people do to such files', () => {
+  test('quotes, comments and variables do not change the values', () => {
     const line = (text: string) =>
       fc.constantFrom(
         text,
@@ -168,7 +168,7 @@ describe('reading back', () => {
     )
   })
 
-  test('a missing file is no memory', () => {
+  test('a missing file gives null', () => {
     expect(readSubnetFile(`${temporaryDirectory()}/subnet.env`)).toBeNull()
   })
 })
@@ -199,7 +199,7 @@ describe('a file that is no longer true', () => {
     expect(removeStaleSubnetFile(path, { network: NETWORK, subnet: SUBNET, ...known })).toBe(!stays)
   })
 
-  test('a file that says nothing clear is removed', () => {
+  test('an invalid file is removed', () => {
     const path = `${temporaryDirectory()}/subnet.env`
     writeFileSync(path, 'FLANNEL_SUBNET=?')
     expect(removeStaleSubnetFile(path, { network: NETWORK, subnet: SUBNET })).toBe(true)

@@ -1,4 +1,4 @@
-// A store that is counted behaves as the store behind it, and its numbers tell how that went.
+// A metered store returns the results of the store that it wraps, and counts them.
 import { expect, test } from 'vitest'
 import { MeteredStore } from '../../../src/store/metered-store.ts'
 import { MemoryLeases } from '../../support/host/memory-store.ts'
@@ -20,7 +20,7 @@ test('every operation is there from the start', () => {
   expect(store.lastSuccessWallMs).toBeNull()
 })
 
-test('what works is counted with its time, what fails is thrown on', async () => {
+test('a success is counted with its time; a failure is counted and rethrown', async () => {
   const { clock, shared, store, count } = make()
   expect(await store.readNetworkConfig()).toBe('{"Network":"10.244.0.0/16"}')
   const wallMs = clock.wallMs()
@@ -32,7 +32,7 @@ test('what works is counted with its time, what fails is thrown on', async () =>
   expect(store.lastSuccessWallMs).toBe(wallMs)
 })
 
-test('a watch counts each state that it brings', async () => {
+test('a watch counts each snapshot', async () => {
   const { store, count } = make()
   const stop = new AbortController()
   for await (const news of store.watch(stop.signal)) {

@@ -1,6 +1,6 @@
-// What the programs list of the rules of a lab's host1, word for word.
+// The exact output of iptables and nft for the rules of a lab's host1.
 
-/** As a listing has them. */
+/** Prefixes in the notation of the listings. */
 interface Networks {
   readonly network: string
   readonly subnet: string

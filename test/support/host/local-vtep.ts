@@ -1,4 +1,4 @@
-// The tunnels of this node as tests want them: host 1 of a network, unless they say otherwise.
+// Builders of this node's tunnels; the default is host 1.
 import { parseIpv4, parseMac } from '../../../dataplane/wire/address.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import type { LocalNetwork, LocalNode, LocalTunnel, LocalVtep } from '../../../src/backend/node.ts'

@@ -1,4 +1,4 @@
-// Leases of peers as tests want them: short to write, flannel's form inside.
+// Builders of leases.
 import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { makeLease } from '../../../src/lease/flannel-json.ts'

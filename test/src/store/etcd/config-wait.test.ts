@@ -18,7 +18,7 @@ async function waiting(prepare: (etcd: StubEtcd) => void = () => {}) {
   return { clock, etcd, resolved, end }
 }
 
-test('hears of the config, and of nothing else', async () => {
+test('ends when the config is written, and for no other key', async () => {
   const { clock, etcd, resolved } = await waiting()
   etcd.put('/net/config2', 'x')
   etcd.put('/net/subnets/10.244.1.0-24', 'x')
@@ -41,7 +41,7 @@ test('does not miss what was written between the read and the stream', async () 
   expect(resolved).toHaveBeenCalled()
 })
 
-test('takes a deletion for no config', async () => {
+test('does not end at a deletion', async () => {
   const { clock, etcd, resolved } = await waiting()
   etcd.put('/net/other', 'x')
   etcd.delete('/net/other')
@@ -67,7 +67,7 @@ test.each([
   expect(resolved).toHaveBeenCalled()
 })
 
-test('a server that is away is asked once', async () => {
+test('a server that is unreachable is asked once', async () => {
   const { etcd, clock } = await waiting((stub) => {
     stub.away = true
   })

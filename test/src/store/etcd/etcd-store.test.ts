@@ -41,7 +41,7 @@ describe('acquire', () => {
     expect(nameOf(await makeStore().acquire('10.4.6.0/24'))).toMatch(/^10\.3\./)
   })
 
-  test('after the config changed gives a subnet of the new network and takes the old lease away', async () => {
+  test('after the config changed gives a subnet of the new network and deletes the old lease', async () => {
     const { acquire, pairs } = makeStore()
     await acquire()
     expect(nameOf(await acquire(null, '10.4.0.0/16'))).toMatch(/^10\.4\./)
@@ -57,7 +57,7 @@ describe('acquire', () => {
     expect(lease).toMatchObject({ expiresAtMs: clock.wallMs() + DAY_MS, revision: pair!.modRevision })
   })
 
-  test('when another node is faster ten times in a row fails with an error that may pass, and leaves no etcd lease', async () => {
+  test('when another node is faster ten times in a row fails with a retryable error, and leaves no etcd lease', async () => {
     const { acquire, etcd, commits } = makeStore()
     commits.mockResolvedValue({ done: false, revision: 5, pairs: [] })
     await expect(acquire()).rejects.toMatchObject({ code: 'lease-conflict', retryable: true })
@@ -66,7 +66,7 @@ describe('acquire', () => {
   })
 
   test.each(['10.3.6.0-24hi', '10.3.6.0-24&', '10.3.6.0-24&fd00::-64x', '10.3.6.0-241', '10.3.6.0-24/x'])(
-    'does not stumble over a key %j, which begins like the remembered one',
+    'handles a key %j, which begins like the remembered one',
     async (name) => {
       const { acquire, etcd, log } = makeStore()
       etcd.put(`${PREFIX}/subnets/${name}`, PLAIN_VALUE)
@@ -106,7 +106,7 @@ describe('acquire', () => {
 })
 
 describe('renew', () => {
-  test('hangs the same value on a fresh etcd lease and leaves the old one alone', async () => {
+  test('writes the same value with a fresh etcd lease and leaves the old one alone', async () => {
     const { acquire, store, pairs, etcd, clock } = makeStore()
     const lease = await acquire()
     await clock.advance(DAY_MS - 3600_000)
@@ -136,7 +136,7 @@ describe('renew', () => {
     expect(renewed.revision).toBeGreaterThan(lease.revision)
   })
 
-  test('whose outcome is unknown does not give back the etcd lease that the key may hang on', async () => {
+  test('whose outcome is unknown does not give back the etcd lease that the key may have', async () => {
     const lost = new FlanneletteError('store-unreadable', 'lost', { retryable: true })
     const { acquire, store, pairs, etcd, commit, commits } = makeStore()
     const lease = await acquire()
@@ -146,7 +146,7 @@ describe('renew', () => {
     expect(await pairs()).toHaveLength(1)
   })
 
-  test('keeps a reservation one: no etcd lease is granted', async () => {
+  test('keeps a reservation: no etcd lease is granted', async () => {
     const { acquire, store, etcd, pairs } = makeStore()
     etcd.put(`${PREFIX}/subnets/10.3.8.0-24`, PLAIN_VALUE)
     const lease = await acquire()
@@ -155,7 +155,7 @@ describe('renew', () => {
     expect(await pairs()).toMatchObject([{ leaseId: null, value: PLAIN_VALUE }])
   })
 
-  test('overwrites something that is no lease, as long as it is that', async () => {
+  test('overwrites an invalid value', async () => {
     const { acquire, store, etcd, pairs } = makeStore()
     const lease = await acquire('10.3.6.0/24')
     etcd.put(KEY, 'rubbish')
@@ -164,7 +164,7 @@ describe('renew', () => {
     expect(etcd.grants.has((await pairs())[0]!.leaseId!)).toBe(true)
   })
 
-  test('does not overwrite what another node has put in the place of something that is no lease', async () => {
+  test('does not overwrite what another node has put in the place of an invalid value', async () => {
     const { acquire, store, etcd, pairs, commit, commits } = makeStore()
     const lease = await acquire('10.3.6.0/24')
     etcd.put(KEY, 'rubbish')
@@ -176,7 +176,7 @@ describe('renew', () => {
     expect(await pairs()).toMatchObject([{ value: THEIRS }])
   })
 
-  test('says so when something that is no lease stands beside the place', async () => {
+  test('fails when another key of the subnet has an invalid value', async () => {
     const { acquire, store, etcd } = makeStore()
     const lease = await acquire('10.3.6.0/24')
     etcd.delete(KEY)

@@ -1,4 +1,4 @@
-// What etcd's libraries say of a failed call, in words for people.
+// Errors of etcd, gRPC and TLS as messages for operators.
 import { expect, test } from 'vitest'
 import { etcdOptions } from '../../../../src/config/etcd-options.ts'
 import { failureOf, storeError } from '../../../../src/store/etcd/failure.ts'
@@ -8,7 +8,7 @@ const optionsOf = (flags: Readonly<Record<string, string>>) => etcdOptions(flagV
 
 const OPTIONS = optionsOf({ 'etcd-endpoints': 'https://a:1', 'etcd-prefix': '/x' })
 
-test('a handshake that fails is told by its reason alone, the same in every process', () => {
+test('a handshake that fails is reported by its reason alone, the same in every process', () => {
   const words = (thread: string) =>
     `14 UNAVAILABLE: No connection established. Last error: ${thread}:error:0A000412:SSL routines:ssl3_read_bytes:sslv3 alert bad certificate:../deps/openssl/openssl/ssl/record/rec_layer_s3.c:1601:SSL alert number 42\n. Resolution note: `
   const failures = ['80ECA251C67F0000', '807CCB82707F0000'].map((thread) =>
@@ -21,7 +21,7 @@ test('a handshake that fails is told by its reason alone, the same in every proc
   )
 })
 
-test('a certificate that is not trusted keeps its words', () => {
+test('a certificate that is not trusted is named as the reason', () => {
   const error = new Error(
     '14 UNAVAILABLE: No connection established. Last error: self-signed certificate. Resolution note: ',
   )

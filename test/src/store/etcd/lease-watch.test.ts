@@ -55,7 +55,7 @@ async function following() {
 }
 
 describe('after a break', () => {
-  test('the watch goes on behind the last revision it saw, and lists nothing again', async () => {
+  test('the watch continues after the last revision it saw, and lists nothing again', async () => {
     const { clock, etcd, subnets, put } = await following()
     etcd.breakStreams()
     put('10.244.2.0/24')
@@ -64,7 +64,7 @@ describe('after a break', () => {
     expect(etcd.asked).toEqual(['range', 'watch from 3', 'watch from 3'])
   })
 
-  test('the consumer hears of the break, and that it is over, though nothing changed', async () => {
+  test('the break and the reconnection are reported, though nothing changed', async () => {
     const { clock, etcd, news } = await following()
     etcd.breakStreams()
     await clock.advance(LONGEST_BACKOFF_MS)
@@ -94,7 +94,7 @@ describe('after a break', () => {
 })
 
 describe('compaction meanwhile', () => {
-  test('is no reconnection: nothing is told before the listing', async () => {
+  test('is no reconnection: nothing is reported before the listing', async () => {
     const { clock, etcd, news, put } = await following()
     put('10.244.2.0/24')
     await clock.advance(20_000)
@@ -135,7 +135,7 @@ describe('compaction meanwhile', () => {
     })
   })
 
-  test('that comes back each time is met with longer and longer pauses', async () => {
+  test('that comes back each time causes growing pauses', async () => {
     const { clock, etcd } = await following()
     etcd.asked.length = 0
     for (let minute = 0; minute < 60; minute++) {
@@ -212,7 +212,7 @@ describe('many failures', () => {
     expect(etcd.streams).toBe(1)
   })
 
-  test('another reason is told when it comes, and the same one no more', async () => {
+  test('another reason is reported when it comes, and the same one no more', async () => {
     const { clock, etcd, news } = await following()
     etcd.away = true
     etcd.breakStreams()
@@ -224,7 +224,7 @@ describe('many failures', () => {
     expect(reasons).toEqual(['the stub is away', 'wrong password', 'the stub is away'])
   })
 
-  test('streams that open and break at once are told of no more than every 20 s', async () => {
+  test('streams that open and break at once are reported no more than every 20 s', async () => {
     const { clock, etcd, news } = await following()
     for (let second = 0; second < 1000; second++) {
       await clock.advance(1000)
@@ -246,7 +246,7 @@ describe('many failures', () => {
     expect(etcd.asked.length).toBeLessThanOrEqual(20 + 1)
   })
 
-  test('a first listing that fails is told, and tried until it works', async () => {
+  test('a first listing that fails is reported, and tried until it works', async () => {
     const { clock, etcd, start, subnets, put } = follow()
     etcd.away = true
     start()
@@ -259,12 +259,12 @@ describe('many failures', () => {
   })
 })
 
-describe('keys that are no leases', () => {
+describe('keys that are not leases', () => {
   test.each([
     ['a name', `${PREFIX}/subnets/planted`, '{}'],
     ['a value', keyOf('10.244.5.0/24'), '{bad'],
     ['a public address', keyOf('10.244.5.0/24'), '{"PublicIP":"::1"}'],
-  ])('%s: warned about once, listed or written later, and no other lease suffers', async (_, key, value) => {
+  ])('%s: warned about once, listed or written later, and other leases stay', async (_, key, value) => {
     const { clock, etcd, log, start, subnets, put } = follow()
     put('10.244.1.0/24')
     etcd.put(key, value)
@@ -317,7 +317,7 @@ test('a burst becomes few snapshots, the last of which has all', async () => {
   expect(subnets()).toHaveLength(199)
 })
 
-test('a consumer that is still at work when the watch is ended holds no stream, and then hears that it is over', async () => {
+test('a consumer that is still at work when the watch is ended holds no stream, and its iterator ends', async () => {
   const { clock, etcd, put, end, store } = follow()
   const watch = store.watch(end.signal)[Symbol.asyncIterator]()
   await watch.next()

@@ -57,7 +57,7 @@ function makeStore() {
 }
 
 const BOOT = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
-/** The second line of a lease that ends when no calendar has a date any more. */
+/** The second line of a lease whose expiry is beyond the range of Date. */
 const FAR = `{"Expires":"2026-01-02T00:00:00Z","Boot":"${BOOT}","ExpiresAtBootMs":${2 ** 53 - 1}}`
 
 /** Subnets in the present snapshot. */
@@ -105,10 +105,10 @@ describe('lease files', () => {
     ['no lease', '10.244.9.0-24', '{"PublicIP": 7}'],
     ['an empty file', '10.244.9.0-24', ''],
     ['a bad second line', '10.244.9.0-24', '{"PublicIP":"192.0.2.9"}\n{"Expires":"soon"}'],
-    ['a name that is no key', 'README', 'hello'],
+    ['a name that is not a key', 'README', 'hello'],
     ['an end that is no date', '10.244.9.0-24', `{"PublicIP":"192.0.2.9"}\n${FAR}`],
-    ['a revision behind all numbers', '10.244.9.0-24', `{"PublicIP":"192.0.2.9"}\n{"Revision":${2 ** 53 - 1}}`],
-  ])('one with %s costs one warning and none of the others', async (_, name, content) => {
+    ['a revision that is too large', '10.244.9.0-24', `{"PublicIP":"192.0.2.9"}\n{"Revision":${2 ** 53 - 1}}`],
+  ])('one with %s causes one warning; other leases stay', async (_, name, content) => {
     const { open, fileOf, log } = makeStore()
     await open().acquire(request('192.0.2.1', '10.244.6.0/24'))
     writeFileSync(fileOf(name), content)
@@ -124,7 +124,7 @@ describe('lease files', () => {
     ['a directory with the name of a key', '10.244.9.0-24', (path) => mkdirSync(path)],
     ['a link that leads to itself', '10.244.9.0-24', (path) => symlinkSync(path, path)],
     ['a pipe without a writer', '10.244.9.0-24', (path) => execFileSync('mkfifo', [path])],
-  ])('an entry that is %s costs one warning and none of the others', async (_, name, place) => {
+  ])('an entry that is %s causes one warning; other leases stay', async (_, name, place) => {
     const { open, fileOf, log } = makeStore()
     place(fileOf(name))
     const store = open()
@@ -169,7 +169,7 @@ describe('lease files', () => {
     expect(readFileSync(fileOf('10.244.6.0-24'), 'utf8')).toBe('{bad')
   })
 
-  test('half-made files of writers that died are swept away by the next writer', async () => {
+  test('temporary files of killed writers are removed by the next writer', async () => {
     const { open, directory, fileOf } = makeStore()
     writeFileSync(fileOf('.99999-1.tmp'), '{"Pub')
     writeFileSync(`${directory}/.99999-2.tmp`, '7')
@@ -201,7 +201,7 @@ describe('the directory', () => {
     await expect(store.read(lease)).rejects.toMatchObject({ code: 'store-unreadable' })
   })
 
-  test('that is a file is said to be one', async () => {
+  test('that is a file is refused', async () => {
     const path = `${temporaryDirectory()}/store`
     writeFileSync(path, '')
     const store = new FileStore(path, { clock: new VirtualClock(), log: silentLog, random: () => 0 })
@@ -219,7 +219,7 @@ describe('the directory', () => {
     })
   })
 
-  test('a lost revision counter goes on behind the highest revision in use', async () => {
+  test('a lost revision counter continues after the highest revision in use', async () => {
     const { open, directory } = makeStore()
     const first = await open().acquire(request('192.0.2.1'))
     rmSync(`${directory}/revision`)
@@ -239,7 +239,7 @@ describe('other processes', () => {
     await expect(open().acquire(request('192.0.2.1'))).resolves.toBeDefined()
   })
 
-  test('a change waits while another process holds the lock, and goes on when it lets go', async () => {
+  test('a change waits while another process holds the lock, and continues when it lets go', async () => {
     const { open, directory } = makeStore()
     const holder = execFile('sh', ['-c', HOLD, `${directory}/lock`])
     onTestFinished(() => void holder.kill('SIGKILL'))

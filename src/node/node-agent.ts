@@ -25,6 +25,7 @@ import type { UnderlayInterface } from '../host/underlay-interface.ts'
 import { addressFamily, identityInWords, identityOf, type Lease, nameOf, subnetsInWords } from '../lease/lease.ts'
 import { LeaseManager } from '../lease/lease-manager.ts'
 import { withDeadline } from '../lease/lease-store.ts'
+import type { SelectionConfig } from '../lease/peer-selection.ts'
 import { PersistedLeases } from '../state/persisted-leases.ts'
 import { publishSubnet, withdrawSubnet } from '../state/published-subnet.ts'
 import { type Condition, condition, messageOf } from '../status/conditions.ts'
@@ -199,13 +200,15 @@ export class NodeAgent {
 
   async #forward(plan: StartPlan, { lease, isConfirmed }: ObtainedLease): Promise<void> {
     const { store, clock, log, state, renewMarginMs } = this.#options
-    if (!isConfirmed) await this.#offerPeers(state.readLeases(), lease, plan, 'persisted leases')
+    const hasNetworkRoute = this.#openedBackend.report().dataplane === 'userspace'
+    const selection = { ...podNetworks(plan.config), hasNetworkRoute }
+    if (!isConfirmed) await this.#peers.offer(state.readLeases(), lease, selection, 'persisted leases')
     this.#manager = new LeaseManager(lease, isConfirmed, {
       store,
       clock,
       log,
       renewMarginMs,
-      onLeases: (leases) => this.#onLeases(leases, plan),
+      onLeases: (leases) => this.#onLeases(leases, selection),
       onOwnLease: (own) => state.writeLease({ lease: own, config: plan.rawConfig }),
       onStore: (isReachable, why) => this.#onStoreChange(isReachable, why),
       onLost: (error) => void this.#onLost(error),
@@ -221,16 +224,12 @@ export class NodeAgent {
     if (isConfirmed) await this.#firstSnapshot
   }
 
-  #offerPeers(leases: readonly Lease[], own: Lease, { config }: StartPlan, why: string): Promise<void> {
-    const hasNetworkRoute = this.#openedBackend.report().dataplane === 'userspace'
-    return this.#peers.offer(leases, own, { ...podNetworks(config), hasNetworkRoute }, why)
-  }
-
-  #onLeases(leases: readonly Lease[], plan: StartPlan): void {
+  #onLeases(leases: readonly Lease[], selection: SelectionConfig): void {
     const own = this.#manager?.lease
     if (own === undefined || this.#stopping.signal.aborted) return
     const generation = this.#peers.generation
-    void this.#offerPeers(leases, own, plan, generation === 0 ? 'first leases' : 'lease change').then(async () => {
+    const why = generation === 0 ? 'first leases' : 'lease change'
+    void this.#peers.offer(leases, own, selection, why).then(async () => {
       if (this.#peers.generation !== generation) await this.#persisted.offer(leases)
       this.#resolveFirstSnapshot()
     })

@@ -1,5 +1,5 @@
 // A node's whole life with a store in memory and a backend that forwards nothing.
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { formatIpv4, parseIpv4 } from '../../../dataplane/wire/address.ts'
 import { parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
@@ -208,6 +208,14 @@ describe('a running node', () => {
     host.shared.edit((leases) => leases.filter((one) => nameOf(one) !== '10.244.2.0/24'))
     await host.clock.advance(1000)
     expect(backend.subnets).toEqual([])
+  })
+
+  test('asks for no report of the backend when a lease changes: a report reads the host and all counters', async () => {
+    const { host, backend } = await running()
+    const report = vi.spyOn(backend, 'report')
+    host.shared.edit((leases) => [...leases, B])
+    await host.clock.advance(1000)
+    expect([backend.subnets, report.mock.calls]).toEqual([['10.244.2.0/24'], []])
   })
 
   test('keeps its peers while the store is unreachable, degraded, and logs it once', async () => {

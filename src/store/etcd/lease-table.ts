@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { sanitize } from '../../base/text.ts'
 import { LEASE_TTL_MS } from '../../lease/allocations.ts'
-import { replaceLease } from '../../lease/diff.ts'
+import { inAddressOrder, replaceLease } from '../../lease/diff.ts'
 import { formatSubnetKey, makeLease, parseLeaseValue, parseSubnetKey } from '../../lease/flannel-json.ts'
 import type { Lease, LeaseKey } from '../../lease/lease.ts'
 import type { UnreadableEntry } from '../../lease/lease-store.ts'
@@ -116,7 +116,7 @@ export class LeaseTable {
   readonly #known = new Map<string, KnownKey>()
   #revision = 0
   /** The leases of `#known`, kept in address order: an event causes no sort. */
-  readonly #leases: Lease[] = []
+  #leases: Lease[] = []
   readonly #unreadable = new Map<string, UnreadableEntry>()
 
   constructor(keys: LeaseKeys) {
@@ -160,6 +160,7 @@ export class LeaseTable {
         const listed = new Set(pairs.map(({ key }) => key))
         for (const key of this.#known.keys()) if (!listed.has(key)) this.#delete(key)
         for (const pair of pairs) this.#put(pair)
+        this.#leases = [...this.#known.values()].flatMap(({ lease }) => lease ?? []).sort(inAddressOrder)
         this.#revision = revision
         return
       } catch (error) {
@@ -171,8 +172,10 @@ export class LeaseTable {
   /** Applies the events of a message. Returns true if it had any. */
   apply({ events }: WatchMessage): boolean {
     for (const { type, pair } of events) {
+      const old = this.#known.get(pair.key)?.lease ?? null
       if (type === 'put') this.#put(pair)
       else this.#delete(pair.key)
+      replaceLease(this.#leases, old, this.#known.get(pair.key)?.lease ?? null)
     }
     const last = events.at(-1)
     if (last === undefined) return false
@@ -188,16 +191,13 @@ export class LeaseTable {
   }
 
   #put(pair: KeyValue): void {
-    const before = this.#known.get(pair.key)
-    const known = this.#keys.read(pair, before)
+    const known = this.#keys.read(pair, this.#known.get(pair.key))
     this.#known.set(pair.key, known)
-    replaceLease(this.#leases, before?.lease ?? null, known.lease)
     if (known.unreadable === null) this.#unreadable.delete(pair.key)
     else this.#unreadable.set(pair.key, known.unreadable)
   }
 
   #delete(key: string): void {
-    replaceLease(this.#leases, this.#known.get(key)?.lease ?? null, null)
     this.#known.delete(key)
     this.#unreadable.delete(key)
     this.#keys.forget(key)

@@ -300,8 +300,9 @@ describe('the documents agree with the code', () => {
 
   test('the drop reasons in docs/troubleshooting.md are those of the code', async () => {
     // `npm run vitest -- run test/house-rules.test.ts -u` writes the section.
-    await expect(withDropReasons(troubleshooting)).toMatchFileSnapshot('../docs/troubleshooting.md')
-    for (const name of DROP_REASON_NAMES) expect(troubleshooting).toContain(`<a id="${name}"></a>`)
+    const page = withDropReasons(troubleshooting)
+    await expect(page).toMatchFileSnapshot('../docs/troubleshooting.md')
+    for (const name of DROP_REASON_NAMES) expect(page).toContain(`<a id="${name}"></a>`)
   })
 
   test('a drop reason that is missing, or worded otherwise, is noticed', () => {

@@ -200,11 +200,11 @@ export function recordSteps(node: MemoryNode): Step[] {
   return steps
 }
 
-/** Parses a write. @throws Error without a virtio-net header */
+/** Parses a write; the packet is a view of `bytes`. @throws Error without a virtio-net header */
 export function toWritten(bytes: Uint8Array): Written {
   const vnet = virtioNet.parse(bytes, 0, bytes.length)
   if (typeof vnet === 'string') throw new Error(`a write without a virtio-net header: ${vnet}`)
-  return { vnet, packet: bytes.slice(virtioNet.HEADER_LEN) }
+  return { vnet, packet: bytes.subarray(virtioNet.HEADER_LEN) }
 }
 
 /** Returns whether a write is a packet without offloads, behind an all-zero header. */

@@ -76,8 +76,7 @@ class Receiver {
   }
 }
 
-const random = seededRandom(99)
-const PATTERN = new Uint8Array(PATTERN_BYTES).map(() => Math.floor(random() * 256))
+const PATTERN = createHash('shake128', { outputLength: PATTERN_BYTES }).digest()
 
 /** Bytes `from` to `to` of a stream that repeats the pattern. */
 function streamBytes(from: number, to: number): Uint8Array {

@@ -37,7 +37,7 @@ const ICMP = [
     timeExceeded: [3, 0],
     errorTypes: [1, 2, 3, 4, 127],
     queryTypes: [128, 129, 200],
-    notOneHost: ['::', '::1', 'ff02::5', 'ff0e::1', 'ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff'],
+    notOneHost: ['::', '::1', 'ff02::5', 'ff0e::1', 'ff3e:40:2001:db8::1', 'ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff'],
     quotedBytes: () => 1280 - 48,
     pseudoHeaderSum: (length: number) => sumPseudoHeader6(ip6(V6.pod(1, 0)), ip6(V6.pod(1, 2)), 58, length),
   },

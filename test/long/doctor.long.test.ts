@@ -5,7 +5,7 @@ import { askDoctor, askPing } from '../support/lab/ask-in-host.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import { labUnderTest } from '../support/lab/lab-under-test.ts'
 
-const lab = labUnderTest({ name: 'clinic', hosts: 2, pods: 1, kernel: ['host2'] })
+const lab = labUnderTest({ name: 'doctorlong', hosts: 2, pods: 1, kernel: ['host2'] })
 const ping = (host: string, node: string, ...args: string[]) => askPing(lab(), host, node, ...args)
 const doctor = (host: string, ...args: string[]) => askDoctor(lab(), host, ...args)
 
@@ -74,7 +74,7 @@ describe.each([
   ["Node's own sockets", { daemonArguments: ['--driver', 'dgram'] }],
   ['two workers and IPv6', { ipv6: true, daemonArguments: ['--workers', '2'] }],
 ] as const)('a healthy host with %s', (_, options) => {
-  const other = labUnderTest({ name: 'annex', hosts: 2, pods: 1, ...options })
+  const other = labUnderTest({ name: 'healthy', hosts: 2, pods: 1, ...options })
 
   test('has no finding, and passes every step of ping to its peer', async () => {
     const { report } = await askDoctor(other(), 'host1', '--peers', '--strict')

@@ -1,7 +1,8 @@
 // Faults of etcd, of keys and of processes while daemons run: each leads to its state within its deadline, and no peer is
 // lost. Meanwhile a ping every 10 ms between a daemon and an unaffected VTEP loses nothing.
 import { existsSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { setTimeout as pause } from 'node:timers/promises'
+import { expect, test, vi } from 'vitest'
 import {
   cutPeers,
   dropEtcd,
@@ -166,15 +167,8 @@ test('faults of server, keys and processes: each leads to its state in time, and
 /** Milliseconds until a lease that was written to another member is a peer and the daemon is ready. */
 async function untilKnown(daemon: RunningDaemon, others: readonly EtcdServer[], third: number): Promise<number> {
   const start = performance.now()
-  const write = () => {
-    try {
-      others[0]!.ctl('put', keyOf(third), flannelValue(`192.0.2.${third}`, '02:00:00:00:00:81'))
-      return true
-    } catch {
-      return false // during an election
-    }
-  }
-  await expect.poll(write, { timeout: 20_000, interval: 100 }).toBe(true)
+  const write = () => others[0]!.ctl('put', keyOf(third), flannelValue(`192.0.2.${third}`, '02:00:00:00:00:81'))
+  await vi.waitFor(write, { timeout: 20_000, interval: 100 }) // fails during an election
   const seen = () => subnetsOf(daemon).some((line) => line.startsWith(`10.244.${third}.0/24`))
   await expect.poll(seen, { timeout: 3 * FAILOVER_MS, interval: 20 }).toBe(true)
   await stateOf(daemon, 'ready', 5000)
@@ -188,7 +182,7 @@ test.each([
   ['frozen', (member: EtcdServer) => member.freeze()],
   ['cut off from its cluster', (_: EtcdServer, place: Place) => cutPeers(place)],
   ['silently unreachable', (_: EtcdServer, place: Place) => dropEtcd(place)],
-] as const)('the member that daemons use is %s: changes arrive from another within 45 s', async (name, strike) => {
+] as const)('the member that daemons use is %s: changes arrive from another within 45 s', async (name, injectFault) => {
   const underlay = new Underlay()
   const host = underlay.host(1)
   const kernel = underlay.place(3)
@@ -201,13 +195,13 @@ test.each([
   const steady = new SteadyPing(host.namespace, KERNEL_OVERLAY)
   const used = places.findIndex(({ address }) => etcdPeersOf(host).includes(address))
   expect(used).toBeGreaterThanOrEqual(0)
-  await strike(servers[used]!, places[used]!)
+  await injectFault(servers[used]!, places[used]!)
   const others = servers.filter((_, index) => index !== used)
   const ms = await untilKnown(daemon, others, 201)
   console.log(`member ${name}: change known after ${(ms / 1000).toFixed(1)} s`)
   expect(ms).toBeLessThan(3 * FAILOVER_MS)
   expect(subnetsOf(daemon)).toHaveLength(2)
-  await new Promise((resolve) => setTimeout(resolve, 1000))
+  await pause(1000)
   const { sent, lost } = await steady.end()
   expect(sent).toBeGreaterThan(50)
   expect(lost).toEqual([])

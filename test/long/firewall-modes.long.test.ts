@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { labFiles } from '../../src/lab/lab-state.ts'
 import { filterListing, IPV4, IPV6, natListing, nftListing } from '../support/host/firewall-listings.ts'
 import { execIn } from '../support/host/own-namespace.ts'
-import { startDaemon, twoHosts, writeConfig } from '../support/lab/daemon-under-test.ts'
+import { readyDaemon, twoHosts, writeConfig } from '../support/lab/daemon-under-test.ts'
 import { killDaemon, labUnderTest, linesOn, outputOn } from '../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'fwmode', hosts: 2, pods: 1, ipv6: true, daemonArguments: ['--ip-masq'] })
@@ -31,8 +31,7 @@ test('a start in nftables mode replaces the iptables rules, and a start in iptab
 test('a start with another network and VNI leaves nothing of the previous one', async () => {
   const [host] = twoHosts()
   const flags = ['--ip-masq', '--ip-blackhole-route']
-  const previous = startDaemon(host, flags)
-  await previous.ready(0)
+  const previous = await readyDaemon(host, 0, flags)
   await previous.end('SIGTERM')
   const shown = () =>
     ['iptables -t nat -S', 'iptables -S', 'ip route show', 'ip -br address show']
@@ -40,8 +39,7 @@ test('a start with another network and VNI leaves nothing of the previous one', 
       .join('')
   expect(shown()).toMatch(/10\.244\.[\s\S]*flannel\.1 /)
   writeConfig(host.store, { Network: '10.99.0.0/16', Backend: { Type: 'vxlan', VNI: 2 } })
-  const later = startDaemon(host, flags)
-  await later.ready(0)
+  await readyDaemon(host, 0, flags)
   expect(shown()).toMatch(/10\.99\.[\s\S]*flannel\.2 /)
   expect(shown()).not.toMatch(/10\.244\.|flannel\.1 /)
 })

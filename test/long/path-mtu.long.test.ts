@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { parseEcho } from '../../src/host/echo.ts'
 import { askDoctor, askPing } from '../support/lab/ask-in-host.ts'
-import { counter, eventually } from '../support/lab/lab-under-test.ts'
+import { BOTH_DIRECTIONS, counter, eventually } from '../support/lab/lab-under-test.ts'
 import {
   FORGOTTEN_WITHIN_MS,
   limitedPath,
@@ -15,12 +15,8 @@ import {
 } from '../support/scenarios/path-mtu.ts'
 import { expectSizes } from '../support/scenarios/size-sweep.ts'
 
-const path = limitedPath('longway')
+const path = limitedPath('pathmtu')
 const { lab, router, pathMtu, reset } = path
-const BOTH_DIRECTIONS = [
-  ['pod1.1', 'pod2.1'],
-  ['pod2.1', 'pod1.1'],
-] as const
 
 test.each(BOTH_DIRECTIONS)(
   'TCP from %s to %s continues within two seconds when the path MTU is lowered',
@@ -59,6 +55,24 @@ test('where pods learn the limit by ICMP, ping reports it as a warning, and doct
   const { findings } = await askDoctor(lab(), 'host1', '--peers')
   const notes = findings.filter(({ message }) => message.includes('pods learn the limit by ICMP'))
   expect(notes.map(({ check }) => check).sort()).toEqual(['mtu', 'peer-matrix'])
+})
+
+test('ping and doctor report an MTU black hole, with the remedy', async () => {
+  router().setMtu(ROUTER_MTU)
+  await router().dropIcmp()
+  const { exitCode, verdicts, steps } = await askPing(lab(), 'host1', 'host2', '-n', '1')
+  expect(verdicts).toBe('good good good bad good')
+  expect(steps[3]!.text).toBe(`${WHOLE} passes, ${WHOLE + 1} to 1450 are lost; expected 1450 (1500 − 50)`)
+  expect(steps[3]!.next).toMatch(/set Backend\.MTU to 1400.*let ICMP "fragmentation needed".*--outer-df clear/)
+  expect(exitCode).toBe(1)
+  const { errors } = await askDoctor(lab(), 'host1')
+  expect(errors).toMatchObject([
+    {
+      check: 'large-packets',
+      message: expect.stringMatching(/^large packets to 192\.168\.56\.12 .* are lost: .* those of 1450 bytes are not/),
+      remedy: expect.stringContaining('flannelette ping 192.168.56.12'),
+    },
+  ])
 })
 
 test('an MTU black hole is reported by doctor with its size, for every peer that it probes', async () => {

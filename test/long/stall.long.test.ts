@@ -1,5 +1,7 @@
 // A daemon that was suspended while its subnet may have gone to another node: it reads its lease before it sends, and sends
 // again when it knows it, or has waited long enough.
+
+import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { MAX_PAUSE_MS, STALL_MS } from '../../dataplane/worker/stall-detector.ts'
 import {
@@ -19,12 +21,11 @@ import { SteadyPing } from '../support/lab/steady-ping.ts'
 async function suspend(daemon: RunningDaemon, meanwhile: () => void): Promise<void> {
   process.kill(daemon.pid, 'SIGSTOP')
   meanwhile()
-  await new Promise((resolve) => setTimeout(resolve, STALL_MS + 1000))
+  await pause(STALL_MS + 1000)
 }
 
 /** Captures frames of the tunnel that leave a place. */
-const sentBy = ({ namespace }: Place) =>
-  Capture.start({ namespace, device: 'eth0', direction: 'out', filter: 'udp dst port 8472' })
+const sentBy = ({ namespace }: Place) => Capture.start({ namespace, direction: 'out', filter: 'udp dst port 8472' })
 
 const resume = (daemon: RunningDaemon) => {
   process.kill(daemon.pid, 'SIGCONT')

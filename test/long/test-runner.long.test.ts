@@ -1,26 +1,22 @@
-// The test runner, shown small test suites that it must accept or refuse. Needs root: it makes namespaces.
+// The test runner with small test suites that it must accept or refuse. Needs root: it makes namespaces.
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 
 /** Runs a suite of that one file; the lines are what the runner printed after Vitest's own report. */
 function runSuite(text: string, ...words: string[]): { status: number | null; lines: string[] } {
-  const folder = mkdtempSync(join(tmpdir(), 'flannelette-runner-'))
-  try {
-    writeFileSync(join(folder, 'planted.test.mjs'), text)
-    const runner = join(ROOT, 'test/support/run-tests.mjs')
-    const environment = { ...process.env, FLANNELETTE_TEST_RUN: undefined, VITEST: undefined, NO_COLOR: '1' }
-    const { status, stdout } = spawnSync(process.execPath, [runner, '--root', folder, ...words], {
-      encoding: 'utf8',
-      env: environment,
-    })
-    return { status, lines: stdout.trimEnd().split('\n') }
-  } finally {
-    rmSync(folder, { recursive: true })
-  }
+  const folder = temporaryDirectory()
+  writeFileSync(join(folder, 'planted.test.mjs'), text)
+  const runner = join(ROOT, 'test/support/run-tests.mjs')
+  const environment = { ...process.env, FLANNELETTE_TEST_RUN: undefined, VITEST: undefined, NO_COLOR: '1' }
+  const { status, stdout } = spawnSync(process.execPath, [runner, '--root', folder, ...words], {
+    encoding: 'utf8',
+    env: environment,
+  })
+  return { status, lines: stdout.trimEnd().split('\n') }
 }
 
 const run = `import { execSync, spawn } from 'node:child_process'\n`
@@ -53,8 +49,8 @@ test('a namespace, a device and a process that a test did not remove fail the ru
     execSync('ip netns add flx-left; ip link add left0 type bridge')
     spawn('sleep', ['4711'], { detached: true, stdio: 'ignore' }).unref()
   })`)
-  const told = lines.filter((line) => line.includes('not removed')).join('\n')
-  expect(told).toMatch(/network namespace flx-left\n.*network device left0 .*\n.*process \d+: sleep 4711$/)
+  const reported = lines.filter((line) => line.includes('not removed')).join('\n')
+  expect(reported).toMatch(/network namespace flx-left\n.*network device left0 .*\n.*process \d+: sleep 4711$/)
   expect(lines.at(-1)).toBe('1 passed, 3 failed, 0 skipped')
   expect(status).toBe(1)
   expect(spawnSync('ip', ['netns', 'list'], { encoding: 'utf8' }).stdout).not.toContain('flx-left')
@@ -72,7 +68,7 @@ test('what a suite does to interfaces stays inside it', () => {
 test('a suite that hangs is ended by the time limit, with its processes', () => {
   const { status, lines } = runSuite(
     `${run}test('a', () => { spawn('sleep', ['4712'], { detached: true, stdio: 'ignore' }).unref(); for (;;); })`,
-    ...['--minutes', '0.05'],
+    '--minutes=0.05',
   )
   expect(lines.at(-2)).toContain('stopped by the time limit of 0.05 minutes')
   expect(lines.at(-1)).toBe('0 passed, 1 failed, 0 skipped')

@@ -1,6 +1,7 @@
 // Ten thousand leases in etcd: the time of a start, the time until a change is applied, and the memory of the daemon.
 import { readFileSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { setTimeout as pause } from 'node:timers/promises'
+import { expect, test, vi } from 'vitest'
 import type { EtcdConnection } from '../../src/store/etcd/connection.ts'
 import { flannelValue, PREFIX, startOnEtcd, Underlay } from '../support/etcd/etcd-network.ts'
 import type { RunningDaemon } from '../support/lab/daemon-under-test.ts'
@@ -31,19 +32,12 @@ async function fill(calls: EtcdConnection): Promise<void> {
 }
 
 /** Resolves with the milliseconds until the daemon forwards by its next table. */
-function nextTable(daemon: RunningDaemon, change: () => Promise<unknown>): Promise<number> {
+async function nextTable(daemon: RunningDaemon, change: () => Promise<unknown>): Promise<number> {
   const count = () => daemon.output.split('"peers-replaced"').length
   const before = count()
   const start = performance.now()
-  return new Promise((resolve, reject) => {
-    const timer = setInterval(() => {
-      if (count() > before) {
-        clearInterval(timer)
-        resolve(performance.now() - start)
-      }
-    }, 1)
-    change().catch(reject)
-  })
+  await Promise.all([change(), vi.waitUntil(() => count() > before, { timeout: 60_000, interval: 1 })])
+  return performance.now() - start
 }
 
 function rssMegabytes(pid: number): number {
@@ -63,7 +57,7 @@ test('10,000 leases: start, one change, memory', async () => {
   const startMs = performance.now() - start
   const times: number[] = []
   for (let change = 0; change < CHANGES; change++) {
-    await new Promise((resolve) => setTimeout(resolve, 200))
+    await pause(200)
     const put = { key: keyOf(change), value: flannelValue(publicIpOf(change), macOf(change + 1)), leaseId: null }
     times.push(
       await nextTable(daemon, () => calls.commit({ when: [], puts: [put], readOtherwise: { from: '/', to: null } })),

@@ -26,9 +26,9 @@ const SWAPS = 8
  */
 const GAP_MS = 50
 
-/** /26 subnets of 11.0.0.0/8. */
 const NETWORKS = { network: null, ipv6Network: null }
 
+/** Returns leases of /26 subnets in 11.0.0.0/8. */
 function manyLeases(): Lease[] {
   const { attributes } = peerLease('11.0.0.0/26', '172.16.0.0', formatMac(THERE.mac))
   return Array.from({ length: LEASES }, (_, node) => {

@@ -129,15 +129,15 @@ function leftovers(before) {
   const names = [...namespaces()].filter((name) => !before.namespaces.has(name))
   const links = [...linksHere()].filter((name) => name !== 'lo')
   // A process that was told to stop may need a moment to end, seconds on a busy machine.
-  for (let tries = 0; tries < 100 && strayed(before).length > 0; tries += 1) spawnSync('sleep', ['0.1'])
+  for (let tries = 0; tries < 100 && strayProcesses(before).length > 0; tries += 1) spawnSync('sleep', ['0.1'])
   return [
     ...names.map((name) => `not removed: network namespace ${name}`),
     ...links.map((name) => `not removed: network device ${name} in the namespace of the run`),
-    ...strayed(before).map(({ pid, words }) => `not removed: process ${pid}: ${words}`),
+    ...strayProcesses(before).map(({ pid, words }) => `not removed: process ${pid}: ${words}`),
   ]
 }
 
-function strayed(before) {
+function strayProcesses(before) {
   return processes().filter(({ pid, words }) => !OWN.has(pid) && !before.processes.has(pid) && !isOwnTool(words))
 }
 

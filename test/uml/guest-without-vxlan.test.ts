@@ -10,6 +10,7 @@ import {
   guestHost,
   OUTSIDE_OVERLAY,
   releaseOf,
+  STATE,
   startDaemonIn,
   statusIn,
 } from '../support/uml/guest-without-vxlan.ts'
@@ -52,7 +53,24 @@ const STATUS_LIMIT_MS = 5000
 
 const host = guestHost()
 
-describeGuestWithoutVxlan(host, { mebibytes: MEBIBYTES, asksPeers: true })
+describeGuestWithoutVxlan(host, MEBIBYTES)
+
+test('doctor finds no fault of the host or its peer: the userspace dataplane needs no vxlan', async (context) => {
+  const { guest } = bootedHost(host, context)
+  await mustRunIn(guest, ['sysctl', '-qw', 'net.ipv4.ip_forward=1'])
+  const run = () => doctorIn(guest, ['--peers', ...filesInGuest(STATE)])
+  let { exitCode, report } = await run()
+  const faults = () => report.findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
+  // On a busy machine the daemon may answer too late: then once more.
+  if (faults().length > 0) ({ exitCode, report } = await run())
+  expect(faults()).toEqual([])
+  const messageOf = (check: string) => report.findings.find((finding) => finding.check === check)?.message
+  expect(messageOf('vxlan-module')).toBe('the kernel may have no vxlan; the userspace dataplane does not need it')
+  expect(messageOf('tun-device')).toBe('/dev/net/tun opens')
+  expect(messageOf('overlay-device')).toBe('flannel.1 is up')
+  expect(report.peers).toEqual([expect.objectContaining({ refused: false, whole: true, fragmented: true })])
+  expect(exitCode).toBe(0)
+})
 
 /** netem's arguments, and the receiver's counters that show their effect. */
 const FAULTS = [

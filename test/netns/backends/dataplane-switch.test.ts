@@ -12,6 +12,7 @@ import {
   linkKindOf,
   networkStateOf,
   RunningDaemon,
+  readyDaemon,
   secondDaemonOn,
   startDaemon,
   twoHosts,
@@ -39,8 +40,7 @@ test('a node changes its dataplane with a restart, and keeps lease, MAC and subn
     ['userspace', 'userspace', 'tun', 'replaced the kernel VTEP flannel.1 by a TUN'],
   ] as const) {
     expect((await daemon.end('SIGTERM')).exitCode).toBe(0)
-    daemon = startDaemon(host, ['--dataplane', option])
-    await daemon.ready(1)
+    daemon = await readyDaemon(host, 1, ['--dataplane', option])
     expect(identityOf(host, daemon)).toEqual(before)
     const dataplaneWhy = option === 'auto' ? 'auto: this kernel has vxlan devices' : null
     expect(daemon.status).toMatchObject({ dataplane, dataplaneWhy })
@@ -56,8 +56,7 @@ test('a node changes its dataplane with a restart, and keeps lease, MAC and subn
 
 test('a daemon that cannot start leaves a device of the other dataplane alone', async () => {
   const [host] = twoHosts()
-  const first = startDaemon(host, ['--dataplane', 'kernel'])
-  await first.ready(0)
+  const first = await readyDaemon(host, 0, ['--dataplane', 'kernel'])
   await first.end('SIGTERM')
   const before = networkStateOf(host)
   writeConfig(host.store, { ...CONFIG, Backend: { ...CONFIG.Backend, GBP: true } })
@@ -69,8 +68,7 @@ test('a daemon that cannot start leaves a device of the other dataplane alone', 
 
 test('a daemon does not take the device of a running one, even if it cannot see that daemon', async () => {
   const [host] = twoHosts()
-  const running = startDaemon(host)
-  await running.ready(0)
+  await readyDaemon(host, 0)
   const command = daemonArguments(secondDaemonOn(host), ['--dataplane', 'kernel'])
   const isolated = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /run/flannelette && exec "$@"', 'isolated']
   for (const [argv, message] of [
@@ -103,8 +101,7 @@ test('an MTU that does not fit the underlay is lowered by the kernel, at every s
   const [host] = twoHosts()
   writeConfig(host.store, { ...CONFIG, Backend: { ...CONFIG.Backend, MTU: 1600 } })
   for (let start = 0; start < 2; start++) {
-    const daemon = startDaemon(host, ['--dataplane', 'kernel'])
-    await daemon.ready(0)
+    const daemon = await readyDaemon(host, 0, ['--dataplane', 'kernel'])
     expect(ip('-n', host.namespace, 'link', 'show', 'flannel.1')).toContain(' mtu 1450 ')
     expect(daemon.warnings).toEqual([expect.stringContaining('Backend.MTU 1600 is larger than the interface')])
     await daemon.end('SIGTERM')

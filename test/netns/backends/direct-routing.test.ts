@@ -15,20 +15,26 @@ import {
 
 /** The routes must converge within 5 s; the limit is three times that. */
 const CONVERGED_MS = 3 * 5000
-const TEST_MS = 3 * CONVERGED_MS
 /** Pings per second of the lab, and how many may be lost when the path changes: those of one second, times three. */
 const PER_SECOND = 20
 const LOST_AT_MOST = 3 * PER_SECOND
 
 describe('neighbours and a host behind a router', () => {
-  const lab = labUnderTest({
-    ...{ name: 'directr', hosts: 3, pods: 1, kernel: ['host2'], routed: ['host3'], directRouting: true },
-  })
+  const lab = labUnderTest({ name: 'directr', pods: 1, kernel: ['host2'], routed: ['host3'], directRouting: true })
   const on = (host: string, ...args: string[]) => ipOn(lab(), host, ...args)
   const routes = (host: string) => linesOf(on(host, 'route', 'show', 'root', '10.244.0.0/16', 'proto', '142'))
-  const pathsOf = (host: string) => statusOf(lab(), host).peers.map(({ ways }) => ways?.[0]?.way)
+  const pathsOf = (host: string) =>
+    statusOf(lab(), host)
+      .peers.map(({ ways }) => ways?.[0]?.way)
+      .join(' ')
   const converged = <T>(read: () => T, wanted: T) =>
     expect.poll(read, { timeout: CONVERGED_MS, interval: 50 }).toEqual(wanted)
+  const tunnelTo = (address: string) =>
+    Capture.start({
+      namespace: lab().namespace('host1'),
+      direction: 'inout',
+      filter: `udp port 8472 and host ${address}`,
+    })
   /** What the kernel's VTEP of host2 holds for a subnet. */
   const entriesOf = (subnet: string) => [
     linesOf(on('host2', 'neigh', 'show', subnet, 'dev', 'flannel.1')).length,
@@ -40,105 +46,68 @@ describe('neighbours and a host behind a router', () => {
     return [...shown.matchAll(/ dst (\S+)/g)].map(([, address]) => address).sort()
   }
 
-  test(
-    'a neighbour is reached without the tunnel, the host behind the router through it',
-    async () => {
-      const from = { namespace: lab().namespace('host1'), device: 'eth0', direction: 'inout' as const }
-      const near = await Capture.start({ ...from, filter: 'udp port 8472 and host 192.168.56.12' })
-      const far = await Capture.start({ ...from, filter: 'udp port 8472 and host 192.168.57.13' })
-      await expectPodsReachEachOther(lab(), 2)
-      expect(await near.stop()).toEqual([])
-      await far.stop(4)
-      await converged(
-        () => ['host1', 'host2', 'host3'].map(pathsOf),
-        [
-          ['direct', 'tunnel'],
-          ['direct', 'tunnel'],
-          ['tunnel', 'tunnel'],
-        ],
-      )
-      expect(statusOf(lab(), 'host1').peers[1]?.ways?.[0]?.why).toBe('its address is behind 192.168.56.1')
-      expect(routes('host1')).toContain('10.244.2.0/24 via 192.168.56.12 dev eth0')
-      expect(routes('host3')).toHaveLength(1)
-      expect([entriesOf('10.244.1.0'), entriesOf('10.244.3.0'), await fdb()]).toEqual([
-        [0, 0],
-        [1, 1],
-        ['192.168.57.13'],
-      ])
-    },
-    TEST_MS,
-  )
+  test('a neighbour is reached without the tunnel, the host behind the router through it', async () => {
+    const near = await tunnelTo('192.168.56.12')
+    const far = await tunnelTo('192.168.57.13')
+    await expectPodsReachEachOther(lab(), 2)
+    expect(await near.stop()).toEqual([])
+    await far.stop(4)
+    await converged(() => ['host1', 'host2', 'host3'].map(pathsOf), ['direct tunnel', 'direct tunnel', 'tunnel tunnel'])
+    expect(statusOf(lab(), 'host1').peers[1]?.ways?.[0]?.why).toBe('its address is behind 192.168.56.1')
+    expect(routes('host1')).toContain('10.244.2.0/24 via 192.168.56.12 dev eth0')
+    expect(routes('host3')).toHaveLength(1)
+    expect([entriesOf('10.244.1.0'), entriesOf('10.244.3.0'), await fdb()]).toEqual([[0, 0], [1, 1], ['192.168.57.13']])
+  })
 
-  test(
-    'ping and doctor check both paths and find no fault',
-    async () => {
-      for (const [host, other, name] of [
-        ['host1', 'host2', 'route'],
-        ['host2', 'host1', 'route'],
-        ['host1', 'host3', 'vtep'],
-      ] as const) {
-        const { result, steps } = await askPing(lab(), host, other, '-n', '1')
-        expect(result).toBe('reached')
-        expect(steps[2]).toMatchObject({ name, verdict: 'good' })
-      }
-      expect((await askDoctor(lab(), 'host1', '--peers')).failed).toEqual([])
-    },
-    TEST_MS,
-  )
+  test('ping and doctor check both paths and find no fault', async () => {
+    for (const [host, other, name] of [
+      ['host1', 'host2', 'route'],
+      ['host2', 'host1', 'route'],
+      ['host1', 'host3', 'vtep'],
+    ] as const) {
+      const { result, steps } = await askPing(lab(), host, other, '-n', '1')
+      expect(result).toBe('reached')
+      expect(steps[2]).toMatchObject({ name, verdict: 'good' })
+    }
+    expect((await askDoctor(lab(), 'host1', '--peers')).failed).toEqual([])
+  })
 
-  test(
-    'a peer is reached through the tunnel while its route has a gateway, and other peers lose no packet',
-    async () => {
-      const before = ['host1', 'host2'].map(routes)
-      const pinging = (to: string) => lab().ping('pod1.1', to, { count: 8 * PER_SECOND })
-      const near = pinging('pod2.1')
-      const far = pinging('pod3.1')
-      on('host1', 'route', 'add', '192.168.56.12/32', 'via', '192.168.56.1')
-      await converged(() => pathsOf('host1'), ['tunnel', 'tunnel'])
-      on('host2', 'route', 'add', '192.168.56.11/32', 'via', '192.168.56.1')
-      await converged(() => pathsOf('host2'), ['tunnel', 'tunnel'])
-      expect(routes('host1').filter((line) => line.includes('via'))).toEqual([])
-      expect([entriesOf('10.244.1.0'), await fdb()]).toEqual([
-        [1, 1],
-        ['192.168.56.11', '192.168.57.13'],
-      ])
-      const tunnelled = await Capture.start({
-        ...{ namespace: lab().namespace('host1'), device: 'eth0', direction: 'inout' },
-        filter: 'udp port 8472 and host 192.168.56.12',
-      })
-      expect(await lab().ping('pod2.1', 'pod1.1')).toMatchObject({ received: 1 })
-      await tunnelled.stop(2)
-      on('host1', 'route', 'delete', '192.168.56.12/32')
-      on('host2', 'route', 'delete', '192.168.56.11/32')
-      await converged(
-        () => ['host1', 'host2'].map(pathsOf),
-        [
-          ['direct', 'tunnel'],
-          ['direct', 'tunnel'],
-        ],
-      )
-      await converged(() => ['host1', 'host2'].map(routes), before)
-      expect([entriesOf('10.244.1.0'), await fdb()]).toEqual([[0, 0], ['192.168.57.13']])
-      const [changed, unchanged] = await Promise.all([near, far])
-      console.log(`lost while the path changed four times: ${changed.sent - changed.received} of ${changed.sent}`)
-      expect(changed.received).toBeGreaterThan(changed.sent - LOST_AT_MOST)
-      expect(unchanged).toMatchObject({ sent: 8 * PER_SECOND, received: 8 * PER_SECOND })
-      const logged = () => eventsOf(lab(), 'host1').filter((event) => event === 'peer-path').length
-      await expect.poll(logged).toBeGreaterThanOrEqual(3)
-    },
-    TEST_MS,
-  )
+  test('a peer is reached through the tunnel while its route has a gateway, and other peers lose no packet', async () => {
+    const before = ['host1', 'host2'].map(routes)
+    const pinging = (to: string) => lab().ping('pod1.1', to, { count: 8 * PER_SECOND })
+    const near = pinging('pod2.1')
+    const far = pinging('pod3.1')
+    on('host1', 'route', 'add', '192.168.56.12/32', 'via', '192.168.56.1')
+    await converged(() => pathsOf('host1'), 'tunnel tunnel')
+    on('host2', 'route', 'add', '192.168.56.11/32', 'via', '192.168.56.1')
+    await converged(() => pathsOf('host2'), 'tunnel tunnel')
+    expect(routes('host1').filter((line) => line.includes('via'))).toEqual([])
+    expect([entriesOf('10.244.1.0'), await fdb()]).toEqual([
+      [1, 1],
+      ['192.168.56.11', '192.168.57.13'],
+    ])
+    const tunnelled = await tunnelTo('192.168.56.12')
+    expect(await lab().ping('pod2.1', 'pod1.1')).toMatchObject({ received: 1 })
+    await tunnelled.stop(2)
+    on('host1', 'route', 'delete', '192.168.56.12/32')
+    on('host2', 'route', 'delete', '192.168.56.11/32')
+    await converged(() => ['host1', 'host2'].map(pathsOf), ['direct tunnel', 'direct tunnel'])
+    await converged(() => ['host1', 'host2'].map(routes), before)
+    expect([entriesOf('10.244.1.0'), await fdb()]).toEqual([[0, 0], ['192.168.57.13']])
+    const [changed, unchanged] = await Promise.all([near, far])
+    console.log(`lost while the path changed four times: ${changed.sent - changed.received} of ${changed.sent}`)
+    expect(changed.received).toBeGreaterThan(changed.sent - LOST_AT_MOST)
+    expect(unchanged).toMatchObject({ sent: 8 * PER_SECOND, received: 8 * PER_SECOND })
+    const logged = () => eventsOf(lab(), 'host1').filter((event) => event === 'peer-path').length
+    await expect.poll(logged).toBeGreaterThanOrEqual(3)
+  })
 
-  test(
-    'a direct route that another process deletes is restored',
-    async () => {
-      for (const host of ['host1', 'host2'] as const) {
-        const before = routes(host)
-        on(host, 'route', 'delete', host === 'host1' ? '10.244.2.0/24' : '10.244.1.0/24')
-        await converged(() => routes(host), before)
-      }
-      expect(await lab().ping('pod1.1', 'pod2.1', { count: 3 })).toMatchObject({ received: 3 })
-    },
-    TEST_MS,
-  )
+  test('a direct route that another process deletes is restored', async () => {
+    for (const host of ['host1', 'host2'] as const) {
+      const before = routes(host)
+      on(host, 'route', 'delete', host === 'host1' ? '10.244.2.0/24' : '10.244.1.0/24')
+      await converged(() => routes(host), before)
+    }
+    expect(await lab().ping('pod1.1', 'pod2.1', { count: 3 })).toMatchObject({ received: 3 })
+  })
 })

@@ -33,7 +33,6 @@ import { expectTransfer } from '../../support/lab/transfer.ts'
 import { onePing } from '../../support/scenarios/size-sweep.ts'
 
 const PORT = 8472
-const ETHERTYPE_IPV6 = 0x86dd
 const UNDERLAY = (host: number) => `fd00:192:168:56::1${host}`
 const SUBNET = (host: number) => `fd00:10:244:${host}::`
 
@@ -62,12 +61,10 @@ describe('hosts with a tunnel of each family', () => {
 
   test('have two devices, each with the address, the route and the MTU of its family', async () => {
     for (const [family, device, network] of [
-      ['-4', 'flannel.1', '10.244.0.0/16 proto 142 scope link src 10.244.1.0'],
-      ['-6', 'flannel-v6.1', `fd00:10:244::/48 proto 142 src ${SUBNET(1)} metric 1024 pref medium`],
+      ['-4', 'flannel.1', '10.244.0.0/16 scope link src 10.244.1.0'],
+      ['-6', 'flannel-v6.1', `fd00:10:244::/48 src ${SUBNET(1)} metric 1024 pref medium`],
     ] as const) {
-      expect(await shown('host1', 'ip', family, 'route', 'show', 'dev', device, 'proto', '142')).toEqual([
-        network.replace(' proto 142', ''),
-      ])
+      expect(await shown('host1', 'ip', family, 'route', 'show', 'dev', device, 'proto', '142')).toEqual([network])
     }
     const addressOf = async (device: string) => (await shown('host1', 'ip', '-br', 'address', 'show', device))[0]
     expect(await addressOf('flannel.1')).toMatch(/ 10\.244\.1\.0\/32$/)
@@ -111,7 +108,7 @@ describe('hosts with a tunnel of each family', () => {
   test('send VXLAN in UDP over IPv6, with a correct checksum, to the MAC of that device', async () => {
     const namespace = lab().namespace('host1')
     const filter = `ip6 and udp dst port ${PORT}`
-    const capture = await Capture.start({ namespace, device: 'eth0', direction: 'out', filter, count: 3 })
+    const capture = await Capture.start({ namespace, direction: 'out', filter, count: 3 })
     await lab().ping('pod1.1', 'pod2.1', { family: 6, count: 3 })
     const frames = await capture.stop(3)
     for (const frame of frames) {
@@ -130,7 +127,7 @@ describe('hosts with a tunnel of each family', () => {
       const inner = tunnel + vxlan.HEADER_LEN
       const macs = [ethernet.getDestination(view, inner), ethernet.getSource(view, inner)]
       expect(macs.map(formatMac)).toEqual([node('host2').ipv6Device?.mac, node('host1').ipv6Device?.mac])
-      expect(ethernet.getEtherType(view, inner)).toBe(ETHERTYPE_IPV6)
+      expect(ethernet.getEtherType(view, inner)).toBe(ethernet.ETHERTYPE_IPV6)
     }
   })
 

@@ -2,4 +2,4 @@
 import { guestHost } from '../../support/uml/guest-without-vxlan.ts'
 import { describeGuestWithoutVxlan } from '../../support/uml/guest-without-vxlan-tests.ts'
 
-describeGuestWithoutVxlan(guestHost(), { mebibytes: 4, asksPeers: false })
+describeGuestWithoutVxlan(guestHost(), 4)

@@ -105,7 +105,7 @@ describe('hosts that carry IPv6 of their pods', () => {
     const destination = lab().endpoint(to, 6).address
     await lab().ping(from, to, { family: 6 }) // from then on the kernels know their neighbours
     const namespace = lab().namespace(to)
-    const capture = await Capture.start({ namespace, device: 'eth0', direction: 'in', filter: `ip6 src ${source}` })
+    const capture = await Capture.start({ namespace, direction: 'in', filter: `ip6 src ${source}` })
     const sender = NamespaceSocket.ipv6(lab().namespace(from), destination)
     const kinds = Object.entries(IPV6_PACKETS).filter(([name]) => name !== 'a hop limit about to end')
     const sent = new Map<number, string>()
@@ -144,9 +144,9 @@ describe('hosts that carry IPv6 of their pods', () => {
     const logged = logOf(lab(), 'host1').length
     const [link] = JSON.parse(ipOn(lab(), 'host1', '-json', 'link', 'show', 'flannel.1'))
     const device = NamespaceSocket.device(lab().namespace('host1'), link.ifindex)
-    for (const packet of NEIGHBOUR_TALK) await device.write(packet)
+    for (const packet of LINK_LOCAL_PACKETS) await device.write(packet)
     device.close()
-    await eventually(() => expect(noise() - before).toBe(NEIGHBOUR_TALK.length))
+    await eventually(() => expect(noise() - before).toBe(LINK_LOCAL_PACKETS.length))
     expect(counter(lab(), 'host1', 'icmp.sent')).toBe(answers)
     expect(logOf(lab(), 'host1')).toHaveLength(logged)
   })
@@ -227,7 +227,7 @@ function icmp(
 const ROUTER_ALERT = { ttl: 1, extensions: [[HOP_BY_HOP, Uint8Array.of(5, 2, 0, 0, 1, 0)]] } as const
 
 /** Router and neighbour discovery (RFC 4861) and MLD (RFC 3810), which belong to a link and not into a tunnel. */
-const NEIGHBOUR_TALK = [
+const LINK_LOCAL_PACKETS = [
   icmp(133, 'fe80::1', 'ff02::2'),
   icmp(133, '::', 'ff02::2'),
   icmp(134, 'fe80::1', 'ff02::1'),

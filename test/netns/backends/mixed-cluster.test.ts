@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
-import { type Host, linkKindOf, startDaemon } from '../../support/lab/daemon-under-test.ts'
+import { type Host, linkKindOf, readyDaemon } from '../../support/lab/daemon-under-test.ts'
 import {
   expectPodsReachEachOther,
   killDaemon,
@@ -38,10 +38,11 @@ test('a node with a device for each family changes both to the other dataplane a
   const namespace = lab().namespace('host1')
   const host: Host = { namespace, address: '192.168.56.11', store: labFiles('mixed').store, stateDirectory, subnetFile }
   const kinds = () => ['flannel.1', 'flannel-v6.1'].map((name) => linkKindOf(host, name).info_kind)
-  const identityOf = ({ lease, node }: DaemonStatus) => [
-    ...[lease?.subnet, lease?.ipv6Subnet, node?.mac, node?.ipv6Device?.mac],
-    subnetFileOf(lab(), 'host1'),
-  ]
+  const identityOf = ({ lease, node }: DaemonStatus) => ({
+    subnets: [lease?.subnet, lease?.ipv6Subnet],
+    macs: [node?.mac, node?.ipv6Device?.mac],
+    subnetFile: subnetFileOf(lab(), 'host1'),
+  })
   const before = identityOf(statusOf(lab(), 'host1'))
   expect(kinds()).toEqual(['vxlan', 'vxlan'])
   await killDaemon(lab(), 'host1')
@@ -49,8 +50,7 @@ test('a node with a device for each family changes both to the other dataplane a
     ['userspace', 'tun'],
     ['auto', 'vxlan'],
   ] as const) {
-    const daemon = startDaemon(host, ['--dataplane', dataplane])
-    await daemon.ready(2)
+    const daemon = await readyDaemon(host, 2, ['--dataplane', dataplane])
     expect(kinds()).toEqual([kind, kind])
     expect(identityOf(daemon.status!)).toEqual(before)
     await expectAllReached()

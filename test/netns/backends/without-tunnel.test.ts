@@ -7,6 +7,7 @@ import { execIn, ip } from '../../support/host/own-namespace.ts'
 import {
   type Host,
   networkStateOf,
+  readyDaemon,
   runDaemons,
   startDaemon,
   twoHosts,
@@ -32,8 +33,7 @@ test('alloc writes a lease and subnet.env with the interface’s MTU, changes no
   const [first] = twoHosts()
   writeConfig(first.store, { Network: NETWORK, Backend: { Type: 'alloc' } })
   const before = networkStateOf(first)
-  const daemon = startDaemon(first, ['--outer-df', 'set'])
-  await daemon.ready(0)
+  const daemon = await readyDaemon(first, 0, ['--outer-df', 'set'])
   expect(daemon.status).toMatchObject({ dataplane: 'none', driver: 'none', lease: { backendType: '' } })
   expect({ ...networkStateOf(first), subnetFile: null }).toEqual(before)
   expect(readFileSync(first.subnetFile, 'utf8')).toContain('FLANNEL_MTU=1500\n')
@@ -58,8 +58,7 @@ test('an extension’s commands connect two hosts: routes follow peers, also one
       SubnetRemoveCommand: 'ip route delete $SUBNET',
     },
   })
-  const here = startDaemon(first, ['--on-exit', 'remove'])
-  await here.ready(0)
+  const here = await readyDaemon(first, 0, ['--on-exit', 'remove'])
   const there = startDaemon(second, ['--on-exit', 'remove'])
   await expect.poll(() => here.status?.pendingPeers, { timeout: 20_000 }).toBe(1)
   const pending = { way: 'none', why: expect.stringContaining('SubnetAddCommand failed') }
@@ -78,8 +77,7 @@ test('an extension’s commands connect two hosts: routes follow peers, also one
   await here.end('SIGKILL')
   expect(routeTo(first)).not.toBe('')
   rmSync(join(first.store, 'subnets', `${to.replace(/\.\d+$/, '.0')}-24`), { force: true })
-  const again = startDaemon(first, ['--on-exit', 'remove'])
-  await again.ready(0)
+  const again = await readyDaemon(first, 0, ['--on-exit', 'remove'])
   await expect.poll(() => routeTo(first), { timeout: 20_000 }).toBe('')
   expect(again.warnings).toEqual([])
   expect(await again.end('SIGTERM')).toMatchObject({ exitCode: 0 })

@@ -11,6 +11,7 @@ import {
   leasesIn,
   networkStateOf,
   nodeOfNetwork,
+  readyDaemon,
   startDaemon,
   twoHosts,
   writeConfig,
@@ -77,13 +78,16 @@ describe('a stop', () => {
 })
 
 describe('a second start', () => {
-  test('finds device, lease and MAC of the first', async () => {
-    const { first, one, two } = await bothRunning()
+  test('finds device, lease and MAC of the first, and TCP connections continue', async () => {
+    const { first, second, one, two } = await bothRunning()
+    const to = { namespace: second.namespace, address: two.overlayAddress }
+    const transfer = await startTransfer(first, to, { mebibytes: 16, seconds: 3, held: true })
+    await transfer.connected
     const index = await indexOf(first)
     const { lease, node } = one.status!
     await one.end('SIGTERM')
-    const again = startDaemon(first)
-    await again.ready(1)
+    const again = await readyDaemon(first, 1)
+    await transfer.finish()
     expect(await indexOf(first)).toBe(index)
     expect(again.status?.node).toEqual(node)
     expect(again.status?.lease?.subnet).toBe(lease?.subnet)
@@ -91,23 +95,11 @@ describe('a second start', () => {
     expect(await answered(first.namespace, two.overlayAddress)).toBe(3)
   })
 
-  test('resumes TCP connections that were open before', async () => {
-    const { first, second, one, two } = await bothRunning()
-    const to = { namespace: second.namespace, address: two.overlayAddress }
-    const transfer = await startTransfer(first, to, { mebibytes: 16, seconds: 3, held: true })
-    await transfer.connected
-    await one.end('SIGTERM')
-    const again = startDaemon(first)
-    await again.ready(1)
-    await transfer.finish()
-  })
-
   test('makes the device again when another process has deleted it', async () => {
     const { first, one, two } = await bothRunning()
     await one.end('SIGTERM')
     ip('-n', first.namespace, 'link', 'delete', 'flannel.1')
-    const again = startDaemon(first)
-    await again.ready(1)
+    await readyDaemon(first, 1)
     expect(await answered(first.namespace, two.overlayAddress)).toBe(3)
   })
 
@@ -115,8 +107,7 @@ describe('a second start', () => {
     const { first, one, two } = await bothRunning()
     await Promise.all([one.end('SIGTERM'), two.end('SIGTERM')])
     writeConfig(first.store, { ...CONFIG, Network: '10.99.0.0/16' })
-    const again = startDaemon(first)
-    await again.ready(0) // the lease of the other host belongs to the previous network and is left out
+    await readyDaemon(first, 0) // the lease of the other host belongs to the previous network and is left out
     const { addresses, routes, subnetFile } = networkStateOf(first)
     expect(addresses.join()).not.toContain('10.244.')
     expect(routes.filter((route) => route.includes('flannel.1'))).toEqual([expect.stringMatching(/^10\.99\.0\.0\/16 /)])
@@ -124,30 +115,22 @@ describe('a second start', () => {
   })
 })
 
-describe('two daemons on one host', () => {
-  test('with the same state directory: the second is refused, the first continues', async () => {
-    const { first, one, two } = await bothRunning()
-    const second = startDaemon(first)
-    expect(await second.exited()).toBe(1)
-    expect(second.messages).toHaveLength(1)
-    expect(second.messages[0]).toContain(first.stateDirectory)
-    expect(one.status?.state).toBe('ready')
-    expect(existsSync(first.subnetFile)).toBe(true)
-    expect(await answered(first.namespace, two.overlayAddress)).toBe(3)
-  })
+test('a second daemon with the same state directory or device is refused, and the first continues', async () => {
+  const { first, one, two } = await bothRunning()
+  const sameDirectory = startDaemon(first)
+  expect(await sameDirectory.exited()).toBe(1)
+  expect(sameDirectory.messages).toEqual([expect.stringContaining(first.stateDirectory)])
+  expect(existsSync(first.subnetFile)).toBe(true)
 
-  test('with the same device: the second is refused, the first continues', async () => {
-    const { first, one, two } = await bothRunning()
-    const rival = nodeOfNetwork(first, 'rival', { ...CONFIG, Backend: { ...CONFIG.Backend, Port: 8473 } })
-    const before = networkStateOf(first)
-    const second = startDaemon(rival)
-    expect(await second.exited()).toBe(1)
-    expect(second.messages).toEqual([
-      expect.stringMatching(/flannel\.1 is the device of another daemon of this host \(pid \d+, .*Backend\.VNI/),
-    ])
-    expect(networkStateOf(first)).toEqual(before)
-    expect(existsSync(rival.subnetFile)).toBe(false)
-    expect(one.status?.state).toBe('ready')
-    expect(await answered(first.namespace, two.overlayAddress)).toBe(3)
-  })
+  const rival = nodeOfNetwork(first, 'rival', { ...CONFIG, Backend: { ...CONFIG.Backend, Port: 8473 } })
+  const before = networkStateOf(first)
+  const second = startDaemon(rival)
+  expect(await second.exited()).toBe(1)
+  expect(second.messages).toEqual([
+    expect.stringMatching(/flannel\.1 is the device of another daemon of this host \(pid \d+, .*Backend\.VNI/),
+  ])
+  expect(networkStateOf(first)).toEqual(before)
+  expect(existsSync(rival.subnetFile)).toBe(false)
+  expect(one.status?.state).toBe('ready')
+  expect(await answered(first.namespace, two.overlayAddress)).toBe(3)
 })

@@ -71,7 +71,9 @@ test('probes and status follow a node from waiting through ready to dead, and me
   await expect
     .poll(() => JSON.parse(status(a, '-o', 'json').out), { timeout: LIMIT_MS })
     .toMatchObject({
-      ...{ daemon: 'running', ready: true, warnings: [] },
+      daemon: 'running',
+      ready: true,
+      warnings: [],
       status: { peers: [{ state: 'active', traffic }] },
     })
   const { body } = request(a, 'http://127.0.0.1:9401/metrics')

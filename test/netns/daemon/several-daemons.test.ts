@@ -16,6 +16,7 @@ import {
   flannelette,
   type Host,
   nodeOfNetwork,
+  readyDaemon,
   runDaemons,
   startDaemon,
   twoHosts,
@@ -49,8 +50,7 @@ test('two networks on one host, one with a kernel peer: both work, and one can b
   await expectOwnRules(networks)
   await expectCleanupKeepsBlue(networks)
   const { hosts, red, blue, here } = networks
-  const again = startDaemon(hosts.red[0], MORE)
-  await again.ready(1)
+  await readyDaemon(hosts.red[0], 1, MORE)
   expect(await answered(here.namespace, red[1].overlayAddress)).toBe(3)
   expect(await answered(here.namespace, blue[1].overlayAddress)).toBe(3)
   // The daemons check their rules every second, and none has found those of another daemon in their place.
@@ -60,7 +60,7 @@ test('two networks on one host, one with a kernel peer: both work, and one can b
 
 async function expectBothAnswer({ hosts, red, blue, here }: Networks): Promise<void> {
   const filter = 'udp dst port 4789'
-  const capture = await Capture.start({ namespace: here.namespace, device: 'eth0', direction: 'inout', filter })
+  const capture = await Capture.start({ namespace: here.namespace, direction: 'inout', filter })
   expect(await answered(here.namespace, red[1].overlayAddress)).toBe(3)
   const frames = await capture.stop(6)
   const outer = new Set(frames.map((frame) => headersOf(frame)))

@@ -11,6 +11,7 @@ import {
   leasesIn,
   networkStateOf,
   RunningDaemon,
+  readyDaemon,
   secondDaemonOn,
   startDaemon,
   twoHosts,
@@ -225,8 +226,7 @@ test('a start against a missing store makes no state directory', async () => {
 /** Starts a second daemon with that dataplane beside a running one: it fails with the message, and changes nothing. */
 async function expectSecondRefused(dataplane: string, message: RegExp, config: unknown = CONFIG): Promise<void> {
   const [host] = twoHosts()
-  const running = startDaemon(host)
-  await running.ready(0)
+  const running = await readyDaemon(host, 0)
   const leases = leaseTexts(host)
   writeConfig(host.store, config)
   const second = startDaemon(secondDaemonOn(host), ['--dataplane', dataplane])

@@ -55,24 +55,19 @@ const dropCounts = () =>
     on(host, '-s', '-s', 'link', 'show'),
   ]).join()
 
-test(
-  'a userspace and a kernel host follow a smaller and a larger one, and pings 10 ms apart lose nothing',
-  async () => {
-    const small = pings('pod1.1', '10.244.2.2', 56)
-    const large = pings('pod1.1', '10.244.2.2', FITTING)
-    const back = pings('pod2.1', '10.244.1.2', FITTING)
-    const pids = HOSTS.map((host) => lab().host(host).daemonPid)
-    const times = [await change(1400)]
-    expect(await onePing(lab(), 'pod1.1', '10.244.2.2', TOO_LARGE)).toContain('mtu = 1350')
-    times.push(await change(1500))
-    console.log(`followed after ${times.map((ms) => `${Math.round(ms)} ms`).join(' and ')}`)
-    const results = await Promise.all([small, large, back].map((ping) => ping.first(PINGS)))
-    expect(results, dropCounts()).toEqual(results.map(() => ({ sent: PINGS, lost: [] })))
-    expect(HOSTS.map((host) => lab().host(host).daemonPid)).toEqual(pids)
-    const events = () =>
-      HOSTS.map((host) => eventsOf(lab(), host).filter((event) => /mtu-changed|restored/.test(event)))
-    await expect.poll(events).toEqual(HOSTS.map(() => ['mtu-changed', 'mtu-changed']))
-    await expectBalanced(lab(), 'host1')
-  },
-  3 * LIMIT_MS,
-)
+test('a userspace and a kernel host follow a smaller and a larger one, and pings 10 ms apart lose nothing', async () => {
+  const small = pings('pod1.1', '10.244.2.2', 56)
+  const large = pings('pod1.1', '10.244.2.2', FITTING)
+  const back = pings('pod2.1', '10.244.1.2', FITTING)
+  const pids = HOSTS.map((host) => lab().host(host).daemonPid)
+  const times = [await change(1400)]
+  expect(await onePing(lab(), 'pod1.1', '10.244.2.2', TOO_LARGE)).toContain('mtu = 1350')
+  times.push(await change(1500))
+  console.log(`followed after ${times.map((ms) => `${Math.round(ms)} ms`).join(' and ')}`)
+  const results = await Promise.all([small, large, back].map((ping) => ping.first(PINGS)))
+  expect(results, dropCounts()).toEqual(results.map(() => ({ sent: PINGS, lost: [] })))
+  expect(HOSTS.map((host) => lab().host(host).daemonPid)).toEqual(pids)
+  const events = () => HOSTS.map((host) => eventsOf(lab(), host).filter((event) => /mtu-changed|restored/.test(event)))
+  await expect.poll(events).toEqual(HOSTS.map(() => ['mtu-changed', 'mtu-changed']))
+  await expectBalanced(lab(), 'host1')
+})

@@ -1,9 +1,8 @@
 // The drivers besides `offload` in a network with kernel VXLAN hosts, and what a daemon reports about its driver and the
 // kernel's offloads.
 import { describe, expect, test } from 'vitest'
-import { ip } from '../../support/host/own-namespace.ts'
 import { skipWithoutRawSocket, withRawSocket } from '../../support/host/raw-socket-here.ts'
-import { startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
+import { type RunningDaemon, readyDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { eventually } from '../../support/lab/lab-under-test.ts'
 import { DIRECTIONS, describeInterop } from '../../support/scenarios/interop.ts'
 
@@ -23,13 +22,16 @@ withRawSocket(() => {
 /** A ready daemon with these flags, its status, and the names of the features that are on. */
 async function daemonWith(...flags: string[]) {
   const [host] = twoHosts()
-  // The self-test needs the loopback.
-  ip('-n', host.namespace, 'link', 'set', 'lo', 'up')
-  const daemon = startDaemon(host, flags)
-  await daemon.ready(0)
+  const daemon = await readyDaemon(host, 0, flags)
   const status = daemon.status!
   const on = Object.entries(status.features).filter(([, feature]) => feature.on)
   return { daemon, status, on: on.map(([name]) => name) }
+}
+
+async function expectStopInTime(daemon: RunningDaemon): Promise<void> {
+  const { exitCode, milliseconds } = await daemon.end('SIGTERM')
+  expect(exitCode).toBe(0)
+  expect(milliseconds).toBeLessThan(STOP_LIMIT_MS)
 }
 
 describe('a daemon reports its driver and offloads', () => {
@@ -70,28 +72,19 @@ describe('a daemon reports its driver and offloads', () => {
 
   test('with all but segmented sends with the raw driver, and ports of the kernel’s range', async (context) => {
     skipWithoutRawSocket(context)
-    const { status, on } = await daemonWith('--driver', 'raw')
+    const { daemon, status, on } = await daemonWith('--driver', 'raw')
     expect(status).toMatchObject({ driver: 'raw', entropy: 'local port range' })
     expect(on).toEqual(expect.arrayContaining(['tun-tso', 'tun-gso-tcp4', 'udp-gro']))
     expect(status.features['udp-gso']?.why).toMatch(/headers are our own/)
+    await expectStopInTime(daemon)
   })
 
-  test.each(['dgram', 'raw'] as const)('and stops in time with the %s driver', async (driver) => {
-    const [host] = twoHosts()
-    const daemon = startDaemon(host, ['--driver', driver])
-    await daemon.ready(0)
-    const { exitCode, milliseconds } = await daemon.end('SIGTERM')
-    expect(exitCode).toBe(0)
-    expect(milliseconds).toBeLessThan(STOP_LIMIT_MS)
-  })
-
-  test('and changes its driver with a restart over the same device', async () => {
+  test('stops in time, and changes its driver with a restart over the same device', async () => {
     const [host] = twoHosts()
     for (const driver of ['offload', 'plain', 'dgram', 'offload'] as const) {
-      const daemon = startDaemon(host, ['--driver', driver])
-      await daemon.ready(0)
+      const daemon = await readyDaemon(host, 0, ['--driver', driver])
       expect(daemon.status?.driver).toBe(driver)
-      expect((await daemon.end('SIGTERM')).exitCode).toBe(0)
+      await expectStopInTime(daemon)
     }
   })
 })

@@ -1,33 +1,29 @@
-// A router with a smaller MTU between two hosts. With DF clear pods notice nothing. With DF set pods are told the MTU, and an
-// MTU black hole is reported by ping and doctor. More tests of DF set are in test/long.
+// A router with a smaller MTU between two hosts. With DF clear pods notice nothing. With DF set pods are told the MTU.
+// MTU black holes and more tests of DF set are in test/long.
 import { describe, expect, test } from 'vitest'
 import { echo } from '../../../src/host/echo.ts'
-import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
+import { askDoctor } from '../../support/lab/ask-in-host.ts'
 import { LabRouter } from '../../support/lab/lab-router.ts'
-import { counter, eventually, expectBalanced, ipOn, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
-import { expectTransfer } from '../../support/lab/transfer.ts'
 import {
-  limitedPath,
-  OVERLAY_MTU,
-  pings,
-  ROUTER_MTU,
-  routeOf,
-  TCP_STALL_LIMIT_MS,
-  transferOverShrinkingPath,
-  WHOLE,
-} from '../../support/scenarios/path-mtu.ts'
+  BOTH_DIRECTIONS,
+  counter,
+  eventually,
+  expectBalanced,
+  ipOn,
+  labUnderTest,
+  statusOf,
+} from '../../support/lab/lab-under-test.ts'
+import { expectTransfer } from '../../support/lab/transfer.ts'
+import { limitedPath, OVERLAY_MTU, pings, ROUTER_MTU, routeOf, WHOLE } from '../../support/scenarios/path-mtu.ts'
 import { expectAllDelivered, expectSizes } from '../../support/scenarios/size-sweep.ts'
 
 describe('with DF clear', () => {
-  const lab = labUnderTest({ name: 'cutway', hosts: 2, pods: 1 })
+  const lab = labUnderTest({ name: 'dfclear', hosts: 2, pods: 1 })
 
   test('packets too large for the router are fragmented there and arrive intact in both directions, and pods are told nothing', async () => {
     const router = await LabRouter.between(lab())
     router.setMtu(ROUTER_MTU)
-    for (const [from, to] of [
-      ['pod1.1', 'pod2.1'],
-      ['pod2.1', 'pod1.1'],
-    ] as const) {
+    for (const [from, to] of BOTH_DIRECTIONS) {
       for (const [bytes, df] of [[OVERLAY_MTU, 'do'] as const, [1500, 'dont'] as const]) {
         const options = { count: 3, packetBytes: bytes, dontFragment: df === 'do', waitMs: 5000 }
         const where = { namespace: lab().namespace(from) }
@@ -43,28 +39,7 @@ describe('with DF clear', () => {
 })
 
 describe('with DF set', () => {
-  const path = limitedPath('toldway')
-  const { lab, router, pathMtu } = path
-
-  test('ping and doctor report an MTU black hole, with the remedy', async () => {
-    router().setMtu(ROUTER_MTU)
-    await router().dropIcmp()
-    const { exitCode, verdicts, steps } = await askPing(lab(), 'host1', 'host2', '-n', '1')
-    expect(verdicts).toBe('good good good bad good')
-    expect(steps[3]!.text).toBe(`${WHOLE} passes, ${WHOLE + 1} to 1450 are lost; expected 1450 (1500 − 50)`)
-    expect(steps[3]!.next).toMatch(/set Backend\.MTU to 1400.*let ICMP "fragmentation needed".*--outer-df clear/)
-    expect(exitCode).toBe(1)
-    const { errors } = await askDoctor(lab(), 'host1')
-    expect(errors).toMatchObject([
-      {
-        check: 'large-packets',
-        message: expect.stringMatching(
-          /^large packets to 192\.168\.56\.12 .* are lost: .* those of 1450 bytes are not/,
-        ),
-        remedy: expect.stringContaining('flannelette ping 192.168.56.12'),
-      },
-    ])
-  })
+  const { lab, router, pathMtu } = limitedPath('dfset')
 
   test('a pod is told the MTU and remembers it, status and counters show it, and each size is delivered or refused', async () => {
     router().setMtu(ROUTER_MTU)
@@ -90,9 +65,5 @@ describe('with DF set', () => {
     const finding = findings.find(({ check }) => check === 'large-packets')
     expect(finding).toMatchObject({ severity: 'ok', message: expect.stringContaining('192.168.56.12') })
     await expectBalanced(lab(), 'host1')
-  })
-
-  test('TCP continues within two seconds when the path MTU is lowered', async () => {
-    expect(await transferOverShrinkingPath(path, 'pod1.1', 'pod2.1')).toBeLessThan(TCP_STALL_LIMIT_MS)
   })
 })

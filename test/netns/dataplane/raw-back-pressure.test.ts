@@ -1,4 +1,6 @@
 // The raw driver on a link that is slower than its pod: it runs on the main thread, which has other work too.
+
+import { setTimeout as pause } from 'node:timers/promises'
 import { beforeEach, expect, test } from 'vitest'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes, udpPacket } from '../../support/engine/packets.ts'
@@ -37,7 +39,7 @@ async function mostSleeps(): Promise<number> {
   let most = 0
   let before = sleeps()
   for (let turn = 0; turn < TURNS; turn++) {
-    await new Promise((resolve) => setTimeout(resolve, 5))
+    await pause(5)
     const now = sleeps()
     most = Math.max(most, now - before)
     before = now

@@ -48,33 +48,25 @@ function outer(notes: readonly FieldNote[], layer: string, name: string): string
   return notes.find((note) => note.layer === layer && note.name === name)?.value
 }
 
-describe('a raw socket of IPv6', () => {
-  beforeEach(skipWithoutRawSocket)
+beforeEach(skipWithoutRawSocket)
 
-  underlaySocketCompliance(() => harness({ isIpv6: true }))
-
-  test('leaves what is too large for the link to the kernel, which fragments it', async () => {
-    const exchange = new Exchange(harness({ isIpv6: true, mtu: 1500 }))
-    const frames = [1452, 1453, 9000].map((size, n) => ({ bytes: countingBytes(size, n), alone: true }))
-    expect(exchange.send(...frames)).toEqual([0, 0, 0])
-    expect(await exchange.arrived(3)).toHaveLength(3)
-  })
-})
-
-describe('a raw socket', () => {
-  beforeEach(skipWithoutRawSocket)
-
-  underlaySocketCompliance(() => harness())
+describe.each([
+  { family: 'IPv4', isIpv6: false, largest: 1472 },
+  { family: 'IPv6', isIpv6: true, largest: 1452 },
+])('a raw socket of $family', ({ isIpv6, largest }) => {
+  underlaySocketCompliance(() => harness({ isIpv6 }))
 
   test('leaves what is too large for the link to the kernel, which fragments it', async () => {
-    const exchange = new Exchange(harness({ mtu: 1500 }))
-    const frames = [1472, 1473, 9000].map((size, n) => ({ bytes: countingBytes(size, n), alone: true }))
+    const exchange = new Exchange(harness({ isIpv6, mtu: 1500 }))
+    const frames = [largest, largest + 1, 9000].map((size, n) => ({ bytes: countingBytes(size, n), alone: true }))
     expect(exchange.send(...frames)).toEqual([0, 0, 0])
     const arrived = (await exchange.arrived(3)).map(({ bytes }) => bytes)
     expect(arrived).toHaveLength(3)
     for (const { bytes } of frames) expect(arrived.some((one) => Buffer.compare(one, bytes) === 0)).toBe(true)
   })
+})
 
+describe('a raw socket', () => {
   test('sends every flow from its port of the range, without opening a socket there', async () => {
     const exchange = new Exchange(harness({ ports: 10_000 }))
     const senders = [0, 9999, 1, 0, 9999, 1]
@@ -101,7 +93,7 @@ describe('a raw socket', () => {
     expect(outer(first, 'IPv4', 'identification')).not.toBe(outer(second, 'IPv4', 'identification'))
   })
 
-  test('works on after tens of thousands of sends', async () => {
+  test('still works after tens of thousands of sends', async () => {
     const sockets = harness()
     const exchange = new Exchange(sockets)
     const slots = new ReceiveSlots(sockets.memory, 16)

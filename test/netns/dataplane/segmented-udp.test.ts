@@ -97,7 +97,7 @@ describe.each(['veth', 'uso', 'wire'] as const)('over %s', (underlay) => {
   })
 
   test('fragments of a pod cross the underlay in unfragmented datagrams', async () => {
-    const out = { namespace: lab().namespace('host1'), device: 'eth0', direction: 'out' } as const
+    const out = { namespace: lab().namespace('host1'), direction: 'out' } as const
     const [fragments, tunnel] = await Promise.all([
       Capture.start({ ...out, filter: 'ip[6:2] & 0x3fff != 0' }),
       Capture.start({ ...out, filter: 'udp dst port 8472' }),

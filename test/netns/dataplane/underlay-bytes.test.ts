@@ -87,7 +87,6 @@ async function framesOf(lab: Lab, [family, packets]: (typeof FAMILIES)[number]):
   expect(await lab.ping('pod1.1', 'pod2.1', { family })).toMatchObject({ received: 1 }) // from then on neighbours are known
   const capture = await Capture.start({
     namespace: lab.namespace('host1'),
-    device: 'eth0',
     direction: 'out',
     filter: 'udp dst port 8472',
   })

@@ -38,7 +38,7 @@ describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver t
     expect(await pod.readMany(1)).toEqual([countingBytes(333)])
     expect(deaths).toEqual([{ message: expect.stringMatching(/BigInt/), delayMs: 0 }])
     // The counters continue; the dead thread has lost one packet.
-    expect(worker.counters.get('outbound.packets.passed')).toBe(2)
+    await expect.poll(() => worker.counters.get('outbound.packets.passed')).toBe(2)
     expect(worker.counters.get('worker.restarts')).toBe(1)
     // A packet is counted after it was passed on.
     await expect.poll(() => worker.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })

@@ -4,7 +4,13 @@ import { expect, test } from 'vitest'
 import { readLink } from '../../../src/host/ip.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { answered } from '../../support/lab/answered.ts'
-import { networkStateOf, secondDaemonOn, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
+import {
+  networkStateOf,
+  readyDaemon,
+  secondDaemonOn,
+  startDaemon,
+  twoHosts,
+} from '../../support/lab/daemon-under-test.ts'
 
 const DEVICE = 'flannel.1'
 /** A stop must take at most 1.4 s; the limit is three times that. */
@@ -14,17 +20,15 @@ const isMultiQueue = async (namespace: string) =>
   (await readLink(DEVICE, { namespace }))?.linkinfo?.info_data?.multi_queue === true
 
 /** Event names of the daemon's warnings and errors. */
-const events = (complaints: readonly string[]) => complaints.map((line) => JSON.parse(line).event as string)
+const events = (warnings: readonly string[]) => warnings.map((line) => JSON.parse(line).event as string)
 
 test('the number of workers may change over a persistent device: a device of the other mode is recreated', async () => {
   const [first, second] = twoHosts()
-  const far = startDaemon(second)
-  await far.ready(0)
+  const far = await readyDaemon(second, 0)
   const shapes: unknown[] = []
   const recreated: string[][] = []
   for (const workers of [1, 2, 3, 1]) {
-    const daemon = startDaemon(first, ['--workers', String(workers), '--log-format', 'json'])
-    await daemon.ready(1)
+    const daemon = await readyDaemon(first, 1, ['--workers', String(workers), '--log-format', 'json'])
     expect(await isMultiQueue(first.namespace)).toBe(workers > 1)
     await expect.poll(() => answered(first.namespace, far.overlayAddress, 3, 1000), { timeout: 20_000 }).toBe(3)
     shapes.push(networkStateOf(first))
@@ -39,8 +43,7 @@ test('the number of workers may change over a persistent device: a device of the
 
 test('the device of a running daemon is not taken, whatever the number of workers', async () => {
   const [first] = twoHosts()
-  const daemon = startDaemon(first, ['--workers', '2'])
-  await daemon.ready(0)
+  const daemon = await readyDaemon(first, 0, ['--workers', '2'])
   ip('-n', first.namespace, 'address', 'add', '192.0.2.77/24', 'dev', 'eth0')
   for (const workers of ['1', '2', '3']) {
     const second = startDaemon(secondDaemonOn(first, workers), ['--workers', workers, '--iface', '192.0.2.77'])

@@ -1,5 +1,6 @@
 // Both variants of iptables and ip6tables, and nftables, in a network namespace.
 import { execFileSync } from 'node:child_process'
+import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
@@ -105,8 +106,7 @@ test.each(['iptables', 'nftables'] as const)(
     await firewalls[0]!.remove()
     expect(suffixes()).toEqual(['-2'])
     expect(await firewalls[1]!.sync()).toEqual({ repaired: [], failures: [] })
-    for (const { argv, input } of await firewallRemovals({ namespace }, new Set([2])))
-      throw new Error(`${argv} ${input}`)
+    expect(await firewallRemovals({ namespace }, new Set([2]))).toEqual([])
     expect(await firewallRemovals({ namespace })).not.toEqual([])
   },
 )
@@ -122,7 +122,7 @@ test('another process that changes rules is waited for', async () => {
     .then(() => {
       done = true
     })
-  await new Promise((resolve) => setTimeout(resolve, 300))
+  await pause(300)
   expect(done).toBe(false)
   release?.()
   await writing

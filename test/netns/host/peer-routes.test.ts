@@ -24,13 +24,13 @@ function host() {
     linesOf(on(family, 'route', 'show', 'root', root)).map((line) => line.replace(/ (metric 1024|pref medium)/g, ''))
   const table = routeTable({ namespace })
   const routes = new PeerRoutes({ table, log: silentLog, networks: NETWORKS })
-  const inForce = () => [...routes.paths.values()].map(({ kind }) => kind === 'direct')
+  const installed = () => [...routes.paths.values()].map(({ kind }) => kind === 'direct')
   return {
     namespace,
     on,
     table,
     routes,
-    inForce,
+    installed,
     shown: () => [...shown('-4', '10.244.0.0/16'), ...shown('-6', 'fd00::/16')],
   }
 }
@@ -54,22 +54,24 @@ test('routes of each family are added and deleted separately, and at the end non
 })
 
 test('a gateway that is not a neighbour does not affect other routes, of either family', async () => {
-  const { routes, inForce, table, on } = host()
+  const { routes, installed, table, on } = host()
   on('route', 'add', '198.51.100.0/24', 'via', '192.0.2.254')
   await routes.keep([FAR, V4, FAR6, V6])
-  expect(inForce()).toEqual([false, true, false, true])
+  expect(installed()).toEqual([false, true, false, true])
   const missing = (gateway: string) => ({ code: 'neighbour-missing', data: { gateway, device: 'eth0' } })
   expect([...routes.paths.values()].map(({ reason }) => reason)).toMatchObject([
-    ...[missing('198.51.100.9'), null],
-    ...[missing('2001:db9::9'), null],
+    missing('198.51.100.9'),
+    null,
+    missing('2001:db9::9'),
+    null,
   ])
-  const ways = await table.routesTo([FAR.gateway, V4.gateway, FAR6.gateway, V6.gateway])
-  expect([...ways.keys()]).toEqual([FAR.gateway, V4.gateway, V6.gateway])
-  expect([...ways.values()].map(({ gateway }) => gateway)).toEqual(['192.0.2.254', undefined, undefined])
+  const found = await table.routesTo([FAR.gateway, V4.gateway, FAR6.gateway, V6.gateway])
+  expect([...found.keys()]).toEqual([FAR.gateway, V4.gateway, V6.gateway])
+  expect([...found.values()].map(({ gateway }) => gateway)).toEqual(['192.0.2.254', undefined, undefined])
 })
 
 test('routes that another process alters are restored, its own routes stay and are reported', async () => {
-  const { routes, shown, inForce, on } = host()
+  const { routes, shown, installed, on } = host()
   await routes.keep([V4, V6])
   on('route', 'replace', '10.244.2.0/24', 'via', '192.0.2.7', 'proto', '142')
   on('-6', 'route', 'delete', 'fd00:10:244:2::/64')
@@ -79,7 +81,7 @@ test('routes that another process alters are restored, its own routes stay and a
   on('-6', 'route', 'replace', 'fd00:10:244:2::/64', 'via', '2001:db8::7', 'proto', 'static')
   const unrelated = shown()
   await routes.keep([V4, V6])
-  expect([shown(), inForce()]).toEqual([unrelated, [false, false]])
+  expect([shown(), installed()]).toEqual([unrelated, [false, false]])
   await routes.remove()
   expect(shown()).toEqual(unrelated)
 })
@@ -98,7 +100,7 @@ test('a daemon with --on-exit=remove deletes its routes; those of a killed daemo
   await daemons[1]!.end('SIGKILL')
   expect(networkStateOf(second).routes).toEqual(there)
   const { subnetFile, stateDirectory, namespace } = second
-  const options = { subnetFile, stateDirectory, namespace, state: true, identityDirectory: temporaryDirectory() }
+  const options = { subnetFile, stateDirectory, namespace, state: true, registryDirectory: temporaryDirectory() }
   const plan = await planCleanup(options)
   expect(plan.steps.map(stepText).filter((line) => line.startsWith('ip '))).toEqual([
     expect.stringMatching(/^ip route delete 10\.244\.\d+\.0\/24 via 192\.0\.2\.1 dev eth0 proto 142$/),

@@ -8,7 +8,7 @@ import { askDoctor, askInHost, askPing, findingsIn } from '../../support/lab/ask
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, killDaemon, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 
-const lab = labUnderTest({ name: 'ward', hosts: 3, pods: 1, kernel: ['host2'] })
+const lab = labUnderTest({ name: 'doctor', hosts: 3, pods: 1, kernel: ['host2'] })
 const ping = (node: string) => askPing(lab(), 'host1', node, '-n', '1')
 
 /** Makes the switch drop larger packets silently. */
@@ -75,14 +75,14 @@ describe('doctor', () => {
   })
 
   test('makes no statement about the network from another network namespace than the daemon’s', async () => {
-    const { stateDirectory, subnetFile } = hostFiles('ward', 'host1')
+    const { stateDirectory, subnetFile } = hostFiles('doctor', 'host1')
     const files = ['--state-dir', stateDirectory, '--subnet-file', subnetFile]
     const { stdout } = await attempt(flannelette('doctor', ...files, '-o', 'json'))
     expect(findingsIn(JSON.parse(stdout)).failed).toEqual(['network-namespace'])
   })
 
   test('reports and bundles the traces of a dead daemon, which `lab heal` starts again', async () => {
-    const archive = `${hostFiles('ward', 'host3').directory}/bundle.tar.gz`
+    const archive = `${hostFiles('doctor', 'host3').directory}/bundle.tar.gz`
     onTestFinished(() => rmSync(archive, { force: true }))
     await killDaemon(lab(), 'host3')
     const { exitCode, failed, findings, stderr } = await askDoctor(lab(), 'host3', '--bundle', archive)
@@ -91,7 +91,7 @@ describe('doctor', () => {
     expect(exitCode).toBe(1)
     expect(stderr).toMatch(/contains, with secrets masked:\n[\s\S]*state-status\.json[\s\S]*daemon\.log/)
     const log = await run(['tar', '-xOzf', archive, 'bundle/daemon.log'])
-    expect(log).toBe(readFileSync(hostFiles('ward', 'host3').log, 'utf8'))
+    expect(log).toBe(readFileSync(hostFiles('doctor', 'host3').log, 'utf8'))
     expect((await ping('host3')).steps[1]!.text).toContain('UDP port 8472 is refused')
     expect(await askInHost(lab(), 'host3', 'status')).toMatchObject({ exitCode: 4, json: { daemon: 'dead' } })
     await lab().heal('host3')

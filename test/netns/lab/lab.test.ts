@@ -18,17 +18,25 @@ async function traces(name: string): Promise<string[]> {
   return [...(await existingNamespaces(name)), ...files]
 }
 
-/** The number of a network namespace, as records of its daemons are called. */
+/** The number of a network namespace, which names the records of its daemons. */
 const inodeOf = (namespace: string) => statSync(`/run/netns/${namespace}`).ino
+
+/** The network of the machine itself, outside all labs. */
+const machineNetwork = () =>
+  ['link', 'address', 'route'].map((what) => ip('-o', what, 'show')).join('') +
+  readFileSync('/proc/sys/net/ipv4/ip_forward', 'utf8')
 
 const refusal = async (action: Promise<unknown>) => (await action.catch((error: unknown) => error)) as FlanneletteError
 
 describe('a lab of three hosts, one of them with the kernel as dataplane', () => {
+  const networkBefore = machineNetwork()
   let lab: Lab
   beforeAll(async () => {
     lab = withLongWaits(await Lab.up({ name: 'three', hosts: 3, pods: 2, kernel: ['host2'] }))
   })
   afterAll(() => Lab.down('three'))
+
+  test('does not touch the network of the machine', () => expect(machineNetwork()).toBe(networkBefore))
 
   test('lets every pod reach every other one', () => expectPodsReachEachOther(lab, 1))
 
@@ -116,7 +124,7 @@ describe('a lab of three hosts, one of them with the kernel as dataplane', () =>
   })
 })
 
-describe('a lab goes without a trace', () => {
+describe('a lab is removed completely', () => {
   test('when it is taken down, and again when it is down already', async () => {
     const lab = await Lab.up({ name: 'gone', ...KERNEL })
     const pids = lab.hosts.map((host) => host.daemon?.pid)
@@ -159,8 +167,8 @@ describe('a lab goes without a trace', () => {
     const second = await Lab.up({ name: 'crashed', ...KERNEL }, { progress: (line) => lines.push(line) })
     expect(lines[0]).toContain('1 of its namespaces are gone')
     expect(await withLongWaits(second).ping('pod1.1', 'pod2.1')).toMatchObject({ received: 1 })
-    const strayed = first.hosts.filter((host) => existsSync(`/proc/${host.daemon?.pid}`))
-    expect(strayed).toEqual([])
+    const survivors = first.hosts.filter((host) => existsSync(`/proc/${host.daemon?.pid}`))
+    expect(survivors).toEqual([])
   })
 
   test('when the command that was to take it down was killed', async () => {
@@ -208,14 +216,4 @@ describe('underlays', () => {
     }
     expect(await lab.ping('pod1.1', 'pod2.1')).toMatchObject({ received: 1 })
   })
-})
-
-test('the machine’s own network is not touched', async () => {
-  const networkState = () =>
-    ['link', 'address', 'route'].map((what) => ip('-o', what, 'show')).join('') +
-    readFileSync('/proc/sys/net/ipv4/ip_forward', 'utf8')
-  downAtEnd('quiet')
-  const before = networkState()
-  await Lab.up({ name: 'quiet', ...KERNEL })
-  expect(networkState()).toBe(before)
 })

@@ -11,14 +11,14 @@ import { ROOT } from '../../support/rules/source-tree.ts'
 const PROGRAMS = 'node sh tee cat ip bridge ping nft ethtool'.split(' ')
 
 // Not below tmpdir(): Node searches the folders above for packages too, and /tmp may contain some.
-const place = mkdtempSync('/var/tmp/flannelette-package-')
-const bin = join(place, 'bin')
-const prefix = join(place, 'prefix')
+const directory = mkdtempSync('/var/tmp/flannelette-package-')
+const bin = join(directory, 'bin')
+const prefix = join(directory, 'prefix')
 let packed: string[] = []
 
 /** Runs a command with only those programs. */
 function run(program: string, ...argv: string[]) {
-  const env = { PATH: bin, HOME: place, NO_COLOR: '1' }
+  const env = { PATH: bin, HOME: directory, NO_COLOR: '1' }
   const { status, stdout, stderr } = spawnSync(program, argv, { cwd: prefix, env, encoding: 'utf8', timeout: 240_000 })
   return { status, stdout, stderr }
 }
@@ -34,7 +34,7 @@ function whereIs(program: string): string {
 
 /** Packs this package as it is, because a build would replace files that other tests run. */
 function pack(): { readonly filename: string; readonly files: readonly { readonly path: string }[] } {
-  const command = ['pack', '--json', '--loglevel=error', '--ignore-scripts', '--pack-destination', place]
+  const command = ['pack', '--json', '--loglevel=error', '--ignore-scripts', '--pack-destination', directory]
   const output = execFileSync('npm', command, { cwd: ROOT, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
   return JSON.parse(output.slice(output.indexOf('[\n')))[0]
 }
@@ -48,7 +48,7 @@ function manifestWith(ownTarball: string) {
   for (const [path, { dev, optional }] of Object.entries<{ dev?: true; optional?: true }>(packages)) {
     if (path === '' || dev || !existsSync(join(ROOT, path))) continue
     // tar is much faster than `npm pack`. build/Release is the work of this machine's compiler.
-    const tarball = join(place, `${path.replaceAll('/', '-')}.tar`)
+    const tarball = join(directory, `${path.replaceAll('/', '-')}.tar`)
     const excluded = ['--exclude=node_modules', '--exclude=build/Release']
     execFileSync('tar', ['-cf', tarball, '--hard-dereference', ...excluded, basename(path)], {
       cwd: join(ROOT, path, '..'),
@@ -68,12 +68,12 @@ beforeAll(() => {
     symlinkSync(program === 'node' ? process.execPath : whereIs(program), join(bin, program))
   const { filename, files } = pack()
   packed = files.map(({ path }) => path)
-  writeFileSync(join(prefix, 'package.json'), JSON.stringify(manifestWith(join(place, filename))))
+  writeFileSync(join(prefix, 'package.json'), JSON.stringify(manifestWith(join(directory, filename))))
   const installed = run(whereIs('npm'), 'install', '--offline', '--no-audit', '--no-fund', '--loglevel=error')
   expect(installed).toMatchObject({ stderr: '', status: 0 })
 }, 300_000)
 
-afterAll(() => rmSync(place, { recursive: true, force: true }))
+afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 test('it contains the program and its pages, and nothing that only development needs', () => {
   const ours =
@@ -112,7 +112,11 @@ test('it prints help with examples and exit codes', () => {
 })
 
 test('a start that fails prints one line with the remedy', () => {
-  const { status, stdout, stderr } = flannelette('run', `--store=file:${place}/none`, `--state-dir=${place}/state`)
+  const { status, stdout, stderr } = flannelette(
+    'run',
+    `--store=file:${directory}/none`,
+    `--state-dir=${directory}/state`,
+  )
   expect([status, stdout]).toEqual([1, ''])
   expect(stderr).toMatch(/^\{"level":"fatal"[^\n]*none does not exist[^\n]*--store"\}\n$/)
 })

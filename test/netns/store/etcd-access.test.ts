@@ -45,13 +45,10 @@ async function attempt(url: string | readonly string[], options: Partial<EtcdOpt
 describe('TLS', () => {
   let server: EtcdServer
   beforeAll(async () => {
-    server = await EtcdServer.start({ tls: { ...certificates.server, ...clientOf(certificates) }, clientAuth: true })
+    server = await EtcdServer.start({ tls: certificates.server, clientAuth: true })
     server.ctl('put', `${PREFIX}/config`, CONFIG)
   })
   afterAll(() => server.stop())
-
-  /** etcdctl uses the server's certificate, which is valid for a client too. */
-  const clientOf = ({ server: { ca, cert, key } }: Certificates) => ({ ca, cert, key })
 
   test('with CA and client certificate it works', async () => {
     const { ca, cert, key } = certificates.client

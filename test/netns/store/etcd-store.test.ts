@@ -21,26 +21,20 @@ afterAll(() => server.stop())
 
 beforeEach(async () => {
   harness = await EtcdHarness.make(server, `/test/${serial++}`)
+  onTestFinished(() => harness.close())
 })
 
-leaseStoreCompliance(() => {
-  onTestFinished(() => harness.close())
-  return harness
-})
+leaseStoreCompliance(() => harness)
 
 describe('a real server', () => {
   /** Starts a watch through the proxy; the returned function gives its last news. */
   function follow() {
     const { news, stop } = collectNews(harness.open())
-    onTestFinished(async () => {
-      await stop()
-      harness.close()
-    })
+    onTestFinished(async () => void (await stop()))
     return () => subnetsOf(news.at(-1))
   }
 
   test('extends a renewed lease to a day, and its value stays the same', async () => {
-    onTestFinished(() => harness.close())
     harness.setConfig(CONFIG)
     const store = harness.open()
     const lease = await store.acquire(request(A, '10.244.6.0/24'))
@@ -52,7 +46,6 @@ describe('a real server', () => {
   })
 
   test('writes leases of dual-stack and of IPv6-only nodes as flannel does', async () => {
-    onTestFinished(() => harness.close())
     const written: string[] = []
     for (const [families, lease, key, address] of [
       ['"Network":"10.244.0.0/16"', dualLease(2), '10.244.2.0-24&fd00:10:244:2::-64', '192.0.2.2'],
@@ -116,7 +109,6 @@ describe('a real server', () => {
   })
 
   test('has one connection from a store', async () => {
-    onTestFinished(() => harness.close())
     harness.setConfig(CONFIG)
     const store = harness.open()
     for (let round = 0; round < 20; round++) await store.release(await store.acquire(request(A)))

@@ -17,7 +17,8 @@ const BUFFER_KIB = 64 << 10
 
 export interface CaptureOptions {
   readonly namespace: string
-  readonly device: string
+  /** Default `eth0`. */
+  readonly device?: string
   /** Frames that leave the device, those that enter it, or both. */
   readonly direction: 'in' | 'out' | 'inout'
   /** Filter of pcap-filter(7). */
@@ -38,7 +39,7 @@ export class Capture {
   }
 
   /** Resolves when the capture runs. Call inside a test. */
-  static async start({ namespace, device, direction, filter, count }: CaptureOptions): Promise<Capture> {
+  static async start({ namespace, device = 'eth0', direction, filter, count }: CaptureOptions): Promise<Capture> {
     const file = join(temporaryDirectory(), 'capture.pcap')
     const limit = count === undefined ? [] : ['-c', String(count)]
     const options = ['-n', '-U', '-s', '0', '--immediate-mode', '-B', String(BUFFER_KIB), ...limit]

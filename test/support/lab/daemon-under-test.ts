@@ -13,7 +13,7 @@ import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 
 export const CONFIG = { Network: '10.244.0.0/16', Backend: { Type: 'vxlan', VNI: 1 } }
-/** A start takes seconds on a busy machine, of which there are two at a time. */
+/** A start takes seconds on a busy machine. */
 const READY_LIMIT_MS = 60_000
 
 /** The argument vector of our program. */
@@ -156,6 +156,13 @@ export class RunningDaemon {
 
 export function startDaemon(host: Host, more: readonly string[] = []): RunningDaemon {
   return new RunningDaemon(host, daemonArguments(host, more))
+}
+
+/** Starts a daemon and waits until it forwards and knows so many peers. */
+export async function readyDaemon(host: Host, peers: number, more: readonly string[] = []): Promise<RunningDaemon> {
+  const daemon = startDaemon(host, more)
+  await daemon.ready(peers)
+  return daemon
 }
 
 /** Starts a daemon on each host and waits until each knows the others. */

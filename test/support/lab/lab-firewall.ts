@@ -6,7 +6,7 @@ import type { Lab } from '../../../src/lab/lab.ts'
 import { ip } from '../host/own-namespace.ts'
 import { answered } from './answered.ts'
 import { outputOn } from './lab-under-test.ts'
-import { arrivalOf, type Receiver, seenSource } from './seen-source.ts'
+import { type Receiver, seenSource } from './seen-source.ts'
 
 /** Addresses on the underlay's switch, without a route to any pod. */
 const OUTSIDE = '192.168.56.1'
@@ -29,13 +29,13 @@ async function addOutside(lab: Lab): Promise<void> {
 
 /** Tests each rule by a packet that it matches; the lab has two hosts with a pod each. */
 export function trafficTests(lab: () => Lab): void {
+  beforeAll(() => addOutside(lab()))
+
   describe.each(HOSTS)('packets of a host with the $kind dataplane', ({ host, other, address, overlay }) => {
     const number = host.slice(-1)
     const pod = (of: string = host) => lab().endpoint(`pod${of.slice(-1)}.1`)
     const here = () => lab().namespace(host)
     const outside = (): Receiver => ({ namespace: lab().namespace('switch'), address: OUTSIDE })
-
-    beforeAll(() => addOutsideOnce(lab()))
 
     test('from a pod to an outside address have the address of the host', async () => {
       expect(await seenSource(pod(), outside())).toBe(address)
@@ -48,7 +48,7 @@ export function trafficTests(lab: () => Lab): void {
     test('from pod to pod keep their source, and the tunnel between the hosts keeps its own', async () => {
       expect(await seenSource(pod(), pod(other))).toBe(pod().address)
       const tunnel = { namespace: lab().namespace(other), port: VXLAN_PORT }
-      expect(await arrivalOf(pod(), pod(other), tunnel)).toMatchObject({ source: address })
+      expect(await seenSource(pod(), pod(other), tunnel)).toBe(address)
     })
 
     test('from the host to a pod of another host have its overlay address, also when bound to another', async () => {
@@ -77,11 +77,4 @@ export function trafficTests(lab: () => Lab): void {
       await outputOn(lab(), host, 'nft', 'delete table ip proxy')
     })
   })
-}
-
-const withOutside = new WeakSet<Lab>()
-
-async function addOutsideOnce(lab: Lab): Promise<void> {
-  if (!withOutside.has(lab)) await addOutside(lab)
-  withOutside.add(lab)
 }

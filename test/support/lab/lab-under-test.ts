@@ -1,7 +1,7 @@
 // A lab around the tests of a file or a describe, and what tests read of its hosts: status, counters, log, and the output
 // of programs. Statuses are written once a second, so what has just happened is waited for.
 import { readFileSync } from 'node:fs'
-import { afterAll, afterEach, beforeAll, expect, onTestFinished } from 'vitest'
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vitest'
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import { signal, waitGone } from '../../../src/host/process.ts'
 import { Lab } from '../../../src/lab/lab.ts'
@@ -15,6 +15,12 @@ import { ip, linesOf } from '../host/own-namespace.ts'
 const STATUS_LIMIT_MS = 15_000
 /** How long an answer to a ping may take on a busy machine. */
 const PING_WAIT_MS = 10_000
+
+/** Sender and receiver among the pods of two hosts. */
+export const BOTH_DIRECTIONS = [
+  ['pod1.1', 'pod2.1'],
+  ['pod2.1', 'pod1.1'],
+] as const
 
 /** Brings a lab up before the tests around the call and takes it down after them. */
 export function labUnderTest(options: Partial<LabOptions> & { readonly name: string }): () => Lab {
@@ -95,16 +101,8 @@ export function counter(lab: Lab, host: string, name: string): number {
 }
 
 /** Waits until the daemon's status, rewritten once a second, satisfies `check` (which throws until then). */
-export async function eventually(check: () => void, limitMs = STATUS_LIMIT_MS): Promise<void> {
-  await expect
-    .poll(
-      () => {
-        check()
-        return true
-      },
-      { timeout: limitMs, interval: 50 },
-    )
-    .toBe(true)
+export async function eventually(check: () => void | Promise<void>, limitMs = STATUS_LIMIT_MS): Promise<void> {
+  await vi.waitFor(check, { timeout: limitMs, interval: 50 })
 }
 
 /** Read minus passed on minus dropped, over both directions: zero. */

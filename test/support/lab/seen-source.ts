@@ -1,7 +1,7 @@
 // The source address that a datagram has where it arrives: it shows address translation along the path.
 import { formatIpv4 } from '../../../dataplane/wire/address.ts'
 import { getHeaderBytes, getSource } from '../../../dataplane/wire/ipv4.ts'
-import { getDestinationPort, getSourcePort } from '../../../dataplane/wire/udp.ts'
+import { getDestinationPort } from '../../../dataplane/wire/udp.ts'
 import { NamespaceSocket } from '../host/namespace-socket.ts'
 
 export interface Sender {
@@ -15,27 +15,19 @@ export interface Receiver {
   readonly address: string
 }
 
-/** What arrives at a port, by outer headers. */
-export interface Arrival {
-  readonly source: string
-  readonly port: number
-}
-
-/** Of the next datagram; each has another one, so that a late datagram is not taken for it. */
+/** Each call uses another port, so that it ignores late datagrams of earlier calls. */
 let port = 4711
 const LIMIT_MS = 15_000
 
-/** Sends until a datagram arrives, and returns its source; `null` when none does. */
-export async function seenSource(from: Sender, to: Receiver): Promise<string | null> {
-  return (await arrivalOf(from, to, { namespace: to.namespace }))?.source ?? null
-}
-
-/** The same, at another namespace and port along the path, such as those of a tunnel. */
-export async function arrivalOf(
+/**
+ * Sends until a datagram arrives, and returns its source; `null` when none does. `seenAt` is the receiver, or another
+ * namespace and port along the path, such as those of a tunnel.
+ */
+export async function seenSource(
   from: Sender,
   to: Receiver,
-  seenAt: { readonly namespace: string; readonly port?: number },
-): Promise<Arrival | null> {
+  seenAt: { readonly namespace: string; readonly port?: number } = to,
+): Promise<string | null> {
   const ownPort = port++
   const wanted = seenAt.port ?? ownPort
   const arriving = NamespaceSocket.arriving(seenAt.namespace)
@@ -48,8 +40,7 @@ export async function arrivalOf(
       for (const packet of await arriving.readMany(1, 100)) {
         const view = new DataView(packet.buffer, packet.byteOffset, packet.length)
         const udp = getHeaderBytes(view, 0)
-        if (getDestinationPort(view, udp) !== wanted) continue
-        return { source: formatIpv4(getSource(view, 0)), port: getSourcePort(view, udp) }
+        if (getDestinationPort(view, udp) === wanted) return formatIpv4(getSource(view, 0))
       }
     }
     return null

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
 import { inNamespace } from '../../../src/host/command.ts'
+import { pingsIn } from './answered.ts'
 
 const INTERVAL_MS = 10
 
@@ -44,7 +45,7 @@ export class SteadyPing {
   async first(count: number): Promise<SteadyPingResult> {
     await this.#answers(count)
     await this.#stop()
-    return { sent: count, lost: this.#missing(count) }
+    return { sent: count, lost: pingsIn(this.#output, count).lost }
   }
 
   /** As {@link first}, for all pings that have been sent. */
@@ -60,7 +61,7 @@ export class SteadyPing {
       if (sent !== undefined) return Number(sent)
       await pause(INTERVAL_MS)
     }
-    throw new Error(`ping said: ${this.#output.slice(-500)}`)
+    throw new Error(`unexpected output of ping: ${this.#output.slice(-500)}`)
   }
 
   /** Waits until ping number `count` is answered, or no more answers arrive. */
@@ -78,19 +79,11 @@ export class SteadyPing {
   async #stop(): Promise<void> {
     this.#child.kill('SIGINT')
     await this.#closed
-    if (!this.#output.includes(' packets transmitted')) throw new Error(`ping said: ${this.#output.slice(-500)}`)
-  }
-
-  #answered(): Set<number> {
-    return new Set([...this.#output.matchAll(/icmp_seq=(\d+) ttl/g)].map(([, number]) => Number(number)))
+    if (!this.#output.includes(' packets transmitted'))
+      throw new Error(`unexpected output of ping: ${this.#output.slice(-500)}`)
   }
 
   #lastAnswered(): number {
     return Number(/.*icmp_seq=(\d+) ttl/s.exec(this.#output)?.[1] ?? 0)
-  }
-
-  #missing(upTo: number): number[] {
-    const answered = this.#answered()
-    return Array.from({ length: upTo }, (_, index) => index + 1).filter((number) => !answered.has(number))
   }
 }

@@ -1,6 +1,6 @@
 // Sender and receiver of one TCP transfer of random-looking bytes, as programs for two pods:
 //
-//   tcp-transfer receive PORT                       prints `listening`, `comes` when the first MiB has arrived, the longest
+//   tcp-transfer receive PORT                       prints `listening`, `begun` when the first MiB has arrived, the longest
 //                                                   time in milliseconds in which nothing arrived, and the digest
 //   tcp-transfer send HOST PORT MEBIBYTES SECONDS   prints `connected`, then the digest; takes so many seconds or more,
 //                                                   and sends the last MiB when its standard input ends
@@ -29,7 +29,7 @@ async function receive(port) {
     longest = Math.max(longest, now - last)
     last = now
     hash.update(chunk)
-    if (bytes < CHUNK.length && bytes + chunk.length >= CHUNK.length) console.log('comes')
+    if (bytes < CHUNK.length && bytes + chunk.length >= CHUNK.length) console.log('begun')
     bytes += chunk.length
   }
   console.log(Math.round(longest))

@@ -44,7 +44,7 @@ export async function startTransfer(
   const receiver = program(to.namespace, ['receive', PORT])
   const received = linesOf(receiver)
   await once(receiver.stdout!, 'data')
-  const begun = new Promise<void>((resolve) => receiver.stdout!.on('data', (text) => /comes/.test(text) && resolve()))
+  const begun = new Promise<void>((resolve) => receiver.stdout!.on('data', (text) => /begun/.test(text) && resolve()))
   const sender = program(from.namespace, ['send', to.address, PORT, mebibytes, seconds])
   const connected = once(sender.stdout!, 'data')
   if (!held) sender.stdin!.end()

@@ -35,7 +35,6 @@ export function expectOnUnderlay(
     const build = (ttl: number) => udpPacket({ ...packet(ttl), destinationPort: POD_PORT, identification: 0x4d4d })
     const capture = await Capture.start({
       namespace: lab.namespace('host1'),
-      device: 'eth0',
       direction: 'out',
       filter: underlay === 4 ? 'ip' : 'ip6',
     })

@@ -6,6 +6,7 @@ import type { Lab } from '../../../src/lab/lab.ts'
 import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import {
+  BOTH_DIRECTIONS,
   countersOf,
   eventually,
   expectCleanCounters,
@@ -66,10 +67,6 @@ export const FORWARDING_CASES: readonly ForwardingCase[] = [
 const PINGS = 10
 /** Bits per second. A tunnel that loses merged packets, or those with partial checksums, reaches a few Mbit/s. */
 const LEAST_TCP = 20e6
-const BOTH_DIRECTIONS = [
-  ['pod1.1', 'pod2.1'],
-  ['pod2.1', 'pod1.1'],
-] as const
 
 /** `seconds`: length of each measurement. */
 export function describeForwarding(
@@ -79,7 +76,7 @@ export function describeForwarding(
   describe(`${name}, IPv${family} inside, from a userspace to a ${peer} node`, () => {
     const kernel = peer === 'kernel' && options.auto === undefined ? ['host2'] : []
     // Frames as they are on a wire: segmented and with complete checksums.
-    const common = { name: `way${name}${family}${peer}`, hosts: 2, pods: 1, underlay: 'wire', kernel } as const
+    const common = { name: `fwd${name}${family}${peer}`, hosts: 2, pods: 1, underlay: 'wire', kernel } as const
     const lab = labUnderTest({ ...common, ...options })
 
     test('answers every ping', () => expectPodsReachEachOther(lab(), PINGS, family))

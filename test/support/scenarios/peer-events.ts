@@ -29,19 +29,19 @@ export const PEER_EVENTS = {
 /** What another process does on host1 to the kernel's entries for host3. */
 export const KERNEL_EVENTS = {
   'has its route replaced by one with our protocol number': ({ kernel, peer }) =>
-    kernel.own('route', 'replace', peer.subnet, 'dev', 'eth0', 'proto', '142'),
-  'loses its route': ({ kernel, peer }) => kernel.own('route', 'delete', peer.subnet),
+    kernel.ipOfFamily('route', 'replace', peer.subnet, 'dev', 'eth0', 'proto', '142'),
+  'loses its route': ({ kernel, peer }) => kernel.ipOfFamily('route', 'delete', peer.subnet),
   'loses its neighbour entry': ({ kernel, peer }) =>
-    kernel.own('neigh', 'delete', peer.overlayAddress, 'dev', kernel.device),
+    kernel.ipOfFamily('neigh', 'delete', peer.overlayAddress, 'dev', kernel.device),
   'has another MAC in its neighbour entry': ({ kernel, peer }) =>
-    kernel.own('neigh', 'replace', peer.overlayAddress, 'lladdr', '0a:00:00:00:00:99', 'dev', kernel.device),
+    kernel.ipOfFamily('neigh', 'replace', peer.overlayAddress, 'lladdr', '0a:00:00:00:00:99', 'dev', kernel.device),
   'loses its FDB entry': ({ kernel, peer }) =>
     kernel.bridge('fdb', 'delete', peer.mac, 'dev', kernel.device, 'dst', peer.underlayAddress),
   'has another address in its FDB entry': ({ kernel, peer, overlay }) => {
     const dst = ['dst', overlay.underlayOf(99)]
     kernel.bridge('fdb', 'replace', peer.mac, 'dev', kernel.device, ...dst, 'self', 'permanent')
   },
-} satisfies Record<string, (scene: Scene) => void>
+} satisfies Record<string, (cluster: Cluster) => void>
 
 /** What another process does to the device of host1, which concerns all peers. */
 export const DEVICE_EVENTS = {
@@ -77,7 +77,7 @@ class Host {
   }
 
   /** `ip` in the address family of the events. */
-  own(...args: string[]): string {
+  ipOfFamily(...args: string[]): string {
     return this.ip(`-${this.#family}`, ...args)
   }
 
@@ -86,7 +86,7 @@ class Host {
   }
 }
 
-interface Scene {
+interface Cluster {
   readonly lab: Lab
   readonly overlay: OverlayFamily
   /** host3 */
@@ -115,16 +115,16 @@ export function describePeerEvents({ overlay = OVERLAY_IPV4, ...options }: Event
   const family = overlay.family === 4 ? 'ipv4' : 'dual'
   describe(`in a cluster of a kernel node, a userspace node and one with auto, the ${device} of the first`, () => {
     const lab = labUnderTest({ name: options.name, hosts: 3, pods: 1, kernel: ['host1'], auto: ['host3'], family })
-    let scene: Scene | null = null
+    let cluster: Cluster | null = null
     const now = () => {
-      if (scene === null) throw new Error('the first test has not run')
-      return scene
+      if (cluster === null) throw new Error('the first test has not run')
+      return cluster
     }
 
     test('has the entries of flannel in the kernel’s tables', async () => {
       const host = (name: string) => new Host(lab(), name, overlay)
       const peer = new ChangingPeer(lab(), overlay)
-      scene = { lab: lab(), overlay, peer, kernel: host('host1'), userspace: host('host2') }
+      cluster = { lab: lab(), overlay, peer, kernel: host('host1'), userspace: host('host2') }
       await killDaemon(lab(), 'host3')
       addUnrelatedEntries(now())
       expectEntries(now())
@@ -138,7 +138,7 @@ export function describePeerEvents({ overlay = OVERLAY_IPV4, ...options }: Event
   })
 }
 
-function testPeerEvents(now: () => Scene, { peerEvents, kernelEvents }: EventLists): void {
+function testPeerEvents(now: () => Cluster, { peerEvents, kernelEvents }: EventLists): void {
   test.each(peerEvents)('follows when a peer %s, and the other peer loses no packet', (event) =>
     withoutLoss(now(), async () => {
       PEER_EVENTS[event](now().peer, now().overlay)
@@ -158,13 +158,13 @@ function testPeerEvents(now: () => Scene, { peerEvents, kernelEvents }: EventLis
   )
 }
 
-function testConflictingPeerRoute(now: () => Scene): void {
+function testConflictingPeerRoute(now: () => Cluster): void {
   test('leaves a conflicting route to a peer alone, reports it, and resumes once it is gone', async () => {
     const { lab, kernel, peer } = now()
     let conflicting = ''
     await withoutLoss(now(), async () => {
-      kernel.own('route', 'replace', peer.subnet, 'dev', 'eth0', 'proto', 'static')
-      conflicting = kernel.own('route', 'show', peer.subnet)
+      kernel.ipOfFamily('route', 'replace', peer.subnet, 'dev', 'eth0', 'proto', 'static')
+      conflicting = kernel.ipOfFamily('route', 'show', peer.subnet)
       await eventually(() => {
         const { pendingPeers, peers } = statusOf(lab, 'host1')
         const lost = peers.flatMap((one) => one.ways ?? []).filter(({ way }) => way === 'none')
@@ -172,15 +172,15 @@ function testConflictingPeerRoute(now: () => Scene): void {
         expect(lost[0]!.why).toContain(`a conflicting route takes its packets: ${peer.subnet} dev eth0 proto static`)
       }, LIMIT_MS)
     })
-    expect(kernel.own('route', 'show', peer.subnet)).toBe(conflicting)
-    kernel.own('route', 'delete', peer.subnet, 'proto', 'static')
+    expect(kernel.ipOfFamily('route', 'show', peer.subnet)).toBe(conflicting)
+    kernel.ipOfFamily('route', 'delete', peer.subnet, 'proto', 'static')
     await expectConverged(now(), ['pod1.1'])
     expectUnrelatedEntries(now())
     await eventually(() => expect(statusOf(lab, 'host1').pendingPeers).toBe(0))
   })
 }
 
-function testDeviceEvents(now: () => Scene, { deviceEvents }: EventLists): void {
+function testDeviceEvents(now: () => Cluster, { deviceEvents }: EventLists): void {
   test.each(deviceEvents)('recovers from a %s with the kernel dataplane', async (event) => {
     const shape = () => deviceOf(now())
     const before = shape()
@@ -193,21 +193,21 @@ function testDeviceEvents(now: () => Scene, { deviceEvents }: EventLists): void 
 }
 
 /** The route of the whole overlay on the userspace node. */
-function testNetworkRoute(now: () => Scene): void {
-  const routeOf = ({ userspace, overlay }: Scene) => userspace.own('route', 'show', overlay.network)
+function testNetworkRoute(now: () => Cluster): void {
+  const routeOf = ({ userspace, overlay }: Cluster) => userspace.ipOfFamily('route', 'show', overlay.network)
 
   test('recovers when the route of the overlay is altered on the userspace node', async () => {
     const { userspace, overlay } = now()
     const route = routeOf(now())
     const start = performance.now()
-    userspace.own('route', 'replace', overlay.network, 'dev', 'eth0', 'proto', '142')
+    userspace.ipOfFamily('route', 'replace', overlay.network, 'dev', 'eth0', 'proto', '142')
     await expect.poll(() => routeOf(now()), { timeout: LIMIT_MS, interval: 50 }).toBe(route)
     await expectConverged(now(), ['pod2.1'], start)
   })
 
   test('leaves a route that conflicts with that of the overlay alone, reports it, and resumes once it is gone', async () => {
     const { lab, userspace, overlay } = now()
-    userspace.own('route', 'replace', overlay.network, 'dev', 'eth0', 'proto', 'static')
+    userspace.ipOfFamily('route', 'replace', overlay.network, 'dev', 'eth0', 'proto', 'static')
     const conflicting = routeOf(now())
     await eventually(() => {
       const { about } = statusOf(lab, 'host2').health!.checks.find(({ name }) => name === 'device')!
@@ -216,13 +216,13 @@ function testNetworkRoute(now: () => Scene): void {
       )
     }, LIMIT_MS)
     expect(routeOf(now())).toBe(conflicting)
-    userspace.own('route', 'delete', overlay.network)
+    userspace.ipOfFamily('route', 'delete', overlay.network)
     await expectConverged(now(), ['pod2.1'])
   })
 }
 
 /** Pings from host1 to host2 while something happens to host3, and checks that none is lost. */
-async function withoutLoss({ lab, overlay }: Scene, work: () => Promise<void>): Promise<void> {
+async function withoutLoss({ lab, overlay }: Cluster, work: () => Promise<void>): Promise<void> {
   const { address } = lab.endpoint('pod2.1', overlay.family)
   const steady = new SteadyPing(lab.namespace('pod1.1'), address)
   await work()
@@ -233,8 +233,8 @@ async function withoutLoss({ lab, overlay }: Scene, work: () => Promise<void>): 
  * What `ip` shows of the device, without its index and the IPv6 addresses that the kernel makes: a small MTU removes IPv6
  * from a device, a larger one brings it back.
  */
-function deviceOf({ kernel, overlay }: Scene): unknown {
-  const shown = kernel.own('-json', '-details', 'address', 'show', overlay.device)
+function deviceOf({ kernel, overlay }: Cluster): unknown {
+  const shown = kernel.ipOfFamily('-json', '-details', 'address', 'show', overlay.device)
   const [link] = JSON.parse(shown || '[]') as { readonly addr_info?: readonly { readonly scope: string }[] }[]
   const addresses = (link?.addr_info ?? []).filter(({ scope }) => scope === 'global')
   return { ...link, addr_info: addresses, ifindex: 0, inet6_addr_gen_mode: '' }
@@ -245,33 +245,33 @@ const UNRELATED_HOST = 77
 const UNRELATED_MAC = '0a:00:00:00:00:77'
 
 /** Routes, a neighbour and an FDB entry that the daemon must not touch. */
-function addUnrelatedEntries({ kernel, overlay }: Scene): void {
+function addUnrelatedEntries({ kernel, overlay }: Cluster): void {
   const { device, elsewhere, higherMetric, subnetOf, underlayOf } = overlay
   const subnet = subnetOf(UNRELATED_HOST)
   const gateway = gatewayOf(subnet)
-  kernel.own('route', 'add', elsewhere, 'dev', 'cni0', 'proto', 'static')
-  kernel.own('route', 'add', subnetOf(3), 'dev', 'cni0', 'proto', 'static', 'metric', higherMetric)
-  kernel.own('neigh', 'add', gateway, 'lladdr', UNRELATED_MAC, 'dev', device, 'nud', 'permanent')
-  kernel.own('route', 'add', subnet, 'via', gateway, 'dev', device, 'onlink', 'proto', 'static')
+  kernel.ipOfFamily('route', 'add', elsewhere, 'dev', 'cni0', 'proto', 'static')
+  kernel.ipOfFamily('route', 'add', subnetOf(3), 'dev', 'cni0', 'proto', 'static', 'metric', higherMetric)
+  kernel.ipOfFamily('neigh', 'add', gateway, 'lladdr', UNRELATED_MAC, 'dev', device, 'nud', 'permanent')
+  kernel.ipOfFamily('route', 'add', subnet, 'via', gateway, 'dev', device, 'onlink', 'proto', 'static')
   const dst = ['dst', underlayOf(UNRELATED_HOST)]
   kernel.bridge('fdb', 'add', UNRELATED_MAC, 'dev', device, ...dst, 'self', 'permanent')
 }
 
-function expectUnrelatedEntries(scene: Scene): void {
-  expectRoutesElsewhere(scene)
-  const { kernel, overlay } = scene
+function expectUnrelatedEntries(cluster: Cluster): void {
+  expectRoutesElsewhere(cluster)
+  const { kernel, overlay } = cluster
   const { device, subnetOf, underlayOf } = overlay
   const subnet = subnetOf(UNRELATED_HOST)
   const gateway = gatewayOf(subnet)
-  expect(kernel.own('route', 'show', subnet)).toContain(`via ${gateway} dev ${device} proto static`)
-  expect(kernel.own('neigh', 'show', gateway)).toContain(`lladdr ${UNRELATED_MAC} PERMANENT`)
+  expect(kernel.ipOfFamily('route', 'show', subnet)).toContain(`via ${gateway} dev ${device} proto static`)
+  expect(kernel.ipOfFamily('neigh', 'show', gateway)).toContain(`lladdr ${UNRELATED_MAC} PERMANENT`)
   const entry = `${UNRELATED_MAC} dst ${underlayOf(UNRELATED_HOST)} self permanent`
   expect(kernel.bridge('fdb', 'show', 'dev', device)).toContain(entry)
 }
 
 /** Unrelated entries on another device; those on the daemon's device are gone when that was deleted. */
-function expectRoutesElsewhere({ kernel, overlay }: Scene): void {
-  const routes = kernel.own('route', 'show', 'proto', 'static', 'dev', 'cni0').trim().split(/\s*\n/)
+function expectRoutesElsewhere({ kernel, overlay }: Cluster): void {
+  const routes = kernel.ipOfFamily('route', 'show', 'proto', 'static', 'dev', 'cni0').trim().split(/\s*\n/)
   expect(routes).toEqual([
     expect.stringContaining(overlay.elsewhere),
     expect.stringMatching(new RegExp(`^${overlay.subnetOf(3)} .*metric ${overlay.higherMetric}`)),
@@ -279,21 +279,21 @@ function expectRoutesElsewhere({ kernel, overlay }: Scene): void {
 }
 
 /** Neighbours, FDB entries and routes of host1, without the unrelated ones, are those of its peers. */
-function expectEntries({ lab, kernel, peer, overlay }: Scene): void {
+function expectEntries({ lab, kernel, peer, overlay }: Cluster): void {
   const peers = [peerEntryOf(lab, 'host2', overlay), ...(peer.present ? [peer] : [])]
   const subnet = overlay.subnetOf(UNRELATED_HOST)
   const isUnrelated = ({ dst, mac }: TableRow) => mac === UNRELATED_MAC || dst === gatewayOf(subnet) || dst === subnet
   const found = kernelEntries(kernel.namespace, overlay.family, overlay.device, isUnrelated)
   expect(found).toEqual(expectedEntries(peers, overlay.family))
-  const ours = JSON.parse(kernel.own('-json', 'route', 'show', 'proto', '142')) as TableRow[]
+  const ours = JSON.parse(kernel.ipOfFamily('-json', 'route', 'show', 'proto', '142')) as TableRow[]
   expect(ours.map(({ dst }) => dst!).sort()).toEqual(peers.map((one) => one.subnet).sort())
 }
 
 /** Waits until the entries are right and the pods reach the peer, or do not where it has left. */
-async function expectConverged(scene: Scene, pods: readonly string[], start = performance.now()): Promise<void> {
-  const { lab, peer, overlay } = scene
+async function expectConverged(cluster: Cluster, pods: readonly string[], start = performance.now()): Promise<void> {
+  const { lab, peer, overlay } = cluster
   const check = async () => {
-    expectEntries(scene)
+    expectEntries(cluster)
     // The status has one MAC of each peer, that over IPv4.
     const known = statusOf(lab, 'host2').peers.map((one) =>
       overlay.family === 4 ? [one.subnet, one.publicIp, one.vtepMac] : [one.ipv6Subnet, one.publicIpv6, peer.mac],
@@ -303,8 +303,7 @@ async function expectConverged(scene: Scene, pods: readonly string[], start = pe
       const ping = ['ping', '-n', '-c', '1', '-W', '0.3', peer.overlayAddress]
       expect((await lab.exec(pod, ping)).exitCode === 0).toBe(peer.present)
     }
-    return true
   }
-  await expect.poll(check, { timeout: LIMIT_MS, interval: 50 }).toBe(true)
+  await eventually(check, LIMIT_MS)
   console.log(`converged after ${((performance.now() - start) / 1000).toFixed(1)} s`)
 }

@@ -12,7 +12,7 @@ const POD_MTU = 1500
 /** Pings at the same time. */
 const PARALLEL = 8
 
-type Fate = 'delivered' | 'told' | 'vanished'
+type Outcome = 'delivered' | 'told' | 'lost'
 
 /** `sizes` are those of whole inner IPv4 packets. */
 export function describeSizes(sizes: readonly number[]): void {
@@ -69,20 +69,18 @@ async function sweep(
   dontFragment: 'do' | 'dont',
   family: AddressFamily = 4,
   limit = OVERLAY_MTU,
-): Promise<(readonly [number, Fate])[]> {
-  const fates: (readonly [number, Fate])[] = []
+): Promise<(readonly [number, Outcome])[]> {
+  const outcomes: (readonly [number, Outcome])[] = []
   let next = 0
   const worker = async () => {
     for (let index = next++; index < sizes.length; index = next++) {
       const size = sizes[index]!
-      fates[index] = [
-        size,
-        fateOf(await onePing(lab, from, lab.endpoint(to, family).address, size, dontFragment), limit),
-      ]
+      const output = await onePing(lab, from, lab.endpoint(to, family).address, size, dontFragment)
+      outcomes[index] = [size, outcomeOf(output, limit)]
     }
   }
   await Promise.all(Array.from({ length: PARALLEL }, worker))
-  return fates
+  return outcomes
 }
 
 /** The output of one ping whose whole packet has so many bytes. */
@@ -98,9 +96,9 @@ export async function onePing(
   return stdout + stderr
 }
 
-function fateOf(said: string, limit: number): Fate {
-  if (/\b1 received\b/.test(said)) return 'delivered'
+function outcomeOf(output: string, limit: number): Outcome {
+  if (/\b1 received\b/.test(output)) return 'delivered'
   // The host tells it, or the pod's own kernel, which remembers it.
   const told = `(Frag needed and DF set \\(mtu = |Packet too big: mtu=|message too long, mtu[=:] ?)${limit}\\b`
-  return new RegExp(told).test(said) ? 'told' : 'vanished'
+  return new RegExp(told).test(output) ? 'told' : 'lost'
 }

@@ -52,11 +52,11 @@ export function describeTransfers({ mebibytes }: { readonly mebibytes: number })
       expect(ipOn(lab(), host, '-br', 'link', 'show', 'flannel.1')).toContain('UP')
     })
 
-    test('although the store is unreadable meanwhile: the daemon starts from its persisted leases', async () => {
+    test.each(['missing', 'a file'] as const)('although the store is %s at such a restart', async (fault) => {
       const before = identityOf(lab(), 'host1')
       const transfer = await heldTransfer(lab(), mebibytes)
       await killDaemon(lab(), 'host1')
-      const putStoreBack = takeStoreAway(lab())
+      const putStoreBack = takeStoreAway(lab(), fault)
       onTestFinished(putStoreBack)
       lab().startDaemon('host1')
       await expectState(lab(), 'host1', 'degraded', 60_000)
@@ -85,16 +85,16 @@ async function heldTransfer(lab: Lab, mebibytes: number): Promise<Transfer> {
   return transfer
 }
 
-/** Replaces the store's directory by a file; root could read a directory whatever its mode. */
-function takeStoreAway(lab: Lab): () => void {
+/** Makes the store unreadable, which no file mode does for root. Returns the repair. */
+function takeStoreAway(lab: Lab, fault: 'missing' | 'a file'): () => void {
   const { store } = labFiles(lab.name)
   renameSync(store, `${store}.away`)
-  writeFileSync(store, 'not a directory\n')
+  if (fault === 'a file') writeFileSync(store, 'not a directory\n')
   let away = true
   return () => {
     if (!away) return
     away = false
-    rmSync(store)
+    rmSync(store, { force: true })
     renameSync(`${store}.away`, store)
   }
 }

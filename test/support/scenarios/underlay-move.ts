@@ -20,7 +20,7 @@ const DISTANCE = 100
 const HOSTS = ['host1', 'host2'] as const
 
 /** Declares the test that two hosts which change their addresses at the same time keep device, lease and pods. */
-export function movesItsUnderlay(
+export function testUnderlayMove(
   about: string,
   { andBack = false, ...options }: Partial<LabOptions> & { readonly name: string; readonly andBack?: boolean },
 ): void {

@@ -9,7 +9,6 @@ import {
   type GuestHost,
   OUTSIDE_OVERLAY,
   releaseOf,
-  STATE,
   SUBNET_FILE,
 } from './guest-without-vxlan.ts'
 import { guestObstacle, mustRunIn, type Place, runIn, type UmlGuest } from './uml-guest.ts'
@@ -20,17 +19,8 @@ const USO = 0x60
 
 const PINGS = 3
 
-export interface GuestTestSizes {
-  /** Size of a transfer. */
-  readonly mebibytes: number
-  /** True if doctor probes all peers. */
-  readonly asksPeers: boolean
-}
-
-export function describeGuestWithoutVxlan(
-  host: () => GuestHost | null,
-  { mebibytes, asksPeers }: GuestTestSizes,
-): void {
+/** `mebibytes` is the size of a transfer. */
+export function describeGuestWithoutVxlan(host: () => GuestHost | null, mebibytes: number): void {
   describe('a host whose kernel has no vxlan', () => {
     test('cannot make a vxlan device', async (context) => {
       const { guest } = bootedHost(host, context)
@@ -55,24 +45,6 @@ export function describeGuestWithoutVxlan(
       const { guest, overlay } = bootedHost(host, context)
       expect(await lostPings(guest, OUTSIDE_OVERLAY)).toEqual([])
       expect(await lostPings(guest.outside, overlay)).toEqual([])
-    })
-
-    test('has no finding of doctor, and neither has its peer: the userspace dataplane needs no vxlan', async (context) => {
-      const { guest } = bootedHost(host, context)
-      await mustRunIn(guest, ['sysctl', '-qw', 'net.ipv4.ip_forward=1'])
-      const run = () => doctorIn(guest, [...(asksPeers ? ['--peers'] : []), ...filesInGuest(STATE)])
-      let { exitCode, report } = await run()
-      const faults = () => report.findings.filter(({ severity }) => severity === 'error' || severity === 'warning')
-      // On a busy machine the daemon may answer too late: then once more.
-      if (faults().length > 0) ({ exitCode, report } = await run())
-      expect(faults()).toEqual([])
-      const messageOf = (check: string) => report.findings.find((finding) => finding.check === check)?.message
-      expect(messageOf('vxlan-module')).toBe('the kernel may have no vxlan; the userspace dataplane does not need it')
-      expect(messageOf('tun-device')).toBe('/dev/net/tun opens')
-      expect(messageOf('overlay-device')).toBe('flannel.1 is up')
-      if (asksPeers)
-        expect(report.peers).toEqual([expect.objectContaining({ refused: false, whole: true, fragmented: true })])
-      expect(exitCode).toBe(0)
     })
 
     test(`exchanges ${mebibytes} MiB with a kernel VTEP in each direction, with the right SHA-256`, async (context) => {

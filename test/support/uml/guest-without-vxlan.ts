@@ -2,7 +2,7 @@
 // test/uml. The VTEP outside is made with `ip` and `bridge`, and the test writes its lease: no code of ours runs there.
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vitest'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
-import { PREFIX, plainPeerOf } from '../etcd/etcd-network.ts'
+import { flannelValue, PREFIX, plainPeerOf } from '../etcd/etcd-network.ts'
 import { EtcdServer } from '../etcd/etcd-server.ts'
 import { CONFIG, flannelette } from '../lab/daemon-under-test.ts'
 import { makePlainVtep, setPlainPeer } from '../lab/plain-vtep.ts'
@@ -20,7 +20,7 @@ import {
 
 export const OUTSIDE_OVERLAY = '10.244.1.0'
 const OUTSIDE_MAC = '02:00:00:00:00:01'
-const OUTSIDE_LEASE = `{"PublicIP":"${OUTSIDE}","PublicIPv6":null,"BackendType":"vxlan","BackendData":{"VNI":1,"VtepMAC":"${OUTSIDE_MAC}"}}`
+const OUTSIDE_LEASE = flannelValue(OUTSIDE, OUTSIDE_MAC)
 /** In the guest's memory. */
 const STORE = '/run/store'
 export const STATE = '/run/state'
@@ -35,7 +35,7 @@ const PORT = 7000
 export interface GuestHost {
   readonly guest: UmlGuest
   readonly daemon: RunningProgram
-  /** The daemon's store, when it is one. */
+  /** The daemon's etcd; `null` with the file store. */
   readonly etcd: EtcdServer | null
   /** The guest's overlay address. */
   readonly overlay: string

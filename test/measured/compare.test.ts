@@ -1,9 +1,9 @@
 // The comparison of the benchmark with one short round: both overlays come up, both loads run on both, and nothing is left.
-// Its figures prove nothing about speed; those of test/measured do.
+// Its figures prove nothing about speed; those of speed.test.ts do.
 import { afterAll, expect, test } from 'vitest'
-import { compare, removeLabs } from '../../../bench/netns/compare.ts'
-import { labName } from '../../../bench/netns/contestants.ts'
-import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import { compare, removeLabs } from '../../bench/netns/compare.ts'
+import { labName } from '../../bench/netns/contestants.ts'
+import { existingNamespaces } from '../../src/lab/lifecycle.ts'
 
 afterAll(() => removeLabs())
 

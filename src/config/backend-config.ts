@@ -3,7 +3,7 @@
 import { asConfigError, type ConfigError, invalid } from './config-error.ts'
 import type { FieldKinds, JsonFields } from './json-fields.ts'
 import { type Encapsulation, overheadBytes, smallestOverlayBytes } from './mtu.ts'
-import type { BackendType, NetworkConfig } from './network-config.ts'
+import type { BackendType, ConfigNotice, NetworkConfig } from './network-config.ts'
 
 /** Address families of the underlay that carry tunnels. `dual`: one tunnel and one device per family. */
 export type UnderlayFamilies = 'ipv4' | 'ipv6' | 'dual'
@@ -57,7 +57,7 @@ export interface BackendConfig {
   /** `Learning`: the kernel's device learns MACs. Default: no. */
   readonly learning?: boolean
   /** Sentences for the operator, each of which begins with the key in question. */
-  readonly notices: readonly string[]
+  readonly notices: readonly ConfigNotice[]
 }
 
 /**
@@ -123,7 +123,11 @@ function unsupported(type: BackendType): ConfigError {
 }
 
 /** Returns a config without device and port; the pods' MTU is that of the interface. */
-function withoutTunnel(config: NetworkConfig, plain: PlainBackend, notices: readonly string[] = []): BackendConfig {
+function withoutTunnel(
+  config: NetworkConfig,
+  plain: PlainBackend,
+  notices: readonly ConfigNotice[] = [],
+): BackendConfig {
   const isAlloc = plain.type === 'alloc'
   return {
     encapsulation: 'none',
@@ -194,14 +198,14 @@ function vxlanBackend(config: NetworkConfig, fields: JsonFields): BackendConfig 
     const why = hasIpv6 ? ': IPv6 needs 1280 inside' : ''
     throw fields.refusal('MTU', `must be the underlay's MTU, ${least} to 65535, or left out${why}`)
   }
-  const notices: string[] = []
+  const notices: ConfigNotice[] = []
   if (given.GBP === true) {
-    notices.push('Backend.GBP needs --dataplane kernel or auto: only the kernel can read packet marks')
+    notices.push(noticeOn('GBP', 'needs --dataplane kernel or auto: only the kernel can read packet marks'))
   }
-  if (given[IPV6_KEY] === true && !hasIpv6) notices.push(`Backend.${IPV6_KEY} has no effect without EnableIPv6`)
+  if (given[IPV6_KEY] === true && !hasIpv6) notices.push(noticeOn(IPV6_KEY, 'has no effect without EnableIPv6'))
   if (given.Learning === true) {
     notices.push(
-      'Backend.Learning has an effect with the kernel dataplane only, and is not needed: leases contain every MAC',
+      noticeOn('Learning', 'has an effect with the kernel dataplane only, and is not needed: leases contain every MAC'),
     )
   }
   return {
@@ -277,10 +281,12 @@ function extensionBackend(config: NetworkConfig, fields: JsonFields): BackendCon
     const text = commandOf(key) ?? ''
     const found = SHELL_SYNTAX.filter(([pattern]) => pattern.test(text)).map(([, name]) => name)
     if (shell || found.length === 0) return []
-    return [
-      `Backend.${key} holds ${found.join(', ')}: they are plain characters without a shell, as with flannel; ` +
-        'put the command into a script, or set Backend.Shell to true',
-    ]
+    const problem = `holds ${found.join(', ')}: they are plain characters without a shell, as with flannel`
+    return [noticeOn(key, `${problem}; put the command into a script, or set Backend.Shell to true`)]
   })
   return withoutTunnel(config, { type: 'extension', commands }, notices)
+}
+
+function noticeOn(key: string, clause: string): ConfigNotice {
+  return { field: `Backend.${key}`, message: `Backend.${key} ${clause}` }
 }

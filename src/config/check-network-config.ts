@@ -118,7 +118,7 @@ class Check {
     for (let round = 0; round < MOST_ROUNDS && decoded === null; round++) decoded = this.#decode()
     if (this.#findings.some(({ severity }) => severity === 'error')) decoded = null
     const notices = decoded === null ? [] : [...decoded.config.notices, ...decoded.backend.notices]
-    for (const notice of notices) this.#warn(/^Backend\.\w+/.exec(notice)?.[0] ?? '', notice)
+    for (const { field, message } of notices) this.#warn(field, message)
     const findings = this.#findings.sort((a, b) => a.line - b.line || a.column - b.column)
     return { findings, derived: decoded === null ? null : derivedOf(decoded) }
   }

@@ -46,8 +46,14 @@ export interface NetworkConfig {
   readonly backendType: BackendType
   /** The raw `Backend` object for the backend's decoder; `null` when absent. */
   readonly backend: JsonFields | null
-  /** Defaults and unusual values, a sentence each, for the operator. */
-  readonly notices: readonly string[]
+  readonly notices: readonly ConfigNotice[]
+}
+
+/** A default or an unusual value that the operator should know of. */
+export interface ConfigNotice {
+  /** Such as `Backend.GBP`; empty for the whole config. */
+  readonly field: string
+  readonly message: string
 }
 
 /**
@@ -96,8 +102,8 @@ function noFamily({ Network, IPv6Network }: FieldValues<typeof NETWORK_KEYS>): C
 
 function readBackend(source: string, node: JsonNode | null) {
   if (node === null) {
-    const notice = 'the network config has no Backend: taking "udp", flannel\'s default'
-    return { backendType: 'udp', backend: null, notices: [notice] } as const
+    const message = 'the network config has no Backend: taking "udp", flannel\'s default'
+    return { backendType: 'udp', backend: null, notices: [{ field: '', message }] } as const
   }
   const backend = new JsonFields(source, node, 'Backend')
   const given = backend.get('Type', 'string') ?? ''

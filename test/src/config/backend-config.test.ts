@@ -38,9 +38,13 @@ test.each([
   ['the highest VNI', { VNI: 16777215 }, { vni: 16777215 }],
   ['DirectRouting on', { DirectRouting: true }, { directRouting: true, notices: [] }],
   ['DirectRouting off', { DirectRouting: false }, { directRouting: false, notices: [] }],
-  ['GBP, with a notice', { GBP: true }, { groupPolicy: true, notices: [expect.stringContaining('GBP')] }],
-  ['Learning, with a notice', { Learning: true }, { learning: true, notices: [expect.stringContaining('Learning')] }],
-  ['IPv6OverIPv4 alone, with a notice', { IPv6OverIPv4: true }, { notices: [expect.stringContaining('EnableIPv6')] }],
+  ['GBP, with a notice', { GBP: true }, { groupPolicy: true, notices: [{ field: 'Backend.GBP' }] }],
+  ['Learning, with a notice', { Learning: true }, { learning: true, notices: [{ field: 'Backend.Learning' }] }],
+  [
+    'IPv6OverIPv4 alone, with a notice',
+    { IPv6OverIPv4: true },
+    { notices: [{ message: expect.stringContaining('EnableIPv6') }] },
+  ],
   ['the keys of Windows', { MacPrefix: '0E-2A', Name: 'x' }, { notices: [] }],
 ])('vxlan accepts %s', (_, keys, decoded) => {
   expect(backendOf({ Type: 'vxlan', ...keys })).toMatchObject(decoded)

@@ -248,7 +248,7 @@ holds(
     file('src/status/a.ts', "const shown = why === '' ? 'it is well' : why"),
     file('src/status/a.ts', "const isUnknown = reason === 'unknown-peer'"),
     file('src/status/a.ts', 'const isSame = before.message === now.message'),
-    file('src/host/command.ts', 'const isMissing = /No such file/.test(said)'),
+    file('src/host/command.ts', 'const isMissing = /No such file/.test(cause)'),
     file('test/src/status/a.test.ts', "expect(why.startsWith('a route')).toBe(true)"),
   ],
 )

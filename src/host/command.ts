@@ -104,15 +104,15 @@ export function commandFailure(argv: readonly string[], result: CommandResult, n
   return failure(argv, firstLine(result.stderr) || `exit code ${result.exitCode}`, namespace)
 }
 
-function failure(argv: readonly string[], said: string, namespace: string | undefined): FlanneletteError {
+function failure(argv: readonly string[], cause: string, namespace: string | undefined): FlanneletteError {
   // The message that `ip netns exec` prints about a missing program.
-  const missing = /^exec of "([^"]+)" failed: No such file/.exec(said)?.[1]
+  const missing = /^exec of "([^"]+)" failed: No such file/.exec(cause)?.[1]
   if (missing !== undefined) return new MissingProgramError(missing)
   const where = namespace === undefined ? '' : ` (in namespace ${namespace})`
-  const notPermitted = /operation not permitted|permission denied/i.test(said)
+  const notPermitted = /operation not permitted|permission denied/i.test(cause)
   return new FlanneletteError(
     notPermitted ? 'not-permitted' : 'host-command',
-    `\`${argv.join(' ')}\` failed${where}: ${said}`,
+    `\`${argv.join(' ')}\` failed${where}: ${cause}`,
     notPermitted ? { remedy: 'run as root or with CAP_NET_ADMIN' } : {},
   )
 }
@@ -150,7 +150,7 @@ export interface HostFailure {
   /** The missing program, else `null`. */
   readonly program: string | null
   /** The reason as one clause. */
-  readonly said: string
+  readonly cause: string
 }
 
 const FAILURES: Readonly<Record<string, HostFailure['failure']>> = {
@@ -161,10 +161,10 @@ const FAILURES: Readonly<Record<string, HostFailure['failure']>> = {
 }
 
 export function hostFailureOf(error: unknown): HostFailure {
-  const said = error instanceof Error ? error.message : String(error)
-  if (error instanceof MissingProgramError) return { failure: 'program-missing', program: error.program, said }
+  const cause = error instanceof Error ? error.message : String(error)
+  if (error instanceof MissingProgramError) return { failure: 'program-missing', program: error.program, cause }
   // The error of a program that could not be started is the cause of the error that contains the command.
   const codes = [error, (error as Error).cause].map((one) => (one as NodeJS.ErrnoException | undefined)?.code ?? '')
   const failure = codes.map((code) => FAILURES[code]).find((one) => one !== undefined)
-  return { failure: failure ?? 'other', program: null, said }
+  return { failure: failure ?? 'other', program: null, cause }
 }

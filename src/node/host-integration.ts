@@ -127,7 +127,7 @@ export class HostIntegration implements HostWork {
     }
     if (failures.length === 0) this.#wasComplete = true
     return failures.map(({ program, error }) => {
-      const data = { said: error.message, remedy: remedyIn(error) }
+      const data = { cause: error.message, remedy: remedyIn(error) }
       return condition(ipMasq ? 'masquerade-missing' : 'forward-rules-missing', program, data)
     })
   }
@@ -145,7 +145,7 @@ export class HostIntegration implements HostWork {
       return []
     } catch (error) {
       if (blackholeRoute) {
-        const data = { said: (error as Error).message, remedy: remedyIn(error) }
+        const data = { cause: (error as Error).message, remedy: remedyIn(error) }
         return [condition('blackhole-route-missing', wanted.map(formatPrefix).join(' and '), data)]
       }
       log.warn('blackhole-route-failed', `cannot remove the blackhole route: ${inOneLine(error)}`)

@@ -162,9 +162,9 @@ export class NodeAgent {
   }
 
   #storeConditions(): readonly Condition[] {
-    const { name, isReachable, why: said } = this.#store
-    if (this.#manager === null) return said === '' ? [] : [condition('store-waiting', name, { said })]
-    return isReachable ? [] : [condition('store-unreachable', name, { said })]
+    const { name, isReachable, why: cause } = this.#store
+    if (this.#manager === null) return cause === '' ? [] : [condition('store-waiting', name, { cause })]
+    return isReachable ? [] : [condition('store-unreachable', name, { cause })]
   }
 
   /** Lists a missing underlay address once: the backend's condition replaces the follower's. */

@@ -128,7 +128,7 @@ export class PeerUpdates {
       log.info('peers-replaced', `forwarding to ${pluralize(peers.length, 'peer')}`, fields)
       return true
     } catch (error) {
-      this.#setFailure(condition('peers-not-programmed', 'peers', { said: (error as Error).message }))
+      this.#setFailure(condition('peers-not-programmed', 'peers', { cause: (error as Error).message }))
       this.#wanted ??= wanted
       return RETRY_MS
     }

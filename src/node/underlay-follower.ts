@@ -82,8 +82,8 @@ export class UnderlayFollower {
       delayMs = await this.#follow()
       this.#unfollowed = null
     } catch (error) {
-      const said = inOneLine(error)
-      this.#unfollowed = condition('underlay-unfollowed', this.#current.name, { said })
+      const cause = inOneLine(error)
+      this.#unfollowed = condition('underlay-unfollowed', this.#current.name, { cause })
     }
     this.#conditionLog.replace(this.conditions)
     return delayMs

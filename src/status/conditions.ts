@@ -58,11 +58,11 @@ const kind = <Data>(row: Kind<Data>): Kind<Data> => row
 
 type NoData = Readonly<Record<string, never>>
 /** An answer of another program, or a message of the operating system. */
-interface Said {
-  readonly said: string
+interface Caused {
+  readonly cause: string
 }
 /** An error from a change of the host's rules or routes. */
-interface Failed extends Said {
+interface Failed extends Caused {
   readonly remedy: string | null
 }
 interface Route {
@@ -80,9 +80,9 @@ const awaitAddress = () => 'the daemon resumes when the address returns or anoth
 const SUBNET = '10.244.2.0/24'
 const ROUTE = '10.244.2.0/24 dev eth1 proto static'
 const UNDERLAY = { interface: 'eth0', address: '192.0.2.1' }
-const NO_IP: HostFailure = { failure: 'program-missing', program: 'ip', said: 'the program `ip` is missing' }
+const NO_IP: HostFailure = { failure: 'program-missing', program: 'ip', cause: 'the program `ip` is missing' }
 const NO_IPTABLES = {
-  said: 'the program `iptables` is missing',
+  cause: 'the program `iptables` is missing',
   remedy: 'install it: apt-get install iptables',
 }
 
@@ -139,8 +139,8 @@ export const CONDITIONS = {
   'feature-unused': kind({
     severity: 'notice',
     about: 'driver',
-    example: ['udp-gso', { said: 'refused by the kernel at run time' }],
-    message: ({ said }, feature) => `${feature} is not used: ${said}`,
+    example: ['udp-gso', { cause: 'refused by the kernel at run time' }],
+    message: ({ cause }, feature) => `${feature} is not used: ${cause}`,
   }),
   'source-ports-missing': kind({
     severity: 'notice',
@@ -159,14 +159,14 @@ export const CONDITIONS = {
   'store-waiting': kind({
     severity: 'not-ready',
     about: 'store',
-    example: ['etcd', { said: 'there is no network config' }],
-    message: ({ said }) => `waiting for the store: ${said}`,
+    example: ['etcd', { cause: 'there is no network config' }],
+    message: ({ cause }) => `waiting for the store: ${cause}`,
   }),
   'store-unreachable': kind({
     severity: 'degraded',
     about: 'store',
-    example: ['etcd', { said: 'store etcd cannot be reached (refused)' }],
-    message: ({ said }) => `the store is unreachable, forwarding continues with the last table: ${said}`,
+    example: ['etcd', { cause: 'store etcd cannot be reached (refused)' }],
+    message: ({ cause }) => `the store is unreachable, forwarding continues with the last table: ${cause}`,
     remedy: () => 'start the store or restore the connection; the daemon reconnects by itself',
   }),
   'lease-missing': kind<NoData>({
@@ -214,11 +214,11 @@ export const CONDITIONS = {
   'leases-unreadable': kind({
     severity: 'notice',
     about: 'leases',
-    example: ['/net/subnets/x', { count: 1, said: 'its name is not a lease key' }],
-    message: ({ count, said }, key) =>
+    example: ['/net/subnets/x', { count: 1, cause: 'its name is not a lease key' }],
+    message: ({ count, cause }, key) =>
       count === 1
-        ? `the lease ${key} in the store cannot be read: ${said}`
-        : `${count} leases in the store cannot be read, such as ${key}: ${said}`,
+        ? `the lease ${key} in the store cannot be read: ${cause}`
+        : `${count} leases in the store cannot be read, such as ${key}: ${cause}`,
   }),
   // device, engine and underlay
   'dataplane-not-started': kind<NoData>({
@@ -287,8 +287,8 @@ export const CONDITIONS = {
   'underlay-unfollowed': kind({
     severity: 'notice',
     about: 'underlay',
-    example: ['eth0', { said: 'UDP 192.0.2.77:8472 is in use' }],
-    message: ({ said }) => `cannot apply a change of the underlay: ${said}`,
+    example: ['eth0', { cause: 'UDP 192.0.2.77:8472 is in use' }],
+    message: ({ cause }) => `cannot apply a change of the underlay: ${cause}`,
     log: (_data, _subject, message) => ({
       begins: ['underlay-unfollowed', message],
       ends: ['underlay-followed', 'changes of the underlay are applied again'],
@@ -299,10 +299,11 @@ export const CONDITIONS = {
     severity: 'degraded',
     about: 'host',
     example: ["the kernel's routes", { what: 'routes', pid: 4242, ...NO_IP }],
-    message: ({ said }) => `device and routes cannot be read, and changes by other processes are not repaired: ${said}`,
+    message: ({ cause }) =>
+      `device and routes cannot be read, and changes by other processes are not repaired: ${cause}`,
     remedy: unreadableRemedy,
-    log: ({ what, said }, subject) => ({
-      begins: [UNREADABLE[what][0], `cannot read ${subject}: ${said}`],
+    log: ({ what, cause }, subject) => ({
+      begins: [UNREADABLE[what][0], `cannot read ${subject}: ${cause}`],
       ends: [UNREADABLE[what][1], `${subject} can be read again`],
     }),
   }),
@@ -310,7 +311,7 @@ export const CONDITIONS = {
     severity: 'degraded',
     about: 'host',
     example: ['iptables', NO_IPTABLES],
-    message: ({ said }) => `pods are not masqueraded: ${said}`,
+    message: ({ cause }) => `pods are not masqueraded: ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, program, message) => ({
       level: 'error',
@@ -322,7 +323,7 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'host',
     example: ['iptables', NO_IPTABLES],
-    message: ({ said }) => `cannot write forward rules: ${said}`,
+    message: ({ cause }) => `cannot write forward rules: ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, program, message) => ({
       begins: ['firewall-failed', withRemedy(message, remedy)],
@@ -332,8 +333,8 @@ export const CONDITIONS = {
   'blackhole-route-missing': kind<Failed>({
     severity: 'degraded',
     about: 'host',
-    example: ['10.244.1.0/24', { said: 'Operation not permitted', remedy: 'run as root or with CAP_NET_ADMIN' }],
-    message: ({ said }) => `the blackhole route is missing: ${said}`,
+    example: ['10.244.1.0/24', { cause: 'Operation not permitted', remedy: 'run as root or with CAP_NET_ADMIN' }],
+    message: ({ cause }) => `the blackhole route is missing: ${cause}`,
     remedy: ({ remedy }) => remedy,
     log: ({ remedy }, subnets, message) => ({
       level: 'error',
@@ -364,8 +365,8 @@ export const CONDITIONS = {
   'peers-not-programmed': kind({
     severity: 'degraded',
     about: 'peers',
-    example: ['peers', { said: 'no buffer space' }],
-    message: ({ said }) => `cannot program peers, trying again: ${said}`,
+    example: ['peers', { cause: 'no buffer space' }],
+    message: ({ cause }) => `cannot program peers, trying again: ${cause}`,
     log: (_data, _subject, message) => ({
       level: 'error',
       begins: ['peers-not-replaced', message],
@@ -406,11 +407,11 @@ export const CONDITIONS = {
   'direct-route-refused': kind({
     severity: 'notice',
     about: 'peer',
-    example: [SUBNET, { said: 'No buffer space available' }],
-    message: ({ said }) => `cannot add a direct route: ${said}`,
+    example: [SUBNET, { cause: 'No buffer space available' }],
+    message: ({ cause }) => `cannot add a direct route: ${cause}`,
     remedy: retried,
-    log: ({ said }, subnet) => ({
-      begins: ['direct-route-refused', `cannot reach ${subnet} directly: ${said}`],
+    log: ({ cause }, subnet) => ({
+      begins: ['direct-route-refused', `cannot reach ${subnet} directly: ${cause}`],
       ends: ['direct-route-accepted', `the direct route to ${subnet} is no longer refused`],
     }),
   }),
@@ -423,8 +424,8 @@ export const CONDITIONS = {
   'neighbour-missing': kind({
     severity: 'degraded',
     about: 'peer',
-    example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }],
-    message: ({ gateway, device, said }) => `${gateway} is not on the link of ${device} (${said})`,
+    example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', cause: 'Nexthop has invalid gateway.' }],
+    message: ({ gateway, device, cause }) => `${gateway} is not on the link of ${device} (${cause})`,
     remedy: ({ gateway }) =>
       `check the route: ip route get ${gateway}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
     log: pendingPeer,
@@ -432,16 +433,16 @@ export const CONDITIONS = {
   'peer-refused-by-kernel': kind({
     severity: 'degraded',
     about: 'peer',
-    example: [SUBNET, { said: 'No buffer space available' }],
-    message: ({ said }) => `the kernel refused its route or entry: ${said}`,
+    example: [SUBNET, { cause: 'No buffer space available' }],
+    message: ({ cause }) => `the kernel refused its route or entry: ${cause}`,
     remedy: retried,
     log: pendingPeer,
   }),
   'peer-not-programmed': kind({
     severity: 'degraded',
     about: 'peer',
-    example: [SUBNET, { said: 'the program `ip` is missing' }],
-    message: ({ said }) => `cannot program the peer while routes are unreadable: ${said}`,
+    example: [SUBNET, { cause: 'the program `ip` is missing' }],
+    message: ({ cause }) => `cannot program the peer while routes are unreadable: ${cause}`,
     remedy: retried,
     log: pendingPeer,
   }),
@@ -470,8 +471,9 @@ export const CONDITIONS = {
   'extension-command-failed': kind({
     severity: 'degraded',
     about: 'peer',
-    example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, said: 'exit code 2' }],
-    message: ({ command, failures, said }) => `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${said}`,
+    example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, cause: 'exit code 2' }],
+    message: ({ command, failures, cause }) =>
+      `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${cause}`,
     remedy: ({ command }) => `fix the cause on this host, or Backend.${command} in the network config`,
   }),
   'peer-unroutable': kind<NoData>({

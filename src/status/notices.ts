@@ -20,7 +20,7 @@ export function noticesOf(status: DaemonStatus): Condition[] {
     ...leftOut.map(({ subnet, ...data }) => condition('peer-left-out', subnet, data)),
     ...(rejected === undefined ? [] : [sourceRefused(rejected)]),
     ...(restarts > 0 ? [condition('workers-restarted', 'workers', { times: restarts })] : []),
-    ...unused.map(([name, feature]) => condition('feature-unused', name, { said: feature!.why })),
+    ...unused.map(([name, feature]) => condition('feature-unused', name, { cause: feature!.why })),
     ...(ports > 0 ? [condition('source-ports-missing', 'source ports', { count: ports })] : []),
   ]
 }

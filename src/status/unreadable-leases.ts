@@ -29,5 +29,5 @@ export function unreadableLeases(entries: readonly UnreadableEntry[]): Unreadabl
 /** `null` if all entries can be read. */
 export function unreadableCondition({ count, examples }: UnreadableLeases): Condition | null {
   const [first] = examples
-  return first === undefined ? null : condition('leases-unreadable', first.key, { count, said: first.why })
+  return first === undefined ? null : condition('leases-unreadable', first.key, { count, cause: first.why })
 }

@@ -111,8 +111,8 @@ export class ExtensionBackend implements Backend {
       })
     }
     if (failure === null) return output
-    const said = output === '' ? '' : `: ${clipped(output)}`
-    throw new FlanneletteError('host-command', `Backend.${COMMAND_KEYS[name]} failed (${failure})${said}`, {
+    const printed = output === '' ? '' : `: ${clipped(output)}`
+    throw new FlanneletteError('host-command', `Backend.${COMMAND_KEYS[name]} failed (${failure})${printed}`, {
       remedy: 'correct the command in the network config; it is run without a shell unless Backend.Shell is true',
     })
   }
@@ -147,8 +147,9 @@ export class ExtensionBackend implements Backend {
     const command = { text: this.#commands[name] ?? '', shell: this.#commands.shell }
     const outcome = await run(command, { variables, environment, input, limitMs: COMMAND_LIMIT_MS })
     // The output before the lease is for other nodes, and may be a key: only its length is logged.
-    const said = name === 'preStartup' ? `${outcome.output.length} characters for the lease` : clipped(outcome.output)
-    const fields = { ...variables, ...(said === '' ? {} : { output: said }) }
+    const printed =
+      name === 'preStartup' ? `${outcome.output.length} characters for the lease` : clipped(outcome.output)
+    const fields = { ...variables, ...(printed === '' ? {} : { output: printed }) }
     const how = outcome.failure === null ? 'has run' : `failed (${outcome.failure})`
     const level = name === 'subnetAdd' || name === 'subnetRemove' ? 'debug' : 'info'
     log[level]('extension-command', `${COMMAND_KEYS[name]} ${how}`, fields)
@@ -175,7 +176,7 @@ function keyOf(what: PeerEvent['what']): string {
 function pendingReason(subnet: string, { what, failure, failures }: PendingPeer<Lease>): Condition {
   const command = keyOf(what)
   if (failure === null) return condition('extension-command-running', subnet, { command })
-  return condition('extension-command-failed', subnet, { command, failures, said: failure })
+  return condition('extension-command-failed', subnet, { command, failures, cause: failure })
 }
 
 function textOf(prefix: Prefix | undefined): string {

@@ -180,8 +180,8 @@ export class VtepEntries {
     this.#failures.set(subnet, { attempts: (this.#failures.get(subnet)?.attempts ?? 0) + 1, reason })
   }
 
-  #failAll(said: string): void {
-    for (const subnet of subnetsOf(this.rows)) this.#fail(subnet, condition('peer-not-programmed', subnet, { said }))
+  #failAll(cause: string): void {
+    for (const subnet of subnetsOf(this.rows)) this.#fail(subnet, condition('peer-not-programmed', subnet, { cause }))
   }
 
   /** Forgets failures of peers that have left, which may happen during a pass, and computes the paths. */
@@ -232,7 +232,7 @@ async function program(
   return (await tables.apply(tool, lines)).flatMap(({ index, message }) => {
     const refused = ready[index]
     if (refused === undefined) return []
-    failed.set(refused.subnet, condition('peer-refused-by-kernel', refused.subnet, { said: message }))
+    failed.set(refused.subnet, condition('peer-refused-by-kernel', refused.subnet, { cause: message }))
     return [refused]
   })
 }

@@ -103,8 +103,8 @@ export class PeerRoutes {
   }
 
   /** A route whose table cannot be read is taken to be as it was. */
-  #pathUnread(route: PeerRoute, said: string): PeerPath {
-    return this.#pathBefore(route) ?? this.#notDirect(condition('peer-not-programmed', route.subnet, { said }))
+  #pathUnread(route: PeerRoute, cause: string): PeerPath {
+    return this.#pathBefore(route) ?? this.#notDirect(condition('peer-not-programmed', route.subnet, { cause }))
   }
 
   /** The path of the last pass, if the same route was wanted. */
@@ -164,7 +164,7 @@ export class PeerRoutes {
     if (this.#options.tunnel === undefined) return { kind: 'none', reason }
     const { code, subject, data } = reason
     if (code === 'route-conflict') return { kind: 'tunnel', reason: condition('direct-route-conflict', subject, data) }
-    return { kind: 'tunnel', reason: condition('direct-route-refused', subject, { said: messageOf(reason) }) }
+    return { kind: 'tunnel', reason: condition('direct-route-refused', subject, { cause: messageOf(reason) }) }
   }
 
   #isOutsideTunnel({ dev }: RouteInfo): boolean {
@@ -180,8 +180,8 @@ export class PeerRoutes {
 }
 
 /** Translates the kernel's errors (net/ipv4/fib_semantics.c, net/ipv6/route.c) to conditions. */
-function refusedRoute({ subnet, gateway, device }: PeerRoute, said: string): Condition {
-  return /invalid gateway|No route to host|is not a gateway|unreachable/i.test(said)
-    ? condition('neighbour-missing', subnet, { gateway, device, said })
-    : condition('peer-refused-by-kernel', subnet, { said })
+function refusedRoute({ subnet, gateway, device }: PeerRoute, cause: string): Condition {
+  return /invalid gateway|No route to host|is not a gateway|unreachable/i.test(cause)
+    ? condition('neighbour-missing', subnet, { gateway, device, cause })
+    : condition('peer-refused-by-kernel', subnet, { cause })
 }

@@ -187,13 +187,13 @@ describe('with the kernel’s VTEP', () => {
     await routing.setPeers([NEAR], 'test')
     table.broken = true
     await changed(500)
-    const said = (one: Condition) => (one.code === 'host-unreadable' ? one.data.said : messageOf(one))
-    expect(routing.report().conditions.map(said)).toEqual(['no more memory'])
+    const cause = (one: Condition) => (one.code === 'host-unreadable' ? one.data.cause : messageOf(one))
+    expect(routing.report().conditions.map(cause)).toEqual(['no more memory'])
     Object.assign(table, { broken: false, routes: [] })
     await clock.advance(2000)
     expect([routing.report().conditions, table.lines]).toEqual([[], [TO_NEAR]])
     inner.reported.conditions = [hostUnreadable('device', 'flannel.1', new Error('the log says why'))]
-    expect(routing.report().conditions.map(said)).toEqual(['the log says why'])
+    expect(routing.report().conditions.map(cause)).toEqual(['the log says why'])
   })
 
   test('a check of a host that has not changed gives the tunnel no peers', async () => {

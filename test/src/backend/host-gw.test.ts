@@ -49,7 +49,7 @@ describe('host-gw', () => {
     await gateway.setPeers([HOST2])
     table.broken = true
     await clock.advance(10_000)
-    expect(gateway.report().conditions).toMatchObject([{ code: 'host-unreadable', data: { said: 'no more memory' } }])
+    expect(gateway.report().conditions).toMatchObject([{ code: 'host-unreadable', data: { cause: 'no more memory' } }])
     expect(pendingIn(gateway.report().paths)).toEqual({})
     Object.assign(table, { broken: false, routes: [] })
     await clock.advance(2000)
@@ -61,7 +61,7 @@ describe('host-gw', () => {
     table.hops.set('192.0.2.2', { gateway: '192.0.2.254' })
     await gateway.setPeers([HOST2, HOST3])
     expect(table.lines).toEqual([TO_HOST3])
-    const data = { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }
+    const data = { gateway: '192.0.2.2', device: 'eth0', cause: 'Nexthop has invalid gateway.' }
     expect(pendingIn(gateway.report().paths)).toEqual({
       '10.244.2.0/24': condition('neighbour-missing', '10.244.2.0/24', data),
     })

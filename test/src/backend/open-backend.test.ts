@@ -84,7 +84,9 @@ describe('a tunnel', () => {
     const subnet = '10.244.2.0/24'
     const { reported } = kernel!
     reported.conditions = [condition('device-lost', 'flannel.1', {})]
-    reported.paths = pendingWith({ [subnet]: condition('peer-refused-by-kernel', subnet, { said: 'no buffer space' }) })
+    reported.paths = pendingWith({
+      [subnet]: condition('peer-refused-by-kernel', subnet, { cause: 'no buffer space' }),
+    })
     expect(await backend.setPeers([], 'test')).toBe(1)
     await backend.update(localNodeWith({ underlayAddress: 9 }))
     await backend.update(localNodeWith({ mtuBytes: 1400 }))

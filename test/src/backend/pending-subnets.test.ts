@@ -19,11 +19,11 @@ import { dualLease, peerLease, withSubnets } from '../../support/host/peer-lease
 const HOST2 = peerLease('10.244.2.0/24', '192.0.2.2', '02:00:00:00:00:02', 'fd00:10:244:2::/64')
 const IPV6_DEVICE = { deviceName: 'flannel-v6.1', underlayAddress: ip6('2001:db8::1'), mtuBytes: 1430 }
 const UNDERLAY_GONE = condition('underlay-gone', '192.0.2.1', { interface: 'eth0', address: '192.0.2.1' })
-const NO_SPACE = condition('peer-refused-by-kernel', '10.244.2.0/24', { said: 'No buffer space available' })
+const NO_SPACE = condition('peer-refused-by-kernel', '10.244.2.0/24', { cause: 'No buffer space available' })
 const NO_NEIGHBOUR = condition('neighbour-missing', '10.244.2.0/24', {
   gateway: '192.0.2.2',
   device: 'eth0',
-  said: 'Nexthop has invalid gateway.',
+  cause: 'Nexthop has invalid gateway.',
 })
 
 const IPV4 = ['10.244.2.0/24', '10.244.3.0/24']

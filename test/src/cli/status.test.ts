@@ -115,7 +115,7 @@ describe('one screen', () => {
     const cut = textOf({ peers: [by('tunnel', partial(7))] })
     expect(cut).toContain(`${part}, and 7 others; if`)
     const node = { ...HEALTHY.node!, device: '', vni: 0, port: 0, mtu: 1500 }
-    const missing = condition('neighbour-missing', subnet, { gateway: '192.0.2.2', device: 'eth0', said: 'no route' })
+    const missing = condition('neighbour-missing', subnet, { gateway: '192.0.2.2', device: 'eth0', cause: 'no route' })
     const lost = textOf({ dataplane: 'routes', driver: 'none', node, peers: [by('none', missing)] })
     expect(lost).toContain(
       'warning: 10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link of eth0 (no route); check',
@@ -136,7 +136,7 @@ describe('one screen', () => {
   })
 
   test('names the peers that an extension’s command has not worked for, and quotes it', () => {
-    const data = { command: 'SubnetAddCommand', failures: 3, said: 'exit code 2: no such device' }
+    const data = { command: 'SubnetAddCommand', failures: 3, cause: 'exit code 2: no such device' }
     const reason = condition('extension-command-failed', PEER.subnet, data)
     const pending = { ...PEER, ways: [{ subnet: PEER.subnet, way: 'none' as const, ...reasonStatus(reason) }] }
     const other = { ...PEER, publicIp: '192.0.2.4', subnet: '10.244.4.0/24', ways: [] }

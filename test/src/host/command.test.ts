@@ -15,7 +15,7 @@ test('a program that is missing is named', async () => {
   expect(await failureOf(showJson('ip', ['route', 'show']))).toEqual({
     failure: 'program-missing',
     program: 'ip',
-    said: 'the program `ip` is missing',
+    cause: 'the program `ip` is missing',
   })
 })
 
@@ -26,18 +26,18 @@ test('a program that is not executable is not reported as missing', async () => 
 
 test('EMFILE is recognised, also as the cause of another error', () => {
   const error = Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' })
-  expect(hostFailureOf(error)).toEqual({ failure: 'files-exhausted', program: null, said: error.message })
+  expect(hostFailureOf(error)).toEqual({ failure: 'files-exhausted', program: null, cause: error.message })
   const behind = new FlanneletteError('host-command', '`ip route` could not run', { cause: error })
-  expect(hostFailureOf(behind)).toMatchObject({ failure: 'files-exhausted', said: '`ip route` could not run' })
+  expect(hostFailureOf(behind)).toMatchObject({ failure: 'files-exhausted', cause: '`ip route` could not run' })
 })
 
 test('any other error is reported with its message', async () => {
   const missing = await failureOf(readFile('/proc/self/no-such-file'))
-  expect(missing).toMatchObject({ failure: 'other', said: expect.stringContaining('ENOENT') })
-  expect(hostFailureOf('no words')).toEqual({ failure: 'other', program: null, said: 'no words' })
+  expect(missing).toMatchObject({ failure: 'other', cause: expect.stringContaining('ENOENT') })
+  expect(hostFailureOf('no words')).toEqual({ failure: 'other', program: null, cause: 'no words' })
   expect(await failureOf(run(['sh', '-c', 'echo Dump terminated >&2; exit 1']))).toMatchObject({
     failure: 'other',
-    said: expect.stringContaining('Dump terminated'),
+    cause: expect.stringContaining('Dump terminated'),
   })
 })
 

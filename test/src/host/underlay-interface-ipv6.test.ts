@@ -56,7 +56,7 @@ describe('without IPv4', () => {
       { ifaces: ['eth0'], publicIpv6: ip6('2001:db8:9::9') },
       '2001:db8::1',
     ],
-  ])('%s may be said', (_, wishes, address) => {
+  ])('%s may be given', (_, wishes, address) => {
     expect(choose(wishes, 'ipv6')).toMatchObject({ addresses: [ip6(address)] })
   })
 

@@ -1,4 +1,4 @@
-// The choice of a subnet: own lease, remembered one, random free one; and what is said when there is none.
+// The choice of a subnet: own lease, remembered one, random free one; and what is reported when there is none.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'

@@ -13,7 +13,7 @@ import { settle } from '../../support/host/virtual-clock.ts'
 
 const SUBNET = '10.244.2.0/24'
 const PEER = hostLease(2, SUBNET)
-const REFUSED = condition('peer-refused-by-kernel', SUBNET, { said: 'no buffer space' })
+const REFUSED = condition('peer-refused-by-kernel', SUBNET, { cause: 'no buffer space' })
 
 type Raising = { readonly conditions: readonly { readonly code: string }[] }
 const codes = ({ conditions }: Raising) => conditions.map(({ code }) => code)
@@ -43,7 +43,7 @@ test('a store outage raises store-unreachable, then lease-unconfirmed, then leas
   host.shared.setOutage('switched off')
   await settle()
   expect(agent.report().conditions).toMatchObject([
-    { code: 'store-unreachable', data: { said: expect.stringContaining('switched off') } },
+    { code: 'store-unreachable', data: { cause: expect.stringContaining('switched off') } },
   ])
   await host.clock.advance(LEASE_TTL_MS - 1000)
   expect(codes(agent.report())).toEqual(['store-unreachable', 'lease-unconfirmed'])
@@ -72,7 +72,7 @@ test('a table that the backend refuses, and leases in conflict, have one conditi
   host.shared.edit((leases) => [...leases, hostLease(3, '10.244.2.128/25')])
   await settle()
   expect(agent.report().conditions).toEqual([
-    condition('peers-not-programmed', 'peers', { said: 'no memory' }),
+    condition('peers-not-programmed', 'peers', { cause: 'no memory' }),
     condition('leases-conflict', 'leases', { count: 1, example: expect.stringMatching(/192\.0\.2\.2.*192\.0\.2\.3/) }),
   ])
   await host.clock.advance(5000)

@@ -82,6 +82,6 @@ test('missing forward rules do not degrade a node; without wanted rules nothing 
 test('a blackhole route that cannot be made is missing, with what to do', async () => {
   const { host } = withoutPrograms({ ipMasq: false, iptablesForwardRules: false, blackholeRoute: true })
   await host.start(NODE, 'iptables')
-  const data = { said: 'the program `ip` is missing', remedy: 'install it: apt-get install iproute2' }
+  const data = { cause: 'the program `ip` is missing', remedy: 'install it: apt-get install iproute2' }
   expect(host.conditions()).toEqual([condition('blackhole-route-missing', '10.244.1.0/24', data)])
 })

@@ -85,7 +85,7 @@ describe('a start', () => {
 
   test('is degraded while something is missing on the host', async () => {
     const hostWork = new FakeHostWork()
-    const data = { said: 'no iptables', remedy: 'install it' }
+    const data = { cause: 'no iptables', remedy: 'install it' }
     hostWork.missing = [
       condition('forward-rules-missing', 'nft', data),
       condition('masquerade-missing', 'iptables', data),

@@ -164,7 +164,7 @@ describe('a node without IPv4', () => {
   })
 })
 
-test('--public-ipv6 where no tunnel goes over IPv6 is said to have no effect', async () => {
+test('--public-ipv6 where no tunnel goes over IPv6 is reported to have no effect', async () => {
   const { host } = await running({ publicAddresses: [ip6('2001:db8::5')] })
   expect(host.log.of('option-without-effect')[0]?.message).toContain('--public-ipv6')
   expect(leaseOf(host).attributes.publicIpv6).toBeNull()

@@ -57,8 +57,8 @@ describe('a start', () => {
   ])('with the backend %s warns %i times that a tunnel flag has no effect', async (type, times) => {
     const host = makeHost(JSON.stringify({ Network: '10.244.0.0/16', Backend: { Type: type } }))
     await started(host, { tunnelFlags: ['--outer-df'] })
-    const said = host.log.messages('option-without-effect')
-    expect(said).toEqual(Array(times).fill(`--outer-df has no effect: the backend ${type} has no tunnel`))
+    const logged = host.log.messages('option-without-effect')
+    expect(logged).toEqual(Array(times).fill(`--outer-df has no effect: the backend ${type} has no tunnel`))
   })
 
   test('with a store that cannot be read and nothing persisted fails with exit code 1', async () => {

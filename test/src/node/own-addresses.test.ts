@@ -93,9 +93,9 @@ describe('a node', () => {
 
   test('says of a changed config that it could not start with it, and why', async () => {
     const { host } = await running({ publicAddresses: [OUTSIDE] })
-    const said = 'the network config in the store has changed'
+    const logged = 'the network config in the store has changed'
     expect(await changedTo(host, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(
-      `${said} (Network), and this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
+      `${logged} (Network), and this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
     )
     expect(await changedTo(host, '{"Network":"203.0.113.0/24","SubnetLen":28,"Backend":{"Type":"vxlan"}}')).toMatch(
       'cannot start with it: --public-ip 203.0.113.5 lies inside the pod network 203.0.113.0/24',
@@ -104,7 +104,7 @@ describe('a node', () => {
       /cannot start with it: network config: Network/,
     )
     expect(await changedTo(host, '{"Network":')).toMatch(/\(the text\), and this node cannot start with it: .*line 1/)
-    expect(await changedTo(host, CONFIG.replace('244', '99'))).toBe(`${said} (Network): restart this node to use it`)
+    expect(await changedTo(host, CONFIG.replace('244', '99'))).toBe(`${logged} (Network): restart this node to use it`)
   })
 
   test('judges it by the address that the node has moved to', async () => {

@@ -57,9 +57,9 @@ test('an MTU that the config fixes does not change: a warning is logged, and tha
   node.carry([OLD_TEXT], 1400)
   await node.clock.advance(NEXT_CHECK_MS)
   expect(mtus(node)).toEqual(everywhere(1500))
-  const said = node.log.of('underlay-mtu-unfollowed')
-  expect(said).toHaveLength(1)
-  expect(said[0]?.message).toMatch(
+  const logged = node.log.of('underlay-mtu-unfollowed')
+  expect(logged).toHaveLength(1)
+  expect(logged[0]?.message).toMatch(
     /1400 now, the overlay keeps 1450: Backend\.MTU 1500 .*larger than the interface's 1400/,
   )
 })

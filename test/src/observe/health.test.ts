@@ -27,7 +27,7 @@ async function running() {
 const withPeer = (host: Host) => host.shared.edit(() => [peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:02')])
 
 const WAITING = pendingWith({
-  '10.244.2.0/24': condition('peer-refused-by-kernel', '10.244.2.0/24', { said: 'no buffer space' }),
+  '10.244.2.0/24': condition('peer-refused-by-kernel', '10.244.2.0/24', { cause: 'no buffer space' }),
 })
 
 test('a node that waits for its network config is alive and not ready', async () => {

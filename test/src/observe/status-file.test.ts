@@ -81,9 +81,9 @@ test('a pending subnet has no path and the reason, and its peer is counted', asy
   const { agent, backend, shared, file, read } = make()
   shared.edit(() => [peer(2), peer(3)])
   await agent.start()
-  const said = 'No buffer space available'
+  const cause = 'No buffer space available'
   backend.reported.paths = pendingWith({
-    '10.244.3.0/24': condition('peer-refused-by-kernel', '10.244.3.0/24', { said }),
+    '10.244.3.0/24': condition('peer-refused-by-kernel', '10.244.3.0/24', { cause }),
   })
   file.write()
   const { peers, pendingPeers, state } = read()

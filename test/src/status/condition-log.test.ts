@@ -14,7 +14,7 @@ function logged(kind: 'raised' | 'derived' = 'raised') {
 
 const partial = (route: string, others: number) =>
   condition('route-conflict-partial', '10.244.2.0/24', { route, others })
-const refused = (said: string, subnet = '10.244.2.0/24') => condition('peer-refused-by-kernel', subnet, { said })
+const refused = (cause: string, subnet = '10.244.2.0/24') => condition('peer-refused-by-kernel', subnet, { cause })
 
 test('a condition is logged once, and so is its end', () => {
   const { conditions, lines } = logged()
@@ -40,7 +40,7 @@ test('another reason for a pending subnet is logged, and does not end the condit
   const { conditions, lines } = logged()
   conditions.replace([refused('no space')])
   lines()
-  conditions.replace([condition('peer-not-programmed', '10.244.2.0/24', { said: 'no `ip`' })])
+  conditions.replace([condition('peer-not-programmed', '10.244.2.0/24', { cause: 'no `ip`' })])
   expect(lines()).toEqual([
     expect.stringMatching(/^warn peer-pending: cannot send to 10\.244\.2\.0\/24: cannot program/),
   ])

@@ -80,7 +80,7 @@ test('a not-ready condition fails a check or is a note; no other condition fails
 
 test('a list has each condition once, by severity, and counts those beyond its limit', () => {
   const subnets = Array.from({ length: 3000 }, (_, index) => `10.${index >> 8}.${index & 255}.0/24`)
-  const peers = subnets.map((subnet) => condition('peer-refused-by-kernel', subnet, { said: 'x'.repeat(100) }))
+  const peers = subnets.map((subnet) => condition('peer-refused-by-kernel', subnet, { cause: 'x'.repeat(100) }))
   const silent = condition('peer-silent', '10.0.0.0/24', { publicIp: '192.0.2.2' })
   const gone = condition('device-lost', 'flannel.1', {})
   const { conditions, moreConditions } = conditionStatuses([silent, ...peers, gone, gone])

@@ -20,7 +20,7 @@ test.each([
   ],
   [
     { unreadableLeases: { count: 3, examples: [{ key: '/subnets/x', why: 'it is no lease' }] } },
-    condition('leases-unreadable', '/subnets/x', { count: 3, said: 'it is no lease' }),
+    condition('leases-unreadable', '/subnets/x', { count: 3, cause: 'it is no lease' }),
   ],
   [
     {
@@ -33,7 +33,7 @@ test.each([
   [{ counters: { 'worker.restarts': 2 } }, condition('workers-restarted', 'workers', { times: 2 })],
   [
     { counters: { 'downgrade.udp-gso': 1 }, features: { 'udp-gso': { on: false, why: 'refused at work' } } },
-    condition('feature-unused', 'udp-gso', { said: 'refused at work' }),
+    condition('feature-unused', 'udp-gso', { cause: 'refused at work' }),
   ],
   [{ counters: { 'downgrade.source-ports': 4 } }, condition('source-ports-missing', 'source ports', { count: 4 })],
 ] as const)('%j raises a notice', (more, expected) => {

@@ -65,7 +65,7 @@ test('a usable path with a conflicting route needs a warning', () => {
 })
 
 test('the conditions of peers are those of their subnets, without conditions of the whole node', () => {
-  const refused = condition('peer-refused-by-kernel', 'a', { said: 'no space' })
+  const refused = condition('peer-refused-by-kernel', 'a', { cause: 'no space' })
   const partial = condition('route-conflict-partial', 'c', { route: 'd', others: 0 })
   const paths = new Map<string, PeerPath>([
     ['a', { kind: 'none', reason: refused }],

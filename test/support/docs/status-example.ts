@@ -87,14 +87,14 @@ export const HEALTHY: DaemonStatus = {
   counters: { 'outbound.packets.read': 12, 'outbound.dropped.no-route': 0 },
 }
 
-const UNREACHABLE = condition('store-unreachable', 'file:/store', { said: 'store file:/store cannot be used: gone' })
+const UNREACHABLE = condition('store-unreachable', 'file:/store', { cause: 'store file:/store cannot be used: gone' })
 
 /** A degraded node with one problem of each kind. */
 export const TROUBLED: DaemonStatus = {
   ...HEALTHY,
   state: 'degraded',
   features: { 'udp-gso': { on: false, why: 'refused by the kernel at run time' } },
-  store: { name: 'file:/store', reachable: false, why: UNREACHABLE.data.said },
+  store: { name: 'file:/store', reachable: false, why: UNREACHABLE.data.cause },
   peers: [...HEALTHY.peers, SILENT_PEER],
   leftOut: [
     { subnet: '10.244.4.0/24', publicIp: '192.0.2.4', reason: 'incompatible-backend', detail: 'incompatible: host-gw' },

@@ -142,7 +142,7 @@ function nameOf(expression: unknown): string {
 }
 
 /** Names of values that hold text for operators. */
-const SENTENCE = /^(why|reasons?|message|notes?|about|detail|sentence|remedy|warnings?|problem|said)$/i
+const SENTENCE = /^(why|reasons?|message|notes?|about|detail|sentence|remedy|warnings?|problem|cause)$/i
 /** Files that parse messages of other programs and of the kernel. */
 const READS_OTHER_PROGRAMS: readonly string[] = [
   'src/host/command.ts',

@@ -166,7 +166,7 @@ describe('after a change by another process, the kernel VTEP', () => {
     expect(vtep.report().conditions).toEqual([])
     ensureDevice.mockRejectedValue(new FlanneletteError('host-command', 'spawn ip EACCES'))
     await changed(1000)
-    expect(vtep.report().conditions).toMatchObject([{ code: 'host-unreadable', data: { said: 'spawn ip EACCES' } }])
+    expect(vtep.report().conditions).toMatchObject([{ code: 'host-unreadable', data: { cause: 'spawn ip EACCES' } }])
     ensureDevice.mockResolvedValue({ what: 'kept', why: [] })
     await clock.advance(1000)
     expect(vtep.report().conditions).toEqual([])

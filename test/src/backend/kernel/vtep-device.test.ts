@@ -163,8 +163,8 @@ test.each([
   ['RTNETLINK answers: Address already in use', 'port-busy', 'ss -lunp'],
   ['A VXLAN device with the specified VNI already exists.', 'device-foreign', 'ip -d link show'],
   ['Unknown device type.', 'host-command', '--dataplane userspace'],
-])('the kernel’s error "%s" becomes %s, with a remedy', (said, code, remedy) => {
-  const error = explainDeviceFailure(new FlanneletteError('host-command', `failed: ${said}`), LOCAL)
+])('the kernel’s error "%s" becomes %s, with a remedy', (cause, code, remedy) => {
+  const error = explainDeviceFailure(new FlanneletteError('host-command', `failed: ${cause}`), LOCAL)
   expect(error).toMatchObject({ code, remedy: expect.stringContaining(remedy) })
 })
 

@@ -94,8 +94,8 @@ describe('entries of peers', () => {
     await pass()
     await pass()
     expect([pending(), passes]).toEqual([[], [true, 100, 200]])
-    const said = 'Device "flannel.1" does not exist.'
-    expect(entries.unreadable).toMatchObject({ code: 'host-unreadable', data: { what: 'tables', said } })
+    const cause = 'Device "flannel.1" does not exist.'
+    expect(entries.unreadable).toMatchObject({ code: 'host-unreadable', data: { what: 'tables', cause } })
     tables.readable = true
     await pass()
     expect([pending(), passes.at(-1), entries.unreadable]).toEqual([[], true, null])

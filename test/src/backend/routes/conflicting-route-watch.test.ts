@@ -139,7 +139,7 @@ test('unreadable routes are a condition, and are read again', async () => {
   table.broken = true
   expect(await check()).toBe(false)
   expect([watch.paths, log.of('routes-unreadable').length]).toEqual([NO_PATHS, 1])
-  expect(watch.unreadable).toMatchObject({ code: 'host-unreadable', data: { said: 'no more memory' } })
+  expect(watch.unreadable).toMatchObject({ code: 'host-unreadable', data: { cause: 'no more memory' } })
   table.broken = false
   await check()
   expect(watch.unreadable).toBeNull()

@@ -71,7 +71,7 @@ describe('routes to peers', () => {
     await routes.keep([route(2), route(3)])
     await routes.keep([route(2), route(3)])
     expect(inForce(routes)).toEqual([false, true])
-    const data = { gateway: '192.0.2.2', device: 'eth0', said: 'Nexthop has invalid gateway.' }
+    const data = { gateway: '192.0.2.2', device: 'eth0', cause: 'Nexthop has invalid gateway.' }
     expect(routes.paths.get('10.244.2.0/24')?.reason).toEqual(condition('neighbour-missing', '10.244.2.0/24', data))
     expect(log.of('peer-pending')).toHaveLength(1)
     table.hops.delete('192.0.2.2')
@@ -134,10 +134,10 @@ describe('routes to peers', () => {
     table.hops.set('192.0.2.3', null)
     await routes.keep([route(2), route(3)])
     const data = { route: '10.244.2.0/24 via 192.0.2.9 dev eth0 proto static' }
-    const said = '192.0.2.3 is not on the link of eth0 (Nexthop has invalid gateway.)'
+    const cause = '192.0.2.3 is not on the link of eth0 (Nexthop has invalid gateway.)'
     expect([...routes.paths.values()].map(({ reason }) => reason)).toEqual([
       condition('direct-route-conflict', '10.244.2.0/24', data),
-      condition('direct-route-refused', '10.244.3.0/24', { said }),
+      condition('direct-route-refused', '10.244.3.0/24', { cause }),
     ])
     expect(log.lines.map(({ event }) => event)).toEqual(['foreign-route', 'direct-route-refused'])
   })

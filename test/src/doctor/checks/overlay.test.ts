@@ -33,11 +33,11 @@ const pathTo = (way: 'direct' | 'tunnel' | 'none', reason: Condition | null) => 
   peers: [peer(2, { ways: [{ subnet: SUBNET, way, ...reasonStatus(reason) }] })],
 })
 const withPath = (way: 'direct' | 'tunnel' | 'none', reason: Condition | null = null) => withStatus(pathTo(way, reason))
-const NO_NEIGHBOUR = condition('neighbour-missing', SUBNET, { gateway: '192.0.2.2', device: 'eth0', said: 'x' })
+const NO_NEIGHBOUR = condition('neighbour-missing', SUBNET, { gateway: '192.0.2.2', device: 'eth0', cause: 'x' })
 const FAILED_COMMAND = condition('extension-command-failed', SUBNET, {
   command: 'SubnetAddCommand',
   failures: 1,
-  said: 'exit code 2: no such device',
+  cause: 'exit code 2: no such device',
 })
 
 testCheck('overlay-device', [
@@ -128,7 +128,7 @@ testCheck('rp-filter', [
   ['loose, no route', { ...NO_ROUTE, ...sysctl('net/ipv4/conf/all/rp_filter', '2') }, 'ok', /all=2/],
 ])
 
-test('of many routes that take parts of a subnet one is named, the others are counted, and how to see them is said', () => {
+test('of many routes that take parts of a subnet one is named, the others are counted, and how to see them is reported', () => {
   const reason = condition('route-conflict-partial', SUBNET, { route: '10.244.2.128/25 dev br-1', others: 300 })
   const [found] = findingsOf('peer-routes', withPath('tunnel', reason))
   expect(found?.message).toBe(

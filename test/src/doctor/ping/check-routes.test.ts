@@ -29,10 +29,10 @@ const THROUGH_TUNNEL = { way: 'tunnel', answers: [...ALL, '10.244.2.0'], hop: in
 const SUBNET = '10.244.2.0/24'
 const CONFLICT = condition('route-conflict', SUBNET, { route: '10.244.2.0/24 dev eth1 proto static' })
 const noNeighbour = (subnet: string, gateway: string) => {
-  return condition('neighbour-missing', subnet, { gateway, device: 'eth0', said: 'No route to host' })
+  return condition('neighbour-missing', subnet, { gateway, device: 'eth0', cause: 'No route to host' })
 }
 const UNDERLAY_GONE = condition('underlay-gone', '192.0.2.1', { interface: 'eth0', address: '192.0.2.1' })
-const refused = (subnet: string, said: string) => condition('peer-refused-by-kernel', subnet, { said })
+const refused = (subnet: string, cause: string) => condition('peer-refused-by-kernel', subnet, { cause })
 
 type Way = 'direct' | 'tunnel' | 'none'
 

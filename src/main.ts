@@ -2,43 +2,32 @@
 // Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { Command, CommanderError } from 'commander'
+import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
+import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
 import { cleanupCommand } from './cli/cleanup.ts'
 import { configCommand } from './cli/config.ts'
 import { dockerOptsCommand } from './cli/docker-opts.ts'
 import { doctorCommand } from './cli/doctor.ts'
 import { type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
-import { interrupt, outputLoss } from './cli/interruption.ts'
+import { drain, interrupt, interruption, outputLoss } from './cli/interruption.ts'
 import { labCommand } from './cli/lab.ts'
 import { pingNodeCommand } from './cli/ping-node.ts'
 import { runCommand } from './cli/run.ts'
-import { statusCommand, type Writers } from './cli/status.ts'
+import { statusCommand } from './cli/status.ts'
+import { CliCommand } from './cli/usage/command.ts'
+import { helpText } from './cli/usage/help.ts'
+import type { Writers } from './cli/usage/result.ts'
+import { versionCommand } from './cli/version.ts'
 import { fromGoFlags } from './config/flag-values.ts'
 import { runDaemon } from './daemon.ts'
 
-const EXAMPLES = `Examples:
-  flannelette run --store file:/run/flannelette/store      this node joins the network
-  flannelette status                                       check the node
-  flannelette lab up --hosts 3                             three hosts with pods on this machine
-  flannelette lab ping all                                 every pod pings every other pod
-`
-
-const EXITS = `
-Exit codes: 0 done, 1 failed, 2 wrong usage or configuration, 3 time limit, 4 daemon not reachable, 5 not permitted,
-130 interrupted
-`
-
-/** Commands whose help lists their exit codes. */
-const OWN_EXITS = ['run', 'status', 'ping', 'doctor', 'cleanup', 'config check']
-
-/** Returns the words that call a command: `flannelette`, `lab`, `ping`. */
-function pathOf(command: Command): string[] {
-  return [...(command.parent === null ? [] : pathOf(command.parent)), command.name()]
-}
+/** Milliseconds for which a daemon, or an interrupted command, waits for a reader that has stalled. */
+const DRAIN_LIMIT_MS = 1000
 
 export interface Output extends Writers {
   /** Format of the line about a failure; default: for operators. */
@@ -46,12 +35,21 @@ export interface Output extends Writers {
 }
 
 /** The whole command line. `exit` receives the exit code of a command that sets one. */
-export function program(output: Output, exit: (code: number) => void): Command {
-  const root = new Command('flannelette')
+export function program(output: Output, exit: (code: number) => void): CliCommand {
+  const root = new CliCommand('flannelette')
     .description('flannel with a userspace dataplane')
     .version(packageVersion())
-    .addHelpText('before', EXAMPLES)
-    .addHelpText('afterAll', ({ command }) => (OWN_EXITS.includes(pathOf(command).slice(1).join(' ')) ? '' : EXITS))
+    .example('flannelette run --etcd-endpoints http://192.0.2.10:2379', 'join a flannel cluster')
+    .example('flannelette status', 'check the node')
+    .example('flannelette lab demo', 'try it on this machine: three hosts with pods')
+    .exitCodes({
+      failed: 'failed',
+      usage: 'wrong usage or configuration',
+      timeout: 'time limit reached',
+      unreachable: 'daemon not reachable',
+      notPermitted: 'not permitted',
+      interrupted: 'interrupted',
+    })
     .addCommand(runCommand(runDaemon, exit).version(packageVersion(), '--version'))
     .addCommand(statusCommand(output, exit))
     .addCommand(labCommand())
@@ -60,9 +58,12 @@ export function program(output: Output, exit: (code: number) => void): Command {
     .addCommand(pingNodeCommand(exit))
     .addCommand(doctorCommand(exit))
     .addCommand(cleanupCommand())
+    .addCommand(versionCommand(output))
   for (const command of withSubcommands(root)) {
     command
       .exitOverride()
+      .helpOption('-h, --help', 'print this help')
+      .configureHelp({ formatHelp: () => helpText(command, terminalOf(process.stdout)) })
       .showSuggestionAfterError(true)
       .configureOutput({
         writeOut: output.out,
@@ -115,12 +116,12 @@ function printFailure(failure: Failure, { err, form = 'plain' }: Output): void {
 }
 
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */
-function usageFailure(text: string, command: Command): Failure {
-  const remedy = `see ${pathOf(command).join(' ')} --help`
+function usageFailure(text: string, command: CliCommand): Failure {
+  const remedy = `see ${command.path.join(' ')} --help`
   return { code: 'usage', sentence: `${text.replace(/^error: /, '').replace(/[.\s]+$/, '')}; ${remedy}`, remedy }
 }
 
-function withSubcommands(command: Command): Command[] {
+function withSubcommands(command: CliCommand): CliCommand[] {
   return [command, ...command.commands.flatMap(withSubcommands)]
 }
 
@@ -159,11 +160,11 @@ export async function start(): Promise<void> {
     process.on(event, (error: unknown) => end(report(error, output), error))
   }
   const code = await main(argv, output)
-  // A failed write is known in the next turn of the event loop.
-  await new Promise((resolve) => setImmediate(resolve))
-  // A daemon may still have timers and a worker: the process ends now. Other commands end with their work.
-  if (ended !== null) process.exit(ended)
-  if (code !== undefined) process.exit(code)
+  const isUrgent = argv[0] === 'run' || code === EXIT.interrupted
+  const giveUp = isUrgent ? AbortSignal.timeout(DRAIN_LIMIT_MS) : interruption()
+  if (!(await drain([process.stdout, process.stderr], giveUp)) && !isUrgent) ended ??= EXIT.interrupted
+  // A daemon may still have timers and a worker.
+  process.exit(ended ?? code ?? process.exitCode)
 }
 
 const script = process.argv[1]

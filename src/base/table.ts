@@ -1,68 +1,89 @@
-// Output for terminals: columns, marks and colour, with replacements for plain terminals.
-import { styleText } from 'node:util'
-import { escapeControls } from './text.ts'
+// Tables that fit the width of a terminal. No value is ever cut short.
+import { padded, shown, type Terminal, widthOf } from './terminal.ts'
+import { narrowestWidth, wrapLines } from './wrap.ts'
 
-/** The capabilities of a terminal. */
-export interface Terminal {
-  readonly colour: boolean
-  /** True if it shows characters beyond ASCII. */
-  readonly unicode: boolean
+/** A title alone is a column that is always shown, on one line. */
+export type Column = string | ColumnRules
+
+interface ColumnRules {
+  readonly title: string
+  /** Present if the column may be left out: those with 1 go first, then those with 2. */
+  readonly drop?: number | undefined
+  /** True if cells may continue on further lines. */
+  readonly wrap?: boolean
 }
 
-/** Determines the capabilities by NO_COLOR, FORCE_COLOR, TERM and the locale. */
-export function terminalOf(stream: { readonly isTTY?: boolean }, env: NodeJS.ProcessEnv = process.env): Terminal {
-  const forced = env.FORCE_COLOR !== undefined && env.FORCE_COLOR !== '0'
-  const plain = (env.NO_COLOR ?? '') !== '' || env.TERM === 'dumb'
-  const locale = env.LC_ALL || env.LC_CTYPE || env.LANG || ''
-  return { colour: !plain && (forced || stream.isTTY === true), unicode: /utf-?8/i.test(locale) }
+interface FilledColumn extends ColumnRules {
+  /** The title, then one cell for each row. */
+  readonly cells: readonly string[]
+  readonly width: number
+  /** The width to which wrapping may reduce the column. */
+  readonly leastWidth: number
 }
 
-/** A verdict as a mark, never as colour alone: `✓`/`✗`, or `OK`/`FAIL` for terminals without these characters. */
-export function mark(good: boolean, terminal: Terminal): string {
-  const text = terminal.unicode ? (good ? '✓' : '✗') : good ? 'OK' : 'FAIL'
-  return paint(good ? 'blue' : 'yellow', text, terminal)
+const GAP = '  '
+/** Sentences in a narrower column are hard to read. */
+const LEAST_WRAP_WIDTH = 24
+
+/**
+ * Returns rows below a heading; cells may contain colour. A table that is too wide wraps its `wrap` columns, then loses
+ * its `drop` columns, and then continues below itself, with the first column repeated.
+ */
+export function table(heading: readonly Column[], rows: readonly (readonly string[])[], terminal: Terminal): string {
+  const limit = terminal.columns ?? Infinity
+  const columns = heading.map((column, index): FilledColumn => {
+    const rules = typeof column === 'string' ? { title: column } : column
+    const cells = [rules.title, ...rows.map((row) => shown(row[index] ?? '', terminal))]
+    const width = largest(cells.map(widthOf))
+    const wrapped = rules.wrap === true ? largest([LEAST_WRAP_WIDTH, ...cells.map(narrowestWidth)]) : width
+    return { ...rules, cells, width, leastWidth: Math.min(width, wrapped) }
+  })
+  return split(withoutDropped(columns, limit), limit)
+    .map((part) => render(narrowed(part, limit)))
+    .join('\n')
 }
 
-/** A mark for lists, always four columns wide: a verdict, `!` for warnings, or a neutral sign. */
-export function markColumn(sign: 'good' | 'bad' | '!' | 'i' | '?' | '-', terminal: Terminal): string {
-  const verdict = sign === 'good' || sign === 'bad'
-  const text = verdict ? mark(sign === 'good', terminal) : paint(sign === '!' ? 'yellow' : 'dim', sign, terminal)
-  return text + ' '.repeat(4 - width(text))
+function largest(numbers: readonly number[]): number {
+  return numbers.reduce((most, number) => Math.max(most, number), 0)
 }
 
-/** Returns the text in colour, if the terminal has colours. */
-export function paint(colour: 'blue' | 'yellow' | 'bold' | 'dim', text: string, terminal: Terminal): string {
-  return terminal.colour ? styleText(colour, text, { validateStream: false }) : text
+function total(columns: readonly FilledColumn[], measure: 'width' | 'leastWidth'): number {
+  return columns.reduce((sum, column) => sum + GAP.length + column[measure], -GAP.length)
 }
 
-/** Rows below a heading, columns two blanks apart, no blanks at line ends. Cells may contain colour. */
-export function table(heading: readonly string[], rows: readonly (readonly string[])[]): string {
-  const lines = [heading, ...rows]
-  const widths = heading.map((_, column) => Math.max(...lines.map((line) => width(line[column] ?? ''))))
-  return lines
-    .map((line) => line.map((cell, column) => cell + ' '.repeat((widths[column] ?? 0) - width(cell))).join('  '))
-    .map((line) => `${line.trimEnd()}\n`)
-    .join('')
+function withoutDropped(columns: readonly FilledColumn[], limit: number): readonly FilledColumn[] {
+  const next = Math.min(...columns.map(({ drop }) => drop ?? Infinity))
+  if (next === Infinity || total(columns, 'leastWidth') <= limit) return columns
+  const rest = columns.filter(({ drop }) => drop !== next)
+  return withoutDropped(rest, limit)
 }
 
-function width(cell: string): number {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences
-  return cell.replace(/\u001b\[[0-9;]*m/g, '').length
+/** Returns tables that fit, each with the first column and at least one more. */
+function split(columns: readonly FilledColumn[], limit: number): FilledColumn[][] {
+  const parts = [columns.slice(0, 2)]
+  for (const column of columns.slice(2)) {
+    const last = parts.at(-1)!
+    if (total([...last, column], 'leastWidth') <= limit) last.push(column)
+    else parts.push([columns[0]!, column])
+  }
+  return parts
 }
 
-/** Replacements for terminals without characters beyond ASCII. */
-const ASCII: Readonly<Record<string, string>> = { '→': '->', µ: 'u', '−': '-', '·': '-', '…': '...', '×': 'x' }
+function narrowed(columns: readonly FilledColumn[], limit: number): FilledColumn[] {
+  let excess = Math.max(0, total(columns, 'width') - limit)
+  return columns.map((column) => {
+    const width = Math.max(column.leastWidth, column.width - excess)
+    excess -= column.width - width
+    return { ...column, width }
+  })
+}
 
-/** The escape sequences of `paint`, and line ends. */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences
-const COLOUR_OR_LINE_END = /(\u001b\[[0-9;]*m|\n)/
-
-/** Returns the text as this terminal can show it, with colours and no other control characters. */
-export function shown(words: string, terminal: Terminal): string {
-  const text = words
-    .split(COLOUR_OR_LINE_END)
-    .map((part, index) => (index % 2 === 1 ? part : escapeControls(part)))
-    .join('')
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: keeps all of ASCII, with escape sequences
-  return terminal.unicode ? text : text.replace(/[^\x00-\x7f]/g, (character) => ASCII[character] ?? '?')
+function render(columns: readonly FilledColumn[]): string {
+  const lines = columns[0]!.cells.flatMap((_, row) => {
+    const wrapped = columns.map(({ cells, width }) => wrapLines(cells[row]!, width))
+    return Array.from({ length: largest(wrapped.map(({ length }) => length)) }, (_, line) =>
+      columns.map(({ width }, index) => padded(wrapped[index]![line] ?? '', width)).join(GAP),
+    )
+  })
+  return lines.map((line) => `${line.trimEnd()}\n`).join('')
 }

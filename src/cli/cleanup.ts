@@ -1,41 +1,47 @@
 // `flannelette cleanup`: shows and removes all devices, routes, rules and files of flannelette on this host.
 import { createInterface } from 'node:readline/promises'
-import { Command } from 'commander'
 import { usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
-import { type CleanupPlan, type CleanupStep, planCleanup, runCleanup, stepText } from '../node/cleanup.ts'
+import {
+  type CleanupOptions,
+  type CleanupPlan,
+  type CleanupStep,
+  planCleanup,
+  runCleanup,
+  stepText,
+} from '../node/cleanup.ts'
 import { nodeFile } from './option-values.ts'
-
-const EXAMPLES = `Examples:
-  flannelette cleanup --dry-run       what would be done, as commands for a shell
-  flannelette cleanup --yes           device, routes, firewall rules, subnet.env
-  flannelette cleanup --yes --state   also the persisted MAC and lease
-`
-
-const EXITS = `
-Exit codes: 0 done, also when nothing was there; 1 failed, or a daemon runs here; 2 wrong usage; 5 not permitted
-`
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText } from './usage/result.ts'
 
 interface Flags {
+  readonly output: OutputForm
   readonly yes?: boolean
   readonly dryRun?: boolean
   readonly state?: boolean
   readonly dockerOptsFile?: string
 }
 
-export function cleanupCommand(): Command {
-  return new Command('cleanup')
+export function cleanupCommand(): CliCommand {
+  return new CliCommand('cleanup')
     .description('remove everything of flannelette from this host; the lease in the store stays until it expires')
-    .addHelpText('before', EXAMPLES)
-    .addHelpText('after', EXITS)
+    .example('flannelette cleanup --dry-run', 'print what would be done, as commands for a shell')
+    .example('flannelette cleanup --yes', 'remove device, routes, firewall rules and subnet.env')
+    .example('flannelette cleanup --yes --state', 'also remove the persisted MAC and lease')
+    .exitCodes({
+      ok: 'done, also when nothing was there',
+      failed: 'failed, or a daemon runs here',
+      notPermitted: 'not permitted',
+    })
     .option('-y, --yes', 'run the commands without asking')
     .option('-n, --dry-run', 'only print the commands')
     .option('--state', 'also remove MAC, lease and peers of this node: it may get another subnet next time')
     .option('--subnet-file <path>', 'subnet file, removed if it belongs to this node', DEFAULT_SUBNET_FILE)
     .option('--docker-opts-file <path>', 'Docker options, removed if made from the subnet file')
     .option('--state-dir <path>', 'state directory of the node', DEFAULT_STATE_DIRECTORY)
-    .action(async (flags: Flags, command: Command) => {
+    .outputForms()
+    .action(async (flags: Flags, command: CliCommand) => {
       const { dockerOptsFile, state = false } = flags
       const options = {
         subnetFile: nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile),
@@ -45,14 +51,27 @@ export function cleanupCommand(): Command {
       }
       const plan = await planCleanup(options)
       for (const sentence of plan.kept) process.stderr.write(`${sentence}\n`)
-      if (flags.dryRun === true)
-        return void process.stdout.write(plan.steps.map((step) => `${stepText(step)}\n`).join(''))
-      if (plan.steps.length === 0) return void process.stderr.write('nothing of flannelette is on this host\n')
-      if (flags.yes !== true && !(await confirm(plan))) return
-      const skipped = await runCleanup(options, plan)
-      const removed = pluralize(plan.steps.length - skipped.length, 'thing')
-      process.stderr.write(`removed: ${removed} of flannelette\n${skipped.map(skippedText).join('')}`)
+      const dryRun = flags.dryRun === true
+      const done = dryRun ? [] : await remove(options, plan, flags.yes === true)
+      const steps = plan.steps.map((step) => ({ command: stepText(step), done: done.includes(step) }))
+      const script = dryRun ? steps.map(({ command }) => `${command}\n`).join('') : ''
+      process.stdout.write(resultText(flags.output, { dryRun, steps, kept: plan.kept }, script))
     })
+}
+
+/** Runs the plan if the operator agrees. Resolves with the steps that were done. */
+async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolean): Promise<CleanupStep[]> {
+  if (plan.steps.length === 0) {
+    process.stderr.write('nothing of flannelette is on this host\n')
+    return []
+  }
+  if (!agreed && !(await confirm(plan))) return []
+  const skipped = await runCleanup(options, plan)
+  const done = plan.steps.filter((step) => !skipped.includes(step))
+  process.stderr.write(
+    `removed: ${pluralize(done.length, 'thing')} of flannelette\n${skipped.map(skippedText).join('')}`,
+  )
+  return done
 }
 
 function skippedText(step: CleanupStep): string {

@@ -1,7 +1,6 @@
 // `flannelette docker-opts`: writes Docker options like mk-docker-opts.sh of flannel, with its flags.
 import { readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { Command } from 'commander'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
@@ -9,11 +8,8 @@ import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../state/docker-options.ts'
 import { nodeFile } from './option-values.ts'
-
-const EXAMPLES = `Examples:
-  flannelette docker-opts                          read ${DEFAULT_SUBNET_FILE}, write /run/docker_opts.env
-  flannelette docker-opts -c -k DOCKER_NETWORK_OPTIONS -d /run/docker-network
-`
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText } from './usage/result.ts'
 
 interface Flags {
   readonly f: string
@@ -24,20 +20,28 @@ interface Flags {
   readonly k: string
 }
 
-export function dockerOptsCommand(): Command {
-  return new Command('docker-opts')
+export function dockerOptsCommand(): CliCommand {
+  return new CliCommand('docker-opts')
     .description('convert subnet.env to options of a Docker daemon')
-    .addHelpText('before', EXAMPLES)
+    .example('flannelette docker-opts', 'read and write the default files')
+    .example(
+      'flannelette docker-opts -c -k DOCKER_NETWORK_OPTIONS -d /run/docker-network',
+      'write one variable for the unit of Docker',
+    )
+    .note("The letters of the flags are those of flannel's mk-docker-opts.sh.")
+    .exitCodes({ failed: 'the subnet of this node is not usable' })
     .option('-f <file>', "this node's subnet.env; may be missing", DEFAULT_SUBNET_FILE)
     .option('-d <file>', 'file to write; its directory must exist', '/run/docker_opts.env')
     .option('-i', 'write a variable for each option (default: both forms)')
     .option('-c', 'write one variable with all options')
     .option('-m', 'leave --ip-masq out')
     .option('-k <name>', 'name of the variable with all options', 'DOCKER_OPTS')
-    .action((flags: Flags, command: Command) => {
+    .outputForms()
+    .action(async (flags: Flags & { output: OutputForm }, command: CliCommand) => {
       const f = nodeFile(command, 'f', ({ subnetFile }) => subnetFile)
       const d = nodeFile(command, 'd', ({ subnetFile }) => join(dirname(subnetFile), 'docker_opts.env'))
-      return writeDockerOptions({ ...flags, f, d })
+      await writeDockerOptions({ ...flags, f, d })
+      process.stdout.write(resultText(flags.output, { subnetFile: f, dockerOptsFile: d }))
     })
 }
 

@@ -1,6 +1,8 @@
-// Renders doctor's report: as text, short if there are no problems, or as JSON with a version.
-import { mark, markColumn, paint, shown, type Terminal, table } from '../base/table.ts'
-import { jsonText, pluralize } from '../base/text.ts'
+// Renders doctor's report: as text, short if there are no problems, or as data.
+import { table } from '../base/table.ts'
+import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
+import { pluralize } from '../base/text.ts'
+import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../doctor/bundle.ts'
 import { GROUPS, type ReportedFinding, type Severity } from '../doctor/finding.ts'
 import type { MatrixRow, TunnelRow } from '../doctor/ping/peer-matrix.ts'
@@ -25,10 +27,10 @@ export function summaryOf({ findings, strict }: DoctorReport) {
   return { healthy: errors === 0 && (!strict || warnings === 0), errors, warnings, unseen: count('unseen') }
 }
 
-/** The format is stable: fields are added, never renamed, and incompatible changes increment `version`. */
-export function doctorJson(report: DoctorReport): string {
+/** The fields of `-o json`. */
+export function doctorData(report: DoctorReport) {
   const { at, findings, peers } = report
-  return jsonText({ version: 1, at, ...summaryOf(report), findings, peers })
+  return { at, ...summaryOf(report), findings, peers }
 }
 
 const PROBLEMS: readonly Severity[] = ['error', 'warning']
@@ -41,12 +43,12 @@ export function doctorText(report: DoctorReport, terminal: Terminal, verbose: bo
     return [`${paint('bold', group, terminal)}\n${inGroup.map((one) => findingText(one, terminal)).join('')}`]
   })
   const matrix = report.peers === null ? [] : [matrixText(report.peers, terminal)]
-  return [...groups, ...matrix, closingLine(report, verbose)].join('\n')
+  return [...groups, ...matrix, paragraph(closingLine(report, verbose), terminal)].join('\n')
 }
 
 function findingText({ severity, message, remedy, docs }: ReportedFinding, terminal: Terminal): string {
-  const line = `  ${markColumn(SIGNS[severity], terminal)} ${shown(message, terminal)}\n`
-  const more = remedy === null ? '' : `       ${shown('→', terminal)} ${shown(remedy, terminal)}\n`
+  const line = paragraph(message, terminal, `  ${markColumn(SIGNS[severity], terminal)} `)
+  const more = remedy === null ? '' : paragraph(remedy, terminal, '       → ')
   const see = PROBLEMS.includes(severity) ? `       ${paint('dim', docs, terminal)}\n` : ''
   return line + more + see
 }
@@ -65,8 +67,17 @@ function matrixText(peers: readonly MatrixRow[], terminal: Terminal): string {
     ...[mark(whole, terminal), mark(fragmented, terminal)],
   ]
   return table(
-    ['PEER', 'SUBNET', 'UNDERLAY', 'TUNNEL', ...(withIpv6 ? ['IPV6'] : []), 'FULL SIZE', 'FRAGMENTS'],
+    [
+      'PEER',
+      { title: 'SUBNET', drop: 1 },
+      'UNDERLAY',
+      'TUNNEL',
+      ...(withIpv6 ? ['IPV6'] : []),
+      'FULL SIZE',
+      'FRAGMENTS',
+    ],
     peers.flatMap((peer) => [cells(peer, ipv6Of(peer)), ...(peer.ipv6Tunnel ? [cells(peer.ipv6Tunnel)] : [])]),
+    terminal,
   )
 }
 
@@ -78,8 +89,8 @@ function closingLine(report: DoctorReport, verbose: boolean): string {
     summary.unseen === 0 || verbose
       ? ''
       : `; ${pluralize(summary.unseen, 'thing')} could not be checked (-v says which and why)`
-  if (errors + warnings === 0) return `nothing wrong found in ${checks} checks${notChecked}\n`
-  return `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')} in ${checks} checks${notChecked}\n`
+  if (errors + warnings === 0) return `nothing wrong found in ${checks} checks${notChecked}`
+  return `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')} in ${checks} checks${notChecked}`
 }
 
 /** The contents of a bundle, so that the operator can read it before sending it. */

@@ -1,27 +1,15 @@
 // `flannelette doctor`: checks this host, reports problems with their remedies, and changes nothing.
-import { Command } from 'commander'
 import { EXIT } from '../base/errors.ts'
-import { terminalOf } from '../base/table.ts'
+import { terminalOf } from '../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { writeBundle } from '../doctor/bundle.ts'
 import { examine } from '../doctor/checks/all.ts'
 import { DEFAULT_CNI_DIRECTORY, gatherFacts } from '../doctor/gather.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
-import { bundleText, type DoctorReport, doctorJson, doctorText, summaryOf } from './doctor-output.ts'
-import { outputOption } from './option-values.ts'
-
-const EXAMPLES = `Examples:
-  flannelette doctor                            what is wrong on this host, and what to do
-  flannelette doctor -v                         everything that was checked
-  flannelette doctor --peers                    probe every peer: underlay, tunnel, sizes
-  flannelette doctor --bundle trouble.tar.gz    all of it in one file to send, without secrets
-
-`
-
-const EXITS = `
-Exit codes: 0 nothing is wrong, 1 something is (with --strict also for warnings), 2 wrong usage
-`
+import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText } from './usage/result.ts'
 
 interface Flags {
   readonly verbose: boolean
@@ -32,24 +20,26 @@ interface Flags {
   readonly stateDir?: string
   readonly subnetFile?: string
   readonly cniDir: string
-  readonly output: 'text' | 'json'
+  readonly output: OutputForm
 }
 
 /** `exit` receives the code. */
-export function doctorCommand(exit: (code: number) => void): Command {
-  return new Command('doctor')
+export function doctorCommand(exit: (code: number) => void): CliCommand {
+  return new CliCommand('doctor')
     .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; nothing is changed')
-    .addHelpText('beforeAll', EXAMPLES)
-    .addHelpText('after', EXITS)
+    .example('flannelette doctor', 'find what is wrong on this host, and what to do')
+    .example('flannelette doctor -v --peers', 'probe every peer, and print every check')
+    .example('flannelette doctor --bundle trouble.tar.gz', 'pack everything into one file to send, without secrets')
+    .exitCodes({ ok: 'nothing is wrong', failed: 'an error was found; with --strict also a warning' })
     .option('-v, --verbose', 'also print checks that passed, and those that could not be done', false)
     .option('--strict', 'exit code 1 also for warnings', false)
     .option('--peers', 'probe every peer through the underlay and the tunnel', false)
     .option('--bundle <file>', 'pack report, state, logs and dumps into a .tar.gz; secrets are masked')
     .option('--log-file <file>', "the daemon's log, for the bundle, when journalctl does not have it")
-    .option('--state-dir <path>', `state directory of the daemon (default: "${DEFAULT_STATE_DIRECTORY}")`)
-    .option('--subnet-file <path>', `subnet file that CNI plugins read (default: "${DEFAULT_SUBNET_FILE}")`)
+    .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
+    .option('--subnet-file <path>', `subnet file that CNI plugins read (default: ${DEFAULT_SUBNET_FILE})`)
     .option('--cni-dir <path>', 'directory of the CNI configs', DEFAULT_CNI_DIRECTORY)
-    .addOption(outputOption())
+    .outputForms()
     .action(async (flags: Flags) => exit(await doctor(flags)))
 }
 
@@ -70,13 +60,15 @@ async function doctor(flags: Flags): Promise<number> {
     strict: flags.strict,
   }
   const terminal = terminalOf(process.stdout)
-  if (flags.output === 'json') process.stdout.write(doctorJson(report))
-  else process.stdout.write(doctorText(report, terminal, flags.verbose))
+  process.stdout.write(resultText(flags.output, doctorData(report), doctorText(report, terminal, flags.verbose)))
   if (flags.bundle !== undefined) {
     const files = await writeBundle({
       path: flags.bundle,
       facts,
-      report: { text: doctorText(report, { colour: false, unicode: true }, true), json: doctorJson(report) },
+      report: {
+        text: doctorText(report, { colour: false, unicode: true }, true),
+        json: resultText('json', doctorData(report)),
+      },
       logFile: flags.logFile ?? labHost?.log,
       cniDirectory: flags.cniDir,
     })

@@ -3,7 +3,7 @@
 import type { ErrorCode } from '../base/errors.ts'
 import { klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
 import { escapeControls } from '../base/text.ts'
-import { flagOf, variableOf } from '../config/flag-table.ts'
+import { flagOf, variablesOf } from '../config/flag-table.ts'
 import type { Environment } from '../config/flag-values.ts'
 
 export interface Failure {
@@ -19,13 +19,13 @@ export type FailureForm = 'plain' | 'json' | 'klog'
 /** Returns the log format that a command line requests, even a wrong one. `reader` reads standard error. */
 export function failureFormOf(argv: readonly string[], environment: Environment, reader: LogReader): FailureForm {
   if (argv[0] !== 'run') return 'plain'
-  const wanted = givenFormat(argv) ?? environment[variableOf('FLANNELLETTE', FLAG)] ?? ''
-  const isKnown = flagOf(FLAG)?.choices?.includes(wanted) === true
+  const flag = flagOf('log-format')!
+  const variables = variablesOf(flag).map((name) => environment[name])
+  const wanted = givenFormat(argv) ?? variables.find(Boolean) ?? ''
+  const isKnown = flag.choices?.includes(wanted) === true
   const form = logFormOf(isKnown ? (wanted as LogFormat) : 'auto', reader)
   return form === 'json' || form === 'klog' ? form : 'plain'
 }
-
-const FLAG = 'log-format'
 
 /** The last occurrence counts. */
 function givenFormat(argv: readonly string[]): string | undefined {

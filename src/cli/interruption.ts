@@ -1,6 +1,8 @@
 // Interruptions of a command: signals such as that of Ctrl-C, and a closed output. Commands that build things listen
 // and clean up; the second Ctrl-C ends the process at once.
-import type { EventEmitter } from 'node:events'
+import { type EventEmitter, once } from 'node:events'
+import type { Writable } from 'node:stream'
+import { setImmediate as immediate } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
 
 const listening = new Set<AbortController>()
@@ -19,6 +21,18 @@ export function interruption(): AbortSignal {
 export function interrupt(reason: unknown): boolean {
   for (const controller of listening) controller.abort(reason)
   return listening.size > 0
+}
+
+/**
+ * Waits until every write to the streams is done or has failed; resolves with false if `giveUp` aborts first. Node
+ * queues what a pipe does not take at once (64 KiB), and `process.exit` discards that queue.
+ */
+export async function drain(streams: readonly Writable[], giveUp: AbortSignal): Promise<boolean> {
+  const pending = streams.filter((stream) => stream.writableLength > 0)
+  const written = Promise.all(pending.map((stream) => new Promise((resolve) => stream.write('', resolve))))
+  await Promise.race([written, once(giveUp, 'abort')])
+  await immediate() // a failed write emits its error
+  return !giveUp.aborted
 }
 
 /** Ignores failed writes from now on: a node forwards packets even if its log cannot be written. */

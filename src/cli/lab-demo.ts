@@ -3,34 +3,30 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Command } from 'commander'
 import { EXIT } from '../base/errors.ts'
-import { paint, shown, type Terminal, table, terminalOf } from '../base/table.ts'
+import { table } from '../base/table.ts'
+import { paint, shown, type Terminal, terminalOf } from '../base/terminal.ts'
 import { Lab } from '../lab/lab.ts'
 import { labFiles } from '../lab/lab-state.ts'
 import { interruption } from './interruption.ts'
 import { iperfText, labStatusText, pingMatrix, suggestions } from './lab-output.ts'
 import { pingJourney } from './ping-journey.ts'
-
-const EXAMPLES = `Examples:
-  flannelette lab demo           stays up until Ctrl-C; try the other lab commands meanwhile
-  flannelette lab demo --once    cleans up at the end; exit code 0 only if everything worked
-
-`
+import { CliCommand } from './usage/command.ts'
 
 interface DemoFlags {
   readonly once?: boolean
   readonly name: string
 }
 
-export function demoCommand(): Command {
-  return new Command('demo')
+export function demoCommand(): CliCommand {
+  return new CliCommand('demo')
     .description(
       'bring up a lab of three hosts, one of them with the kernel dataplane if possible, and show it step by step',
     )
     .option('--once', 'clean up and end after the tour')
     .option('--name <name>', 'name of the lab', 'demo')
-    .addHelpText('beforeAll', EXAMPLES)
+    .example('flannelette lab demo', 'stay up until Ctrl-C; try the other lab commands meanwhile')
+    .example('flannelette lab demo --once', 'clean up at the end; exit code 0 only if everything worked')
     .action(async (flags: DemoFlags) => {
       process.exitCode = await runDemo(flags)
     })
@@ -71,7 +67,7 @@ async function tour(lab: Lab, terminal: Terminal, signal: AbortSignal): Promise<
     ['Hosts and pods', async () => show(labStatusText(lab.report(), terminal))],
     ['Every pod pings every other pod', () => pingEveryPair(lab, terminal)],
     ['Throughput, TCP, from host to host', () => measure(lab, signal)],
-    ['Leases, and the forwarding table of host1', async () => showLeases(lab)],
+    ['Leases, and the forwarding table of host1', async () => showLeases(lab, terminal)],
     ['One ping from pod1.1 to pod3.1, step by step', () => followPing(lab, terminal)],
   ]
   let worked = true
@@ -109,13 +105,13 @@ async function measure(lab: Lab, signal: AbortSignal): Promise<boolean> {
 }
 
 /** Prints the leases of the daemons, one of them in the store's format, and the forwarding table derived from them. */
-function showLeases(lab: Lab): boolean {
+function showLeases(lab: Lab, terminal: Terminal): boolean {
   const hosts = lab.report().hosts
   const leases = hosts.map(({ name, status }) => {
     const { subnet = '', publicIp = '', vtepMac, expiresAt } = status?.lease ?? {}
     return [name, subnet, publicIp, vtepMac ?? '', expiresAt ?? 'never']
   })
-  show(table(['HOST', 'SUBNET', 'PUBLIC IP', 'VTEP MAC', 'EXPIRES'], leases))
+  show(table(['HOST', 'SUBNET', 'PUBLIC IP', 'VTEP MAC', { title: 'EXPIRES', drop: 1 }], leases, terminal))
   const [first] = hosts
   const status = first?.status ?? null
   if (first === undefined || status === null) return false
@@ -123,7 +119,7 @@ function showLeases(lab: Lab): boolean {
   const [value] = readFileSync(file, 'utf8').split('\n')
   show(`in the store, as flannel writes it: ${first.subnet} ${value}\n\n`)
   const rows = status.peers.map((peer) => [peer.subnet, peer.publicIp, peer.vtepMac ?? ''])
-  show(`${table(['TO', 'UNDERLAY', 'VTEP MAC'], rows)}${first.name}, table generation ${status.generation}\n`)
+  show(`${table(['TO', 'UNDERLAY', 'VTEP MAC'], rows, terminal)}${first.name}, table generation ${status.generation}\n`)
   return status.peers.length === lab.hosts.length - 1
 }
 

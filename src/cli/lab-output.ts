@@ -1,6 +1,7 @@
 // Renders results of lab commands as text.
 import { basename, relative } from 'node:path'
-import { mark, type Terminal, table } from '../base/table.ts'
+import { table } from '../base/table.ts'
+import { mark, type Terminal } from '../base/terminal.ts'
 import { formatBitrate } from '../base/text.ts'
 import { describeFault } from '../lab/faults.ts'
 import type { IperfResult } from '../lab/iperf.ts'
@@ -11,7 +12,16 @@ import { dropCounts, droppedPackets } from '../status/drop-counts.ts'
 
 export function labStatusText(report: LabReport, terminal: Terminal): string {
   const hosts = table(
-    ['HOST', 'DATAPLANE', 'DRIVER', 'DAEMON', 'UNDERLAY', 'SUBNET', 'PEERS', 'DROPPED'],
+    [
+      'HOST',
+      'DATAPLANE',
+      { title: 'DRIVER', drop: 1 },
+      'DAEMON',
+      { title: 'UNDERLAY', drop: 2 },
+      'SUBNET',
+      'PEERS',
+      'DROPPED',
+    ],
     report.hosts.map((host) => [
       host.name,
       host.status?.dataplane ?? host.dataplane,
@@ -22,12 +32,14 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
       String(host.status?.peers.length ?? '-'),
       String((host.status && droppedPackets(host.status)) ?? '-'),
     ]),
+    terminal,
   )
   const pods = table(
     ['POD', 'HOST', 'ADDRESS', ...(report.pods.some(({ ipv6Address }) => ipv6Address !== null) ? ['IPV6'] : [])],
     report.pods.map((pod) => [pod.name, pod.host, pod.address, ...(pod.ipv6Address === null ? [] : [pod.ipv6Address])]),
+    terminal,
   )
-  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts)}\n${pods}\n${faultsText(report)}`
+  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts, terminal)}\n${pods}\n${faultsText(report)}`
 }
 
 export function faultsText({ faults }: LabReport): string {
@@ -43,7 +55,7 @@ function choicesText(hosts: readonly HostReport[]): string {
 }
 
 /** Reasons of dropped packets, most frequent first; empty without any. */
-function dropsText(hosts: readonly HostReport[]): string {
+function dropsText(hosts: readonly HostReport[], terminal: Terminal): string {
   const drops = hosts.flatMap(({ name, status }) =>
     dropCounts(status?.counters ?? {})
       .filter(({ packets }) => packets > 0)
@@ -53,7 +65,7 @@ function dropsText(hosts: readonly HostReport[]): string {
   const rows = drops
     .sort((a, b) => b.packets - a.packets)
     .map(({ name, direction, reason, packets }) => [String(packets), name, direction, reason])
-  return `\n${table(['DROPPED', 'ON', 'DIRECTION', 'REASON'], rows)}`
+  return `\n${table(['DROPPED', 'ON', 'DIRECTION', 'REASON'], rows, terminal)}`
 }
 
 /** Only a running daemon reports it; the kernel dataplane has none. */
@@ -82,7 +94,7 @@ export function pingMatrix(results: readonly PingResult[], terminal: Terminal): 
   ])
   const sent = results.reduce((sum, result) => sum + result.sent, 0)
   const received = results.reduce((sum, result) => sum + result.received, 0)
-  return `${table(['ms', ...names], rows)}${received} of ${sent} pings answered\n`
+  return `${table(['ms', ...names], rows, terminal)}${received} of ${sent} pings answered\n`
 }
 
 export function pingText(result: PingResult, terminal: Terminal): string {

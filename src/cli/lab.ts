@@ -3,10 +3,10 @@
 import { spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { setImmediate as immediate } from 'node:timers/promises'
-import { Command, InvalidArgumentError, Option } from 'commander'
+import { Option } from 'commander'
 import { EXIT, usageError } from '../base/errors.ts'
-import { terminalOf } from '../base/table.ts'
-import { jsonText, pluralize } from '../base/text.ts'
+import { terminalOf } from '../base/terminal.ts'
+import { pluralize } from '../base/text.ts'
 import { DRIVERS } from '../config/flag-table.ts'
 import { inNamespace } from '../host/command.ts'
 import { withOwnProgram } from '../lab/daemon-process.ts'
@@ -18,33 +18,27 @@ import { LAB_BACKENDS, LAB_DEFAULTS, LAB_FAMILIES, type LabOptions, UNDERLAY_KIN
 import { interruption } from './interruption.ts'
 import { demoCommand } from './lab-demo.ts'
 import { faultsText, iperfText, labStatusText, pingMatrix, pingText, suggestions } from './lab-output.ts'
-import { choiceOption, outputOption } from './option-values.ts'
+import { choiceOption, parseDuration, wholeNumber } from './option-values.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, type ResultData, resultText } from './usage/result.ts'
 
 interface CommonFlags {
   readonly name: string
-  readonly output: 'text' | 'json'
+  readonly output: OutputForm
+  readonly json?: true
 }
 
-const EXAMPLES = `Examples:
-  flannelette lab up                                   3 hosts, 2 pods each
-  flannelette lab up --hosts 4 --kernel host2,host3    two of them with the kernel's VTEP
-  flannelette lab up --direct-routing --routed host3   routes between host1 and host2, a tunnel to host3
-  flannelette lab up --ipv6                            pods with IPv6 addresses as well
-  flannelette lab up --family dual                     the same, by tunnels between IPv6 addresses of hosts
-  flannelette lab ping all                             every pair of pods; with -6 by IPv6
-  flannelette lab iperf pod1.1 pod3.1 --time 5
-  flannelette lab exec pod1.1 -- ip route
-  flannelette lab exec host1 -- flannelette status
-  flannelette lab fault loss 1                         1 % of the packets between hosts
-  flannelette lab heal
-  flannelette lab down
-
-`
-
-export function labCommand(): Command {
-  return new Command('lab')
+export function labCommand(): CliCommand {
+  return new CliCommand('lab')
     .description('several hosts with pods on this machine, each a network namespace with a real daemon')
-    .addHelpText('beforeAll', EXAMPLES)
+    .example('flannelette lab up', 'bring up three hosts with two pods each')
+    .example('flannelette lab ping all', 'ping every pair of pods')
+    .example('flannelette lab down', 'remove the lab')
+    .exitCodes({
+      failed: 'failed, or there is no such lab',
+      notPermitted: 'not permitted: a lab needs root',
+      interrupted: 'interrupted',
+    })
     .addCommand(upCommand())
     .addCommand(statusCommand())
     .addCommand(execCommand())
@@ -56,11 +50,11 @@ export function labCommand(): Command {
     .addCommand(demoCommand())
 }
 
-function subcommand(usage: string, about: string): Command {
-  return new Command(usage)
+function subcommand(usage: string, about: string): CliCommand {
+  return new CliCommand(usage)
     .description(about)
     .option('--name <name>', 'name of the lab; several labs may run at once', LAB_DEFAULTS.name)
-    .addOption(outputOption())
+    .outputForms()
 }
 
 interface UpFlags extends CommonFlags, Omit<Partial<LabOptions>, 'name' | 'udpChecksum' | 'daemonArguments'> {
@@ -69,8 +63,11 @@ interface UpFlags extends CommonFlags, Omit<Partial<LabOptions>, 'name' | 'udpCh
   readonly daemonArg: readonly string[]
 }
 
-function upCommand(): Command {
+function upCommand(): CliCommand {
   return subcommand('up', 'bring a lab up and wait until its daemons are ready')
+    .example('flannelette lab up --hosts 4 --kernel host2,host3', "four hosts, two of them with the kernel's VTEP")
+    .example('flannelette lab up --direct-routing --routed host3', 'routes between host1 and host2, a tunnel to host3')
+    .example('flannelette lab up --family dual', 'IPv4 and IPv6 for hosts and pods')
     .option('--hosts <n>', 'number of hosts', wholeNumber, LAB_DEFAULTS.hosts)
     .option('--pods <n>', 'pods on each host', wholeNumber, LAB_DEFAULTS.pods)
     .option('--kernel <hosts>', 'hosts with the kernel dataplane: host2,host3', commaList, [])
@@ -104,7 +101,7 @@ function upCommand(): Command {
     })
 }
 
-function labOptions({ output: _, udpChecksum, driver, daemonArg, ...options }: UpFlags): Partial<LabOptions> {
+function labOptions({ output: _, json: __, udpChecksum, driver, daemonArg, ...options }: UpFlags): Partial<LabOptions> {
   return {
     ...options,
     udpChecksum: udpChecksum === 'on',
@@ -112,16 +109,21 @@ function labOptions({ output: _, udpChecksum, driver, daemonArg, ...options }: U
   }
 }
 
-function statusCommand(): Command {
-  return subcommand('status', 'hosts, daemons, pods and faults').action((flags: CommonFlags) => {
-    const report = Lab.open(flags.name).report()
-    show(flags, report, labStatusText(report, terminalOf(process.stdout)))
-    if (report.hosts.some((host) => host.status?.state !== 'ready')) process.exitCode = EXIT.failed
-  })
+function statusCommand(): CliCommand {
+  return subcommand('status', 'hosts, daemons, pods and faults')
+    .example('flannelette lab status', 'print the tables')
+    .example("flannelette lab status -o json | jq '.pods[].address'", 'list the addresses of the pods')
+    .action((flags: CommonFlags) => {
+      const report = Lab.open(flags.name).report()
+      show(flags, report, labStatusText(report, terminalOf(process.stdout)))
+      if (report.hosts.some((host) => host.status?.state !== 'ready')) process.exitCode = EXIT.failed
+    })
 }
 
-function execCommand(): Command {
+function execCommand(): CliCommand {
   return subcommand('exec', 'run a program in a host, a pod or the switch')
+    .example('flannelette lab exec pod1.1 -- ip route', 'print the routes of a pod')
+    .example('flannelette lab exec host1 -- flannelette status', 'check the node of a host')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .argument('<command...>', 'the program and its arguments, after --')
     .action(async (member: string, words: string[], flags: CommonFlags) => {
@@ -150,8 +152,10 @@ interface PingFlags extends CommonFlags {
   readonly size?: number
 }
 
-function pingCommand(): Command {
+function pingCommand(): CliCommand {
   return subcommand('ping', 'ping one member from another, or every pair of pods')
+    .example('flannelette lab ping all -6', 'ping every pair of pods by IPv6')
+    .example('flannelette lab ping pod1.1 pod2.1 -c 10 -s 1400', 'send ten large echo requests')
     .argument('<from>', 'pod1.1, host1, …, or all')
     .argument('[to]', 'member to ping, also by address')
     .option('-6', 'use IPv6 addresses')
@@ -163,7 +167,7 @@ function pingCommand(): Command {
       const options: PingOptions = { family: flags[6] ? 6 : 4, count: flags.count, sizeBytes: flags.size }
       const results = to === undefined ? await lab.pingAll(options) : [await lab.ping(from, to, options)]
       const terminal = terminalOf(process.stdout)
-      show(flags, results, to === undefined ? pingMatrix(results, terminal) : pingText(results[0]!, terminal))
+      show(flags, { results }, to === undefined ? pingMatrix(results, terminal) : pingText(results[0]!, terminal))
       if (results.some((result) => result.received < result.sent)) process.exitCode = EXIT.failed
     })
 }
@@ -189,15 +193,20 @@ interface IperfFlags extends CommonFlags {
   readonly streams?: number
 }
 
-function iperfCommand(): Command {
+function iperfCommand(): CliCommand {
   return subcommand('iperf', 'throughput between two members, by iperf3')
+    .example('flannelette lab iperf pod1.1 pod3.1 --time 5s', 'measure one TCP stream')
+    .example(
+      'flannelette lab iperf pod1.1 pod3.1 --udp --bitrate 100M',
+      'measure the loss of datagrams at a fixed rate',
+    )
     .argument('<from>', 'sender')
     .argument('<to>', 'receiver, also by address')
     .option('-6', 'use IPv6 addresses')
     .option('-u, --udp', 'datagrams instead of a TCP stream')
     .option('-b, --bitrate <rate>', 'rate to send at, such as 100M')
     .option('-l, --length <bytes>', 'bytes of a datagram or write', wholeNumber)
-    .option('-t, --time <seconds>', 'duration in seconds', wholeNumber, 3)
+    .option('-t, --time <duration>', 'time to send, in whole seconds', (text) => parseDuration(text) / 1000, 3)
     .option('-P, --streams <n>', 'parallel streams', wholeNumber)
     .action(async (from: string, to: string, flags: IperfFlags) => {
       const { udp, bitrate, length: lengthBytes, time: seconds, streams } = flags
@@ -207,8 +216,11 @@ function iperfCommand(): Command {
     })
 }
 
-function faultCommand(): Command {
-  const command = new Command('fault').description('cause a fault; `heal` removes it')
+function faultCommand(): CliCommand {
+  const command = new CliCommand('fault')
+    .description('cause a fault; `heal` removes it')
+    .example('flannelette lab fault loss 1', 'drop 1 % of the packets between hosts')
+    .example('flannelette lab fault crash host3', 'kill the daemon of a host')
   const add = (usage: string, about: string, faultOf: (first: string, second?: string) => Fault) => {
     const [name = '', ...words] = usage.split(' ')
     const fault = subcommand(name, about)
@@ -221,46 +233,55 @@ function faultCommand(): Command {
       show(flags, applied, `${describeFault(applied)}\n`)
     })
     command.addCommand(fault)
+    return fault
   }
   add('loss <percent>', 'drop a share of the packets between hosts', (percent) => {
     return { kind: 'loss', percent: parsePercent(percent) }
   })
+    .example('flannelette lab fault loss 10', 'drop enough for ping to show it')
+    .example('flannelette lab fault loss 0.1', 'drop enough to slow TCP down')
   add('duplicate <percent>', 'deliver a share of the packets between hosts twice', (percent) => {
     return { kind: 'duplicate', percent: parsePercent(percent) }
   })
+    .example('flannelette lab fault duplicate 1', 'duplicate one packet in a hundred')
+    .example('flannelette lab fault duplicate 50', 'duplicate every second packet')
   add('cut <host> [other]', 'drop all packets to and from a host, or between two', (host, other) => {
     return { kind: 'cut', hosts: other === undefined ? [host] : [host, other] }
   })
+    .example('flannelette lab fault cut host3', 'isolate a host')
+    .example('flannelette lab fault cut host1 host2', 'separate two hosts')
   add('crash <host>', "kill a host's daemon (kill -9)", (host) => ({ kind: 'crash', host }))
+    .example('flannelette lab fault crash host1', 'kill a daemon; its device and routes stay')
+    .example('flannelette lab fault crash host1 --name demo', 'kill a daemon in one of several labs')
   return command
 }
 
-function healCommand(): Command {
+function healCommand(): CliCommand {
   return subcommand('heal', 'remove faults, and start daemons that do not run')
+    .example('flannelette lab heal', 'remove every fault')
+    .example('flannelette lab heal host3', 'remove the faults of one host')
     .argument('[what]', 'loss, duplicate, cut, crash, or a host; everything when absent')
     .action(async (what: string | undefined, flags: CommonFlags) => {
       const lab = Lab.enter(flags.name)
       await lab.heal(what)
-      show(flags, lab.report().faults, faultsText(lab.report()))
+      show(flags, { faults: lab.report().faults }, faultsText(lab.report()))
     })
 }
 
-function downCommand(): Command {
-  return subcommand('down', 'remove the lab: daemons, namespaces, files').action(async (flags: CommonFlags) => {
-    const removed = await Lab.down(flags.name)
-    const text = `removed ${pluralize(removed.daemons, 'daemon')} and ${pluralize(removed.namespaces, 'namespace')}\n`
-    show(flags, removed, removed.namespaces === 0 && !removed.files ? `no lab "${flags.name}"\n` : text)
-  })
+function downCommand(): CliCommand {
+  return subcommand('down', 'remove the lab: daemons, namespaces, files')
+    .example('flannelette lab down', 'remove the lab')
+    .example('flannelette lab down --name demo', 'remove one of several labs')
+    .action(async (flags: CommonFlags) => {
+      const removed = await Lab.down(flags.name)
+      const text = `removed ${pluralize(removed.daemons, 'daemon')} and ${pluralize(removed.namespaces, 'namespace')}\n`
+      show(flags, removed, removed.namespaces === 0 && !removed.files ? `no lab "${flags.name}"\n` : text)
+    })
 }
 
 /** Writes data to standard output, in the requested format. */
-function show(flags: CommonFlags, data: unknown, text: string): void {
-  process.stdout.write(flags.output === 'json' ? jsonText(data) : text)
-}
-
-function wholeNumber(text: string): number {
-  if (/^\d{1,9}$/.test(text)) return Number(text)
-  throw new InvalidArgumentError('It must be a whole number.')
+function show(flags: CommonFlags, data: ResultData, text: string): void {
+  process.stdout.write(resultText(flags.output, data, text))
 }
 
 /** Values of all occurrences. */

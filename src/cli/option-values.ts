@@ -1,5 +1,6 @@
 // Options of several commands.
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { durationMs } from '../base/duration.ts'
 import { currentLabHost, type LabContext } from '../lab/lab-state.ts'
 
 /** Returns an option whose default is the first of its choices. */
@@ -7,21 +8,17 @@ export function choiceOption(flags: string, about: string, choices: readonly str
   return new Option(flags, about).choices(choices).default(choices[0])
 }
 
-/** Returns the option `-o`. */
-export function outputOption(forms: readonly string[] = ['text', 'json']): Option {
-  return choiceOption('-o, --output <form>', 'form of the result', forms)
+/** Returns the milliseconds of `5` (seconds), `300ms`, `1m30s`. @throws InvalidArgumentError */
+export function parseDuration(text: string): number {
+  const ms = durationMs(text)
+  if (ms === null) throw new InvalidArgumentError('It must be a duration, such as 5, 5s or 2m.')
+  return ms
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }
-
-/** Milliseconds of a Go duration: `300ms`, `90s`, `1m30s`, `1.5h`. @throws InvalidArgumentError also without a unit */
-export function parseDuration(text: string): number {
-  if (text === '0') return 0
-  if (!/^(\d+(\.\d+)?(ms|s|m|h))+$/.test(text)) {
-    throw new InvalidArgumentError('It must be a duration, such as 30s or 1m30s.')
-  }
-  const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)]
-  return parts.reduce((sum, [, count, unit]) => sum + Number(count) * UNIT_MS[unit!]!, 0)
+/** @throws InvalidArgumentError */
+export function wholeNumber(text: string): number {
+  if (/^\d{1,9}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be a whole number.')
 }
 
 /**

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { describeLayers, type FieldNote, hexDump, type RecordedStep } from '../../dataplane/index.ts'
-import { paint, type Terminal } from '../base/table.ts'
+import { paint, type Terminal } from '../base/terminal.ts'
 import type { Lab } from '../lab/lab.ts'
 import { hostFiles } from '../lab/lab-state.ts'
 import { API_SOCKET } from '../state/state-directory.ts'

@@ -1,9 +1,9 @@
 // `flannelette ping NODE`: checks the paths to a node step by step, each step with its verdict and remedy.
 import { setMaxListeners } from 'node:events'
-import { Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
-import { markColumn, shown, type Terminal, terminalOf } from '../base/table.ts'
-import { jsonText } from '../base/text.ts'
+import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
+import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { askNodeView } from '../doctor/node-view.ts'
 import { checkPaths } from '../doctor/ping/check-paths.ts'
@@ -14,42 +14,34 @@ import { sharesNetwork } from '../host/process.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { checkCount } from '../lab/plan.ts'
-import { outputOption, parseDuration } from './option-values.ts'
-
-const EXAMPLES = `Examples:
-  flannelette ping 192.0.2.7                   a node by its public address
-  flannelette ping 10.244.2.0/24               by its subnet, or any address in it
-  flannelette ping 10.244.2.17 -n 20           more echo requests at each step: shows loss
-  flannelette lab exec host1 -- flannelette ping host2    in a lab also by name
-
-`
-
-const EXITS = `
-Exit codes: 0 every step passed, 1 a step failed, 2 wrong usage, 3 the time limit is reached
-`
+import { parseDuration, wholeNumber } from './option-values.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText } from './usage/result.ts'
 
 interface Flags {
   readonly count: number
   readonly timeout: number
   readonly stateDir?: string
-  readonly output: 'text' | 'json'
+  readonly output: OutputForm
 }
 
 /** `exit` receives the code. */
-export function pingNodeCommand(exit: (code: number) => void): Command {
-  return new Command('ping')
+export function pingNodeCommand(exit: (code: number) => void): CliCommand {
+  return new CliCommand('ping')
     .description('check the path to another node, layer by layer: lease, underlay, VTEP, sizes, pod side')
-    .addHelpText('beforeAll', EXAMPLES)
-    .addHelpText('after', EXITS)
+    .example('flannelette ping 192.0.2.7', 'check a node by its public address')
+    .example('flannelette ping 10.244.2.17 -c 20', 'check the node of a pod, with enough echo requests to show loss')
+    .example('flannelette lab exec host1 -- flannelette ping host2', 'in a lab, hosts have names')
+    .exitCodes({ ok: 'no step failed', failed: 'a step failed', timeout: 'the time limit is reached' })
     .argument('<node>', 'public address, subnet, or an address in the subnet')
-    .option('-n, --count <n>', 'echo requests at each step (1-1000)', Number, 3)
+    .option('-c, --count <n>', 'echo requests at each step (1-1000)', wholeNumber, 3)
     .addOption(
       new Option('--timeout <duration>', 'time limit for all steps, as 30s or 2m')
         .argParser(parseLimit)
         .default(30_000, '30s'),
     )
-    .option('--state-dir <path>', `state directory of the daemon (default: "${DEFAULT_STATE_DIRECTORY}")`)
-    .addOption(outputOption())
+    .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
+    .outputForms()
     .action(async (node: string, flags: Flags) => exit(await pingNode(node, flags)))
 }
 
@@ -88,7 +80,7 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   }
   const failed = results.find(({ verdict }) => verdict === 'bad')
   const result = timedOut ? 'timeout' : failed === undefined ? 'reached' : 'failed'
-  if (!text) process.stdout.write(jsonText({ version: 1, node: word, result, rungs: results }))
+  if (!text) process.stdout.write(resultText(flags.output, { node: word, result, rungs: results }))
   else if (timedOut) process.stderr.write(`no result within ${flags.timeout / 1000} s\n`)
   return timedOut ? EXIT.timeout : failed === undefined ? EXIT.ok : EXIT.failed
 }
@@ -125,9 +117,8 @@ const NAMES: Readonly<Record<StepName, string>> = {
 /** Each step as one line, and one more line with the remedy if it did not pass. */
 export function pingStepText({ name, verdict, text, averageMs, next }: StepResult, terminal: Terminal): string {
   const time = averageMs === null ? '' : `  ${averageMs.toFixed(2)} ms`
-  const line = `  ${NAMES[name].padEnd(9)} ${markColumn(SIGNS[verdict], terminal)} ${shown(text, terminal)}${time}\n`
-  if (next === null) return line
-  return `${line}  ${' '.repeat(9)} ${shown('→', terminal)} ${shown(next, terminal)}\n`
+  const line = paragraph(text + time, terminal, `  ${NAMES[name].padEnd(9)} ${markColumn(SIGNS[verdict], terminal)} `)
+  return next === null ? line : line + paragraph(next, terminal, `  ${' '.repeat(9)} → `)
 }
 
 const SIGNS = { good: 'good', bad: 'bad', warning: '!', unproven: '?', skipped: '-' } as const

@@ -1,41 +1,42 @@
 // `flannelette run`: converts flags and environment to options. `config show` has the same flags.
-import { Command, Option } from 'commander'
-import { FLAGS, type Flag, variableOf } from '../config/flag-table.ts'
+import { Option } from 'commander'
+import { FLAG_GROUPS, FLAGS, type Flag } from '../config/flag-table.ts'
 import { type Environment, FlagValues, type GivenFlags } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import { surviveLostOutput } from './interruption.ts'
-
-const EXAMPLES = `Examples:
-  flannelette run --etcd-endpoints http://192.0.2.10:2379 --iface eth1 --ip-masq
-  flannelette run --store file:/run/flannelette/store --iface eth1 --log-format json
-  flannelette run --store file:/run/flannelette/store --dataplane kernel --on-exit remove
-`
-
-const EXITS = `
-Exit codes:
-  0  stopped by SIGTERM or SIGINT (device, routes, rules and subnet.env stay unless --on-exit=remove)
-  1  the node could not start, or its lease went to another host
-  2  wrong usage, environment or network config
-  5  not permitted: a capability or a device is missing
-`
+import { CliCommand } from './usage/command.ts'
 
 /** Text for the help: forms of flags, and their variables. */
-export const FLAG_NOTES = `
-Flags may be written as flannel's are: -iface=eth1, --iface eth1, --ip-masq, --ip-masq=false.
-A flag that is not given is read from ${variableOf('FLANNELLETTE', 'NAME')}, those of flannel also from ${variableOf('FLANNELD', 'NAME')}:
-${variableOf('FLANNELD', 'etcd-endpoints')} for --etcd-endpoints.
-`
+export const FLAG_NOTES =
+  "Flags may be written as flannel's are: -iface=eth1, --iface eth1, --ip-masq, --ip-masq=false. " +
+  'A flag that is not given is read from FLANNELETTE_NAME, those of flannel also from FLANNELD_NAME: ' +
+  'FLANNELETTE_ETCD_ENDPOINTS for --etcd-endpoints. Seconds and minutes may have a unit: 5s, 2m, 1h.'
 
 /** The command; `run` does the work and resolves with the exit code, `exit` receives it. */
 export function runCommand(
   run: (options: RunOptions) => Promise<number>,
   exit: (code: number) => void,
   environment: Environment = process.env,
-): Command {
-  const command = new Command('run')
+): CliCommand {
+  const command = new CliCommand('run')
     .description('run this node: acquire a lease, forward pod packets to the other nodes')
-    .addHelpText('before', EXAMPLES)
-    .addHelpText('after', FLAG_NOTES + EXITS)
+    .note(FLAG_NOTES)
+    .example('flannelette run --etcd-endpoints http://192.0.2.10:2379 --ip-masq', 'join a flannel cluster')
+    .example(
+      'flannelette run --store file:/run/flannelette/store --iface eth1',
+      'keep the leases in a directory, without etcd',
+    )
+    .example(
+      'flannelette run --dataplane auto --on-exit remove',
+      "use the kernel's VXLAN if there is one, and leave nothing after a stop",
+    )
+    .exitCodes({
+      ok: 'stopped by SIGTERM or SIGINT (device, routes, rules and subnet.env stay unless --on-exit=remove)',
+      failed: 'the node could not start, or its lease went to another host',
+      usage: 'wrong usage, environment or network config',
+      notPermitted: 'not permitted: a capability or a device is missing',
+      interrupted: 'a second signal ended the stop',
+    })
   return addRunFlags(command).action(async () => {
     const options = runOptions(new FlagValues(givenFlags(command), environment))
     surviveLostOutput()
@@ -44,13 +45,15 @@ export function runCommand(
 }
 
 /** Adds every flag of the table to a command. */
-export function addRunFlags(command: Command): Command {
-  for (const flag of FLAGS) command.addOption(optionOf(flag))
+export function addRunFlags(command: CliCommand): CliCommand {
+  for (const [title, flags] of Object.entries(FLAG_GROUPS)) {
+    for (const flag of flags) command.addOption(optionOf(flag).helpGroup(title))
+  }
   return command
 }
 
 /** Values that the command line gave, by flag. */
-export function givenFlags(command: Command): GivenFlags {
+export function givenFlags(command: CliCommand): GivenFlags {
   const given = new Map<string, readonly string[]>()
   for (const flag of FLAGS) {
     const name = optionOf(flag).attributeName()

@@ -1,10 +1,10 @@
 // `flannelette status`: prints the status of this host's node: once, repeatedly, or as soon as it is ready.
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Command, InvalidArgumentError, Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
 import { EXIT, type FlanneletteError } from '../base/errors.ts'
-import { terminalOf } from '../base/table.ts'
-import { jsonText, pluralize } from '../base/text.ts'
+import { terminalOf } from '../base/terminal.ts'
+import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { findStatus, type StatusLocation } from '../instances/status-source.ts'
@@ -12,62 +12,44 @@ import { currentLabHost } from '../lab/lab-state.ts'
 import { exitCodeOf, reportOf, type StatusReport } from '../status/status-report.ts'
 import { peerNames, statusText } from '../status/status-text.ts'
 import { interruption } from './interruption.ts'
-import { outputOption, parseDuration } from './option-values.ts'
+import { parseDuration } from './option-values.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
 const WATCH_MS = 1000
 const WAIT_MS = 100
 
-const EXAMPLES = `Examples:
-  flannelette status
-  flannelette status --watch
-  flannelette status --wait --for ready --timeout 60s       as a step of a script
-  flannelette status --wait --for peers=3
-  flannelette status -o json | jq '.status.peers[].publicIp'
-  flannelette lab exec host1 -- flannelette status          of a lab's host
-
-`
-
-const EXITS = `
-Exit codes:
-  0    ready; with --wait: the goal is reached
-  1    degraded, or not ready yet
-  2    wrong usage
-  3    --wait: the time limit is reached
-  4    no daemon answers; the last status of a dead daemon is shown
-  5    not permitted: the local socket is root's
-  130  interrupted
-`
-
-type Output = 'text' | 'wide' | 'json' | 'yaml' | 'name'
+type Output = OutputForm | 'wide' | 'name'
 type Goal = { readonly kind: 'ready' } | { readonly kind: 'peers'; readonly count: number }
 
 interface Flags {
   readonly stateDir?: string
   readonly apiSocket?: string
   readonly output: Output
-  readonly json?: boolean
   readonly watch?: boolean
   readonly wait?: boolean
   readonly for: Goal
   readonly timeout: number
 }
 
-/** Writers of text: data to stdout, everything else to stderr. */
-export interface Writers {
-  out(text: string): void
-  err(text: string): void
-}
-
 /** `exit` receives the code. */
-export function statusCommand({ out, err }: Writers, exit: (code: number) => void): Command {
-  return new Command('status')
+export function statusCommand({ out, err }: Writers, exit: (code: number) => void): CliCommand {
+  return new CliCommand('status')
     .description("print the status of this host's node: lease, peers, drops, warnings, next command")
-    .addHelpText('before', EXAMPLES)
-    .addHelpText('after', EXITS)
-    .option('--state-dir <path>', `state directory of the daemon (default: "${DEFAULT_STATE_DIRECTORY}")`)
+    .example('flannelette status --watch', 'follow the node')
+    .example('flannelette status --wait --for peers=3 --timeout 2m', 'wait in a script until the node has three peers')
+    .example("flannelette status -o json | jq '.status.peers[].publicIp'", 'list the addresses of the peers')
+    .exitCodes({
+      ok: 'ready; with --wait: the goal is reached',
+      failed: 'degraded, or not ready yet',
+      timeout: '--wait: the time limit is reached',
+      unreachable: 'no daemon answers; the last status of a dead daemon is shown',
+      notPermitted: "not permitted: the local socket is root's",
+      interrupted: 'interrupted',
+    })
+    .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .option('--api-socket <path>', "the daemon's local socket (default: api.sock in the state directory)")
-    .addOption(outputOption(['text', 'wide', 'json', 'yaml', 'name']))
-    .option('--json', 'as -o json')
+    .outputForms('wide', 'name')
     .option('-w, --watch', 'print it again each second')
     .option('--wait', 'wait for the goal of --for, then print the status')
     .addOption(goalOption())
@@ -77,7 +59,7 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
         stateDirectory: flags.stateDir ?? currentLabHost()?.stateDirectory ?? (await selectStateDirectory(err)),
         ...(flags.apiSocket === undefined ? {} : { apiSocket: flags.apiSocket }),
       }
-      const form = flags.json === true ? 'json' : flags.output
+      const form = flags.output
       if (flags.wait === true) exit(await wait(location, flags, form, { out, err }))
       else if (flags.watch === true) await watch(location, form, out)
       else exit(await once(location, form, out))
@@ -100,7 +82,7 @@ function goalOption(): Option {
 
 async function once(location: StatusLocation, form: Output, out: (text: string) => void): Promise<number> {
   const report = await readReport(location)
-  out(await render(report, form))
+  out(render(report, form))
   return exitCodeOf(report)
 }
 
@@ -131,11 +113,11 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
       return null
     })
     if (report !== null && isReached(report, flags.for)) {
-      out(await render(report, form))
+      out(render(report, form))
       return EXIT.ok
     }
     if (performance.now() >= deadline) {
-      if (report !== null) out(await render(report, form))
+      if (report !== null) out(render(report, form))
       err(`not ${goalText(flags.for)} within ${flags.timeout / 1000} s${report === null ? why : ''}\n`)
       return EXIT.timeout
     }
@@ -157,10 +139,9 @@ function isReached({ daemon, ready, status }: StatusReport, goal: Goal): boolean
   return goal.kind === 'ready' ? ready : status.peers.length - status.pendingPeers >= goal.count
 }
 
-async function render(report: StatusReport, form: Output): Promise<string> {
-  if (form === 'json') return jsonText(report)
+function render(report: StatusReport, form: Output): string {
+  if (form === 'json' || form === 'yaml') return resultText(form, report)
   if (form === 'name') return peerNames(report)
-  if (form === 'yaml') return (await import('yaml')).stringify(report)
   return statusText(report, terminalOf(process.stdout), Date.now(), form === 'wide')
 }
 

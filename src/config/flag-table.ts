@@ -26,7 +26,7 @@ export interface Flag {
   readonly choices?: readonly string[]
   /** For `integer`: both limits are allowed. */
   readonly range?: readonly [least: number, most: number]
-  /** For `integer`, in the plural; absent for a plain number. */
+  /** For `integer`, in the plural; absent for a plain number. `seconds` and `minutes` also accept `5s` and `2m`. */
   readonly unit?: string
   /** True if the value is never printed. */
   readonly secret?: boolean
@@ -67,8 +67,7 @@ const KERNEL = { dataplane: 'kernel' } as const
 const KUBERNETES = { effect: 'kubernetes' } as const
 const IGNORED = { effect: 'none' } as const
 
-export const FLAGS: readonly Flag[] = [
-  // Store
+const STORE = [
   own.text('store', 'store', 'etcd', 'store of leases and network config: etcd, or file:DIR'),
   flannel.text(
     'etcd-endpoints',
@@ -88,25 +87,6 @@ export const FLAGS: readonly Flag[] = [
     'password of the etcd user; every user of this host sees it in the process list: better in the environment',
     { secret: true },
   ),
-
-  // Underlay
-  flannel.list('iface', 'name|address', 'underlay interface (repeatable: the first usable one is taken)'),
-  flannel.list('iface-regex', 'pattern', 'underlay interface: pattern for its address, else its name (repeatable)'),
-  flannel.text('iface-can-reach', 'address', '', 'underlay interface: that of the route to this address'),
-  flannel.text('public-ip', 'address', '', 'IPv4 address that peers send to (default: that of the interface)'),
-  flannel.text('public-ipv6', 'address', '', 'IPv6 address that peers send to (default: that of the interface)'),
-
-  // Files
-  flannel.text(
-    'subnet-file',
-    'path',
-    DEFAULT_SUBNET_FILE,
-    'file with the subnet and MTU of this node, for CNI plugins',
-  ),
-  own.text('docker-opts-file', 'path', '', 'file with Docker options made of the subnet file (default: none)'),
-  own.text('state-dir', 'path', DEFAULT_STATE_DIRECTORY, 'directory of MAC, lease, last peers and status.json'),
-
-  // Lease
   flannel.integer(
     'subnet-lease-renew-margin',
     'minutes',
@@ -115,8 +95,29 @@ export const FLAGS: readonly Flag[] = [
     'minutes before expiry at which the lease is renewed (1-1439)',
     { unit: 'minutes' },
   ),
+]
 
-  // Firewall and routes
+const UNDERLAY = [
+  flannel.list('iface', 'name|address', 'underlay interface (repeatable: the first usable one is taken)'),
+  flannel.list('iface-regex', 'pattern', 'underlay interface: pattern for its address, else its name (repeatable)'),
+  flannel.text('iface-can-reach', 'address', '', 'underlay interface: that of the route to this address'),
+  flannel.text('public-ip', 'address', '', 'IPv4 address that peers send to (default: that of the interface)'),
+  flannel.text('public-ipv6', 'address', '', 'IPv6 address that peers send to (default: that of the interface)'),
+]
+
+const FILES = [
+  flannel.text(
+    'subnet-file',
+    'path',
+    DEFAULT_SUBNET_FILE,
+    'file with the subnet and MTU of this node, for CNI plugins',
+  ),
+  own.text('docker-opts-file', 'path', '', 'file with Docker options made of the subnet file (default: none)'),
+  own.text('state-dir', 'path', DEFAULT_STATE_DIRECTORY, 'directory of MAC, lease, last peers and status.json'),
+  own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
+]
+
+const FIREWALL = [
   flannel.toggle('ip-masq', false, 'masquerade pod traffic that leaves the overlay network'),
   own.list(
     'ip-masq-exclude',
@@ -134,8 +135,9 @@ export const FLAGS: readonly Flag[] = [
   ),
   flannel.toggle('iptables-forward-rules', true, 'accept pod packets that the host forwards'),
   flannel.toggle('ip-blackhole-route', false, "drop packets to addresses of this node's subnet that no pod has"),
+]
 
-  // Health, metrics and local socket
+const PROBES = [
   flannel.text('healthz-ip', 'address', '0.0.0.0', 'IP address of /healthz and /readyz'),
   flannel.integer('healthz-port', 'port', 0, [0, 65_535], 'TCP port of /healthz and /readyz; 0: not served'),
   own.text(
@@ -146,8 +148,9 @@ export const FLAGS: readonly Flag[] = [
   ),
   own.choice('metrics-peers', 'mode', ['on', 'off'], 'metrics for each peer'),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),
+]
 
-  // Dataplane
+const DATAPLANE = [
   own.choice('dataplane', 'kind', ['userspace', 'kernel', 'auto'], 'what forwards packets; auto: the kernel if it can'),
   own.choice('driver', 'kind', DRIVERS, 'I/O driver of the userspace dataplane', USERSPACE),
   own.choice('udp-gso', 'mode', ['auto', 'on', 'off'], 'send several datagrams as one GSO batch', USERSPACE),
@@ -158,13 +161,7 @@ export const FLAGS: readonly Flag[] = [
     ['clear', 'set'],
     'DF of tunnel packets; set: pods get ICMP fragmentation-needed when the path MTU is smaller',
   ),
-  own.choice(
-    'source-check',
-    'mode',
-    ['strict', 'peer', 'off'],
-    'source check for received packets: strict, peer or off',
-    USERSPACE,
-  ),
+  own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received packets', USERSPACE),
   own.list('source-allow', 'cidr', 'inner sources that the source check accepts from any peer (repeatable)', USERSPACE),
   own.integer('workers', 'n', 1, [1, 16], 'threads that forward packets, each with a device queue (1-16)', USERSPACE),
   own.integer(
@@ -176,9 +173,9 @@ export const FLAGS: readonly Flag[] = [
     USERSPACE,
   ),
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),
+]
 
-  // Stop and log
-  own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
+const LOGGING = [
   own.choice(
     'log-format',
     'format',
@@ -186,8 +183,9 @@ export const FLAGS: readonly Flag[] = [
     'form of log lines; auto: text on a terminal, with priorities and without time under systemd, JSON elsewhere',
   ),
   flannel.integer('v', 'level', 0, [0, 1_000_000], 'log level; 0: info and above, 1 and above: also debug'),
+]
 
-  // Accepted for flannel
+const COMPATIBILITY = [
   flannel.text('vmodule', 'pattern=level', '', 'no effect', IGNORED),
   flannel.text('log_backtrace_at', 'file:line', '', 'no effect', IGNORED),
   flannel.toggle('kube-subnet-mgr', false, 'leases in Kubernetes: not in this version', KUBERNETES),
@@ -198,11 +196,32 @@ export const FLAGS: readonly Flag[] = [
   flannel.toggle('set-node-network-unavailable', true, 'not in this version', KUBERNETES),
 ]
 
+/** The flags by their headings in the help. */
+export const FLAG_GROUPS: Readonly<Record<string, readonly Flag[]>> = {
+  Store: STORE,
+  Underlay: UNDERLAY,
+  Dataplane: DATAPLANE,
+  'Firewall and routes': FIREWALL,
+  'Files, start and stop': FILES,
+  'Probes and metrics': PROBES,
+  Logging: LOGGING,
+  'Flannel compatibility': COMPATIBILITY,
+}
+
+export const FLAGS: readonly Flag[] = Object.values(FLAG_GROUPS).flat()
+
 export function flagOf(name: string): Flag | undefined {
   return FLAGS.find((flag) => flag.name === name)
 }
 
-/** `FLANNELD_ETCD_ENDPOINTS` of `etcd-endpoints`. */
-export function variableOf(prefix: 'FLANNELD' | 'FLANNELLETTE', name: string): string {
-  return `${prefix}_${name.toUpperCase().replaceAll('-', '_')}`
+/** Matches the prefix of the variables that set flags. */
+export const VARIABLE_PREFIX = /^(FLANNELETTE|FLANNELLETTE|FLANNELD)_/
+
+/**
+ * Returns the variables of a flag, such as `FLANNELETTE_ETCD_ENDPOINTS`; the first one that is set counts.
+ * `FLANNELLETTE` is the spelling of version 0.1.0.
+ */
+export function variablesOf({ name, from }: Flag): string[] {
+  const prefixes = ['FLANNELETTE', 'FLANNELLETTE', ...(from === 'flannel' ? ['FLANNELD'] : [])]
+  return prefixes.map((prefix) => `${prefix}_${name.toUpperCase().replaceAll('-', '_')}`)
 }

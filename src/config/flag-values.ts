@@ -1,8 +1,9 @@
 // The value of each flag and its source: command line, environment or default, in that order. This file checks values
 // by their kind; src/config/options.ts interprets them together.
+import { durationMs } from '../base/duration.ts'
 import { usageError } from '../base/errors.ts'
 import { nearest } from '../base/text.ts'
-import { FLAGS, type Flag, flagOf, variableOf } from './flag-table.ts'
+import { FLAGS, type Flag, flagOf, VARIABLE_PREFIX, variablesOf } from './flag-table.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -65,8 +66,9 @@ export class FlagValues {
     return readBoolean(this.text(name)) === true
   }
 
+  /** The value in the unit of the flag. */
   integer(name: string): number {
-    return Number(this.text(name))
+    return readNumber(this.#setting(name).flag, this.text(name))
   }
 
   /** `Choice` is the union of the flag's choices. */
@@ -92,14 +94,11 @@ function resolveFlag(flag: Flag, given: readonly string[] | undefined, environme
     const values = given.map((text) => ({ text, asWritten: `${source} ${flag.secret ? '********' : text}` }))
     return setting(flag, 'flag', source, flag.kind === 'list' ? values : values.slice(-1))
   }
-  const ours = variableOf('FLANNELLETTE', flag.name)
-  const theirs = flag.from === 'flannel' ? variableOf('FLANNELD', flag.name) : null
-  const set = [ours, theirs].filter((name) => name !== null && (environment[name] ?? '') !== '') as string[]
-  const source = set[0]
+  const [source, ...overruled] = variablesOf(flag).filter((name) => (environment[name] ?? '') !== '')
   if (source === undefined) {
     return setting(flag, 'default', 'default', [{ text: flag.default, asWritten: `--${flag.name} ${flag.default}` }])
   }
-  if (set.length > 1) notices.push(`${ours} and ${theirs} are both set: ${ours} counts`)
+  for (const other of overruled) notices.push(`${source} and ${other} are both set: ${source} counts`)
   const text = environment[source] ?? ''
   return setting(flag, 'environment', source, [{ text, asWritten: `${source}=${flag.secret ? '********' : text}` }])
 }
@@ -110,7 +109,8 @@ function setting(flag: Flag, origin: FlagSetting['origin'], source: string, give
   return { flag, origin, source, values: mayBeEmpty ? given.filter(({ text }) => text !== '') : given }
 }
 
-function check({ kind, choices, range, unit = 'a number' }: Flag, { text, asWritten }: GivenValue): void {
+function check(flag: Flag, { text, asWritten }: GivenValue): void {
+  const { kind, choices, range, unit = 'a number' } = flag
   if (kind === 'boolean' && readBoolean(text) === null) {
     throw usageError(`${asWritten} is neither true nor false`, 'use true or false')
   }
@@ -119,9 +119,19 @@ function check({ kind, choices, range, unit = 'a number' }: Flag, { text, asWrit
   }
   if (range === undefined) return
   const [least, most] = range
-  if (/^\d+$/.test(text) && Number(text) >= least && Number(text) <= most) return
-  const problem = /^-?\d+$/.test(text) ? 'is out of range' : 'is not a whole number'
+  const number = readNumber(flag, text)
+  if (Number.isInteger(number) && number >= least && number <= most) return
+  const problem = Number.isInteger(number) ? 'is out of range' : 'is not a whole number'
   throw usageError(`${asWritten} ${problem}`, `give ${unit} from ${least} to ${most}`)
+}
+
+const TIME_UNIT_MS: Readonly<Record<string, number>> = { seconds: 1000, minutes: 60_000 }
+
+/** Returns a number or a duration in the unit of the flag; NaN for any other text. */
+function readNumber({ unit = '' }: Flag, text: string): number {
+  if (/^-?\d+$/.test(text)) return Number(text)
+  const unitMs = TIME_UNIT_MS[unit]
+  return unitMs === undefined ? Number.NaN : (durationMs(text, unitMs) ?? Number.NaN) / unitMs
 }
 
 /** Go's strconv.ParseBool. */
@@ -138,31 +148,29 @@ function refuseKubernetes({ flag, source, values }: FlagSetting): void {
   throw usageError(`${source} is for leases in Kubernetes, which this version does not have`, remedy)
 }
 
-/** Variables that Kubernetes sets in every pod for a service called flannelette. */
-const SERVICE_VARIABLE = /^FLANNELLETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?)$/
+/** Variables that Kubernetes sets in every pod for a service called flannelette, and those of test runs. */
+const OTHER_VARIABLE = /^FLANNELETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?|TEST_\w+)$/
 
 /**
  * Reports variables with our prefix that set nothing, and variables with flannel's prefix whose name is close to that
  * of a flag: other programs of flannel read more variables with that prefix.
  */
 function unknownVariables(environment: Environment): string[] {
-  const ours = FLAGS.map(({ name }) => variableOf('FLANNELLETTE', name))
-  const theirs = FLAGS.filter(({ from }) => from === 'flannel').map(({ name }) => variableOf('FLANNELD', name))
-  const suggestion = (close: string | null) => (close === null ? '' : `: did you mean ${close}?`)
+  const known = FLAGS.flatMap(variablesOf)
   return Object.keys(environment).flatMap((name) => {
-    if (ours.includes(name) || theirs.includes(name) || SERVICE_VARIABLE.test(name)) return []
-    if (name.startsWith('FLANNELLETTE_')) return [`${name} sets nothing${suggestion(nearest(name, ours))}`]
-    const close = name.startsWith(FLANNEL_PREFIX) ? nearest(withoutPrefix(name), theirs.map(withoutPrefix)) : null
-    return close === null ? [] : [`${name} sets nothing${suggestion(FLANNEL_PREFIX + close)}`]
+    const prefix = VARIABLE_PREFIX.exec(name)?.[0]
+    if (prefix === undefined || known.includes(name) || OTHER_VARIABLE.test(name)) return []
+    const candidates = known.filter((other) => other.startsWith(prefix))
+    const ending = (variable: string) => variable.slice(prefix.length)
+    if (prefix === 'FLANNELD_' && nearest(ending(name), candidates.map(ending)) === null) return []
+    const close = nearest(name, candidates)
+    return [`${name} sets nothing${close === null ? '' : `: did you mean ${close}?`}`]
   })
 }
 
-const FLANNEL_PREFIX = 'FLANNELD_'
-const withoutPrefix = (name: string) => name.slice(FLANNEL_PREFIX.length)
-
 /** Returns the environment without the variables that set flags. */
 export function withoutFlagVariables(environment: Environment): Record<string, string | undefined> {
-  return Object.fromEntries(Object.entries(environment).filter(([name]) => !/^FLANNEL(D|LETTE)_/.test(name)))
+  return Object.fromEntries(Object.entries(environment).filter(([name]) => !VARIABLE_PREFIX.test(name)))
 }
 
 /**

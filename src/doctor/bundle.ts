@@ -135,7 +135,7 @@ function fileText(path: string): string {
 }
 
 /** Variables that the daemon reads; the rest of its environment is not packed. */
-const OUR_VARIABLES = /^(FLANNELD_|FLANNELLETTE_|NODE_OPTIONS=|EVENT_QUEUE_DEPTH=)/
+const OUR_VARIABLES = /^(FLANNELD_|FLANNELL?ETTE_|NODE_OPTIONS=|EVENT_QUEUE_DEPTH=)/
 
 /** Command line, variables, limits and rights of the daemon. */
 function daemonProcess({ view }: Facts): string {

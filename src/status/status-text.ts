@@ -1,6 +1,8 @@
 // A status report as text, on one screen; details only for items that need attention.
-import { mark, paint, shown, type Terminal, table } from '../base/table.ts'
+import { table } from '../base/table.ts'
+import { mark, paint, shown, type Terminal } from '../base/terminal.ts'
 import { formatSpan, pluralize } from '../base/text.ts'
+import { paragraph } from '../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { endOf, unreachableInWords } from './status-line.ts'
@@ -15,7 +17,7 @@ const WARNINGS_SHOWN = 8
 export function statusText(report: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
   const parts = [
     heading(report, terminal),
-    facts(report, nowMs),
+    facts(report, terminal, nowMs),
     peersText(report, terminal, nowMs, wide),
     dropsText(report, terminal, wide),
     wide ? featuresText(report, terminal) : '',
@@ -35,7 +37,8 @@ function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): s
   const how = dataplaneInWords(status)
   const why = status.dataplaneWhy == null ? '' : ` (${status.dataplaneWhy})`
   const who = status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
-  return `${mark(ready, terminal)} ${paint('bold', `${who} ${state}`, terminal)} · ${how}${why} · pid ${status.pid}\n`
+  const text = `${paint('bold', `${who} ${state}`, terminal)} · ${how}${why} · pid ${status.pid}`
+  return paragraph(text, terminal, `${mark(ready, terminal)} `)
 }
 
 function dataplaneInWords({ dataplane, driver }: DaemonStatus): string {
@@ -49,7 +52,7 @@ function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['nod
   return device === '' ? `none, MTU ${mtu}` : `${device}, MTU ${mtu}, VNI ${vni}, UDP port ${port}`
 }
 
-function facts({ status }: StatusReport, nowMs: number): string {
+function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): string {
   const { lease, node, store } = status
   const until = (iso: string | null) => (iso === null ? 'never' : `in ${formatSpan(Date.parse(iso) - nowMs)} (${iso})`)
   const lines =
@@ -70,7 +73,7 @@ function facts({ status }: StatusReport, nowMs: number): string {
     'table',
     `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,
   ])
-  return lines.map(([name, text]) => `${name!.padEnd(10)} ${text}\n`).join('')
+  return lines.map(([name, text]) => paragraph(text!, terminal, name!.padEnd(11))).join('')
 }
 
 /** Public addresses of the node: one, or one of each family. */
@@ -91,8 +94,12 @@ function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, 
   const hasPaths = listed.some(({ ways }) => ways != null)
   // Omitted if no path is limited, which is the usual case.
   const limited = listed.some(({ pathMtu = null }) => pathMtu !== null)
+  const optional = (drop: number, ...titles: string[]) => titles.map((title) => (wide ? title : { title, drop }))
   const columns = [
-    ...['PEER', 'SUBNET', ...(hasPaths ? ['PATH'] : []), 'STATE', 'LAST OUT', 'LAST IN', 'SENT', 'RECEIVED'],
+    ...['PEER', 'SUBNET', ...(hasPaths ? ['PATH'] : []), 'STATE'],
+    ...optional(2, 'LAST OUT'),
+    ...optional(3, 'LAST IN'),
+    ...optional(1, 'SENT', 'RECEIVED'),
     ...(limited ? ['PATH MTU'] : []),
   ]
   const rows = listed.map((peer) => {
@@ -110,7 +117,7 @@ function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, 
     ]
     return wide ? [...cells, ipv6Subnet ?? '-', vtepMac ?? '-', expiresAt ?? 'never'] : cells
   })
-  const text = table(wide ? [...columns, 'IPV6 SUBNET', 'MAC', 'EXPIRES'] : columns, rows)
+  const text = table(wide ? [...columns, 'IPV6 SUBNET', 'MAC', 'EXPIRES'] : columns, rows, terminal)
   const rest = sorted.length - listed.length
   return rest === 0 ? text : `${text}and ${rest} more: -o wide\n`
 }
@@ -139,19 +146,20 @@ function dropsText({ drops, status }: StatusReport, terminal: Terminal, wide: bo
       about,
     ])
   const rest = drops.length - rows.length
-  return `${table(['DROPPED', 'DIRECTION', 'REASON', 'MEANING'], rows)}${rest > 0 ? `and ${rest} more reasons: -o wide\n` : ''}`
+  const text = table(['DROPPED', 'DIRECTION', 'REASON', { title: 'MEANING', wrap: true }], rows, terminal)
+  return `${text}${rest > 0 ? `and ${rest} more reasons: -o wide\n` : ''}`
 }
 
 function featuresText({ status }: StatusReport, terminal: Terminal): string {
   const rows = Object.entries(status.features).map(([name, feature]) => {
     return [name, mark(feature!.on, terminal), feature!.why]
   })
-  return rows.length === 0 ? '' : table(['FEATURE', 'USED', 'WHY'], rows)
+  return rows.length === 0 ? '' : table(['FEATURE', 'USED', { title: 'WHY', wrap: true }], rows, terminal)
 }
 
 function warningsText({ warnings }: StatusReport, terminal: Terminal, wide: boolean): string {
   const listed = wide ? warnings : warnings.slice(0, WARNINGS_SHOWN)
   const rest = warnings.length - listed.length
-  const lines = listed.map((warning) => `${paint('yellow', 'warning', terminal)}: ${warning}\n`)
+  const lines = listed.map((warning) => paragraph(warning, terminal, `${paint('yellow', 'warning', terminal)}: `))
   return [...lines, ...(rest > 0 ? [`and ${rest} more warnings: -o wide\n`] : [])].join('')
 }

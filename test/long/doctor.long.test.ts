@@ -18,7 +18,7 @@ describe('ping', () => {
   test('a cut path fails at the underlay', async () => {
     onTestFinished(() => lab().heal())
     await lab().fault({ kind: 'cut', hosts: ['host1', 'host2'] })
-    const { exitCode, verdicts, steps } = await ping('host1', '192.168.56.12', '-n', '1')
+    const { exitCode, verdicts, steps } = await ping('host1', '192.168.56.12', '-c', '1')
     expect([verdicts, exitCode]).toEqual(['good bad bad skipped skipped', 1])
     expect(steps[1]!.next).toContain('neither ICMP nor the tunnel answers')
   })
@@ -26,7 +26,7 @@ describe('ping', () => {
   test('lost packets are counted, and fail no step', async () => {
     onTestFinished(() => lab().heal())
     await lab().fault({ kind: 'loss', percent: 15 })
-    const { exitCode, steps } = await ping('host1', 'host2', '-n', '20')
+    const { exitCode, steps } = await ping('host1', 'host2', '-c', '20')
     expect(steps[1]).toMatchObject({ verdict: 'warning', text: expect.stringMatching(/\d+ of 20 answered/) })
     expect(steps[2]).toMatchObject({ verdict: 'warning', next: expect.stringContaining('packets are lost') })
     expect(exitCode).toBe(0)
@@ -79,7 +79,7 @@ describe.each([
   test('has no finding, and passes every step of ping to its peer', async () => {
     const { report } = await askDoctor(other(), 'host1', '--peers', '--strict')
     expect(report).toMatchObject({ healthy: true, warnings: 0, peers: [{ whole: true, fragmented: true }] })
-    const { exitCode, verdicts } = await askPing(other(), 'host1', 'host2', '-n', '1')
+    const { exitCode, verdicts } = await askPing(other(), 'host1', 'host2', '-c', '1')
     const steps = 'ipv6' in options ? 6 : 5
     expect([verdicts, exitCode]).toEqual([Array(steps).fill('good').join(' '), 0])
   })

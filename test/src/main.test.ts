@@ -136,12 +136,12 @@ test('a flag of the other dataplane gets a notice only if it was given', async (
   expect(notices).toEqual(
     ['--driver', '--source-check', '--workers'].map((flag) => `${flag} has no effect with --dataplane kernel`),
   )
-  const userspace = await optionsOf('--driver=raw', { FLANNELLETTE_UDP_CHECKSUM: 'on' })
-  expect(userspace.notices).toEqual(['FLANNELLETTE_UDP_CHECKSUM has no effect with --dataplane userspace'])
+  const userspace = await optionsOf('--driver=raw', { FLANNELETTE_UDP_CHECKSUM: 'on' })
+  expect(userspace.notices).toEqual(['FLANNELETTE_UDP_CHECKSUM has no effect with --dataplane userspace'])
 })
 
 test('the environment is read, a flag wins over it', async () => {
-  const environment = { FLANNELD_IFACE: 'eth2', FLANNELLETTE_WORKERS: '2' }
+  const environment = { FLANNELD_IFACE: 'eth2', FLANNELETTE_WORKERS: '2' }
   expect(await optionsOf('', environment)).toMatchObject({ ifaces: ['eth2'], userspace: { workers: 2 } })
   expect((await optionsOf('--iface=eth1', environment)).ifaces).toEqual(['eth1'])
 })
@@ -201,9 +201,9 @@ test.each([
   ['run --store file:/x --source-ports 1.5', /1 to 256/],
   ['run --store file:/x --subnet-lease-renew-margin 0', /1 to 1439/],
   ['ping host9', /"host9" does not belong to any node; give a public address/],
-  ['ping 192.0.2.2 --timeout 30', /--timeout.*must be a duration/],
+  ['ping 192.0.2.2 --timeout 30x', /--timeout.*must be a duration/],
   ['ping 192.0.2.2 --timeout 25h', /at most 24h/],
-  ['ping 192.0.2.2 -n x', /--count NaN is not a whole number/],
+  ['ping 192.0.2.2 -c x', /--count.*must be a whole number/],
   ['doctor --peer', /unknown option '--peer'.*--peers/],
   [
     'lab ping all pod1.1',
@@ -258,22 +258,6 @@ test('a store that does not exist is one line with the remedy, exit code 1', asy
   const { code, err } = await runMain('run', '--store', `file:${directory}/none`, '--state-dir', `${directory}/state`)
   expect(code).toBe(1)
   expect(err).toMatch(new RegExp(`^flannelette: .*${directory}/none.*--store\\n$`))
-})
-
-const COMMANDS = ['', 'run', 'status', 'ping', 'doctor', 'config check', 'lab', 'lab ping']
-
-test.each(COMMANDS)('the help of %j lists the exit codes once', async (command) => {
-  const { out, code } = await runMain(...command.split(' ').filter(Boolean), '--help')
-  expect(code).toBe(0)
-  expect(out.match(/exit codes/gi)).toHaveLength(1)
-  expect(out).toMatch(/^exit codes:.*\b2\b/ims)
-})
-
-test.each([['--help'], ['run', '--help']])('%s %s begins with examples and lists the exit codes', async (...argv) => {
-  const { code, out, err } = await runMain(...argv)
-  expect([code, err]).toEqual([0, ''])
-  expect(out).toMatch(/^Examples:\n/)
-  expect(out).toMatch(/Exit codes:/)
 })
 
 test('without arguments the help is short and goes to stderr', async () => {

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import { compareEngines } from '../../support/reference/random-load.ts'
 
-const SEED = Number(process.env.FLANNELETTE_SEED ?? 30)
+const SEED = Number(process.env.FLANNELETTE_TEST_SEED ?? 30)
 /** Each direction, for each encapsulation: 100,000 in all. */
 const FRAMES = 25_000
 

@@ -67,7 +67,7 @@ describe('three hosts with host-gw', () => {
   })
 
   test('ping and doctor check the route and find no fault, and status has no warning', async () => {
-    const { result, names } = await askPing(lab(), 'host1', 'host2', '-n', '1')
+    const { result, names } = await askPing(lab(), 'host1', 'host2', '-c', '1')
     expect(result).toBe('reached')
     expect(names).toEqual(['store', 'underlay', 'route', 'sizes', 'pod-side'])
     expect((await askDoctor(lab(), 'host1', '--peers')).failed).toEqual([])
@@ -138,7 +138,7 @@ describe('two hosts with host-gw and both families', () => {
 
   test('ping names the step of IPv6 that fails while IPv4 works', async () => {
     const podOfHost2 = 'fd00:10:244:2::2'
-    const ping = () => askPing(lab(), 'host1', podOfHost2, '-n', '1')
+    const ping = () => askPing(lab(), 'host1', podOfHost2, '-c', '1')
     const healthy = await ping()
     expect(healthy.names.slice(5)).toEqual(['underlay-ipv6', 'route-ipv6', 'sizes-ipv6', 'pod-side-ipv6'])
     expect([healthy.verdicts, healthy.exitCode]).toEqual([Array(9).fill('good').join(' '), 0])

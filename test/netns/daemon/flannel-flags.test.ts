@@ -4,7 +4,7 @@ import { flannelette, RunningDaemon, twoHosts } from '../../support/lab/daemon-u
 
 test('a systemd unit of flanneld needs another binary and a store, and no other change', async () => {
   const [host] = twoHosts()
-  const environment = ['FLANNELD_IFACE_REGEX=^192\\.0\\.2\\.', 'FLANNELD_IFACE=', 'FLANNELLETTE_SOURCE_PORTS=4']
+  const environment = ['FLANNELD_IFACE_REGEX=^192\\.0\\.2\\.', 'FLANNELD_IFACE=', 'FLANNELETTE_SOURCE_PORTS=4']
   const flags = ['-iface=eth7', `-subnet-file=${host.subnetFile}`, '-iptables-forward-rules=false', '-v=4']
   const health = ['--healthz-port', '0']
   const own = ['-store', `file:${host.store}`, '-state-dir', host.stateDirectory, '-log-format=klog']

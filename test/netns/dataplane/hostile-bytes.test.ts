@@ -20,7 +20,7 @@ import {
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
-const SEED = Number(process.env.FLANNELETTE_SEED ?? 20)
+const SEED = Number(process.env.FLANNELETTE_TEST_SEED ?? 20)
 console.log(`hostile bytes from seed ${SEED}`)
 /** An address without a lease. */
 const UNKNOWN = '192.168.56.99'

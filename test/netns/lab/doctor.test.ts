@@ -9,7 +9,7 @@ import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, killDaemon, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'doctor', hosts: 3, pods: 1, kernel: ['host2'] })
-const ping = (node: string) => askPing(lab(), 'host1', node, '-n', '1')
+const ping = (node: string) => askPing(lab(), 'host1', node, '-c', '1')
 
 /** Makes the switch drop larger packets silently. */
 async function dropLarger(bytes: number): Promise<void> {

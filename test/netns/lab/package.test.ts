@@ -108,7 +108,7 @@ test('it reports its version', () => {
 test('it prints help with examples and exit codes', () => {
   const { status, stdout, stderr } = flannelette('run', '--help')
   expect([status, stderr]).toEqual([0, ''])
-  expect(stdout).toMatch(/^Examples:\n.*--store.*Exit codes:/s)
+  expect(stdout).toMatch(/^Usage: .*--store.*Exit codes:/s)
 })
 
 test('a start that fails prints one line with the remedy', () => {

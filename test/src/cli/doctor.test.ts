@@ -1,7 +1,8 @@
 // What doctor and ping print, and what their command lines refuse.
 import { describe, expect, test } from 'vitest'
-import { type DoctorReport, doctorJson, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
+import { type DoctorReport, doctorData, doctorText, summaryOf } from '../../../src/cli/doctor-output.ts'
 import { pingStepText } from '../../../src/cli/ping-node.ts'
+import { resultText } from '../../../src/cli/usage/result.ts'
 import type { Finding, ReportedFinding } from '../../../src/doctor/finding.ts'
 import { error, note, ok, unreadable, warning } from '../../../src/doctor/finding.ts'
 
@@ -73,7 +74,7 @@ describe("doctor's report", () => {
   })
 
   test('is JSON with a version, one entry a finding', () => {
-    expect(JSON.parse(doctorJson(report([GOOD, BAD])))).toEqual({
+    expect(JSON.parse(resultText('json', doctorData(report([GOOD, BAD]))))).toEqual({
       version: 1,
       at: '2026-03-01T12:00:00.000Z',
       healthy: false,

@@ -13,11 +13,11 @@ describe('the form', () => {
     ['run --log-format klog', {}, 'other', 'klog'],
     ['run --log-format text', {}, 'other', 'plain'],
     ['run --log-format json --log-format text', {}, 'other', 'plain'],
-    ['run', { FLANNELLETTE_LOG_FORMAT: 'json' }, 'terminal', 'json'],
-    ['run --log-format=text', { FLANNELLETTE_LOG_FORMAT: 'json' }, 'terminal', 'plain'],
+    ['run', { FLANNELETTE_LOG_FORMAT: 'json' }, 'terminal', 'json'],
+    ['run --log-format=text', { FLANNELETTE_LOG_FORMAT: 'json' }, 'terminal', 'plain'],
     ['run --log-format', {}, 'other', 'json'],
     ['run --log-format xml', {}, 'terminal', 'plain'],
-    ['status --log-format json', { FLANNELLETTE_LOG_FORMAT: 'json' }, 'other', 'plain'],
+    ['status --log-format json', { FLANNELETTE_LOG_FORMAT: 'json' }, 'other', 'plain'],
     ['', {}, 'other', 'plain'],
   ])('of "%s" with %j, read by %s, is %s', (words, environment, reader, form) => {
     expect(failureFormOf(words.split(' '), environment, reader)).toBe(form)

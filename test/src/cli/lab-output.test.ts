@@ -1,6 +1,7 @@
 // How the lab's results read, on terminals of every kind.
 import { describe, expect, test } from 'vitest'
-import { mark, shown, table, terminalOf } from '../../../src/base/table.ts'
+import { table } from '../../../src/base/table.ts'
+import { mark, shown, terminalOf } from '../../../src/base/terminal.ts'
 import { formatBitrate } from '../../../src/base/text.ts'
 import { invocation, iperfText, labStatusText, pingMatrix, pingText, suggestions } from '../../../src/cli/lab-output.ts'
 import type { LabReport } from '../../../src/lab/lab.ts'
@@ -21,12 +22,13 @@ describe('a table', () => {
         ['x', 'y', ''],
         ['wide', 'z', 'last'],
       ],
+      PLAIN,
     )
     expect(lines).toBe('A     LONG  C\nx     y\nwide  z     last\n')
   })
 
   test('does not count colour as width', () => {
-    const [head, first] = table(['A', 'B'], [[mark(true, COLOUR), 'b']]).split('\n')
+    const [head, first] = table(['A', 'B'], [[mark(true, COLOUR), 'b']], COLOUR).split('\n')
     expect(head).toBe('A  B')
     expect(first).toMatch(/m {2}b$/)
   })
@@ -58,7 +60,7 @@ describe('a terminal', () => {
     [{ FORCE_COLOR: '1' }, false, { colour: true, unicode: false }],
     [{ FORCE_COLOR: '0' }, false, { colour: false, unicode: false }],
   ])('with %o, interactive %s', (env, isTTY, expected) => {
-    expect(terminalOf({ isTTY }, env)).toEqual(expected)
+    expect(terminalOf({ isTTY }, env)).toMatchObject(expected)
   })
 
   test('without Unicode gets stand-ins, with it the text itself', () => {

@@ -346,7 +346,9 @@ test.each([
   expect(validate.errors).toHaveLength(1)
 })
 
-test('durations are those of Go', () => {
-  expect(['0', '300ms', '90s', '1m30s', '1.5h'].map(parseDuration)).toEqual([0, 300, 90_000, 90_000, 5_400_000])
-  for (const text of ['', '5', 's', '1d', '-1s', '1 s']) expect(() => parseDuration(text)).toThrow('duration')
+test('durations are seconds, or those of Go', () => {
+  expect(['0', '5', '300ms', '90s', '1m30s', '1.5h'].map(parseDuration)).toEqual([
+    0, 5000, 300, 90_000, 90_000, 5_400_000,
+  ])
+  for (const text of ['', '1m5', 's', '1d', '-1s', '1 s']) expect(() => parseDuration(text)).toThrow('duration')
 })

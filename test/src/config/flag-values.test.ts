@@ -1,6 +1,6 @@
 // Where a flag's value comes from, and how flannel's ways of writing flags are understood.
 import { describe, expect, test } from 'vitest'
-import { FLAGS, variableOf } from '../../../src/config/flag-table.ts'
+import { FLAGS } from '../../../src/config/flag-table.ts'
 import {
   type Environment,
   type FlagValues,
@@ -19,7 +19,7 @@ const ACCEPTED = FLAGS.filter(({ effect }) => effect !== 'kubernetes')
 describe('precedence', () => {
   test.each(ACCEPTED.map((flag) => [flag.name, flag] as const))('of %s: flag, environment, default', (name, flag) => {
     const other = OTHER[flag.kind] ?? flag.choices?.[1] ?? String(flag.default !== 'true')
-    const variable = variableOf('FLANNELLETTE', name)
+    const variable = `FLANNELETTE_${name.toUpperCase().replaceAll('-', '_')}`
     const [unset, environment, given] = [
       flagValues({}),
       flagValues({}, { [variable]: other }),
@@ -38,10 +38,10 @@ describe('precedence', () => {
   })
 
   test('ours wins over flannel’s, with one warning', () => {
-    const values = flagValues({}, { FLANNELD_IFACE: 'eth0', FLANNELLETTE_IFACE: 'eth1' })
+    const values = flagValues({}, { FLANNELD_IFACE: 'eth0', FLANNELETTE_IFACE: 'eth1' })
     expect(values.text('iface')).toBe('eth1')
-    expect(values.notices).toEqual(['FLANNELLETTE_IFACE and FLANNELD_IFACE are both set: FLANNELLETTE_IFACE counts'])
-    expect(flagValues({ iface: ['eth2'] }, { FLANNELD_IFACE: 'a', FLANNELLETTE_IFACE: 'b' }).notices).toEqual([])
+    expect(values.notices).toEqual(['FLANNELETTE_IFACE and FLANNELD_IFACE are both set: FLANNELETTE_IFACE counts'])
+    expect(flagValues({ iface: ['eth2'] }, { FLANNELD_IFACE: 'a', FLANNELETTE_IFACE: 'b' }).notices).toEqual([])
   })
 
   test('an empty variable is as good as none, an empty flag takes the default away', () => {
@@ -61,10 +61,10 @@ describe('precedence', () => {
 describe('the error about a wrong value names its source', () => {
   test.each<[string, Environment, RegExp]>([
     ['a number', { FLANNELD_HEALTHZ_PORT: 'x' }, /^FLANNELD_HEALTHZ_PORT=x is not a whole number$/],
-    ['a fraction', { FLANNELLETTE_WORKERS: '1.5' }, /^FLANNELLETTE_WORKERS=1\.5 is not a whole number$/],
-    ['a number too large', { FLANNELLETTE_WORKERS: '17' }, /^FLANNELLETTE_WORKERS=17 is out of range$/],
+    ['a fraction', { FLANNELETTE_WORKERS: '1.5' }, /^FLANNELETTE_WORKERS=1\.5 is not a whole number$/],
+    ['a number too large', { FLANNELETTE_WORKERS: '17' }, /^FLANNELETTE_WORKERS=17 is out of range$/],
     ['a boolean', { FLANNELD_IP_MASQ: 'yes' }, /^FLANNELD_IP_MASQ=yes is neither true nor false$/],
-    ['a choice', { FLANNELLETTE_DRIVER: 'xdp' }, /^FLANNELLETTE_DRIVER=xdp is not a choice$/],
+    ['a choice', { FLANNELETTE_DRIVER: 'xdp' }, /^FLANNELETTE_DRIVER=xdp is not a choice$/],
     ['a store of Kubernetes', { FLANNELD_KUBE_SUBNET_MGR: 'true' }, /^FLANNELD_KUBE_SUBNET_MGR is for .* Kubernetes/],
     ['a file of Kubernetes', { FLANNELD_NET_CONFIG_PATH: '/x' }, /^FLANNELD_NET_CONFIG_PATH is for .* Kubernetes/],
   ])('%s', (_, environment, message) => {
@@ -87,13 +87,13 @@ test.each(['0', 'f', 'F', 'FALSE', 'false', 'False'])('%s is false, as for Go', 
 
 test('flags without effect and variables that set nothing are reported', () => {
   const environment = {
-    FLANNELLETTE_IFCAE: 'eth0',
-    FLANNELLETTE_SERVICE_HOST: '10.0.0.1',
-    FLANNELLETTE_PORT_8472_UDP: 'x',
+    FLANNELETTE_IFCAE: 'eth0',
+    FLANNELETTE_SERVICE_HOST: '10.0.0.1',
+    FLANNELETTE_PORT_8472_UDP: 'x',
     FLANNELD_VERSION: 'true',
   }
   expect(flagValues({ vmodule: ['x=1'] }, environment).notices).toEqual([
-    'FLANNELLETTE_IFCAE sets nothing: did you mean FLANNELLETTE_IFACE?',
+    'FLANNELETTE_IFCAE sets nothing: did you mean FLANNELETTE_IFACE?',
     '--vmodule has no effect',
   ])
 })
@@ -142,6 +142,6 @@ describe('flags as Go writes them', () => {
 })
 
 test('a daemon of a lab does not inherit variables that were meant for another', () => {
-  const environment = { PATH: '/bin', FLANNELD_IFACE: 'eth0', FLANNELLETTE_V: '4', FLANNEL_MTU: '1450' }
+  const environment = { PATH: '/bin', FLANNELD_IFACE: 'eth0', FLANNELETTE_V: '4', FLANNEL_MTU: '1450' }
   expect(withoutFlagVariables(environment)).toEqual({ PATH: '/bin', FLANNEL_MTU: '1450' })
 })

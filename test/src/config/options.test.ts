@@ -58,7 +58,7 @@ describe('a pattern for interfaces', () => {
 test.each([
   [{ FLANNELD_ETCD_ENDPOINTS: 'htps://a:1' }, /^FLANNELD_ETCD_ENDPOINTS: htps:\/\/a:1 is not an endpoint/],
   [{ FLANNELD_ETCD_ENDPOINTS: ' , ' }, /^FLANNELD_ETCD_ENDPOINTS contains no server/],
-  [{ FLANNELLETTE_ETCD_KEYFILE: 'a.key' }, /^FLANNELLETTE_ETCD_KEYFILE without --etcd-certfile/],
+  [{ FLANNELETTE_ETCD_KEYFILE: 'a.key' }, /^FLANNELETTE_ETCD_KEYFILE without --etcd-certfile/],
 ])('an error about etcd names the variable that it came from: %j', (environment, words) => {
   expect(refusalOf(() => runOptions(flagValues({}, environment))).message).toMatch(words)
 })

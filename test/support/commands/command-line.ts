@@ -1,5 +1,5 @@
 // Runs command lines inside the test process.
-import { main } from '../../../src/main.ts'
+import { main, program } from '../../../src/main.ts'
 
 /** Runs `flannelette ARGV…`; resolves with the exit code and the text of both streams. */
 export async function runMain(...argv: string[]) {
@@ -7,4 +7,9 @@ export async function runMain(...argv: string[]) {
   const err: string[] = []
   const code = await main(argv, { out: (text) => out.push(text), err: (text) => err.push(text) })
   return { code, out: out.join(''), err: err.join('') }
+}
+
+/** Returns new instances of all commands, the root first; they print nothing. */
+export function commandTree() {
+  return program({ out: () => {}, err: () => {} }, () => {}).tree
 }

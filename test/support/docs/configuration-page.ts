@@ -1,21 +1,15 @@
 // Generates docs/configuration.md: prose from here, every flag from the definitions of the command line.
 import type { Command, Option } from 'commander'
 import { EXIT } from '../../../src/base/errors.ts'
+import { defaultOf } from '../../../src/cli/usage/page.ts'
 import { FLAGS } from '../../../src/config/flag-table.ts'
 import { program } from '../../../src/main.ts'
 
 const cell = (text: string): string => text.replaceAll('|', '\\|')
 
-function defaultOf({ defaultValue, defaultValueDescription }: Option): string {
-  if (defaultValue === undefined || defaultValue === false) return ''
-  return Array.isArray(defaultValue) && defaultValue.length === 0
-    ? ''
-    : `\`${defaultValueDescription ?? String(defaultValue)}\``
-}
-
 function flagRow(option: Option): string {
   const choices = option.argChoices === undefined ? '' : ` (${option.argChoices.map((one) => `\`${one}\``).join(', ')})`
-  return `| \`${cell(option.flags)}\` | ${defaultOf(option)} | ${cell(option.description)}${choices} |`
+  return `| \`${cell(option.flags)}\` | ${defaultOf(option).replace(/.+/, '`$&`')} | ${cell(option.description)}${choices} |`
 }
 
 const isRunFlag = ({ long }: Option): boolean => FLAGS.some(({ name }) => long === `--${name}`)
@@ -36,8 +30,9 @@ function runFlags(run: Command): string[] {
 }
 
 const RUN = `Flags have flannel's notations: \`-iface=eth1\`, \`--iface eth1\`, \`--ip-masq\`, \`--ip-masq=false\`, \`-v=4\`. A flag that is not given is
-read from the environment variable \`FLANNELLETTE_NAME\`, flannel's flags also from \`FLANNELD_NAME\` (\`FLANNELD_ETCD_ENDPOINTS\` for
-\`--etcd-endpoints\`). If both are set, \`FLANNELLETTE_NAME\` is used, and a line in the log says so. An empty variable counts as not set. A variable of
+read from the environment variable \`FLANNELETTE_NAME\`, flannel's flags also from \`FLANNELD_NAME\` (\`FLANNELD_ETCD_ENDPOINTS\` for
+\`--etcd-endpoints\`). If both are set, \`FLANNELETTE_NAME\` is used, and a line in the log says so. The spelling of version 0.1.0, \`FLANNELLETTE_NAME\`, is still read.
+An empty variable counts as not set. A variable of
 a repeatable flag holds one value. A wrong value ends the start with exit code 2, on the command line and in the environment.
 \`flannelette config show --origin\` prints the value and the origin of every flag.
 

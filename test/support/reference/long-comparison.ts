@@ -1,10 +1,10 @@
 // The long form of the comparison with the reference engine: ten million mutated frames each way in all, half of them for
-// either encapsulation, in parts with separate seeds (`FLANNELETTE_SEED` changes them).
+// either encapsulation, in parts with separate seeds (`FLANNELETTE_TEST_SEED` changes them).
 import { expect, test } from 'vitest'
 import type { EncapsulationName } from '../engine/engine-pair.ts'
 import { compareEngines } from './random-load.ts'
 
-const SEED = Number(process.env.FLANNELETTE_SEED ?? 40)
+const SEED = Number(process.env.FLANNELETTE_TEST_SEED ?? 40)
 const PARTS = 5
 const FRAMES = 1_000_000
 

@@ -1,0 +1,62 @@
+// The content of a command's documentation, without layout: the help and the man page render the same page.
+import type { Argument, Option } from 'commander'
+import { EXIT } from '../../base/errors.ts'
+import type { CliCommand, Example } from './command.ts'
+
+/** Terms and their meanings below a title. */
+export interface TermList {
+  readonly title: string
+  readonly entries: readonly (readonly [term: string, meaning: string])[]
+}
+
+interface Page {
+  readonly synopsis: string
+  /** A sentence. */
+  readonly description: string
+  /** Arguments, subcommands and groups of options; no list is empty. */
+  readonly lists: readonly TermList[]
+  readonly notes: readonly string[]
+  readonly examples: readonly Example[]
+  readonly exits: TermList
+}
+
+export function pageOf(command: CliCommand): Page {
+  const options = command.createHelp().visibleOptions(command)
+  const groupOf = (option: Option) => option.helpGroupHeading ?? 'Options'
+  const lists: TermList[] = [
+    { title: 'Arguments', entries: command.registeredArguments.map((one) => [one.name(), meaningOf(one)]) },
+    { title: 'Commands', entries: command.listedCommands.map((one) => [one.name(), one.description()]) },
+    ...[...new Set(options.map(groupOf))].map((title) => ({
+      title,
+      entries: options.filter((one) => groupOf(one) === title).map((one) => [termOf(one), meaningOf(one)] as const),
+    })),
+  ]
+  const exits = Object.entries(EXIT).flatMap(([name, code]) => {
+    const meaning = command.exits[name as keyof typeof EXIT]
+    return meaning === undefined ? [] : [[String(code), meaning] as const]
+  })
+  return {
+    synopsis: [...command.path, command.usage()].join(' '),
+    description: `${command.description().replace(/^(?!flannel)./, (letter) => letter.toUpperCase())}.`,
+    lists: lists.filter(({ entries }) => entries.length > 0),
+    notes: command.notes,
+    examples: command.examples,
+    exits: { title: 'Exit codes', entries: exits },
+  }
+}
+
+/** An optional value follows an equals sign: `--ip-masq[=true|false]`. */
+function termOf({ flags }: Option): string {
+  return flags.replace(' [', '[=')
+}
+
+/** Returns the default as the operator would write it; empty if there is none. */
+export function defaultOf({ defaultValue, defaultValueDescription }: Option | Argument): string {
+  return defaultValueDescription ?? (defaultValue === false ? '' : String(defaultValue ?? ''))
+}
+
+function meaningOf(item: Option | Argument): string {
+  const standard = defaultOf(item)
+  const details = [item.argChoices?.join(', '), standard && `default: ${standard}`].filter(Boolean)
+  return details.length === 0 ? item.description : `${item.description} (${details.join('; ')})`
+}

@@ -1,0 +1,28 @@
+// The result of a command in the form that `-o` selects.
+import { createRequire } from 'node:module'
+import { jsonText } from '../../base/text.ts'
+
+export type OutputForm = 'text' | 'json' | 'yaml'
+
+/** Writers of text: data to stdout, everything else to stderr. */
+export interface Writers {
+  out(text: string): void
+  err(text: string): void
+}
+
+/** An object, never a list: a list has no place for the version or for later fields. */
+export type ResultData = Readonly<Record<string, unknown>> | (object & { readonly length?: never })
+
+/**
+ * Returns `text`, or `data` as a document with `version`. Fields are added, never renamed; after an incompatible change
+ * `data` has a higher `version`.
+ */
+export function resultText(form: OutputForm, data: ResultData, text = ''): string {
+  if (form === 'text') return text
+  const document = { version: 1, ...data }
+  if (form === 'json') return jsonText(document)
+  // Loaded on demand, because it takes as long as the rest of a short command.
+  const yaml = createRequire(import.meta.url)('yaml') as typeof import('yaml')
+  // Readers of YAML 1.1 take an unquoted `on` for a boolean, and some MACs for numbers.
+  return yaml.stringify(document, { compat: 'yaml-1.1', aliasDuplicateObjects: false, lineWidth: 0, directives: true })
+}

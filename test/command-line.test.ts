@@ -1,0 +1,37 @@
+// Rules for every command, checked on the whole tree of commands.
+import { describe, expect, test } from 'vitest'
+import { helpText } from '../src/cli/usage/help.ts'
+import { commandTree } from './support/commands/command-line.ts'
+
+const COMMANDS = commandTree().map((command) => [command.path.join(' '), command] as const)
+
+/** Commands whose output is a log, a script, or that of another program. */
+const WITHOUT_RESULT = ['run', 'completion', 'demo', 'exec', 'shell', 'logs']
+
+const wordsOf = (text: string) => text.split(/\s+/).filter((word) => word !== '\\' && word !== '#')
+
+describe.each(COMMANDS)('%s', (name, command) => {
+  const help = (columns: number) => helpText(command, { colour: false, unicode: false, columns })
+
+  test('has a help that fits 80 and 120 columns, with the same words', () => {
+    for (const columns of [80, 120]) expect(help(columns)).not.toMatch(new RegExp(`.{${columns + 1}}`))
+    expect(wordsOf(help(80))).toEqual(wordsOf(help(120)))
+  })
+
+  test('has two or three examples of itself, after the options', () => {
+    expect([2, 3]).toContain(command.examples.length)
+    for (const { line } of command.examples) expect(line).toContain(name)
+    expect(help(80)).toMatch(/^Usage: .*\nOptions:\n.*\nExamples:\n.*\nExit codes:\n/s)
+  })
+
+  test('follows the conventions for flags', () => {
+    if (command.commands.length === 0 && !WITHOUT_RESULT.includes(command.name())) {
+      const output = command.options.find(({ short }) => short === '-o')
+      expect(output?.argChoices?.slice(0, 3), 'call outputForms()').toEqual(['text', 'json', 'yaml'])
+    }
+    for (const { short, long } of command.options.filter((option) => option.long !== undefined)) {
+      expect(short === '-n', long).toBe(long === '--dry-run')
+      expect(short === '-c', long).toBe(long === '--count')
+    }
+  })
+})

@@ -46,7 +46,14 @@ export type Step =
       readonly kind: 'encap'
       readonly id: number
       readonly at: number
+      /** Bytes of the frame: tunnel header and inner packet. */
+      readonly length: number
+      /** Bytes of the tunnel header. */
       readonly headerLength: number
+      /** Where the last `payloadLength` bytes of the frame lie: a segment's payload does not follow its headers. */
+      readonly payloadAt: number
+      /** 0 for a contiguous frame. */
+      readonly payloadLength: number
       readonly outerTos: number
       readonly message: number
     }
@@ -97,6 +104,7 @@ export type Step =
       readonly kind: 'tun-write'
       readonly id: number
       readonly packets: number
+      /** Bytes of the inner packet or super-packet. */
       readonly bytes: number
       readonly gsoType: number
       readonly gsoSize: number
@@ -108,6 +116,8 @@ export type Step =
       readonly id: number
       readonly direction: Direction
       readonly reason: DropReason
+      /** More than 1 for a super-packet. */
+      readonly packets: number
       readonly at: number
       readonly length: number
     }
@@ -144,4 +154,11 @@ export const STEPS = {
 /** Called on the worker's thread, in the order of the steps; must not throw. */
 export interface StepSink {
   step(step: Step): void
+  /**
+   * Marks the time of the `send` step of that message. The step follows the call, because it holds the result; the peer
+   * may have received the message before the call returns.
+   */
+  beforeSend?(message: number): void
+  /** Marks the time of the `tun-write` step that follows the call. */
+  beforeWrite?(): void
 }

@@ -161,10 +161,11 @@ export class Inbound {
     this.#datagramSerial += 1
     if (this.#sink !== null) this.#traceReceive(this.#sink, slot)
     if (slots.truncated[slot] === 1) {
-      this.#drop('rx-truncated', 0, at, length)
+      this.#drop('rx-truncated', 0, at, length, segmentSize === 0 ? 1 : Math.ceil(length / segmentSize))
       return
     }
     let passed = 0
+    let frames = 1
     if (segmentSize === 0 || segmentSize >= length || this.#isOneFrame(at, length)) {
       passed = this.#frame(slot, at, length, segmentSize)
     } else {
@@ -174,8 +175,9 @@ export class Inbound {
         passed += first + more
         done += segmentSize * more
       }
+      frames = Math.ceil(length / segmentSize)
     }
-    if (passed > 0) this.#activity.received(slots.peer[slot]! | 0, passed, length - passed * this.#encapBytes)
+    if (passed > 0) this.#activity.received(slots.peer[slot]! | 0, passed, length - frames * this.#encapBytes)
   }
 
   /**
@@ -198,8 +200,8 @@ export class Inbound {
   }
 
   /**
-   * One frame of `length` bytes at `at`, from step 2 on; `segmentSize` is that of inner segments, 0 for none. Returns 1
-   * when it passed, 0 when it was dropped.
+   * One frame of `length` bytes at `at`, from step 2 on; `segmentSize` is that of inner segments, 0 for none. Returns the
+   * packets that it stands for, 0 when it was dropped.
    */
   #frame(slot: number, at: number, length: number, segmentSize: number): number {
     const inner = at + this.#encapBytes
@@ -207,19 +209,24 @@ export class Inbound {
     const id = sink === null ? 0 : packetId(this.#view, inner, Math.max(0, length - this.#encapBytes))
     let reason = this.#checkFrame(at, length)
     if (reason === null) {
-      sink?.step({ kind: 'decap', id, datagram: this.#datagramSerial, at: inner, length: length - this.#encapBytes })
+      sink?.step({ kind: 'decap', id, datagram: this.#datagramSerial, at: inner, length: this.#packet.length })
       const outerSource = this.#slots.peer[slot]! | 0
       reason =
         this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
         this.#combineEcn(id, this.#slots.tos[slot]!) ??
         this.#decrementTtl()
     }
-    if (reason === null) {
-      this.#deliver(id, length, segmentSize)
-      return 1
-    }
-    this.#drop(reason, id, at, length)
+    if (reason === null) return this.#deliver(id, length, segmentSize)
+    this.#drop(reason, id, at, length, this.#packetsInRejected(inner, length - this.#encapBytes, segmentSize))
     return 0
+  }
+
+  /** Packets that the `length` bytes behind a rejected frame's tunnel header would have counted as. */
+  #packetsInRejected(at: number, length: number, segmentSize: number): number {
+    const packet = this.#packet
+    if (packet.read(this.#view, at, length) !== null || packet.headerBytes === 0) return 1
+    if (!this.#isLarge(segmentSize) || verifyTransport(this.#memory, packet) !== CHECKSUM_PARTIAL) return 1
+    return packet.segments(this.#gsoSize(segmentSize))
   }
 
   /** Step 2: tunnel header, inner IP header, and whether the whole inner packet is there. */
@@ -259,14 +266,14 @@ export class Inbound {
     return decrementTtl(this.#memory, this.#packet) ? null : 'ttl-expired'
   }
 
-  /** Steps 5 to 7. Bytes behind the packet's own length are Ethernet padding and are not written. */
-  #deliver(id: number, frameBytes: number, segmentSize: number): void {
+  /** Steps 5 to 7; returns the packets that it stands for. Ethernet padding behind the packet is not written. */
+  #deliver(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
     if (packet.headerBytes === 0) {
       // Fragments, other protocols and malformed transport headers are left to the pod's stack, in order.
       this.#coalescer.flushHosts(packet)
       this.#writer.writePlain(id, packet.at, packet.length, frameBytes)
-      return
+      return 1
     }
     const state = verifyTransport(this.#memory, packet)
     if (this.#sink !== null) {
@@ -274,40 +281,52 @@ export class Inbound {
     }
     if (state === CHECKSUM_PARTIAL) {
       this.#counters.add(PARTIAL, 1)
-      if (packet.length > this.#mtu || isSmallUdpGsoPacket(packet, segmentSize)) {
-        this.#superPacket(id, frameBytes, segmentSize)
-        return
-      }
+      if (this.#isLarge(segmentSize)) return this.#superPacket(id, frameBytes, segmentSize)
     }
     if (state === CHECKSUM_GOOD || state === CHECKSUM_PARTIAL) {
       this.#coalescer.offer(id, packet, frameBytes, state === CHECKSUM_PARTIAL)
-      return
+      return 1
     }
     // A packet with a bad checksum passes alone, so that the pod's stack counts it; one without cannot be coalesced.
     if (state === CHECKSUM_BAD) this.#counters.add(BAD, 1)
     this.#coalescer.flushFlow(packet)
     this.#writer.writePlain(id, packet.at, packet.length, frameBytes)
+    return 1
+  }
+
+  /** Returns whether the packet exceeds the MTU, or holds several datagrams of a pod's UDP_SEGMENT that fit it together. */
+  #isLarge(segmentSize: number): boolean {
+    const { length, headerBytes, protocol } = this.#packet
+    if (length > this.#mtu) return true
+    return protocol === ipv4.PROTOCOL_UDP && segmentSize > 0 && length - headerBytes > segmentSize
+  }
+
+  /** Payload bytes of each segment of a large packet; 0 without segments, as for UDP that the kernel fragments. */
+  #gsoSize(segmentSize: number): number {
+    const { length, headerBytes, protocol } = this.#packet
+    if (length === headerBytes) return 0
+    return segmentSize > 0 || protocol === ipv4.PROTOCOL_UDP ? segmentSize : Math.max(0, this.#mtu - headerBytes)
   }
 
   /** Writes the super-packet of a peer's kernel as a super-packet: the receiving kernel takes it whole. */
-  #superPacket(id: number, frameBytes: number, segmentSize: number): void {
+  #superPacket(id: number, frameBytes: number, segmentSize: number): number {
     const packet = this.#packet
     const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
     const gsoTcp = packet.version === 4 ? virtioNet.GSO_TCPV4 : virtioNet.GSO_TCPV6
-    const size = segmentSize > 0 ? segmentSize : this.#mtu - packet.headerBytes
-    // A UDP datagram without a segment size has no segments: the kernel fragments it.
-    const gsoType = isTcp ? gsoTcp : segmentSize > 0 ? virtioNet.GSO_UDP_L4 : virtioNet.GSO_NONE
+    const gsoSize = this.#gsoSize(segmentSize)
+    const gsoType = gsoSize === 0 ? virtioNet.GSO_NONE : isTcp ? gsoTcp : virtioNet.GSO_UDP_L4
+    const packets = packet.segments(gsoSize)
     this.#coalescer.flushFlow(packet)
-    const gsoSize = gsoType === virtioNet.GSO_NONE ? 0 : size
     this.#writer.setOffloaded(gsoType, gsoSize, packet.headerBytes, packet.ipBytes, checksumOffsetOf(packet.protocol))
-    this.#writer.writeOffloaded(id, packet.at, packet.length, frameBytes)
+    this.#writer.writeOffloaded(id, packet.at, packet.length, frameBytes, packets)
+    return packets
   }
 
-  #drop(reason: DropReason, id: number, at: number, length: number): void {
-    this.#counters.add(READ_PACKETS, 1)
+  #drop(reason: DropReason, id: number, at: number, length: number, packets: number): void {
+    this.#counters.add(READ_PACKETS, packets)
     this.#counters.add(READ_BYTES, length)
-    this.#counters.drop('inbound', reason, 1, length)
-    this.#sink?.step({ kind: 'drop', id, direction: 'inbound', reason, at, length })
+    this.#counters.drop('inbound', reason, packets, length)
+    this.#sink?.step({ kind: 'drop', id, direction: 'inbound', reason, packets, at, length })
   }
 
   #traceReceive(sink: StepSink, slot: number): void {
@@ -323,10 +342,4 @@ export class Inbound {
       segmentSize: slots.segmentSize[slot]!,
     })
   }
-}
-
-/** Returns whether several datagrams of a pod's UDP_SEGMENT are still one packet, which together fit the MTU. */
-function isSmallUdpGsoPacket(packet: InnerPacket, segmentSize: number): boolean {
-  const payload = packet.length - packet.headerBytes
-  return packet.protocol === ipv4.PROTOCOL_UDP && segmentSize > 0 && payload > segmentSize
 }

@@ -18,8 +18,10 @@ export function checkOutbound(view: DataView, packet: InnerPacket, at: number, l
   if (flaw !== null) return flaw
   if (isLinkLocalOrMulticast(view, packet)) return 'link-local-or-multicast'
   const vnet = vnetOf(at)
-  const gsoType = gsoTypeOf(view, at)
-  if (gsoType !== virtioNet.GSO_NONE) return checkSuperPacket(view, packet, gsoType, length)
+  if (gsoTypeOf(view, at) !== virtioNet.GSO_NONE) {
+    if (gsoSizeOf(view, packet, length) === 0) return 'vnet-inconsistent'
+    return packet.headerBytes > MAX_HEADER_BYTES ? 'headers-too-long' : null
+  }
   if ((virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) === 0) return null
   const start = virtioNet.getChecksumStart(view, vnet)
   const field = start + virtioNet.getChecksumOffset(view, vnet)
@@ -33,15 +35,17 @@ function isLinkLocalOrMulticast(view: DataView, packet: InnerPacket): boolean {
   return destination >>> 24 === IPV6_MULTICAST || destination >>> 22 === IPV6_LINK_LOCAL
 }
 
-/** A super-packet's type, sizes and headers must agree. `hdr_len` is ignored: kernels fill it with other values. */
-function checkSuperPacket(view: DataView, packet: InnerPacket, gsoType: number, length: number): DropReason | null {
-  const isTcp = packet.protocol === ipv4.PROTOCOL_TCP
+/**
+ * Payload bytes of each segment of `packet`, parsed from a read of `length` bytes; 0 unless it is a super-packet whose
+ * type, sizes and headers agree. `hdr_len` is ignored: kernels fill it with other values.
+ */
+export function gsoSizeOf(view: DataView, packet: InnerPacket, length: number): number {
+  const gsoType = gsoTypeOf(view, packet.at)
+  if (gsoType === virtioNet.GSO_NONE) return 0
   const gsoTcp = packet.version === 4 ? virtioNet.GSO_TCPV4 : virtioNet.GSO_TCPV6
-  if (gsoType !== (isTcp ? gsoTcp : virtioNet.GSO_UDP_L4)) return 'vnet-inconsistent'
-  if (virtioNet.getGsoSize(view, vnetOf(packet.at)) === 0) return 'vnet-inconsistent'
-  if (packet.headerBytes === 0 || packet.length !== length) return 'vnet-inconsistent'
-  if (packet.headerBytes === packet.length) return 'vnet-inconsistent'
-  return packet.headerBytes > MAX_HEADER_BYTES ? 'headers-too-long' : null
+  if (gsoType !== (packet.protocol === ipv4.PROTOCOL_TCP ? gsoTcp : virtioNet.GSO_UDP_L4)) return 0
+  if (packet.headerBytes === 0 || packet.headerBytes === length || packet.length !== length) return 0
+  return virtioNet.getGsoSize(view, vnetOf(packet.at))
 }
 
 /** Offset of the destination address. */
@@ -50,7 +54,7 @@ export function destinationOf(packet: InnerPacket): number {
 }
 
 /** GSO type of the packet at `at` without the ECN bit, which only says that CWR may be set. */
-export function gsoTypeOf(view: DataView, at: number): number {
+function gsoTypeOf(view: DataView, at: number): number {
   return virtioNet.getGsoType(view, vnetOf(at)) & ~virtioNet.GSO_ECN
 }
 

@@ -1,6 +1,7 @@
 // Outbound steps about whole reads and messages.
 import { EINPROGRESS } from '../driver/errno.ts'
 import type { SendBatch } from '../driver/send-batch.ts'
+import type { UnderlaySocket } from '../driver/underlay-socket.ts'
 import type { StepSink } from '../step.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { vnetOf } from './outbound-check.ts'
@@ -19,8 +20,15 @@ export function traceRead(sink: StepSink, view: DataView, id: number, at: number
   })
 }
 
+/** Sends a batch and traces each of its messages. */
+export function sendTraced(sink: StepSink, socket: UnderlaySocket, batch: SendBatch, peers: PeerAddresses): void {
+  for (let message = 0; message < batch.count; message++) sink.beforeSend?.(batch.firstSerial + message)
+  socket.send(batch)
+  for (let message = 0; message < batch.count; message++) traceSend(sink, batch, message, peers)
+}
+
 /** A pending send is traced when it completes. */
-export function traceSend(sink: StepSink, batch: SendBatch, message: number, peerAddresses: PeerAddresses): void {
+function traceSend(sink: StepSink, batch: SendBatch, message: number, peerAddresses: PeerAddresses): void {
   if (batch.errno[message] === EINPROGRESS) return
   sink.step({
     kind: 'send',

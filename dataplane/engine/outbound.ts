@@ -41,8 +41,8 @@ import { completeChecksum } from './inner/transport-checksum.ts'
 import { decrementTtl } from './inner/ttl.ts'
 import { Segmenter } from './offload/segment.ts'
 import type { DirectionOptions } from './options.ts'
-import { checkOutbound, destinationOf, gsoTypeOf, vnetOf } from './outbound-check.ts'
-import { traceRead, traceSend } from './outbound-trace.ts'
+import { checkOutbound, destinationOf, gsoSizeOf, vnetOf } from './outbound-check.ts'
+import { sendTraced, traceRead } from './outbound-trace.ts'
 import { PathLimits } from './paths/path-limits.ts'
 import { PathRefusals } from './paths/path-refusals.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
@@ -203,7 +203,7 @@ export class Outbound {
       this.#icmp.networkUnreachable(id, packet)
       return
     }
-    const gsoSize = gsoTypeOf(this.#view, at) === virtioNet.GSO_NONE ? 0 : virtioNet.getGsoSize(this.#view, vnetOf(at))
+    const gsoSize = gsoSizeOf(this.#view, packet, length)
     const size = gsoSize === 0 ? packet.length : packet.headerBytes + gsoSize
     const limit = this.#limits.count === 0 ? this.#mtu : this.#limits.unfragmented(this.#table.peer(entry), this.#mtu)
     const fits = size <= limit
@@ -219,11 +219,9 @@ export class Outbound {
       return
     }
     const isOwn = this.#own.containsSource(this.#view, packet)
-    if (!isOwn) this.#counters.add(FOREIGN_SOURCE, 1)
+    if (!isOwn) this.#counters.add(FOREIGN_SOURCE, packet.segments(gsoSize))
     packet.sender = this.#senderFor(fits)
-    if (!fits) {
-      this.#counters.add(OVERSIZED, gsoSize === 0 ? 1 : Math.ceil((packet.length - packet.headerBytes) / gsoSize))
-    }
+    if (!fits) this.#counters.add(OVERSIZED, packet.segments(gsoSize))
     if (gsoSize !== 0) {
       this.#superPacket(id, gsoSize, entry, !fits)
       return
@@ -289,7 +287,8 @@ export class Outbound {
   /** The message of step 6, for a packet without GSO; bytes of the read behind the packet's own length are ignored. */
   #add(id: number, entry: number, alone: boolean): void {
     const { at, length } = this.#packet
-    this.#addFrame(id, at, this.#encapBytes + length, entry, alone)
+    this.#addFrame(this.#encapBytes + length, entry, alone)
+    if (this.#sink !== null) this.#traceEncap(id, at, length, 0, 0)
     this.#batch.add(at - this.#encapBytes, this.#encapBytes + length)
     this.#cursor = at + length
   }
@@ -312,13 +311,13 @@ export class Outbound {
       const header = segmenter.build(index)
       const payloadAt = segmenter.payloadAt(index)
       const payloadLength = segmenter.payloadLength(index)
-      let segmentId = 0
+      this.#addFrame(encapBytes + headerBytes + payloadLength, entry, alone)
       if (this.#sink !== null) {
-        segmentId = packetId(this.#view, header, headerBytes + payloadLength, payloadAt)
+        const segmentId = packetId(this.#view, header, headerBytes + payloadLength, payloadAt)
         const segment = { index, at: header, headerLength: headerBytes, payloadAt, payloadLength }
         this.#sink.step({ kind: 'segment', id: segmentId, parent: id, ...segment })
+        this.#traceEncap(segmentId, header, headerBytes, payloadAt, payloadLength)
       }
-      this.#addFrame(segmentId, header, encapBytes + headerBytes + payloadLength, entry, alone)
       batch.addPair(header - encapBytes, encapBytes + headerBytes, payloadAt, payloadLength)
     }
     this.#cursor = at + length
@@ -331,8 +330,8 @@ export class Outbound {
     this.#encapsulation.write(this.#view, at - this.#encapBytes, this.#table, entry, this.#packet.version)
   }
 
-  /** Adds a frame of `bytes` around the inner packet at `at` to a message of the batch. */
-  #addFrame(id: number, at: number, bytes: number, entry: number, alone: boolean): void {
+  /** Adds a frame of `bytes` to a message of the batch. */
+  #addFrame(bytes: number, entry: number, alone: boolean): void {
     const tos = encapsulateEcn(this.#packet.tos)
     const peer = this.#table.peer(entry)
     const port = this.#table.port(entry)
@@ -341,10 +340,14 @@ export class Outbound {
       this.#send()
       this.#batch.frame(peer, port, tos, bytes, alone, sender)
     }
-    if (this.#sink === null) return
+  }
+
+  /** Traces the frame just added: `bytes` of inner packet at `at`, and for a segment its payload. */
+  #traceEncap(id: number, at: number, bytes: number, payloadAt: number, payloadLength: number): void {
+    const headerLength = this.#encapBytes
+    const frame = { at: at - headerLength, length: headerLength + bytes + payloadLength, payloadAt, payloadLength }
     const message = this.#messageSerial + this.#batch.current + 1
-    const frame = { at: at - this.#encapBytes, headerLength: this.#encapBytes, outerTos: tos, message }
-    this.#sink.step({ kind: 'encap', id, ...frame })
+    this.#sink?.step({ kind: 'encap', id, ...frame, headerLength, outerTos: encapsulateEcn(this.#packet.tos), message })
   }
 
   /** All that is left of the batch lies in the present area: the other one is free. */
@@ -364,11 +367,9 @@ export class Outbound {
     const batch = this.#batch
     if (batch.count === 0) return
     batch.firstSerial = this.#messageSerial + 1
-    this.#socket.send(batch)
+    if (this.#sink === null) this.#socket.send(batch)
+    else sendTraced(this.#sink, this.#socket, batch, this.#peerAddresses)
     countSent(this.#counters, batch, this.#encapBytes, this.#activity)
-    for (let message = 0; this.#sink !== null && message < batch.count; message++) {
-      traceSend(this.#sink, batch, message, this.#peerAddresses)
-    }
     if (this.#refusals?.handle(batch, this.#mtu)) this.#lastFlow.clear()
     this.#messageSerial += batch.count
     batch.clear()
@@ -383,10 +384,14 @@ export class Outbound {
     this.#sink.step({ kind: 'send', message: serial, packets: 1, segmentSize: 0, address, ...rest })
   }
 
+  /** A super-packet counts as the packets and bytes that its segmentation would have given. */
   #drop(reason: DropReason, id: number, at: number, length: number): void {
-    this.#counters.add(READ_PACKETS, 1)
-    this.#counters.add(READ_BYTES_CELL, length)
-    this.#counters.drop('outbound', reason, 1, length)
-    this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, at, length })
+    const packet = this.#packet
+    const packets = packet.segments(gsoSizeOf(this.#view, packet, length))
+    const bytes = length + (packets - 1) * packet.headerBytes
+    this.#counters.add(READ_PACKETS, packets)
+    this.#counters.add(READ_BYTES_CELL, bytes)
+    this.#counters.drop('outbound', reason, packets, bytes)
+    this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length })
   }
 }

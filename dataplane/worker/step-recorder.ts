@@ -12,6 +12,9 @@ export class StepRecorder implements StepSink {
   readonly #nowNs: () => bigint
   #left: number
   #steps: RecordedStep[] = []
+  /** Start of each send without a result, by message. */
+  readonly #sendsNs = new Map<number, bigint>()
+  #writeNs = 0n
 
   constructor(memory: PacketMemory, steps: number, nowNs: () => bigint) {
     this.#memory = memory
@@ -26,7 +29,15 @@ export class StepRecorder implements StepSink {
   step(step: Step): void {
     if (this.#left <= 0) return
     this.#left -= 1
-    this.#steps.push({ timeNs: this.#nowNs(), step, snap: this.#snap(step) })
+    this.#steps.push({ timeNs: this.#timeOf(step), step, snap: this.#snap(step) })
+  }
+
+  beforeSend(message: number): void {
+    if (!this.isFull) this.#sendsNs.set(message, this.#nowNs())
+  }
+
+  beforeWrite(): void {
+    this.#writeNs = this.#nowNs()
   }
 
   /** Returns the steps recorded since the last call. */
@@ -36,11 +47,23 @@ export class StepRecorder implements StepSink {
     return steps
   }
 
+  #timeOf(step: Step): bigint {
+    if (step.kind === 'tun-write') return this.#writeNs
+    if (step.kind !== 'send') return this.#nowNs()
+    const startNs = this.#sendsNs.get(step.message) ?? this.#nowNs() // pending since before the trace
+    this.#sendsNs.delete(step.message)
+    return startNs
+  }
+
   #snap(step: Step): string {
     if (!('at' in step)) return ''
-    const length = 'length' in step ? step.length : step.headerLength
-    // The inner packet follows the header of an encapsulated frame: both are kept.
-    const kept = step.kind === 'encap' ? SNAP_BYTES : Math.min(length, SNAP_BYTES)
-    return Buffer.from(this.#memory.bytes.subarray(step.at, step.at + kept)).toString('hex')
+    if (!('payloadAt' in step)) return this.#hex(step.at, step.length)
+    const front = step.kind === 'segment' ? step.headerLength : step.length - step.payloadLength
+    return this.#hex(step.at, front) + this.#hex(step.payloadAt, step.payloadLength, SNAP_BYTES - front)
+  }
+
+  #hex(at: number, length: number, most = SNAP_BYTES): string {
+    const kept = Math.max(0, Math.min(length, most))
+    return Buffer.from(this.#memory.bytes.subarray(at, at + kept)).toString('hex')
   }
 }

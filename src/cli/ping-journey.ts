@@ -6,7 +6,7 @@ import { paint, type Terminal } from '../base/terminal.ts'
 import type { Lab } from '../lab/lab.ts'
 import { hostFiles } from '../lab/lab-state.ts'
 import { API_SOCKET } from '../state/state-directory.ts'
-import { explainStep } from '../trace/explain.ts'
+import { explainGap, explainStep } from '../trace/explain.ts'
 import { openTrace, type TraceClient } from '../trace/trace-stream.ts'
 
 /** Enough for the echoes and their answers, and for other packets of the hosts during that time. */
@@ -51,7 +51,7 @@ function hostOf(lab: Lab, pod: string): string {
   return lab.pods.find((candidate) => candidate.name === pod)?.host ?? pod
 }
 
-/** Returns the steps of the last packet that the first host read from its TUN, host by host in order of time. */
+/** Returns the steps of the last packet that the first host read from its TUN, in order of time. */
 function requestSteps(steps: readonly HostStep[], first: string): HostStep[] {
   const sorted = [...steps].sort((a, b) => (a.recorded.timeNs < b.recorded.timeNs ? -1 : 1))
   const read = sorted.findLast(({ host, recorded }) => host === first && recorded.step.kind === 'tun-read')?.recorded
@@ -63,9 +63,7 @@ function requestSteps(steps: readonly HostStep[], first: string): HostStep[] {
     if (step.kind === 'encap') return [`${host} send ${step.message}`]
     return step.kind === 'decap' ? [`${host} receive ${step.datagram}`] : []
   })
-  const journey = sorted.filter((step) => own.includes(step) || messages.includes(messageKey(step)))
-  // One host after the other: a send is recorded after the call, when the other host may already have read the packet.
-  return [...journey.filter(({ host }) => host === first), ...journey.filter(({ host }) => host !== first)]
+  return sorted.filter((step) => own.includes(step) || messages.includes(messageKey(step)))
 }
 
 function messageKey({ host, recorded: { step } }: HostStep): string {
@@ -76,11 +74,14 @@ function messageKey({ host, recorded: { step } }: HostStep): string {
 function journeyText(journey: readonly HostStep[], terminal: Terminal): string {
   const start = journey[0]?.recorded.timeNs ?? 0n
   let text = ''
-  let host = ''
-  for (const step of journey) {
-    if (step.host !== host) {
-      host = step.host
-      text += `${paint('blue', host, terminal)}\n`
+  for (const [index, step] of journey.entries()) {
+    const before = journey[index - 1]
+    if (step.host === before?.host) {
+      const direction = step.host === journey[0]?.host ? 'outbound' : 'inbound'
+      for (const gap of explainGap(direction, before.recorded.step, step.recorded.step))
+        text += `${' '.repeat(13)}${gap}\n`
+    } else {
+      text += `${paint('blue', step.host, terminal)}\n`
     }
     const microseconds = Number(step.recorded.timeNs - start) / 1000
     text += `  ${`+${microseconds.toFixed(0)} µs`.padStart(9)}  ${explainStep(step.recorded.step)}\n`

@@ -1,5 +1,6 @@
 // Renders steps as sentences. The engine emits data; no other file renders it as text.
 import {
+  type Direction,
   type ForwardingEntry,
   formatAddress,
   formatEntry,
@@ -14,8 +15,31 @@ const ECN_NAMES = ['Not-ECT', 'ECT(1)', 'ECT(0)', 'CE'] as const
 
 /** `3 lookup   10.244.2.0/24 → 192.0.2.2 …`: number in its direction's flow, name, what happened. */
 export function explainStep(step: Step): string {
-  const { number } = STEPS[step.kind]
-  return `${number === 0 ? ' ' : number} ${step.kind.padEnd(12)} ${sentenceFor(step)}`
+  return line(STEPS[step.kind].number, step.kind, sentenceFor(step))
+}
+
+/** What it means if a packet reaches a later step of its direction without a trace of this one. */
+const UNTRACED: Readonly<Record<Direction, readonly (readonly [number: number, name: string, sentence: string])[]>> = {
+  outbound: [
+    [2, 'check', 'passed: version and lengths are valid'],
+    [5, 'segment', 'skipped: one packet, its checksum is complete'],
+  ],
+  inbound: [
+    [3, 'source-check', 'skipped: the source check is off'],
+    [5, 'checksum', 'skipped: not a whole TCP or UDP packet'],
+    [6, 'merge', 'skipped: the packet cannot be coalesced'],
+  ],
+}
+
+/** Lines as of {@link explainStep} for the numbers between two consecutive steps of one packet. */
+export function explainGap(direction: Direction, before: Step, after: Step): string[] {
+  return UNTRACED[direction]
+    .filter(([number]) => number > STEPS[before.kind].number && number < STEPS[after.kind].number)
+    .map((untraced) => line(...untraced))
+}
+
+function line(number: number, name: string, sentence: string): string {
+  return `${number === 0 ? ' ' : number} ${name.padEnd(12)} ${sentence}`
 }
 
 function sentenceFor(step: Step): string {
@@ -51,9 +75,9 @@ function sentenceFor(step: Step): string {
     case 'merge':
       return step.index === 0 ? 'opens a super-packet' : `coalesced into it as number ${step.index + 1}`
     case 'tun-write':
-      return `${pluralize(step.packets, 'packet')} into the TUN${gsoText(step.gsoType, step.gsoSize)}${outcome(step.errno)}`
+      return `${pluralize(step.packets, 'packet')}, ${step.bytes} bytes into the TUN${gsoText(step.gsoType, step.gsoSize)}${outcome(step.errno)}`
     case 'drop':
-      return `dropped: ${step.reason}`
+      return `${pluralize(step.packets, 'packet')} dropped: ${step.reason}`
     case 'icmp-answer':
       return `ICMP type ${step.type} code ${step.code} to ${formatAddress(step.to)}${step.suppressed ? ' (suppressed)' : ''}`
   }

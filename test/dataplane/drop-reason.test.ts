@@ -81,7 +81,7 @@ const longHeaders = { ...IPV6, extensions: extensions(8), payload: countingBytes
 const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
   'vnet-inconsistent': outbound(read(fromTun(tcpPacket({ payload: countingBytes(9) }), { gsoType: 4, gsoSize: 3 }))),
   'no-route': outbound(read(fromTun(icmpEcho({ destination: '10.244.9.9' })))),
-  'headers-too-long': outbound(read(superFromTun(tcpPacket(longHeaders), 100))),
+  'headers-too-long': outbound(read(superFromTun(tcpPacket(longHeaders), 1000))),
   'too-big': outbound(read(fromTun(udpPacket({ payload: countingBytes(2000) })))),
   'link-local-or-multicast': outbound(read(fromTun(udpPacket({ destination: '224.0.0.22' })))),
   'tx-queue-full': outbound(failsWith(errno.EAGAIN)),

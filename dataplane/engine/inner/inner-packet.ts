@@ -48,6 +48,11 @@ export class InnerPacket {
     return this.version === 6 ? this.#readIpv6(view, available) : 'not-ip'
   }
 
+  /** Packets that it stands for with at most `gsoSize` payload bytes in each; 1 for a `gsoSize` of 0. */
+  segments(gsoSize: number): number {
+    return gsoSize === 0 ? 1 : Math.ceil((this.length - this.headerBytes) / gsoSize)
+  }
+
   /** Copies all fields, to keep them longer than the next read. */
   copy(other: InnerPacket): void {
     this.at = other.at

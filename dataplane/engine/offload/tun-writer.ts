@@ -81,23 +81,23 @@ export class TunWriter {
 
   /**
    * Writes the packet of `length` bytes at `at` behind the header of {@link setOffloaded}. Where the kernel refuses the
-   * offload it is done in software, and the packet counts as the packets that it stands for. The bytes at `at` may change.
+   * offload it is done in software. It counts as the `packets` that it stands for. The bytes at `at` may change.
    * Returns 0 or more when any packet was written, else -errno.
    */
-  writeOffloaded(id: number, at: number, length: number, frameBytes: number): number {
+  writeOffloaded(id: number, at: number, length: number, frameBytes: number, packets = 1): number {
     const { view } = this.#memory
     const gsoType = virtioNet.getGsoType(view, this.#header)
     const gsoSize = virtioNet.getGsoSize(view, this.#header)
     const hasShortTail = gsoSize > 0 && (length - virtioNet.getHeaderLength(view, this.#header)) % gsoSize !== 0
-    if (!this.#support.takes(gsoType, hasShortTail)) return this.#writeInSoftware(id, at, length, frameBytes)
+    if (!this.#support.takes(gsoType, hasShortTail)) return this.#writeInSoftware(id, at, length, frameBytes, packets)
     this.#memory.setIovec(this.#single, 1, at, length)
-    const result = this.#call(id, this.#single, 1, 1, frameBytes)
+    const result = this.#call(id, this.#single, 1, packets, length)
     // EIO may also mean that the device is down: the write of the first single packet shows it.
     if (result >= 0 || !(isRefusedShape(-result) || result === -EIO)) {
-      return this.#count(result, 1, length, frameBytes)
+      return this.#count(result, packets, length, frameBytes)
     }
     this.#counters.add(gsoType === virtioNet.GSO_NONE ? PARTIAL_REFUSED : REFUSED, 1)
-    const single = this.#writeInSoftware(id, at, length, frameBytes)
+    const single = this.#writeInSoftware(id, at, length, frameBytes, packets)
     if (single >= 0 && result !== -EIO) this.#support.onRefused(gsoType, hasShortTail)
     return single
   }
@@ -108,7 +108,7 @@ export class TunWriter {
    * writes them one by one.
    */
   write(id: number, iovecs: number, iovecCount: number, packets: number, length: number, frameBytes: number): number {
-    const result = this.#call(id, iovecs, iovecCount, packets, frameBytes)
+    const result = this.#call(id, iovecs, iovecCount, packets, length)
     if (result < 0 && packets > 1 && isRefusedShape(-result)) {
       this.#counters.add(REFUSED, 1)
       return result
@@ -120,9 +120,9 @@ export class TunWriter {
    * Does the requested offload in software and writes each resulting packet. Frame bytes are split by payload; the last
    * packet also counts the header bytes.
    */
-  #writeInSoftware(id: number, at: number, length: number, frameBytes: number): number {
+  #writeInSoftware(id: number, at: number, length: number, frameBytes: number, packets: number): number {
     const offload = this.#softwareOffload
-    if (!offload.begin(this.#header, at, length)) return this.#count(-EINVAL, 1, length, frameBytes)
+    if (!offload.begin(this.#header, at, length)) return this.#count(-EINVAL, packets, length, frameBytes)
     this.#setPlain()
     let left = frameBytes
     let result = 0
@@ -131,17 +131,18 @@ export class TunWriter {
       const share = index < offload.count - 1 ? offload.payloadOf(index) : left
       const iovecCount = offload.gather(index, this.#single, 1)
       // A device that is down refuses the other packets as well.
-      if (result !== -EIO) result = this.#call(id, this.#single, iovecCount, 1, share)
+      if (result !== -EIO) result = this.#call(id, this.#single, iovecCount, 1, offload.lengthOf(index))
       if (this.#count(result, 1, offload.lengthOf(index), share) >= 0) passed = true
       left -= share
     }
     return passed ? 0 : result
   }
 
-  #call(id: number, iovecs: number, iovecCount: number, packets: number, frameBytes: number): number {
+  #call(id: number, iovecs: number, iovecCount: number, packets: number, length: number): number {
+    this.sink?.beforeWrite?.()
     const result = this.#device.write(iovecs, 1 + iovecCount)
     this.#counters.add(WRITE_CALLS, 1)
-    if (this.sink !== null) this.#trace(this.sink, id, packets, frameBytes, Math.max(-result, 0))
+    if (this.sink !== null) this.#trace(this.sink, id, packets, length, Math.max(-result, 0))
     return result
   }
 

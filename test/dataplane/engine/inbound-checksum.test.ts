@@ -101,7 +101,7 @@ describe.each(FAMILIES)('a TCP super-packet in one datagram, $name', ({ tcpPacke
       checksumOffset: tcp.CHECKSUM_OFFSET,
     })
     for (const segment of written.flatMap(resplit)) expect(segment.length).toBeLessThanOrEqual(MTU)
-    expect(b.counters.get('inbound.packets.passed')).toBe(1)
+    expect(b.counters.get('inbound.packets.passed')).toBe(15)
   })
 
   it('keeps its position among the other segments of its flow', () => {
@@ -127,7 +127,7 @@ describe.each(FAMILIES)('a UDP super-packet in one datagram, $name', ({ udpPacke
     expect(written[0]!.vnet).toMatchObject({ gsoType: virtioNet.GSO_UDP_L4, gsoSize: 1200 })
     expect(written[0]!.vnet).toMatchObject({ checksumStart: ipBytes, checksumOffset: 6 })
     expect(written.flatMap(resplit)).toHaveLength(5)
-    expect(b.counters.get('inbound.packets.read')).toBe(1)
+    expect(b.counters.get('inbound.packets.read')).toBe(5)
   })
 
   it('that would fit the MTU is several datagrams nevertheless', () => {

@@ -2,7 +2,8 @@
 import { describe, expect, it } from 'vitest'
 import { StepRecorder } from '../../../dataplane/worker/step-recorder.ts'
 import { enginePair } from '../../support/engine/engine-pair.ts'
-import { icmpEcho } from '../../support/engine/packets.ts'
+import { icmpEcho, superFromTun, tcpPacket } from '../../support/engine/packets.ts'
+import { packetsOf } from '../../support/engine/resplit.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
@@ -31,7 +32,50 @@ describe('a recorder', () => {
     const [read, lookup, , encap] = recorder.take()
     expect(read!.snap).toBe(hex(icmpEcho()))
     expect(lookup!.snap).toBe('')
-    expect(encap!.snap.startsWith(hex(vxlanFrame(icmpEcho())))).toBe(true)
+    expect(encap!.snap).toBe(hex(vxlanFrame(icmpEcho())))
+  })
+
+  it('keeps the headers of each segment with its own payload', () => {
+    const { a, recorder } = recording(100)
+    const payload = Uint8Array.from({ length: 410 }, (_, index) => index % 251)
+    const read = superFromTun(tcpPacket({ payload, checksum: 'partial' }), 200)
+    a.sendFromTun(read)
+    const steps = recorder.take()
+    const snaps = (kind: string) => steps.filter(({ step }) => step.kind === kind).map(({ snap }) => snap)
+    expect(snaps('segment')).toEqual(packetsOf(read).map((packet) => hex(packet.slice(0, 192))))
+    expect(snaps('encap')).toEqual(packetsOf(read).map((packet) => hex(vxlanFrame(packet).slice(0, 192))))
+  })
+
+  it('stamps a send and a write before their calls, and gives a write the size of the inner packet', () => {
+    let calls = 0n
+    const { memory, a, b } = enginePair({
+      wrapSocket: (socket) => ({
+        maxSegments: 1,
+        receive: () => 0,
+        send: (batch) => {
+          calls += 1n
+          socket.send(batch)
+        },
+      }),
+      refuseWrite: () => {
+        calls += 1n
+        return 0
+      },
+    })
+    const recorder = new StepRecorder(memory, 100, () => calls)
+    for (const { engine } of [a, b]) engine.setSink(recorder)
+    a.send(icmpEcho())
+    expect(recorder.take().at(-1)).toMatchObject({ timeNs: 0n, step: { kind: 'send', bytes: 106 } })
+    b.receive()
+    expect(recorder.take().at(-1)).toMatchObject({ timeNs: 1n, step: { kind: 'tun-write', bytes: 84 } })
+  })
+
+  it('stamps sends that complete later with the start of each', () => {
+    const { recorder } = recording(100)
+    const sent = { kind: 'send', address: 1, port: 1, packets: 1, bytes: 106, segmentSize: 0, errno: 0 } as const
+    for (const message of [7, 8]) recorder.beforeSend(message)
+    for (const message of [8, 7]) recorder.step({ ...sent, message })
+    expect(recorder.take().map(({ timeNs }) => timeNs)).toEqual([2n, 1n])
   })
 
   it('truncates the bytes of large packets', () => {

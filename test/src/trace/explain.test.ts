@@ -1,9 +1,9 @@
 // Words for steps: every kind has its sentence, with the values of the step in it.
 import { describe, expect, it } from 'vitest'
 import { type ForwardingEntry, STEPS, type Step, type StepKind } from '../../../dataplane/index.ts'
-import { explainStep } from '../../../src/trace/explain.ts'
-import { entryFor, NODE_B } from '../../support/engine/engine-pair.ts'
-import { ip } from '../../support/engine/packets.ts'
+import { explainGap, explainStep } from '../../../src/trace/explain.ts'
+import { enginePair, entryFor, NODE_B, recordSteps } from '../../support/engine/engine-pair.ts'
+import { icmpEcho, ip, udpPacket } from '../../support/engine/packets.ts'
 
 const entry: ForwardingEntry = entryFor(NODE_B)
 
@@ -25,7 +25,17 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
   ],
   checksum: [{ kind: 'checksum', id: 1, verdict: 'partial' }, 'transport checksum partial'],
   encap: [
-    { kind: 'encap', id: 1, at: 0, headerLength: 22, outerTos: 2, message: 1 },
+    {
+      kind: 'encap',
+      id: 1,
+      at: 0,
+      length: 106,
+      payloadAt: 0,
+      payloadLength: 0,
+      headerLength: 22,
+      outerTos: 2,
+      message: 1,
+    },
     '22 bytes of tunnel header in front, outer ECN ECT(0)',
   ],
   send: [
@@ -45,9 +55,12 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
   merge: [{ kind: 'merge', id: 2, into: 1, index: 4 }, 'coalesced into it as number 5'],
   'tun-write': [
     { kind: 'tun-write', id: 1, packets: 5, bytes: 530, gsoType: 5, gsoSize: 64, errno: 0 },
-    '5 packets into the TUN, a UDP super-packet to be segmented at 64',
+    '5 packets, 530 bytes into the TUN, a UDP super-packet to be segmented at 64',
   ],
-  drop: [{ kind: 'drop', id: 1, direction: 'outbound', reason: 'no-route', at: 0, length: 84 }, 'dropped: no-route'],
+  drop: [
+    { kind: 'drop', id: 1, direction: 'outbound', reason: 'no-route', packets: 3, at: 0, length: 84 },
+    '3 packets dropped: no-route',
+  ],
   'icmp-answer': [
     { kind: 'icmp-answer', id: 1, to: ip('10.244.1.2'), type: 3, code: 4, suppressed: false },
     'ICMP type 3 code 4 to 10.244.1.2',
@@ -69,7 +82,27 @@ describe('a step in words', () => {
     [9, 'type 9'],
   ])('names the kind of a super-packet: %i', (gsoType, name) => {
     const write: Step = { kind: 'tun-write', id: 1, packets: 1, bytes: 1500, gsoType, gsoSize: 1398, errno: 0 }
-    expect(explainStep(write)).toContain(` 1 packet into the TUN, a ${name} super-packet to be segmented at 1398`)
+    expect(explainStep(write)).toContain(
+      ` 1 packet, 1500 bytes into the TUN, a ${name} super-packet to be segmented at 1398`,
+    )
+  })
+
+  it.each([
+    ['ICMP', icmpEcho(), 'strict'],
+    ['UDP with a partial checksum', udpPacket({ payload: new Uint8Array(8), checksum: 'partial' }), 'strict'],
+    ['UDP without source check', udpPacket({ checksum: 'unused' }), 'off'],
+  ] as const)('leaves no number out: %s', (_, packet, sourceCheck) => {
+    const { a, b } = enginePair({ settings: { sourceCheck } })
+    const traced = { outbound: recordSteps(a), inbound: recordSteps(b) }
+    a.send(packet)
+    b.receive()
+    for (const direction of ['outbound', 'inbound'] as const) {
+      const lines = traced[direction].flatMap((step, index, steps) => [
+        ...explainGap(direction, steps[index - 1] ?? step, step),
+        explainStep(step),
+      ])
+      expect(lines.map((line) => line[0]).join('')).toBe('1234567')
+    }
   })
 
   it('says that no lease covers a destination', () => {

@@ -1,5 +1,6 @@
 // What an engine sends to its underlay socket, frame by frame, with its ancillary data: wraps a socket, copies every
 // message, and can refuse some of them. Also a pair of nodes whose first one is tapped.
+
 import { expect } from 'vitest'
 import type { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import type { SendBatch } from '../../../dataplane/driver/send-batch.ts'
@@ -10,6 +11,8 @@ import type { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import { ENCAP_BYTES } from '../wire/vxlan-frame.ts'
 import { type EnginePair, type NodeOptions, wrappedPair } from './engine-pair.ts'
+import { viewOf } from './packets.ts'
+import { packetsOf } from './resplit.ts'
 
 /** One message of a batch, as the socket received it. */
 export interface SentMessage {
@@ -101,6 +104,9 @@ export const packetsSentFor = (read: Uint8Array): Uint8Array[] => cross(read).ta
 export function expectOutboundDrop(read: Uint8Array, reason: DropReason, options: NodeOptions = {}) {
   const pair = cross(read, options)
   expect(pair.tap.messages).toEqual([])
-  expect(pair.a.counters.dropped('outbound', reason)).toEqual({ packets: 1, bytes: read.length - virtioNet.HEADER_LEN })
+  const isSuper = reason !== 'vnet-inconsistent' && virtioNet.getGsoSize(viewOf(read), 0) > 0
+  const packets = isSuper ? packetsOf(read) : [read.subarray(virtioNet.HEADER_LEN)]
+  const bytes = packets.reduce((sum, { length }) => sum + length, 0)
+  expect(pair.a.counters.dropped('outbound', reason)).toEqual({ packets: packets.length, bytes })
   return pair
 }

@@ -22,7 +22,7 @@ import { type Inspected, inspect } from './reference-inspect.ts'
 /** The required result for one packet: dropped for a reason, or forwarded as these packets. */
 export interface Outcome {
   readonly reason: DropReason | null
-  /** Packets to count: a super-packet is the packets it stands for when it is segmented, one when it is dropped. */
+  /** Packets to count: a super-packet is the packets it stands for, also when it is dropped. */
   readonly packets: number
   readonly bytes: number
   readonly out: readonly Uint8Array[]
@@ -37,7 +37,7 @@ export interface Outcome {
 /** Longest headers of a super-packet that is segmented: the limit of the engine's memory for headers. */
 const LONGEST_HEADERS = 120
 
-const dropped = (reason: DropReason, bytes: number): Outcome => ({ reason, packets: 1, bytes, out: [] })
+const dropped = (reason: DropReason, bytes: number, packets = 1): Outcome => ({ reason, packets, bytes, out: [] })
 
 /** Returns a test for whether an address is in the /24 or the /64 of a node. */
 function subnetTest(node: typeof NODE_A): (version: number, address: bigint) => boolean {
@@ -54,20 +54,21 @@ const mtuOf = (encapsulation: EncapsulationName): number => 1500 - IPV4_OVERHEAD
 /** The result of node A for a read from its TUN, virtio-net header first; its only peer is node B. */
 export function referenceOutbound(read: Uint8Array, encapsulation: EncapsulationName): Outcome {
   const bytes = read.slice(virtioNet.HEADER_LEN)
-  const refuse = (reason: DropReason): Outcome => dropped(reason, bytes.length)
   const packet = inspect(bytes)
-  if (typeof packet === 'string') return refuse(packet)
-  if (isLinkLocalOrMulticast(packet)) return refuse('link-local-or-multicast')
+  if (typeof packet === 'string') return dropped(packet, bytes.length)
   const vnet = readFields(virtioNet.FIELDS, read, 0)
   const gsoType = vnet.gsoType & ~virtioNet.GSO_ECN
   const fault =
     gsoType === virtioNet.GSO_NONE ? faultOfPlainPacket(vnet, packet) : faultOfSuperPacket(vnet, packet, bytes.length)
+  const isSuper = gsoType !== virtioNet.GSO_NONE && fault !== 'vnet-inconsistent'
+  const packets = isSuper ? Math.ceil((bytes.length - packet.headerBytes) / vnet.gsoSize) : 1
+  const refuse = (reason: DropReason) => dropped(reason, bytes.length + (packets - 1) * packet.headerBytes, packets)
+  if (isLinkLocalOrMulticast(packet)) return refuse('link-local-or-multicast')
   if (fault !== null) return refuse(fault)
   const refuseAndAnswer = (reason: DropReason): Outcome => {
     return { ...refuse(reason), answer: referenceAnswer(bytes, packet, reason, mtuOf(encapsulation)) }
   }
   if (!isOfB(packet.version, packet.destination)) return refuseAndAnswer('no-route')
-  const isSuper = gsoType !== virtioNet.GSO_NONE
   const size = isSuper ? packet.headerBytes + vnet.gsoSize : packet.length
   if (size > mtuOf(encapsulation) && !packet.mayFragment) return refuseAndAnswer('too-big')
   let whole: Uint8Array = bytes.subarray(0, packet.length)
@@ -167,11 +168,16 @@ const headersOf = (encapsulation: EncapsulationName): number =>
   encapsulation === 'udp' ? 0 : vxlan.HEADER_LEN + ethernet.HEADER_LEN
 
 function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation: EncapsulationName): Outcome {
-  const refuse = (reason: DropReason): Outcome => dropped(reason, bytes.length)
-  const fault = encapsulation === 'udp' ? null : faultOfVxlan(bytes)
-  if (fault !== null) return refuse(fault)
   const behind = bytes.subarray(headersOf(encapsulation))
   const packet = inspect(behind)
+  const refuse = (reason: DropReason): Outcome => {
+    if (typeof packet === 'string' || packet.headerBytes === 0) return dropped(reason, bytes.length)
+    const inner = behind.slice(0, packet.length)
+    if (checksumOf(inner, packet) !== 'partial') return dropped(reason, bytes.length)
+    return dropped(reason, bytes.length, finished(inner, packet, segmentSize, mtuOf(encapsulation)).length)
+  }
+  const fault = encapsulation === 'udp' ? null : faultOfVxlan(bytes)
+  if (fault !== null) return refuse(fault)
   if (typeof packet === 'string') return refuse(packet)
   if (packet.version === 4 && fold(sumWords(behind, 0, packet.optionsEnd)) !== 0xffff) return refuse('bad-checksum')
   if (!isOfB(packet.version, packet.destination)) return refuse('inner-destination-foreign')
@@ -185,7 +191,7 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
   }
   const checksum = packet.headerBytes === 0 ? 'unused' : checksumOf(whole, packet)
   const out = checksum === 'partial' ? finished(whole, packet, segmentSize, mtuOf(encapsulation)) : [whole]
-  return { reason: null, packets: 1, bytes: bytes.length, out, checksum }
+  return { reason: null, packets: out.length, bytes: bytes.length, out, checksum }
 }
 
 function faultOfVxlan(bytes: Uint8Array): DropReason | null {

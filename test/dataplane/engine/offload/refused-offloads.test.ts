@@ -83,7 +83,7 @@ describe.each(OFFLOADED)('%s that the TUN refuses', (_, packet, segmentSize, dow
 
   test('because it is full is not segmented: its segments would be refused too', () => {
     const { b } = receive({ refuseWrite: () => EAGAIN })
-    expect(b.counters.dropped('inbound', 'tun-backpressure').packets).toBe(1)
+    expect(b.counters.dropped('inbound', 'tun-backpressure').packets).toBe(expected.length)
     expect(b.counters.get('inbound.calls.write')).toBe(1)
   })
 

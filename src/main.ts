@@ -10,6 +10,7 @@ import { readerOf } from './base/log-line.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
 import { cleanupCommand } from './cli/cleanup.ts'
+import { candidatesCommand, completionCommand } from './cli/completion/commands.ts'
 import { configCommand } from './cli/config.ts'
 import { dockerOptsCommand } from './cli/docker-opts.ts'
 import { doctorCommand } from './cli/doctor.ts'
@@ -21,6 +22,7 @@ import { runCommand } from './cli/run.ts'
 import { statusCommand } from './cli/status.ts'
 import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'
+import { manPagesCommand } from './cli/usage/man-pages.ts'
 import type { Writers } from './cli/usage/result.ts'
 import { versionCommand } from './cli/version.ts'
 import { fromGoFlags } from './config/flag-values.ts'
@@ -59,6 +61,9 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(doctorCommand(exit))
     .addCommand(cleanupCommand())
     .addCommand(versionCommand(output))
+    .addCommand(completionCommand(output))
+    .addCommand(candidatesCommand(output), { hidden: true })
+    .addCommand(manPagesCommand(), { hidden: true })
   for (const command of withSubcommands(root)) {
     command
       .exitOverride()

@@ -1,29 +1,61 @@
-// Breaks text into lines that fit a terminal. A word is never split: an address or a path stays whole for copying.
+// Breaks text into lines that fit a terminal. Addresses, paths and commands stay valid when the operator copies them.
 import { shown, type Terminal, widthOf } from './terminal.ts'
+
+/** How the commands in remedies begin. */
+const COMMAND_STARTS = [
+  '(?:ip6?tables[\\w-]*|sysctl|tcpdump|ethtool|journalctl|nsenter|firewall-cmd|ip|nft|tar) -',
+  'ip (?:link|address|route|rule|netns) ',
+  "nft '?(?:add|insert|delete|list|monitor) ",
+  '(?:etcdctl|systemctl|modprobe|apt-get) ',
+  'flannelette (?:run|status|ping|doctor|cleanup|config|lab)\\b',
+]
+const QUOTED = `'[^']*'|"[^"]*"`
+
+/** A command up to the end of its clause, or a word; both with the blanks before them. */
+const COMMAND_OR_WORD = new RegExp(
+  ` *(?:(\\(?(?:${COMMAND_STARTS.join('|')}))(?:${QUOTED}|.)*?(?:[;,:)](?= )|(?= \\()|$)|[^ ]+)`,
+  'g',
+)
+const SHELL_WORD = new RegExp(` *(?:${QUOTED}|[^ ])+`, 'g')
 
 /** Returns the parts of a word that may stand on different lines: the items of a list with commas. */
 function itemsOf(word: string): string[] {
   return word.split(/(?<=,)/)
 }
 
-/** Returns the fewest columns into which `wrapLines` can fit the text. */
+/** Returns the fewest columns into which `wrapLines` can fit the words of the text. */
 export function narrowestWidth(text: string): number {
   return Math.max(...text.split(' ').flatMap(itemsOf).map(widthOf))
 }
 
-/** Returns lines of at most `width` columns; a longer word has a line for itself. */
-export function wrapLines(text: string, width: number): string[] {
-  if (widthOf(text) <= width) return [text]
-  const words = text.match(/ *[^ ]+/g) ?? []
+/** Puts as many parts on each line as fit. A part begins with the blanks that separate it from the previous one. */
+function fill(parts: readonly string[], width: number): string[] {
   const lines: string[] = []
   let line = ''
-  for (const word of words.flatMap((whole) => (widthOf(whole.trimStart()) > width ? itemsOf(whole) : [whole]))) {
-    if (line !== '' && widthOf(line + word) > width) {
+  for (const part of parts) {
+    if (line !== '' && (widthOf(line + part) > width || line.endsWith(' \\'))) {
       lines.push(line)
-      line = word.trimStart()
-    } else line += word
+      line = part.trimStart()
+    } else line += part
   }
   return [...lines, line]
+}
+
+/** Returns a command as lines of at most `width` columns, continued with backslashes. */
+export function shellLines(command: string, width: number): string[] {
+  if (widthOf(command) <= width) return [command]
+  const lines = fill(command.match(SHELL_WORD) ?? [], width - 2)
+  return lines.map((line, index) => (index === lines.length - 1 ? line : `${line} \\`))
+}
+
+/** Returns lines of at most `width` columns. A longer word is not split; a command is split only if no line holds it. */
+export function wrapLines(text: string, width: number): string[] {
+  if (widthOf(text) <= width) return [text]
+  const parts = [...text.matchAll(COMMAND_OR_WORD)].flatMap(([part, commandStart]) => {
+    if (widthOf(part.trimStart()) <= width) return [part]
+    return commandStart === undefined ? itemsOf(part) : shellLines(part, width)
+  })
+  return fill(parts, width)
 }
 
 /** Returns `label` and `text` as lines with line feeds; further lines are indented by the width of the label. */

@@ -1,6 +1,6 @@
 // Renders the page of a command for `--help`.
 import { paint, type Terminal } from '../../base/terminal.ts'
-import { narrowestWidth, paragraph, wrapLines } from '../../base/wrap.ts'
+import { narrowestWidth, paragraph, shellLines, wrapLines } from '../../base/wrap.ts'
 import type { CliCommand, Example } from './command.ts'
 import { pageOf, type TermList } from './page.ts'
 
@@ -41,5 +41,5 @@ function listText({ title, entries }: TermList, terminal: Required<Terminal>): s
 /** A shell accepts the lines as they are printed. */
 function exampleText({ line, about }: Example, terminal: Required<Terminal>): string {
   const comment = wrapLines(about, terminal.columns - 4).map((text) => `  ${paint('dim', `# ${text}`, terminal)}\n`)
-  return `${comment.join('')}  ${wrapLines(line, terminal.columns - 6).join(' \\\n    ')}\n`
+  return `${comment.join('')}  ${shellLines(line, terminal.columns - 4).join('\n    ')}\n`
 }

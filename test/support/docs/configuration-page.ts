@@ -151,8 +151,8 @@ use the daemon of the default directory, or the only daemon that runs.
 /** The whole page. */
 export function configurationPage(): string {
   const codes = Object.entries(EXIT).map(([name, code]) => `| ${code} | ${EXIT_TEXTS[name as keyof typeof EXIT]} |`)
-  const { commands } = program({ out: () => {}, err: () => {} }, () => {})
-  const flags = commands.flatMap((command) => {
+  const { listedCommands } = program({ out: () => {}, err: () => {} }, () => {})
+  const flags = listedCommands.flatMap((command) => {
     const tables = flagTables(command, 'flannelette')
     return command.name() === 'run' ? [...tables, RUN, ...runFlags(command)] : tables
   })

@@ -18,7 +18,7 @@ import type { RunOptions } from './config/options.ts'
 import { readLink } from './host/ip.ts'
 import { isRoute, sharedMonitor } from './host/route-monitor.ts'
 import { routeTable } from './host/routes/route-table.ts'
-import { selectUnderlay } from './host/underlay-interface.ts'
+import { selectUnderlay } from './host/underlay/select.ts'
 import { OwnInstance } from './instances/own-instance.ts'
 import { type LeaseStore, withDeadline } from './lease/lease-store.ts'
 import { HostIntegration } from './node/host-integration.ts'
@@ -70,7 +70,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     clock,
     log,
     random: Math.random,
-    selectUnderlay: (families) => selectUnderlay(options, {}, families),
+    selectUnderlay: (request) => selectUnderlay(options, request),
     underlayWatch: { watch: (kick) => watch(kick, (line) => !isRoute(line)), readLink },
     claimIdentity: (publicIp) => instance.claimIdentity({ publicIp: formatAddress(publicIp), store: store.name }),
     publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),

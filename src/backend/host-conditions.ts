@@ -14,9 +14,9 @@ const gone = memoizeByObject(({ underlayInterface, underlayAddress }: Underlay):
   return condition('underlay-gone', address, { interface: underlayInterface, address })
 })
 
-/** The condition that the interface lacks the underlay address, `null` while it has it. */
+/** The condition that no working interface has the underlay address, `null` while one has it. */
 export function underlayGone(node: Underlay): Condition | null {
-  return carriesAddress(node.underlayInterface, node.underlayAddress) ? null : gone(node)
+  return carriesAddress(node.underlayAddress) ? null : gone(node)
 }
 
 /** The condition that a backend cannot read its device, routes or entries. `subject`: which of them, as a noun. */

@@ -12,6 +12,8 @@ export interface NodePlan {
   /** UDP port on which this node receives and to which peers send; 0 for none. */
   readonly port: number
   readonly underlayInterface: string
+  /** The loopback device that holds an underlay address. Default: the interface has the addresses. */
+  readonly underlayLoopback?: string | undefined
   /** One for each overlay device; for a backend without devices one for each underlay address. */
   readonly tunnels: readonly [PlannedTunnel, ...PlannedTunnel[]]
   /** Peers on the same link are reached by routes, without the tunnel. Default: they are not. */

@@ -6,17 +6,15 @@ import { memoizeForTurn } from '../base/memoize.ts'
 import { type InNamespace, run } from './command.ts'
 
 /**
- * Returns whether an interface is up and has an address. The kernel lists an address with a label under the label
- * (`eth0:1`). True also where the list cannot be read: a process without free file descriptors has lost no address.
+ * Returns whether an interface that is up has the address; default: any interface. True also where the list cannot be
+ * read: a process without free file descriptors has lost no address.
  */
-export function carriesAddress(interfaceName: string, address: number | bigint): boolean {
+export function carriesAddress(address: number | bigint, interfaceName?: string): boolean {
   const interfaces = listed()
   if (interfaces === null) return true
   const text = formatAddress(address)
-  return Object.entries(interfaces).some(([name, addresses = []]) => {
-    const same = name === interfaceName || name.startsWith(`${interfaceName}:`)
-    return same && addresses.some((info) => info.address === text)
-  })
+  const lists = interfaceName === undefined ? Object.values(interfaces) : [interfaces[interfaceName]]
+  return lists.some((addresses = []) => addresses.some((info) => info.address === text))
 }
 
 /**

@@ -8,7 +8,13 @@ export type IpTool = 'ip' | 'bridge'
 export interface AddressInfo {
   readonly family: 'inet' | 'inet6'
   readonly local: string
+  /** The other end of a point-to-point link. */
+  readonly address?: string
   readonly prefixlen: number
+  /** IPv4: the name of the interface, or an alias such as `eth0:1`. */
+  readonly label?: string
+  /** IPv4: the interface had an address of the same prefix before. */
+  readonly secondary?: boolean
   /** `global`, `link`, `host`, … */
   readonly scope: string
   readonly dynamic?: boolean
@@ -23,6 +29,9 @@ export interface AddressInfo {
 export interface LinkInfo {
   readonly ifindex: number
   readonly ifname: string
+  readonly altnames?: readonly string[]
+  /** The bridge, bond or VRF that the interface belongs to. */
+  readonly master?: string
   readonly flags: readonly string[]
   readonly mtu: number
   readonly txqlen?: number
@@ -31,7 +40,11 @@ export interface LinkInfo {
   readonly ifalias?: string
   /** Name of the lower device, if it is in the same namespace. */
   readonly link?: string
-  readonly linkinfo?: { readonly info_kind?: string; readonly info_data?: Readonly<Record<string, unknown>> }
+  readonly linkinfo?: {
+    readonly info_kind?: string
+    readonly info_slave_kind?: string
+    readonly info_data?: Readonly<Record<string, unknown>>
+  }
   readonly addr_info?: readonly AddressInfo[]
 }
 
@@ -41,11 +54,24 @@ export interface RouteInfo {
   readonly type?: string
   readonly dst: string
   readonly gateway?: string
+  /** A gateway of the other family. */
+  readonly via?: { readonly host: string }
   readonly dev?: string
+  /** The next hops of a multipath route, which has no `dev`. */
+  readonly nexthops?: readonly Pick<RouteInfo, 'dev' | 'gateway'>[]
+  /** Id of the route's nexthop object. */
+  readonly nhid?: number
   readonly protocol?: string
   readonly prefsrc?: string
   readonly metric?: number
   readonly flags?: readonly string[]
+}
+
+/** One object of `ip -json nexthop show`: a next hop, or a group of them. */
+export interface NexthopInfo {
+  readonly id: number
+  readonly dev?: string
+  readonly group?: readonly { readonly id: number }[]
 }
 
 export interface NeighborInfo {

@@ -4,9 +4,9 @@ import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import type { BackendConfig, UnderlayFamilies } from '../config/backend-config.ts'
+import type { BackendConfig } from '../config/backend-config.ts'
 import type { FirewallMode } from '../host/firewall/rules.ts'
-import type { UnderlayInterface } from '../host/underlay-interface.ts'
+import type { UnderlayInterface, UnderlayRequest } from '../host/underlay/choice.ts'
 import type { LeaseStore } from '../lease/lease-store.ts'
 import type { StateDirectory } from '../state/state-directory.ts'
 import type { Condition } from '../status/conditions.ts'
@@ -37,7 +37,7 @@ export interface AgentOptions {
   /** Numbers in [0, 1). */
   readonly random: () => number
   /** Chooses the underlay interface by the flags. @throws FlanneletteError `interface-unsuitable` */
-  readonly selectUnderlay: (families: UnderlayFamilies) => Promise<UnderlayInterface>
+  readonly selectUnderlay: (request: UnderlayRequest) => Promise<UnderlayInterface>
   /** Reports changes of the underlay. Default: they are not followed. */
   readonly underlayWatch?: UnderlayWatch
   /** Claims the public address on this host. @throws FlanneletteError `device-busy` when another daemon has it */

@@ -21,7 +21,7 @@ import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { FlanneletteError } from '../base/errors.ts'
 import type { Reconciler } from '../base/reconciler.ts'
-import type { UnderlayInterface } from '../host/underlay-interface.ts'
+import type { UnderlayInterface } from '../host/underlay/choice.ts'
 import { addressFamily, identityInWords, identityOf, type Lease, nameOf, subnetsInWords } from '../lease/lease.ts'
 import { LeaseManager } from '../lease/lease-manager.ts'
 import { withDeadline } from '../lease/lease-store.ts'
@@ -38,6 +38,7 @@ import { leaseConditions, type NodeReport, type StoreReport } from './node-repor
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
 import { addressesOfLease, refusePodAddresses, whyNotStart } from './own-addresses.ts'
 import { PeerUpdates } from './peer-updates.ts'
+import { underlayRequest } from './previous-lease.ts'
 import type { OnStore } from './start-config.ts'
 import { planStart, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { UnderlayFollower } from './underlay-follower.ts'
@@ -288,12 +289,12 @@ export class NodeAgent {
   #follow(plan: StartPlan): void {
     const { underlayWatch, clock, log, selectUnderlay, publicAddresses } = this.#options
     if (underlayWatch === undefined || this.#stopping.signal.aborted) return
-    const { underlay, backend } = plan
+    const { underlay, config, backend } = plan
     this.#follower = new UnderlayFollower(underlay, {
       ...underlayWatch,
       clock,
       log,
-      select: () => selectUnderlay(backend.underlay),
+      select: (previous) => selectUnderlay({ ...underlayRequest(config, backend, null), previous, isRunning: true }),
       fixed: underlay.addresses.filter((address) => publicAddresses.includes(address)),
       move: (to) => {
         this.#moving = this.#moveUnderlay(to, plan)

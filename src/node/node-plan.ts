@@ -16,7 +16,7 @@ import type { Log } from '../base/log.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import { chooseMtu, followMtu, smallestOverlayBytes } from '../config/mtu.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
-import type { UnderlayInterface } from '../host/underlay-interface.ts'
+import type { UnderlayInterface } from '../host/underlay/choice.ts'
 import type { NetworkResources } from '../instances/registry.ts'
 import { addressFamily, type Lease, networkOf, type PodNetworks, type TunnelFamily, tunnelFor } from '../lease/lease.ts'
 import type { NodeSubnets } from '../state/subnet-file.ts'
@@ -40,6 +40,7 @@ export function planNode(
     vni: backend.vni,
     port: backend.port,
     underlayInterface: underlay.name,
+    underlayLoopback: underlay.loopback,
     tunnels: mapTunnels(underlay.addresses, (address) => planTunnel(address, config, backend, underlay, log)),
     directRouting: backend.directRouting ?? false,
     ...(backend.plain === undefined ? {} : { plain: backend.plain }),
@@ -102,18 +103,19 @@ export function subnetsOfNode(node: LocalNode): NodeSubnets {
 }
 
 /** The node on another interface, or with other addresses of it. */
-export function movedTo(node: LocalNode, { name, addresses }: UnderlayInterface): LocalNode {
+export function movedTo(node: LocalNode, { name, loopback, addresses }: UnderlayInterface): LocalNode {
   const tunnels = mapTunnels(node.tunnels, (tunnel): LocalTunnel => {
     const family = addressFamily(tunnel.underlayAddress)
     const underlayAddress = addresses.find((address) => addressFamily(address) === family)
     return { ...tunnel, underlayAddress: underlayAddress ?? tunnel.underlayAddress }
   })
-  return { ...node, underlayInterface: name, tunnels }
+  return { ...node, underlayInterface: name, underlayLoopback: loopback, tunnels }
 }
 
 /** Whether the node uses this interface and its addresses. */
-export function usesUnderlay(node: LocalNode, { name, addresses }: UnderlayInterface): boolean {
-  return node.underlayInterface === name && node.tunnels.every((one) => addresses.includes(one.underlayAddress))
+export function usesUnderlay(node: LocalNode, { name, loopback, addresses }: UnderlayInterface): boolean {
+  const isSameInterface = node.underlayInterface === name && node.underlayLoopback === loopback
+  return isSameInterface && node.tunnels.every((one) => addresses.includes(one.underlayAddress))
 }
 
 /** What another MTU of the underlay, in bytes, means for the node. */

@@ -5,7 +5,7 @@ import { containsAddress, formatAddress, formatPrefix, type UnderlayAddress } fr
 import { FlanneletteError } from '../base/errors.ts'
 import { type BackendConfig, decodeBackend } from '../config/backend-config.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
-import type { UnderlayInterface } from '../host/underlay-interface.ts'
+import { publicAddressFlag, type UnderlayInterface } from '../host/underlay/choice.ts'
 import { addressFamily, networkOf, type PodNetworks, type PublicAddresses } from '../lease/lease.ts'
 import { podNetworks } from './node-plan.ts'
 
@@ -25,11 +25,6 @@ export function addressesOfLease({ publicAddresses, underlay }: OwnAddresses): P
     publicIp: addresses.find((address) => typeof address === 'number') ?? 0,
     publicIpv6: addresses.find((address) => typeof address === 'bigint') ?? null,
   }
-}
-
-/** The flag that sets a public address of that family. */
-export function publicAddressFlag(address: UnderlayAddress): string {
-  return addressFamily(address) === 'ipv4' ? '--public-ip' : '--public-ipv6'
 }
 
 /**

@@ -4,7 +4,7 @@ import { formatAddress, formatIpv6 } from '../../dataplane/index.ts'
 import type { NodePlan } from '../backend/node.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import { checkNetworkConfig } from '../config/check-network-config.ts'
-import type { UnderlayInterface } from '../host/underlay-interface.ts'
+import type { UnderlayInterface } from '../host/underlay/choice.ts'
 import { addressFamily, identityInWords, type PublicAddresses, tunnelFor } from '../lease/lease.ts'
 import { tryPublishing, withdrawStale } from '../state/published-subnet.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
@@ -12,6 +12,7 @@ import type { KnownSubnets } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
+import { leaseOfSubnetFile, underlayRequest } from './previous-lease.ts'
 import { type OnStore, readConfig, type StartConfig } from './start-config.ts'
 
 export interface StartPlan extends StartConfig {
@@ -33,7 +34,8 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
   const networks = podNetworks(config)
   removeStaleFiles(networks, options)
-  const underlay = await options.selectUnderlay(backend.underlay)
+  const previous = persisted?.lease ?? (await leaseOfSubnetFile(options))
+  const underlay = await options.selectUnderlay(underlayRequest(config, backend, previous))
   const own = { ...options, underlay }
   const addresses = addressesOfLease(own)
   logUnderlay(underlay, addresses, options)

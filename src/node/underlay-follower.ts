@@ -1,17 +1,19 @@
 // Follows the underlay at run time. The chosen interface is checked whenever the host changes, and every ten seconds. While
 // the interface has its address the node does not move, even if the selection would now choose another interface. Once the
 // address is gone the selection is made again; the node moves to a result that stays the same for five seconds. An address
-// that returns within that time causes no move. A changed MTU is followed at once.
+// that returns within that time causes no move. A changed MTU is followed at once, and so is an address that is on another
+// interface now: the lease stays as it is.
 import { formatAddress, type UnderlayAddress } from '../../dataplane/index.ts'
 import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { Reconciler, type Watch } from '../base/reconciler.ts'
 import type { LinkInfo } from '../host/ip.ts'
-import { carries, type UnderlayInterface } from '../host/underlay-interface.ts'
+import { carries } from '../host/underlay/addresses.ts'
+import { publicAddressFlag, type UnderlayInterface } from '../host/underlay/choice.ts'
+import { hasCarrier } from '../host/underlay/topology.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition } from '../status/conditions.ts'
-import { publicAddressFlag } from './own-addresses.ts'
 
 /** How long a new address must stay before a lease is written for it, milliseconds. */
 const SETTLE_MS = 5000
@@ -32,7 +34,8 @@ export interface UnderlayWatch {
 export interface UnderlayFollowerOptions extends UnderlayWatch {
   readonly clock: Clock
   readonly log: Log
-  readonly select: () => Promise<UnderlayInterface>
+  /** Selects the underlay for a node that has these addresses. @throws FlanneletteError `interface-unsuitable` */
+  readonly select: (addresses: readonly UnderlayAddress[]) => Promise<UnderlayInterface>
   /** Public addresses of the interface that the operator has fixed: they are not replaced. */
   readonly fixed: readonly UnderlayAddress[]
   /** Moves the node to another address. @throws FlanneletteError when that fails */
@@ -91,37 +94,54 @@ export class UnderlayFollower {
 
   /** Compares the interface with the present underlay, and moves if it is time to. Resolves as #check. */
   async #follow(): Promise<number> {
-    const { clock, readLink } = this.#options
-    const link = await readLink(this.#current.name)
-    this.#missing = missingFrom(this.#current, link)
+    const { name, addresses, loopback } = this.#current
+    const link = await this.#options.readLink(loopback ?? name)
+    const missing = addresses.filter((address) => link === null || !carries(link, address))
+    // For an address of a loopback device the routes decide on the interface, so the selection is always made.
+    const isIntact = link !== null && missing.length === 0 && loopback === undefined
+    const to = isIntact ? await this.#stay(link) : await this.#select()
+    if (to === null || !isSameUnderlay(to, this.#current)) {
+      return this.#leave(missing.length > 0 ? missing : addresses, to)
+    }
+    this.#missing = []
     this.#fixed = null
-    if (link !== null && this.#missing.length === 0) {
-      this.#next = null
-      await this.#compareMtu(link.mtu)
-      return CHECK_MS
-    }
-    const lost = this.#options.fixed.find((address) => link === null || !carries(link, address))
-    if (lost !== undefined) {
-      this.#fixed = condition('underlay-fixed', formatAddress(lost), { flag: publicAddressFlag(lost) })
-    }
-    this.#conditionLog.replace(this.conditions)
-    const to = lost === undefined ? await this.#select() : null
-    if (to === null) {
+    this.#next = null
+    await this.#compareMtu(to.mtuBytes)
+    return CHECK_MS
+  }
+
+  /** An interface that has its addresses is left only if it has no carrier, and another one has the same addresses. */
+  async #stay(link: LinkInfo): Promise<UnderlayInterface> {
+    const other = hasCarrier(link) ? null : await this.#select()
+    return other !== null && haveSameAddresses(other, this.#current) ? other : { ...this.#current, mtuBytes: link.mtu }
+  }
+
+  /** Moves to the selected underlay, if there is one, and reports the missing addresses until then. Resolves as #check. */
+  async #leave(missing: readonly UnderlayAddress[], to: UnderlayInterface | null): Promise<number> {
+    const { clock, fixed } = this.#options
+    const { name } = this.#current
+    this.#missing = missing.map(formatAddress).map((address) => {
+      return condition('underlay-missing', address, { interface: name, address })
+    })
+    const lost = fixed.find((address) => missing.includes(address) && !to?.addresses.includes(address))
+    this.#fixed =
+      lost === undefined ? null : condition('underlay-fixed', formatAddress(lost), { flag: publicAddressFlag(lost) })
+    if (to === null || lost !== undefined) {
       this.#next = null
       return lost === undefined ? SEARCH_MS : CHECK_MS
     }
     if (this.#next === null || !isSameUnderlay(this.#next.to, to)) this.#next = { to, sinceMs: clock.bootMs() }
-    const leftMs = this.#next.sinceMs + SETTLE_MS - clock.bootMs()
+    const settleMs = haveSameAddresses(to, this.#current) ? 0 : SETTLE_MS
+    const leftMs = this.#next.sinceMs + settleMs - clock.bootMs()
     if (leftMs > 0) return leftMs
     await this.#move(to)
     return CHECK_MS
   }
 
-  /** The underlay that is selected now; `null` for the current one or none. */
+  /** The underlay that is selected now; `null` if no interface is usable. */
   async #select(): Promise<UnderlayInterface | null> {
     try {
-      const to = await this.#options.select()
-      return isSameUnderlay(to, this.#current) ? null : to
+      return await this.#options.select(this.#current.addresses)
     } catch (error) {
       if (error instanceof FlanneletteError && error.code === 'interface-unsuitable') return null
       throw error
@@ -152,10 +172,9 @@ function describeUnderlay({ name, addresses }: UnderlayInterface): string {
 }
 
 function isSameUnderlay(one: UnderlayInterface, other: UnderlayInterface): boolean {
-  return one.name === other.name && one.addresses.join() === other.addresses.join()
+  return one.name === other.name && one.loopback === other.loopback && haveSameAddresses(one, other)
 }
 
-function missingFrom({ name, addresses }: UnderlayInterface, link: LinkInfo | null): Condition[] {
-  const missing = addresses.filter((address) => link === null || !carries(link, address)).map(formatAddress)
-  return missing.map((address) => condition('underlay-missing', address, { interface: name, address }))
+function haveSameAddresses(one: UnderlayInterface, other: UnderlayInterface): boolean {
+  return one.addresses.join() === other.addresses.join()
 }

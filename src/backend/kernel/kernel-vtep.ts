@@ -1,6 +1,5 @@
 // The kernel's VTEP as a backend: the daemon creates `flannel.<VNI>` and its entries, and the kernel forwards. This file keeps
 // the device, vtep-entries.ts the entries of peers. Device, routes and entries that another process changes are restored.
-import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
@@ -21,7 +20,7 @@ import { hostUnreadable, underlayGone } from '../host-conditions.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { emptyReport } from '../report.ts'
 import { deviceCounters, kernelTables } from './kernel-tables.ts'
-import { ensureKernelDevice, probeKernelDevice } from './vtep-device.ts'
+import { ensureKernelDevice, lowerDevice, probeKernelDevice, underlayArguments } from './vtep-device.ts'
 import { VtepEntries } from './vtep-entries.ts'
 import { desiredRows, type PeerRow, subnetsOf } from './vtep-plan.ts'
 
@@ -58,7 +57,7 @@ function watchDevice(device: string) {
 const incomplete = memoizeByObject(({ deviceName }: LocalVtep) => condition('device-incomplete', deviceName, {}))
 
 function deviceIncomplete(node: LocalVtep): Condition | null {
-  return carriesAddress(node.deviceName, node.networks[0]!.subnet.address) ? null : incomplete(node)
+  return carriesAddress(node.networks[0]!.subnet.address, node.deviceName) ? null : incomplete(node)
 }
 
 /** Set by the start. */
@@ -120,11 +119,10 @@ export class KernelVtep implements TunnelBackend {
     const running = this.#running
     if (running === null) throw new Error('the backend is not started')
     await this.#queue.run(async () => {
-      const { underlayAddress, underlayInterface, mtuBytes } = running.node
-      const isMoved = node.underlayAddress !== underlayAddress || node.underlayInterface !== underlayInterface
-      if (!isMoved && node.mtuBytes === mtuBytes) return
+      const { underlayAddress, mtuBytes } = running.node
+      const isMoved = node.underlayAddress !== underlayAddress || lowerDevice(node) !== lowerDevice(running.node)
       if (isMoved) await this.#changeUnderlay(node)
-      await this.#ensureDevice(node)
+      if (isMoved || node.mtuBytes !== mtuBytes) await this.#ensureDevice(node)
       running.node = node
       if (isMoved) running.entries.forget() // a device that was created again has lost them
     })
@@ -197,9 +195,10 @@ export class KernelVtep implements TunnelBackend {
   }
 
   /** Changes the address of the existing device. Where the kernel refuses that, the device is created again afterwards. */
-  async #changeUnderlay({ deviceName, vni, underlayAddress, underlayInterface }: LocalVtep): Promise<void> {
+  async #changeUnderlay(node: LocalVtep): Promise<void> {
+    const { deviceName, vni } = node
     const { namespace } = this.#options
-    const change = `link set dev ${deviceName} type vxlan id ${vni} local ${formatAddress(underlayAddress)} dev ${underlayInterface}`
+    const change = `link set dev ${deviceName} type vxlan id ${vni} ${underlayArguments(node)}`
     const [failure] = await batchEach('ip', [change], { namespace })
     if (failure !== undefined)
       this.#log.debug('device-move-refused', `creating ${deviceName} again: ${failure.message}`)

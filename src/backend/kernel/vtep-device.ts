@@ -57,7 +57,7 @@ export function deviceDifferences(link: LinkInfo, local: VtepPlan, udpChecksum: 
   compare('VNI', data.id, local.vni)
   compare('port', data.port, local.port)
   compare('local address', data.local ?? data.local6, formatAddress(local.underlayAddress))
-  compare('lower device', data.link, local.underlayInterface)
+  compare('lower device', data.link ?? 'none', lowerDevice(local) ?? 'none')
   compare('learning', data.learning, local.learning ?? false)
   compare('group policy', data.gbp ?? false, local.groupPolicy ?? false)
   if (isOverIpv6(local)) {
@@ -69,6 +69,17 @@ export function deviceDifferences(link: LinkInfo, local: VtepPlan, udpChecksum: 
   compare('default destination', data.group ?? data.group6 ?? data.remote ?? data.remote6 ?? 'none', 'none')
   compare('l2miss', data.l2miss ?? false, false)
   return differences
+}
+
+/** The interface to which the device is bound; `null` for an address of a loopback device, which uses every uplink. */
+export function lowerDevice({ underlayInterface, underlayLoopback }: VtepPlan): string | null {
+  return underlayLoopback === undefined ? underlayInterface : null
+}
+
+/** Options of `ip link` for the local address and the lower device. */
+export function underlayArguments(local: VtepPlan): string {
+  const lower = lowerDevice(local)
+  return `local ${formatAddress(local.underlayAddress)}${lower === null ? '' : ` dev ${lower}`}`
 }
 
 function isOverIpv6({ underlayAddress }: VtepPlan): boolean {
@@ -94,7 +105,7 @@ export function planDevice(local: LocalVtep, link: LinkInfo | null, udpChecksum:
     ]
     plan.push(
       `link add ${name} address ${mac} mtu ${local.mtuBytes} type vxlan id ${local.vni} dstport ${local.port} ` +
-        `local ${formatAddress(local.underlayAddress)} dev ${local.underlayInterface} ${flags.join(' ')}`,
+        `${underlayArguments(local)} ${flags.join(' ')}`,
       `link set dev ${name} alias ${DEVICE_ALIAS}`,
     )
     if (hasIpv6) plan.push(`link set dev ${name} addrgenmode none`)

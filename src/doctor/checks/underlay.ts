@@ -2,7 +2,8 @@
 import { formatAddress } from '../../../dataplane/index.ts'
 import { admitsPort, dropsPort } from '../../host/firewall/base-chains.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { chooseUnderlay } from '../../host/underlay-interface.ts'
+import { chooseUnderlay } from '../../host/underlay/choice.ts'
+import { isLoopback, isPort } from '../../host/underlay/topology.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type Facts, type PortSocket, tunnelPort } from '../facts.ts'
 import { FAMILY_TOOLS, tunnelFamilies } from '../family.ts'
@@ -31,10 +32,10 @@ function underlayInterface({ view, links, routes }: Facts): Finding[] {
 /** The interface that a daemon would choose. */
 function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['IPv4']): Finding {
   if (!routes.readable) return unreadable(`routes: ${routes.why}`)
-  const defaultRoutes = routes.value.filter(({ dst }) => dst === 'default')
   try {
-    const facts = { links, defaultRoutes, routeToReach: null }
-    const { name, addresses, how } = chooseUnderlay(facts, { ifaces: [], ifaceRegexes: [] })
+    const facts = { links, routes: { inet: routes.value, inet6: [] }, nexthops: [], routeToReach: null }
+    const request = { families: 'ipv4', podPrefixes: [], previous: [] } as const
+    const { name, addresses, how } = chooseUnderlay(facts, { ifaces: [], ifaceRegexes: [] }, request)
     return ok(`the underlay would be ${name} (${formatAddress(addresses[0])}, by ${how})`)
   } catch (problem) {
     return warning((problem as Error).message, 'choose the interface with --iface')
@@ -51,8 +52,12 @@ function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding
   if (!link.flags.includes('LOWER_UP')) {
     return error(`the underlay interface ${name} has no carrier`, 'check cable or hypervisor')
   }
+  if (isPort(link)) {
+    return error(`${name} is a port of ${link.master}, which takes its packets`, `move its addresses to ${link.master}`)
+  }
+  const held = [link, ...links.filter(isLoopback)].flatMap(({ addr_info = [] }) => addr_info)
   const ours = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
-  const lost = ours.find((one) => (link.addr_info ?? []).every(({ local }) => local !== one))
+  const lost = ours.find((one) => held.every(({ local }) => local !== one))
   if (lost === undefined) return ok(`${name} is up with ${ours.join(' and ')}`)
   const message = `${name} no longer has the address ${lost} that peers send to`
   return error(message, 'ip address add it again, or restart the daemon')

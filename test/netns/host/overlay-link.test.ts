@@ -2,8 +2,9 @@
 import { describe, expect, test } from 'vitest'
 import { parseIpv4, parseIpv6, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { run } from '../../../src/host/command.ts'
+import { showJson } from '../../../src/host/ip.ts'
 import { configureOverlayLink, inspectOverlayDevice, removeOverlayLink } from '../../../src/host/overlay-link.ts'
-import { selectUnderlay } from '../../../src/host/underlay-interface.ts'
+import { selectUnderlay } from '../../../src/host/underlay/select.ts'
 import { execIn, ip, joinedNamespaces, linesOf, ownNamespace } from '../../support/host/own-namespace.ts'
 
 const NETWORK = parsePrefix('10.244.0.0/16')!
@@ -99,6 +100,7 @@ test('the underlay is found by name, address, pattern, and by the routes', async
   const [namespace] = joinedNamespaces()
   ip('-n', namespace, 'route', 'add', 'default', 'via', '192.0.2.2')
   const wanted = { name: 'eth0', addresses: [parseIpv4('192.0.2.1')], mtuBytes: 1500 }
+  const request = { families: 'ipv4', podPrefixes: [], previous: [] } as const
   const none = { ifaces: [], ifaceRegexes: [] }
   for (const options of [
     { ...none, ifaces: ['eth0'] },
@@ -107,7 +109,9 @@ test('the underlay is found by name, address, pattern, and by the routes', async
     { ...none, ifaceCanReach: parseIpv4('203.0.113.5')! },
     none,
   ]) {
-    expect(await selectUnderlay(options, { namespace })).toMatchObject(wanted)
+    expect(await selectUnderlay(options, request, (...args) => showJson('ip', args, { namespace }))).toMatchObject(
+      wanted,
+    )
   }
 })
 

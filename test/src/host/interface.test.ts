@@ -13,26 +13,24 @@ beforeEach(() => {
   listing.mockReset()
 })
 
-test('an interface has its address, also under a label, and no other interface has it', () => {
-  const there = [{ address: '192.0.2.1' }] as NonNullable<ReturnType<typeof networkInterfaces>[string]>
-  listing.mockReturnValue({ 'eth0:1': there, eth1: [] })
-  expect(carriesAddress('eth0', ADDRESS)).toBe(true)
-  expect(carriesAddress('eth1', ADDRESS)).toBe(false)
-  expect(carriesAddress('eth', ADDRESS)).toBe(false)
+test('an address is found under any name or label, unless an interface is named', () => {
+  listing.mockReturnValue({ vip: [{ address: '192.0.2.1' }] as never, eth1: [] })
+  expect([carriesAddress(ADDRESS), carriesAddress(ADDRESS + 1)]).toEqual([true, false])
+  expect([carriesAddress(ADDRESS, 'vip'), carriesAddress(ADDRESS, 'eth1')]).toEqual([true, false])
 })
 
 test('an address is not reported as lost where the list cannot be read', () => {
   listing.mockImplementation(() => {
     throw new Error('EMFILE: too many open files, uv_interface_addresses')
   })
-  expect(carriesAddress('eth0', ADDRESS)).toBe(true)
+  expect(carriesAddress(ADDRESS, 'eth0')).toBe(true)
 })
 
 test('the list of the kernel is read once in a turn of the event loop, and again in the next one', async () => {
   listing.mockReturnValue({})
-  expect([carriesAddress('eth0', ADDRESS), carriesAddress('eth1', ADDRESS)]).toEqual([false, false])
+  expect([carriesAddress(ADDRESS, 'eth0'), carriesAddress(ADDRESS, 'eth1')]).toEqual([false, false])
   expect(listing).toHaveBeenCalledTimes(1)
   await Promise.resolve()
   listing.mockReturnValue({ eth0: [{ address: '192.0.2.1' }] as never })
-  expect(carriesAddress('eth0', ADDRESS)).toBe(true)
+  expect(carriesAddress(ADDRESS, 'eth0')).toBe(true)
 })

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { formatMac } from '../../../dataplane/wire/address.ts'
-import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
+import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
 import { identityOf, subnetTexts } from '../../../src/lease/lease.ts'
 import { ip, ip6 } from '../../support/engine/packets.ts'
 import { DUAL_CONFIG } from '../../support/etcd/store-harness.ts'

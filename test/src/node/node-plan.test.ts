@@ -1,7 +1,7 @@
 // The node after a change of the underlay.
 import { describe, expect, test } from 'vitest'
 import type { LocalNode } from '../../../src/backend/node.ts'
-import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
+import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
 import { movedTo, usesUnderlay, withUnderlayMtu } from '../../../src/node/node-plan.ts'
 import { ip, ip6 } from '../../support/engine/packets.ts'
 import { IPV4_NETWORK, IPV6_NETWORK, localNodeWith } from '../../support/host/local-vtep.ts'

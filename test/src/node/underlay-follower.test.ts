@@ -2,8 +2,8 @@
 import { describe, expect, test, vi } from 'vitest'
 import { parseIpv4 } from '../../../dataplane/wire/address.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
-import { ETH0, healthOf } from '../../support/host/agent-host.ts'
+import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
+import { CONFIG, ETH0, healthOf } from '../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../support/host/following-host.ts'
 
 const NEW: UnderlayInterface = { ...ETH0, addresses: [parseIpv4('192.0.2.77')!] }
@@ -54,6 +54,29 @@ describe('an address that is replaced permanently', () => {
     expect(node.backend.local?.tunnels[0].underlayAddress).toBe(NEW.addresses[0])
     expect([node.lease().attributes.publicIp, node.revision()]).toEqual([publicIp, node.written])
   })
+})
+
+test.each([[[]], [ETH0.addresses]])(
+  'an address that moves to a bridge is followed at once (pinned: %j)',
+  async (pinned) => {
+    const node = await following({ publicAddresses: pinned })
+    node.choose({ ...ETH0, name: 'br0' })
+    node.carry([])
+    await node.clock.advance(500)
+    expect([node.backend.local?.underlayInterface, node.agent.state]).toEqual(['br0', 'ready'])
+    expect(node.revision()).toBe(node.written)
+  },
+)
+
+test('an address on lo follows its uplink, and the node is degraded without one', async () => {
+  const choice = { ...ETH0, loopback: 'lo' }
+  const node = await following({}, CONFIG, { choice, texts: [OLD_TEXT] })
+  node.choose({ ...choice, name: 'eth1', mtuBytes: 9000 })
+  await node.clock.advance(LONG_MS)
+  expect(node.backend.local).toMatchObject({ underlayInterface: 'eth1', tunnels: [{ mtuBytes: 8950 }] })
+  node.choose(new FlanneletteError('interface-unsuitable', 'no route leads out of this host'))
+  await node.clock.advance(LONG_MS)
+  expect(node.agent.state).toBe('degraded')
 })
 
 describe('nothing moves', () => {

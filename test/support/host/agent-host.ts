@@ -6,7 +6,7 @@ import type { Ipv4Prefix } from '../../../dataplane/wire/prefix.ts'
 import { type LocalNode, localNetworks, networkFor } from '../../../src/backend/node.ts'
 import { emptyReport } from '../../../src/backend/report.ts'
 import type { FirewallMode } from '../../../src/host/firewall/rules.ts'
-import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
+import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
 import { type Lease, nameOf } from '../../../src/lease/lease.ts'
 import type { LeaseStore } from '../../../src/lease/lease-store.ts'
 import type { AgentOptions, HostWork } from '../../../src/node/agent-options.ts'
@@ -26,7 +26,6 @@ import { VirtualClock } from './virtual-clock.ts'
 export const CONFIG = '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'
 export const ETH0 = {
   name: 'eth0',
-  index: 2,
   addresses: [parseIpv4('192.0.2.1')!],
   mtuBytes: 1500,
   how: 'default route',

@@ -18,7 +18,7 @@ export function fakeKernel() {
   const tools = routeTools()
   const tables = new RecordingTables()
   const lost = new Set<string>()
-  vi.spyOn(interfaces, 'carriesAddress').mockImplementation((_, address) => !lost.has(formatAddress(address)))
+  vi.spyOn(interfaces, 'carriesAddress').mockImplementation((address) => !lost.has(formatAddress(address)))
   vi.spyOn(kernelTables, 'kernelTables').mockReturnValue(tables)
   vi.spyOn(routeMonitor, 'sharedMonitor').mockReturnValue(tools.watch)
   const ensureDevice = vi.spyOn(vtepDevice, 'ensureKernelDevice').mockResolvedValue({ what: 'kept', why: [] })

@@ -4,12 +4,14 @@ import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { mapTunnels } from '../../../src/backend/node.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { AddressInfo, LinkInfo } from '../../../src/host/ip.ts'
-import type { UnderlayInterface } from '../../../src/host/underlay-interface.ts'
+import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
 import type { AgentOptions } from '../../../src/node/agent-options.ts'
 import { CONFIG, ETH0, makeHost, started } from './agent-host.ts'
 
 /** The address of {@link ETH0}. */
 export const OLD_TEXT = '192.0.2.1'
+
+const NO_ADDRESS = new FlanneletteError('interface-unsuitable', 'interface eth0 has no usable address')
 
 /** What a host begins with. */
 export interface FirstUnderlay {
@@ -32,13 +34,14 @@ export async function following(
     const addr_info: AddressInfo[] = texts.map((local) => {
       return { family: local.includes(':') ? 'inet6' : 'inet', local, prefixlen: 24, scope: 'global' }
     })
-    link = { ifindex: 2, ifname: 'eth0', mtu, flags: ['UP'], addr_info }
+    link = { ifindex: 2, ifname: 'eth0', mtu, flags: ['UP', 'LOWER_UP'], addr_info }
     kick()
   }
   carry(first.texts)
   const node = await started(host, {
     selectUnderlay: async () => {
       if (choice instanceof FlanneletteError) throw choice
+      if (choice === first.choice && link?.addr_info?.length === 0) throw NO_ADDRESS
       return choice
     },
     underlayWatch: {

@@ -9,7 +9,7 @@ import type {
 import { ExtensionBackend } from '../../../../src/backend/extension/extension.ts'
 import { ExtensionJournal } from '../../../../src/backend/extension/journal.ts'
 import type { ExtensionCommands } from '../../../../src/config/backend-config.ts'
-import type { UnderlayInterface } from '../../../../src/host/underlay-interface.ts'
+import type { UnderlayInterface } from '../../../../src/host/underlay/choice.ts'
 import { makeLease } from '../../../../src/lease/flannel-json.ts'
 import type { Lease } from '../../../../src/lease/lease.ts'
 import { condition, messageOf } from '../../../../src/status/conditions.ts'

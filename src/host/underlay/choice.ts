@@ -1,0 +1,242 @@
+// Chooses interface and addresses of this node on the underlay, as a pure function of the output of `ip`. Rules propose
+// interfaces (rules.ts); the first rule with a usable one decides; addresses.ts picks an address of each family.
+import {
+  containsAddress,
+  formatAddress,
+  formatPrefix,
+  type Prefix,
+  type UnderlayAddress,
+} from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import type { UnderlayFamilies } from '../../config/backend-config.ts'
+import type { UnderlayOptions } from '../../config/options.ts'
+import type { AddressInfo, LinkInfo } from '../ip.ts'
+import { DEVICE_ALIAS } from '../routes/route-entry.ts'
+import { addressObstacle, addressOf, carries, preferredAddress, usableAddresses } from './addresses.ts'
+import {
+  byDefaultRoute,
+  byLocalAddress,
+  byPattern,
+  byReach,
+  byWord,
+  FAMILY_NAMES,
+  type Proposal,
+  type UnderlayRule,
+} from './rules.ts'
+import {
+  defaultRoutes,
+  egressOf,
+  hasCarrier,
+  hopsOf,
+  isLoopback,
+  isPort,
+  type UnderlayFacts,
+  vrfOf,
+} from './topology.ts'
+
+export interface UnderlayInterface {
+  /** The interface by which packets leave. */
+  readonly name: string
+  /** Addresses that sockets bind to: one of each family that has tunnels, IPv4 first. IPv6 addresses are bigints. */
+  readonly addresses: readonly [UnderlayAddress, ...UnderlayAddress[]]
+  /** The loopback or dummy device that holds an address. Default: the interface has all of them. */
+  readonly loopback?: string | undefined
+  readonly mtuBytes: number
+  /** The reasons for interface and addresses, phrases for the operator. */
+  readonly how: string
+  /** Reasons why earlier flags were not usable, a sentence each. */
+  readonly passedOver: readonly string[]
+}
+
+/** What the node knows beside its flags. */
+export interface UnderlayRequest {
+  readonly families: UnderlayFamilies
+  /** The pod networks, and the subnets of an earlier lease. */
+  readonly podPrefixes: readonly Prefix[]
+  /** The addresses by which peers know this node, its identity first; empty for a new node. */
+  readonly previous: readonly UnderlayAddress[]
+  /** A running node follows its address even to an interface that no flag names. Default: the node starts. */
+  readonly isRunning?: boolean
+}
+
+/** The families of which the tunnels need an address. */
+const NEEDED_FAMILIES = { ipv4: ['inet'], ipv6: ['inet6'], dual: ['inet', 'inet6'] } as const
+
+/** Most rejected addresses that are named for a family: a load balancer has hundreds. */
+const NAMED_ADDRESSES = 3
+
+/**
+ * Returns the first usable interface of `--iface`, `--iface-regex` and `--iface-can-reach`. Without these flags it is the
+ * interface of the public address, else of the previous address, else of the default route.
+ * @throws FlanneletteError `interface-unsuitable`; its remedy lists the usable interfaces
+ */
+export function chooseUnderlay(
+  facts: UnderlayFacts,
+  options: UnderlayOptions,
+  request: UnderlayRequest,
+): UnderlayInterface {
+  return new Choice(facts, options, request).made()
+}
+
+/** A usable proposal. */
+interface Candidate {
+  readonly underlay: UnderlayInterface
+  readonly link: LinkInfo
+}
+
+class Choice {
+  readonly #facts: UnderlayFacts
+  readonly #options: UnderlayOptions
+  readonly #request: UnderlayRequest
+  readonly #families: readonly AddressInfo['family'][]
+
+  constructor(facts: UnderlayFacts, options: UnderlayOptions, request: UnderlayRequest) {
+    this.#facts = facts
+    this.#options = options
+    this.#request = request
+    this.#families = NEEDED_FAMILIES[request.families]
+  }
+
+  made(): UnderlayInterface {
+    const flagged = this.#rulesOfFlags()
+    const rules = flagged.length > 0 ? flagged : [byDefaultRoute(this.#families, this.#facts)]
+    const same = flagged.length === 0 || this.#request.isRunning ? this.#withSameIdentity(rules) : undefined
+    if (same !== undefined) return same.underlay
+    const passedOver: string[] = []
+    for (const rule of rules) {
+      const outcome = this.#bestOf(rule)
+      if (typeof outcome !== 'string') return { ...outcome.underlay, passedOver }
+      passedOver.push(flagged.length === 0 ? outcome : `${outcome} (${rule.name})`)
+    }
+    throw this.#unsuitable(passedOver.join('; '))
+  }
+
+  #rulesOfFlags(): UnderlayRule[] {
+    const { ifaces, ifaceRegexes, ifaceCanReach } = this.#options
+    const { previous } = this.#request
+    const rules = [
+      ...ifaces.map((word) => byWord(word, this.#facts, previous)),
+      ...ifaceRegexes.map((pattern) => byPattern(pattern, this.#families, this.#facts, previous)),
+      ...(ifaceCanReach === undefined ? [] : [byReach(ifaceCanReach, this.#facts)]),
+    ]
+    const [address] = this.#published
+    if (rules.length > 0 || address === undefined) return rules
+    return [byLocalAddress(address, `${publicAddressFlag(address)} ${formatAddress(address)}`, this.#facts)]
+  }
+
+  /** The public addresses that flags set, of the needed families. */
+  get #published(): UnderlayAddress[] {
+    const { publicIp, publicIpv6 } = this.#options
+    return this.#families.flatMap((family) => (family === 'inet' ? publicIp : publicIpv6) ?? [])
+  }
+
+  /** The interface that has the previous address, whether or not a rule proposes it. */
+  #withSameIdentity(rules: readonly UnderlayRule[]): Candidate | undefined {
+    const holders = this.#request.previous.map((one) =>
+      byLocalAddress(one, "address of this node's lease", this.#facts),
+    )
+    const outcomes = [...rules, ...holders].map((rule) => this.#bestOf(rule))
+    return firstWorking(outcomes.filter((one) => typeof one !== 'string').filter((one) => this.#keepsIdentity(one)))
+  }
+
+  #keepsIdentity({ underlay, link }: Candidate): boolean {
+    return this.#request.previous.includes(underlay.addresses[0]) && link.flags.includes('UP')
+  }
+
+  /** The best usable proposal of a rule, or why there is no such proposal. */
+  #bestOf(rule: UnderlayRule): Candidate | string {
+    const outcomes = rule.proposals.map((proposal) => this.#judge(proposal, rule))
+    const usable = outcomes.filter((one) => typeof one !== 'string')
+    const same = usable.filter((one) => this.#keepsIdentity(one))
+    return firstWorking(same) ?? firstWorking(usable) ?? ([...new Set(outcomes)].join(', ') || rule.whyNone)
+  }
+
+  /** The underlay that a proposal results in, or why it is not usable. */
+  #judge(proposal: Proposal, rule: Pick<UnderlayRule, 'name' | 'isPattern'>): Candidate | string {
+    const { link, detail } = proposal
+    const obstacle = this.#linkObstacle(link, rule.isPattern === true)
+    if (obstacle !== null) return `${link.ifname} ${obstacle}`
+    const picked = []
+    for (const family of this.#families) {
+      const address = this.#pickAddress(proposal, family)
+      if (typeof address === 'string') return address
+      picked.push(address)
+    }
+    const isCandidate = (one: LinkInfo) => this.#linkObstacle(one, true) === null
+    const egress = isLoopback(link) ? egressOf(this.#families[0]!, this.#facts, isCandidate) : link
+    if (egress === undefined) return `${link.ifname} is a loopback device, and no route leads out of this host`
+    const loopback = picked.map(({ holder }) => holder).find(isLoopback)?.ifname
+    if (loopback !== undefined && !hasCarrier(egress)) return `${egress.ifname} has no carrier`
+    const vrf = vrfOf(link)
+    const reasons = [
+      rule.name,
+      detail,
+      vrf && `in VRF ${vrf}`,
+      loopback && `the address is on ${loopback}, packets leave by ${egress.ifname}`,
+      ...picked.flatMap(({ rejected }) => rejected.slice(0, NAMED_ADDRESSES)),
+    ]
+    const [first, ...others] = picked.map(({ best }) => addressOf(best))
+    const how = reasons.filter((one) => one !== undefined).join('; ')
+    const { ifname: name, mtu: mtuBytes } = egress
+    return { link, underlay: { name, addresses: [first!, ...others], loopback, mtuBytes, how, passedOver: [] } }
+  }
+
+  /**
+   * Why an interface cannot be the underlay; `null` if it can. An uplink with an address inside the pod network is
+   * accepted here: then the network config is wrong, which a later check reports. `isGuess`: no flag names the interface.
+   */
+  #linkObstacle(link: LinkInfo, isGuess: boolean): string | null {
+    if (link.ifalias === DEVICE_ALIAS) return 'is our own overlay device'
+    if (isPort(link)) return `is a port of ${link.master}`
+    if (link.linkinfo?.info_kind === 'vrf') return 'is a VRF, not one of its interfaces'
+    if (!(link.mtu > 0)) return 'has no MTU'
+    const addresses = usableAddresses(link).map(addressOf)
+    const pods = this.#request.podPrefixes.find((prefix) => addresses.some((one) => containsAddress(prefix, one)))
+    if (pods === undefined || !(isGuess || link.linkinfo?.info_kind === 'bridge')) return null
+    const defaults = this.#families.flatMap((family) => defaultRoutes(this.#facts.routes[family]))
+    const isUplink = defaults.some((route) => hopsOf(route, this.#facts).includes(link))
+    return isUplink ? null : `has an address of the pod network ${formatPrefix(pods)}`
+  }
+
+  /** The address of a family with the device that holds it, or why there is no such address. */
+  #pickAddress({ link, named = [], source }: Proposal, family: AddressInfo['family']) {
+    const published = this.#published
+    const ofFamily = (infos: readonly AddressInfo[] = []) => infos.filter((info) => info.family === family)
+    // Peers send to the public address, so sockets bind to it also where a loopback device holds it.
+    const holders = [link, ...this.#facts.links.filter(isLoopback)]
+    const local = ofFamily(holders.flatMap(usableAddresses)).filter((info) => published.includes(addressOf(info)))
+    const offered = ofFamily(ofFamily(named).length > 0 ? named : link.addr_info)
+    const usable = [...new Set([...offered, ...local])].filter((info) => addressObstacle(info) === null)
+    if (usable.length === 0) {
+      const why = offered[0] === undefined ? '' : `: ${offered[0].local} ${addressObstacle(offered[0])}`
+      return `interface ${link.ifname} has no usable ${FAMILY_NAMES[family]} address${why}`
+    }
+    const { best, rejected } = preferredAddress(usable, { published, previous: this.#request.previous, source })
+    return { best, rejected, holder: holders.find((one) => carries(one, addressOf(best))) ?? link }
+  }
+
+  #unsuitable(message: string): FlanneletteError {
+    const usable = this.#facts.links.flatMap((link) => {
+      const outcome = this.#judge({ link }, { name: '', isPattern: true })
+      if (typeof outcome === 'string') return []
+      return [`${link.ifname} (${outcome.underlay.addresses.map(formatAddress).join(', ')})`]
+    })
+    const kinds = this.#families.map((family) => FAMILY_NAMES[family]).join(' and an ')
+    const remedy =
+      usable.length === 0
+        ? `add an ${kinds} address to an interface first, outside the pod network`
+        : `choose one with --iface: ${usable.join(', ')}`
+    return new FlanneletteError('interface-unsuitable', message, { remedy })
+  }
+}
+
+/** Prefers an interface with a carrier, and among these one that is not a loopback device. */
+function firstWorking(candidates: readonly Candidate[]): Candidate | undefined {
+  const working = candidates.filter(({ link }) => hasCarrier(link))
+  return working.find(({ link }) => !isLoopback(link)) ?? working[0] ?? candidates[0]
+}
+
+/** The flag that sets a public address of that family. */
+export function publicAddressFlag(address: UnderlayAddress): string {
+  return typeof address === 'number' ? '--public-ip' : '--public-ipv6'
+}

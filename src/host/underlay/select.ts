@@ -1,0 +1,69 @@
+// Reads what the choice of the underlay depends on from this host, and makes the choice.
+import { setTimeout as pause } from 'node:timers/promises'
+import { formatAddress } from '../../../dataplane/index.ts'
+import type { UnderlayFamilies } from '../../config/backend-config.ts'
+import type { UnderlayOptions } from '../../config/options.ts'
+import { type LinkInfo, type NexthopInfo, type RouteInfo, showJson } from '../ip.ts'
+import { addressOf, usableAddresses } from './addresses.ts'
+import { chooseUnderlay, type UnderlayInterface, type UnderlayRequest } from './choice.ts'
+import { isLoopback, type UnderlayFacts } from './topology.ts'
+
+/** Runs `ip -json -details` with these arguments. */
+export type ShowIp = <T>(...args: string[]) => Promise<T[]>
+
+/** Longest wait for duplicate address detection of a new IPv6 address (RFC 4862 section 5.4), milliseconds. */
+const TENTATIVE_LIMIT_MS = 3000
+const TENTATIVE_POLL_MS = 200
+
+/**
+ * {@link chooseUnderlay} for this host. Waits for duplicate address detection of the previous address, and of any
+ * address while no interface is usable.
+ * @throws FlanneletteError `interface-unsuitable`, `host-command`
+ */
+export async function selectUnderlay(
+  options: UnderlayOptions,
+  request: UnderlayRequest,
+  show: ShowIp = (...args) => showJson('ip', args),
+): Promise<UnderlayInterface> {
+  const deadline = performance.now() + TENTATIVE_LIMIT_MS
+  for (; ; await pause(TENTATIVE_POLL_MS)) {
+    const facts = await readFacts(options, request.families, show)
+    const mayWait = request.families !== 'ipv4' && !request.isRunning && performance.now() < deadline
+    const awaited = mayWait ? facts.links.flatMap(tentativeAddresses) : []
+    if (awaited.some((address) => request.previous.includes(address))) continue
+    try {
+      return chooseUnderlay(facts, options, request)
+    } catch (error) {
+      if (awaited.length === 0) throw error
+    }
+  }
+}
+
+function tentativeAddresses({ addr_info = [] }: LinkInfo) {
+  return addr_info.filter(({ tentative, dadfailed }) => tentative === true && dadfailed !== true).map(addressOf)
+}
+
+async function readFacts(
+  { ifaceCanReach }: UnderlayOptions,
+  families: UnderlayFamilies,
+  show: ShowIp,
+): Promise<UnderlayFacts> {
+  const links = await show<LinkInfo>('address', 'show')
+  const hasLoopbackAddress = links.some((link) => isLoopback(link) && usableAddresses(link).length > 0)
+  // The whole table may be that of the internet: it is read only where nothing else shows how packets leave.
+  const readRoutes = async (family: '-4' | '-6') => {
+    const defaults = await show<RouteInfo>(family, 'route', 'show', 'default')
+    const isEnough = !hasLoopbackAddress || defaults.some(({ type }) => type === 'unicast')
+    return isEnough ? defaults : show<RouteInfo>(family, 'route', 'show')
+  }
+  const [inet, inet6, [routeToReach = null]] = await Promise.all([
+    families === 'ipv6' ? [] : readRoutes('-4'),
+    families === 'ipv4' ? [] : readRoutes('-6'),
+    // `ip` fails where there is no route.
+    ifaceCanReach === undefined ? [] : show<RouteInfo>('route', 'get', formatAddress(ifaceCanReach)).catch(() => []),
+  ])
+  // With net.ipv4.nexthop_compat_mode=0 a route does not list the devices of its nexthop object.
+  const hasObjects = [...inet, ...inet6].some(({ nhid }) => nhid !== undefined)
+  const nexthops = hasObjects ? await show<NexthopInfo>('nexthop', 'show') : []
+  return { links, routes: { inet, inet6 }, nexthops, routeToReach }
+}

@@ -25,10 +25,10 @@ export async function openOverlayDevice(
   return openTunQueues(name, queues, options)
 }
 
-/** Lets the device outlive the process. Returns 0 or -errno. */
-export async function persistOverlayDevice(fd: number): Promise<number> {
+/** Sets whether the device outlives its last descriptor. Returns 0 or -errno. */
+export async function persistOverlayDevice(fd: number, persistent = true): Promise<number> {
   const { setPersistent } = await import('./io/linux/tun.ts')
-  return setPersistent(fd, true)
+  return setPersistent(fd, persistent)
 }
 
 /** MTU of a network device in bytes, or -errno (-ENODEV: no device has that name). */

@@ -107,12 +107,11 @@ function report(error: unknown, output: Output): number {
   // Commander has already written its line; a request for help or the version is not a failure.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage
   if (error instanceof FlanneletteError) {
-    const { code, oneLine: sentence, remedy } = error
-    printFailure({ code, sentence, remedy }, output)
+    printFailure(error, output)
     return error.exitCode
   }
   const remedy = 'please report it together with the command'
-  printFailure({ code: 'unexpected', sentence: `unexpected: ${(error as Error).message}; ${remedy}`, remedy }, output)
+  printFailure({ code: 'unexpected', message: `unexpected: ${(error as Error).message}`, remedy }, output)
   return EXIT.failed
 }
 
@@ -123,7 +122,7 @@ function printFailure(failure: Failure, { err, form = 'plain' }: Output): void {
 /** Converts Commander's error to our format: `error: unknown option '--x'` gets our name and a remedy. */
 function usageFailure(text: string, command: CliCommand): Failure {
   const remedy = `see ${command.path.join(' ')} --help`
-  return { code: 'usage', sentence: `${text.replace(/^error: /, '').replace(/[.\s]+$/, '')}; ${remedy}`, remedy }
+  return { code: 'usage', message: text.replace(/^error: /, '').replace(/[.\s]+$/, ''), remedy }
 }
 
 function withSubcommands(command: CliCommand): CliCommand[] {

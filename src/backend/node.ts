@@ -16,6 +16,8 @@ export interface NodePlan {
   readonly underlayLoopback?: string | undefined
   /** One for each overlay device; for a backend without devices one for each underlay address. */
   readonly tunnels: readonly [PlannedTunnel, ...PlannedTunnel[]]
+  /** Pod networks that no tunnel carries: IPv6 with plain UDP. Default: none. */
+  readonly untunnelled?: readonly PlannedNetwork[]
   /** Peers on the same link are reached by routes, without the tunnel. Default: they are not. */
   readonly directRouting?: boolean
   /** The backend, where it has no tunnel. */
@@ -36,14 +38,15 @@ export interface PlannedTunnel {
   readonly networks: readonly PlannedNetwork[]
 }
 
-/** A pod network whose packets a tunnel carries. */
-interface PlannedNetwork {
+/** A pod network. */
+export interface PlannedNetwork {
   readonly family: TunnelFamily
   readonly network: Prefix
 }
 
 export interface LocalNode extends NodePlan {
   readonly tunnels: readonly [LocalTunnel, ...LocalTunnel[]]
+  readonly untunnelled?: readonly LocalNetwork[]
 }
 
 export interface LocalTunnel extends PlannedTunnel {
@@ -78,7 +81,12 @@ export function vtepsOf<Node extends NodePlan>({ tunnels, ...shared }: Node) {
   return tunnels.map((tunnel: Node['tunnels'][number]) => ({ ...shared, ...tunnel }))
 }
 
-/** All networks of the node, with their subnets. */
+/** All networks in which pods of the node have addresses, with their subnets. */
+export function leasedNetworks(node: LocalNode): LocalNetwork[] {
+  return [...localNetworks(node), ...(node.untunnelled ?? [])]
+}
+
+/** The networks that the backend carries, with their subnets. */
 export function localNetworks({ tunnels }: LocalNode): LocalNetwork[] {
   return tunnels.flatMap(({ networks }) => networks)
 }
@@ -89,4 +97,12 @@ export function networkFor<Family extends TunnelFamily>(
   family: Family,
 ): Extract<LocalNetwork, { family: Family }> | undefined {
   return networks.find((one): one is Extract<LocalNetwork, { family: Family }> => one.family === family)
+}
+
+/**
+ * Whether the overlay device stays when the daemon ends. `flannel0` does not: flanneld would create `flannel1` beside it,
+ * and the route into the stale device would take all packets.
+ */
+export function outlivesDaemon({ encapsulation }: Pick<NodePlan, 'encapsulation'>): boolean {
+  return encapsulation !== 'udp'
 }

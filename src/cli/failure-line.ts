@@ -8,8 +8,8 @@ import type { Environment } from '../config/flag-values.ts'
 
 export interface Failure {
   readonly code: ErrorCode | 'unexpected'
-  /** The failure and its remedy, in one sentence. */
-  readonly sentence: string
+  /** What failed, without the remedy. */
+  readonly message: string
   /** The remedy as a second clause; may be empty. */
   readonly remedy: string
 }
@@ -38,7 +38,8 @@ function givenFormat(argv: readonly string[]): string | undefined {
 }
 
 /** One line with its line feed. `wallMs`: milliseconds since 1970. */
-export function failureLine({ code, sentence, remedy }: Failure, form: FailureForm, wallMs: number): string {
+export function failureLine({ code, message, remedy }: Failure, form: FailureForm, wallMs: number): string {
+  const sentence = form === 'json' || remedy === '' ? message : `${message}; ${remedy}`
   // Commander puts its suggestion on a separate line; texts of other programs may contain any character.
   const text = escapeControls(sentence.trim().replace(/\s*\n\s*/g, ' '))
   if (form === 'plain') return `flannelette: ${text}\n`

@@ -157,12 +157,13 @@ const DEFAULT_UDP_PORT = 8285
 
 /** The plain UDP backend has a port and no other option. flannel has no `MTU` key for it. */
 function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendConfig {
-  if (ipv4 === null || ipv6 !== null) {
-    const why = '"udp" carries IPv4 only'
+  const why = '"udp" carries IPv4 only'
+  if (ipv4 === null) {
     const add = 'add for example "Backend": {"Type": "vxlan"}'
     if (backend === null) throw invalid('Backend', `is missing, and flannel's default ${why}`, add)
     throw invalid('EnableIPv6', `cannot be combined with this Backend: ${why}`, 'use Backend.Type "vxlan"')
   }
+  const message = `EnableIPv6 gives pods IPv6 addresses, but no tunnel between nodes: ${why}`
   return {
     encapsulation: 'udp',
     leaseType: '',
@@ -172,7 +173,7 @@ function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendConfig {
     vni: 0,
     port: backend === null ? DEFAULT_UDP_PORT : asConfigError(() => portOf(backend, DEFAULT_UDP_PORT), 'Backend'),
     mtuBytes: null,
-    notices: [],
+    notices: ipv6 === null ? [] : [{ field: 'EnableIPv6', message }],
   }
 }
 

@@ -106,7 +106,8 @@ class Check {
   constructor(source: string, document: JsonNode) {
     this.#source = source
     this.#original = document
-    this.#document = document
+    // Go reads `null` as an object without members.
+    this.#document = document.kind === 'null' ? parseJson('{}') : document
   }
 
   run(): ConfigReport {

@@ -26,6 +26,8 @@ export interface Flag {
   readonly choices?: readonly string[]
   /** For `integer`: both limits are allowed. */
   readonly range?: readonly [least: number, most: number]
+  /** For `integer`: a smaller value counts as the lower limit, because flanneld runs with it. */
+  readonly acceptsLess?: boolean
   /** For `integer`, in the plural; absent for a plain number. `seconds` and `minutes` also accept `5s` and `2m`. */
   readonly unit?: string
   /** True if the value is never printed. */
@@ -65,6 +67,7 @@ const own = rowsFrom('own')
 const USERSPACE = { dataplane: 'userspace' } as const
 const KERNEL = { dataplane: 'kernel' } as const
 const KUBERNETES = { effect: 'kubernetes' } as const
+const LENIENT = { acceptsLess: true } as const
 const IGNORED = { effect: 'none' } as const
 
 const STORE = [
@@ -131,7 +134,7 @@ const FIREWALL = [
     5,
     [1, 86_400],
     'seconds between two checks of firewall rules and blackhole route (1-86400)',
-    { unit: 'seconds' },
+    { unit: 'seconds', ...LENIENT },
   ),
   flannel.toggle('iptables-forward-rules', true, 'accept pod packets that the host forwards'),
   flannel.toggle('ip-blackhole-route', false, "drop packets to addresses of this node's subnet that no pod has"),
@@ -139,7 +142,14 @@ const FIREWALL = [
 
 const PROBES = [
   flannel.text('healthz-ip', 'address', '0.0.0.0', 'IP address of /healthz and /readyz'),
-  flannel.integer('healthz-port', 'port', 0, [0, 65_535], 'TCP port of /healthz and /readyz; 0: not served'),
+  flannel.integer(
+    'healthz-port',
+    'port',
+    0,
+    [0, 65_535],
+    'TCP port of /healthz and /readyz; 0 or less: not served',
+    LENIENT,
+  ),
   own.text(
     'metrics-address',
     'address:port',
@@ -182,18 +192,18 @@ const LOGGING = [
     ['auto', 'text', 'json', 'klog'],
     'form of log lines; auto: text on a terminal, with priorities and without time under systemd, JSON elsewhere',
   ),
-  flannel.integer('v', 'level', 0, [0, 1_000_000], 'log level; 0: info and above, 1 and above: also debug'),
+  flannel.integer('v', 'level', 0, [0, 1_000_000], 'log level; 0: info and above, 1 and above: also debug', LENIENT),
 ]
 
 const COMPATIBILITY = [
   flannel.text('vmodule', 'pattern=level', '', 'no effect', IGNORED),
   flannel.text('log_backtrace_at', 'file:line', '', 'no effect', IGNORED),
   flannel.toggle('kube-subnet-mgr', false, 'leases in Kubernetes: not in this version', KUBERNETES),
-  flannel.text('kube-api-url', 'url', '', 'not in this version', KUBERNETES),
-  flannel.text('kubeconfig-file', 'path', '', 'not in this version', KUBERNETES),
-  flannel.text('kube-annotation-prefix', 'prefix', 'flannel.alpha.coreos.com', 'not in this version', KUBERNETES),
-  flannel.text('net-config-path', 'path', '/etc/kube-flannel/net-conf.json', 'not in this version', KUBERNETES),
-  flannel.toggle('set-node-network-unavailable', true, 'not in this version', KUBERNETES),
+  flannel.text('kube-api-url', 'url', '', 'no effect', IGNORED),
+  flannel.text('kubeconfig-file', 'path', '', 'no effect', IGNORED),
+  flannel.text('kube-annotation-prefix', 'prefix', 'flannel.alpha.coreos.com', 'no effect', IGNORED),
+  flannel.text('net-config-path', 'path', '/etc/kube-flannel/net-conf.json', 'no effect', IGNORED),
+  flannel.toggle('set-node-network-unavailable', true, 'no effect', IGNORED),
 ]
 
 /** The flags by their headings in the help. */

@@ -36,8 +36,9 @@ export class FlagValues {
     this.settings = FLAGS.map((flag) => resolveFlag(flag, given.get(flag.name), environment, notices))
     for (const setting of this.settings) {
       for (const value of setting.values) check(setting.flag, value)
+      if (hasDefaultValue(setting)) continue
       refuseKubernetes(setting)
-      if (setting.flag.effect === 'none' && setting.values.length > 0) notices.push(`${setting.source} has no effect`)
+      if (setting.flag.effect === 'none') notices.push(`${setting.source} has no effect`)
     }
     this.notices = notices
   }
@@ -128,8 +129,8 @@ function check(flag: Flag, { text, asWritten }: GivenValue): void {
 const TIME_UNIT_MS: Readonly<Record<string, number>> = { seconds: 1000, minutes: 60_000 }
 
 /** Returns a number or a duration in the unit of the flag; NaN for any other text. */
-function readNumber({ unit = '' }: Flag, text: string): number {
-  if (/^-?\d+$/.test(text)) return Number(text)
+function readNumber({ unit = '', range, acceptsLess }: Flag, text: string): number {
+  if (/^-?\d+$/.test(text)) return acceptsLess ? Math.max(Number(text), range?.[0] ?? 0) : Number(text)
   const unitMs = TIME_UNIT_MS[unit]
   return unitMs === undefined ? Number.NaN : (durationMs(text, unitMs) ?? Number.NaN) / unitMs
 }
@@ -140,10 +141,12 @@ function readBoolean(text: string): boolean | null {
   return /^(0|f|F|false|FALSE|False)$/.test(text) ? false : null
 }
 
-function refuseKubernetes({ flag, source, values }: FlagSetting): void {
-  if (flag.effect !== 'kubernetes' || values.length === 0) return
-  const same = (text: string) => text === flag.default || String(readBoolean(text)) === flag.default
-  if (values.every(({ text }) => same(text))) return
+function hasDefaultValue({ flag, values }: FlagSetting): boolean {
+  return values.every(({ text }) => text === flag.default || String(readBoolean(text)) === flag.default)
+}
+
+function refuseKubernetes({ flag, source }: FlagSetting): void {
+  if (flag.effect !== 'kubernetes') return
   const remedy = 'use --store etcd or file:DIR'
   throw usageError(`${source} is for leases in Kubernetes, which this version does not have`, remedy)
 }
@@ -189,7 +192,7 @@ export function fromGoFlags(words: readonly string[]): string[] {
       out.push(name.length > 1 ? `--${name}` : `-${name}`, ...(value === undefined ? [] : [value]))
     else if (value !== undefined) out.push(`--${name}=${value}`)
     else if (flag.kind === 'boolean') out.push(`--${name}=${bareBoolean(name, words[i + 1])}`)
-    else if (name === 'v' && !/^\d+$/.test(words[i + 1] ?? '')) out.push('--v=1')
+    else if (name === 'v' && !/^-?\d+$/.test(words[i + 1] ?? '')) out.push('--v=1')
     else if (i + 1 < words.length) out.push(`--${name}=${words[++i]}`)
     else out.push(`--${name}`)
   }

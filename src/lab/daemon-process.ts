@@ -9,6 +9,7 @@ import { inNamespace } from '../host/command.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { readStatusFile } from '../instances/status-source.ts'
 import { writeSubnetFile } from '../state/subnet-file.ts'
+import { withRemedy } from '../status/conditions.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { hostFiles, type LabHost, labFiles } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
@@ -130,8 +131,9 @@ function notReady(lab: string, host: string, message: string): FlanneletteError 
 export function lastLine(path: string): string {
   try {
     const line = readFileSync(path, 'utf8').trimEnd().split('\n').at(-1) ?? ''
-    if (line.startsWith('{')) return String((JSON.parse(line) as { readonly msg?: unknown }).msg)
-    return line.replace(/^flannelette: /, '') // the prefix of this program's messages
+    if (!line.startsWith('{')) return line.replace(/^flannelette: /, '') // the prefix of this program's messages
+    const { msg, remedy } = JSON.parse(line) as { readonly msg: string; readonly remedy?: string }
+    return withRemedy(msg, remedy || null)
   } catch {
     return ''
   }

@@ -1,7 +1,7 @@
 // The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
 // other processes flush rules that they did not write.
 import { formatPrefix } from '../../dataplane/index.ts'
-import { type LocalNode, localNetworks } from '../backend/node.ts'
+import { type LocalNode, leasedNetworks } from '../backend/node.ts'
 import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
@@ -194,7 +194,7 @@ export class HostIntegration implements HostWork {
 }
 
 function networksOf(node: LocalNode): FamilyNetworks[] {
-  return localNetworks(node).map(({ family, network, subnet }) => {
+  return leasedNetworks(node).map(({ family, network, subnet }) => {
     return { family: family === 'ipv4' ? 'ip' : 'ip6', network, subnet }
   })
 }

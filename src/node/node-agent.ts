@@ -34,7 +34,7 @@ import { type AgentState, type NodeStage, needsAttention, stateOf } from '../sta
 import type { AgentOptions } from './agent-options.ts'
 import { checkConfig } from './config-check.ts'
 import { localNode, movedTo, podNetworks, subnetsOfNode, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
-import { leaseConditions, type NodeReport, type StoreReport } from './node-report.ts'
+import { leaseConditions, type NodeReport, networkConditions, type StoreReport } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
 import { addressesOfLease, refusePodAddresses, whyNotStart } from './own-addresses.ts'
 import { PeerUpdates } from './peer-updates.ts'
@@ -149,6 +149,7 @@ export class NodeAgent {
         ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
         ...this.#storeConditions(),
         ...leaseConditions(lease),
+        ...networkConditions(this.#node),
         ...this.#peers.conditions(peers),
         ...this.#backendConditions(backend),
         ...missing,

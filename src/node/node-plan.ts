@@ -5,10 +5,11 @@ import {
   type LocalNetwork,
   type LocalNode,
   type LocalTunnel,
-  localNetworks,
+  leasedNetworks,
   mapTunnels,
   type NodePlan,
   networkFor,
+  type PlannedNetwork,
   type PlannedTunnel,
 } from '../backend/node.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -42,6 +43,7 @@ export function planNode(
     underlayInterface: underlay.name,
     underlayLoopback: underlay.loopback,
     tunnels: mapTunnels(underlay.addresses, (address) => planTunnel(address, config, backend, underlay, log)),
+    untunnelled: planNetworks(config, backend.encapsulation === 'udp' ? ['ipv6'] : []),
     directRouting: backend.directRouting ?? false,
     ...(backend.plain === undefined ? {} : { plain: backend.plain }),
     groupPolicy: backend.groupPolicy ?? false,
@@ -58,11 +60,8 @@ function planTunnel(
   log: Log,
 ): PlannedTunnel {
   const family = addressFamily(underlayAddress)
-  const carried = backend.underlay === 'dual' ? [family] : FAMILIES
-  const networks = carried.flatMap((one) => {
-    const network = networkOf(podNetworks(config), one)
-    return network === null ? [] : [{ family: one, network }]
-  })
+  const carriesOwnFamily = backend.underlay === 'dual' || backend.encapsulation === 'udp'
+  const networks = planNetworks(config, carriesOwnFamily ? [family] : FAMILIES)
   const isSecond = backend.underlay === 'dual' && family === 'ipv6'
   const mtu = chooseMtu(backend.encapsulation, underlay.mtuBytes, backend.mtuBytes, family === 'ipv6')
   const least = smallestOverlayBytes(carriesIpv6(networks))
@@ -79,26 +78,34 @@ function planTunnel(
   return { deviceName, underlayAddress, mtuBytes: mtu.overlayBytes, networks }
 }
 
+function planNetworks(config: NetworkConfig, families: readonly TunnelFamily[]): PlannedNetwork[] {
+  return families.flatMap((family) => {
+    const network = networkOf(podNetworks(config), family)
+    return network === null ? [] : [{ family, network }]
+  })
+}
+
 function carriesIpv6(networks: PlannedTunnel['networks']): boolean {
   return networks.some(({ family }) => family === 'ipv6')
 }
 
 /** The plan, completed by MACs and subnets of the granted lease. */
 export function localNode(plan: NodePlan, lease: Lease): LocalNode {
+  const withSubnet = ({ family, network }: PlannedNetwork) => {
+    const subnet = tunnelFor(lease, family)?.subnet
+    return subnet === undefined ? [] : [{ family, network, subnet } as LocalNetwork]
+  }
   const tunnels = mapTunnels(plan.tunnels, (tunnel): LocalTunnel => {
-    const networks = tunnel.networks.flatMap(({ family, network }) => {
-      const subnet = tunnelFor(lease, family)?.subnet
-      return subnet === undefined ? [] : [{ family, network, subnet } as LocalNetwork]
-    })
+    const networks = tunnel.networks.flatMap(withSubnet)
     return { ...tunnel, networks, mac: tunnelFor(lease, addressFamily(tunnel.underlayAddress))?.vtepMac ?? 0 }
   })
-  return { ...plan, tunnels }
+  return { ...plan, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
 }
 
 /** The networks and subnets of a node, as subnet.env lists them. */
 export function subnetsOfNode(node: LocalNode): NodeSubnets {
-  const { network = null, subnet = null } = networkFor(localNetworks(node), 'ipv4') ?? {}
-  const ipv6 = networkFor(localNetworks(node), 'ipv6')
+  const { network = null, subnet = null } = networkFor(leasedNetworks(node), 'ipv4') ?? {}
+  const ipv6 = networkFor(leasedNetworks(node), 'ipv6')
   return { network, subnet, ipv6Network: ipv6?.network ?? null, ipv6Subnet: ipv6?.subnet ?? null }
 }
 

@@ -1,4 +1,5 @@
 // One snapshot of a node. The agent collects it; status, health, metrics and systemd render it.
+import { formatPrefix } from '../../dataplane/index.ts'
 import type { BackendReport } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 import { type Lease, nameOf } from '../lease/lease.ts'
@@ -50,4 +51,8 @@ export function leaseConditions(report: LeaseReport | null): readonly Condition[
     ...(report.isExpired ? [condition('lease-expired', subnet, {})] : []),
     ...(report.state === 'suspect' ? [condition('lease-unconfirmed', subnet, {})] : []),
   ]
+}
+
+export function networkConditions(node: LocalNode | null): readonly Condition[] {
+  return (node?.untunnelled ?? []).map(({ network }) => condition('network-untunnelled', formatPrefix(network), {}))
 }

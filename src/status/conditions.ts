@@ -248,6 +248,13 @@ export const CONDITIONS = {
     message: ({ route }, network) => `a conflicting route takes the packets to ${network}: ${route}`,
     remedy: deleteRoute,
   }),
+  'network-untunnelled': kind<NoData>({
+    severity: 'notice',
+    about: 'device',
+    example: ['fd00:10:244::/48', {}],
+    message: (_, network) => `packets to other nodes in ${network} are not tunnelled: "udp" carries IPv4 only`,
+    remedy: () => 'use Backend.Type "vxlan", or route this network outside the overlay',
+  }),
   'engine-stopped': kind<NoData>({
     severity: 'not-ready',
     about: 'device',

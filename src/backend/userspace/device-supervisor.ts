@@ -8,7 +8,7 @@ import { RouteConflictError } from '../../host/overlay-link.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import { hostUnreadable } from '../host-conditions.ts'
-import type { LocalVtep } from '../node.ts'
+import { type LocalVtep, outlivesDaemon } from '../node.ts'
 import { closeAll, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
 
 export class DeviceSupervisor {
@@ -43,9 +43,9 @@ export class DeviceSupervisor {
     await closeAll(await openDevice(TRIAL_DEVICE, this.#settings, this.#log))
   }
 
-  /** Makes the device persistent, once it works. */
-  async keep(): Promise<void> {
-    await persistOverlayDevice(this.#queues[0]!.fd)
+  /** Makes the device persistent once it works, if it is to outlive the daemon. */
+  async keep(local: LocalVtep): Promise<void> {
+    await persistOverlayDevice(this.#queues[0]!.fd, outlivesDaemon(local))
   }
 
   async close(): Promise<void> {
@@ -115,7 +115,7 @@ export class DeviceSupervisor {
     const opened = await openDevice(local.deviceName, this.#settings, this.#log)
     try {
       await configureDevice(local)
-      await persistOverlayDevice(opened[0]!.fd)
+      await persistOverlayDevice(opened[0]!.fd, outlivesDaemon(local))
     } catch (error) {
       await closeAll(opened)
       throw error

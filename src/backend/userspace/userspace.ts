@@ -112,7 +112,7 @@ export class UserspaceBackend implements TunnelBackend {
     this.#node = node
     await configureDevice(node)
     const { maxSegments } = await this.#startWorkers(node, sockets)
-    await this.#device.keep()
+    await this.#device.keep(node)
     const { receivesMerged, receiveBufferBytes } = sockets.receiving[0]!
     this.#log.info('dataplane-started', `userspace dataplane on ${node.deviceName}`, {
       driver: this.#settings.driver,

@@ -25,9 +25,9 @@ describe('the form', () => {
 })
 
 describe('the line', () => {
-  const failure = { code: 'network-overlap', sentence: 'a is\n in b; move a', remedy: 'move a' } as const
+  const failure = { code: 'network-overlap', message: 'a is\n in b', remedy: 'move a' } as const
 
-  test('has code, sentence and remedy in JSON', () => {
+  test('has code, message and remedy in JSON, each once', () => {
     expect(failureLine(failure, 'json', 0)).toMatch(/^\{"level":"fatal"[^\n]*\}\n$/)
     expect(JSON.parse(failureLine(failure, 'json', 0))).toEqual({
       level: 'fatal',
@@ -35,7 +35,7 @@ describe('the line', () => {
       event: 'failed',
       code: 'network-overlap',
       remedy: 'move a',
-      msg: 'a is in b; move a',
+      msg: 'a is in b',
     })
   })
 
@@ -57,6 +57,6 @@ test.each([
   expect(await main(['run', ...words], output)).toBe(2)
   expect(written).toEqual([expect.stringMatching(/^[^\n]+\n$/)])
   const line = JSON.parse(written[0]!) as { readonly code: string; readonly msg: string; readonly remedy: string }
-  expect([line.code, line.msg]).toEqual([code, expect.stringMatching(sentence)])
-  expect(line.msg.endsWith(`; ${line.remedy}`)).toBe(true)
+  expect([line.code, `${line.msg}; ${line.remedy}`]).toEqual([code, expect.stringMatching(sentence)])
+  expect(line.msg).not.toContain(line.remedy)
 })

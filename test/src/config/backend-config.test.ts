@@ -133,7 +133,6 @@ test.each([
   [{ Type: 'vxlan', IPv6OverIPv4: 'yes' }, 'IPv6OverIPv4 must be true or false', dual],
   [{ Type: 'udp' }, '"udp" carries IPv4 only', alone],
   [{ Type: 'udp', IPv6OverIPv4: true }, '"udp" carries IPv4 only', alone],
-  [{ Type: 'udp', IPv6OverIPv4: true }, '"udp" carries IPv4 only', dual],
 ])('IPv6 with %j is refused: %s (%#)', (backend, message, decode) => {
   expect(refusal(() => decode(backend)).message).toContain(message)
 })

@@ -226,3 +226,7 @@ test('a config is good here exactly when a node would start with it', () => {
     { numRuns: 500 },
   )
 })
+
+test.each(['null', '[]', '7', '"text"', 'true', '', '{}'])('%j as the whole config is one error', (text) => {
+  expect(checkNetworkConfig(text).findings).toMatchObject([{ severity: 'error' }])
+})

@@ -66,14 +66,13 @@ describe('the error about a wrong value names its source', () => {
     ['a boolean', { FLANNELD_IP_MASQ: 'yes' }, /^FLANNELD_IP_MASQ=yes is neither true nor false$/],
     ['a choice', { FLANNELETTE_DRIVER: 'xdp' }, /^FLANNELETTE_DRIVER=xdp is not a choice$/],
     ['a store of Kubernetes', { FLANNELD_KUBE_SUBNET_MGR: 'true' }, /^FLANNELD_KUBE_SUBNET_MGR is for .* Kubernetes/],
-    ['a file of Kubernetes', { FLANNELD_NET_CONFIG_PATH: '/x' }, /^FLANNELD_NET_CONFIG_PATH is for .* Kubernetes/],
   ])('%s', (_, environment, message) => {
     expect(refusalOf(() => flagValues({}, environment)).message).toMatch(message)
   })
 
   test('flags of Kubernetes may say what is the default anyway', () => {
     const given = { 'kube-subnet-mgr': ['0'], 'set-node-network-unavailable': ['true'], 'kube-api-url': [''] }
-    expect(() => flagValues(given)).not.toThrow()
+    expect(flagValues(given).notices).toEqual([])
   })
 })
 
@@ -144,4 +143,21 @@ describe('flags as Go writes them', () => {
 test('a daemon of a lab does not inherit variables that were meant for another', () => {
   const environment = { PATH: '/bin', FLANNELD_IFACE: 'eth0', FLANNELETTE_V: '4', FLANNEL_MTU: '1450' }
   expect(withoutFlagVariables(environment)).toEqual({ PATH: '/bin', FLANNEL_MTU: '1450' })
+})
+
+test('flags of Kubernetes beside etcd have no effect, as with flanneld', () => {
+  const given = { 'kube-api-url': ['http://a'], 'set-node-network-unavailable': ['false'] }
+  expect(flagValues(given, { FLANNELD_NET_CONFIG_PATH: '/x' }).notices).toEqual([
+    '--kube-api-url has no effect',
+    'FLANNELD_NET_CONFIG_PATH has no effect',
+    '--set-node-network-unavailable has no effect',
+  ])
+})
+
+test.each([
+  ['healthz-port', '-1', 0],
+  ['v', '-1', 0],
+  ['iptables-resync', '0', 1],
+])('--%s=%s, with which flanneld runs, counts as %i', (name, text, value) => {
+  expect(flagValues({ [name]: [text] }).integer(name)).toBe(value)
 })

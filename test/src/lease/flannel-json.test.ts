@@ -200,3 +200,10 @@ describe('the tunnels of a lease', () => {
     expect([lease.tunnels[0].vtepMac, lease.attributes.backendData]).toEqual([null, key])
   })
 })
+
+test('backend data is escaped as Go escapes it', () => {
+  const attributes = { publicIp: 1, publicIpv6: null, backendType: 'extension', backendData: 'a<>&\u2028\u2029ä' }
+  const text = formatLeaseValue(attributes)
+  expect(text).toContain('"BackendData":"a\\u003c\\u003e\\u0026\\u2028\\u2029ä"')
+  expect(parseLeaseValue(text)).toEqual(attributes)
+})

@@ -1,5 +1,4 @@
 // A node with a tunnel over IPv6, from its first lease to a change of its addresses: beside IPv4, and alone.
-
 import { describe, expect, test } from 'vitest'
 import { formatMac } from '../../../dataplane/wire/address.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
@@ -169,3 +168,15 @@ test('--public-ipv6 where no tunnel goes over IPv6 is reported to have no effect
   expect(host.log.of('option-without-effect')[0]?.message).toContain('--public-ipv6')
   expect(leaseOf(host).attributes.publicIpv6).toBeNull()
 })
+
+test.each([{ Type: 'udp' }, undefined])(
+  'Backend %j with EnableIPv6 leases both families, tunnels IPv4 and warns',
+  async (Backend) => {
+    const config = JSON.stringify({ Network: '10.244.0.0/16', EnableIPv6: true, IPv6Network: 'fd00::/48', Backend })
+    const { host, backend, status } = await running({}, { config })
+    expect(host.env()).toMatch(/^FLANNEL_IPV6_SUBNET=fd00:.*\nFLANNEL_MTU=1472$/m)
+    expect(backend.local?.tunnels).toMatchObject([{ networks: [{ family: 'ipv4' }] }])
+    expect(host.log.messages('config-notice').at(-1)).toContain('"udp" carries IPv4 only')
+    expect(status()).toMatchObject({ state: 'ready', conditions: [{ code: 'network-untunnelled' }] })
+  },
+)

@@ -36,8 +36,8 @@ describe('a start', () => {
     ['an unsupported backend', '{"Network":"10.0.0.0/16","Backend":{"Type":"ipip"}}', /"ipip".*use "vxlan"/],
     ['IPv6 without a network', '{"Network":"10.0.0.0/16","EnableIPv6":true}', /IPv6Network/],
     [
-      'IPv6 over plain UDP',
-      '{"Network":"10.0.0.0/16","EnableIPv6":true,"IPv6Network":"fd00::/48","Backend":{"Type":"udp"}}',
+      'IPv6 alone over plain UDP',
+      '{"EnableIPv4":false,"EnableIPv6":true,"IPv6Network":"fd00::/48","Backend":{"Type":"udp"}}',
       /EnableIPv6.*"udp" carries IPv4 only/,
     ],
   ])('with %s fails in one line, without a lease, a device or a file', async (_, config, words) => {

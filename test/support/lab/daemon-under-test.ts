@@ -8,6 +8,7 @@ import { setImmediate as immediate } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { inNamespace } from '../../../src/host/command.ts'
 import { mainProgram } from '../../../src/lab/daemon-process.ts'
+import { withRemedy } from '../../../src/status/conditions.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
@@ -105,7 +106,9 @@ export class RunningDaemon {
     const lines = this.#output.split('\n').filter((line) => line !== '')
     return lines.flatMap((line) => {
       if (!line.startsWith('{')) return [line]
-      return line.startsWith('{"level":"fatal"') ? [String((JSON.parse(line) as { readonly msg: unknown }).msg)] : []
+      if (!line.startsWith('{"level":"fatal"')) return []
+      const { msg, remedy } = JSON.parse(line) as { readonly msg: string; readonly remedy: string }
+      return [withRemedy(msg, remedy || null)]
     })
   }
 

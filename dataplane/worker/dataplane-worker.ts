@@ -4,7 +4,14 @@ import { Counters, cellOf } from '../engine/accounting/counters.ts'
 import type { PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import type { UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import type { DataplaneSettings, WorkerDriver } from '../settings.ts'
-import type { RecordedStep, WorkerCommand, WorkerDescriptors, WorkerReport, WorkerSetup } from './messages.ts'
+import type {
+  RecordedStep,
+  WorkerCommand,
+  WorkerDescriptors,
+  WorkerReport,
+  WorkerSetup,
+  WorkerTable,
+} from './messages.ts'
 import { type StartLoop, startInThread } from './running-loop.ts'
 import { openWakeUpFd, type WakeUpFd } from './wake-up-fd.ts'
 import { WorkerSupervisor } from './worker-supervisor.ts'
@@ -32,7 +39,7 @@ export class DataplaneWorker {
   #mtuWaiters: (() => void)[] = []
   #tunFd: number
   #mtuBytes: number
-  #table: { readonly table: SharedArrayBuffer; readonly activity: SharedArrayBuffer } | null = null
+  #table: WorkerTable | null = null
   #onSteps: ((steps: readonly RecordedStep[]) => void) | null = null
   #stopping = false
   /** The wake-up fd is closed, and its number may belong to another file: no command is posted any more. */
@@ -46,17 +53,16 @@ export class DataplaneWorker {
     this.#supervisor = new WorkerSupervisor({
       run,
       setup: () => this.#setup(),
-      onStart: () => this.#resendState(),
+      onStart: () => this.#releaseMtuWaiters(), // the setup holds the latest MTU
       onReport: (report) => this.#onMessage(report),
       onWorkerDeath: (error, delayMs) => {
         this.counters.add(RESTARTS, 1)
         options.onWorkerDeath(error, delayMs)
       },
     })
-    this.#supervisor.start()
   }
 
-  /** Starts a worker. It forwards nothing until its first table. @throws Error as openWakeUpFd */
+  /** Its thread starts with the first table: until then packets stay in the kernel's queues. @throws Error as openWakeUpFd */
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
     return new DataplaneWorker(options, await openWakeUpFd(), run)
@@ -79,11 +85,13 @@ export class DataplaneWorker {
   replaceTable(encoded: SharedArrayBuffer): Promise<void> {
     const { generation, activity } = this.#traffic.open(encoded)
     const table = { table: encoded, activity }
+    const isFirst = this.#table === null
     this.#table = table
-    if (this.#ended) return Promise.resolve()
+    if (this.#stopping) return Promise.resolve()
     return new Promise((resolve) => {
       this.#tableWaiters.set(generation, resolve)
-      this.#post({ type: 'table', ...table })
+      if (isFirst) this.#supervisor.start()
+      else this.#post({ type: 'table', ...table })
     })
   }
 
@@ -96,7 +104,7 @@ export class DataplaneWorker {
   /** Sets the largest inner packet, bytes. Resolves once it is in force, see {@link replaceTable}. */
   setMtu(mtuBytes: number): Promise<void> {
     this.#mtuBytes = mtuBytes
-    if (this.#ended) return Promise.resolve()
+    if (this.#ended || this.#table === null) return Promise.resolve()
     return new Promise((resolve) => {
       this.#mtuWaiters.push(resolve)
       this.#post({ type: 'mtu', mtuBytes })
@@ -130,13 +138,8 @@ export class DataplaneWorker {
       settings: { ...settings, mtuBytes: this.#mtuBytes },
       descriptors: { ...descriptors, tunFd: this.#tunFd, wakeUpFd: this.#wakeUp.fd },
       counters: this.counters.buffer,
+      table: this.#table!,
     }
-  }
-
-  /** Gives a new thread the state beyond its setup: commands to the thread before it are lost. */
-  #resendState(): void {
-    this.#releaseMtuWaiters() // the setup holds the latest MTU
-    if (this.#table !== null) this.#post({ type: 'table', ...this.#table })
   }
 
   #post(command: WorkerCommand): void {

@@ -56,7 +56,13 @@ export class EventLoopRunner {
     if (this.#failedWaits > 1) throw new Error('poll failed twice in a row')
     // Not at once: sends of this turn complete first, and other events are served.
     if (this.#loop.turn(ready)) setImmediate(() => this.#guarded(() => this.#sleep()))
-    else this.end(null)
+    else this.#stop()
+  }
+
+  /** Datagrams that Node has read are no longer in the socket, where the next worker would find them. */
+  #stop(): void {
+    while (this.#loop.driver.waiting() > 0) this.#loop.receive()
+    this.end(null)
   }
 
   #receive(): void {

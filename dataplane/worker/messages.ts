@@ -17,16 +17,24 @@ export interface WorkerDescriptors {
   readonly wakeUpFd: number
 }
 
+/** An encoded forwarding table, and the memory in which a worker counts the traffic of its peers. */
+export interface WorkerTable {
+  readonly table: SharedArrayBuffer
+  readonly activity: SharedArrayBuffer
+}
+
 /** Everything a worker needs to start. */
 export interface WorkerSetup {
   readonly settings: DataplaneSettings
   readonly descriptors: WorkerDescriptors
   readonly counters: SharedArrayBuffer
+  /** In force before the first packet is read. */
+  readonly table: WorkerTable
 }
 
 export type WorkerCommand =
-  /** Forward by this encoded table from the next packet on, and count its peers in `activity`. */
-  | { readonly type: 'table'; readonly table: SharedArrayBuffer; readonly activity: SharedArrayBuffer }
+  /** Forward by this table from the next packet on. */
+  | ({ readonly type: 'table' } & WorkerTable)
   /** Record at most this many steps; 0 stops recording. */
   | { readonly type: 'trace'; readonly steps: number }
   /** Largest inner packet from now on; a smaller one than before holds once the TUN has been emptied. */

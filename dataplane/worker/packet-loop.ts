@@ -11,7 +11,7 @@ import * as libc from '../io/linux/libc.ts'
 import { PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
-import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
+import type { WorkerCommand, WorkerReport, WorkerSetup, WorkerTable } from './messages.ts'
 import { monotonicClock } from './monotonic-clock.ts'
 import { StallDetector } from './stall-detector.ts'
 import { StepRecorder } from './step-recorder.ts'
@@ -73,6 +73,7 @@ export class PacketLoop {
       nowMs: monotonicClock(),
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
+    this.#replaceTable(setup.table)
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
@@ -129,16 +130,18 @@ export class PacketLoop {
         this.#stalls.resume()
         this.#pollTun()
       }
-      if (command.type === 'table') {
-        this.#engine.replaceTable(command.table, command.activity)
-        this.#channel.report({ type: 'table', generation: this.#engine.table.generation })
-      }
+      if (command.type === 'table') this.#replaceTable(command)
     }
     // A descriptor that is always ready and cannot be read would keep the thread from ever sleeping.
     if (woken < 0 && woken !== -EAGAIN && woken !== -EINTR) {
       throw new Error(`the wake-up eventfd cannot be read (errno ${-woken})`)
     }
     return true
+  }
+
+  #replaceTable({ table, activity }: WorkerTable): void {
+    this.#engine.replaceTable(table, activity)
+    this.#channel.report({ type: 'table', generation: this.#engine.table.generation })
   }
 
   /** One turn of both directions. */

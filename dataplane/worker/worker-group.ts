@@ -35,7 +35,7 @@ export class WorkerGroup {
   }
 
   /**
-   * Starts a worker for each queue, all or none. They forward nothing until the first table. @throws Error as
+   * Starts a worker for each queue, all or none. They read no packet until the first table. @throws Error as
    * openWakeUpFd
    */
   static async start({ queues, senderFds, generation = 0, ...shared }: WorkerGroupOptions): Promise<WorkerGroup> {

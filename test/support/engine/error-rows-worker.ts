@@ -1,16 +1,19 @@
 // Errors of a worker's sleep: of poll, of its wake-up eventfd, and of descriptors for which poll reports an error. The
 // worker's own loop runs on this thread, with its calls and its port scripted. Also the errors of drivers on an event
 // loop, with Node's sockets scripted.
+
 import { EventEmitter } from 'node:events'
 import { constants } from 'node:os'
 import { expect, vi } from 'vitest'
 import { EAGAIN, EBADFD, EINTR, EINVAL, EIO } from '../../../dataplane/driver/errno.ts'
 import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
+import { encodeForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import type { WorkerDriver } from '../../../dataplane/settings.ts'
 import { EventLoopRunner } from '../../../dataplane/worker/event-loop-runner.ts'
 import type { WorkerReport, WorkerSetup } from '../../../dataplane/worker/messages.ts'
+import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { scripted } from './scripted-libc.ts'
 
@@ -33,6 +36,8 @@ const TURNS = 20
 const MEMORY_BYTES = 4 * 1024 * 1024
 const DATAGRAM = new Uint8Array(8)
 
+const EMPTY_TABLE = encodeForwardingTable([], 1)
+
 const setupOf = (driver: WorkerDriver) =>
   ({
     settings: {
@@ -49,6 +54,7 @@ const setupOf = (driver: WorkerDriver) =>
     },
     descriptors: { tunFd: 3, socketFd: 4, senderFds: [], pathFds: null, wakeUpFd: 5 },
     counters: new Counters().buffer,
+    table: { table: EMPTY_TABLE, activity: new WorkerTraffic().open(EMPTY_TABLE).activity },
   }) as unknown as WorkerSetup
 
 /** The result of one sleep: what poll returns, and which descriptor has which events. */
@@ -58,6 +64,7 @@ interface PollResult {
 }
 
 interface WorkerRun {
+  /** Without the report of the first table. */
   readonly reports: WorkerReport[]
   /** Descriptors that were polled, sleep by sleep. */
   readonly polled: number[][]
@@ -77,7 +84,7 @@ async function runWorker(
   const polled: number[][] = []
   const commands: object[] = []
   vi.doMock('node:worker_threads', () => ({
-    parentPort: { postMessage: (report: WorkerReport) => reports.push(report) },
+    parentPort: { postMessage: (report: WorkerReport) => report.type !== 'table' && reports.push(report) },
     workerData: setupOf('offload'),
     receiveMessageOnPort: () => {
       const message = commands.shift()

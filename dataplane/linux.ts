@@ -13,6 +13,7 @@ import type { OuterDf, UdpGsoMode } from './settings.ts'
 export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
+export type { UnixStream } from './io/linux/unix-stream.ts'
 export type { DatagramSender, OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */
@@ -23,6 +24,14 @@ export async function openOverlayDevice(
 ): Promise<OpenTun[] | TunFailure> {
   const { openTunQueues } = await import('./io/linux/tun.ts')
   return openTunQueues(name, queues, options)
+}
+
+/** Uses queues of a TUN that another process has opened with the same options. */
+export async function adoptOverlayDevice(fds: readonly number[], options: TunOptions): Promise<OpenTun[] | TunFailure> {
+  const { configureQueue } = await import('./io/linux/tun.ts')
+  const queues = fds.map((fd) => configureQueue(fd, options))
+  const failure = queues.find((queue) => typeof queue === 'number')
+  return failure === undefined ? (queues as OpenTun[]) : { step: 'offload', errno: -failure }
 }
 
 /** Sets whether the device outlives its last descriptor. Returns 0 or -errno. */
@@ -46,6 +55,12 @@ export async function openUnderlaySockets(
 ): Promise<OpenUdpSocket[] | UdpFailure> {
   const { openUdpSockets } = await import('./io/linux/udp-open.ts')
   return openUdpSockets(address, port, release(), count, outerDf)
+}
+
+/** Uses receiving sockets that another process has opened. */
+export async function adoptUnderlaySockets(fds: readonly number[]): Promise<OpenUdpSocket[]> {
+  const { inspectUdpSocket } = await import('./io/linux/udp-open.ts')
+  return fds.map((fd) => inspectUdpSocket(fd, release()))
 }
 
 /** Opens the sockets for paths to peers, where outer DF is set; see io/linux/udp-open.ts. */
@@ -92,4 +107,10 @@ export async function closeDescriptor(fd: number): Promise<void> {
 export async function openDatagramSender(path: string): Promise<DatagramSender | number> {
   const { openSender } = await import('./io/linux/datagram-sender.ts')
   return openSender(path)
+}
+
+/** Loads the Unix sockets that pass descriptors to another process; see io/linux/unix-stream.ts. */
+export async function unixSockets() {
+  const { bindUnixSocket, UnixStream } = await import('./io/linux/unix-stream.ts')
+  return { bindUnixSocket, UnixStream }
 }

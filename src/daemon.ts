@@ -1,4 +1,5 @@
 // `flannelette run` as a process: the only place that names concrete stores and dataplanes, and that handles signals.
+
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
@@ -9,10 +10,12 @@ import { vxlanObstacle } from './backend/kernel/vtep-device.ts'
 import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
-import { type Clock, systemClock } from './base/clock.ts'
+import { type Clock, pausable, systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { createLog, type Log } from './base/log.ts'
 import { readerOf } from './base/log-line.ts'
+import { SharedDescriptors } from './base/shared-descriptors.ts'
+import { packageVersion } from './base/version.ts'
 import { withoutFlagVariables } from './config/flag-values.ts'
 import type { RunOptions } from './config/options.ts'
 import { readLink } from './host/ip.ts'
@@ -22,13 +25,19 @@ import { selectUnderlay } from './host/underlay/select.ts'
 import { OwnInstance } from './instances/own-instance.ts'
 import { type LeaseStore, withDeadline } from './lease/lease-store.ts'
 import { HostIntegration } from './node/host-integration.ts'
+import { awaitHealth, type InheritedNode } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
 import { ResumeCheck } from './node/resume.ts'
 import { Operations } from './observe/operations.ts'
+import { takeServiceVariables } from './observe/systemd.ts'
 import { StateDirectory } from './state/state-directory.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
+import { isDetached, reportReady, startDetached } from './takeover/detach.ts'
+import { fixedFlags } from './takeover/fixed-flags.ts'
+import { Handover } from './takeover/handover.ts'
+import { Predecessor } from './takeover/predecessor.ts'
 
 /**
  * Longest time that a stop may take, milliseconds: a supervisor kills the daemon after 10 s or more. Removal runs programs,
@@ -43,27 +52,84 @@ const STOP_LIMIT_MS = { keep: 1500, remove: 5000 } as const
  */
 const HEAP_GROWTH_PERCENT = 40
 
-/** Runs a node until a signal or the loss of its lease. Resolves with the exit code. @throws FlanneletteError at start */
+/** What the parts of a daemon share. */
+interface Context {
+  readonly options: RunOptions
+  readonly clock: Clock
+  readonly log: Log
+  readonly store: MeteredStore
+  readonly state: StateDirectory
+  readonly instance: OwnInstance
+  readonly descriptors: SharedDescriptors
+  readonly inherited: InheritedNode | undefined
+}
+
+interface Daemon extends Context {
+  readonly agent: NodeAgent
+  readonly operations: Operations
+  readonly handover: Handover
+  /** Resolves with the name of the signal that stops the node. */
+  readonly signal: Promise<string>
+}
+
+/**
+ * Runs a node until a signal, a takeover or the loss of its lease. Resolves with the exit code.
+ * @throws FlanneletteError at start
+ */
 export async function runDaemon(options: RunOptions): Promise<number> {
+  if (options.detach && !isDetached()) return startDetached().then(() => EXIT.ok)
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
   const clock = systemClock()
   const log = openLog(options, clock)
   for (const notice of options.notices) log.warn('option-without-effect', notice)
-  const onTerminal = process.stdin.isTTY || process.stderr.isTTY
+  const onTerminal = !options.detach && (process.stdin.isTTY || process.stderr.isTTY)
   // On a terminal SIGHUP means that the terminal was closed.
   const signal = firstSignal(onTerminal ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'])
-  const watch = sharedMonitor(['link', 'address', 'route'])
-  const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
-  const routes = { log, clock, table: routeTable(), watch }
-  const host = backendHost(options, routes, (stallMs) => resume.mayResume(stallMs))
   const state = new StateDirectory(options.stateDirectory, log)
   const store = new MeteredStore(await openStore(options, log, clock), clock)
   const instance = new OwnInstance(options, log)
+  const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
+  const connecting = options.takeOver ? Predecessor.connect(options, own) : null
+  const predecessor = await Promise.race([connecting, interruption(signal)])
+  const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
+  const descriptors = new SharedDescriptors(predecessor?.descriptors)
+  const context = { options, clock, log, store, state, instance, descriptors, inherited }
+  const agentClock = pausable(clock)
+  const agent = createAgent({ ...context, clock: agentClock })
+  const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: { ...own, service } })
+  const operations = new Operations({
+    ...context,
+    run: options,
+    service,
+    report: () => agent.report(),
+    onTakeover: (stream) => void handover.accept(stream),
+  })
+  const daemon = { ...context, agent, operations, handover, signal }
+  if (!onTerminal) process.on('SIGHUP', () => resync(agent, log))
+  if (!state.exists) await requireStore(store, clock)
+  await state.claim(descriptors)
+  await instance.register(descriptors)
+  try {
+    if (predecessor === null) return await serve(daemon, start(daemon))
+    await takeOver(daemon, predecessor)
+    return await serve(daemon, predecessor.awaitExit())
+  } finally {
+    log.close()
+  }
+}
+
+function createAgent(context: Context): NodeAgent {
+  const { options, clock, log, store, state, instance, inherited } = context
+  const watch = sharedMonitor(['link', 'address', 'route'])
+  const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
+  const routes = { log, clock, table: routeTable(), watch }
+  const host = backendHost(context, routes, (stallMs) => resume.mayResume(stallMs))
   const agent = new NodeAgent({
     store,
     openBackend: (config) => openBackend(config, host),
     unopenedBackend: reportUnopened(host),
     state,
+    inherited,
     hostWork: new HostIntegration({ ...options, clock, log, instance }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
     ipMasq: options.ipMasq,
@@ -79,19 +145,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     ...(options.dockerOptsFile === undefined ? {} : { dockerOptsFile: options.dockerOptsFile }),
     renewMarginMs: options.renewMarginMinutes * 60_000,
   })
-  if (!onTerminal) process.on('SIGHUP', () => resync(agent, log))
-  if (!state.exists) await requireStore(store, clock)
-  await state.claim()
-  await instance.register()
-  const operations = new Operations({ report: () => agent.report(), store, clock, log, run: options })
-  try {
-    await operations.start()
-    return await serve(agent, operations, signal, options, log)
-  } finally {
-    operations.stop()
-    instance.unregister()
-    log.close()
-  }
+  return agent
 }
 
 function openLog({ logFormat: format, verbose }: RunOptions, clock: Clock) {
@@ -116,19 +170,82 @@ async function requireStore(store: LeaseStore, clock: Clock): Promise<void> {
   }
 }
 
-/** Starts the node, and stops it at the signal. Resolves with the exit code. */
-async function serve(agent: NodeAgent, operations: Operations, signal: Promise<string>, options: RunOptions, log: Log) {
-  const starting = agent.start().then(() => operations.ready())
-  const event = await Promise.race([starting.then(() => agent.lost), signal])
-  if (event instanceof FlanneletteError) return EXIT.failed
-  operations.stopping()
-  const { onExit } = options
-  log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? 'device, routes and rules stay' : 'removing all'}`)
-  const limitMs = STOP_LIMIT_MS[onExit]
-  const outcome = await Promise.race([agent.stop(onExit), setTimeout(limitMs, 'late', { ref: false })])
-  if (outcome === 'late') log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was aborted`)
-  log.info('stopped', 'stopped')
+/** Starts the outputs before the node, so that probes and clients see the start. */
+async function start({ options, operations, agent, log }: Daemon): Promise<void> {
+  if (options.takeOver) log.info('takeover-skipped', 'found no running daemon to take over from: starting the node')
+  await operations.listen()
+  await operations.start()
+  await agent.start()
+}
+
+/** Starts the node beside the running daemon, which answers probes and clients until then. A failure removes nothing. */
+async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void> {
+  const { agent, operations, instance, descriptors, signal, clock, log } = daemon
+  const { node, version } = predecessor.offer
+  log.info('taking-over', `taking the node over from pid ${predecessor.pid}, version ${version}`)
+  const becomeReady = async () => {
+    await agent.start()
+    await awaitHealth(node, () => agent.report(), clock)
+    await operations.listen()
+  }
+  const lost = agent.lost.then((error) => Promise.reject(error))
+  try {
+    await predecessor.replace(Promise.race([becomeReady(), lost, interruption(signal)]))
+  } catch (error) {
+    await Promise.allSettled([operations.release(), stopAgent(daemon, 'keep')])
+    throw error
+  }
+  await instance.takeOver()
+  await operations.start()
+  descriptors.closeUntaken()
+  log.info('took-over', `took the node over from pid ${predecessor.pid}`)
+}
+
+/** Runs the node until it is stopped, lost or taken over. Resolves with the exit code. */
+async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
+  const { options, agent, operations, handover, instance, signal, log } = daemon
+  const running = starting.then(() => {
+    operations.ready()
+    if (options.detach) reportReady()
+    return agent.lost
+  })
+  let event: FlanneletteError | string | number | undefined
+  try {
+    event = await Promise.race([running, signal, handover.done])
+    if (typeof event === 'number') return await leave(daemon, event)
+    handover.cancel()
+    if (event instanceof FlanneletteError) return EXIT.failed
+    operations.stopping()
+    const { onExit } = options
+    log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? 'device, routes and rules stay' : 'removing all'}`)
+    await stopAgent(daemon, onExit)
+    log.info('stopped', 'stopped')
+    return EXIT.ok
+  } finally {
+    if (typeof event !== 'number') {
+      operations.stop()
+      instance.unregister()
+    }
+  }
+}
+
+/** Ends this daemon after a takeover. The last probes are answered first: they must not see a node that stops. */
+async function leave(daemon: Daemon, successorPid: number): Promise<number> {
+  await daemon.operations.release(successorPid)
+  await stopAgent(daemon, 'keep')
+  daemon.log.info('handed-over', `handed the node over to pid ${successorPid}`)
   return EXIT.ok
+}
+
+async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promise<void> {
+  const limitMs = STOP_LIMIT_MS[mode]
+  const outcome = await Promise.race([agent.stop(mode), setTimeout(limitMs, 'late', { ref: false })])
+  if (outcome === 'late') log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was aborted`)
+}
+
+/** @throws FlanneletteError `interrupted` at the signal */
+async function interruption(signal: Promise<string>): Promise<never> {
+  throw new FlanneletteError('interrupted', `${await signal} interrupted the takeover`)
 }
 
 /** Resolves with the first of the signals; a second one ends the process at once. */
@@ -161,17 +278,18 @@ async function openStore({ store, etcd }: RunOptions, log: Log, clock: Clock): P
 }
 
 function backendHost(
-  { dataplane, udpChecksum, userspace: settings, stateDirectory }: RunOptions,
+  { options, clock, log, descriptors, inherited }: Context,
   routes: RouteTools,
   onStall: (stallMs: number) => Promise<boolean>,
 ): BackendHost {
-  const { log } = routes
+  const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
   return {
     log,
     dataplane,
-    kernel: (why) => new KernelVtep({ log, udpChecksum, why }),
-    userspace: (why) => new UserspaceBackend({ settings, tools: routes, why, onStall }),
+    kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
+    userspace: (why) => new UserspaceBackend({ settings, tools: routes, descriptors, why, onStall }),
     vxlanObstacle,
+    isTakeover: inherited !== undefined,
     routes,
     extension: () => {
       const environment = withoutFlagVariables(process.env)

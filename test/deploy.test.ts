@@ -81,8 +81,10 @@ describe.each(UNITS)('%s', (name) => {
     expect(Number(settings.get('Service.WatchdogSec'))).toBeGreaterThan(5)
   })
 
-  test('sends SIGHUP at a reload', () => {
-    expect(settings.get('Service.ExecReload')!.at(-1)).toBe('/bin/kill -HUP $MAINPID')
+  test('takes over with the flags of a start at a reload', () => {
+    expect(settings.get('Service.ExecReload')!.at(-1)).toBe(
+      settings.get('Service.ExecStart')!.at(-1)!.replace(' run ', ' run --take-over --detach '),
+    )
   })
 
   test('keeps subnet.env over a restart', () => {

@@ -3,6 +3,7 @@ import type { DropReason } from '../drop-reason.ts'
 
 // errno(3) values of Linux on x86-64 and arm64.
 export const EPERM = 1
+export const ENOENT = 2
 export const EINTR = 4
 export const EIO = 5
 export const EBADF = 9
@@ -10,6 +11,7 @@ export const EAGAIN = 11
 export const EACCES = 13
 export const EBUSY = 16
 export const EINVAL = 22
+export const EMFILE = 24
 export const EBADFD = 77
 export const EMSGSIZE = 90
 export const EADDRINUSE = 98

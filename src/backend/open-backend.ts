@@ -22,6 +22,8 @@ export interface BackendHost {
   readonly userspace: TunnelFactory
   /** Why the kernel cannot make VXLAN devices, `null` when it can. @throws FlanneletteError when that is unknown */
   readonly vxlanObstacle: () => Promise<string | null>
+  /** Another daemon forwards through the devices during the start. Default: no daemon does. */
+  readonly isTakeover?: boolean
   readonly routes: RouteTools
   readonly extension: () => ExtensionTools
 }
@@ -45,7 +47,10 @@ export function reportUnopened({ dataplane, kernel, userspace }: BackendHost): B
 async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Backend> {
   const { dataplane, why } = await chooseDataplane(config, host)
   const open = () => new DirectRouting(host[dataplane](why), host.routes)
-  return new PerTunnel(config.ipv6DeviceName === null ? [open()] : [open(), open()])
+  return new PerTunnel(
+    config.ipv6DeviceName === null ? [open()] : [open(), open()],
+    host.isTakeover ? 'keep' : 'remove',
+  )
 }
 
 async function chooseDataplane(

@@ -7,9 +7,14 @@ import { mergeReports } from './report.ts'
 
 export class PerTunnel implements Backend {
   readonly #backends: readonly [TunnelBackend, ...TunnelBackend[]]
+  readonly #undo: 'keep' | 'remove'
 
-  /** @param backends one for each tunnel of the node, in the same order */
-  constructor(backends: readonly [TunnelBackend, ...TunnelBackend[]]) {
+  /**
+   * @param backends one for each tunnel of the node, in the same order
+   * @param undo what a failed start does with the devices of the tunnels that have started
+   */
+  constructor(backends: readonly [TunnelBackend, ...TunnelBackend[]], undo: 'keep' | 'remove' = 'remove') {
+    this.#undo = undo
     this.#backends = backends
   }
 
@@ -20,7 +25,7 @@ export class PerTunnel implements Backend {
 
   async start(node: LocalNode): Promise<void> {
     const vteps = vtepsOf(node)
-    await this.#inOrder((backend, index) => backend.start(vteps[index]!), 'remove')
+    await this.#inOrder((backend, index) => backend.start(vteps[index]!), this.#undo)
   }
 
   /** Updates each, also if another one fails. */

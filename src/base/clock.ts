@@ -66,3 +66,31 @@ function timerUntil(deadline: number, fire: () => void): Timer {
   arm()
   return { cancel: () => clearTimeout(handle) }
 }
+
+/** A clock whose timers can be held back, and with them every reconciler that uses it. Time passes as usual. */
+export interface PausableClock extends Clock {
+  pause(): void
+  /** Fires the timers that became due during the pause. */
+  resume(): void
+}
+
+export function pausable(clock: Clock): PausableClock {
+  const due = new Set<() => void>()
+  let isPaused = false
+  return {
+    wallMs: () => clock.wallMs(),
+    bootMs: () => clock.bootMs(),
+    after: (delayMs, fire) => {
+      const fireLate = () => due.delete(fireLate) && fire()
+      const timer = clock.after(delayMs, () => (isPaused ? due.add(fireLate) : fire()))
+      return { cancel: () => due.delete(fireLate) || timer.cancel() }
+    },
+    pause: () => {
+      isPaused = true
+    },
+    resume: () => {
+      isPaused = false
+      for (const fireLate of due) fireLate()
+    },
+  }
+}

@@ -30,6 +30,7 @@ export type ErrorCode =
   | 'host-command'
   | 'interface-unsuitable'
   | 'daemon-unreachable'
+  | 'takeover-failed'
   | 'lab-state'
   | 'interrupted'
 

@@ -21,6 +21,12 @@ const RETRY_MS = 5
  * then takes the lock on a new file.
  */
 export async function holdFileLock(path: string, timeoutMs: number): Promise<(() => void) | null> {
+  const fd = await openLocked(path, timeoutMs)
+  return fd === null ? null : () => closeSync(fd)
+}
+
+/** As {@link holdFileLock}, with the descriptor: the lock is held until every process that has it has closed it. */
+export async function openLocked(path: string, timeoutMs: number): Promise<number | null> {
   const giveUpAt = performance.now() + timeoutMs
   for (;;) {
     const fd = openSync(path, 'a', 0o644)
@@ -31,7 +37,7 @@ export async function holdFileLock(path: string, timeoutMs: number): Promise<(()
       }
       await pause(RETRY_MS)
     }
-    if (isFileAt(path, fd)) return () => closeSync(fd)
+    if (isFileAt(path, fd)) return fd
     closeSync(fd)
   }
 }

@@ -117,6 +117,8 @@ const FILES = [
   ),
   own.text('docker-opts-file', 'path', '', 'file with Docker options made of the subnet file (default: none)'),
   own.text('state-dir', 'path', DEFAULT_STATE_DIRECTORY, 'directory of MAC, lease, last peers and status.json'),
+  own.toggle('take-over', false, 'replace the running daemon of the state directory without a gap in forwarding'),
+  own.toggle('detach', false, 'with --take-over: run in the background, and return once the takeover is complete'),
   own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
 ]
 

@@ -75,6 +75,10 @@ export interface RunOptions extends UnderlayOptions {
   readonly udpChecksum: boolean
   /** Flags that were set and affect tunnels only: it is not known yet if the backend has one. */
   readonly tunnelFlags: readonly string[]
+  /** True if a running daemon is replaced. */
+  readonly takeOver: boolean
+  /** True if the daemon runs in the background; only with `takeOver`. */
+  readonly detach: boolean
   readonly onExit: 'keep' | 'remove'
   readonly logFormat: LogFormat
   readonly verbose: boolean
@@ -86,6 +90,9 @@ export interface RunOptions extends UnderlayOptions {
 export function runOptions(values: FlagValues): RunOptions {
   const userspace = operatorSettings(values)
   if (userspace.outerDf === 'set') refuseOuterDf(values.choice<DataplaneKind>('dataplane'), userspace.driver)
+  if (values.boolean('detach') && !values.boolean('take-over')) {
+    throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
+  }
   const etcd = etcdOptions(values)
   return {
     store: values.text('store'),
@@ -110,6 +117,8 @@ export function runOptions(values: FlagValues): RunOptions {
     userspace,
     udpChecksum: values.text('udp-checksum') === 'on',
     tunnelFlags: flagsOfTunnel(values),
+    takeOver: values.boolean('take-over'),
+    detach: values.boolean('detach'),
     onExit: values.choice('on-exit'),
     logFormat: values.choice('log-format'),
     verbose: values.integer('v') > 0,

@@ -1,13 +1,16 @@
 // This daemon's record in the registry: its number, which is part of the names of its firewall chains, and its claims
 // to files, network resources and identities. A daemon that would share one of these with a running daemon is refused
 // at its start.
-import { rmSync } from 'node:fs'
+
+import { closeSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix, overlaps } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { holdFileLock } from '../base/file-lock.ts'
+import { openLocked } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
+import { SharedDescriptors } from '../base/shared-descriptors.ts'
+import { networkNamespaceOf } from '../host/process.ts'
 import {
   CHECK_PATIENCE_MS,
   holdGuard,
@@ -16,6 +19,7 @@ import {
   type InstanceFiles,
   listInstances,
   type NetworkResources,
+  numberOfRecord,
   parseNetwork,
   REGISTRY_DIRECTORY,
   readRecords,
@@ -34,7 +38,10 @@ export class OwnInstance {
   readonly #log: Log
   readonly #directory: string
   #number = 1
-  #release: (() => void) | null = null
+  /** The locked record; `null` without one. */
+  #fd: number | null = null
+  /** The record belongs to the daemon that this one is about to replace, and is not written. */
+  #isInherited = false
   #resources: NetworkResources | null = null
   /**
    * Identities are kept until the end: a failed move to another address is tried again, and a later move may return to
@@ -65,25 +72,28 @@ export class OwnInstance {
 
   /** True if other daemons can see this daemon's record. */
   get isRegistered(): boolean {
-    return this.#release !== null
+    return this.#fd !== null
   }
 
   /**
-   * Takes the smallest free number until the process ends. If the registry cannot be written, a warning is logged and
-   * the daemon runs as if it were alone.
+   * Takes the predecessor's number, else the smallest free one, until the process ends. If the registry cannot be
+   * written, a warning is logged and the daemon runs as if it were alone.
    * @throws FlanneletteError `device-busy` when another daemon has one of the files
    */
-  async register(): Promise<void> {
+  async register(shared = new SharedDescriptors()): Promise<void> {
+    const [inherited] = shared.take('instance record')
+    shared.offer('instance record', () => (this.#fd === null ? [] : [this.#fd]))
+    if (inherited !== undefined) return this.#inherit(inherited)
     await this.#guarded(async () => {
       const running = await listInstances(this.#directory, true)
       for (const other of running) refuseSharedFile(this.#files, other)
       const taken = new Set(running.map(({ number }) => number))
-      for (let number = 1; number <= MOST_INSTANCES && this.#release === null; number++) {
+      for (let number = 1; number <= MOST_INSTANCES && this.#fd === null; number++) {
         if (taken.has(number)) continue
-        this.#release = await holdFileLock(recordPath(this.#directory, number), CHECK_PATIENCE_MS)
-        if (this.#release !== null) this.#number = number
+        this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_PATIENCE_MS)
+        if (this.#fd !== null) this.#number = number
       }
-      if (this.#release === null) throw new Error(`all ${MOST_INSTANCES} numbers are taken`)
+      if (this.#fd === null) throw new Error(`all ${MOST_INSTANCES} numbers are taken`)
       this.#write()
     })
     if (this.#number > 1) {
@@ -92,12 +102,26 @@ export class OwnInstance {
     }
   }
 
+  async #inherit(fd: number): Promise<void> {
+    this.#fd = fd
+    this.#number = numberOfRecord(fd)
+    this.#isInherited = true
+    for (const other of await this.others()) refuseSharedFile(this.#files, other)
+  }
+
+  /** Writes an inherited record, once this process is the node's daemon. */
+  async takeOver(): Promise<void> {
+    if (!this.#isInherited) return
+    this.#isInherited = false
+    await this.#guarded(async () => this.#write())
+  }
+
   /**
    * Records the network resources of the host that this daemon uses, in place of its earlier record.
    * @throws FlanneletteError `device-busy`, `port-busy`, `network-overlap` when another daemon uses one of them
    */
   async claimResources(resources: NetworkResources): Promise<void> {
-    if (this.#release === null) return
+    if (this.#fd === null) return
     await this.#guarded(async () => {
       for (const other of await this.others()) refuseSharedResource(resources, other)
       this.#resources = resources
@@ -128,10 +152,10 @@ export class OwnInstance {
 
   /** Returns the instance that has the identity; `null` once this daemon has it. */
   async #tryIdentity(identity: Identity): Promise<Instance | null> {
-    if (this.#release === null) return null
+    if (this.#fd === null) return null
     let holder: Instance | undefined
     await this.#guarded(async () => {
-      const others = await readRecords(this.#directory)
+      const others = (await readRecords(this.#directory)).filter((one) => !this.#isOwn(one))
       holder = others.find(({ identities }) => identities.some((claimed) => isSame(claimed, identity)))
       if (holder !== undefined) return
       this.#identities.push(identity)
@@ -143,15 +167,19 @@ export class OwnInstance {
   /** Returns the other daemons of this network namespace. */
   async others(): Promise<readonly Instance[]> {
     const all = await listInstances(this.#directory)
-    return all.filter(({ number }) => this.#release === null || number !== this.#number)
+    return all.filter((one) => !this.#isOwn(one))
+  }
+
+  #isOwn({ namespace, number }: Instance): boolean {
+    return this.#fd !== null && number === this.#number && namespace === networkNamespaceOf('self')
   }
 
   /** Releases the number and all claims. */
   unregister(): void {
-    if (this.#release === null) return
+    if (this.#fd === null) return
     rmSync(recordPath(this.#directory, this.#number), { force: true }) // while no other process can have locked it
-    this.#release()
-    this.#release = null
+    closeSync(this.#fd)
+    this.#fd = null
   }
 
   async #guarded(work: () => Promise<void>): Promise<void> {
@@ -169,6 +197,7 @@ export class OwnInstance {
   }
 
   #write(): void {
+    if (this.#isInherited) return
     writeRecord(this.#directory, this.#number, {
       pid: process.pid,
       ...this.#files,

@@ -2,7 +2,7 @@
 // NAMESPACE-NUMBER, the number being the smallest free one in its network namespace. The record contains the daemon's
 // resources, so that no other daemon uses them; the lock shows if the daemon still runs, even after it was killed.
 // Claims are made under one more lock, the guard; src/instances/own-instance.ts makes them.
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { isDirectory, makeDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -99,6 +99,11 @@ export function writeRecord(directory: string, number: number, { resources, ...r
 
 export function recordPath(directory: string, number: number): string {
   return `${directory}/${networkNamespaceOf('self')}-${number}`
+}
+
+/** Returns the instance number of an open record. */
+export function numberOfRecord(fd: number): number {
+  return Number.parseInt(readlinkSync(`/proc/self/fd/${fd}`).replace(/^.*-/, ''), 10)
 }
 
 /**

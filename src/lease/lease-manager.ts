@@ -75,6 +75,7 @@ export class LeaseManager {
   #rewrittenAtBootMs = Number.NEGATIVE_INFINITY
   #lastRenewalWallMs: number | null = null
   #timer: Timer | null = null
+  #endPause: (() => void) | null = null
 
   /**
    * `confirmed`: the store has just granted the lease. Otherwise it comes from the state directory and must be
@@ -137,10 +138,25 @@ export class LeaseManager {
     return this.#own.kind !== 'lost'
   }
 
+  /** Holds both activities back while a successor maintains the lease. Resolves when no step is in progress. */
+  pause(): Promise<void> {
+    const idle = this.#queue.idle()
+    const resumed = new Promise<void>((resolve) => {
+      this.#endPause = resolve
+    })
+    void this.#enqueue(() => resumed.then(() => this.#reclaim()))
+    return idle
+  }
+
+  resume(): void {
+    this.#endPause?.()
+  }
+
   /** Ends both activities at once without waiting for pending store calls. The lease stays in the store. */
   stop(): void {
     this.#stopped.abort()
     this.#timer?.cancel()
+    this.resume()
   }
 
   get #done(): boolean {
@@ -268,6 +284,16 @@ export class LeaseManager {
     const verdict = judgeOwnKey(seen, this.#own)
     if (verdict === 'ours') this.#confirm(seen)
     else if (verdict !== 'same') this.#lose(verdict)
+  }
+
+  /** A successor that failed may have renewed the lease: that counts as an unanswered write of this node. */
+  async #reclaim(): Promise<void> {
+    if (this.#done) return
+    this.#apply({ type: 'write-sent', attributes: null, renewal: false })
+    const seen = await this.#call(this.#options.store.read(this.lease))
+    // It has not written, so the next write is that of another host.
+    if (seen?.revision === this.lease.revision) this.#confirm(seen)
+    else await this.#validate(seen, null)
   }
 
   /** `before`: the last lease at the key, `null` if unknown. */

@@ -1,4 +1,5 @@
 // Options of a node agent. Everything that uses the host is passed in, so that tests can replace it.
+
 import type { UnderlayAddress } from '../../dataplane/index.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
@@ -11,6 +12,7 @@ import type { LeaseStore } from '../lease/lease-store.ts'
 import type { StateDirectory } from '../state/state-directory.ts'
 import type { Condition } from '../status/conditions.ts'
 import type { DataplaneName } from '../status/daemon-status.ts'
+import type { InheritedNode } from './inherited-node.ts'
 import type { UnderlayWatch } from './underlay-follower.ts'
 
 /** Firewall rules and routes on the host that do not belong to the backend. */
@@ -31,6 +33,8 @@ export interface AgentOptions {
   /** Reported until the backend is open. */
   readonly unopenedBackend: BackendReport
   readonly state: StateDirectory
+  /** The node of the running daemon that this one replaces. Default: no daemon runs. */
+  readonly inherited?: InheritedNode | undefined
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log

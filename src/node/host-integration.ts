@@ -41,6 +41,8 @@ export class HostIntegration implements HostWork {
   #rules: FirewallRules | null = null
   #networks: readonly FamilyNetworks[] = []
   #loop: Reconciler | null = null
+  /** Removes what other starts have left; `null` before the start. */
+  #sweep: (() => Promise<void>) | null = null
   #isStopped = false
   /** All rules were complete once: another process has changed what differs later. */
   #wasComplete = false
@@ -81,7 +83,8 @@ export class HostIntegration implements HostWork {
     this.#loop = new Reconciler({ clock, queue, intervalMs, check: () => this.#check() })
     void this.#loop.run()
     const devices = node.tunnels.map(({ deviceName }) => deviceName)
-    await queue.run(() => this.#removeStale(rules, devices))
+    this.#sweep = () => queue.run(() => this.#removeStale(rules, devices))
+    await this.#sweep()
   }
 
   /**
@@ -102,7 +105,10 @@ export class HostIntegration implements HostWork {
     for (const command of commands) await runRemoval(command)
   }
 
+  /** Also removes the rules and the route that a failed successor with other flags has written. */
   resync(): void {
+    this.#areRoutesClean = false
+    void this.#sweep?.()
     this.#loop?.kick()
   }
 

@@ -1,4 +1,5 @@
 // The life cycle of a node: start, changes at run time, stop.
+// It is longer than 400 lines: the order of these steps is one subject.
 //
 // Theory of operation. A start takes these steps, each after the one before:
 //   1. state         MAC, own lease and last leases from the state directory; a subnet.env that contradicts them is removed;
@@ -12,10 +13,11 @@
 //   6. device        the backend is started: address and route; the device is persistent from here on
 //   7. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile
 //   8. subnet.env    and Docker options made from it: pods may start; `ready`
-// A start that fails after step 5 releases a new lease.
+// A start that fails after step 5 releases a new lease. A takeover inherits config and lease, see inherited-node.ts.
 // A running node follows the underlay: sockets and lease take a changed address; device, workers and subnet.env take a
 // changed MTU. Each validated snapshot goes to the backend. A lost lease ends the node: forwarding stops and subnet.env
 // is removed, since it would give pods addresses of another node.
+
 import { formatMac } from '../../dataplane/index.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
@@ -33,6 +35,7 @@ import { leaseStatus } from '../status/lease-status.ts'
 import { type AgentState, type NodeStage, needsAttention, stateOf } from '../status/node-state.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { checkConfig } from './config-check.ts'
+import { describeNode, type InheritedNode, invariantsOf, refuseChanges } from './inherited-node.ts'
 import { localNode, movedTo, podNetworks, subnetsOfNode, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
 import { leaseConditions, type NodeReport, networkConditions, type StoreReport } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
@@ -54,6 +57,7 @@ export class NodeAgent {
   #backend: Backend | null = null
   /** `null` until the backend is started. */
   #node: LocalNode | null = null
+  #rawConfig = ''
   #manager: LeaseManager | null = null
   #configCheck: Reconciler | null = null
   /** The underlay after a move; `null` before. */
@@ -90,6 +94,7 @@ export class NodeAgent {
     try {
       const { signal } = this.#stopping
       const plan = await planStart(this.#options, signal, this.#onStore)
+      this.#rawConfig = plan.rawConfig
       const obtained = await this.#join(plan)
       if (obtained.isNew) this.#newLease = obtained.lease
       const node = localNode(plan.node, obtained.lease)
@@ -120,6 +125,19 @@ export class NodeAgent {
     await Promise.all([backendStopped, this.#options.hostWork.stop(mode), this.#persisted.close()])
     if (mode === 'remove') withdrawSubnet(this.#options)
     await this.#options.store.close()
+  }
+
+  /** Leaves lease, peers and state directory to a successor; the backend forwards by its last table. */
+  async pause(): Promise<InheritedNode> {
+    await this.#manager?.pause()
+    await this.#persisted.flush()
+    return describeNode(this.report(), this.#rawConfig)
+  }
+
+  /** Continues after a successor has failed, and restores what that has changed. */
+  resume(): void {
+    this.#manager?.resume()
+    this.resync()
   }
 
   /** Called after the machine was suspended. Resolves with whether the lease is not lost. */
@@ -185,10 +203,12 @@ export class NodeAgent {
 
   /** Opens the backend, and obtains the lease once everything that may be refused was tried. */
   async #join(plan: StartPlan): Promise<ObtainedLease> {
-    const { openBackend, claimResources, claimIdentity } = this.#options
+    const { openBackend, claimResources, claimIdentity, inherited } = this.#options
     const backend = await openBackend(plan.backend)
     this.#backend = backend
-    await claimResources?.(plan.node, backend.report().dataplane)
+    const { dataplane } = backend.report()
+    refuseChanges(inherited?.invariants ?? {}, invariantsOf(plan.node, plan.addresses, dataplane))
+    await claimResources?.(plan.node, dataplane)
     const leaseData = await backend.prepare(plan.node)
     await claimIdentity(identityOf(plan.addresses))
     const { signal } = this.#stopping
@@ -356,8 +376,8 @@ export class NodeAgent {
 
   async #undoStart(): Promise<void> {
     this.#end('stopping')
-    const { hostWork, store } = this.#options
-    const mode = this.#node === null ? 'keep' : 'remove'
+    const { hostWork, store, inherited } = this.#options
+    const mode = this.#node === null || inherited !== undefined ? 'keep' : 'remove'
     await Promise.allSettled([this.#backend?.stop(mode), hostWork.stop(mode), this.#persisted.close()])
     await this.#releaseNewLease()
     await store.close()

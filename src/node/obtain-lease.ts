@@ -1,4 +1,5 @@
-// The lease of a start: acquired from the store, or the persisted one while the store is unreachable.
+// The lease of a start: acquired from the store, inherited, or the persisted one while the store is unreachable.
+
 import { formatMac } from '../../dataplane/index.ts'
 import { delay } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -17,6 +18,7 @@ import {
 import { withDeadline } from '../lease/lease-store.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { confirmLease } from './inherited-node.ts'
 import {
   FIRST_RETRY_MS,
   isOutage,
@@ -47,7 +49,8 @@ export interface LeaseSearch {
 /** @throws FlanneletteError of the store */
 export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   const { plan, options } = search
-  const { log } = options
+  const { log, inherited, store, clock } = options
+  if (inherited !== undefined) return { ...(await confirmLease(inherited, store, clock)), isNew: false }
   let outage = plan.outage
   if (outage === null) {
     try {

@@ -37,7 +37,8 @@ export async function readConfig(
   signal: AbortSignal,
   onStore: OnStore,
 ): Promise<StartConfig> {
-  const { store, clock, log } = options
+  const { store, clock, log, inherited } = options
+  if (inherited !== undefined) return decode(inherited.config)
   const known = persisted === null ? null : decodeOrNull(persisted.config)
   for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
     try {

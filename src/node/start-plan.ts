@@ -48,6 +48,7 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
 
 /** Removes published files that contradict what is known of this node. */
 export function removeStaleFiles(known: KnownSubnets, options: AgentOptions) {
+  if (options.inherited !== undefined) return // the running daemon has published them
   for (const path of withdrawStale(options, known)) {
     options.log.warn('subnet-file-stale', `${path} did not match this node's network or lease and was removed`)
   }

@@ -5,15 +5,20 @@
 //   GET /counters           counters by name
 //   GET /health             checks and whether they passed
 //   GET /trace?steps=200    the engine's next steps as JSON lines, until that many were seen or the reader disconnects
+//   GET /takeover           with an Upgrade header: the protocol of src/takeover/channel.ts
 
 import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import type { Server, ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { getSystemErrorMap } from 'node:util'
+import { type UnixStream, unixSockets } from '../../dataplane/linux.ts'
 import type { Tracer } from '../backend/backend.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { stepToLine } from '../trace/trace-stream.ts'
-import { createHttpServer, HTTP_LIMITS, PLAIN_TEXT } from './http-server.ts'
+import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, PLAIN_TEXT } from './http-server.ts'
 
 const DEFAULT_STEPS = 200
 const MAX_STEPS = 100_000
@@ -27,6 +32,8 @@ export interface ApiOptions {
   /** `null` for a backend whose packets do not pass through this process. Called for each request. */
   readonly tracer: () => Tracer | null
   readonly status: () => DaemonStatus
+  /** Receives the connection of a successor. Default: the connection is closed. */
+  readonly onTakeover?: (stream: UnixStream) => void
 }
 
 export class ApiServer {
@@ -38,6 +45,7 @@ export class ApiServer {
     this.#options = options
     // A reader of /trace may wait long for the next step.
     this.#server = createHttpServer((url, response) => this.#answer(url, response), { ...HTTP_LIMITS, silenceMs: 0 })
+    this.#server.on('upgrade', ({ url }, socket) => void this.#upgrade(url, socket))
   }
 
   /** Recorded steps that were dropped because a reader was too slow. */
@@ -46,32 +54,35 @@ export class ApiServer {
   }
 
   /** Listens; replaces the socket of a daemon that died. @throws FlanneletteError `usage` when the socket cannot be created */
-  async start(): Promise<void> {
+  async start(shared = new SharedDescriptors()): Promise<void> {
     const { path } = this.#options
     try {
-      if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw new Error(`longer than ${MAX_PATH_BYTES} bytes`)
-      rmSync(path, { force: true })
-      this.#listen(path)
-      await once(this.#server, 'listening')
+      const [fd = await bind(path)] = shared.take('api')
+      await once(this.#server.listen({ fd }), 'listening')
+      shared.offer('api', () => [fd])
     } catch (error) {
       const message = `cannot create the socket ${path}: ${(error as Error).message}`
       throw new FlanneletteError('usage', message, { remedy: 'choose another with --api-socket', cause: error })
     }
   }
 
-  /** Sets the mode by the umask: with a later chmod, another user could connect in between. */
-  #listen(path: string): void {
-    const before = process.umask(0o177)
-    try {
-      this.#server.listen(path)
-    } finally {
-      process.umask(before)
-    }
+  /** Leaves the socket to another daemon. */
+  drain(): Promise<void> {
+    return drainServer(this.#server)
   }
 
   stop(): void {
+    if (this.#server.listening) rmSync(this.#options.path, { force: true })
     this.#server.close()
     this.#server.closeAllConnections()
+  }
+
+  async #upgrade(url: string | undefined, socket: Duplex): Promise<void> {
+    socket.on('error', () => {})
+    const { onTakeover = (unwanted) => unwanted.close() } = this.#options
+    const stream = url === '/takeover' && (await unixSockets()).UnixStream.duplicate(descriptorOf(socket))
+    socket.destroy()
+    if (typeof stream === 'object') onTakeover(stream)
   }
 
   #answer(url: URL, response: ServerResponse): void {
@@ -111,6 +122,18 @@ export class ApiServer {
       if (left <= 0) response.end()
     })
   }
+}
+
+/** Sets the mode by the umask: with a later chmod, another user could connect in between. @throws Error */
+async function bind(path: string): Promise<number> {
+  const { bindUnixSocket } = await unixSockets()
+  if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw new Error(`longer than ${MAX_PATH_BYTES} bytes`)
+  rmSync(path, { force: true })
+  const before = process.umask(0o177)
+  const fd = bindUnixSocket(path)
+  process.umask(before)
+  if (fd < 0) throw new Error(getSystemErrorMap().get(fd)?.join(': '))
+  return fd
 }
 
 function sendJson(response: ServerResponse, body: unknown): void {

@@ -1,11 +1,15 @@
 // Common part of the daemon's two HTTP servers (probes, local socket): no request, and no client that stops reading, may
 // end the daemon or fill its memory.
+
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
 
 export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
 
 /** Interval at which slow clients are checked, milliseconds. */
 const CHECK_MS = 2000
+/** Time for the last requests of a daemon that leaves its listeners to another one, milliseconds. */
+const DRAIN_MS = 500
 
 export interface HttpLimits {
   /** Longest time in which a request must be received, milliseconds. */
@@ -55,4 +59,16 @@ function urlOf(target = '/'): URL | null {
 function fail(response: ServerResponse, error: Error): void {
   if (response.headersSent) response.destroy()
   else response.writeHead(500, PLAIN_TEXT).end(`${error.message}\n`)
+}
+
+/** Accepts no more clients. Resolves when the accepted ones have their answers; after DRAIN_MS they are disconnected. */
+export async function drainServer(server: Server): Promise<void> {
+  const limit = setTimeout(() => server.closeAllConnections(), DRAIN_MS)
+  await new Promise((resolve) => server.close(resolve))
+  clearTimeout(limit)
+}
+
+/** Returns the file descriptor of a listening server or a connection, for which Node has no documented API. */
+export function descriptorOf(open: Server | Duplex): number {
+  return (open as unknown as { _handle: { fd: number } | null })._handle?.fd ?? -1
 }

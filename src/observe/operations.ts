@@ -1,9 +1,11 @@
 // The outputs of a running node: status.json, the local socket, probes and metrics over HTTP, systemd. All of them render
 // the same status and the same conditions; none changes the node.
+
 import { join } from 'node:path'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import { Reconciler } from '../base/reconciler.ts'
+import type { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../config/options.ts'
 import type { NodeReport } from '../node/node-report.ts'
 import { API_SOCKET } from '../state/state-directory.ts'
@@ -11,12 +13,12 @@ import type { DaemonStatus } from '../status/daemon-status.ts'
 import { PeerWatch } from '../status/peer-watch.ts'
 import { statusLine } from '../status/status-line.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
-import { ApiServer } from './api-server.ts'
+import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
 import type { MetricSources, metricsPage } from './metrics.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
-import { SystemdNotifier } from './systemd.ts'
+import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
 
 /** Interval at which systemd receives the status line, milliseconds. */
 const STATUS_LINE_MS = 1000
@@ -26,10 +28,17 @@ export interface OperationsOptions {
   readonly store: MeteredStore
   readonly clock: Clock
   readonly log: Log
+  readonly descriptors: SharedDescriptors
+  readonly service: ServiceVariables
+  readonly onTakeover: NonNullable<ApiOptions['onTakeover']>
   readonly run: Pick<
     RunOptions,
     'stateDirectory' | 'apiSocket' | 'healthzIp' | 'healthzPort' | 'metricsAddress' | 'metricsPeers'
   >
+}
+
+export function apiSocketPath(files: { readonly apiSocket?: string | null; readonly stateDirectory: string }): string {
+  return files.apiSocket ?? join(files.stateDirectory, API_SOCKET)
 }
 
 export class Operations {
@@ -50,7 +59,8 @@ export class Operations {
     this.#health = new HealthWatch(report, () => this.#lag.lagMs, log)
     this.#file = new StatusFile(run.stateDirectory, clock, () => this.#status())
     this.#api = new ApiServer({
-      path: run.apiSocket ?? join(run.stateDirectory, API_SOCKET),
+      path: apiSocketPath(run),
+      onTakeover: options.onTakeover,
       tracer: () => report().backend.tracer,
       status: () => this.#status(),
     })
@@ -62,15 +72,20 @@ export class Operations {
     })
   }
 
-  /** Called before the node starts, so that probes and clients see the start. @throws FlanneletteError `port-busy`, `usage` */
-  async start(): Promise<void> {
-    const { run, log, clock } = this.#options
+  /** Serves probes and metrics. @throws FlanneletteError `port-busy` */
+  async listen(): Promise<void> {
+    const { run, descriptors } = this.#options
     this.#lag.start()
     // Loaded now: at the first scrape the daemon may be out of file descriptors, or its package may have been upgraded.
     if (run.metricsAddress !== undefined) this.#metricsPage = (await import('./metrics.ts')).metricsPage
-    await this.#probes.start()
-    await this.#api.start()
-    this.#systemd = await SystemdNotifier.fromEnvironment(process.env, log)
+    await this.#probes.start(descriptors)
+  }
+
+  /** Starts the outputs that only one daemon of a node may have. @throws FlanneletteError `usage` */
+  async start(): Promise<void> {
+    const { log, clock, descriptors, service } = this.#options
+    await this.#api.start(descriptors)
+    this.#systemd = await SystemdNotifier.open(service, log)
     await this.#file.start()
     this.#sendStatusLine()
     if (this.#systemd === null) return
@@ -88,6 +103,15 @@ export class Operations {
   stopping(): void {
     this.#sendStatusLine()
     this.#systemd?.stopping()
+  }
+
+  /** Leaves all outputs to another daemon, in place of `stop`. `successorPid`: absent in a successor that has failed. */
+  async release(successorPid?: number): Promise<void> {
+    if (successorPid !== undefined) this.#systemd?.handOver(successorPid)
+    void this.#statusLine?.stop()
+    this.#systemd?.close()
+    this.#file.release()
+    await Promise.all([this.#probes.drain(), this.#api.drain()])
   }
 
   stop(): void {

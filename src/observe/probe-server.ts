@@ -1,12 +1,14 @@
 // HTTP server of a node: /healthz and /readyz as flannel answers them, and /metrics. Any method is accepted. The status
 // code is for programs; the body lists failed checks, all checks with ?verbose, JSON with ?format=json.
+
 import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
+import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress } from '../config/options.ts'
 import type { Health } from '../status/daemon-status.ts'
-import { createHttpServer, PLAIN_TEXT } from './http-server.ts'
+import { createHttpServer, descriptorOf, drainServer, PLAIN_TEXT } from './http-server.ts'
 
 export interface Listener extends ListenAddress {
   /** Whether this listener serves /metrics. */
@@ -36,17 +38,24 @@ export class ProbeServer {
   }
 
   /** Listens on all addresses. @throws FlanneletteError `port-busy` when one of them is in use */
-  async start(): Promise<void> {
+  async start(shared = new SharedDescriptors()): Promise<void> {
     for (const listener of this.#options.listeners) {
       const server = createHttpServer((url, response) => this.#answer(listener, url, response))
       this.#servers.push(server)
-      await listen(server, listener)
+      const name = `tcp ${listener.host} ${listener.port}`
+      await listen(server, listener, shared.take(name))
+      shared.offer(name, () => [descriptorOf(server)])
     }
   }
 
   /** Ports in the order of the options: port 0 asks for any free port. */
   get ports(): number[] {
     return this.#servers.map((server) => (server.address() as AddressInfo).port)
+  }
+
+  /** Leaves the listeners to another daemon. */
+  async drain(): Promise<void> {
+    await Promise.all(this.#servers.map(drainServer))
   }
 
   stop(): void {
@@ -88,8 +97,9 @@ function sendHealth(url: URL, response: ServerResponse, good: boolean, summary: 
   response.writeHead(status, PLAIN_TEXT).end([`${summary}\n`, ...lines, ...notes].join(''))
 }
 
-async function listen(server: Server, { host, port }: ListenAddress): Promise<void> {
-  await once(server.listen(port, host), 'listening').catch((cause: Error) => {
+async function listen(server: Server, { host, port }: ListenAddress, [fd]: readonly number[]): Promise<void> {
+  server.listen(fd === undefined ? { host, port } : { fd })
+  await once(server, 'listening').catch((cause: Error) => {
     const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
     throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause.message}`, { remedy, cause })
   })

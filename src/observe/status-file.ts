@@ -119,8 +119,13 @@ export class StatusFile {
     }
   }
 
-  stop(): void {
+  /** Leaves the file to another daemon. */
+  release(): void {
     void this.#loop?.stop()
+  }
+
+  stop(): void {
+    this.release()
     this.write()
   }
 }

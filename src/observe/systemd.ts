@@ -3,6 +3,16 @@
 import { type DatagramSender, openDatagramSender } from '../../dataplane/linux.ts'
 import type { Log } from '../base/log.ts'
 
+/** What systemd tells the main process of a unit (systemd.exec(5)). A successor learns it from the running daemon. */
+export type ServiceVariables = Readonly<Record<'NOTIFY_SOCKET' | 'WATCHDOG_USEC' | 'INVOCATION_ID', string | undefined>>
+
+/** Removes the variables of sd_notify from `env`: programs that the daemon starts must not notify in its place. */
+export function takeServiceVariables(env: NodeJS.ProcessEnv): ServiceVariables {
+  const { NOTIFY_SOCKET, WATCHDOG_USEC, INVOCATION_ID, WATCHDOG_PID: pid = process.pid } = env
+  for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete env[name]
+  return { NOTIFY_SOCKET, INVOCATION_ID, WATCHDOG_USEC: Number(pid) === process.pid ? WATCHDOG_USEC : undefined }
+}
+
 export class SystemdNotifier {
   readonly #sender: DatagramSender
   readonly #log: Log
@@ -15,13 +25,9 @@ export class SystemdNotifier {
     this.#log = log
   }
 
-  /**
-   * `null` when NOTIFY_SOCKET names no socket. Removes the variables from `env`: programs that the daemon starts must not
-   * notify in its place.
-   */
-  static async fromEnvironment(env: NodeJS.ProcessEnv, log: Log): Promise<SystemdNotifier | null> {
-    const { NOTIFY_SOCKET: path = '', WATCHDOG_USEC: period = '', WATCHDOG_PID: pid = `${process.pid}` } = env
-    for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete env[name]
+  /** Resolves with `null` when NOTIFY_SOCKET names no socket. */
+  static async open(service: ServiceVariables, log: Log): Promise<SystemdNotifier | null> {
+    const { NOTIFY_SOCKET: path = '', WATCHDOG_USEC: period = '' } = service
     if (!/^[/@]./.test(path)) return null
     const sender = await openDatagramSender(path)
     if (typeof sender === 'number') {
@@ -29,7 +35,7 @@ export class SystemdNotifier {
       return null
     }
     const notifier = new SystemdNotifier(sender, log)
-    if (Number(pid) === process.pid) notifier.#watch(Number(period) / 1000)
+    notifier.#watch(Number(period) / 1000)
     return notifier
   }
 
@@ -43,6 +49,11 @@ export class SystemdNotifier {
     if (line === this.#status) return
     this.#status = line
     this.#send(`STATUS=${line.replaceAll('\n', ' ')}`)
+  }
+
+  /** Names the unit's new main process, and gives it a whole period of the watchdog. */
+  handOver(pid: number): void {
+    this.#send(`MAINPID=${pid}\nWATCHDOG=1`)
   }
 
   stopping(): void {

@@ -32,6 +32,11 @@ export class PersistedLeases {
     await this.#loop.run()
   }
 
+  /** Writes what is not written yet. */
+  flush(): Promise<void> {
+    return this.#loop.run()
+  }
+
   /** Writes what is not written yet; nothing is written after that. */
   async close(): Promise<void> {
     await this.#loop.stop()

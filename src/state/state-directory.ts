@@ -1,14 +1,16 @@
 // The state directory: what survives a restart of the daemon. It contains the MACs of the VTEPs, the own lease with the
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent.
+
 import { readFileSync } from 'node:fs'
 import { formatMac, parseMac } from '../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { holdFileLock } from '../base/file-lock.ts'
+import { openLocked } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { memoizeByObject } from '../base/memoize.ts'
+import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { type Lease, leaseKey, type TunnelFamily } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
@@ -62,9 +64,17 @@ export class StateDirectory {
    * Locks the directory until the process ends: two daemons with one identity would take each other's lease.
    * @throws FlanneletteError `device-busy` when another daemon has it
    */
-  async claim(): Promise<void> {
+  async claim(shared = new SharedDescriptors()): Promise<void> {
     this.prepare()
-    if ((await holdFileLock(`${this.path}/lock`, CLAIM_PATIENCE_MS)) !== null) return sweepTemporaryFiles(this.path)
+    const [inherited] = shared.take('state lock')
+    const fd = inherited ?? (await this.#lock())
+    shared.offer('state lock', () => [fd])
+    if (inherited === undefined) sweepTemporaryFiles(this.path)
+  }
+
+  async #lock(): Promise<number> {
+    const fd = await openLocked(`${this.path}/lock`, CLAIM_PATIENCE_MS)
+    if (fd !== null) return fd
     const message = `another daemon runs with state directory ${this.path}`
     throw new FlanneletteError('device-busy', message, { remedy: 'stop it first, or choose another with --state-dir' })
   }

@@ -53,6 +53,8 @@ const DEFAULTS = {
   },
   udpChecksum: true,
   tunnelFlags: [],
+  takeOver: false,
+  detach: false,
   onExit: 'keep',
   logFormat: 'auto',
   verbose: false,

@@ -85,16 +85,24 @@ export function openTun(
   new DataView(request.buffer).setUint16(IFNAMSIZ, flags, true)
   const attached = libc.ioctlPointer(fd, TUNSETIFF, request)
   if (attached < 0) return fail('attach', attached)
-  // A persistent device keeps the settings of its last owner: they are set again.
+  const queue = configureQueue(fd, { header, offloads })
+  return typeof queue === 'number' ? fail('offload', queue) : queue
+}
+
+/**
+ * Sets header size and offloads of an attached queue: a persistent device keeps those of its last owner. Changes nothing for a
+ * process that uses the queue with the same options. Returns -errno when that fails.
+ */
+export function configureQueue(fd: number, { header = true, offloads = true }: TunOptions): OpenTun | number {
   if (header) {
     const headerSize = libc.ioctlPointer(fd, TUNSETVNETHDRSZ, new Uint8Array(Int32Array.of(10).buffer))
-    if (headerSize < 0) return fail('offload', headerSize)
+    if (headerSize < 0) return headerSize
   }
   for (const mask of header && offloads ? OFFLOADS : NO_OFFLOADS) {
     if (libc.ioctlValue(fd, TUNSETOFFLOAD, mask) < 0) continue
     return { fd, offloads: mask, features: tunFeatures(mask, header && offloads) }
   }
-  return fail('offload', -EBUSY)
+  return -EBUSY
 }
 
 /** MTU of the network device of that name in bytes, or -errno; netdevice(7), SIOCGIFMTU. */

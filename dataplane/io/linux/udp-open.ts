@@ -165,12 +165,18 @@ function prepareReceives(fd: number, kernelRelease: string, options: FamilyOptio
   libc.setsockopt(fd, options.level, options.receiveTos, 1)
   libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)
   // Before 5.12 UDP_GRO exists but is unreliable.
-  const receivesMerged = isKernelAtLeast(kernelRelease, [5, 12, 0]) && libc.setsockopt(fd, SOL_UDP, UDP_GRO, 1) >= 0
+  const hasGro = isKernelAtLeast(kernelRelease, [5, 12, 0]) && libc.setsockopt(fd, SOL_UDP, UDP_GRO, 1) >= 0
+  const granted = inspectUdpSocket(fd, kernelRelease)
+  return hasGro ? granted : { ...granted, receivesMerged: false }
+}
+
+/** Reads what the kernel has granted a receiving socket. */
+export function inspectUdpSocket(fd: number, kernelRelease: string): OpenUdpSocket {
   const segments = isKernelAtLeast(kernelRelease, [6, 9, 0]) ? SEGMENTS_FROM_6_9 : SEGMENTS
   return {
     fd,
     maxSegments: libc.getsockopt(fd, SOL_UDP, UDP_SEGMENT) >= 0 ? segments : 1,
-    receivesMerged: receivesMerged && libc.getsockopt(fd, SOL_UDP, UDP_GRO) === 1,
+    receivesMerged: libc.getsockopt(fd, SOL_UDP, UDP_GRO) === 1,
     receiveBufferBytes: Math.max(libc.getsockopt(fd, SOL_SOCKET, SO_RCVBUF), 0),
   }
 }

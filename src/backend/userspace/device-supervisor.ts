@@ -1,15 +1,17 @@
 // The overlay device of the userspace dataplane: its open queues, and its repair after another process deleted it, set it
 // down or flushed its addresses. overlay-device.ts has the single steps; the dataplane decides when the device is checked.
+
 import type { OperatorSettings } from '../../../dataplane/index.ts'
 import { type OpenTun, persistOverlayDevice } from '../../../dataplane/linux.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
+import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { RouteConflictError } from '../../host/overlay-link.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import { type LocalVtep, outlivesDaemon } from '../node.ts'
-import { closeAll, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
+import { adoptDevice, closeAll, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
 
 export class DeviceSupervisor {
   readonly #settings: OperatorSettings
@@ -34,8 +36,11 @@ export class DeviceSupervisor {
   }
 
   /** Creates or opens the device, which the kernel removes with the process until `keep`. @throws FlanneletteError as openDevice */
-  async open(deviceName: string): Promise<void> {
-    this.#queues = await openDevice(deviceName, this.#settings, this.#log)
+  async open(deviceName: string, shared = new SharedDescriptors()): Promise<void> {
+    const inherited = shared.take(`${deviceName} queues`)
+    if (inherited.length > 0) this.#queues = await adoptDevice(deviceName, inherited, this.#settings)
+    else this.#queues = await openDevice(deviceName, this.#settings, this.#log)
+    shared.offer(`${deviceName} queues`, () => this.#queues.map(({ fd }) => fd))
   }
 
   /** Checks that a device can be opened while a VTEP holds the name. @throws FlanneletteError as openDevice */

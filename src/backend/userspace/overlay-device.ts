@@ -4,6 +4,7 @@
 import { readFileSync } from 'node:fs'
 import type { OperatorSettings } from '../../../dataplane/index.ts'
 import {
+  adoptOverlayDevice,
   closeDescriptor,
   errno,
   type OpenTun,
@@ -46,10 +47,21 @@ export async function openDevice(
   return opened
 }
 
+/** Uses the queues of a predecessor. @throws FlanneletteError tun-unavailable */
+export async function adoptDevice(deviceName: string, fds: readonly number[], settings: OperatorSettings) {
+  const queues = await adoptOverlayDevice(fds, tunOptions(settings))
+  if ('step' in queues) throw tunError(deviceName, queues)
+  return queues
+}
+
+function tunOptions({ driver, tunOffload }: OperatorSettings) {
+  return { header: driver !== 'plain', offloads: tunOffload }
+}
+
 /** A device that an earlier run made with one queue cannot have several, nor the reverse: it is then created again. */
 async function openQueues(deviceName: string, settings: OperatorSettings, log: Log): Promise<OpenTun[] | TunFailure> {
-  const { driver, workers, tunOffload } = settings
-  const options = { header: driver !== 'plain', offloads: tunOffload }
+  const { workers } = settings
+  const options = tunOptions(settings)
   const opened = await openOverlayDevice(deviceName, workers, options)
   if (!('step' in opened) || opened.step !== 'attach' || opened.errno !== errno.EINVAL) return opened
   const why = `${deviceName} was made ${workers > 1 ? 'for one worker' : 'for several workers'}`

@@ -1,7 +1,9 @@
 // The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
 // send from other ports.
+
 import { formatAddress, type OperatorSettings, type RawPorts, type UnderlayAddress } from '../../../dataplane/index.ts'
 import {
+  adoptUnderlaySockets,
   closeDescriptor,
   errno,
   type OpenUdpSocket,
@@ -13,6 +15,7 @@ import {
 } from '../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
+import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { localPortRange } from '../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
 
@@ -27,6 +30,16 @@ export interface UnderlaySockets {
   readonly rawPorts: RawPorts
   /** Requested source ports that could not be opened. */
   readonly missingPorts: number
+}
+
+type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'sendingFds' | 'paths'>
+
+/** All descriptors, by their role. */
+const ROLES = {
+  receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
+  sending: ({ sendingFds }: OpenSockets) => sendingFds,
+  fragmenting: ({ paths }: OpenSockets) => paths.map(({ fragmentingFd }) => fragmentingFd),
+  probing: ({ paths }: OpenSockets) => paths.map(({ probeFd }) => probeFd),
 }
 
 /** Bytes as the kernel counts them; with less, bursts of a fast sender are lost before they are read. */
@@ -44,16 +57,46 @@ export async function openSockets(local: VtepPlan, settings: OperatorSettings, l
   const small = smallBufferAdvice(receiving[0]!.receiveBufferBytes)
   if (small !== null) log.warn('receive-buffer-small', small)
   const paths = await openPaths(local, settings, receiving)
-  const opened = { receiving, sendingFds: [], paths, rawPorts: { firstPort: port, ports: 1 }, missingPorts: 0 }
-  if (settings.sourcePorts <= 1) return opened
-  // The raw driver writes its headers and needs no sockets: any port of the kernel's range, as the kernel VTEP uses it.
-  if (settings.driver === 'raw') return { ...opened, rawPorts: localPortRange() }
-  const sendingFds = await openSendingSockets(underlayAddress, settings.sourcePorts, settings.outerDf)
-  if (sendingFds.length < settings.sourcePorts) {
+  const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
+  if (sendingFds.length < wantedSenders(settings)) {
     const got = `${sendingFds.length} of ${settings.sourcePorts} source ports could be opened`
     log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
   }
-  return { ...opened, sendingFds, missingPorts: settings.sourcePorts - sendingFds.length }
+  return withPorts({ receiving, sendingFds, paths }, port, settings)
+}
+
+/** The raw driver writes its headers and needs no sockets: any port of the kernel's range, as the kernel VTEP uses it. */
+function wantedSenders({ sourcePorts, driver }: OperatorSettings): number {
+  return sourcePorts <= 1 || driver === 'raw' ? 0 : sourcePorts
+}
+
+function withPorts(sockets: OpenSockets, port: number, settings: OperatorSettings): UnderlaySockets {
+  const usesRange = settings.driver === 'raw' && settings.sourcePorts > 1
+  const rawPorts = usesRange ? localPortRange() : { firstPort: port, ports: 1 }
+  return { ...sockets, rawPorts, missingPorts: wantedSenders(settings) - sockets.sendingFds.length }
+}
+
+/** Uses the sockets of a predecessor; resolves with `null` without one. @throws FlanneletteError driver-unavailable */
+export async function adoptSockets(
+  { deviceName, port }: VtepPlan,
+  settings: OperatorSettings,
+  shared: SharedDescriptors,
+): Promise<UnderlaySockets | null> {
+  const take = (role: keyof typeof ROLES) => shared.take(`${deviceName} ${role}`)
+  const receivingFds = take('receiving')
+  if (receivingFds.length === 0) return null
+  if (settings.driver === 'raw') await refuseWithoutRawSocket()
+  const receiving = await adoptUnderlaySockets(receivingFds)
+  const probeFds = take('probing')
+  const paths = take('fragmenting').map((fragmentingFd, index) => ({ fragmentingFd, probeFd: probeFds[index]! }))
+  return withPorts({ receiving, sendingFds: take('sending'), paths }, port, settings)
+}
+
+/** Offers a successor the sockets that are open at that time. */
+export function offerSockets(deviceName: string, current: () => OpenSockets | null, shared: SharedDescriptors): void {
+  for (const [role, fdsOf] of Object.entries(ROLES)) {
+    shared.offer(`${deviceName} ${role}`, () => fdsOf(current() ?? { receiving: [], sendingFds: [], paths: [] }))
+  }
 }
 
 /** The remedy for a small receive buffer; `null` when it is large enough, or unknown (0). */
@@ -82,10 +125,8 @@ async function openPaths(
 }
 
 /** Closes all of them; workers that use them must have ended. */
-export async function closeSockets(sockets: Omit<UnderlaySockets, 'rawPorts' | 'missingPorts'>): Promise<void> {
-  const receivingFds = sockets.receiving.map(({ fd }) => fd)
-  const pathFds = sockets.paths.flatMap(({ fragmentingFd, probeFd }) => [fragmentingFd, probeFd])
-  for (const fd of [...receivingFds, ...sockets.sendingFds, ...pathFds]) await closeDescriptor(fd)
+export async function closeSockets(sockets: OpenSockets): Promise<void> {
+  for (const fd of Object.values(ROLES).flatMap((fdsOf) => fdsOf(sockets))) await closeDescriptor(fd)
 }
 
 /** The descriptors of the worker of that index. */

@@ -1,12 +1,14 @@
 // The userspace dataplane as a backend: a TUN (device-supervisor.ts), UDP sockets (underlay-sockets.ts), workers between them,
 // and their counters (worker-counters.ts). What the kernel may refuse is tried before the host is changed. Device, addresses
 // and routes are checked whenever the host changes, as another process may have changed them.
+
 import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../dataplane/index.ts'
 import type { Feature, FeatureName } from '../../../dataplane/linux.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeLast } from '../../base/memoize.ts'
 import { Reconciler } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { tunnelOf } from '../../config/mtu.ts'
 import { removeOverlayLink } from '../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../host/process.ts'
@@ -24,12 +26,22 @@ import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findFeatures } from './driver-features.ts'
 import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
-import { closeSockets, entropyOf, openSockets, socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
+import {
+  adoptSockets,
+  closeSockets,
+  entropyOf,
+  offerSockets,
+  openSockets,
+  socketsOfWorker,
+  type UnderlaySockets,
+} from './underlay-sockets.ts'
 import { RecentRejections, WorkerCounters } from './worker-counters.ts'
 
 export interface UserspaceOptions {
   readonly settings: OperatorSettings
   readonly tools: RouteTools
+  /** Queues and sockets of a predecessor, and for a successor. Default: there is neither. */
+  readonly descriptors?: SharedDescriptors
   /** Why `auto` chose this engine; default: the operator did. */
   readonly why?: string | null
   /** Called after workers stalled for so many milliseconds of CLOCK_MONOTONIC; resolves with whether they may resume. Default: they may. */
@@ -97,8 +109,10 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   async #open(plan: VtepPlan): Promise<void> {
-    this.#sockets = await openSockets(plan, this.#settings, this.#log)
-    await this.#device.open(plan.deviceName)
+    const { settings, descriptors = new SharedDescriptors() } = this.#options
+    this.#sockets = (await adoptSockets(plan, settings, descriptors)) ?? (await openSockets(plan, settings, this.#log))
+    offerSockets(plan.deviceName, () => this.#sockets, descriptors)
+    await this.#device.open(plan.deviceName, descriptors)
   }
 
   async start(node: LocalVtep): Promise<void> {
@@ -250,7 +264,7 @@ export class UserspaceBackend implements TunnelBackend {
       workerRestarts: this.#counters.workerRestarts(),
       rejectedSources: this.#rejections.list,
       tracer: {
-        isStarted: this.#workers !== null,
+        isStarted: this.#workers !== null && this.#generation > 0,
         trace: (steps, onSteps) => this.#workers?.trace(steps, onSteps),
       },
       counters: () => this.#readCounters(),

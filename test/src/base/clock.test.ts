@@ -1,7 +1,7 @@
 // The machine's clock, and delays that can be aborted.
 import { readFileSync } from 'node:fs'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { delay, LONGEST_TIMER_MS, systemClock } from '../../../src/base/clock.ts'
+import { delay, LONGEST_TIMER_MS, pausable, systemClock } from '../../../src/base/clock.ts'
 import { exhaustFiles } from '../../support/host/this-process.ts'
 import { settle, VirtualClock } from '../../support/host/virtual-clock.ts'
 
@@ -60,4 +60,20 @@ test('a delay ends by time, by its signal, and at once when that was aborted bef
   expect(ended).toEqual(['time', 'signal'])
   await delay(clock, 5000, control.signal)
   expect(clock.timers).toBe(0)
+})
+
+test('timers that become due during a pause fire once at its end, unless they were cancelled', async () => {
+  const base = new VirtualClock()
+  const clock = pausable(base)
+  const fired: number[] = []
+  const timers = [10, 20, 90].map((ms) => clock.after(ms, () => fired.push(ms)))
+  clock.pause()
+  await base.advance(50)
+  expect(fired).toEqual([])
+  timers[1]!.cancel()
+  clock.resume()
+  clock.resume()
+  expect(fired).toEqual([10])
+  await base.advance(50)
+  expect(fired).toEqual([10, 90])
 })

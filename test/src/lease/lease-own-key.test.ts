@@ -169,3 +169,21 @@ describe('a worker noticed that the machine was suspended', () => {
     expect([await manager.wake(), manager.report().state]).toEqual([true, 'held'])
   })
 })
+
+describe('during a pause for a successor', () => {
+  test.each([true, false])('a renewal (%s) is not a second host, but the first write afterwards is', async (renews) => {
+    const { clock, etcd, manager, losses, snapshots, stored } = await holding()
+    const write = async () => etcd.put(KEY, formatLeaseValue(OWN), (await stored())!.leaseId)
+    await manager.pause()
+    if (renews) await write()
+    etcd.put('/net/subnets/10.244.2.0-24', THEIRS, '7')
+    await clock.advance(5000)
+    expect(snapshots).toHaveLength(1)
+    manager.resume()
+    await clock.advance(1000)
+    expect([manager.report().state, losses, snapshots.at(-1)?.length]).toEqual(['held', [], 2])
+    await write()
+    await clock.advance(1000)
+    expect(manager.report().state).toBe('lost')
+  })
+})

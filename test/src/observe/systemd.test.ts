@@ -1,7 +1,7 @@
 // Notifications to a service manager, by the protocol of sd_notify(3).
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { SystemdNotifier } from '../../../src/observe/systemd.ts'
+import { SystemdNotifier, takeServiceVariables } from '../../../src/observe/systemd.ts'
 import { datagramReceiver } from '../../support/host/datagram-receiver.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -9,7 +9,7 @@ import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 async function notifierTo(path: string, more: NodeJS.ProcessEnv = {}) {
   const env: NodeJS.ProcessEnv = { NOTIFY_SOCKET: path, ...more }
   const log = new RecordingLog()
-  const notifier = await SystemdNotifier.fromEnvironment(env, log)
+  const notifier = await SystemdNotifier.open(takeServiceVariables(env), log)
   onTestFinished(() => notifier?.close())
   return { notifier, env, log }
 }
@@ -59,7 +59,7 @@ test('the watchdog of another process is ignored', async () => {
 })
 
 test('nothing is sent without a socket', async () => {
-  expect(await SystemdNotifier.fromEnvironment({}, new RecordingLog())).toBeNull()
+  expect(await SystemdNotifier.open(takeServiceVariables({}), new RecordingLog())).toBeNull()
   expect((await notifierTo('vsock:2:1')).notifier).toBeNull()
 })
 

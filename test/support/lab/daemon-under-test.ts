@@ -143,6 +143,14 @@ export class RunningDaemon {
     for (let phase = 0; phase < 2; phase++) await immediate()
   }
 
+  /** Resolves as soon as it has logged the event. @throws Error when it ends before */
+  async logged(event: string): Promise<void> {
+    while (!this.#output.includes(`"event":"${event}"`)) {
+      const next = await Promise.race([once(this.#child.stderr!, 'data'), this.#exited])
+      if (!Array.isArray(next)) throw new Error(`the daemon ended without ${event}: ${this.#output}`)
+    }
+  }
+
   /** Exit code, once it has ended. */
   exited(): Promise<number> {
     return this.#exited

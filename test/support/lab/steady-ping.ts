@@ -29,7 +29,7 @@ export class SteadyPing {
   #output = ''
 
   constructor(namespace: string, address: string, payloadBytes = 56) {
-    const command = ['ping', '-n', '-i', String(INTERVAL_MS / 1000), '-s', String(payloadBytes), address]
+    const command = ['ping', '-n', '-D', '-i', String(INTERVAL_MS / 1000), '-s', String(payloadBytes), address]
     const argv = inNamespace(namespace, command)
     this.#child = spawn(argv[0]!, argv.slice(1), { stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
@@ -51,6 +51,21 @@ export class SteadyPing {
   /** As {@link first}, for all pings that have been sent. */
   async end(): Promise<SteadyPingResult> {
     return this.first(await this.#sentSoFar())
+  }
+
+  /** Waits for one more answer. */
+  async nextAnswer(): Promise<void> {
+    await this.#answers(this.#lastAnswered() + 1)
+  }
+
+  /** The longest round trip, and the longest time between two answers, milliseconds. */
+  get delays(): { readonly slowestMs: number; readonly longestGapMs: number } {
+    const answers = [...this.#output.matchAll(/^\[([\d.]+)\].* time=([\d.]+) ms/gm)]
+    const arrivalsMs = answers.map(([, seconds]) => 1000 * Number(seconds))
+    return {
+      slowestMs: Math.max(...answers.map(([, , ms]) => Number(ms))),
+      longestGapMs: Math.max(...arrivalsMs.slice(1).map((ms, index) => ms - arrivalsMs[index]!)),
+    }
   }
 
   /** On SIGQUIT ping prints its counts and continues (ping(8)). */

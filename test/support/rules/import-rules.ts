@@ -49,6 +49,7 @@ const LAYERS: readonly string[] = [
   'doctor',
   'lab',
   'daemon.ts',
+  'takeover',
   'observe',
   'node',
   'backend',

@@ -51,6 +51,8 @@ vi.mock('../../../../src/backend/userspace/overlay-device.ts', () => ({
   transmitDropped: () => 0,
 }))
 vi.mock('../../../../src/backend/userspace/underlay-sockets.ts', () => ({
+  adoptSockets: async () => null,
+  offerSockets: () => {},
   openSockets: async () => {
     host.steps.push('sockets')
     return { receiving: [{}], sendingFds: [], rawPorts: null }

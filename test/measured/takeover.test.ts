@@ -1,0 +1,90 @@
+// What pods notice when the daemon of their node is replaced: by takeovers under load, and by restarts. For upgrade and roll
+// back, OLDER_BUILD names the dist directory of an earlier version. docs/install.md has the figures.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { expect, onTestFinished, test } from 'vitest'
+import { mainProgram } from '../../src/lab/daemon-process.ts'
+import { untilAnswered } from '../support/lab/answered.ts'
+import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
+import { SteadyPing } from '../support/lab/steady-ping.ts'
+import { pingedNode, replace } from '../support/scenarios/takeover.ts'
+
+const TAKEOVERS = 50
+const RESTARTS = 5
+/** A restart takes about a second. */
+const RESTART_GAP_MS = 1000
+const STREAM = fileURLToPath(new URL('../support/lab/steady-stream.mjs', import.meta.url))
+
+/** Starts a TCP stream; the returned function ends it. */
+async function startStream(from: Host, to: Host, address: string) {
+  const run = ({ namespace }: Host, verb: string) => {
+    const child = spawn('ip', ['netns', 'exec', namespace, process.execPath, STREAM, verb, '5201', address])
+    onTestFinished(() => void child.kill('SIGKILL'))
+    return child
+  }
+  const receiver = run(to, 'receive')
+  await once(receiver.stdout, 'data')
+  const result = text(receiver.stdout)
+  const sender = run(from, 'send')
+  return async () => {
+    sender.stdin.end()
+    return JSON.parse(await result) as { readonly bytes: number; readonly stallMs: number }
+  }
+}
+
+test(`${TAKEOVERS} takeovers under load lose at most 1 ping in 1000, delay none by 100 ms, and stall TCP for less than 200 ms`, async () => {
+  const { host, peer, first, ping, successor } = await pingedNode()
+  const endStream = await startStream(peer, host, first.overlayAddress)
+  const startMs = performance.now()
+  let running = first
+  for (let round = 0; round < TAKEOVERS; round++) running = await replace(running, successor())
+  const tookMs = performance.now() - startMs
+  const { bytes, stallMs } = await endStream()
+  const { sent, lost } = await ping.end()
+  const { slowestMs } = ping.delays
+  const tcp = `TCP at ${((8 * bytes) / tookMs / 1000).toFixed(0)} Mbit/s, longest stall ${stallMs.toFixed(0)} ms`
+  const pings = `${lost.length} of ${sent} pings lost, slowest ${slowestMs} ms`
+  console.log(`${TAKEOVERS} takeovers in ${(tookMs / 1000).toFixed(0)} s: ${pings}; ${tcp}`)
+  expect(lost.length).toBeLessThanOrEqual(sent / 1000)
+  expect(slowestMs).toBeLessThanOrEqual(100)
+  expect(stallMs).toBeLessThanOrEqual(200)
+})
+
+const THIS = mainProgram()
+const OLDER = process.env.OLDER_BUILD === undefined ? null : `${process.env.OLDER_BUILD}/src/main.js`
+
+test.for([
+  ['restart', 'userspace', THIS, THIS],
+  ['restart', 'kernel', THIS, THIS],
+  ['upgrade', 'userspace', OLDER, THIS],
+  ['roll back', 'userspace', THIS, OLDER],
+] as const)('%s with the %s dataplane keeps the node', async ([what, dataplane, before, after], context) => {
+  if (before === null || after === null) return context.skip('OLDER_BUILD does not name the dist of an earlier version')
+  const [host, peer] = twoHosts()
+  await readyDaemon(peer, 0)
+  const run = async (program: string) => {
+    const daemon = new RunningDaemon(host, daemonArguments(host, ['--dataplane', dataplane]).with(1, program))
+    await daemon.ready(1)
+    return daemon
+  }
+  const losses: number[] = []
+  const gapsMs: number[] = []
+  for (let round = 0; round < RESTARTS; round++) {
+    const running = await run(before)
+    const { overlayAddress, mac } = running.status!.node!
+    await untilAnswered(peer.namespace, overlayAddress, 10_000)
+    const ping = new SteadyPing(peer.namespace, overlayAddress)
+    await ping.nextAnswer()
+    await running.end('SIGTERM')
+    const next = await run(after)
+    await ping.nextAnswer()
+    losses.push((await ping.end()).lost.length)
+    gapsMs.push(Math.round(ping.delays.longestGapMs))
+    expect(next.status?.node).toMatchObject({ overlayAddress, mac })
+    await next.end('SIGTERM')
+  }
+  console.log(`${what}, ${dataplane}: pings lost ${losses.join(' ')}; longest gap ${gapsMs.join(' ')} ms`)
+  expect(Math.max(...gapsMs)).toBeLessThan(3 * RESTART_GAP_MS)
+})

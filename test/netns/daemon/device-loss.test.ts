@@ -3,7 +3,6 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { run } from '../../../src/host/command.ts'
 import { untilAnswered } from '../../support/lab/answered.ts'
 import {
   eventsOf,
@@ -128,10 +127,10 @@ test('a device that cannot be restored makes the node degraded, and costs little
   const { daemonPid } = lab().host('host1')
   await expectState(lab(), 'host1', 'ready') // earlier events are logged by then
   const lines = logOf(lab(), 'host1').length
-  await run(['ip', '-batch', '-'], {
-    namespace: lab().namespace('host1'),
-    input: 'link delete flannel.1\nlink add flannel.1 type bridge\n',
-  })
+  process.kill(daemonPid!, 'SIGSTOP') // else the daemon may restore its device between the two commands
+  onHost1('link', 'delete', 'flannel.1')
+  onHost1('link', 'add', 'flannel.1', 'type', 'bridge')
+  process.kill(daemonPid!, 'SIGCONT')
   await expectState(lab(), 'host1', 'degraded')
   const before = cpuSeconds(daemonPid!)
   const since = performance.now()

@@ -55,7 +55,7 @@ export default defineConfig({
   test: {
     sequence: { sequencer: ScenariosFirst },
     projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
-      test: { ...DEFAULTS, ...project, name, sequence: { groupOrder } },
+      test: { ...DEFAULTS, ...project, name, setupFiles: 'test/support/equal-bytes.ts', sequence: { groupOrder } },
     })),
   },
 })

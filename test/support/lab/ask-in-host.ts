@@ -21,6 +21,7 @@ interface Finding {
 /** Runs `flannelette ARGS -o json` in a host; `json` is its parsed standard output. */
 export async function askInHost(lab: Lab, host: string, ...args: string[]) {
   const result = await lab.exec(host, flannelette(...args, '-o', 'json'), { timeoutMs: 60_000 })
+  if (result.stdout === '') throw new Error(`exit code ${result.exitCode} without output: ${result.stderr}`)
   return { ...result, json: JSON.parse(result.stdout) }
 }
 

@@ -31,7 +31,7 @@ async function peerFindings() {
 }
 
 async function sizeSteps() {
-  const { steps } = await askPing(lab(), 'host1', 'host2', '-n', '1')
+  const { steps } = await askPing(lab(), 'host1', 'host2', '--count', '1')
   return steps.filter(({ name }) => name.startsWith('sizes'))
 }
 

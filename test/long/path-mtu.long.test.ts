@@ -46,7 +46,7 @@ test('each size around the limit is delivered, or the pod is told, in both direc
 
 test('where pods learn the limit by ICMP, ping reports it as a warning, and doctor as a note', async () => {
   router().setMtu(ROUTER_MTU)
-  const { exitCode, steps } = await askPing(lab(), 'host1', 'host2', '-n', '1')
+  const { exitCode, steps } = await askPing(lab(), 'host1', 'host2', '--count', '1')
   expect(steps[3]).toMatchObject({
     verdict: 'warning',
     text: expect.stringContaining('pods learn the limit by ICMP and adapt'),
@@ -60,7 +60,7 @@ test('where pods learn the limit by ICMP, ping reports it as a warning, and doct
 test('ping and doctor report an MTU black hole, with the remedy', async () => {
   router().setMtu(ROUTER_MTU)
   await router().dropIcmp()
-  const { exitCode, verdicts, steps } = await askPing(lab(), 'host1', 'host2', '-n', '1')
+  const { exitCode, verdicts, steps } = await askPing(lab(), 'host1', 'host2', '--count', '1')
   expect(verdicts).toBe('good good good bad good')
   expect(steps[3]!.text).toBe(`${WHOLE} passes, ${WHOLE + 1} to 1450 are lost; expected 1450 (1500 − 50)`)
   expect(steps[3]!.next).toMatch(/set Backend\.MTU to 1400.*let ICMP "fragmentation needed".*--outer-df clear/)

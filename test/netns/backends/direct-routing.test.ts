@@ -65,7 +65,7 @@ describe('neighbours and a host behind a router', () => {
       ['host2', 'host1', 'route'],
       ['host1', 'host3', 'vtep'],
     ] as const) {
-      const { result, steps } = await askPing(lab(), host, other, '-n', '1')
+      const { result, steps } = await askPing(lab(), host, other, '--count', '1')
       expect(result).toBe('reached')
       expect(steps[2]).toMatchObject({ name, verdict: 'good' })
     }

@@ -24,7 +24,6 @@ const PROJECTS: Record<string, TestUserConfig> = {
     exclude: [...NOT_UNIT, ...ISOLATED],
     maxWorkers: 2,
     isolate: false,
-    setupFiles: ['test/support/equal-bytes.ts'],
   },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Makes a fresh Debian ready: Debian packages, npm packages, build. First step of `npm run demo` (mode demo), of
-# `npm test` and `npm run bench` (mode test) and of `npm run test:uml` (mode uml: as test, and insists on user-mode
-# Linux). Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
+# `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
+# Linux) and of `npm run test:all` (mode all: as test, with the large packages that only long tests need).
+# Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
 MODE=${1:-}
@@ -10,6 +11,7 @@ NEED_NODE='20.19.0'
 DEMO_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping iperf3:iperf3 nft:nftables ethtool:ethtool'
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl"
+LONG_COMMANDS='prometheus:prometheus promtool:prometheus'
 # Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
 UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
 UML_MACHINE='x86_64'
@@ -142,7 +144,8 @@ build() {
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml' ;;
+  all) commands="$TEST_COMMANDS $LONG_COMMANDS" ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"

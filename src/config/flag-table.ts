@@ -159,6 +159,11 @@ const PROBES = [
     'IP address and TCP port of /metrics, /healthz and /readyz; :PORT is on loopback (default: not served)',
   ),
   own.choice('metrics-peers', 'mode', ['on', 'off'], 'metrics for each peer'),
+  own.list(
+    'http-allow-host',
+    'name',
+    'DNS name under which probes and metrics are served, besides localhost and the host name (repeatable)',
+  ),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),
 ]
 

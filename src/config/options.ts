@@ -67,6 +67,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly metricsAddress?: ListenAddress
   /** True if each peer has metrics. */
   readonly metricsPeers: boolean
+  /** DNS names under which probes and metrics are served; lower case, without a final dot. */
+  readonly httpAllowHosts: readonly string[]
   /** Path of the local socket; absent: in the state directory. */
   readonly apiSocket?: string
   readonly dataplane: DataplaneKind
@@ -112,6 +114,7 @@ export function runOptions(values: FlagValues): RunOptions {
     healthzPort: values.integer('healthz-port'),
     ...metricsAddress(values.last('metrics-address')),
     metricsPeers: values.text('metrics-peers') === 'on',
+    httpAllowHosts: values.list('http-allow-host').map(parseHostName),
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
     userspace,
@@ -260,6 +263,12 @@ function refuseOuterDf(dataplane: DataplaneKind, driver: WorkerDriver): void {
     `--driver ${driver} cannot set DF on tunnel packets`,
     'leave --outer-df out, or use --driver offload or plain',
   )
+}
+
+function parseHostName({ text, asWritten }: GivenValue): string {
+  const name = /^([\w-]+(?:\.[\w-]+)*)\.?$/.exec(text)?.[1]
+  if (name !== undefined) return name.toLowerCase()
+  throw usageError(`${asWritten} is not a DNS name`, 'give one without scheme and port, such as node1.example.org')
 }
 
 function parseExclusion(value: GivenValue): Prefix {

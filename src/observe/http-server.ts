@@ -1,7 +1,7 @@
 // Common part of the daemon's two HTTP servers (probes, local socket): no request, and no client that stops reading, may
-// end the daemon or fill its memory.
-
+// end the daemon, fill its memory, or lock out other clients.
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 
 export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
@@ -16,11 +16,11 @@ export interface HttpLimits {
   readonly requestMs: number
   /** A client that reads nothing of its answer for so many milliseconds is disconnected; 0: never. */
   readonly silenceMs: number
-  /** Largest number of clients at one time: file descriptors must be left for the daemon. */
+  /** Most connections from loopback, and as many from all other addresses: the daemon needs file descriptors, too. */
   readonly connections: number
 }
 
-export const HTTP_LIMITS: HttpLimits = { requestMs: 10_000, silenceMs: 10_000, connections: 500 }
+export const HTTP_LIMITS: HttpLimits = { requestMs: 10_000, silenceMs: 10_000, connections: 250 }
 
 /** Answers a request by its URL, for any method. An exception is answered with status 500. */
 export type Answer = (url: URL, response: ServerResponse) => void | Promise<void>
@@ -41,10 +41,50 @@ export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMIT
   server.headersTimeout = limits.requestMs
   server.requestTimeout = limits.requestMs
   server.timeout = limits.silenceMs
-  server.maxConnections = limits.connections
+  shareConnections(server, limits.connections)
   // Errors of a listening server: a client could not be accepted, as no file descriptor was left.
   server.on('error', () => {})
   return server
+}
+
+/** Matches loopback addresses, also as a socket on `::` reports those of IPv4. */
+const LOOPBACK = /^(::1$|(::ffff:)?127\.)/
+
+/**
+ * Accepts every new connection. Above the limit, the address with the most connections loses its oldest idle one, or its
+ * oldest if all are being answered. Loopback has a separate pool, so that remote clients cannot displace a local probe.
+ */
+function shareConnections(server: Server, limit: number): void {
+  // Each pool has the client address of its connections, oldest first.
+  const pools = { loopback: new Map<Socket, string>(), remote: new Map<Socket, string>() }
+  const answering = new WeakSet<Socket>()
+  server.on('request', ({ socket }, response) => {
+    answering.add(socket)
+    response.on('close', () => answering.delete(socket))
+  })
+  server.on('connection', (socket) => {
+    const client = socket.remoteAddress ?? ''
+    const pool = LOOPBACK.test(client) ? pools.loopback : pools.remote
+    if (pool.size >= limit) {
+      const candidates = largestShare(pool)
+      const evicted = candidates.find((one) => !answering.has(one)) ?? candidates[0]!
+      pool.delete(evicted)
+      evicted.destroy()
+    }
+    pool.set(socket, client)
+    socket.on('close', () => pool.delete(socket))
+  })
+}
+
+/** Returns the connections of the client that has most, oldest first. */
+function largestShare(pool: ReadonlyMap<Socket, string>): Socket[] {
+  const shares = new Map<string, Socket[]>()
+  for (const [socket, client] of pool) {
+    const share = shares.get(client) ?? []
+    shares.set(client, share)
+    share.push(socket)
+  }
+  return [...shares.values()].reduce((largest, share) => (share.length > largest.length ? share : largest))
 }
 
 /** `null` for an invalid path, such as `//`, which Node's HTTP parser accepts. */

@@ -33,7 +33,7 @@ export interface OperationsOptions {
   readonly onTakeover: NonNullable<ApiOptions['onTakeover']>
   readonly run: Pick<
     RunOptions,
-    'stateDirectory' | 'apiSocket' | 'healthzIp' | 'healthzPort' | 'metricsAddress' | 'metricsPeers'
+    'stateDirectory' | 'apiSocket' | 'healthzIp' | 'healthzPort' | 'metricsAddress' | 'metricsPeers' | 'httpAllowHosts'
   >
 }
 
@@ -67,6 +67,7 @@ export class Operations {
     const health: ListenAddress | null = run.healthzPort === 0 ? null : { host: run.healthzIp, port: run.healthzPort }
     this.#probes = new ProbeServer({
       listeners: listenersOf(health, run.metricsAddress ?? null),
+      allowedHosts: run.httpAllowHosts,
       health: () => this.#health.check(),
       metrics: () => this.#metricsPage!(this.#metricSources()),
     })

@@ -3,7 +3,8 @@
 
 import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, isIP } from 'node:net'
+import { hostname } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress } from '../config/options.ts'
@@ -25,6 +26,8 @@ export function listenersOf(health: ListenAddress | null, metrics: ListenAddress
 
 export interface ProbeOptions {
   readonly listeners: readonly Listener[]
+  /** Names that a Host header may have besides the local ones; lower case, without a final dot. */
+  readonly allowedHosts: readonly string[]
   readonly health: () => Health
   readonly metrics: () => Promise<{ readonly type: string; readonly text: string }>
 }
@@ -66,7 +69,10 @@ export class ProbeServer {
   }
 
   async #answer(listener: Listener, url: URL, response: ServerResponse): Promise<void> {
-    if (url.pathname === '/healthz') {
+    if (!isAllowedHost(response.req.headers.host, this.#options.allowedHosts)) {
+      const remedy = 'use an IP address, or list the name with --http-allow-host'
+      response.writeHead(403, PLAIN_TEXT).end(`the name in the Host header is not allowed; ${remedy}\n`)
+    } else if (url.pathname === '/healthz') {
       const health = this.#options.health()
       sendHealth(url, response, health.live, health.live ? 'flanneld is running' : 'flanneld is stuck', health)
     } else if (url.pathname === '/readyz') {
@@ -80,6 +86,17 @@ export class ProbeServer {
       response.writeHead(404, PLAIN_TEXT).end(`not found; the paths are ${paths}\n`)
     }
   }
+}
+
+/**
+ * Prevents DNS rebinding: a web page whose name resolves to this host sends that name. An IP address cannot be rebound,
+ * and a client without the header, such as a load balancer with HTTP/1.0, is not a browser.
+ */
+function isAllowedHost(header: string | undefined, allowed: readonly string[]): boolean {
+  if (header === undefined || header === '') return true
+  const [, bracketed, plain] = /^(?:\[(.+)\]|([^:]+?)\.?)(?::\d*)?$/.exec(header.toLowerCase()) ?? []
+  const name = bracketed ?? plain ?? ''
+  return isIP(name) !== 0 || ['localhost', hostname().toLowerCase(), ...allowed].includes(name)
 }
 
 /** The first line is flannel's, for programs that read it. */

@@ -40,6 +40,7 @@ const DEFAULTS = {
   healthzIp: '0.0.0.0',
   healthzPort: 0,
   metricsPeers: true,
+  httpAllowHosts: [],
   dataplane: 'userspace',
   userspace: {
     driver: 'offload',

@@ -16,6 +16,7 @@ test.each([
   ['subnet-lease-renew-margin', '60', { renewMarginMinutes: 60 }],
   ['subnet-lease-renew-margin', '1439', { renewMarginMinutes: 1439 }],
   ['etcd-endpoints', 'https://a:2379, https://b:2379,', { etcd: { endpoints: ['https://a:2379', 'https://b:2379'] } }],
+  ['http-allow-host', 'Node1.example.org.', { httpAllowHosts: ['node1.example.org'] }],
   ['healthz-ip', '::1', { healthzIp: '::1' }],
   ['metrics-address', ':9401', { metricsAddress: { host: '127.0.0.1', port: 9401 } }],
   ['metrics-address', '[::1]:9401', { metricsAddress: { host: '::1', port: 9401 } }],
@@ -32,6 +33,7 @@ describe.each([
   ['iface-can-reach', [...MALFORMED, ...NOT_UNICAST]],
   ['public-ipv6', ['::', '::1', 'fe80::1', 'ff02::1', '::ffff:192.0.2.1', '192.0.2.1', 'fd00::1%eth0', 'host']],
   ['subnet-lease-renew-margin', ['0', '1440', '-1', '1.5', 'x', '']],
+  ['http-allow-host', ['node1:9401', 'http://node1', '*']],
   ['healthz-ip', ['localhost']],
   ['metrics-address', ['9401', ':0', ':65536', 'localhost:9401', '::1:9401']],
 ])('--%s', (flag, texts) => {

@@ -1,6 +1,6 @@
 // The HTTP servers of the daemon answer or disconnect a hostile client, and serve the next one.
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { connect, Socket } from 'node:net'
 import fc from 'fast-check'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Answer, createHttpServer, HTTP_LIMITS, type HttpLimits } from '../../../src/observe/http-server.ts'
@@ -94,11 +94,49 @@ test('a client that does not read its answer is disconnected', async () => {
   stalled.destroy()
 })
 
-test('a client beyond the limit is disconnected, and served when another client has left', async () => {
-  const { port, send } = await serve(HELLO, { connections: 2 })
-  const held = [connect({ port, host: '127.0.0.1' }), connect({ port, host: '127.0.0.1' })]
-  await Promise.all(held.map((socket) => once(socket, 'connect')))
-  expect(await send(request('/x'))).toBe('')
-  for (const socket of held) socket.destroy()
-  await expect.poll(() => send(request('/x'))).toContain('hello /x')
+/** Opens connections one after another that begin a request and do not end it. */
+async function halfOpen(port: number, count: number, localAddress = '127.0.0.1') {
+  const sockets = []
+  while (sockets.length < count) {
+    const socket = connect({ port, host: '127.0.0.1', localAddress }).on('error', () => {})
+    await once(socket, 'connect')
+    socket.resume().write('GET /held HTTP/1.1\r\n')
+    sockets.push(socket)
+  }
+  return sockets
+}
+
+const closed = (sockets: readonly Socket[]) => sockets.map(({ destroyed }) => destroyed)
+
+test('every probe is answered while a client at the same address holds 500 half-open connections', async () => {
+  const { port, send, clients } = await serve(HELLO)
+  await halfOpen(port, 500)
+  for (let probe = 0; probe < 20; probe++) expect(await send(request('/x'))).toContain('hello /x')
+  expect(await clients()).toBeLessThanOrEqual(HTTP_LIMITS.connections)
+})
+
+test('the client with the most connections loses its oldest ones', async () => {
+  const { port } = await serve(HELLO, { connections: 3 })
+  const modest = await halfOpen(port, 1)
+  const greedy = await halfOpen(port, 4, '127.0.0.2')
+  await expect.poll(() => closed([...modest, ...greedy])).toEqual([false, true, true, false, false])
+})
+
+test('an idle connection is closed before an older one that is being answered', async () => {
+  const { port } = await serve((_, response) => response.flushHeaders(), { connections: 2 })
+  const [reader] = await halfOpen(port, 1)
+  reader!.write('Host: x\r\n\r\n')
+  await once(reader!, 'data')
+  const idle = await halfOpen(port, 2)
+  await expect.poll(() => closed([reader!, ...idle])).toEqual([false, true, false])
+})
+
+test.each(['127.0.0.1', '::1', '::ffff:127.0.0.1'])('remote clients never displace a client at %s', (loopback) => {
+  const server = createHttpServer(HELLO, { ...HTTP_LIMITS, connections: 2 })
+  const sockets = [loopback, loopback, '192.0.2.7', '2001:db8::1', '192.0.2.9'].map((value) => {
+    return Object.defineProperty(new Socket(), 'remoteAddress', { value })
+  })
+  for (const socket of sockets) server.emit('connection', socket)
+  expect(closed(sockets)).toEqual([false, false, true, false, false])
+  for (const socket of sockets) socket.destroy()
 })

@@ -1,5 +1,8 @@
 // /healthz, /readyz and /metrics: status codes and bodies, on the configured listeners.
 import { createServer } from 'node:http'
+import { connect } from 'node:net'
+import { hostname } from 'node:os'
+import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Listener, listenersOf, ProbeServer } from '../../../src/observe/probe-server.ts'
 import type { Health } from '../../../src/status/daemon-status.ts'
@@ -16,16 +19,22 @@ const STARTING: Health = {
   ],
 }
 
-async function serve(health: Health, listener: Partial<Listener> = {}) {
+async function listen(health: Health, listener: Partial<Listener> = {}) {
   const server = new ProbeServer({
     listeners: [{ host: HERE, port: 0, metrics: true, ...listener }],
+    allowedHosts: ['node1.example.org'],
     health: () => health,
     metrics: async () => ({ type: 'text/plain; version=0.0.4', text: 'a 1\n' }),
   })
   await server.start()
   onTestFinished(() => server.stop())
+  return server.ports[0]!
+}
+
+async function serve(health: Health, listener: Partial<Listener> = {}) {
+  const port = await listen(health, listener)
   return async (path: string, method = 'GET') => {
-    const response = await fetch(`http://${HERE}:${server.ports[0]}${path}`, { method })
+    const response = await fetch(`http://${HERE}:${port}${path}`, { method })
     return { status: response.status, body: await response.text(), type: response.headers.get('content-type') }
   }
 }
@@ -93,4 +102,18 @@ test('a port in use fails the start, with a remedy', async () => {
     code: 'port-busy',
     remedy: expect.stringContaining('--healthz-port'),
   })
+})
+
+test.each([
+  [403, ['evil.example', 'evil.example:80', 'localhost.evil.example', '127.0.0.1.evil.example', 'x:@localhost', ':80']],
+  [200, [null, 'localhost:8081', hostname(), '192.0.2.1:8081', '[fd00::1]:8081', '[::1]', 'Node1.example.org.:9401']],
+])('a Host header is refused unless it is an address, a local name or listed: %i', async (code, hosts) => {
+  const port = await listen(GOOD)
+  for (const host of hosts) {
+    for (const path of ['/healthz', '/readyz', '/metrics']) {
+      const socket = connect(port, HERE)
+      socket.write(`GET ${path} HTTP/1.0\r\n${host === null ? '' : `Host: ${host}\r\n`}\r\n`)
+      expect(await text(socket), `${host}${path}`).toContain(`HTTP/1.1 ${code} `)
+    }
+  }
 })

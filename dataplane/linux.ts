@@ -5,6 +5,7 @@ import { release } from 'node:os'
 import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { Feature } from './io/feature.ts'
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
+import type { EchoSocket } from './io/linux/echo-socket.ts'
 import type { OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
 import type { OpenUdpSocket, PathFds, UdpFailure } from './io/linux/udp-open.ts'
 import type { RawFailure } from './io/raw/raw-package.ts'
@@ -14,7 +15,17 @@ export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
-export type { DatagramSender, OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
+export type {
+  DatagramSender,
+  EchoSocket,
+  OpenTun,
+  OpenUdpSocket,
+  PathFds,
+  RawFailure,
+  TunFailure,
+  TunOptions,
+  UdpFailure,
+}
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */
 export async function openOverlayDevice(
@@ -113,4 +124,10 @@ export async function openDatagramSender(path: string): Promise<DatagramSender |
 export async function unixSockets() {
   const { bindUnixSocket, UnixStream } = await import('./io/linux/unix-stream.ts')
   return { bindUnixSocket, UnixStream }
+}
+
+/** Opens a socket for ICMP echo requests; an errno when that fails. See io/linux/echo-socket.ts. */
+export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocket | number> {
+  const { openEcho } = await import('./io/linux/echo-socket.ts')
+  return openEcho(family)
 }

@@ -41,6 +41,7 @@ export class DataplaneWorker {
   #mtuBytes: number
   #table: WorkerTable | null = null
   #onSteps: ((steps: readonly RecordedStep[]) => void) | null = null
+  #threadId: number | null = null
   #stopping = false
   /** The wake-up fd is closed, and its number may belong to another file: no command is posted any more. */
   #ended = false
@@ -66,6 +67,11 @@ export class DataplaneWorker {
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
     return new DataplaneWorker(options, await openWakeUpFd(), run)
+  }
+
+  /** The kernel's ID of the thread that was started last; `null` before the first runs. */
+  get threadId(): number | null {
+    return this.#threadId
   }
 
   /** Traffic of each peer through this worker, by underlay address; times are those of monotonicClock. */
@@ -150,6 +156,7 @@ export class DataplaneWorker {
 
   #onMessage(report: WorkerReport): void {
     if (report.type === 'steps') this.#onSteps?.(report.steps)
+    else if (report.type === 'started') this.#threadId = report.threadId
     else if (report.type === 'table') this.#onTableInForce(report.generation)
     else if (report.type === 'mtu') {
       if (report.mtuBytes === this.#mtuBytes) this.#releaseMtuWaiters()

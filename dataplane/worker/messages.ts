@@ -46,6 +46,8 @@ export type WorkerCommand =
   | { readonly type: 'stop' }
 
 export type WorkerReport =
+  /** The loop runs in the thread with that ID of the kernel (gettid(2)). */
+  | { readonly type: 'started'; readonly threadId: number }
   /** The table of that generation is in force. */
   | { readonly type: 'table'; readonly generation: number }
   /** Packets of up to that size are accepted. */

@@ -1,6 +1,8 @@
 // The packet loop of a worker: joins engine and driver, moves packets turn by turn, executes commands, reports failures. It
 // knows no store, no logger and no timer. A thread runs it between two sleeps (worker-main.ts), the dgram and raw drivers
 // between other events (event-loop-runner.ts).
+import { readlinkSync } from 'node:fs'
+import { basename } from 'node:path'
 import { EAGAIN, EINTR } from '../driver/errno.ts'
 import { UdpEncapsulation } from '../encap/udp.ts'
 import { VxlanEncapsulation } from '../encap/vxlan.ts'
@@ -73,6 +75,7 @@ export class PacketLoop {
       nowMs: monotonicClock(),
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
+    channel.report({ type: 'started', threadId: Number(basename(readlinkSync('/proc/thread-self'))) })
     this.#replaceTable(setup.table)
   }
 

@@ -48,6 +48,8 @@ export interface BackendReport {
   readonly features: readonly Feature[]
   /** By worker: how often it has died and was replaced. */
   readonly workerRestarts: readonly number[]
+  /** By worker: the kernel's ID of its thread, `null` before it runs. */
+  readonly workerThreads: readonly (number | null)[]
   /** Recent sources that the source check rejected, the latest first. */
   readonly rejectedSources: readonly RejectedSource[]
   /** `null` where no steps can be recorded. */

@@ -17,6 +17,7 @@ export function emptyReport(dataplane: DataplaneName): BackendReport {
     paths: NO_PATHS,
     features: [],
     workerRestarts: [],
+    workerThreads: [],
     rejectedSources: [],
     tracer: null,
     counters: () => ({}),
@@ -39,6 +40,7 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
     paths: all.reduce<PeerPaths>((merged, { paths }) => mergePaths(merged, paths ?? NO_PATHS), NO_PATHS),
     features: mergeFeatures(all.flatMap(({ features }) => features ?? [])),
     workerRestarts: all.flatMap(({ workerRestarts }) => workerRestarts ?? []),
+    workerThreads: all.flatMap(({ workerThreads }) => workerThreads ?? []),
     rejectedSources: all
       .flatMap(({ rejectedSources }) => rejectedSources ?? [])
       .sort((a, b) => b.lastSeenMs - a.lastSeenMs),

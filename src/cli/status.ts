@@ -9,6 +9,7 @@ import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { findStatus, type StatusLocation } from '../instances/status-source.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
+import { isForwarding } from '../status/status-line.ts'
 import { exitCodeOf, reportOf, type StatusReport } from '../status/status-report.ts'
 import { peerNames, statusText } from '../status/status-text.ts'
 import { interruption } from './interruption.ts'
@@ -20,7 +21,7 @@ const WATCH_MS = 1000
 const WAIT_MS = 100
 
 type Output = OutputForm | 'wide' | 'name'
-type Goal = { readonly kind: 'ready' } | { readonly kind: 'peers'; readonly count: number }
+type Goal = { readonly kind: 'ready' | 'healthy' } | { readonly kind: 'peers'; readonly count: number }
 
 interface Flags {
   readonly stateDir?: string
@@ -75,7 +76,7 @@ async function selectStateDirectory(err: (text: string) => void): Promise<string
 
 function goalOption(): Option {
   const goal: Goal = { kind: 'ready' }
-  return new Option('--for <goal>', 'ready, or peers=N for at least N peers')
+  return new Option('--for <goal>', 'ready: as /readyz; healthy: also not degraded; peers=N: at least N peers')
     .argParser(parseGoal)
     .default(goal, 'ready')
 }
@@ -136,7 +137,8 @@ async function readReport(location: StatusLocation): Promise<StatusReport> {
 /** Returns whether the goal of `--for` is reached; a pending peer does not count. */
 function isReached({ daemon, ready, status }: StatusReport, goal: Goal): boolean {
   if (daemon === 'dead') return false
-  return goal.kind === 'ready' ? ready : status.peers.length - status.pendingPeers >= goal.count
+  if (goal.kind === 'peers') return status.peers.length - status.pendingPeers >= goal.count
+  return goal.kind === 'healthy' ? ready : isForwarding(status)
 }
 
 function render(report: StatusReport, form: Output): string {
@@ -146,12 +148,12 @@ function render(report: StatusReport, form: Output): string {
 }
 
 function goalText(goal: Goal): string {
-  return goal.kind === 'ready' ? 'ready' : pluralize(goal.count, 'peer')
+  return goal.kind === 'peers' ? pluralize(goal.count, 'peer') : goal.kind
 }
 
 function parseGoal(text: string): Goal {
-  if (text === 'ready') return { kind: 'ready' }
+  if (text === 'ready' || text === 'healthy') return { kind: text }
   const count = /^peers=(\d{1,6})$/.exec(text)?.[1]
   if (count !== undefined) return { kind: 'peers', count: Number(count) }
-  throw new InvalidArgumentError('It must be ready or peers=N.')
+  throw new InvalidArgumentError('It must be ready, healthy or peers=N.')
 }

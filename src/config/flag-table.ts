@@ -164,6 +164,14 @@ const PROBES = [
     'name',
     'DNS name under which probes and metrics are served, besides localhost and the host name (repeatable)',
   ),
+  own.integer(
+    'peer-keepalive',
+    'seconds',
+    0,
+    [0, 3600],
+    'seconds without a packet from a peer after which it gets an empty probe (0-3600); 0: no probes',
+    { unit: 'seconds' },
+  ),
   own.text('api-socket', 'path', '', 'local socket for other commands (default: api.sock in the state directory)'),
 ]
 

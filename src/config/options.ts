@@ -69,6 +69,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly metricsPeers: boolean
   /** DNS names under which probes and metrics are served; lower case, without a final dot. */
   readonly httpAllowHosts: readonly string[]
+  /** Silence of a peer after which it gets a keepalive, up to 3600; 0: none are sent. */
+  readonly peerKeepaliveSeconds: number
   /** Path of the local socket; absent: in the state directory. */
   readonly apiSocket?: string
   readonly dataplane: DataplaneKind
@@ -115,6 +117,7 @@ export function runOptions(values: FlagValues): RunOptions {
     ...metricsAddress(values.last('metrics-address')),
     metricsPeers: values.text('metrics-peers') === 'on',
     httpAllowHosts: values.list('http-allow-host').map(parseHostName),
+    peerKeepaliveSeconds: values.integer('peer-keepalive'),
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
     userspace,
@@ -171,8 +174,11 @@ function whyIgnored({ name, dataplane }: Flag, values: FlagValues, etcd: EtcdOpt
 /** Flags that were set and affect tunnels only; DF clear is the default without a tunnel as well. */
 function flagsOfTunnel(values: FlagValues): string[] {
   const chosen = values.choice<DataplaneKind>('dataplane')
-  const counts = ({ name, dataplane }: Flag) =>
-    name === 'outer-df' ? values.text(name) === 'set' : dataplane !== undefined && ['auto', dataplane].includes(chosen)
+  const counts = ({ name, dataplane }: Flag) => {
+    if (name === 'outer-df') return values.text(name) === 'set'
+    if (name === 'peer-keepalive') return values.integer(name) > 0
+    return dataplane !== undefined && ['auto', dataplane].includes(chosen)
+  }
   return values.settings.filter(({ flag, origin }) => origin !== 'default' && counts(flag)).map(({ source }) => source)
 }
 

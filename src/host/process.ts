@@ -10,18 +10,31 @@ export interface ProcessIdentity {
   readonly startTicks: number
 }
 
-/** Returns the process that has this pid now; `null` without one, and for a zombie. */
-export function identify(pid: number): ProcessIdentity | null {
-  let stat: string
+/** USER_HZ, the unit of times in /proc. */
+const TICKS_PER_SECOND = 100
+
+/** Returns the fields of proc_pid_stat(5) from field 3 on; `null` if the process or thread is gone. */
+function statFields(directory: string): string[] | null {
   try {
-    stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
+    const stat = readFileSync(`${directory}/stat`, 'latin1')
+    // Field 2 is the program's name in brackets, which may contain brackets and blanks.
+    return stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   } catch {
     return null
   }
-  // Field 2 is the program's name in brackets, which may contain brackets and blanks.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  if (fields[0] === 'Z' || fields[0] === 'X') return null
+}
+
+/** Returns the process that has this pid now; `null` without one, and for a zombie. */
+export function identify(pid: number): ProcessIdentity | null {
+  const fields = statFields(`/proc/${pid}`)
+  if (fields === null || fields[0] === 'Z' || fields[0] === 'X') return null
   return { pid, startTicks: Number(fields[19]) }
+}
+
+/** Returns the user and system time of a thread of this process (fields 14 and 15); `null` if it is gone. */
+export function threadCpuSeconds(threadId: number): number | null {
+  const fields = statFields(`/proc/self/task/${threadId}`)
+  return fields === null ? null : (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
 }
 
 /** Returns false also when another process has the pid. */

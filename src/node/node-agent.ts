@@ -168,7 +168,7 @@ export class NodeAgent {
         ...this.#storeConditions(),
         ...leaseConditions(lease),
         ...networkConditions(this.#node),
-        ...this.#peers.conditions(peers),
+        ...this.#peers.conditions(backend.paths),
         ...this.#backendConditions(backend),
         ...missing,
       ],

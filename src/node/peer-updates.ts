@@ -1,5 +1,6 @@
 // Gives the backend the peers of each validated snapshot, one set at a time. Of the snapshots that arrive in the meantime only
 // the latest counts. A hand-over that fails is retried.
+import { formatPrefix } from '../../dataplane/index.ts'
 import type { Backend } from '../backend/backend.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
@@ -8,7 +9,7 @@ import { memoizeLast } from '../base/memoize.ts'
 import { Reconciler } from '../base/reconciler.ts'
 import { pluralize } from '../base/text.ts'
 import { diffLeases, type LeaseDiff } from '../lease/diff.ts'
-import { identityInWords, type Lease, nameOf } from '../lease/lease.ts'
+import { identityInWords, identityOf, type Lease, nameOf, sameSubnet } from '../lease/lease.ts'
 import {
   describeConflict,
   type LeaseConflict,
@@ -18,7 +19,7 @@ import {
 } from '../lease/peer-selection.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition, messageOf } from '../status/conditions.ts'
-import { countPending, type PeerPaths } from '../status/peer-paths.ts'
+import { countPending, countPendingHere, type PeerPaths } from '../status/peer-paths.ts'
 import type { PeersReport } from './node-report.ts'
 
 const RETRY_MS = 5000
@@ -38,7 +39,9 @@ export class PeerUpdates {
   #peers: readonly Lease[] | null = null
   #leftOut: readonly LeftOutPeer[] = []
   #conflicts: readonly LeaseConflict[] = []
+  #ownConflict: Condition | null = null
   readonly #countPending = memoizeLast(countPending)
+  readonly #countPendingHere = memoizeLast(countPendingHere)
   #generation = 0
   #wanted: { readonly peers: readonly Lease[]; readonly why: string } | null = null
   /** Set when the last hand-over failed: it is not known to which peers the backend forwards. */
@@ -75,7 +78,9 @@ export class PeerUpdates {
   }
 
   /** What is wrong with the peers and leases as a whole. */
-  conditions({ peers, pendingCount: count, conflicts }: PeersReport): readonly Condition[] {
+  conditions(paths: PeerPaths): readonly Condition[] {
+    const { peers, conflicts } = this.report(paths)
+    const count = this.#countPendingHere(peers, paths)
     this.#wasComplete ||= this.#generation > 0 && count === 0
     const conditions: Condition[] = []
     if (this.#generation === 0) conditions.push(condition('table-missing', 'table', {}))
@@ -84,6 +89,7 @@ export class PeerUpdates {
     }
     if (count > 0) conditions.push(condition('peers-pending', 'peers', { count }))
     if (this.#failure !== null) conditions.push(this.#failure)
+    if (this.#ownConflict !== null) conditions.push(this.#ownConflict)
     const [example] = conflicts
     if (example !== undefined) {
       const data = { count: conflicts.length, example: describeConflict(example) }
@@ -96,6 +102,7 @@ export class PeerUpdates {
   offer(leases: readonly Lease[], own: Lease, config: SelectionConfig, why: string): Promise<void> {
     const { peers, leftOut, conflicts } = selectPeers(leases, own, config)
     this.#logSelection(leftOut, conflicts)
+    this.#ownConflict = ownConflict(conflicts, own)
     this.#wanted = { peers, why }
     return this.#loop.run()
   }
@@ -168,6 +175,19 @@ export class PeerUpdates {
     const rest = found.length - MOST_LINES
     if (rest > 0) log[level](event, `and ${rest} more: flannelette status -o wide names them`)
   }
+}
+
+/** The first conflict that this node is part of; `null` if all are between other nodes. */
+function ownConflict(conflicts: readonly LeaseConflict[], own: Lease): Condition | null {
+  const isOwn = (lease: Lease) => sameSubnet(lease, own) && identityOf(lease.attributes) === identityOf(own.attributes)
+  for (const { a, b } of conflicts) {
+    const { ours, theirs } = isOwn(a.lease) ? { ours: a, theirs: b } : { ours: b, theirs: a }
+    if (!isOwn(ours.lease)) continue
+    return condition('own-lease-conflict', formatPrefix(ours.subnet), {
+      rival: identityInWords(theirs.lease.attributes),
+    })
+  }
+  return null
 }
 
 function leftOutMessage({ lease, subnet, reason, detail }: LeftOutPeer): string {

@@ -4,12 +4,16 @@
 import { Counter, Gauge, Registry } from 'prom-client'
 import { DROP_REASONS, type DropReason, MESSAGE_SIZES } from '../../dataplane/index.ts'
 import { packageVersion } from '../base/version.ts'
+import { threadCpuSeconds } from '../host/process.ts'
 import type { NodeReport } from '../node/node-report.ts'
 import { aboutOf, CONDITION_CODES, severityOf } from '../status/conditions.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { dropCounts } from '../status/drop-counts.ts'
+import { AGENT_STATES } from '../status/node-state.ts'
 import { noticesOf } from '../status/notices.ts'
 import { isPending, type PeerPaths } from '../status/peer-paths.ts'
+import { PEER_STATES } from '../status/peer-watch.ts'
+import { isForwarding } from '../status/status-line.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 
 /** What one scrape reads. */
@@ -18,6 +22,8 @@ export interface MetricSources {
   readonly status: DaemonStatus
   readonly store: Pick<MeteredStore, 'lastSuccessWallMs' | 'operations'>
   readonly lostSteps: number
+  /** Largest delay of the main thread in the last ten seconds, milliseconds. */
+  readonly lagMs: number
   /** Whether each peer has metrics. */
   readonly perPeer: boolean
 }
@@ -35,8 +41,13 @@ const CALLS = {
 /** Conditions of single peers are counted by other metrics. */
 const NODE_CONDITIONS = CONDITION_CODES.filter((code) => aboutOf({ code }) !== 'peer')
 
-/** `name` lacks the prefix `flannelette_`; a name that ends in `_total` is a counter, any other is a gauge. */
+/** Label of a peer without a state. */
+const UNKNOWN = 'unknown'
+
+/** A name that ends in `_total` is a counter, any other is a gauge. */
 interface Metric {
+  /** `process` for the names that all Prometheus clients share; default: `flannelette`. */
+  readonly prefix?: 'process'
   readonly name: string
   readonly help: string
   readonly labelNames?: readonly string[]
@@ -49,6 +60,41 @@ const METRICS: readonly Metric[] = [
     help: 'Version of flannelette and of Node.',
     labelNames: ['version', 'node'],
     rows: () => [[1, { version: packageVersion(), node: process.version }]],
+  },
+  {
+    name: 'node_info',
+    help: 'Public address, subnet and dataplane of this node.',
+    labelNames: ['node', 'subnet', 'dataplane'],
+    rows: ({ status: { lease, dataplane } }) =>
+      lease === null ? [] : [[1, { node: lease.publicIp, subnet: lease.subnet, dataplane }]],
+  },
+  {
+    name: 'node_state',
+    help: '1 for the state of this node, 0 for the other states.',
+    labelNames: ['state'],
+    rows: ({ status }) => AGENT_STATES.map((state) => [Number(state === status.state), { state }]),
+  },
+  {
+    name: 'node_ready',
+    help: '1 while /readyz answers 200.',
+    rows: ({ status }) => [[Number(isForwarding(status))]],
+  },
+  {
+    name: 'peers',
+    help: 'Peers by state.',
+    labelNames: ['state'],
+    rows: ({ status: { peers } }) =>
+      [...PEER_STATES, null].map((state) => [
+        peers.filter((peer) => peer.state === state).length,
+        { state: state ?? UNKNOWN },
+      ]),
+  },
+  {
+    name: 'peer_state',
+    help: '1 for the state of the peer.',
+    labelNames: ['node', 'state'],
+    rows: ({ status, perPeer }) =>
+      perPeer ? status.peers.map(({ publicIp, state }) => [1, { node: publicIp, state: state ?? UNKNOWN }]) : [],
   },
   {
     name: 'packets_total',
@@ -151,6 +197,42 @@ const METRICS: readonly Metric[] = [
     rows: ({ report }) => report.backend.workerRestarts.map((times, worker) => [times, { worker: String(worker) }]),
   },
   {
+    name: 'worker_cpu_seconds_total',
+    help: 'User and system time of the thread of a worker.',
+    labelNames: ['worker'],
+    rows: ({ report }) =>
+      report.backend.workerThreads.flatMap((threadId, worker): Row[] => {
+        const seconds = threadId === null ? null : threadCpuSeconds(threadId)
+        return seconds === null ? [] : [[seconds, { worker: String(worker) }]]
+      }),
+  },
+  {
+    name: 'event_loop_lag_seconds',
+    help: 'Largest delay of the main thread in the last 10 s.',
+    rows: ({ lagMs }) => [[Math.round(lagMs) / 1000]],
+  },
+  {
+    prefix: 'process',
+    name: 'cpu_seconds_total',
+    help: 'User and system time of all threads.',
+    rows: () => {
+      const { user, system } = process.cpuUsage()
+      return [[(user + system) / 1e6]]
+    },
+  },
+  {
+    prefix: 'process',
+    name: 'resident_memory_bytes',
+    help: 'Resident memory.',
+    rows: residentMemory,
+  },
+  {
+    prefix: 'process',
+    name: 'start_time_seconds',
+    help: 'Time at which the process started.',
+    rows: () => [[Math.round(performance.timeOrigin / 1000)]],
+  },
+  {
     name: 'trace_lost_records_total',
     help: 'Trace steps that were dropped because the reader was too slow.',
     rows: ({ status, lostSteps }) => (status.dataplane === 'userspace' ? [[lostSteps]] : []),
@@ -160,8 +242,8 @@ const METRICS: readonly Metric[] = [
 /** Renders one scrape in Prometheus' text format. The values are counted elsewhere, so the registry is not reused. */
 export async function metricsPage(sources: MetricSources): Promise<{ readonly type: string; readonly text: string }> {
   const registry = new Registry()
-  for (const { name, help, labelNames = [], rows } of METRICS) {
-    const settings = { name: `flannelette_${name}`, help, labelNames, registers: [registry] }
+  for (const { prefix = 'flannelette', name, help, labelNames = [], rows } of METRICS) {
+    const settings = { name: `${prefix}_${name}`, help, labelNames, registers: [registry] }
     const metric = name.endsWith('_total') ? new Counter(settings) : new Gauge(settings)
     // A metric without labels starts with the value 0, but must be absent unless it has a row.
     if (labelNames.length === 0) metric.remove()
@@ -191,6 +273,15 @@ function batchHistogram({ counters }: DaemonStatus) {
     { metricName: `${name}_count`, labels: {}, value: count },
   ]
   return { ...empty, values: [...buckets, ...totals] }
+}
+
+/** No row while the process has no file descriptor left: Node reads the value from /proc. */
+function residentMemory(): Row[] {
+  try {
+    return [[process.memoryUsage.rss()]]
+  } catch {
+    return []
+  }
 }
 
 function sides(status: DaemonStatus, unit: 'packets' | 'bytes'): Row[] {

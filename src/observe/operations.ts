@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
-import { Reconciler } from '../base/reconciler.ts'
+import { Reconciler, type Watch } from '../base/reconciler.ts'
 import type { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../config/options.ts'
 import type { NodeReport } from '../node/node-report.ts'
@@ -15,6 +15,7 @@ import { statusLine } from '../status/status-line.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
+import { startKeepalive } from './keepalive.ts'
 import type { MetricSources, metricsPage } from './metrics.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
@@ -33,7 +34,14 @@ export interface OperationsOptions {
   readonly onTakeover: NonNullable<ApiOptions['onTakeover']>
   readonly run: Pick<
     RunOptions,
-    'stateDirectory' | 'apiSocket' | 'healthzIp' | 'healthzPort' | 'metricsAddress' | 'metricsPeers' | 'httpAllowHosts'
+    | 'stateDirectory'
+    | 'apiSocket'
+    | 'healthzIp'
+    | 'healthzPort'
+    | 'metricsAddress'
+    | 'metricsPeers'
+    | 'httpAllowHosts'
+    | 'peerKeepaliveSeconds'
   >
 }
 
@@ -45,18 +53,20 @@ export class Operations {
   readonly #options: OperationsOptions
   readonly #lag = new LoopLag()
   readonly #health: HealthWatch
-  readonly #watch = new PeerWatch()
+  readonly #watch: PeerWatch
   readonly #file: StatusFile
   readonly #api: ApiServer
   readonly #probes: ProbeServer
   #metricsPage: typeof metricsPage | null = null
   #systemd: SystemdNotifier | null = null
+  #keepalive: Watch | null = null
   #statusLine: Reconciler | null = null
 
   constructor(options: OperationsOptions) {
     const { report, clock, log, run } = options
     this.#options = options
     this.#health = new HealthWatch(report, () => this.#lag.lagMs, log)
+    this.#watch = new PeerWatch(run.peerKeepaliveSeconds * 1000)
     this.#file = new StatusFile(run.stateDirectory, clock, () => this.#status())
     this.#api = new ApiServer({
       path: apiSocketPath(run),
@@ -73,12 +83,13 @@ export class Operations {
     })
   }
 
-  /** Serves probes and metrics. @throws FlanneletteError `port-busy` */
+  /** Serves probes and metrics, and sends keepalives. @throws FlanneletteError `port-busy`, `not-permitted` */
   async listen(): Promise<void> {
-    const { run, descriptors } = this.#options
+    const { run, clock, descriptors } = this.#options
     this.#lag.start()
     // Loaded now: at the first scrape the daemon may be out of file descriptors, or its package may have been upgraded.
     if (run.metricsAddress !== undefined) this.#metricsPage = (await import('./metrics.ts')).metricsPage
+    if (run.peerKeepaliveSeconds > 0) this.#keepalive = await startKeepalive(this.#watch, clock)
     await this.#probes.start(descriptors)
   }
 
@@ -111,12 +122,16 @@ export class Operations {
     if (successorPid !== undefined) this.#systemd?.handOver(successorPid)
     void this.#statusLine?.stop()
     this.#systemd?.close()
+    this.#keepalive?.stop()
+    this.#keepalive = null
     this.#file.release()
     await Promise.all([this.#probes.drain(), this.#api.drain()])
   }
 
   stop(): void {
     void this.#statusLine?.stop()
+    this.#keepalive?.stop()
+    this.#keepalive = null
     this.#lag.stop()
     this.#probes.stop()
     this.#api.stop()
@@ -131,7 +146,14 @@ export class Operations {
   #metricSources(): MetricSources {
     const { run, store } = this.#options
     const report = this.#health.report()
-    return { report, status: this.#status(report), store, lostSteps: this.#api.lostSteps, perPeer: run.metricsPeers }
+    return {
+      report,
+      status: this.#status(report),
+      store,
+      lostSteps: this.#api.lostSteps,
+      lagMs: this.#lag.lagMs,
+      perPeer: run.metricsPeers,
+    }
   }
 
   /** A failure is ignored: the next line follows within a second. */

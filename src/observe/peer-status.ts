@@ -1,21 +1,26 @@
-// Peers as the status document has them: lease, traffic, the paths to their subnets, and pending subnets.
+// Peers as the status document has them: lease, state, traffic, the paths to their subnets, and pending subnets.
 import { monotonicClock, type PeerTraffic, sumTraffic, type UnderlayAddress } from '../../dataplane/index.ts'
 import type { Clock } from '../base/clock.ts'
-import { identityOf, type Lease, subnetTexts } from '../lease/lease.ts'
+import { addressFamily, type Lease, subnetTexts, type TunnelFamily } from '../lease/lease.ts'
 import type { NodeReport } from '../node/node-report.ts'
 import type { PeerStatus, TrafficStatus, WayStatus } from '../status/daemon-status.ts'
 import { leaseStatus } from '../status/lease-status.ts'
 import { type PeerPaths, reasonStatus } from '../status/peer-paths.ts'
-import type { PeerState, PeerWatch } from '../status/peer-watch.ts'
+import { PEER_STATES, type PeerWatch, type TunnelSample } from '../status/peer-watch.ts'
 
 const monotonicMs = monotonicClock()
 
 /** Returns the status of each peer of the forwarding table, in address order. */
-export function peerStatuses({ peers: { peers }, backend }: NodeReport, clock: Clock, watch: PeerWatch): PeerStatus[] {
+export function peerStatuses(
+  { peers: { peers }, backend, node }: NodeReport,
+  clock: Clock,
+  watch: PeerWatch,
+): PeerStatus[] {
   const nowMs = monotonicMs()
   const traffic = backend.traffic?.() ?? null
   const limits = backend.pathLimits()
-  const states = watch.update(traffic ?? new Map(), nowMs)
+  const devices = (node?.tunnels ?? []).filter(({ deviceName }) => deviceName !== '')
+  const families = devices.map(({ underlayAddress }) => addressFamily(underlayAddress))
   const wallOffsetMs = watch.wallOffset(clock.wallMs() - nowMs)
   const iso = (atMs: number) => (atMs === 0 ? null : new Date(atMs + wallOffsetMs).toISOString())
   const trafficStatus = (seen: PeerTraffic): TrafficStatus => {
@@ -24,8 +29,15 @@ export function peerStatuses({ peers: { peers }, backend }: NodeReport, clock: C
     const lastReceived = iso(lastReceivedMs)
     return { sentPackets, sentBytes, lastSent, receivedPackets, receivedBytes, lastReceived }
   }
-  return peers.map((lease) => {
-    const { seen, state, pathMtu } = bothTunnels(lease, traffic, states, limits)
+  const statuses = peers.map((lease) => {
+    const tunnels = tunnelsTo(lease, families, backend.paths, traffic)
+    const ways = pathsTo(lease, backend.paths)
+    const states = tunnels.map((tunnel) => watch.update(tunnel, nowMs))
+    if (ways?.some(({ way }) => way === 'none')) states.push('pending')
+    const state = PEER_STATES.find((one) => states.includes(one)) ?? null
+    const seen = tunnels.map((tunnel) => tunnel.traffic).filter((one) => one !== undefined)
+    const leastBytes = Math.min(...tunnels.map(({ publicAddress }) => limits.get(publicAddress) ?? Infinity))
+    const pathMtu = leastBytes === Infinity ? null : leastBytes
     // Field by field: a spread into a larger object takes V8 forty times as long.
     const {
       subnet,
@@ -37,10 +49,12 @@ export function peerStatuses({ peers: { peers }, backend }: NodeReport, clock: C
       expiresAt,
       revision,
     } = leaseStatus(lease)
-    const inTraffic = seen === undefined ? null : trafficStatus(seen)
+    const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
-    return Object.assign(fields, { state, traffic: inTraffic, pathMtu, ways: pathsTo(lease, backend.paths) })
+    return Object.assign(fields, { state, traffic: inTraffic, pathMtu, ways })
   })
+  watch.prune(nowMs)
+  return statuses
 }
 
 function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {
@@ -52,25 +66,18 @@ function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {
   return known.length === 0 ? null : known
 }
 
-/** By descending priority: of two tunnels the one that fails is reported. */
-const STATES: readonly PeerState[] = ['no-answer', 'active', 'sending', 'idle']
-
-/** Sums traffic and states over both underlay addresses of a peer that has two. */
-function bothTunnels(
-  { attributes }: Lease,
+/** Returns the tunnels to a peer over the underlay `families` for which this node has an overlay device. */
+function tunnelsTo(
+  lease: Lease,
+  families: readonly TunnelFamily[],
+  paths: PeerPaths,
   traffic: ReadonlyMap<UnderlayAddress, PeerTraffic> | null,
-  states: ReadonlyMap<UnderlayAddress, PeerState>,
-  limits: ReadonlyMap<UnderlayAddress, number>,
-): { readonly seen: PeerTraffic | undefined } & Pick<PeerStatus, 'state' | 'pathMtu'> {
-  const first = identityOf(attributes)
-  const second = attributes.publicIpv6
-  const seen = traffic?.get(first)
-  const other = second === null || second === first ? undefined : traffic?.get(second)
-  const own = states.get(first) ?? null
-  const least = Math.min(limits.get(first) ?? Infinity, limits.get(second ?? first) ?? Infinity)
-  const pathMtu = least === Infinity ? null : least
-  if (second === null || other === undefined) return { seen, state: own, pathMtu }
-  if (seen === undefined) return { seen: other, state: states.get(second) ?? null, pathMtu }
-  const state = STATES.find((one) => one === own || one === states.get(second)) ?? null
-  return { seen: sumTraffic(seen, other), state, pathMtu }
+): TunnelSample[] {
+  const samples: TunnelSample[] = []
+  for (const [index, { family, subnet, publicAddress }] of lease.tunnels.entries()) {
+    if (publicAddress === null || !families.includes(family)) continue
+    const isUsed = paths.size === 0 || (paths.get(subnetTexts(lease)[index]!)?.kind ?? 'tunnel') === 'tunnel'
+    samples.push({ publicAddress, overlayAddress: subnet.address, traffic: traffic?.get(publicAddress), isUsed })
+  }
+  return samples
 }

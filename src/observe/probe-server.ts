@@ -99,7 +99,7 @@ function isAllowedHost(header: string | undefined, allowed: readonly string[]): 
   return isIP(name) !== 0 || ['localhost', hostname().toLowerCase(), ...allowed].includes(name)
 }
 
-/** The first line is flannel's, for programs that read it. */
+/** The first line is flannel's, for programs that read it. /readyz of a degraded node says why, also with 200. */
 function sendHealth(url: URL, response: ServerResponse, good: boolean, summary: string, health: Health): void {
   const status = good ? 200 : 503
   if (url.searchParams.get('format') === 'json') {
@@ -110,7 +110,7 @@ function sendHealth(url: URL, response: ServerResponse, good: boolean, summary: 
   const isVerbose = url.searchParams.has('verbose')
   const checks = health.checks.filter(({ ok }) => isVerbose || !(good || ok))
   const lines = checks.map(({ name, ok, about }) => `[${ok ? '+' : '-'}] ${name}: ${about}\n`)
-  const notes = isVerbose || !good ? health.notes.map((note) => `[!] ${note}\n`) : []
+  const notes = isVerbose || !good || url.pathname === '/readyz' ? health.notes.map((note) => `[!] ${note}\n`) : []
   response.writeHead(status, PLAIN_TEXT).end([`${summary}\n`, ...lines, ...notes].join(''))
 }
 

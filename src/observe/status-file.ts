@@ -54,6 +54,7 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     generation: peers.generation,
     peers: peerStatuses(report, clock, watch),
     pendingPeers: peers.pendingCount,
+    keepaliveSeconds: watch.keepaliveMs / 1000,
     leftOut: peers.leftOut.map(({ lease, subnet, reason, detail }) => {
       return { subnet, publicIp: identityInWords(lease.attributes), reason, detail }
     }),

@@ -45,6 +45,7 @@ export class ConditionLog {
     const pending = new Set(conditions.filter(needsAttention).map(({ subject }) => subject))
     for (const one of conditions) {
       const lines = DERIVED_CONDITIONS.includes(one.code) === this.#isDerived ? logLinesOf(one) : null
+      if (lines?.isPending) pending.add(one.subject)
       if (lines !== null) now.set(`${lines.begins[0]} ${one.subject}`, { condition: one, lines })
     }
     this.#known = now

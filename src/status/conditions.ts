@@ -9,7 +9,8 @@ import type { HostFailure } from '../host/command.ts'
 
 /**
  * `not-ready`: packets of pods do not go where they should. `degraded`: packets are forwarded, but the node needs
- * attention. `notice`: worth knowing. `normal`: explains how a peer is reached; nothing is wrong, and it is not listed.
+ * attention. `notice`: worth knowing, such as a fault of other nodes.
+ * `normal`: explains how a peer is reached; nothing is wrong, and it is not listed.
  */
 export type ConditionSeverity = 'not-ready' | 'degraded' | 'notice' | 'normal'
 
@@ -200,8 +201,15 @@ export const CONDITIONS = {
     message: (_, subnet) => `the lease ${subnet} belongs to another node`,
     remedy: () => 'restart the daemon to acquire another subnet, then recreate the pods of this node',
   }),
-  'leases-conflict': kind({
+  'own-lease-conflict': kind({
     severity: 'degraded',
+    about: 'lease',
+    example: ['10.244.1.0/24', { rival: '192.0.2.3' }],
+    message: ({ rival }, subnet) => `${rival} claims addresses of ${subnet}, the subnet of this node`,
+    remedy: deleteLease,
+  }),
+  'leases-conflict': kind({
+    severity: 'notice',
     about: 'leases',
     example: [
       'leases',
@@ -267,6 +275,13 @@ export const CONDITIONS = {
       ends: ['engine-restarted', `restarted the engine of ${device}`],
     }),
   }),
+  'worker-failing': kind({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', { cause: 'poll failed (errno 12)' }],
+    message: ({ cause }, device) => `a worker of ${device} dies repeatedly: ${cause}`,
+    remedy: () => 'the daemon restarts it; if it keeps dying, save the log and try --driver plain',
+  }),
   'underlay-gone': kind({
     severity: 'not-ready',
     about: 'device',
@@ -276,7 +291,7 @@ export const CONDITIONS = {
     log: lostAddress,
   }),
   'underlay-missing': kind({
-    severity: 'degraded',
+    severity: 'not-ready',
     about: 'underlay',
     example: [UNDERLAY.address, UNDERLAY],
     message: ({ address, interface: name }) => `peers cannot send to this node: ${address} is gone from ${name}`,
@@ -454,7 +469,7 @@ export const CONDITIONS = {
     log: pendingPeer,
   }),
   'mac-duplicate': kind({
-    severity: 'degraded',
+    severity: 'notice',
     about: 'peer',
     example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
     message: ({ mac, holder }) => `its VTEP MAC ${mac} is also used by ${holder}`,
@@ -462,7 +477,7 @@ export const CONDITIONS = {
     log: pendingPeer,
   }),
   'gateway-duplicate': kind({
-    severity: 'degraded',
+    severity: 'notice',
     about: 'peer',
     example: [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
     message: ({ gateway, holder }) => `its gateway address ${gateway} is also used by ${holder}`,
@@ -511,7 +526,14 @@ export const CONDITIONS = {
     severity: 'notice',
     about: 'peer',
     example: [SUBNET, { publicIp: '192.0.2.2' }],
-    message: ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but no packets are received`,
+    message: ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but it does not answer`,
+    remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+  }),
+  'peer-never-answered': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2' }],
+    message: ({ publicIp }, subnet) => `${publicIp} (${subnet}) has never answered`,
     remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
   }),
   'peer-left-out': kind({

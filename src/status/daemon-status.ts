@@ -65,6 +65,8 @@ export interface DaemonStatus {
   readonly peers: readonly PeerStatus[]
   /** Peers with a pending subnet, whose `way` is `none`. */
   readonly pendingPeers: number
+  /** `--peer-keepalive`, 0 for off; absent in the status of an earlier version. The traffic of peers includes keepalives. */
+  readonly keepaliveSeconds?: number
   /** By descending severity; absent in the status of a daemon of an earlier version. */
   readonly conditions?: readonly ConditionStatus[]
   /** Number of further conditions that are not listed. */
@@ -118,7 +120,7 @@ export interface WayStatus {
 }
 
 export interface PeerStatus extends LeaseStatus {
-  /** `null` if packets are not counted per peer (kernel dataplane). */
+  /** `null` if nothing is known: a direct route, or the kernel dataplane without keepalives. */
   readonly state: PeerState | null
   /**
    * Largest packet of pods that reaches the peer without fragmentation, in bytes; `null` unless the path is known to

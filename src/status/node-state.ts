@@ -6,7 +6,8 @@ import { aboutOf, type Condition, type ConditionAbout, severityOf } from './cond
 export type NodeStage = 'starting' | 'running' | 'stopping' | 'lost'
 
 /** `degraded`: a condition needs attention. Use `isReady` to find out if packets are forwarded. */
-export type AgentState = 'starting' | 'ready' | 'degraded' | 'lost' | 'stopping'
+export const AGENT_STATES = ['starting', 'ready', 'degraded', 'lost', 'stopping'] as const
+export type AgentState = (typeof AGENT_STATES)[number]
 
 export function stateOf(stage: NodeStage, conditions: readonly Condition[]): AgentState {
   if (stage !== 'running') return stage
@@ -37,6 +38,7 @@ const CHECKS: Partial<Readonly<Record<ConditionAbout, HealthCheckName>>> = {
   node: 'start',
   lease: 'lease',
   device: 'device',
+  underlay: 'device',
   peers: 'peers',
 }
 

@@ -2,6 +2,7 @@
 // rejected packets, unused features. A notice never makes a node degraded.
 import { type Condition, condition } from './conditions.ts'
 import type { DaemonStatus } from './daemon-status.ts'
+import { isSilent } from './peer-watch.ts'
 import { unreadableCondition } from './unreadable-leases.ts'
 
 export function noticesOf(status: DaemonStatus): Condition[] {
@@ -10,13 +11,15 @@ export function noticesOf(status: DaemonStatus): Condition[] {
   const [rejected] = status.offenders
   const ports = counters['downgrade.source-ports'] ?? 0
   const restarts = counters['worker.restarts'] ?? 0
-  const silent = peers.filter(({ state }) => state === 'no-answer')
+  const silent = peers.filter(isSilent)
   const unused = Object.entries(features).filter(
     ([name, feature]) => feature?.on === false && (counters[`downgrade.${name}`] ?? 0) > 0,
   )
   return [
     ...(unreadable === null ? [] : [unreadable]),
-    ...silent.map(({ publicIp, subnet }) => condition('peer-silent', subnet, { publicIp })),
+    ...silent.map(({ publicIp, subnet, state }) =>
+      condition(state === 'no-answer' ? 'peer-silent' : 'peer-never-answered', subnet, { publicIp }),
+    ),
     ...leftOut.map(({ subnet, ...data }) => condition('peer-left-out', subnet, data)),
     ...(rejected === undefined ? [] : [sourceRefused(rejected)]),
     ...(restarts > 0 ? [condition('workers-restarted', 'workers', { times: restarts })] : []),

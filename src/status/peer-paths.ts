@@ -4,6 +4,7 @@ import { memoizeByObject } from '../base/memoize.ts'
 import { type Lease, subnetTexts } from '../lease/lease.ts'
 import { aboutOf, type Condition, type ConditionCode, messageOf, remedyOf } from './conditions.ts'
 import type { PeerStatus, WayStatus } from './daemon-status.ts'
+import { needsAttention } from './node-state.ts'
 
 /** Path of packets to a subnet of a peer. */
 export type PeerPath =
@@ -35,6 +36,11 @@ export function isPending(paths: PeerPaths, subnet: string): boolean {
 export function countPending(peers: readonly Lease[], paths: PeerPaths): number {
   if (paths.size === 0) return 0
   return peers.filter((peer) => subnetTexts(peer).some((subnet) => isPending(paths, subnet))).length
+}
+
+/** Counts the pending peers whose reason lies with this node, and not in a conflict between leases of other nodes. */
+export function countPendingHere(peers: readonly Lease[], paths: PeerPaths): number {
+  return countPending(peers, new Map([...paths].filter(([, { reason }]) => reason !== null && needsAttention(reason))))
 }
 
 /** Conditions of single subnets; reasons that are conditions of the whole node are left out. */

@@ -2,6 +2,7 @@
 import { pluralize } from '../base/text.ts'
 import type { DaemonStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
+import { isSilent } from './peer-watch.ts'
 
 /** Describes a store that cannot be reached; the daemon's reason contains the name of the store. */
 export function unreachableInWords({ name, why }: DaemonStatus['store']): string {
@@ -30,18 +31,30 @@ export function endInWords(status: Pick<DaemonStatus, 'state' | 'lease'>, otherw
   return end === null ? otherwise : ENDS[end]
 }
 
-/** `ready: 10.244.1.0/24, 12 peers (1 without an answer), 40 packets dropped` */
+/** Returns whether the node forwards the packets of pods, possibly degraded: the answer of /readyz. */
+export function isForwarding({ state, health }: DaemonStatus): boolean {
+  return state === 'ready' || (state === 'degraded' && health?.ready === true)
+}
+
+/** The state; for a degraded node also whether it is ready. */
+export function stateInWords(status: DaemonStatus): string {
+  if (status.state !== 'degraded') return status.state
+  return isForwarding(status) ? 'degraded, still ready' : 'degraded, not ready'
+}
+
+/** `ready: 10.244.1.0/24, 12 peers (1 without an answer), 40 packets dropped`, and why a node is degraded. */
 export function statusLine(status: DaemonStatus): string {
   const { state, lease, peers, store } = status
   if (lease === null) return `${state}: no lease yet from ${store.name}${store.why === '' ? '' : ` (${store.why})`}`
-  const silent = peers.filter((peer) => peer.state === 'no-answer').length
+  const silent = peers.filter(isSilent).length
   const problems = [
     ...(status.pendingPeers > 0 ? [`${status.pendingPeers} pending`] : []),
     ...(silent > 0 ? [`${silent} without an answer`] : []),
   ]
   const known = `${pluralize(peers.length, 'peer')}${problems.length > 0 ? ` (${problems.join(', ')})` : ''}`
-  const outage = store.reachable ? '' : `, store ${store.name} is unreachable`
+  const [worst] = status.conditions ?? []
+  const why = state === 'degraded' && worst !== undefined ? `; ${worst.message}` : ''
   const dropped = droppedPackets(status)
   const drops = dropped === null ? 'drops not counted' : `${dropped} packets dropped`
-  return `${state}: ${lease.subnet}, ${known}, ${drops}${outage}`
+  return `${stateInWords(status)}: ${lease.subnet}, ${known}, ${drops}${why}`
 }

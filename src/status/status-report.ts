@@ -2,11 +2,12 @@
 // command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
 
 import { EXIT } from '../base/errors.ts'
-import { condition, messageOf, remedyOf, withRemedy } from './conditions.ts'
+import { type ConditionCode, condition, messageOf, remedyOf, withRemedy } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
 import { noticesOf } from './notices.ts'
 import { isWarned, pendingGroups, pendingSentences } from './peer-paths.ts'
+import { isSilent } from './peer-watch.ts'
 import { endInWords, endOf } from './status-line.ts'
 
 export interface StatusReport {
@@ -47,24 +48,25 @@ export function exitCodeOf(report: StatusReport): number {
 
 const isHealthy = ({ state, health }: DaemonStatus) => state === 'ready' && (health?.ready ?? true)
 
-/** By descending severity. */
+/** Warnings about the node first, then about peers and counters. */
 function warningsOf(status: DaemonStatus): string[] {
   const conflicts = status.conflicts.map((example) => condition('leases-conflict', 'leases', { count: 1, example }))
+  const derived = [...conflicts, ...noticesOf(status)]
   return [
-    ...nodeWarnings(status),
+    ...nodeWarnings(status, new Set(derived.map(({ code }) => code))),
     ...pendingGroups(status.peers).flatMap((group) => {
       return pendingSentences(group).map((sentence) => withRemedy(sentence, group.remedy))
     }),
     ...status.peers.flatMap(pathWarnings),
-    ...[...conflicts, ...noticesOf(status)].map((one) => withRemedy(messageOf(one), remedyOf(one))),
+    ...derived.map((one) => withRemedy(messageOf(one), remedyOf(one))),
   ]
 }
 
-/** Conditions of the whole node; warningsOf lists each lease conflict. */
-function nodeWarnings({ conditions, health }: DaemonStatus): string[] {
+/** Conditions of the whole node, except the `derived` ones, which warningsOf lists completely. */
+function nodeWarnings({ conditions, health }: DaemonStatus, derived: ReadonlySet<ConditionCode>): string[] {
   if (conditions !== undefined) {
     return conditions
-      .filter(({ code, severity, about }) => severity !== 'notice' && about !== 'peer' && code !== 'leases-conflict')
+      .filter(({ code, about }) => about !== 'peer' && !derived.has(code))
       .map(({ message, remedy }) => withRemedy(message, remedy))
   }
   const failed = (health?.checks ?? []).filter(({ ok }) => !ok)
@@ -87,7 +89,7 @@ function nextCommandIfDead(status: DaemonStatus): string {
 }
 
 function nextCommand(status: DaemonStatus): string {
-  const silent = status.peers.find(({ state }) => state === 'no-answer')
+  const silent = status.peers.find(isSilent)
   if (silent !== undefined) return `flannelette ping ${silent.publicIp}`
   if (!isHealthy(status))
     return status.state === 'starting' ? 'flannelette status --wait --for ready' : 'flannelette doctor'

@@ -5,7 +5,8 @@ import { formatSpan, pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
-import { endOf, unreachableInWords } from './status-line.ts'
+import { isSilent, type PeerState } from './peer-watch.ts'
+import { endOf, stateInWords, unreachableInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
 
 /** Most peers on one screen, those that need attention first; `-o wide` shows all. */
@@ -33,7 +34,7 @@ export function peerNames({ status }: StatusReport): string {
 }
 
 function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): string {
-  const state = daemon === 'dead' ? (endOf(status)?.replace('-', ' ') ?? 'not answering') : status.state
+  const state = daemon === 'dead' ? (endOf(status)?.replace('-', ' ') ?? 'not answering') : stateInWords(status)
   const how = dataplaneInWords(status)
   const why = status.dataplaneWhy == null ? '' : ` (${status.dataplaneWhy})`
   const who = status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
@@ -84,7 +85,7 @@ function publicText({ publicIp, publicIpv6 }: NonNullable<DaemonStatus['lease']>
 function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
   if (status.peers.length === 0) return 'no peers\n'
   const isPending = ({ ways }: PeerStatus) => (ways ?? []).some(({ way }) => way === 'none')
-  const rank = (peer: PeerStatus) => (peer.state === 'no-answer' || isPending(peer) ? 0 : 1)
+  const rank = (peer: PeerStatus) => (isSilent(peer) || isPending(peer) ? 0 : 1)
   const sorted = [...status.peers].sort((a, b) => rank(a) - rank(b))
   const listed = wide ? sorted : sorted.slice(0, PEERS_SHOWN)
   const ago = (iso: string | null | undefined) => {
@@ -128,10 +129,18 @@ function pathOf({ ways }: PeerStatus): string {
   return [...new Set(words)].join(', ') || '-'
 }
 
+const FAILED_STATES: Readonly<Partial<Record<PeerState, string>>> = {
+  pending: 'pending',
+  'no-answer': 'sending, no answer',
+  'never-answered': 'never answered',
+}
+
+/** Only a peer that answers has a check mark: `idle` and `sending` prove nothing. */
 function stateOf({ state }: PeerStatus, terminal: Terminal): string {
   if (state === null) return 'not counted'
-  const isSilent = state === 'no-answer'
-  return `${mark(!isSilent, terminal)} ${isSilent ? 'sending, no answer' : state}`
+  const failed = FAILED_STATES[state]
+  if (failed !== undefined) return `${mark(false, terminal)} ${failed}`
+  return `${state === 'active' ? mark(true, terminal) : '-'} ${state}`
 }
 
 function dropsText({ drops, status }: StatusReport, terminal: Terminal, wide: boolean): string {

@@ -41,6 +41,7 @@ const DEFAULTS = {
   healthzPort: 0,
   metricsPeers: true,
   httpAllowHosts: [],
+  peerKeepaliveSeconds: 0,
   dataplane: 'userspace',
   userspace: {
     driver: 'offload',

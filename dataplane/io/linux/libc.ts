@@ -7,6 +7,7 @@ const library = koffi.load('libc.so.6')
 
 const F_DUPFD_CLOEXEC = 1030
 const SOL_SOCKET = 1
+const SO_ATTACH_FILTER = 26
 const SO_MEMINFO = 55
 /** Nine 32-bit words, the last of them SK_MEMINFO_DROPS (linux/sock_diag.h). */
 const MEMINFO_BYTES = 36
@@ -38,6 +39,7 @@ const calls = {
   sendmmsg: declare('int sendmmsg(int, uintptr_t, unsigned int, int)'),
   recvmmsg: declare('int recvmmsg(int, uintptr_t, unsigned int, int, uintptr_t)'),
   sendto: declare('long sendto(int, void *, size_t, int, void *, unsigned int)'),
+  recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
   memcpy: declare('uintptr_t memcpy(void *, void *, size_t)'),
 }
 
@@ -118,6 +120,23 @@ export function setsockopt(fd: number, level: number, name: number, value: numbe
   return orErrno(calls.setsockopt(fd, level, name, new Uint8Array(Int32Array.of(value).buffer), 4))
 }
 
+/** `struct sock_filter`; a jump skips that many instructions. */
+type FilterInstruction = readonly [code: number, jumpIfTrue: number, jumpIfFalse: number, operand: number]
+
+/** Attaches a classic BPF program that selects the packets which the socket receives (socket(7), SO_ATTACH_FILTER). */
+export function attachFilter(fd: number, program: readonly FilterInstruction[]): number {
+  // A `struct sock_fprog` (length, pointer), followed by the instructions to which it points.
+  const headBytes = 16
+  const words = program.flatMap(([code, ifTrue, ifFalse, operand]) => [
+    code | (ifTrue << 16) | (ifFalse << 24),
+    operand,
+  ])
+  const bytes = new Uint8Array(new SharedArrayBuffer(headBytes + 4 * words.length))
+  new BigUint64Array(bytes.buffer).set([BigInt(program.length), BigInt(addressOf(bytes) + headBytes)])
+  new Uint32Array(bytes.buffer, headBytes).set(words)
+  return orErrno(calls.setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, bytes, headBytes))
+}
+
 /** The option's value (an int), or -errno. */
 export function getsockopt(fd: number, level: number, name: number): number {
   const value = new Uint8Array(4)
@@ -147,6 +166,12 @@ export function recvmmsg(fd: number, messages: number, count: number, flags: num
 /** Bytes sent to `address` (a structure of its family), or -errno. */
 export function sendto(fd: number, bytes: Uint8Array, flags: number, address: Uint8Array): number {
   return orErrno(calls.sendto(fd, bytes, bytes.length, flags, address, address.length))
+}
+
+/** Bytes received, or -errno. Writes the sender into `address`, which must be long enough. */
+export function recvfrom(fd: number, bytes: Uint8Array, flags: number, address: Uint8Array): number {
+  const length = new Uint8Array(Int32Array.of(address.length).buffer)
+  return orErrno(calls.recvfrom(fd, bytes, bytes.length, flags, address, length))
 }
 
 /**

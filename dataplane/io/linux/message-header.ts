@@ -64,6 +64,12 @@ export function socketAddress(address: number | bigint, port: number): Uint8Arra
   return bytes
 }
 
+/** The address in a struct sockaddr_in or sockaddr_in6. */
+export function addressIn(name: Uint8Array): number | bigint {
+  const view = new DataView(name.buffer, name.byteOffset)
+  return view.getUint16(0, true) === AF_INET ? view.getUint32(ADDRESS) : ipv6.addressAt(view, IPV6_ADDRESS)
+}
+
 /** The port in a struct sockaddr_in or sockaddr_in6. */
 export function portOf(name: Uint8Array): number {
   return new DataView(name.buffer, name.byteOffset).getUint16(PORT)

@@ -51,6 +51,8 @@ export interface UserspaceOptions {
 /** Longest and shortest time between two checks, milliseconds. What cannot be read is read again after REST_MS. */
 const RESYNC_MS = 30_000
 const REST_MS = 1000
+/** Time that a worker must run after repeated deaths until the node is ready again, milliseconds. */
+const RECOVERY_MS = 3000
 
 export class UserspaceBackend implements TunnelBackend {
   readonly #options: UserspaceOptions
@@ -70,6 +72,8 @@ export class UserspaceBackend implements TunnelBackend {
   #moved: Promise<void> = Promise.resolve()
   /** Set when a move failed after it had stopped the workers: there are none until the next move. */
   #stoppedEngine: Condition | null = null
+  /** The last repeated death of a worker, and the boot time until which it counts. */
+  #failingWorker: { readonly reason: Condition; readonly untilMs: number } | null = null
   #peers: readonly Lease[] = []
   readonly #allPending = memoizeLast(allCarried)
   /** Generation of the table in force, 0 before the first. */
@@ -262,6 +266,7 @@ export class UserspaceBackend implements TunnelBackend {
       paths: reason === null || node === null ? this.#conflicts.paths : this.#allPending(this.#peers, node, reason),
       features: this.#counters.features(),
       workerRestarts: this.#counters.workerRestarts(),
+      workerThreads: this.#workers?.workers.map(({ threadId }) => threadId) ?? [],
       rejectedSources: this.#rejections.list,
       tracer: {
         isStarted: this.#workers !== null && this.#generation > 0,
@@ -286,7 +291,9 @@ export class UserspaceBackend implements TunnelBackend {
   /** The condition that stops all packets, `null` without one. */
   #impairment(): Condition | null {
     const gone = this.#node === null ? null : underlayGone(this.#node)
-    return gone ?? this.#stoppedEngine ?? this.#device.impairment
+    const failing = this.#failingWorker
+    const isFailing = failing !== null && this.#options.tools.clock.bootMs() < failing.untilMs
+    return gone ?? this.#stoppedEngine ?? this.#device.impairment ?? (isFailing ? failing.reason : null)
   }
 
   #onWorkerReport(report: WorkerReport): void {
@@ -309,6 +316,9 @@ export class UserspaceBackend implements TunnelBackend {
   #onWorkerDeath(error: Error, delayMs: number): void {
     const next = delayMs === 0 ? 'restarting it' : `restarting it in ${delayMs} ms`
     this.#log.error('worker-died', `a dataplane worker died, ${next}: ${error.message}`)
+    if (delayMs === 0) return
+    const reason = condition('worker-failing', this.#node?.deviceName ?? '', { cause: error.message })
+    this.#failingWorker = { reason, untilMs: this.#options.tools.clock.bootMs() + delayMs + RECOVERY_MS }
   }
 
   #startChecks(): void {

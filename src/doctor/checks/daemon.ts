@@ -5,7 +5,8 @@ import type { ConditionStatus } from '../../status/condition-status.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
-import { endInWords } from '../../status/status-line.ts'
+import { isSilent } from '../../status/peer-watch.ts'
+import { endInWords, isForwarding, stateInWords } from '../../status/status-line.ts'
 import { type Facts, tunnelPort } from '../facts.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { PeerView } from '../node-view.ts'
@@ -42,8 +43,8 @@ function daemon({ view }: Facts): Finding[] {
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
   const remedy = 'see the other findings, then its log: journalctl -u flannelette'
-  if (status.state === 'degraded') return [warning(`the daemon is degraded${why}`, remedy)]
-  return [error(`the daemon is ${status.state}${why}`, remedy)]
+  if (status.state === 'degraded' && isForwarding(status)) return [warning(`the daemon is degraded${why}`, remedy)]
+  return [error(`the daemon is ${stateInWords(status)}${why}`, remedy)]
 }
 
 /** Conditions that another check reports in full, each as a short phrase. */
@@ -164,7 +165,8 @@ function silence(facts: Facts): Finding[] {
   const { status, peers, alive } = facts.view
   const port = tunnelPort(facts)
   if (status === null || !alive || peers.length === 0) return []
-  const silent = peers.filter(isSilent)
+  // Counters include keepalives, which a healthy peer may ignore.
+  const silent = peers.filter((peer) => isSilent(peer) || (!status.keepaliveSeconds && wasSilent(peer)))
   const { 'outbound.packets.passed': sent, 'inbound.packets.passed': received } = status.counters
   if (silent.length === 0) {
     if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
@@ -174,14 +176,15 @@ function silence(facts: Facts): Finding[] {
   }
   return silent.map((peer) => {
     const since = peer.traffic?.lastReceived ?? 'it was added'
-    const message = `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
+    const message = status.keepaliveSeconds
+      ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
+      : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
     return warning(message, silenceAdvice(port, peer.publicIp))
   })
 }
 
-/** Packets are sent to the peer, and none are received: according to the status, or for a long time. */
-function isSilent({ traffic, state }: PeerView): boolean {
-  if (state === 'no-answer') return true
+/** Returns whether the last packets to the peer had no answer for a long time, even if it is idle now. */
+function wasSilent({ traffic }: PeerView): boolean {
   if (traffic == null || traffic.lastSent === null || traffic.sentPackets <= ENOUGH_SENT) return false
   if (traffic.lastReceived === null) return true
   return Date.parse(traffic.lastSent) - Date.parse(traffic.lastReceived) > SILENCE_MS

@@ -87,6 +87,9 @@ test('probes and status follow a node from waiting through ready to dead, and me
   )
   expect(value('flannelette_store_requests_total{operation="acquire",result="ok"}')).toBe(1)
   expect(value('flannelette_forwarding_entries')).toBe(1)
+  const workerSeconds = value('flannelette_worker_cpu_seconds_total{worker="0"}')
+  expect(workerSeconds).toBeGreaterThan(0)
+  expect(workerSeconds).toBeLessThan(value('process_cpu_seconds_total'))
 
   await daemon.end('SIGKILL')
   expect(status(a)).toMatchObject({ code: 4, out: expect.stringContaining('192.0.2.1 not answering') })

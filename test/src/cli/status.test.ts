@@ -62,6 +62,17 @@ test.each([
   expect(text).toMatch(/^device +none, MTU 1500$/m)
 })
 
+test.each([
+  ['active', '✓ active'],
+  ['idle', '- idle'],
+  ['sending', '- sending'],
+  ['never-answered', '✗ never answered'],
+  ['no-answer', '✗ sending, no answer'],
+  ['pending', '✗ pending'],
+] as const)('only a peer that answers has a check mark: %s', (state, cell) => {
+  expect(textOf({ peers: [{ ...PEER, state }] })).toContain(`  ${cell}  `)
+})
+
 describe('where the daemon is found', () => {
   test('is part of the suggested command, unless it is the default', async () => {
     const directory = await daemonWith(() => HEALTHY)
@@ -169,7 +180,7 @@ describe('one screen', () => {
     const text = textOf({ peers: [...HEALTHY.peers, SILENT_PEER] })
     expect(text).toMatch(/PEER.*\n192\.0\.2\.3 .*✗ sending, no answer +2s ago +never +43 +0\n192\.0\.2\.2 /)
     expect(text).toContain(
-      'warning: sending to 192.0.2.3 (10.244.3.0/24), but no packets are received; flannelette ping 192.0.2.3\n',
+      'warning: sending to 192.0.2.3 (10.244.3.0/24), but it does not answer; flannelette ping 192.0.2.3\n',
     )
     expect(text).toMatch(/next: flannelette ping 192\.0\.2\.3\n$/)
   })

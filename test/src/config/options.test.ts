@@ -17,6 +17,7 @@ test.each([
   ['subnet-lease-renew-margin', '1439', { renewMarginMinutes: 1439 }],
   ['etcd-endpoints', 'https://a:2379, https://b:2379,', { etcd: { endpoints: ['https://a:2379', 'https://b:2379'] } }],
   ['http-allow-host', 'Node1.example.org.', { httpAllowHosts: ['node1.example.org'] }],
+  ['peer-keepalive', '2m', { peerKeepaliveSeconds: 120, tunnelFlags: ['--peer-keepalive'] }],
   ['healthz-ip', '::1', { healthzIp: '::1' }],
   ['metrics-address', ':9401', { metricsAddress: { host: '127.0.0.1', port: 9401 } }],
   ['metrics-address', '[::1]:9401', { metricsAddress: { host: '::1', port: 9401 } }],

@@ -134,3 +134,24 @@ test('the status lists what holds for the node, for its peers and for its counte
   ])
   expect(moreConditions).toBe(0)
 })
+
+test('a lease that overlaps the own subnet degrades the node', async () => {
+  const { host, agent, status } = await running()
+  const { subnet } = status().lease!
+  host.shared.edit((leases) => [...leases, hostLease(3, subnet.replace('.0/24', '.128/25'))])
+  await host.clock.advance(1000)
+  expect(agent.report().conditions[0]).toEqual(condition('own-lease-conflict', subnet, { rival: '192.0.2.3' }))
+  expect(agent.state).toBe('degraded')
+})
+
+test.each([
+  condition('mac-duplicate', SUBNET, { mac: '0a:00:00:00:00:02', holder: '192.0.2.3' }),
+  condition('gateway-duplicate', SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/25' }),
+])('a node becomes ready although a peer is pending by a conflict with a third node: $code', async (reason) => {
+  const host = makeHost()
+  host.shared.edit(() => [PEER])
+  const { agent, backend, status } = host.boot()
+  backend.reported.paths = pendingWith({ [SUBNET]: reason })
+  await agent.start()
+  expect(status()).toMatchObject({ state: 'ready', peers: [{ state: 'pending' }], conditions: [{ code: reason.code }] })
+})

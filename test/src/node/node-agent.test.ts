@@ -317,11 +317,11 @@ describe('a running node', () => {
     expect(host.log.of('lease-lost')).toHaveLength(1)
   })
 
-  test('with leases in conflict is degraded and names them', async () => {
+  test('stays ready when leases of other nodes conflict, and names them', async () => {
     const { host, agent } = await running()
     host.shared.edit((leases) => [...leases, B, hostLease(3, '10.244.2.128/25')])
     await host.clock.advance(1000)
-    expect(agent.state).toBe('degraded')
+    expect(agent.state).toBe('ready')
     expect(statusOf(agent.report(), host).conflicts).toEqual([expect.stringMatching(/192\.0\.2\.2.*192\.0\.2\.3/)])
   })
 })

@@ -98,11 +98,8 @@ describe('nothing moves', () => {
     expect([node.revision(), node.backend.local?.tunnels[0].underlayAddress]).toEqual([node.written, ETH0.addresses[0]])
     expect([node.log.of('underlay-fixed').length, node.agent.state]).toEqual([1, 'degraded'])
     expect(healthOf(node.agent)).toMatchObject({
-      ready: true,
-      notes: [
-        'peers cannot send to this node: 192.0.2.1 is gone from eth0',
-        '192.0.2.1 is pinned by --public-ip: the daemon does not switch to another address',
-      ],
+      ready: false,
+      notes: ['192.0.2.1 is pinned by --public-ip: the daemon does not switch to another address'],
     })
     node.carry([OLD_TEXT])
     await node.clock.advance(500)

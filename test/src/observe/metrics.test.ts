@@ -10,7 +10,7 @@ import { condition } from '../../../src/status/conditions.ts'
 import { pendingPaths } from '../../../src/status/peer-paths.ts'
 import { STORE_OPERATIONS } from '../../../src/store/metered-store.ts'
 import { METRIC_NAMES } from '../../support/docs/metric-names.ts'
-import { HEALTHY, metricSources } from '../../support/docs/status-example.ts'
+import { HEALTHY, metricSources, SILENT_PEER } from '../../support/docs/status-example.ts'
 
 const STORE = {
   lastSuccessWallMs: null,
@@ -170,4 +170,21 @@ test('a second scrape does not add to the first', async () => {
   const counters = { 'outbound.calls.read': 5 }
   await counting(counters)
   expect(await counting(counters)).toContain('flannelette_io_calls_total{call="tun_read"} 5')
+})
+
+test('peers are counted by state, also when their own series are switched off', async () => {
+  const status = { peers: [PEER, SILENT_PEER, { ...PEER, publicIp: '192.0.2.4', state: null }] }
+  expect(await page({ status })).toContain('flannelette_peer_state{node="192.0.2.3",state="no-answer"} 1')
+  const lines = await page({ status, perPeer: false })
+  expect(valuesOf(lines, 'peer_state')).toEqual([])
+  expect(valuesOf(lines, 'peers').filter((line) => !line.endsWith(' 0'))).toEqual(
+    ['no-answer', 'active', 'unknown'].map((state) => `flannelette_peers{state="${state}"} 1`),
+  )
+})
+
+test('lag is in seconds, and only a worker whose thread runs has CPU time', async () => {
+  const backend = { ...BACKEND, workerThreads: [null, process.pid, process.ppid] }
+  const lines = await page({ lagMs: 250, report: { backend } })
+  expect(lines).toContain('flannelette_event_loop_lag_seconds 0.25')
+  expect(valuesOf(lines, 'worker_cpu_seconds_total')).toEqual([expect.stringContaining('{worker="1"}')])
 })

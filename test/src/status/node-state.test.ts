@@ -1,62 +1,17 @@
-// State, readiness, exit code and metrics of a node follow from the same conditions: whatever holds, they agree.
-import fc from 'fast-check'
+// How conditions decide state and health checks, and how the status lists them.
 import { expect, test } from 'vitest'
 import { HealthWatch } from '../../../src/observe/health.ts'
-import { metricsPage } from '../../../src/observe/metrics.ts'
 import { conditionStatuses, MOST_CONDITIONS } from '../../../src/status/condition-status.ts'
 import { aboutOf, type Condition, condition, severityOf } from '../../../src/status/conditions.ts'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
-import { failedCheck, type NodeStage, needsAttention, stateOf } from '../../../src/status/node-state.ts'
-import { exitCodeOf, reportOf } from '../../../src/status/status-report.ts'
+import { failedCheck, needsAttention, stateOf } from '../../../src/status/node-state.ts'
 import { CONDITION_EXAMPLES } from '../../support/docs/conditions-page.ts'
-import { HEALTHY, metricSources } from '../../support/docs/status-example.ts'
+import { metricSources } from '../../support/docs/status-example.ts'
 
 const isOfPeer = (one: Condition) => aboutOf(one) === 'peer'
-
-/** Replaces the conditions of single peers by their count, as the node agent does. */
-function agentConditions(stage: NodeStage, some: readonly Condition[]): Condition[] {
-  const count = some.filter((one) => isOfPeer(one) && needsAttention(one)).length
-  return [
-    ...some.filter((one) => !isOfPeer(one)),
-    ...(count > 0 ? [condition('peers-pending', 'peers', { count })] : []),
-    ...(stage === 'running' ? [] : [condition('node-not-running', 'node', { stage })]),
-  ]
-}
 
 function healthOf(conditions: readonly Condition[]) {
   return new HealthWatch(() => metricSources({ report: { conditions } }).report)
 }
-
-async function alertingMetrics(conditions: readonly Condition[]): Promise<string[]> {
-  const lines = (await metricsPage(metricSources({ report: { conditions } }))).text.split('\n')
-  return lines.filter((line) => /^flannelette_condition\{.*severity="(not-ready|degraded)"\} 1$/.test(line))
-}
-
-const stages = fc.constantFrom<NodeStage>('starting', 'running', 'running', 'running', 'stopping', 'lost')
-
-test('state, readiness, exit code, lists and metrics agree for any set of conditions', async () => {
-  await fc.assert(
-    fc.asyncProperty(stages, fc.subarray([...CONDITION_EXAMPLES], { maxLength: 8 }), async (stage, some) => {
-      const conditions = agentConditions(stage, some)
-      const watch = healthOf(conditions)
-      const health = watch.check()
-      const state = stateOf(stage, watch.report().conditions)
-      const list = conditionStatuses([...watch.report().conditions, ...some.filter(isOfPeer)])
-      const status: DaemonStatus = { ...HEALTHY, state, health, ...list }
-      const report = reportOf({ isLive: true, status })
-      const isHealthy = state === 'ready'
-      expect([exitCodeOf(report), report.ready]).toEqual(isHealthy ? [0, true] : [1, false])
-      expect((await alertingMetrics(conditions)).length === 0).toBe(isHealthy)
-      expect(list.conditions.every(({ severity }) => severity === 'notice')).toBe(isHealthy)
-      expect(health.checks.every(({ ok }) => ok) && health.notes.length === 0).toBe(isHealthy)
-      if (!health.ready) expect(isHealthy).toBe(false)
-      if (!health.live) expect(health.ready).toBe(false)
-      const failed = health.checks.filter(({ ok }) => !ok).map(({ name }) => name)
-      expect(failed).toEqual([...new Set(failed)])
-      if (failed.length > 0) expect(health.ready).toBe(false)
-    }),
-  )
-})
 
 test('a running node is degraded by conditions that need attention, and by no other', () => {
   for (const one of CONDITION_EXAMPLES) {

@@ -13,6 +13,10 @@ test('a healthy node has no notices', () => {
 })
 
 test.each([
+  [
+    { peers: [{ ...SILENT_PEER, state: 'never-answered' }] },
+    condition('peer-never-answered', '10.244.3.0/24', { publicIp: '192.0.2.3' }),
+  ],
   [{ peers: [...HEALTHY.peers, SILENT_PEER] }, condition('peer-silent', '10.244.3.0/24', { publicIp: '192.0.2.3' })],
   [
     { leftOut: [{ subnet: '10.244.4.0/24', publicIp: '192.0.2.4', reason: 'no-mac', detail: 'it names no MAC' }] },

@@ -1,75 +1,190 @@
-// The state of a peer follows from its counters; an answer that is merely late does not make it silent.
-import { expect, test } from 'vitest'
-import type { PeerTraffic } from '../../../dataplane/index.ts'
-import { PeerWatch, UNANSWERED_MS, UNANSWERED_PACKETS } from '../../../src/status/peer-watch.ts'
+// The state of a peer follows from counters and keepalives; a healthy peer is never reported as not answering.
+import { describe, expect, test } from 'vitest'
+import { type PeerState, PeerWatch } from '../../../src/status/peer-watch.ts'
 
-const PEER = 0xc0000202
-const NOTHING: PeerTraffic = {
-  sentPackets: 0,
-  sentBytes: 0,
-  lastSentMs: 0,
-  receivedPackets: 0,
-  receivedBytes: 0,
-  lastReceivedMs: 0,
+/** What happens in each second. */
+interface Load {
+  /** Packets of pods. */
+  readonly sent?: number
+  readonly received?: number
+  /** The peer replies to keepalives. */
+  readonly replies?: boolean
+  /** The peer sends a keepalive, to which this host responds with so many bytes. */
+  readonly responseBytes?: number
+  readonly isUsed?: boolean
 }
 
-function watchOne() {
-  const watch = new PeerWatch()
-  return (nowMs: number, seen: Partial<PeerTraffic>) =>
-    watch.update(new Map([[PEER, { ...NOTHING, ...seen }]]), nowMs).get(PEER)
+/** Returns a function that lets seconds pass for one peer, and returns its successive states and its keepalives. */
+function peerWith(keepaliveSeconds: number, { isCounted = true, address = 2 as number | bigint } = {}) {
+  const watch = new PeerWatch(keepaliveSeconds * 1000)
+  const emptyBytes = typeof address === 'number' ? 28 : 48
+  const traffic = {
+    sentPackets: 0,
+    sentBytes: 0,
+    lastSentMs: 0,
+    receivedPackets: 0,
+    receivedBytes: 0,
+    lastReceivedMs: 0,
+  }
+  const count = (direction: 'sent' | 'received', packets: number, bytes: number) => {
+    traffic[`${direction}Packets`] += packets
+    traffic[`${direction}Bytes`] += packets * bytes
+  }
+  let nowMs = 0
+  let replied = new Set<number | bigint>()
+  return (
+    seconds: number,
+    { sent = 0, received = 0, replies = false, responseBytes = 0, isUsed = true }: Load = {},
+  ) => {
+    const states: (PeerState | null)[] = []
+    let keepalives = 0
+    for (let second = 0; second < seconds; second++) {
+      nowMs += 1000
+      count('sent', sent, 84)
+      count('received', received, 84)
+      count('received', Math.sign(responseBytes), emptyBytes)
+      count('sent', Math.sign(responseBytes), responseBytes)
+      const sample = { publicAddress: address, overlayAddress: address, isUsed }
+      const update = () => watch.update({ ...sample, traffic: isCounted ? { ...traffic } : undefined }, nowMs)
+      update()
+      const asked = keepaliveSeconds === 0 ? [] : watch.nextKeepalives(replied, 1, nowMs)
+      replied = new Set(replies ? asked : [])
+      count('sent', asked.length, emptyBytes)
+      count('received', replied.size, emptyBytes)
+      keepalives += asked.length
+      const state = update()
+      if (state !== states.at(-1)) states.push(state)
+    }
+    return { states, keepalives }
+  }
 }
 
-test('a peer without packets is idle', () => {
-  expect(watchOne()(1000, {})).toBe('idle')
+const BUSY = { sent: 9, received: 9, replies: true }
+
+describe('without keepalives', () => {
+  test('a peer is active while it answers, and idle before and after', () => {
+    const pass = peerWith(0)
+    expect([pass(900), pass(5, BUSY), pass(31)].flatMap(({ states }) => states)).toEqual([
+      'idle',
+      'active',
+      'active',
+      'idle',
+    ])
+  })
+
+  test('a peer that has never answered does not become idle', () => {
+    const pass = peerWith(0)
+    expect(pass(10, { sent: 1 }).states).toEqual(['sending'])
+    expect(pass(900).states).toEqual(['no-answer', 'never-answered'])
+    expect(pass(1, BUSY).states).toEqual(['active'])
+  })
+
+  test('a peer that stops answering is no-answer after five packets and ten seconds', () => {
+    const pass = peerWith(0)
+    pass(1, BUSY)
+    pass(1, { sent: 4 })
+    expect(pass(20).states).toEqual(['active'])
+    expect(pass(1, { sent: 1 }).states).toEqual(['no-answer'])
+    expect(pass(1, { received: 1 }).states).toEqual(['active'])
+  })
+
+  test('the last ACK of an old connection does not shorten the wait for a new one', () => {
+    const pass = peerWith(0)
+    pass(1, BUSY)
+    pass(1, { sent: 1 })
+    pass(600)
+    expect(pass(10, { sent: 9 }).states).toEqual(['sending'])
+  })
+
+  test.each([28, 56])('responses of %i bytes to keepalives of the peer need no answer', (responseBytes) => {
+    expect(peerWith(0)(60, { responseBytes }).states).toEqual(['idle'])
+  })
+
+  test('a peer without counters has no state', () => {
+    expect(peerWith(0, { isCounted: false })(1).states).toEqual([null])
+  })
 })
 
-test('a peer that sends and receives is active, and idle after a while', () => {
-  const stateAt = watchOne()
-  const seen = { sentPackets: 9, lastSentMs: 900, receivedPackets: 9, lastReceivedMs: 950 }
-  expect(stateAt(1000, seen)).toBe('active')
-  expect(stateAt(100_000, seen)).toBe('idle')
+describe.each([
+  ['IPv4', {}],
+  ['IPv6', { address: 2n }],
+  ['the kernel dataplane', { isCounted: false }],
+])('keepalives with %s', (_, tunnel) => {
+  test('keep a quiet peer active, and find its failure and its return', () => {
+    const pass = peerWith(60, tunnel)
+    expect(pass(600, { replies: true })).toEqual({ states: ['idle', 'active'], keepalives: 10 })
+    expect(pass(75).states).toEqual(['active', 'no-answer'])
+    expect(pass(600)).toEqual({ states: ['no-answer'], keepalives: 10 })
+    expect(pass(61, { replies: true }).states).toEqual(['no-answer', 'active'])
+  })
+
+  test('never report no-answer for a peer that filters ICMP', () => {
+    expect(peerWith(1, tunnel)(600).states).toEqual(['idle', 'never-answered'])
+  })
+
+  test('tolerate the loss of two in a row', () => {
+    const pass = peerWith(1, tunnel)
+    pass(7, { replies: true })
+    expect(pass(10)).toEqual({ states: ['active'], keepalives: 2 })
+    expect(pass(60, { replies: true }).states).toEqual(['active'])
+  })
 })
 
-test('a peer without an answer is sending at first, and no-answer after a while', () => {
-  const stateAt = watchOne()
-  expect(stateAt(1000, { sentPackets: 1, lastSentMs: 990 })).toBe('sending')
-  const seen = { sentPackets: UNANSWERED_PACKETS, lastSentMs: 1000 + UNANSWERED_MS }
-  expect(stateAt(999 + UNANSWERED_MS, seen)).toBe('sending')
-  expect(stateAt(1000 + UNANSWERED_MS, seen)).toBe('no-answer')
-})
+describe('keepalives', () => {
+  test('are not sent before a new peer can know this node, nor through an unused tunnel', () => {
+    expect(peerWith(1)(5).keepalives).toBe(0)
+    expect(peerWith(1)(60, { isUsed: false })).toEqual({ states: [null], keepalives: 0 })
+  })
 
-test('a few unanswered packets do not make a peer silent', () => {
-  const stateAt = watchOne()
-  const seen = { sentPackets: UNANSWERED_PACKETS - 1, lastSentMs: 20_000 }
-  stateAt(1000, seen)
-  expect(stateAt(20_000, seen)).toBe('sending')
-})
+  test('are not sent to a busy peer after the first', () => {
+    expect(peerWith(5)(600, BUSY).keepalives).toBe(1)
+    expect(peerWith(5)(600, { ...BUSY, replies: false })).toEqual({ states: ['active'], keepalives: 1 })
+  })
 
-test('a peer that stops answering is no-answer until a packet is received', () => {
-  const stateAt = watchOne()
-  const before = { receivedPackets: 50, lastReceivedMs: 1000 }
-  expect(stateAt(1000, { ...before, sentPackets: 50, lastSentMs: 1000 })).toBe('active')
-  stateAt(2000, { ...before, sentPackets: 60, lastSentMs: 2000 })
-  expect(stateAt(13_000, { ...before, sentPackets: 90, lastSentMs: 13_000 })).toBe('no-answer')
-  expect(stateAt(14_000, { receivedPackets: 51, lastReceivedMs: 13_900, sentPackets: 91, lastSentMs: 14_000 })).toBe(
-    'active',
-  )
-})
+  test('distinguish a one-way flow from a silent peer', () => {
+    expect(peerWith(60)(600, { sent: 9, replies: true }).states).toEqual(['sending', 'active'])
+  })
 
-test('a peer to which nothing is sent any more becomes idle', () => {
-  const stateAt = watchOne()
-  const seen = { sentPackets: 90, lastSentMs: 1000 }
-  stateAt(1000, seen)
-  expect(stateAt(12_000, seen)).toBe('no-answer')
-  expect(stateAt(32_000, seen)).toBe('idle')
+  test('of a peer that receives nothing do not count as its answer', () => {
+    const pass = peerWith(25)
+    pass(10, BUSY)
+    expect(pass(600, { responseBytes: 28 }).states).toEqual(['active', 'no-answer'])
+  })
+
+  test('no longer count against a peer whose pods answer while it ignores them', () => {
+    const pass = peerWith(25)
+    pass(10, BUSY)
+    pass(60)
+    pass(1, { received: 1 })
+    expect(pass(600).states).toEqual(['active', 'idle'])
+  })
+
+  test('reach all peers in turn when more are due than a round takes', () => {
+    const watch = new PeerWatch(1000)
+    const sampleOf = (address: number) => ({
+      publicAddress: address,
+      overlayAddress: address,
+      traffic: undefined,
+      isUsed: true,
+    })
+    for (const address of [1, 2, 3]) watch.update(sampleOf(address), 0)
+    const rounds = [10_000, 20_000].map((nowMs) => watch.nextKeepalives(new Set(), 2, nowMs))
+    expect(rounds).toEqual([
+      [1, 2],
+      [3, 1],
+    ])
+  })
 })
 
 test('a peer that was removed and added starts without history', () => {
-  const watch = new PeerWatch()
-  watch.update(new Map([[PEER, { ...NOTHING, sentPackets: 90, lastSentMs: 1000 }]]), 1000)
-  watch.update(new Map(), 2000)
-  const again = new Map([[PEER, { ...NOTHING, sentPackets: 9, lastSentMs: 20_000 }]])
-  expect(watch.update(again, 20_000).get(PEER)).toBe('sending')
+  const watch = new PeerWatch(1000)
+  const sample = { publicAddress: 2, overlayAddress: 2, traffic: undefined, isUsed: true }
+  watch.update(sample, 0)
+  watch.nextKeepalives(new Set([2]), 1, 0)
+  watch.prune(0)
+  expect(watch.update(sample, 0)).toBe('active')
+  watch.prune(1000)
+  expect(watch.update(sample, 2000)).toBe('idle')
 })
 
 test('the offset of the wall clock stays the same until the clock is set', () => {

@@ -4,6 +4,6 @@ import { textOf } from '../rules/source-tree.ts'
 const page = textOf('docs/operations.md')
 
 /** From the first column of the table. */
-export const METRIC_NAMES: readonly string[] = [...page.matchAll(/^\| (`flannelette_.*?) \|/gm)].flatMap(
-  ([, cell]) => cell!.match(/flannelette_[a-z_]+/g)!,
+export const METRIC_NAMES: readonly string[] = [...page.matchAll(/^\| (`(?:flannelette|process)_.*?) \|/gm)].flatMap(
+  ([, cell]) => cell!.match(/(?:flannelette|process)_[a-z_]+/g)!,
 )

@@ -138,6 +138,7 @@ export function metricSources({
     status: { ...HEALTHY, generation: 0, peers: [], counters: {}, ...status },
     store: { lastSuccessWallMs: null, operations: [] },
     lostSteps: 0,
+    lagMs: 0,
     perPeer: true,
     ...rest,
   }

@@ -4,6 +4,7 @@ import { constants } from 'node:os'
 import { expect } from 'vitest'
 import { EACCES, EADDRINUSE, EADDRNOTAVAIL, EBUSY, EINVAL, EIO, EPERM } from '../../../dataplane/driver/errno.ts'
 import { openSender } from '../../../dataplane/io/linux/datagram-sender.ts'
+import { openEcho } from '../../../dataplane/io/linux/echo-socket.ts'
 import { testSegmentedSend } from '../../../dataplane/io/linux/gso-self-test.ts'
 import { deviceMtu, openTun, openTunQueues, setPersistent } from '../../../dataplane/io/linux/tun.ts'
 import { openSenders, openUdpSocket, openUdpSockets } from '../../../dataplane/io/linux/udp-open.ts'
@@ -272,10 +273,23 @@ const DATAGRAM_ROWS: readonly ErrorRow[] = [
   }),
 ]
 
+const ECHO_ROWS: readonly ErrorRow[] = [
+  ...rowsOf('attachFilter', 'an echo socket', { ENOMEM }, 'is an errno', (errno) => {
+    refuseCall('attachFilter', errno)
+    expect([openEcho('ipv4'), closes()]).toEqual([errno, 1])
+  }),
+  ...rowsOf('recvfrom', 'an echo socket', { EAGAIN: 11, ENOMEM }, 'no replies', (errno) => {
+    grantAllBut((name) => (name === 'recvfrom' ? errno : undefined))
+    const socket = openEcho('ipv6')
+    expect(typeof socket === 'number' ? socket : socket.replies()).toEqual([])
+  }),
+]
+
 export const OPENING_ROWS: readonly ErrorRow[] = [
   ...TUN_ROWS,
   ...SOCKET_ROWS,
   ...OPTION_ROWS,
   ...SELF_TEST_ROWS,
   ...DATAGRAM_ROWS,
+  ...ECHO_ROWS,
 ]

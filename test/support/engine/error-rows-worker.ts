@@ -64,7 +64,7 @@ interface PollResult {
 }
 
 interface WorkerRun {
-  /** Without the report of the first table. */
+  /** Without the reports of the start and of the first table. */
   readonly reports: WorkerReport[]
   /** Descriptors that were polled, sleep by sleep. */
   readonly polled: number[][]
@@ -84,7 +84,9 @@ async function runWorker(
   const polled: number[][] = []
   const commands: object[] = []
   vi.doMock('node:worker_threads', () => ({
-    parentPort: { postMessage: (report: WorkerReport) => report.type !== 'table' && reports.push(report) },
+    parentPort: {
+      postMessage: (report: WorkerReport) => ['started', 'table'].includes(report.type) || reports.push(report),
+    },
     workerData: setupOf('offload'),
     receiveMessageOnPort: () => {
       const message = commands.shift()

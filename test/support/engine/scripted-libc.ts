@@ -96,6 +96,8 @@ export const libcModule = {
   duplicate: given('duplicate'),
   socketDrops: given('socketDrops'),
   sendto: (fd: number, bytes: Uint8Array, flags: number) => scripted.call('sendto', [fd, bytes.length, flags]),
+  attachFilter: given('attachFilter'),
+  recvfrom: given('recvfrom'),
   sendmmsg: given('sendmmsg'),
   recvmmsg: given('recvmmsg'),
 }

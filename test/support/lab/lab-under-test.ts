@@ -192,3 +192,14 @@ export async function expectPodsReachEachOther(lab: Lab, count: number, family: 
 export async function setStrictReversePathFilter(lab: Lab, host: string): Promise<void> {
   await outputOn(lab, host, 'sh', '-c', 'for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 1 >$f; done')
 }
+
+/** Drops the packets to a host that match an expression of nft. Resolves with a function that removes the rule. */
+export async function dropInput(lab: Lab, host: string, match: string): Promise<() => Promise<unknown>> {
+  await outputOn(
+    lab,
+    host,
+    'nft',
+    `table inet block { chain in { type filter hook input priority 0; ${match} drop; }; }`,
+  )
+  return () => outputOn(lab, host, 'nft', 'delete table inet block')
+}

@@ -1,6 +1,6 @@
 // The userspace backend with a fake device, fake sockets and fake workers. Tests on a real host are in test/netns.
 import { beforeEach, expect, test, vi } from 'vitest'
-import type { OperatorSettings } from '../../../../dataplane/index.ts'
+import type { OperatorSettings, WorkerGroupOptions } from '../../../../dataplane/index.ts'
 import { parseIpv4 } from '../../../../dataplane/wire/address.ts'
 import { hostUnreadable } from '../../../../src/backend/host-conditions.ts'
 import { UserspaceBackend } from '../../../../src/backend/userspace/userspace.ts'
@@ -15,18 +15,21 @@ const host = vi.hoisted(() => ({
   startsWorkers: true,
   takesTable: true,
   underlay: 0,
+  killWorker: (_error: Error, _delayMs: number) => {},
   unreadable: null as Condition | null,
 }))
 
 vi.mock('../../../../dataplane/index.ts', async (original) => {
-  const start = async ({ settings }: { settings: { underlayAddress: number } }) => {
-    host.underlay = settings.underlayAddress
+  const start = async ({ settings, onWorkerDeath }: WorkerGroupOptions) => {
+    host.killWorker = onWorkerDeath
+    host.underlay = Number(settings.underlayAddress)
     await new Promise((resolve) => setImmediate(resolve))
     if (!host.startsWorkers) throw new Error('no worker can be started')
     host.steps.push('workers')
     return {
       counters: () => ({}),
       traffic: () => new Map(),
+      workers: [],
       restarts: () => [],
       stop: async () => void host.steps.push('no workers'),
       replaceTable: async () => {
@@ -169,5 +172,16 @@ test('a device that cannot be read is reported with the reason, and read again b
   expect(dataplane.report().conditions).toEqual([unreadable])
   host.unreadable = null
   await clock.advance(10_000)
+  expect(dataplane.report().conditions).toEqual([])
+})
+
+test('a worker that dies repeatedly ends readiness until its successor has run for a while', async () => {
+  const { dataplane, clock } = await forwarding()
+  host.killWorker(new Error('once'), 0)
+  expect(dataplane.report().conditions).toEqual([])
+  host.killWorker(new Error('again'), 5000)
+  await clock.advance(7000)
+  expect(dataplane.report().conditions).toEqual([condition('worker-failing', LOCAL.deviceName, { cause: 'again' })])
+  await clock.advance(1000)
   expect(dataplane.report().conditions).toEqual([])
 })

@@ -74,8 +74,8 @@ testCheck('daemon', [
         checks: [{ name: 'device', ok: false, about: 'the underlay address is gone' }],
       },
     }),
-    'warning',
-    /is degraded: the underlay address is gone; no masquerading$/,
+    'error',
+    /is degraded, not ready: the underlay address is gone; no masquerading$/,
   ],
   [
     'degraded, with its conditions',

@@ -1,9 +1,9 @@
 // A peer that does not answer over a real underlay: status warns of it with the next command, until it answers.
 import { expect, test } from 'vitest'
-import { attempt } from '../../src/host/command.ts'
-import { execIn } from '../support/host/own-namespace.ts'
-import { answered } from '../support/lab/answered.ts'
-import { flannelette, startDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
+import { attempt } from '../../../src/host/command.ts'
+import { execIn } from '../../support/host/own-namespace.ts'
+import { answered } from '../../support/lab/answered.ts'
+import { flannelette, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 
 const LIMIT_MS = 45_000
 

@@ -6,6 +6,7 @@ import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { Feature } from './io/feature.ts'
 import type { DatagramSender } from './io/linux/datagram-sender.ts'
 import type { EchoSocket } from './io/linux/echo-socket.ts'
+import type { TapSet } from './io/linux/tap-set.ts'
 import type { OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
 import type { OpenUdpSocket, PathFds, UdpFailure } from './io/linux/udp-open.ts'
 import type { RawFailure } from './io/raw/raw-package.ts'
@@ -49,6 +50,12 @@ export async function adoptOverlayDevice(fds: readonly number[], options: TunOpt
 export async function persistOverlayDevice(fd: number, persistent = true): Promise<number> {
   const { setPersistent } = await import('./io/linux/tun.ts')
   return setPersistent(fd, persistent)
+}
+
+/** Creates TAP devices that end with the process; see io/linux/tap-set.ts. @throws Error with the errno */
+export async function openTaps(names: readonly string[]): Promise<TapSet> {
+  const { TapSet } = await import('./io/linux/tap-set.ts')
+  return new TapSet(names)
 }
 
 /** MTU of a network device in bytes, or -errno (-ENODEV: no device has that name). */

@@ -98,3 +98,8 @@ export function sanitize(text: string, most = 80): string {
   const words = escapeControls(text.slice(0, most + 1))
   return words.length <= most ? words : `${words.slice(0, most)}…`
 }
+
+/** Quotes a word for a POSIX shell, if it needs that. */
+export function shellWord(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}

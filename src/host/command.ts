@@ -32,6 +32,7 @@ const DEFAULT_TIMEOUT_MS = 20_000
 const PACKAGES: Readonly<Record<string, string>> = {
   ip: 'iproute2',
   bridge: 'iproute2',
+  tc: 'iproute2',
   nft: 'nftables',
   iptables: 'iptables',
   ip6tables: 'iptables',

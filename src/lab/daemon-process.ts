@@ -11,7 +11,8 @@ import { readStatusFile } from '../instances/status-source.ts'
 import { writeSubnetFile } from '../state/subnet-file.ts'
 import { withRemedy } from '../status/conditions.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
-import { hostFiles, type LabHost, labFiles } from './lab-state.ts'
+import { LAB_HOST_VARIABLE } from '../status/launch.ts'
+import { hostFiles, type LabHost } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
 const READY_LIMIT_MS = 60_000
@@ -51,7 +52,7 @@ function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'datapl
     process.execPath,
     mainProgram(),
     'run',
-    `--store=file:${labFiles(options.name).store}`,
+    `--store=file:${files.store}`,
     `--iface=${UNDERLAY_INTERFACE}`,
     `--state-dir=${files.stateDirectory}`,
     `--subnet-file=${files.subnetFile}`,
@@ -71,10 +72,16 @@ export function startDaemon(
 ): ProcessIdentity {
   const files = hostFiles(options.name, host.name)
   rmSync(files.statusFile, { force: true }) // the status of a killed daemon is not that of the new one
-  const [program = '', ...words] = inNamespace(host.namespace, daemonCommand(options, host))
-  const log = openSync(files.log, 'a')
+  const command = ['env', `${LAB_HOST_VARIABLE}=${options.name}/${host.name}`, ...daemonCommand(options, host)]
+  return startInNamespace(host.namespace, command, files.log)
+}
+
+/** Starts a program that outlives this process, with its output appended to a file. @throws FlanneletteError `lab-state` */
+export function startInNamespace(namespace: string, command: readonly string[], logFile: string): ProcessIdentity {
+  const [program = '', ...words] = inNamespace(namespace, command)
+  const log = openSync(logFile, 'a')
   try {
-    // `ip netns exec` replaces itself by the daemon, so the daemon has this pid.
+    // `ip netns exec` replaces itself by the program, so the program has this pid.
     const child = spawn(program, words, {
       detached: true,
       stdio: ['ignore', log, log],
@@ -83,7 +90,7 @@ export function startDaemon(
     child.on('error', () => {})
     child.unref()
     const identity = child.pid === undefined ? null : identify(child.pid)
-    if (identity === null) throw new FlanneletteError('lab-state', `the daemon of ${host.name} could not be started`)
+    if (identity === null) throw new FlanneletteError('lab-state', `cannot start a process in ${namespace}`)
     return identity
   } finally {
     closeSync(log)
@@ -99,32 +106,38 @@ export function readStatus(lab: string, host: string): DaemonStatus | null {
   }
 }
 
-/**
- * Waits until the daemon's status is `ready` with that many peers.
- * @throws FlanneletteError `lab-state` with the daemon's last log line when it ended or the time limit passed
- */
-export async function waitReady(
+/** Waits for a status of a host's daemon; returns false without a daemon, or after `limitMs`. */
+export async function awaitStatus(
   lab: string,
-  host: string,
-  daemon: ProcessIdentity,
-  peers: number,
+  { name, daemon }: LabHost,
+  limitMs: number,
+  isWanted: (status: DaemonStatus) => boolean,
   signal?: AbortSignal,
-): Promise<DaemonStatus> {
-  const deadline = performance.now() + READY_LIMIT_MS
-  for (;;) {
+): Promise<boolean> {
+  const deadline = performance.now() + limitMs
+  while (daemon !== null && isAlive(daemon) && performance.now() < deadline) {
     signal?.throwIfAborted()
-    const status = readStatus(lab, host)
-    if (status?.state === 'ready' && (status.peers?.length ?? 0) >= peers) return status
-    if (!isAlive(daemon)) throw notReady(lab, host, `the daemon of ${host} ended at its start`)
-    if (performance.now() > deadline) {
-      throw notReady(lab, host, `the daemon of ${host} is not ready after ${READY_LIMIT_MS / 1000} s`)
-    }
+    const status = readStatus(lab, name)
+    if (status !== null && isWanted(status)) return true
     await pause(POLL_MS)
   }
+  return false
 }
 
-function notReady(lab: string, host: string, message: string): FlanneletteError {
-  return new FlanneletteError('lab-state', `${message}: ${lastLine(hostFiles(lab, host).log) || 'it wrote no log'}`)
+/**
+ * Waits until the daemon is `ready` with that many peers; for `null`, until it has started or found no store.
+ * @throws FlanneletteError `lab-state` with the daemon's last log line when it ended or the time limit passed
+ */
+export async function waitReady(lab: string, host: LabHost, peers: number | null, signal?: AbortSignal): Promise<void> {
+  const isReady = ({ state, store, ...status }: DaemonStatus) =>
+    peers === null
+      ? state === 'ready' || state === 'degraded' || (!store.reachable && !existsSync(hostFiles(lab, host.name).store))
+      : state === 'ready' && status.peers.length >= peers
+  if (await awaitStatus(lab, host, READY_LIMIT_MS, isReady, signal)) return
+  const runs = host.daemon !== null && isAlive(host.daemon)
+  const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'ended at its start'
+  const why = lastLine(hostFiles(lab, host.name).log) || 'it wrote no log'
+  throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${why}`)
 }
 
 /** The last line of a daemon's log, as a sentence; empty without a log. */

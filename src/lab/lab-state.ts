@@ -1,6 +1,6 @@
 // State of a lab between commands: one JSON file in /run, written atomically, gone after a reboot like the namespaces
 // that it lists. Also finds out if this process runs on a host of a lab.
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
@@ -8,7 +8,6 @@ import { FlanneletteError } from '../base/errors.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
-import type { Fault } from './faults.ts'
 import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
 /** Holds one directory for each lab. */
@@ -29,6 +28,16 @@ export interface LabPod extends PodPlan {
   /** `null` in a lab without IPv6. */
   readonly ipv6Address: string | null
 }
+
+/** A fault as data; faults/table.ts says what each kind does. An empty list of hosts stands for all. */
+export type Fault =
+  | { readonly kind: 'loss' | 'duplicate' | 'reorder'; readonly percent: number }
+  | { readonly kind: 'delay' | 'jitter'; readonly ms: number }
+  | { readonly kind: 'rate'; readonly bitsPerSecond: number }
+  | { readonly kind: 'mtu'; readonly bytes: number; readonly hosts: readonly string[] }
+  | { readonly kind: 'cut' | 'store-away'; readonly hosts: readonly string[] }
+  | { readonly kind: 'firewall' | 'rp-filter' | 'spoof' | 'crash'; readonly host: string }
+  | { readonly kind: 'vni' | 'mac' | 'lease-expired' | 'lease-duplicate'; readonly host: string }
 
 export interface LabState {
   readonly version: 1
@@ -61,7 +70,20 @@ export function hostFiles(lab: string, host: string) {
     stateDirectory,
     statusFile: `${stateDirectory}/${STATUS_FILE}`,
     log: `${directory}/daemon.log`,
+    /** A symbolic link to the lab's store, which faults remove or redirect. */
+    store: `${directory}/store`,
+    /** A store with the lab's leases and another network config. */
+    otherStore: `${directory}/other-store`,
+    savedLease: `${directory}/saved-lease`,
+    savedFilter: `${directory}/saved-rp-filter.json`,
   }
+}
+
+/** Gives a host its store, in one step. */
+export function linkStore(lab: string, host: string, target = labFiles(lab).store): void {
+  const { store } = hostFiles(lab, host)
+  symlinkSync(target, `${store}.${process.pid}`)
+  renameSync(`${store}.${process.pid}`, store)
 }
 
 /**
@@ -154,7 +176,7 @@ export interface LabContext {
 }
 
 /** Named network namespaces, as listed by `ip netns`. */
-const NAMESPACES = '/run/netns'
+export const NAMESPACES = '/run/netns'
 
 /**
  * Returns the lab's host whose network namespace this process has, `null` outside of labs: commands about "this node"
@@ -175,7 +197,7 @@ export function currentLabHost(): LabContext | null {
 }
 
 /** Name of this process's network namespace, `null` for one without a name. */
-function currentNamespace(): string | null {
+export function currentNamespace(): string | null {
   try {
     const own = statSync('/proc/self/ns/net')
     const isOwn = (name: string) => {

@@ -4,23 +4,32 @@
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
-import { loadRuleset } from '../host/firewall/nftables.ts'
-import { identify, isAlive, signal, waitGone } from '../host/process.ts'
+import { endProcesses, identify, isAlive, signal, waitGone } from '../host/process.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { readStatus, startDaemon, waitReady } from './daemon-process.ts'
+import { type FaultTarget, faultName } from './faults/fault.ts'
 import {
-  addFault,
+  affectsStore,
+  type CountedFault,
   checkFault,
   checkHealing,
-  type Fault,
-  faultRulesets,
-  healsDaemonOf,
-  hostsOf,
-  withoutFaults,
-} from './faults.ts'
+  countFaults,
+  healFault,
+  injectFault,
+  isHealedBy,
+  lossesOf,
+} from './faults/table.ts'
 import { type IperfOptions, type IperfResult, iperf } from './iperf.ts'
-import { type LabHost, type LabPod, type LabState, labFiles, requireLabState, writeLabState } from './lab-state.ts'
-import { buildLab, claimName, type Removed, tearDown, type UpContext } from './lifecycle.ts'
+import {
+  type Fault,
+  type LabHost,
+  type LabPod,
+  type LabState,
+  labFiles,
+  requireLabState,
+  writeLabState,
+} from './lab-state.ts'
+import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
 import { type AddressFamily, type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
 
@@ -153,10 +162,14 @@ export class Lab {
     throw unknownMember(name, [...this.#state.hosts, ...this.#state.pods])
   }
 
-  /** Namespace of a host, a pod or the `switch`. @throws FlanneletteError `usage` */
+  /** A host, a pod or the `switch`. @throws FlanneletteError `usage` */
+  member(name: string): Omit<Endpoint, 'address'> {
+    const namespace = this.#state.switchNamespace
+    return name === 'switch' && namespace !== null ? { name, namespace } : this.endpoint(name)
+  }
+
   namespace(name: string): string {
-    if (name === 'switch' && this.#state.switchNamespace !== null) return this.#state.switchNamespace
-    return this.endpoint(name).namespace
+    return this.member(name).namespace
   }
 
   /** Runs a program in a host or pod to its end. */
@@ -180,12 +193,40 @@ export class Lab {
     return iperf(this.endpoint(from), this.endpoint(to, options.family), options)
   }
 
-  /** Applies one more fault. @throws FlanneletteError `usage` for an unknown host or an impossible fault */
+  /**
+   * Applies one more fault, in place of one with the same kind and hosts. A fault that fails is undone.
+   * @throws FlanneletteError `usage` for an unknown host or an impossible fault, `host-command`, `lab-state`
+   */
   async fault(fault: Fault): Promise<void> {
-    for (const name of hostsOf(fault)) this.host(name)
-    checkFault(fault)
-    if (fault.kind === 'crash') await this.#crash(fault.host)
-    await this.#replaceFaults(addFault(this.#state.faults, fault))
+    const earlier = this.#state.faults.find((one) => faultName(one) === faultName(fault))
+    const active = this.#state.faults.filter((one) => one !== earlier)
+    checkFault(this.#target, fault, active)
+    if (earlier?.kind === 'crash' && !this.host(earlier.host).alive) return
+    if (earlier !== undefined) await this.#heal(earlier)
+    // Saved first, so that `heal` finds the fault if this process is interrupted.
+    this.#save({ ...this.#state, faults: [...active, fault] })
+    try {
+      await injectFault(this.#target, fault, active)
+    } catch (error) {
+      await this.#heal(fault).catch(() => this.#save({ ...this.#state, faults: active }))
+      throw error
+    }
+  }
+
+  /** The faults with the packets that each has affected. Only root can read the counts: for other users they are empty. */
+  async countedFaults(): Promise<CountedFault[]> {
+    const { faults } = this.#state
+    return isRoot() ? countFaults(this.#target, faults) : faults.map((fault) => ({ ...fault, counts: [] }))
+  }
+
+  /** Returns a function that tells the packets which faults have dropped since this call, by link or host. */
+  async watchLosses(): Promise<() => Promise<Record<string, number>>> {
+    const before = lossesOf(await this.countedFaults())
+    return async () => {
+      const now = [...lossesOf(await this.countedFaults())]
+      const grown = now.map(([where, packets]) => [where, packets - (before.get(where) ?? 0)] as const)
+      return Object.fromEntries(grown.filter(([, packets]) => packets > 0))
+    }
   }
 
   /**
@@ -195,10 +236,12 @@ export class Lab {
    */
   async heal(what?: string): Promise<void> {
     if (what !== undefined) checkHealing(what, this.#state.hosts)
-    const left = withoutFaults(this.#state.faults, what)
-    await this.#replaceFaults(left)
-    const dead = this.report().hosts.filter(({ alive }) => !alive)
-    for (const { name } of dead) if (healsDaemonOf(name, what)) await this.restart(name)
+    for (const fault of this.#state.faults.toReversed()) if (isHealedBy(fault, what)) await this.#heal(fault)
+    for (const { name, daemon } of this.#state.hosts) {
+      if (!isHealedBy({ kind: 'crash', host: name }, what)) continue
+      // The operator may have stopped a daemon by SIGSTOP.
+      if (daemon === null || !signal(daemon, 'SIGCONT')) await this.restart(name)
+    }
   }
 
   /** Starts a host's daemon (again) without waiting for it. */
@@ -206,11 +249,27 @@ export class Lab {
     this.#setDaemon(name, startDaemon(this.#state.options, this.host(name)))
   }
 
-  /** Starts a host's daemon again and waits until it is ready and has its peers. */
+  /** Starts a host's daemon again and waits until it is ready and has its peers, as far as faults allow. */
   async restart(name: string): Promise<void> {
     this.startDaemon(name)
-    const { daemon } = this.host(name)
-    if (daemon !== null) await waitReady(this.name, name, daemon, this.#state.hosts.length - 1)
+    const { faults, hosts } = this.#state
+    await waitReady(this.name, this.host(name), faults.some(affectsStore) ? null : hosts.length - 1)
+  }
+
+  get #target(): FaultTarget {
+    return {
+      ...this.#state,
+      host: (name) => this.host(name),
+      replaceDaemon: (name) => this.#replaceDaemon(name),
+      killDaemon: (name) => this.#crash(name),
+    }
+  }
+
+  async #replaceDaemon(name: string): Promise<void> {
+    const { daemon, alive } = this.host(name)
+    if (daemon === null || !alive) return
+    await endProcesses([daemon], DAEMON_GRACE_MS)
+    await this.restart(name)
   }
 
   async #crash(name: string): Promise<void> {
@@ -224,9 +283,9 @@ export class Lab {
     this.#setDaemon(name, null)
   }
 
-  async #replaceFaults(faults: readonly Fault[]): Promise<void> {
-    const rulesets = faultRulesets(this.#state, faults)
-    await Promise.all([...rulesets].map(([namespace, ruleset]) => loadRuleset(ruleset, { namespace })))
+  async #heal(fault: Fault): Promise<void> {
+    const faults = this.#state.faults.filter((one) => one !== fault)
+    await healFault(this.#target, fault, faults)
     this.#save({ ...this.#state, faults })
   }
 
@@ -241,9 +300,13 @@ export class Lab {
   }
 }
 
+function isRoot(): boolean {
+  return process.geteuid?.() === 0
+}
+
 /** @throws FlanneletteError `not-permitted` */
 function requireRoot(): void {
-  if (process.geteuid?.() === 0) return
+  if (isRoot()) return
   throw new FlanneletteError('not-permitted', 'a lab needs network namespaces', { remedy: 'run it as root' })
 }
 

@@ -1,10 +1,10 @@
 // Builds a planned lab, from empty namespaces to ready daemons and pods; finds parts of a lab by its name; and removes
 // a lab, complete or not: daemons, namespaces, files, in this order.
-import { readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
-import { attempt, run } from '../host/command.ts'
+import { attempt } from '../host/command.ts'
 import { batch, batchEach } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
 import { sweepRegistry } from '../instances/registry.ts'
@@ -12,17 +12,20 @@ import { readSubnetFile } from '../state/subnet-file.ts'
 import { startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
 import {
   claimLab,
+  currentNamespace,
   hostFiles,
   type LabHost,
   type LabState,
   labFiles,
   labNames,
+  linkStore,
+  NAMESPACES,
   readLabState,
   removeLabFiles,
   writeLabState,
 } from './lab-state.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
-import { belongsToLab, type LabPlan, podAddress } from './plan.ts'
+import { belongsToLab, LAB_DEFAULTS, type LabPlan, podAddress } from './plan.ts'
 
 export interface UpContext {
   /** Prints one line of progress. */
@@ -51,6 +54,7 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   progress('starting the daemons')
   const started = plan.hosts.map((host): LabHost => {
     suggestSubnet(plan, host)
+    linkStore(plan.name, host.name)
     return { ...host, subnet: '', ipv6Subnet: null, mtuBytes: 0, daemon: startDaemon(options, host) }
   })
   // Written before a step can fail, so that a later clean-up finds the processes.
@@ -65,8 +69,7 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
 }
 
 async function awaitHost(plan: LabPlan, host: LabHost, signal?: AbortSignal): Promise<LabHost> {
-  if (host.daemon === null) return host
-  await waitReady(plan.name, host.name, host.daemon, plan.hosts.length - 1, signal)
+  await waitReady(plan.name, host, plan.hosts.length - 1, signal)
   const { subnetFile } = hostFiles(plan.name, host.name)
   const { subnet = null, ipv6Subnet = null } = readSubnetFile(subnetFile) ?? {}
   const mtuBytes = Number(/^FLANNEL_MTU=(\d+)$/m.exec(readFileSync(subnetFile, 'utf8'))?.[1])
@@ -98,9 +101,8 @@ async function connectPods(plan: LabPlan, host: LabHost) {
 }
 
 /** Namespaces that exist now and belong to the lab of that name. */
-export async function existingNamespaces(lab: string): Promise<string[]> {
-  const listed = await run(['ip', 'netns', 'list'])
-  const names = listed.split('\n').map((line) => line.split(' ')[0] ?? '')
+export function existingNamespaces(lab: string): string[] {
+  const names = existsSync(NAMESPACES) ? readdirSync(NAMESPACES) : []
   return names.filter((name) => belongsToLab(name, lab))
 }
 
@@ -111,14 +113,14 @@ export interface Removed {
 }
 
 /** Longest wait for the daemons to stop, milliseconds. A shutdown takes up to 1.5 s. */
-const DAEMON_GRACE_MS = 2500
+export const DAEMON_GRACE_MS = 2500
 const PROCESS_GRACE_MS = 1500
 
 /** Removes all parts of the lab of that name; does nothing if there are none. */
 export async function tearDown(name: string): Promise<Removed> {
   const daemons = (readLabState(name)?.hosts ?? []).flatMap(({ daemon }) => daemon ?? []).filter(isAlive)
   await endProcesses(daemons, DAEMON_GRACE_MS)
-  const namespaces = await existingNamespaces(name)
+  const namespaces = existingNamespaces(name)
   await removeNamespaces(namespaces)
   await sweepRegistry().catch(() => {}) // records of killed daemons; not part of the lab
   return { daemons: daemons.length, namespaces: namespaces.length, files: removeLabFiles(name) }
@@ -144,7 +146,7 @@ export async function claimName(state: LabState, progress: UpContext['progress']
   const { name } = state
   const taken = (what: string, remedy: string) =>
     new FlanneletteError('lab-state', `the lab "${name}" ${what}`, { remedy: `${remedy}, or choose another --name` })
-  const namespaces = new Set(await existingNamespaces(name))
+  const namespaces = new Set(existingNamespaces(name))
   const existing = readLabState(name)
   const why = whyStale(name, existing, namespaces)
   if (why !== null) {
@@ -154,6 +156,48 @@ export async function claimName(state: LabState, progress: UpContext['progress']
     throw taken('is up already', `take it down first: flannelette lab down --name ${name}`)
   }
   if (!claimLab(state)) throw taken('is being started by another process', 'wait for it')
+}
+
+/** A lab in the output of `lab list`. */
+export interface LabSummary {
+  readonly name: string
+  readonly state: 'up' | 'starting' | 'stale'
+  /** Why the lab is stale; else `null`. */
+  readonly why: string | null
+  /** `null` without a readable state. */
+  readonly options: LabState['options'] | null
+  /** Daemons that run. */
+  readonly daemons: number
+  readonly faults: LabState['faults']
+}
+
+/** The labs of this machine, by name. */
+export function listLabs(): LabSummary[] {
+  return labNames().map((name) => {
+    const state = readLabState(name)
+    const why = whyStale(name, state, new Set(existingNamespaces(name)))
+    const { options = null, hosts = [], faults = [] } = state ?? {}
+    const daemons = hosts.filter(({ daemon }) => daemon !== null && isAlive(daemon)).length
+    return { name, state: state === null || why !== null ? 'stale' : state.phase, why, options, daemons, faults }
+  })
+}
+
+/**
+ * Returns the lab of a command without `--name`: the one that it runs in, else the only one, else that with the default
+ * name. Stale labs count only if there is no other.
+ * @throws FlanneletteError `usage` if several labs remain
+ */
+export function impliedLab(
+  labs: readonly Pick<LabSummary, 'name' | 'state'>[] = listLabs(),
+  namespace = currentNamespace(),
+): string {
+  const own = labs.find(({ name }) => belongsToLab(namespace ?? '', name))
+  if (own !== undefined) return own.name
+  const live = labs.filter(({ state }) => state !== 'stale')
+  const names = (live.length > 0 ? live : labs).map(({ name }) => name)
+  if (names.length === 0 || names.includes(LAB_DEFAULTS.name)) return LAB_DEFAULTS.name
+  if (names.length === 1) return names[0]!
+  throw usageError(`there are several labs: ${names.join(', ')}`, 'choose one with --name')
 }
 
 /** Returns why the parts under a name belong to no running lab; `null` if there are none, or the lab starts or runs. */

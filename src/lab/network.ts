@@ -11,6 +11,7 @@ import { writeSetting } from '../host/sysctl.ts'
 import {
   bridgeAddress,
   type HostPlan,
+  type LabOptions,
   type LabPlan,
   type PodPlan,
   podAddress,
@@ -47,6 +48,23 @@ export async function buildUnderlay(plan: LabPlan, kind: UnderlayKind): Promise<
   if (hasRouter(plan) && plan.switchNamespace !== null) await setUpRouter(plan.switchNamespace)
   await Promise.all(plan.hosts.flatMap((host) => [setUpHost(host, kind), setUpPort(plan.switchNamespace, host, kind)]))
   await Promise.all(plan.hosts.map(awaitIpv6))
+}
+
+/** The kernel's default for `gso_max_segs`. */
+const MOST_GSO_SEGMENTS = 65535
+
+/** Sets whether the links carry single frames only, as a wire does, whatever their offloads. */
+export async function setSegmentation(
+  { hosts, options }: { readonly hosts: readonly Pick<HostPlan, 'namespace'>[]; readonly options: LabOptions },
+  isOn: boolean,
+): Promise<void> {
+  const command = `link set dev ${UNDERLAY_INTERFACE} gso_max_segs ${isOn ? 1 : MOST_GSO_SEGMENTS}`
+  // The rules of a direct link run on the receiving host, after GRO.
+  const merges = options.direct && LINK_FEATURES[options.underlay].gro === true
+  for (const { namespace } of hosts) {
+    await batch('ip', [command], { namespace })
+    if (merges) await setFeatures(UNDERLAY_INTERFACE, { gro: !isOn }, { namespace })
+  }
 }
 
 /** Without redirects: hosts send as their routes say. */

@@ -1,5 +1,6 @@
 // Removes flannelette from a host: everything that carries its tag or name, and nothing else. All of it is found first and
 // becomes a list of steps, which an operator may read before they run.
+
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { formatAddress, samePrefix } from '../../dataplane/index.ts'
@@ -8,6 +9,7 @@ import { isDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import { silentLog } from '../base/log.ts'
+import { shellWord } from '../base/text.ts'
 import type { CommandOptions } from '../host/command.ts'
 import type { FirewallCommand } from '../host/firewall/rules.ts'
 import type { AddressInfo } from '../host/ip.ts'
@@ -155,9 +157,9 @@ async function runAll(steps: readonly CleanupStep[], options: CleanupOptions): P
 
 /** A step as a line for a shell. */
 export function stepText(step: CleanupStep): string {
-  if (step.kind === 'file') return `rm -f ${quoted(step.path)}`
-  if (step.kind === 'directory') return `rmdir --ignore-fail-on-non-empty ${quoted(step.path)}`
-  const words = step.argv.map(quoted).join(' ')
+  if (step.kind === 'file') return `rm -f ${shellWord(step.path)}`
+  if (step.kind === 'directory') return `rmdir --ignore-fail-on-non-empty ${shellWord(step.path)}`
+  const words = step.argv.map(shellWord).join(' ')
   return step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
 }
 
@@ -203,8 +205,4 @@ function lockOf({ stateDirectory }: CleanupOptions): string {
 
 function namespaceOf({ namespace }: CleanupOptions): Pick<CommandOptions, 'namespace'> {
   return namespace === undefined ? {} : { namespace }
-}
-
-function quoted(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

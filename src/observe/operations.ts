@@ -17,6 +17,7 @@ import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
 import { startKeepalive } from './keepalive.ts'
 import type { MetricSources, metricsPage } from './metrics.ts'
+import { ownLaunch } from './own-launch.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
 import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
@@ -54,6 +55,7 @@ export class Operations {
   readonly #lag = new LoopLag()
   readonly #health: HealthWatch
   readonly #watch: PeerWatch
+  readonly #launch = ownLaunch()
   readonly #file: StatusFile
   readonly #api: ApiServer
   readonly #probes: ProbeServer
@@ -140,7 +142,10 @@ export class Operations {
   }
 
   #status(report = this.#health.report()): DaemonStatus {
-    return statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health })
+    return {
+      ...statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health }),
+      launch: this.#launch,
+    }
   }
 
   #metricSources(): MetricSources {

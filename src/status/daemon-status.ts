@@ -1,9 +1,11 @@
 // The status document of a daemon, version 1: the content of its local socket and of status.json. Fields are added,
 // never renamed, and incompatible changes increment `version`. docs/status.schema.json describes it for other programs.
+
 import type { WorkerDriver } from '../../dataplane/index.ts'
 import type { FeatureName } from '../../dataplane/linux.ts'
 import type { ConditionStatus } from './condition-status.ts'
 import type { ConditionCode } from './conditions.ts'
+import type { Launch } from './launch.ts'
 import type { LeaseStatus } from './lease-status.ts'
 import type { AgentState, HealthCheckName } from './node-state.ts'
 import type { PeerState } from './peer-watch.ts'
@@ -20,6 +22,8 @@ export interface DaemonStatus {
   /** Time at which this state began, ISO 8601. */
   readonly since: string
   readonly pid: number
+  /** How the daemon was started; absent in older versions. */
+  readonly launch?: Launch
   readonly state: AgentState
   readonly dataplane: DataplaneName
   /** Reason for which the daemon chose this dataplane; `null` if the operator chose it. */

@@ -5,6 +5,7 @@ import { EXIT } from '../base/errors.ts'
 import { type ConditionCode, condition, messageOf, remedyOf, withRemedy } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
+import { commandsOf } from './launch.ts'
 import { noticesOf } from './notices.ts'
 import { isWarned, pendingGroups, pendingSentences } from './peer-paths.ts'
 import { isSilent } from './peer-watch.ts'
@@ -83,9 +84,9 @@ function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): string
 /** After an error the log comes first: a restarted daemon would fail again. */
 function nextCommandIfDead(status: DaemonStatus): string {
   const end = endOf(status)
-  if (end === 'stopped') return 'systemctl start flannelette'
-  if (end === null) return 'systemctl restart flannelette; journalctl -u flannelette -e'
-  return 'journalctl -u flannelette -e; systemctl start flannelette'
+  const { start, restart, log } = commandsOf(status.launch)
+  if (end === 'stopped') return start
+  return end === null ? `${restart}; ${log}` : `${log}; ${start}`
 }
 
 function nextCommand(status: DaemonStatus): string {

@@ -35,5 +35,5 @@ test('kernel and userspace are measured in turns under both loads, and the labs 
     expect(link).toMatchObject({ mtuBytes: 1500, features: { 'tx-checksumming': false, 'tx-udp-segmentation': false } })
   }
   expect(tcp?.links).toHaveLength(4)
-  for (const one of ['kernel', 'ours'] as const) expect(await existingNamespaces(labName(one))).toEqual([])
+  for (const one of ['kernel', 'ours'] as const) expect(existingNamespaces(labName(one))).toEqual([])
 })

@@ -14,6 +14,7 @@ const TUNSETOFFLOAD = 0x400454d0
 const TUNSETVNETHDRSZ = 0x400454d8
 
 const IFF_TUN = 0x0001
+const IFF_TAP = 0x0002
 const IFF_NO_PI = 0x1000
 const IFF_VNET_HDR = 0x4000
 const IFF_MULTI_QUEUE = 0x0100
@@ -62,6 +63,8 @@ export interface TunOptions {
   readonly offloads?: boolean
   /** True if other descriptors may share the device, false by default. */
   readonly multiQueue?: boolean
+  /** True for a TAP, which moves Ethernet frames, false by default. */
+  readonly ethernet?: boolean
 }
 
 /**
@@ -71,7 +74,7 @@ export interface TunOptions {
  */
 export function openTun(
   name: string,
-  { header = true, offloads = true, multiQueue = false }: TunOptions = {},
+  { header = true, offloads = true, multiQueue = false, ethernet = false }: TunOptions = {},
 ): OpenTun | TunFailure {
   const fd = libc.open('/dev/net/tun', O_RDWR | O_NONBLOCK | O_CLOEXEC)
   if (fd < 0) return { step: 'open', errno: -fd }
@@ -79,7 +82,8 @@ export function openTun(
     libc.close(fd)
     return { step, errno: -result }
   }
-  const flags = IFF_TUN | IFF_NO_PI | (header ? IFF_VNET_HDR : 0) | (multiQueue ? IFF_MULTI_QUEUE : 0)
+  const flags =
+    (ethernet ? IFF_TAP : IFF_TUN) | IFF_NO_PI | (header ? IFF_VNET_HDR : 0) | (multiQueue ? IFF_MULTI_QUEUE : 0)
   const request = new Uint8Array(IFREQ_BYTES)
   request.set(Buffer.from(name).subarray(0, IFNAMSIZ - 1))
   new DataView(request.buffer).setUint16(IFNAMSIZ, flags, true)

@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os'
 import { selectDaemon } from '../../instances/registry.ts'
 import { readStatusFile } from '../../instances/status-source.ts'
 import { currentLabHost, labNames, readLabState } from '../../lab/lab-state.ts'
-import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import { impliedLab } from '../../lab/lifecycle.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
 
 const SOURCES: Readonly<Record<string, (flags: TypedFlags) => Completion[] | Promise<Completion[]>>> = {
@@ -39,7 +39,7 @@ async function peers(flags: TypedFlags): Promise<Completion[]> {
 }
 
 function labOf(flags: TypedFlags) {
-  return readLabState(flags.get('name') ?? LAB_DEFAULTS.name)
+  return readLabState(flags.get('name') ?? impliedLab())
 }
 
 function hosts(flags: TypedFlags): Completion[] {

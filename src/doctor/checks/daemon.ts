@@ -1,10 +1,12 @@
 // Checks of the daemon by its status: running, drops, unused peers.
+
 import type { DropReason } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
 import type { ConditionStatus } from '../../status/condition-status.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
+import { commandsOf } from '../../status/launch.ts'
 import { isSilent } from '../../status/peer-watch.ts'
 import { endInWords, isForwarding, stateInWords } from '../../status/status-line.ts'
 import { type Facts, tunnelPort } from '../facts.ts'
@@ -35,14 +37,15 @@ function daemon({ view }: Facts): Finding[] {
     const remedy = 'start it: flannelette run …; or give its --state-dir'
     return [warning(`there is no status of a daemon in ${stateDirectory}`, remedy)]
   }
+  const { start, log } = commandsOf(status.launch)
   if (!view.alive) {
     const left = endInWords(status, 'is gone')
-    const remedy = 'start it again; its log says why it ended: journalctl -u flannelette'
+    const remedy = `its log says why it ended: ${log}; then ${start}`
     return [error(`the daemon ${left}; its last status is of ${status.since}`, remedy)]
   }
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
-  const remedy = 'see the other findings, then its log: journalctl -u flannelette'
+  const remedy = `see the other findings, then its log: ${log}`
   if (status.state === 'degraded' && isForwarding(status)) return [warning(`the daemon is degraded${why}`, remedy)]
   return [error(`the daemon is ${stateInWords(status)}${why}`, remedy)]
 }

@@ -1,9 +1,11 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
+
 import { containsPrefix, type Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
 import { formatSpan } from '../../base/text.ts'
 import { optionOf } from '../../instances/daemon-arguments.ts'
 import { parseSubnetFile } from '../../state/subnet-file.ts'
 import { messageOf } from '../../status/conditions.ts'
+import { commandsOf } from '../../status/launch.ts'
 import { unreachableInWords } from '../../status/status-line.ts'
 import { unreadableCondition } from '../../status/unreadable-leases.ts'
 import type { Facts } from '../facts.ts'
@@ -32,7 +34,7 @@ function lease(facts: Facts): Finding[] {
   const { lease: own, node } = status
   if (own === null) {
     if (!facts.view.alive) return []
-    const remedy = 'the log shows what it waits for: journalctl -u flannelette'
+    const remedy = `the log shows what it waits for: ${commandsOf(status.launch).log}`
     return [error(`this node has no lease (${status.store.why || 'the store answers'})`, remedy)]
   }
   const found: Finding[] = []

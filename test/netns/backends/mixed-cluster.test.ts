@@ -1,7 +1,7 @@
 // Three nodes with IPv4 and IPv6, each with another dataplane: all pods reach each other by both families, and a node
 // changes its dataplane and remains the same node.
 import { expect, test } from 'vitest'
-import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
+import { hostFiles } from '../../../src/lab/lab-state.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { type Host, linkKindOf, readyDaemon } from '../../support/lab/daemon-under-test.ts'
 import {
@@ -34,9 +34,9 @@ test('pods of a kernel node, a userspace node and one with auto reach each other
 })
 
 test('a node with a device for each family changes both to the other dataplane and back', async () => {
-  const { stateDirectory, subnetFile } = hostFiles('mixed', 'host1')
+  const { stateDirectory, subnetFile, store } = hostFiles('mixed', 'host1')
   const namespace = lab().namespace('host1')
-  const host: Host = { namespace, address: '192.168.56.11', store: labFiles('mixed').store, stateDirectory, subnetFile }
+  const host: Host = { namespace, address: '192.168.56.11', store, stateDirectory, subnetFile }
   const kinds = () => ['flannel.1', 'flannel-v6.1'].map((name) => linkKindOf(host, name).info_kind)
   const identityOf = ({ lease, node }: DaemonStatus) => ({
     subnets: [lease?.subnet, lease?.ipv6Subnet],

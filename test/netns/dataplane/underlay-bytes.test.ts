@@ -120,7 +120,7 @@ async function changeToKernelDataplane(lab: Lab): Promise<void> {
   }
   ipOn(lab, 'host1', 'link', 'delete', 'flannel.1')
   const daemon = startDaemon({ ...LAB_DEFAULTS, ...LAB }, { ...host, dataplane: 'kernel' })
-  await waitReady(lab.name, 'host1', daemon, 1)
+  await waitReady(lab.name, { ...host, daemon }, 1)
 }
 
 describe('the frame on the wire', () => {

@@ -17,6 +17,6 @@ test('lab demo --once shows pings, throughput, leases and the path of one packet
   expect(stdout).toMatch(/host3 +10\.244\.3\.0\/24 +192\.168\.56\.13/)
   expect(stdout).toMatch(/vni +1 .*which overlay network/)
   expect(exitCode).toBe(0)
-  expect(await existingNamespaces('demo')).toEqual([])
+  expect(existingNamespaces('demo')).toEqual([])
   expect(existsSync(labFiles('demo').directory)).toBe(false)
 })

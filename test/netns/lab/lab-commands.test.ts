@@ -25,7 +25,7 @@ const shell = (line: string) =>
   attempt(['bash', '-c', `lab() { ${PROGRAM} lab "$@"; }\n${line}\nexit \${PIPESTATUS[0]}`], { timeoutMs: 60_000 })
 
 async function expectNoTrace(name: string): Promise<void> {
-  expect(await existingNamespaces(name)).toEqual([])
+  expect(existingNamespaces(name)).toEqual([])
   expect(existsSync(labFiles(name).directory)).toBe(false)
 }
 

@@ -15,7 +15,7 @@ const KERNEL = { hosts: 2, pods: 1, kernel: ['host1', 'host2'] }
 /** Everything that a lab of that name could leave. */
 async function traces(name: string): Promise<string[]> {
   const files = existsSync(labFiles(name).directory) ? [labFiles(name).directory] : []
-  return [...(await existingNamespaces(name)), ...files]
+  return [...existingNamespaces(name), ...files]
 }
 
 /** The number of a network namespace, which names the records of its daemons. */

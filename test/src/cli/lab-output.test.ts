@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { table } from '../../../src/base/table.ts'
 import { mark, shown, terminalOf } from '../../../src/base/terminal.ts'
 import { formatBitrate } from '../../../src/base/text.ts'
-import { invocation, iperfText, labStatusText, pingMatrix, pingText, suggestions } from '../../../src/cli/lab-output.ts'
+import { invocation, iperfText, labStatusText, pingMatrix, pingText, suggestions } from '../../../src/cli/lab/output.ts'
 import type { LabReport } from '../../../src/lab/lab.ts'
 import { LAB_DEFAULTS, planLab } from '../../../src/lab/plan.ts'
 

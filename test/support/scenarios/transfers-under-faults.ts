@@ -31,11 +31,11 @@ export function describeTransfers({ mebibytes }: { readonly mebibytes: number })
       await lab().fault({ kind: 'duplicate', percent: 1 })
       onTestFinished(() => lab().heal())
       await expectTimedTransfer(lab(), 'pod1.1', 'pod2.1', mebibytes)
-      const { stdout } = await lab().exec('switch', ['nft', 'list', 'ruleset'])
-      const [lost = 0, ...copied] = [...stdout.matchAll(/packets (\d+)/g)].map((match) => Number(match[1]))
-      console.log(`${lost} packets lost, ${copied.join(' and ')} doubled`)
+      const faults = await lab().countedFaults()
+      const [lost, copied] = faults.map(({ counts }) => counts.reduce((sum, { packets }) => sum + packets, 0))
+      console.log(`${lost} packets lost, ${copied} doubled`)
       // A MiB takes 700 full frames, 1 % of which are hit.
-      for (const hit of [lost, Math.max(...copied)]) expect(hit).toBeGreaterThan(mebibytes * 4)
+      for (const hit of [lost, copied]) expect(hit).toBeGreaterThan(mebibytes * 4)
     })
 
     test.each([

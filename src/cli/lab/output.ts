@@ -1,14 +1,17 @@
 // Renders results of lab commands as text.
 import { basename, relative } from 'node:path'
-import { table } from '../base/table.ts'
-import { mark, type Terminal } from '../base/terminal.ts'
-import { formatBitrate } from '../base/text.ts'
-import { describeFault } from '../lab/faults.ts'
-import type { IperfResult } from '../lab/iperf.ts'
-import type { HostReport, LabReport } from '../lab/lab.ts'
-import type { PingResult } from '../lab/ping.ts'
-import { LAB_DEFAULTS } from '../lab/plan.ts'
-import { dropCounts, droppedPackets } from '../status/drop-counts.ts'
+import { table } from '../../base/table.ts'
+import { mark, type Terminal } from '../../base/terminal.ts'
+import { formatBitrate } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
+import type { IperfResult } from '../../lab/iperf.ts'
+import type { HostReport, LabReport } from '../../lab/lab.ts'
+import type { Fault } from '../../lab/lab-state.ts'
+import type { LabSummary } from '../../lab/lifecycle.ts'
+import type { PingResult } from '../../lab/ping.ts'
+import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import { dropCounts, droppedPackets } from '../../status/drop-counts.ts'
 
 export function labStatusText(report: LabReport, terminal: Terminal): string {
   const hosts = table(
@@ -39,11 +42,46 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     report.pods.map((pod) => [pod.name, pod.host, pod.address, ...(pod.ipv6Address === null ? [] : [pod.ipv6Address])]),
     terminal,
   )
-  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts, terminal)}\n${pods}\n${faultsText(report)}`
+  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts, terminal)}\n${pods}\n${faultsText(report.faults, terminal)}`
 }
 
-export function faultsText({ faults }: LabReport): string {
-  return `faults: ${faults.map(describeFault).join(', ') || 'none'}\n`
+/** The faults, and the packets that each has affected on a link or host. */
+export function faultsText(faults: readonly (Fault | CountedFault)[], terminal: Terminal): string {
+  const names = paragraph(faults.map(describeFault).join('; ') || 'none', terminal, 'faults: ')
+  const rows = faults.flatMap((fault) =>
+    ('counts' in fault ? fault.counts : [])
+      .filter(({ packets }) => packets > 0)
+      .map(({ where, effect, packets }) => [fault.kind, where, `${effect} by fault: ${packets}`]),
+  )
+  return rows.length === 0 ? names : `${names}\n${table(['FAULT', 'WHERE', 'PACKETS'], rows, terminal)}`
+}
+
+/** `lost by fault: 6 (link from host1: 4, link from host2: 2)`; empty without losses. */
+export function lostText(losses: Readonly<Record<string, number>>, terminal: Terminal): string {
+  const places = Object.entries(losses).map(([where, packets]) => `${where}: ${packets}`)
+  const total = Object.values(losses).reduce((sum, packets) => sum + packets, 0)
+  return total === 0 ? '' : paragraph(`${total} (${places.join(', ')})`, terminal, 'lost by fault: ')
+}
+
+export function labListText(labs: readonly LabSummary[], terminal: Terminal): string {
+  if (labs.length === 0) return 'no lab is up; bring one up: flannelette lab up\n'
+  const rows = labs.map(({ name, state, options, daemons, faults }) => [
+    name,
+    state,
+    options?.backend ?? '-',
+    options === null ? '-' : `${daemons} of ${options.hosts}`,
+    options === null ? '-' : String(options.hosts * options.pods),
+    faults.map(describeFault).join('; ') || 'none',
+  ])
+  const stale = labs.map(({ name, why }) =>
+    why === null
+      ? ''
+      : paragraph(`${why}; remove it: flannelette lab down --name ${name}`, terminal, `${name} is stale: `),
+  )
+  return (
+    table(['NAME', 'STATE', 'BACKEND', 'DAEMONS', 'PODS', { title: 'FAULTS', wrap: true }], rows, terminal) +
+    stale.join('')
+  )
 }
 
 /** The dataplane of hosts that choose it, and the reason. */

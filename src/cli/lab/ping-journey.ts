@@ -1,13 +1,13 @@
 // One ping, traced on both hosts: every step of both engines, host by host, and the fields and bytes of the tunnel packet.
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { describeLayers, type FieldNote, hexDump, type RecordedStep } from '../../dataplane/index.ts'
-import { paint, type Terminal } from '../base/terminal.ts'
-import type { Lab } from '../lab/lab.ts'
-import { hostFiles } from '../lab/lab-state.ts'
-import { API_SOCKET } from '../state/state-directory.ts'
-import { explainGap, explainStep } from '../trace/explain.ts'
-import { openTrace, type TraceClient } from '../trace/trace-stream.ts'
+import { describeLayers, type FieldNote, hexDump, type RecordedStep } from '../../../dataplane/index.ts'
+import { paint, type Terminal } from '../../base/terminal.ts'
+import type { Lab } from '../../lab/lab.ts'
+import { hostFiles } from '../../lab/lab-state.ts'
+import { API_SOCKET } from '../../state/state-directory.ts'
+import { explainGap, explainStep } from '../../trace/explain.ts'
+import { openTrace, type TraceClient } from '../../trace/trace-stream.ts'
 
 /** Enough for the echoes and their answers, and for other packets of the hosts during that time. */
 const STEPS = 600

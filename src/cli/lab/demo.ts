@@ -3,15 +3,15 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { EXIT } from '../base/errors.ts'
-import { table } from '../base/table.ts'
-import { paint, shown, type Terminal, terminalOf } from '../base/terminal.ts'
-import { Lab } from '../lab/lab.ts'
-import { labFiles } from '../lab/lab-state.ts'
-import { interruption } from './interruption.ts'
-import { iperfText, labStatusText, pingMatrix, suggestions } from './lab-output.ts'
+import { EXIT } from '../../base/errors.ts'
+import { table } from '../../base/table.ts'
+import { paint, shown, type Terminal, terminalOf } from '../../base/terminal.ts'
+import { Lab } from '../../lab/lab.ts'
+import { labFiles } from '../../lab/lab-state.ts'
+import { interruption } from '../interruption.ts'
+import { CliCommand } from '../usage/command.ts'
+import { iperfText, labStatusText, pingMatrix, suggestions } from './output.ts'
 import { pingJourney } from './ping-journey.ts'
-import { CliCommand } from './usage/command.ts'
 
 interface DemoFlags {
   readonly once?: boolean

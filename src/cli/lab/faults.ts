@@ -1,0 +1,53 @@
+// `flannelette lab fault` with one command for each row of the fault table, and `flannelette lab heal`.
+import { terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { runDelayLine } from '../../lab/faults/delay-line.ts'
+import type { FaultRow } from '../../lab/faults/fault.ts'
+import { FAULTS } from '../../lab/faults/table.ts'
+import { Lab } from '../../lab/lab.ts'
+import { CliCommand } from '../usage/command.ts'
+import { faultsText } from './output.ts'
+import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
+
+export function faultCommand(): CliCommand {
+  const command = new CliCommand('fault')
+    .description('cause a fault; `status` shows it, `heal` removes it')
+    .example('flannelette lab fault loss 1', 'drop 1 % of the packets between hosts')
+    .example('flannelette lab fault mtu 1300 host2', 'lose the large packets of a host')
+    .example('flannelette lab fault crash host3', 'kill the daemon of a host')
+  for (const [kind, row] of Object.entries(FAULTS)) command.addCommand(rowCommand(kind, row))
+  return command
+}
+
+function rowCommand(kind: string, row: FaultRow): CliCommand {
+  const command = labSubcommand(kind, row.about).outputForms().arguments(row.usage).note(row.symptom)
+  for (const [words, about] of row.examples) command.example(`flannelette lab fault ${kind} ${words}`.trim(), about)
+  if (row.examples.length === 1)
+    command.example(`${command.examples[0]?.line} --name demo`, 'do so in one of several labs')
+  return command.action(async () => {
+    const flags = command.opts<LabFlags>()
+    const fault = row.parse(command.args)
+    await Lab.enter(flags.name).fault(fault)
+    printResult(flags, fault, `${row.describe(fault)}\n`)
+    if (flags.output === 'text') process.stderr.write(paragraph(row.symptom, terminalOf(process.stderr), 'expect: '))
+  })
+}
+
+export function healCommand(): CliCommand {
+  return labSubcommand('heal', 'remove faults, and start daemons that do not run')
+    .outputForms()
+    .example('flannelette lab heal', 'remove every fault')
+    .example('flannelette lab heal host3', 'remove the faults of one host')
+    .argument('[what]', 'a kind of fault, such as loss, or a host; everything when absent')
+    .action(async (what: string | undefined, flags: LabFlags) => {
+      const lab = Lab.enter(flags.name)
+      await lab.heal(what)
+      const faults = await lab.countedFaults()
+      printResult(flags, { faults }, faultsText(faults, terminalOf(process.stdout)))
+    })
+}
+
+/** The process that a lab starts where the kernel has no netem; not for operators. */
+export function delayLineCommand(): CliCommand {
+  return new CliCommand('delay-line').argument('<json>').action((json: string) => runDelayLine(JSON.parse(json)))
+}

@@ -1,0 +1,76 @@
+// The commands that look into the members of a lab: `exec`, `shell` and `logs`.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { constants } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
+import { withOwnProgram } from '../../lab/daemon-process.ts'
+import { Lab } from '../../lab/lab.ts'
+import { hostFiles } from '../../lab/lab-state.ts'
+import { type HostLogLine, LabLogs } from '../../lab/logs.ts'
+import { inMember, interactiveShell } from '../../lab/shell.ts'
+import { wholeNumber } from '../option-values.ts'
+import type { CliCommand } from '../usage/command.ts'
+import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
+
+const FOLLOW_MS = 200
+
+export function execCommand(): CliCommand {
+  return labSubcommand('exec', 'run a program in a host, a pod or the switch')
+    .example('flannelette lab exec pod1.1 -- ip route', 'print the routes of a pod')
+    .example('flannelette lab exec host1 -- flannelette status', 'check the node of a host')
+    .argument('<member>', 'host1, pod1.1, switch, …')
+    .argument('<command...>', 'the program and its arguments, after --')
+    .action((member: string, words: string[], flags: LabFlags) => {
+      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), withOwnProgram(words)))
+    })
+}
+
+export function shellCommand(): CliCommand {
+  return labSubcommand('shell', 'open bash in a host, a pod or the switch, with its hostname and prompt')
+    .example('flannelette lab shell host1', 'work on a node: flannelette status, tcpdump, ip')
+    .example('flannelette lab shell pod1.1', 'work in a pod')
+    .note("The network and the hostname are the member's. Files and processes are those of this machine.")
+    .argument('<member>', 'host1, pod1.1, switch, …')
+    .action((member: string, flags: LabFlags) => {
+      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), interactiveShell(flags.name)))
+    })
+}
+
+/** Runs a program on this terminal, and takes over its exit code. */
+async function runOnTerminal([program = '', ...words]: readonly string[]): Promise<void> {
+  const child = spawn(program, words, { stdio: 'inherit' })
+  process.on('SIGINT', () => {}) // the terminal sends it to the program as well, which handles it
+  const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
+  process.exitCode = code ?? 128 + constants.signals[signal]
+}
+
+interface LogsFlags extends LabFlags {
+  readonly follow?: boolean
+  readonly count?: number
+}
+
+export function logsCommand(): CliCommand {
+  return labSubcommand('logs', 'print the logs of the daemons, merged by time')
+    .outputForms()
+    .example('flannelette lab logs host3 -c 20', 'print the last lines of one daemon')
+    .example('flannelette lab logs --follow', 'watch all daemons')
+    .argument('[host...]', 'hosts; all when absent')
+    .option('-f, --follow', 'print new lines until Ctrl-C, or until the lab is taken down')
+    .option('-c, --count <n>', 'print only so many of the last lines', wholeNumber)
+    .action(async (names: string[], flags: LogsFlags) => {
+      const lab = Lab.open(flags.name)
+      const hosts = names.length === 0 ? lab.hosts : names.map((name) => lab.host(name))
+      const logs = new LabLogs(new Map(hosts.map(({ name }) => [name, hostFiles(lab.name, name).log])))
+      const print = (lines: readonly HostLogLine[]) => {
+        const text = lines.map(({ host, text }) => (hosts.length > 1 ? `${host} ${text}\n` : `${text}\n`)).join('')
+        printResult(flags, { lines }, text)
+      }
+      const written = logs.read()
+      print(written.slice(Math.max(0, written.length - (flags.count ?? Infinity))))
+      while (flags.follow === true && logs.exist) {
+        await pause(FOLLOW_MS)
+        const lines = logs.read()
+        if (lines.length > 0) print(lines)
+      }
+    })
+}

@@ -1,0 +1,23 @@
+// The flags that the commands of `flannelette lab` share.
+import { impliedLab } from '../../lab/lifecycle.ts'
+import { CliCommand } from '../usage/command.ts'
+import { type OutputForm, type ResultData, resultText } from '../usage/result.ts'
+
+export interface LabFlags {
+  readonly name: string
+  readonly output: OutputForm
+  readonly json?: true
+}
+
+/** A command about an existing lab. Its action always gets a `name`. */
+export function labSubcommand(name: string, about: string): CliCommand {
+  return new CliCommand(name)
+    .description(about)
+    .option('--name <lab>', 'name of the lab; needed only if several are up')
+    .hook('preAction', (command) => void command.setOptionValue('name', command.opts().name ?? impliedLab()))
+}
+
+/** Writes a result to standard output, in the requested form. */
+export function printResult({ output }: Pick<LabFlags, 'output'>, data: ResultData, text: string): void {
+  process.stdout.write(resultText(output, data, text))
+}

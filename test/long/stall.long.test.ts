@@ -1,6 +1,7 @@
 // A daemon that was suspended while its subnet may have gone to another node: it reads its lease before it sends, and sends
 // again when it knows it, or has waited long enough.
 
+import { spawnSync } from 'node:child_process'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { MAX_PAUSE_MS, STALL_MS } from '../../dataplane/worker/stall-detector.ts'
@@ -15,13 +16,18 @@ import {
 } from '../support/etcd/etcd-network.ts'
 import { Capture } from '../support/lab/capture.ts'
 import type { RunningDaemon } from '../support/lab/daemon-under-test.ts'
-import { SteadyPing } from '../support/lab/steady-ping.ts'
 
-/** Suspends the daemon for longer than any turn takes, while pods continue to send. */
+/** Suspends the daemon for longer than any turn takes. */
 async function suspend(daemon: RunningDaemon, meanwhile: () => void): Promise<void> {
   process.kill(daemon.pid, 'SIGSTOP')
   meanwhile()
   await pause(STALL_MS + 1000)
+}
+
+/** Puts a packet into the queue of the TUN. Nothing is sent before: a worker finishes a turn that it has begun. */
+function pingOnce({ namespace }: Place): void {
+  const ping = spawnSync('ip', ['netns', 'exec', namespace, 'ping', '-c', '1', '-W', '0.1', KERNEL_OVERLAY])
+  expect(String(ping.stdout)).toContain('1 packets transmitted')
 }
 
 /** Captures frames of the tunnel that leave a place. */
@@ -39,22 +45,27 @@ async function firstFrame(capture: Capture, sinceMs: number, limitMs: number): P
 
 test('a daemon that was suspended reads its lease before it sends', async () => {
   const { first, second, etcd, one, two } = await networkOnEtcd(new Underlay())
-  for (const place of [first, second]) new SteadyPing(place.namespace, KERNEL_OVERLAY)
 
   const key = `${PREFIX}/subnets/${leaseOf(one).key}`
-  await suspend(one, () => etcd.ctl('put', key, flannelValue('192.0.2.66', '02:00:00:00:00:66')))
+  await suspend(one, () => {
+    pingOnce(first)
+    etcd.ctl('put', key, flannelValue('192.0.2.66', '02:00:00:00:00:66'))
+  })
   const lost = await sentBy(first)
   resume(one)
   expect(await one.exited()).toBe(1)
   expect(await lost.stop()).toEqual([])
 
-  await suspend(two, () => {})
+  await suspend(two, () => pingOnce(second))
   const held = await sentBy(second)
   const soonMs = await firstFrame(held, resume(two), MAX_PAUSE_MS)
   expect(two.output).toContain('"event":"woke-up"')
   await held.stop()
 
-  await suspend(two, () => etcd.freeze())
+  await suspend(two, () => {
+    pingOnce(second)
+    etcd.freeze()
+  })
   const withoutStore = await sentBy(second)
   const lateMs = await firstFrame(withoutStore, resume(two), 3 * MAX_PAUSE_MS)
   console.log(

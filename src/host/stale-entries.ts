@@ -2,14 +2,14 @@
 // their protocol, rules by their chains and tables.
 import type { Prefix } from '../../dataplane/index.ts'
 import { attempt, commandFailure, type InNamespace } from './command.ts'
-import { firewallRemovals } from './firewall/firewall-rules.ts'
+import { firewallRemovals, type Removals } from './firewall/firewall-rules.ts'
 import type { FirewallCommand } from './firewall/rules.ts'
 import { type AddressInfo, batch, batchEach, type LinkInfo, type RouteInfo, showFamilies, showJson } from './ip.ts'
 import { deleteBlackhole } from './routes/blackhole-route.ts'
 import { liesWithin } from './routes/network-overlap.ts'
 import { DEVICE_ALIAS, deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from './routes/route-entry.ts'
 
-export interface StaleEntries {
+export interface StaleEntries extends Removals {
   /** Commands that remove the entries, in this order: rules, routes, devices. */
   readonly commands: readonly FirewallCommand[]
   /** Addresses of our devices. */
@@ -36,7 +36,8 @@ export async function findStaleEntries(where: InNamespace = {}, inUse = NOTHING)
   const unused = routes.filter(({ dev, dst }) => !inUse.devices.has(dev ?? '') && !liesWithin(inUse.networks, dst))
   const removals = [...routeRemovals(unused), ...devices.map(({ ifname }) => `link delete dev ${ifname}`)]
   return {
-    commands: [...rules, ...removals.map((command) => ({ argv: ['ip', ...command.split(' ')] }))],
+    unlisted: rules.unlisted,
+    commands: [...rules.commands, ...removals.map((command) => ({ argv: ['ip', ...command.split(' ')] }))],
     addresses: devices.flatMap(({ addr_info }) => addr_info ?? []),
   }
 }

@@ -81,6 +81,7 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
   if (inUse === null) throw daemonRunningError(instances.find(({ resources }) => resources === null)?.pid || null)
   const found = await findStaleEntries(namespaceOf(options), inUse)
   const kept = instances.map((other) => `what the daemon of ${other.stateDirectory} (pid ${other.pid}) uses stays`)
+  kept.push(...found.unlisted.map(({ program, error }) => `rules of ${program}, if any, stay: ${error.message}`))
   const files: string[] = []
   if (instances.some((other) => other.subnetFile === resolve(subnetFile))) {
     kept.push(`${subnetFile} stays with it`)

@@ -174,6 +174,18 @@ export class HostIntegration implements HostWork {
     return liesWithin(networks, dst)
   }
 
+  async #removeStaleRules(rules: FirewallRules, running: ReadonlySet<number>): Promise<void> {
+    const { log } = this.#options
+    const { commands, failures, unlisted } = await rules.removeStale(running)
+    for (const { argv } of commands) {
+      log.info('firewall-leftover-removed', `removed rules of an earlier start by ${argv.join(' ')}`)
+    }
+    for (const { error } of failures)
+      log.warn('leftovers-kept', `cannot remove rules of an earlier start: ${inOneLine(error)}`)
+    // A broken program that this node needs raises a condition; any other is no fault of the node.
+    for (const { error } of unlisted) log.debug('leftovers-unlisted', inOneLine(error))
+  }
+
   /** Removes rules of the other mode, and devices and routes that only earlier starts used. A failure is only logged. */
   async #removeStale(rules: FirewallRules, devices: readonly string[]): Promise<void> {
     const { log, instance } = this.#options
@@ -181,9 +193,7 @@ export class HostIntegration implements HostWork {
     try {
       const others = await instance.others()
       const inUse = inUseBy(others)
-      for (const { argv } of await rules.removeStale(new Set(others.map(({ number }) => number)))) {
-        log.info('firewall-leftover-removed', `removed rules of an earlier start by ${argv.join(' ')}`)
-      }
+      await this.#removeStaleRules(rules, new Set(others.map(({ number }) => number)))
       // Without a registry another daemon may run unnoticed.
       if (inUse === null || !instance.isRegistered) return
       for (const name of await removeStaleDevices([...devices, ...inUse.devices])) {

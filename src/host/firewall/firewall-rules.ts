@@ -26,11 +26,28 @@ export interface FirewallOptions extends FirewallSettings {
   readonly forward: boolean
 }
 
+interface ProgramFailure {
+  readonly program: string
+  readonly error: Error
+}
+
+/** Rules that are to be removed. Each program succeeds or fails alone. */
+export interface Removals {
+  readonly commands: readonly FirewallCommand[]
+  /** Programs that cannot list their rules, as ip6tables on a kernel without its modules. */
+  readonly unlisted: readonly ProgramFailure[]
+}
+
+/** `commands` are those that succeeded. */
+interface RemovalResult extends Removals {
+  readonly failures: readonly ProgramFailure[]
+}
+
 export interface SyncResult {
   /** The faults that were repaired, in phrases. */
   readonly repaired: readonly string[]
   /** Errors for which the rules of a program could not be repaired. */
-  readonly failures: readonly { readonly program: string; readonly error: Error }[]
+  readonly failures: readonly ProgramFailure[]
 }
 
 export class FirewallRules {
@@ -61,24 +78,38 @@ export class FirewallRules {
 
   /**
    * Removes rules of this daemon that another program wrote or whose family is not wanted any more, and rules of
-   * instances that do not run. `running`: the other instances that run. Resolves with the commands.
+   * instances that do not run. `running`: the other instances that run.
    */
-  async removeStale(running: ReadonlySet<number> = new Set()): Promise<readonly FirewallCommand[]> {
+  async removeStale(running: ReadonlySet<number> = new Set()): Promise<RemovalResult> {
     const { instance: own = 1 } = this.#options
-    const current = await Promise.all(this.#firewalls.map(({ firewall }) => programWithVariant(firewall)))
+    const current = await this.#currentPrograms()
     return this.#remove((program, instance) => (instance === own ? !current.includes(program) : !running.has(instance)))
   }
 
   /** Removes all rules of this daemon, in any mode. @throws FlanneletteError `host-command`, `not-permitted` */
   async remove(): Promise<void> {
     const { instance: own = 1 } = this.#options
-    await this.#remove((_, instance) => instance === own)
+    const { failures, unlisted } = await this.#remove((_, instance) => instance === own)
+    const current = await this.#currentPrograms()
+    const failure = failures[0] ?? unlisted.find(({ program }) => current.includes(program))
+    if (failure !== undefined) throw failure.error
   }
 
-  async #remove(isRemoved: IsRemoved): Promise<readonly FirewallCommand[]> {
-    const commands = await removals(this.#where, isRemoved)
-    for (const { argv, input } of commands) await run(argv, { ...this.#where, input })
-    return commands
+  #currentPrograms(): Promise<(string | null)[]> {
+    return Promise.all(this.#firewalls.map(({ firewall }) => programWithVariant(firewall)))
+  }
+
+  async #remove(isRemoved: IsRemoved): Promise<RemovalResult> {
+    const found = await removals(this.#where, isRemoved)
+    const commands: FirewallCommand[] = []
+    const failures: ProgramFailure[] = []
+    for (const command of found.commands) {
+      await run(command.argv, { ...this.#where, input: command.input }).then(
+        () => commands.push(command),
+        (error: Error) => failures.push({ program: command.argv[0]!, error }),
+      )
+    }
+    return { ...found, commands, failures }
   }
 }
 
@@ -107,28 +138,35 @@ function firewallsOf(options: FirewallOptions, where: InNamespace) {
  * Returns the commands that remove all rules of flannelette, written by any program; a program that is not installed
  * wrote none. `running`: instances whose rules stay.
  */
-export function firewallRemovals(
-  where: InNamespace = {},
-  running: ReadonlySet<number> = new Set(),
-): Promise<readonly FirewallCommand[]> {
+export function firewallRemovals(where: InNamespace = {}, running: ReadonlySet<number> = new Set()): Promise<Removals> {
   return removals(where, (_, instance) => !running.has(instance))
 }
 
 /** Returns whether the rules that a program has written for an instance are to be removed. */
 type IsRemoved = (program: string, instance: number) => boolean
 
-async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<readonly FirewallCommand[]> {
-  const pending = kernelFamilies().flatMap((family) => [
-    chainRemovals(family, 'nft', where, isRemoved),
-    chainRemovals(family, 'legacy', where, isRemoved),
-  ])
-  if (isInstalled('nft')) pending.push(tableRemovals(where, (instance) => isRemoved('nft', instance)))
-  return (await Promise.all(pending)).flat()
+async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<Removals> {
+  const unlisted: ProgramFailure[] = []
+  const noteFailure = (program: string) => (error: Error) => {
+    unlisted.push({ program, error })
+    return []
+  }
+  const pending: Promise<readonly FirewallCommand[]>[] = kernelFamilies().flatMap((family) => {
+    return (['nft', 'legacy'] as const).map((variant) => {
+      return chainRemovals(family, variant, where, isRemoved).catch(noteFailure(programOf(family, variant)))
+    })
+  })
+  if (isInstalled('nft')) pending.push(tableRemovals(where, (one) => isRemoved('nft', one)).catch(noteFailure('nft')))
+  return { commands: (await Promise.all(pending)).flat(), unlisted }
+}
+
+function programOf(family: Family, variant: 'nft' | 'legacy'): string {
+  return `${family === 'ip' ? 'iptables' : 'ip6tables'}-${variant}`
 }
 
 /** Uses the name of the variant if such a program exists, else the plain name if that is this variant. */
 async function chainRemovals(family: Family, variant: 'nft' | 'legacy', where: InNamespace, isRemoved: IsRemoved) {
-  const program = `${family === 'ip' ? 'iptables' : 'ip6tables'}-${variant}`
+  const program = programOf(family, variant)
   const alternative = isInstalled(program) ? (`-${variant}` as const) : ''
   const iptables = new Iptables(family, { alternative }, where)
   if (!isInstalled(iptables.program)) return []

@@ -80,7 +80,7 @@ test('rules of a variant that is no longer used are found and removed; reading m
   await legacy.sync([masqueradeRules(NETWORKS.ip)])
   expect(await legacy.translations()).toEqual([natListing(IPV4)[5]])
   await new Iptables('ip', { alternative: '-nft' }, { namespace }).sync([forwardRules(NETWORKS.ip)])
-  expect(await firewall.removeStale()).toHaveLength(2)
+  expect((await firewall.removeStale()).commands).toHaveLength(2)
   expect(list(namespace, 'iptables-legacy', 'nat')).toEqual(natListing(IPV4).slice(0, 4))
   expect(list(namespace, 'iptables-nft', 'filter')).toEqual(filterListing(IPV4).slice(0, 3))
 })
@@ -106,8 +106,8 @@ test.each(['iptables', 'nftables'] as const)(
     await firewalls[0]!.remove()
     expect(suffixes()).toEqual(['-2'])
     expect(await firewalls[1]!.sync()).toEqual({ repaired: [], failures: [] })
-    expect(await firewallRemovals({ namespace }, new Set([2]))).toEqual([])
-    expect(await firewallRemovals({ namespace })).not.toEqual([])
+    expect((await firewallRemovals({ namespace }, new Set([2]))).commands).toEqual([])
+    expect((await firewallRemovals({ namespace })).commands).not.toEqual([])
   },
 )
 

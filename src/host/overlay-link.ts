@@ -4,6 +4,7 @@ import {
   containsAddress,
   formatAddress,
   formatPrefix,
+  LEAST_IPV6_MTU_BYTES,
   type Prefix,
   parseIpv4,
   parseIpv6,
@@ -94,11 +95,15 @@ export function judgeOverlayDevice(name: string, link: LinkInfo | null): Overlay
  * @throws RouteConflictError; FlanneletteError `host-command`, `not-permitted`
  */
 export async function configureOverlayLink(overlay: OverlayLink, where: InNamespace = {}): Promise<void> {
-  if (overlay.networks.some(({ address }) => familyOf(address) === 'inet6')) await allowIpv6(overlay.name, where)
   const [link, routes] = await Promise.all([
     readLink(overlay.name, where),
     showFamilies<RouteInfo>(['route', 'show'], where),
   ])
+  if (overlay.networks.some(({ address }) => familyOf(address) === 'inet6')) {
+    if (link !== null && lacksIpv6(link.mtu))
+      await batch('ip', [`link set dev ${overlay.name} mtu ${overlay.mtuBytes}`], where)
+    await allowIpv6(overlay.name, where)
+  }
   await batch('ip', planOverlayLink(overlay, link, routes, kernelHasIpv6()), where)
   await ignoreRouterAdvertisements(overlay.name, where)
   await acceptLocalSources(overlay.name, where)
@@ -142,13 +147,26 @@ export function planOverlayLink(
   if (link?.mtu !== mtuBytes || link.txqlen !== TX_QUEUE_PACKETS) {
     plan.push(`link set dev ${name} mtu ${mtuBytes} txqueuelen ${TX_QUEUE_PACKETS}`)
   }
-  if (link?.flags.includes('UP') !== true) {
-    // Without a link-local address the kernel sends no router solicitation or multicast report into the tunnel.
-    if (hasIpv6) plan.push(`link set dev ${name} addrgenmode none`)
-    plan.push(`link set dev ${name} up`)
-  }
+  if (hasIpv6) plan.push(...planNoLinkLocal(name, link, mtuBytes))
+  if (link?.flags.includes('UP') !== true) plan.push(`link set dev ${name} up`)
   for (const family of ['inet', 'inet6'] as const) plan.push(...planFamily(overlay, family, link, routes))
   return plan
+}
+
+/** The kernel deletes all IPv6 settings of a device with such an MTU, and starts from the defaults when it grows. */
+function lacksIpv6(mtuBytes: number): boolean {
+  return mtuBytes < LEAST_IPV6_MTU_BYTES
+}
+
+/**
+ * Commands that leave a device without a link-local address, so that the kernel sends no router solicitation into the
+ * tunnel. They follow the command that changes the MTU from that of `link` to `mtuBytes`.
+ */
+export function planNoLinkLocal(name: string, link: LinkInfo | null, mtuBytes: number): string[] {
+  if (lacksIpv6(mtuBytes)) return []
+  const generateNone = `link set dev ${name} addrgenmode none`
+  if (link?.flags.includes('UP') !== true) return [generateNone]
+  return lacksIpv6(link.mtu) ? [generateNone, `address flush dev ${name} to fe80::/64`] : []
 }
 
 /** Commands for address and route of one family; those of a family that the device does not carry are deleted. */

@@ -21,6 +21,7 @@ import {
   ignoreRouterAdvertisements,
   isAttached,
   judgeOverlayDevice,
+  planNoLinkLocal,
 } from '../../host/overlay-link.ts'
 import { isNetworkAdmin, networkAdminMissing } from '../../host/process.ts'
 import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
@@ -108,12 +109,12 @@ export function planDevice(local: LocalVtep, link: LinkInfo | null, udpChecksum:
         `${underlayArguments(local)} ${flags.join(' ')}`,
       `link set dev ${name} alias ${DEVICE_ALIAS}`,
     )
-    if (hasIpv6) plan.push(`link set dev ${name} addrgenmode none`)
   } else {
     if (link.address !== mac) plan.push(`link set dev ${name} address ${mac}`)
     if (link.mtu !== local.mtuBytes) plan.push(`link set dev ${name} mtu ${local.mtuBytes}`)
     if (link.ifalias !== DEVICE_ALIAS) plan.push(`link set dev ${name} alias ${DEVICE_ALIAS}`)
   }
+  if (hasIpv6) plan.push(...planNoLinkLocal(name, link, local.mtuBytes))
   return plan
 }
 
@@ -220,7 +221,7 @@ export interface DeviceWork {
  * it for an existing one. The daemon has logged a warning for a config with a larger MTU.
  */
 async function withFittingMtu(local: LocalVtep, link: LinkInfo | null, where: InNamespace): Promise<LocalVtep> {
-  if (link === null || link.mtu === local.mtuBytes) return local
+  if (link?.mtu === local.mtuBytes) return local
   const lower = await readLink(local.underlayInterface, where)
   const overhead = isOverIpv6(local) ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES
   const mostBytes = (lower?.mtu ?? Number.POSITIVE_INFINITY) - overhead.vxlan
@@ -253,7 +254,7 @@ export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
       cause: error,
     })
   }
-  if (/Unknown device type|not supported/i.test(error.message)) {
+  if (/Unknown device type|Operation not supported/i.test(error.message)) {
     return new FlanneletteError('host-command', 'this kernel has no vxlan device', {
       remedy: 'load it with `modprobe vxlan`, or use --dataplane userspace, which needs none',
       cause: error,

@@ -83,7 +83,10 @@ describe('the VXLAN device', () => {
     const address = { family: 'inet' as const, local: '10.244.1.0', prefixlen: 32, scope: 'global' }
     expect(wholePlan(LOCAL, link({}, { ifalias: 'flannelette', addr_info: [address] }), true)).toEqual([])
     const down = link({}, { ifalias: 'flannelette', addr_info: [address], flags: [] })
-    expect(wholePlan(LOCAL, down, true)).toEqual(['link set dev flannel.1 up'])
+    expect(wholePlan(LOCAL, down, true)).toEqual([
+      'link set dev flannel.1 addrgenmode none',
+      'link set dev flannel.1 up',
+    ])
   })
 
   test('learns MACs and carries marks where the config says so', () => {

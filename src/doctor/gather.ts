@@ -264,11 +264,16 @@ export function parseManaged(nmcli: string, networkctl: string): ManagedDevice[]
 
 const SETTINGS = ['net/ipv4/ip_forward', 'net/bridge/bridge-nf-call-iptables', 'net/ipv6/conf/all/forwarding']
 /** Settings of each device, and of `all`. */
-const DEVICE_SETTINGS = ['rp_filter', 'forwarding']
+const DEVICE_SETTINGS = [
+  'net/ipv4/conf/*/rp_filter',
+  'net/ipv4/conf/*/forwarding',
+  'net/ipv6/conf/*/forwarding',
+  'net/ipv6/conf/*/accept_ra',
+]
 
 function readSettings(links: Facts['links']): Map<string, string> {
   const names = links.readable ? links.value.map(({ ifname }) => ifname) : []
-  const paths = ['all', ...names].flatMap((name) => DEVICE_SETTINGS.map((one) => `net/ipv4/conf/${name}/${one}`))
+  const paths = ['all', ...names].flatMap((name) => DEVICE_SETTINGS.map((one) => one.replace('*', name)))
   const settings = new Map<string, string>()
   for (const path of [...SETTINGS, ...paths]) {
     const value = readOrNull(`/proc/sys/${path}`, true)

@@ -18,6 +18,10 @@ export interface AddressInfo {
   /** `global`, `link`, `host`, … */
   readonly scope: string
   readonly dynamic?: boolean
+  /** Seconds until a dynamic address expires. */
+  readonly valid_life_time?: number
+  /** IPv6: set on addresses that the kernel has made from a router advertisement. */
+  readonly mngtmpaddr?: boolean
   readonly temporary?: boolean
   readonly deprecated?: boolean
   /** IPv6: duplicate address detection is in progress, or has found a duplicate. */
@@ -64,6 +68,8 @@ export interface RouteInfo {
   readonly protocol?: string
   readonly prefsrc?: string
   readonly metric?: number
+  /** Seconds until an IPv6 route expires. */
+  readonly expires?: number
   readonly flags?: readonly string[]
 }
 

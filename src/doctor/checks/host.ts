@@ -5,9 +5,11 @@ import { type Facts, overlayName, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../family.ts'
 import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { IpFamily } from '../ping/path.ts'
+import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
   { id: 'ip-forward', judge: ipForward },
+  { id: 'router-advertisements', judge: routerAdvertisements },
   { id: 'forward-policy', judge: forwardPolicy },
   { id: 'br-netfilter', judge: bridgeNetfilter },
   { id: 'managed-device', needsTunnel: true, judge: managedDevice },
@@ -18,13 +20,15 @@ function ipForward(facts: Facts): Finding[] {
   return (families.length === 0 ? ['IPv4' as const] : families).flatMap((family) => judgeForwarding(family, facts))
 }
 
-function judgeForwarding(family: IpFamily, { settings, links }: Facts): Finding[] {
+function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
+  const { settings, links } = facts
   const { forwarding, forwardingIsOn } = FAMILY_TOOLS[family]
   const value = settings.get(forwarding.replaceAll('.', '/'))
   if (value === undefined) return [unreadable(`${forwarding} is not readable`)]
   if (value === '0') {
     const message = `${forwarding} is 0: packets of pods are not forwarded`
-    return [error(message, `sysctl -w ${forwarding}=1, and in /etc/sysctl.d for the next boot`)]
+    const changes = [...(family === 'IPv6' ? settingsBeforeForwarding(facts) : []), `${forwarding}=1`]
+    return [error(message, `sysctl -w ${changes.join(' ')}, and in /etc/sysctl.d for the next boot`)]
   }
   // Only IPv4 has a forwarding setting per device.
   const names = family === 'IPv4' && links.readable ? links.value.map(({ ifname }) => ifname) : []

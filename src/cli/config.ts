@@ -1,12 +1,13 @@
 // `flannelette config`: checks a network config, and prints the values of this node's flags and variables.
 import { readFileSync } from 'node:fs'
-import { EXIT, FlanneletteError } from '../base/errors.ts'
+import { EXIT, FlanneletteError, usageError } from '../base/errors.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type ConfigReport, checkNetworkConfig } from '../config/check-network-config.ts'
 import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
-import { runOptions } from '../config/options.ts'
+import { type RunOptions, runOptions } from '../config/options.ts'
+import { checkOnHost, type HostChoice } from '../node/host-check.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -23,28 +24,78 @@ export function configCommand(
     .description('check and print configuration; nothing is changed')
     .example('flannelette config check net-conf.json', 'check a network config before it goes into the store')
     .example('flannelette config show', 'print the settings that a daemon would start with')
-    .addCommand(checkCommand(write, exit))
+    .addCommand(checkCommand(write, exit, environment))
     .addCommand(showCommand(write, environment))
 }
 
-function checkCommand(write: (text: string) => void, exit: (code: number) => void): CliCommand {
-  return new CliCommand('check')
+/** The flags of `run` on which the choice of the underlay depends. */
+const HOST_FLAGS = ['iface', 'iface-regex', 'iface-can-reach', 'public-ip', 'public-ipv6', 'state-dir']
+const WITHOUT_HOST =
+  'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes; add --host on a node'
+
+/** The choice on this host, or the error with which a start would end. */
+type HostOutcome = HostChoice | { readonly error: Pick<FlanneletteError, 'code' | 'message' | 'remedy'> }
+
+function checkCommand(
+  write: (text: string) => void,
+  exit: (code: number) => void,
+  environment: Environment,
+): CliCommand {
+  const command = new CliCommand('check')
     .description('print the derived values of a network config, and all its errors')
     .argument('<file>', 'the config as JSON; - for standard input')
+    .option('--host', 'also check it against this host, and print the interface that a start would choose')
     .outputForms()
     .example('flannelette config check /etc/kube-flannel/net-conf.json', 'check a file')
+    .example('flannelette config check --host --iface eth1 net-conf.json', 'check it on a node')
     .example(
       'etcdctl get --print-value-only /coreos.com/network/config | flannelette config check -',
       'check the config in etcd',
     )
     .exitCodes({ ok: 'valid, also with warnings', usage: 'a node would not start with it, or wrong usage' })
-    .action((file: string, { output }: { output: OutputForm }) => {
-      const { findings, derived } = checkNetworkConfig(readText(file))
-      const name = file === '-' ? 'standard input' : file
-      const text = checkText(name, { findings, derived }, terminalOf(process.stdout))
-      write(resultText(output, { file: name, valid: derived !== null, findings, derived }, text))
-      exit(derived === null ? EXIT.usage : EXIT.ok)
-    })
+  addRunFlags(command, HOST_FLAGS)
+  return command.action(async (file: string, flags: { output: OutputForm; host?: true }) => {
+    const given = givenFlags(command)
+    const [unused] = flags.host ? [] : given.keys()
+    if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'add --host')
+    const options = flags.host ? runOptions(new FlagValues(given, environment)) : null
+    const rawConfig = readText(file)
+    const { findings, derived } = checkNetworkConfig(rawConfig)
+    const host = options === null || derived === null ? null : await hostOutcome(rawConfig, options)
+    const valid = derived !== null && !(host !== null && 'error' in host)
+    const name = file === '-' ? 'standard input' : file
+    const terminal = terminalOf(process.stdout)
+    const text =
+      checkText(name, { findings, derived }, terminal) + (derived === null ? '' : `\n${hostText(host, terminal)}`)
+    write(resultText(flags.output, { file: name, valid, findings, derived, host }, text))
+    exit(valid ? EXIT.ok : EXIT.usage)
+  })
+}
+
+async function hostOutcome(rawConfig: string, options: RunOptions): Promise<HostOutcome> {
+  try {
+    return await checkOnHost(rawConfig, options)
+  } catch (error) {
+    if (!(error instanceof FlanneletteError)) throw error
+    return { error: { code: error.code, message: error.message, remedy: error.remedy } }
+  }
+}
+
+function hostText(host: HostOutcome | null, terminal: Terminal): string {
+  if (host === null) return paragraph(WITHOUT_HOST, terminal)
+  if ('error' in host) {
+    const { message, remedy } = host.error
+    return paragraph(`this host: error: ${message}${remedy === '' ? '' : `; ${remedy}`}`, terminal)
+  }
+  const rows = [
+    ['interface', host.interface],
+    ['address', host.addresses.join(', ')],
+    ['public IP', host.publicIp],
+    ['chosen by', host.how],
+    ['MTU', `underlay ${host.underlayMtu}, overlay ${host.overlayMtu}`],
+  ]
+  const warnings = host.warnings.map((sentence) => paragraph(`this host: warning: ${sentence}`, terminal))
+  return table(['THIS HOST', VALUE], rows, terminal) + warnings.join('')
 }
 
 function readText(file: string): string {

@@ -44,10 +44,11 @@ export function runCommand(
   })
 }
 
-/** Adds every flag of the table to a command. */
-export function addRunFlags(command: CliCommand): CliCommand {
+/** Adds flags of the table to a command; default: all. */
+export function addRunFlags(command: CliCommand, names?: readonly string[]): CliCommand {
   for (const [title, flags] of Object.entries(FLAG_GROUPS)) {
-    for (const flag of flags) command.addOption(optionOf(flag).helpGroup(title))
+    const wanted = flags.filter(({ name }) => names?.includes(name) ?? true)
+    for (const flag of wanted) command.addOption(optionOf(flag).helpGroup(title))
   }
   return command
 }

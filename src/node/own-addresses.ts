@@ -27,19 +27,17 @@ export function addressesOfLease({ publicAddresses, underlay }: OwnAddresses): P
   }
 }
 
-/**
- * For backends that lead packets of pods into a tunnel, or to peers as gateways; `alloc` and `extension` leave that to the
- * operator. @throws FlanneletteError `network-overlap` when an address of this host is inside a pod network
- */
-export function refusePodAddresses(
-  networks: PodNetworks,
-  { plain, underlay: families }: BackendConfig,
-  own: OwnAddresses,
-) {
-  if (plain !== undefined && plain.type !== 'host-gw') return
+/** Whether the backend routes packets of pods into a tunnel or to peers; `alloc` and `extension` leave that to the operator. */
+export function addsRoutes({ plain }: BackendConfig): boolean {
+  return plain === undefined || plain.type === 'host-gw'
+}
+
+/** @throws FlanneletteError `network-overlap` when the backend adds routes and an address of this host is inside a pod network */
+export function refusePodAddresses(networks: PodNetworks, backend: BackendConfig, own: OwnAddresses) {
+  if (!addsRoutes(backend)) return
   for (const address of own.underlay.addresses) refuseInside(networks, address, null)
   for (const address of own.publicAddresses) {
-    const isUsed = families === 'dual' || families === addressFamily(address)
+    const isUsed = backend.underlay === 'dual' || backend.underlay === addressFamily(address)
     if (isUsed) refuseInside(networks, address, publicAddressFlag(address))
   }
 }

@@ -40,11 +40,16 @@ export function findNetworkOverlap(routed: RoutedNetwork, routes: readonly Route
     if (prefix === null) continue
     const where = [route.gateway === undefined ? '' : ` via ${route.gateway}`, ` dev ${route.dev ?? 'none'}`].join('')
     if (samePrefix(prefix, network)) return `already has a route of another program:${where}`
-    // The prefix that the kernel added for the underlay's address contains all neighbours.
-    const connected = route.protocol === 'kernel' && route.dev === underlayInterface
-    if (connected && containsPrefix(network, prefix)) return `covers the underlay ${formatPrefix(prefix)}${where}`
+    if (route.dev !== underlayInterface || !isConnected(route)) continue
+    if (containsPrefix(network, prefix)) return `covers the underlay ${formatPrefix(prefix)}${where}`
+    if (containsPrefix(prefix, network)) return `lies inside the underlay ${formatPrefix(prefix)}${where}`
   }
   return null
+}
+
+/** Returns whether a route is the prefix of a link, which contains all neighbours: from an address, a router or DHCP. */
+function isConnected({ protocol = '', gateway }: RouteInfo): boolean {
+  return gateway === undefined && ['kernel', 'ra', 'dhcp'].includes(protocol)
 }
 
 /** `10.244.1.0/24`, or an address without a length for a single host; `null` for `default` and the like. */
@@ -60,22 +65,21 @@ export function liesWithin(networks: readonly Prefix[], dst: string): boolean {
 }
 
 /**
- * Checks the host's routes for each network. A backend without a device has no route to the network: only the kernel's
- * routes, from addresses of interfaces, can conflict with it.
+ * Checks the host's routes for each network. A backend without a device has no route to the network: only the
+ * prefixes of links can conflict with it.
  * @throws FlanneletteError `network-overlap`, `host-command`
  */
 export async function refuseNetworkOverlap({ networks, ...device }: RoutedNetworks, where: InNamespace = {}) {
   const hasDevice = device.deviceName !== ''
   for (const { network } of networks) {
     const isIpv4 = typeof network.address === 'number'
-    const show = [isIpv4 ? '-4' : '-6', 'route', 'show']
-    const shown = await showJson<RouteInfo>('ip', hasDevice ? show : [...show, 'proto', 'kernel'], where)
-    // With a `proto` filter `ip` omits the protocol.
-    const routes = hasDevice ? shown : shown.map((route) => ({ ...route, protocol: 'kernel' }))
+    const shown = await showJson<RouteInfo>('ip', [isIpv4 ? '-4' : '-6', 'route', 'show'], where)
+    const routes = hasDevice ? shown : shown.filter(isConnected)
     const overlap = findNetworkOverlap({ ...device, network }, routes)
     if (overlap === null) continue
     const choose = `choose another ${isIpv4 ? 'Network' : 'IPv6Network'} that this host does not use yet`
-    const remedy = hasDevice ? `${choose}, or delete that route if nothing needs it` : choose
+    const isLink = findNetworkOverlap({ ...device, network }, shown.filter(isConnected)) !== null
+    const remedy = isLink ? choose : `${choose}, or delete that route if nothing needs it`
     throw new FlanneletteError('network-overlap', `the pod network ${formatPrefix(network)} ${overlap}`, { remedy })
   }
 }

@@ -40,6 +40,14 @@ test.each(['192.0.2.0/24', '192.0.0.0/16', '192.0.2.0/25'])('%s would cover this
   expect(overlap(network)).toContain('192.0.2.1')
 })
 
+test.each<[string, RouteInfo]>([
+  ['192.0.2.128/25', CONNECTED],
+  ['10.244.0.0/16', { dst: '10.0.0.0/8', dev: 'eth0', protocol: 'dhcp' }],
+  ['fd00:10:244::/48', { dst: 'fd00:10::/32', dev: 'eth0', protocol: 'ra' }],
+])('%s inside the prefix of the underlay is refused', (network, route) => {
+  expect(overlap(network, route)).toBe(`lies inside the underlay ${route.dst} dev eth0`)
+})
+
 test('a network that covers another prefix of the underlay interface is refused', () => {
   const second: RouteInfo = { dst: '10.244.7.0/24', dev: 'eth0', protocol: 'kernel', prefsrc: '10.244.7.1' }
   expect(overlap('10.244.0.0/16', second)).toContain('10.244.7.0/24')

@@ -1,0 +1,55 @@
+// What a start would choose on this host for a network config, and whether it would refuse it. Only reads the host.
+import { formatAddress } from '../../dataplane/index.ts'
+import { vtepsOf } from '../backend/node.ts'
+import { silentLog } from '../base/log.ts'
+import { decodeBackend } from '../config/backend-config.ts'
+import { parseNetworkConfig } from '../config/network-config.ts'
+import type { RunOptions } from '../config/options.ts'
+import { refuseNetworkOverlap } from '../host/routes/network-overlap.ts'
+import { selectUnderlay } from '../host/underlay/select.ts'
+import { identityInWords } from '../lease/lease.ts'
+import { StateDirectory } from '../state/state-directory.ts'
+import { planNode, podNetworks } from './node-plan.ts'
+import { addressesOfLease, addsRoutes, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
+import { underlayRequest } from './previous-lease.ts'
+
+export interface HostChoice {
+  readonly interface: string
+  /** Addresses that sockets would bind to, IPv4 first. */
+  readonly addresses: readonly string[]
+  /** The address by which the store would know the node. */
+  readonly publicIp: string
+  /** The reasons for interface and addresses. */
+  readonly how: string
+  /** Bytes. */
+  readonly underlayMtu: number
+  /** `FLANNEL_MTU`, bytes. */
+  readonly overlayMtu: number
+  /** What the start would warn of, a sentence each. */
+  readonly warnings: readonly string[]
+}
+
+/** @throws FlanneletteError `config-invalid`, `interface-unsuitable`, `network-overlap`, `host-command` */
+export async function checkOnHost(rawConfig: string, options: RunOptions): Promise<HostChoice> {
+  const warnings: string[] = []
+  const log = { ...silentLog, warn: (_event: string, message: string) => void warnings.push(message) }
+  const config = parseNetworkConfig(rawConfig)
+  const backend = decodeBackend(config)
+  const previous = new StateDirectory(options.stateDirectory, log).readLease()?.lease ?? null
+  const underlay = await selectUnderlay(options, underlayRequest(config, backend, previous))
+  const own = { underlay, publicAddresses: [options.publicIp, options.publicIpv6].filter((one) => one !== undefined) }
+  const addresses = addressesOfLease(own)
+  refuseOtherGateway(backend, addresses, underlay)
+  refusePodAddresses(podNetworks(config), backend, own)
+  const node = planNode(config, backend, underlay, log)
+  if (addsRoutes(backend)) for (const tunnel of vtepsOf(node)) await refuseNetworkOverlap(tunnel)
+  return {
+    interface: underlay.name,
+    addresses: underlay.addresses.map(formatAddress),
+    publicIp: identityInWords(addresses),
+    how: underlay.how,
+    underlayMtu: underlay.mtuBytes,
+    overlayMtu: node.tunnels[0].mtuBytes,
+    warnings: [...underlay.passedOver, ...warnings],
+  }
+}

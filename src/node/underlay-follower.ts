@@ -11,7 +11,7 @@ import { Reconciler, type Watch } from '../base/reconciler.ts'
 import type { LinkInfo } from '../host/ip.ts'
 import { carries } from '../host/underlay/addresses.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../host/underlay/choice.ts'
-import { hasCarrier } from '../host/underlay/topology.ts'
+import { hasCarrier, vrfOf } from '../host/underlay/topology.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition } from '../status/conditions.ts'
 
@@ -54,6 +54,10 @@ export class UnderlayFollower {
   #missing: readonly Condition[] = []
   /** Set while the missing address is one that the operator has fixed. */
   #fixed: Condition | null = null
+  /** The VRF in which the sockets were opened. */
+  readonly #vrf: string | undefined
+  /** Set while the interface is in another VRF. */
+  #otherVrf: Condition | null = null
   /** Set while checks fail. */
   #unfollowed: Condition | null = null
   readonly #conditionLog: ConditionLog
@@ -63,6 +67,7 @@ export class UnderlayFollower {
   constructor(current: UnderlayInterface, options: UnderlayFollowerOptions) {
     this.#current = current
     this.#mtuBytes = current.mtuBytes
+    this.#vrf = current.vrf
     this.#options = options
     this.#conditionLog = new ConditionLog(options.log)
     const { clock, watch } = options
@@ -70,7 +75,7 @@ export class UnderlayFollower {
   }
 
   get conditions(): readonly Condition[] {
-    return [...this.#missing, this.#fixed, this.#unfollowed].filter((one) => one !== null)
+    return [...this.#missing, this.#fixed, this.#otherVrf, this.#unfollowed].filter((one) => one !== null)
   }
 
   stop(): void {
@@ -100,6 +105,8 @@ export class UnderlayFollower {
     // For an address of a loopback device the routes decide on the interface, so the selection is always made.
     const isIntact = link !== null && missing.length === 0 && loopback === undefined
     const to = isIntact ? await this.#stay(link) : await this.#select()
+    const isInOtherVrf = to !== null && to.vrf !== this.#vrf
+    this.#otherVrf = isInOtherVrf ? condition('underlay-vrf-changed', to.name, { vrf: to.vrf ?? 'default' }) : null
     if (to === null || !isSameUnderlay(to, this.#current)) {
       return this.#leave(missing.length > 0 ? missing : addresses, to)
     }
@@ -113,7 +120,8 @@ export class UnderlayFollower {
   /** An interface that has its addresses is left only if it has no carrier, and another one has the same addresses. */
   async #stay(link: LinkInfo): Promise<UnderlayInterface> {
     const other = hasCarrier(link) ? null : await this.#select()
-    return other !== null && haveSameAddresses(other, this.#current) ? other : { ...this.#current, mtuBytes: link.mtu }
+    if (other !== null && haveSameAddresses(other, this.#current)) return other
+    return { ...this.#current, vrf: vrfOf(link), mtuBytes: link.mtu }
   }
 
   /** Moves to the selected underlay, if there is one, and reports the missing addresses until then. Resolves as #check. */

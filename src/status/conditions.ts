@@ -306,6 +306,14 @@ export const CONDITIONS = {
     remedy: ({ flag }) => `restart the daemon with another ${flag}`,
     log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
   }),
+  'underlay-vrf-changed': kind({
+    severity: 'degraded',
+    about: 'underlay',
+    example: ['eth0', { vrf: 'red' }],
+    message: ({ vrf }, name) => `packets of peers do not arrive: ${name} was moved to the VRF ${vrf}`,
+    remedy: () => 'move it back; or stop the daemon, run flannelette cleanup, and start it with --dataplane kernel',
+    log: (_data, _subject, message) => ({ begins: ['underlay-vrf-changed', message], ends: null }),
+  }),
   'underlay-unfollowed': kind({
     severity: 'notice',
     about: 'underlay',

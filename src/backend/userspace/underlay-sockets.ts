@@ -166,8 +166,9 @@ function socketError(underlayAddress: UnderlayAddress, port: number, failure: nu
     })
   }
   if (failure === errno.EADDRNOTAVAIL) {
-    return new FlanneletteError('interface-unsuitable', `${where} cannot be bound: the address is not on this host`, {
-      remedy: 'choose the interface with --iface',
+    const message = `${where} cannot be bound: the address is in a VRF, or no longer on this host`
+    return new FlanneletteError('interface-unsuitable', message, {
+      remedy: 'use --dataplane kernel for an interface in a VRF, or choose another one with --iface',
     })
   }
   return new FlanneletteError('not-permitted', `${where} cannot be opened (errno ${failure})`, {

@@ -41,6 +41,8 @@ export interface UnderlayInterface {
   readonly addresses: readonly [UnderlayAddress, ...UnderlayAddress[]]
   /** The loopback or dummy device that holds an address. Default: the interface has all of them. */
   readonly loopback?: string | undefined
+  /** The VRF of the interface, if it is in one. */
+  readonly vrf?: string | undefined
   readonly mtuBytes: number
   /** The reasons for interface and addresses, phrases for the operator. */
   readonly how: string
@@ -178,7 +180,7 @@ class Choice {
     const [first, ...others] = picked.map(({ best }) => addressOf(best))
     const how = reasons.filter((one) => one !== undefined).join('; ')
     const { ifname: name, mtu: mtuBytes } = egress
-    return { link, underlay: { name, addresses: [first!, ...others], loopback, mtuBytes, how, passedOver: [] } }
+    return { link, underlay: { name, addresses: [first!, ...others], loopback, vrf, mtuBytes, how, passedOver: [] } }
   }
 
   /**

@@ -79,6 +79,30 @@ test('an address on lo follows its uplink, and the node is degraded without one'
   expect(node.agent.state).toBe('degraded')
 })
 
+test('a node is degraded while its interface is in another VRF', async () => {
+  const node = await following()
+  node.carry([OLD_TEXT], 1500, { master: 'red', linkinfo: { info_slave_kind: 'vrf' } })
+  await node.clock.advance(500)
+  expect([node.agent.state, node.agent.report().conditions]).toMatchObject([
+    'degraded',
+    [{ code: 'underlay-vrf-changed' }],
+  ])
+  node.carry([OLD_TEXT])
+  await node.clock.advance(1000)
+  expect(node.agent.state).toBe('ready')
+})
+
+test.each([
+  ['is left for one with the same address', { ...ETH0, name: 'eth1' }, 'eth1'],
+  ['is not left for another address', { ...NEW, name: 'eth1' }, 'eth0'],
+])('an interface without a carrier %s', async (_, choice, name) => {
+  const node = await following()
+  node.choose(choice)
+  node.carry([OLD_TEXT], 1500, { flags: ['UP'] })
+  await node.clock.advance(LONG_MS)
+  expect(node.backend.local?.underlayInterface).toBe(name)
+})
+
 describe('nothing moves', () => {
   test('when the address is back within five seconds', async () => {
     const node = await following()

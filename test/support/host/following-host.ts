@@ -30,11 +30,11 @@ export async function following(
   let link: LinkInfo | null = null
   let kick = () => {}
   let choice: UnderlayInterface | FlanneletteError = first.choice
-  const carry = (texts: readonly string[], mtu = 1500) => {
+  const carry = (texts: readonly string[], mtu = 1500, more: Partial<LinkInfo> = {}) => {
     const addr_info: AddressInfo[] = texts.map((local) => {
       return { family: local.includes(':') ? 'inet6' : 'inet', local, prefixlen: 24, scope: 'global' }
     })
-    link = { ifindex: 2, ifname: 'eth0', mtu, flags: ['UP', 'LOWER_UP'], addr_info }
+    link = { ifindex: 2, ifname: 'eth0', mtu, flags: ['UP', 'LOWER_UP'], addr_info, ...more }
     kick()
   }
   carry(first.texts)

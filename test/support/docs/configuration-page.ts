@@ -36,10 +36,7 @@ An empty variable counts as not set. A variable of
 a repeatable flag holds one value. A wrong value ends the start with exit code 2, on the command line and in the environment.
 \`flannelette config show --origin\` prints the value and the origin of every flag.
 
-The underlay interface is the first usable one of \`--iface\`, \`--iface-regex\` and \`--iface-can-reach\`, in this order. Without these flags it is
-the interface that has \`--public-ip\`, and without that flag the interface of the default route with the lowest metric. A pattern is matched against the
-addresses of all interfaces, and against their names only if no address matches. Of several addresses of an interface, global scope
-precedes link scope, and permanent addresses precede dynamic ones. The log shows the choice and the interfaces that were not usable.
+[Interface and address of a node](underlay.md) explains how \`--iface\` and related flags select the underlay. The log shows the choice and the interfaces that were not usable.
 
 If the address of the chosen interface changes, the daemon applies the same rule again after the new state is stable for five seconds. The node keeps its
 subnet and device, and peers learn the new address from its lease. If the interface lost the address of \`--public-ip\`, nothing is changed, and the
@@ -77,6 +74,7 @@ This page lists the keys of the network config, the files, the exit codes, and t
 One JSON object per cluster. flannel's rules apply: keys are matched without regard to case, unknown keys are ignored, host bits of a CIDR are cleared. In etcd it
 is the key \`PREFIX/config\` (\`--etcd-prefix\`), with \`--store file:DIR\` the file \`DIR/config\`. The daemon reads it once, at the start, and waits
 for it if it is missing. \`flannelette config check FILE\` reports all mistakes with their positions, and prints the resulting settings.
+With \`--host\` it also checks the config against the interfaces and routes of this host.
 
 | key | default | meaning |
 |---|---|---|
@@ -127,7 +125,8 @@ MTU of 1280, so the interface needs 1350. \`FLANNEL_MTU\` is the MTU of the IPv4
 ([reason](decisions/0026-ipv6-tunnels.md)).
 
 To enable or disable IPv6, restart each node. The nodes keep their IPv4 subnets. The CNI plugin must enable IPv6 forwarding on the host
-(\`net.ipv6.conf.all.forwarding\`), as with flannel.
+(\`net.ipv6.conf.all.forwarding\`), as with flannel. If router advertisements give the host its address or default route, first set
+\`net.ipv6.conf.INTERFACE.accept_ra=2\`: otherwise the kernel ignores them once it forwards.
 
 ## Files
 

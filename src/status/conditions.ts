@@ -307,7 +307,7 @@ export const CONDITIONS = {
     log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
   }),
   'underlay-vrf-changed': kind({
-    severity: 'degraded',
+    severity: 'not-ready',
     about: 'underlay',
     example: ['eth0', { vrf: 'red' }],
     message: ({ vrf }, name) => `packets of peers do not arrive: ${name} was moved to the VRF ${vrf}`,

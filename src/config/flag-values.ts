@@ -151,8 +151,8 @@ function refuseKubernetes({ flag, source }: FlagSetting): void {
   throw usageError(`${source} is for leases in Kubernetes, which this version does not have`, remedy)
 }
 
-/** Variables that Kubernetes sets in every pod for a service called flannelette, and those of test runs. */
-const OTHER_VARIABLE = /^FLANNELETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?|TEST_\w+)$/
+/** Variables that Kubernetes sets in every pod for a service called flannelette, of the unit, and of test runs. */
+const OTHER_VARIABLE = /^FLANNELETTE_(SERVICE_(HOST|PORT)(_\w+)?|PORT(_\d+_\w+)?|OPTS|TEST_\w+)$/
 
 /**
  * Reports variables with our prefix that set nothing, and variables with flannel's prefix whose name is close to that

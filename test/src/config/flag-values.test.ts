@@ -89,6 +89,7 @@ test('flags without effect and variables that set nothing are reported', () => {
     FLANNELETTE_IFCAE: 'eth0',
     FLANNELETTE_SERVICE_HOST: '10.0.0.1',
     FLANNELETTE_PORT_8472_UDP: 'x',
+    FLANNELETTE_OPTS: '--ip-masq',
     FLANNELD_VERSION: 'true',
   }
   expect(flagValues({ vmodule: ['x=1'] }, environment).notices).toEqual([

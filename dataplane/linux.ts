@@ -116,8 +116,9 @@ export async function rawDriverFailure(): Promise<RawFailure | null> {
   return rawFailure()
 }
 
+/** Loads no further module: by the time of a stop, an upgrade may have replaced the files of this version. */
 export async function closeDescriptor(fd: number): Promise<void> {
-  const { close } = await import('./io/linux/libc.ts')
+  const { close } = await import('./io/linux/udp-open.ts')
   close(fd)
 }
 

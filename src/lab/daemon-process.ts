@@ -1,12 +1,12 @@
 // Starts one daemon per host in the host's namespace, and waits until its status is ready.
 import { spawn } from 'node:child_process'
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { FlanneletteError } from '../base/errors.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
-import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
+import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../host/process.ts'
 import { readStatusFile } from '../instances/status-source.ts'
 import { writeSubnetFile } from '../state/subnet-file.ts'
 import { withRemedy } from '../status/conditions.ts'
@@ -101,6 +101,17 @@ export function startInNamespace(namespace: string, command: readonly string[], 
 export function readStatus(lab: string, host: string): DaemonStatus | null {
   try {
     return readStatusFile(hostFiles(lab, host).stateDirectory)
+  } catch {
+    return null
+  }
+}
+
+/** Returns the daemon that the lab has started on a host, or its successor after a takeover; `null` if neither runs. */
+export function runningDaemon(lab: string, { name, namespace, daemon }: LabHost): ProcessIdentity | null {
+  if (daemon !== null && isAlive(daemon)) return daemon
+  try {
+    const { pid } = readStatusFile(hostFiles(lab, name).stateDirectory)
+    return networkNamespaceOf(pid) === String(statSync(`/run/netns/${namespace}`).ino) ? identify(pid) : null
   } catch {
     return null
   }

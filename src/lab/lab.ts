@@ -4,9 +4,9 @@
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
-import { endProcesses, identify, isAlive, signal, waitGone } from '../host/process.ts'
+import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
-import { readStatus, startDaemon, waitReady } from './daemon-process.ts'
+import { readStatus, runningDaemon, startDaemon, waitReady } from './daemon-process.ts'
 import { type FaultTarget, faultName } from './faults/fault.ts'
 import {
   affectsStore,
@@ -130,9 +130,10 @@ export class Lab {
   host(name: string): HostReport {
     const host = this.#state.hosts.find((candidate) => candidate.name === name)
     if (host === undefined) throw unknownMember(name, this.#state.hosts)
-    const alive = host.daemon !== null && isAlive(host.daemon)
+    const daemon = runningDaemon(this.name, host)
+    const alive = daemon !== null
     const status = alive ? readStatus(this.name, name) : null
-    return { ...host, daemonPid: alive ? (host.daemon?.pid ?? null) : null, alive, status }
+    return { ...host, daemon: daemon ?? host.daemon, daemonPid: daemon?.pid ?? null, alive, status }
   }
 
   report(): LabReport {

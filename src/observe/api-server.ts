@@ -26,6 +26,7 @@ const MAX_STEPS = 100_000
 const MAX_BACKLOG_BYTES = 4 * 1024 * 1024
 /** Longest path of a socket (unix(7)), without the final zero byte. */
 const MAX_PATH_BYTES = 107
+const NO_UPGRADE = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nuse HTTP/1.1 without an Upgrade header\n'
 
 export interface ApiOptions {
   readonly path: string
@@ -80,7 +81,8 @@ export class ApiServer {
   async #upgrade(url: string | undefined, socket: Duplex): Promise<void> {
     socket.on('error', () => {})
     const { onTakeover = (unwanted) => unwanted.close() } = this.#options
-    const stream = url === '/takeover' && (await unixSockets()).UnixStream.duplicate(descriptorOf(socket))
+    if (url !== '/takeover') return void socket.end(NO_UPGRADE, () => socket.destroy())
+    const stream = (await unixSockets()).UnixStream.duplicate(descriptorOf(socket))
     socket.destroy()
     if (typeof stream === 'object') onTakeover(stream)
   }

@@ -6,6 +6,8 @@ import { isKernelAtLeast } from '../kernel-release.ts'
 import * as libc from './libc.ts'
 import { familyOf, socketAddress } from './message-header.ts'
 
+export { close } from './libc.ts'
+
 const SOCK_DGRAM = 2
 const SOCK_NONBLOCK = 0x800
 const SOCK_CLOEXEC = 0x80000

@@ -1,13 +1,19 @@
 // Takeovers with every backend, dataplane and driver, on etcd, under probes, and as systemd runs them.
+
 import { spawn } from 'node:child_process'
+import { cpSync, rmSync, symlinkSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { endProcesses, identify } from '../../../src/host/process.ts'
+import { wordsOf } from '../../../src/instances/daemon-arguments.ts'
 import { readStatusFile } from '../../../src/instances/status-source.ts'
+import { Lab } from '../../../src/lab/lab.ts'
 import { networkOnEtcd, startOnEtcd, stateOf, Underlay } from '../../support/etcd/etcd-network.ts'
 import { datagramReceiver } from '../../support/host/datagram-receiver.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import {
   CONFIG,
   daemonArguments,
@@ -18,17 +24,18 @@ import {
   twoHosts,
   writeConfig,
 } from '../../support/lab/daemon-under-test.ts'
+import { downAtEnd } from '../../support/lab/lab-under-test.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { pingedNode, refusalOf, replace } from '../../support/scenarios/takeover.ts'
 
 const DUAL = { EnableIPv6: true, IPv6Network: 'fd00:10:244::/56' }
 
 test.for<[string, string, object]>([
-  ['dual stack', '--workers=2 --source-ports=256 --outer-df=set', DUAL],
+  ['dual stack', '--source-ports=256', DUAL],
   ['dual stack', '--dataplane=kernel', DUAL],
   ['IPv6 only', '--driver=dgram', { ...DUAL, EnableIPv4: false }],
   ['vxlan', '--driver=raw', {}],
-  ['udp', '--driver=plain', { Backend: { Type: 'udp' } }],
+  ['udp', '--driver=plain --workers=2 --outer-df=set', { Backend: { Type: 'udp' } }],
   ['direct routing', '--dataplane=auto', { Backend: { Type: 'vxlan', DirectRouting: true } }],
   ['host-gw', '--ip-masq', { EnableNFTables: true, Backend: { Type: 'host-gw' } }],
 ])('%s with %s: two takeovers lose no ping and change nothing', async ([, flags, config], context) => {
@@ -53,6 +60,28 @@ test('without a running daemon the node starts; a successor keeps the network co
   await second.end('SIGTERM')
   await readyDaemon(host, 0)
   expect(await refusalOf(successor())).toContain('the commands of the extension backend cannot run in two daemons')
+})
+
+test('a daemon whose files an upgrade has removed hands over and ends well', async () => {
+  const [host] = twoHosts()
+  const installed = temporaryDirectory()
+  for (const path of ['dist/src', 'dist/dataplane', 'package.json'])
+    cpSync(path, `${installed}/${path}`, { recursive: true })
+  symlinkSync(resolve('node_modules'), `${installed}/node_modules`)
+  const first = new RunningDaemon(host, daemonArguments(host).with(1, `${installed}/dist/src/main.js`))
+  await first.ready(0)
+  rmSync(`${installed}/dist`, { recursive: true })
+  await replace(first, startDaemon(host, ['--take-over']))
+})
+
+test('a lab knows the successor as the daemon of its host', async () => {
+  downAtEnd('takeover')
+  const lab = await Lab.up({ name: 'takeover', hosts: 2 })
+  const before = lab.host('host1').daemonPid!
+  const command = ['sh', '-c', '"$@" --take-over --detach 2>/dev/null', 'sh', ...wordsOf(before)]
+  expect(await lab.exec('host1', command, { timeoutMs: 60_000 })).toMatchObject({ exitCode: 0 })
+  await expect.poll(() => lab.host('host1').daemonPid).not.toBe(before)
+  expect(lab.host('host1')).toMatchObject({ alive: true, status: { state: 'ready' } })
 })
 
 /** Asks /readyz on new connections until its standard input ends; prints the different outcomes. */

@@ -19,7 +19,7 @@ import { packageVersion } from './base/version.ts'
 import { withoutFlagVariables } from './config/flag-values.ts'
 import type { RunOptions } from './config/options.ts'
 import { readLink } from './host/ip.ts'
-import { isRoute, sharedMonitor } from './host/route-monitor.ts'
+import { isRoute, isRouting, sharedMonitor } from './host/route-monitor.ts'
 import { routeTable } from './host/routes/route-table.ts'
 import { selectUnderlay } from './host/underlay/select.ts'
 import { OwnInstance } from './instances/own-instance.ts'
@@ -120,17 +120,24 @@ export async function runDaemon(options: RunOptions): Promise<number> {
 
 function createAgent(context: Context): NodeAgent {
   const { options, clock, log, store, state, instance, inherited } = context
-  const watch = sharedMonitor(['link', 'address', 'route'])
+  const watch = sharedMonitor(['link', 'address', 'route', 'rule'])
   const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
   const routes = { log, clock, table: routeTable(), watch }
   const host = backendHost(context, routes, (stallMs) => resume.mayResume(stallMs))
-  const agent = new NodeAgent({
+  const agent: NodeAgent = new NodeAgent({
     store,
     openBackend: (config) => openBackend(config, host),
     unopenedBackend: reportUnopened(host),
     state,
     inherited,
-    hostWork: new HostIntegration({ ...options, clock, log, instance }),
+    hostWork: new HostIntegration({
+      ...options,
+      clock,
+      log,
+      instance,
+      watch: (kick) => watch(kick, isRouting),
+      report: () => agent.report(),
+    }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),
     ipMasq: options.ipMasq,
     clock,

@@ -67,7 +67,7 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   const signal = AbortSignal.timeout(flags.timeout)
   setMaxListeners(0, signal) // each echo in progress listens, and several sizes are tried at a time
   const local = await readPathOrigin(view.status)
-  const probes = networkProbes(view.status)
+  const probes = networkProbes(view)
   let timedOut = false
   try {
     for await (const result of checkPaths(target, view, { count: flags.count, local, probes, signal })) {

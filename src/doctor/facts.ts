@@ -1,11 +1,13 @@
 // The facts about a host that doctor judges. Gathering (gather.ts) and judging (checks/) are separate, so that every
 // check is a function of plain data.
 
-import type { FirewallChain } from '../host/firewall/base-chains.ts'
+import type { HostFlows } from '../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../host/ip.ts'
+import type { IpFamily } from '../host/packet.ts'
+import type { Finding } from './finding.ts'
 import type { NodeView } from './node-view.ts'
+import type { PathOrigin } from './path.ts'
 import type { LargePacketProbe } from './ping/large-packets.ts'
-import type { IpFamily, PathOrigin } from './ping/path.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
@@ -74,10 +76,8 @@ export interface Facts {
   /** Offloads of the underlay interface by ethtool's long names. */
   readonly offloads: Reading<Readonly<Record<string, boolean>>>
   readonly udpPorts: Reading<readonly PortSocket[]>
-  /** Chains that packets of a family pass, including those for both families. */
-  readonly firewall: Readonly<Record<IpFamily, Reading<readonly FirewallChain[]>>>
-  /** POSTROUTING of iptables' table nat, IPv4, as `-S` lists it. */
-  readonly natRules: Reading<readonly string[]>
+  /** The firewall, and the packets from and to peers with their routes. */
+  readonly hostFlows: Reading<HostFlows>
   readonly managed: Reading<readonly ManagedDevice[]>
   /** `null` if no peer was probed: there is no daemon, or `--peers` probes all peers. */
   readonly largePackets: Reading<readonly LargePacketProbe[]> | null
@@ -106,4 +106,19 @@ export function overlayNames(facts: Facts): string[] {
 /** The UDP port of the tunnel; flannel's default before a daemon has reported it. */
 export function tunnelPort({ view }: Facts): number {
   return view.status?.node?.port ?? 8472
+}
+
+/** The interfaces; empty if they could not be read, which their own checks report. */
+export function readableLinks({ links }: Facts): readonly LinkInfo[] {
+  return links.readable ? links.value : []
+}
+
+/** Judges the facts. Its name is also its anchor in the docs. */
+export interface Check {
+  /** Kebab-case; `docs/troubleshooting.md#doctor-<id>`. */
+  readonly id: string
+  /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
+  readonly needsTunnel?: true
+  /** A pure function; returns no finding when the check does not apply to this host. */
+  readonly judge: (facts: Facts) => readonly Finding[]
 }

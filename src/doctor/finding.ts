@@ -1,7 +1,3 @@
-// The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy; and the checks that
-// return them. The name of a check is also its anchor in the docs.
-import type { Facts } from './facts.ts'
-
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
  * The default output shows warnings and errors, and counts those that could not be checked.
@@ -18,15 +14,6 @@ export interface Finding {
   readonly message: string
   /** The remedy or command; `null` when there is nothing to do. */
   readonly remedy: string | null
-}
-
-export interface Check {
-  /** Kebab-case; `docs/troubleshooting.md#doctor-<id>`. */
-  readonly id: string
-  /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
-  readonly needsTunnel?: true
-  /** A pure function; returns no finding when the check does not apply to this host. */
-  readonly judge: (facts: Facts) => readonly Finding[]
 }
 
 /** A finding with the name of its check. */

@@ -7,18 +7,15 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
 import { attempt, firstLine, run } from '../host/command.ts'
-import { chainsOfIptables, chainsOfNft, type FirewallChain } from '../host/firewall/base-chains.ts'
-import { Iptables } from '../host/firewall/iptables.ts'
 import { readFeatures } from '../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { mayConfigureNetwork, sharesNetwork } from '../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../instances/daemon-arguments.ts'
 import { droppedPackets } from '../status/drop-counts.ts'
 import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
-import { FAMILY_TOOLS } from './family.ts'
+import { readHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
-import type { IpFamily } from './ping/path.ts'
 import { askPeers } from './ping/peer-matrix.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
 
@@ -52,7 +49,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const daemonArguments =
     pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(async () => wordsOf(pid))
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
-    network: readNetwork(view.status?.node?.underlayInterface, readHere),
+    network: readNetwork(view, readHere),
     system: readSystem(pid),
     apiAnswers: attemptRead(() => socketAnswers(apiSocket)),
     laterCounters: sampleAgain(view),
@@ -93,12 +90,12 @@ async function attemptRead<T>(read: () => Promise<T>): Promise<Reading<T>> {
 
 async function askForLargePackets(view: NodeView) {
   const local = await readPathOrigin(view.status)
-  return local === null ? [] : probeLargePackets(view, local, networkProbes(view.status))
+  return local === null ? [] : probeLargePackets(view, local, networkProbes(view))
 }
 
 async function askForMatrix(view: NodeView): Promise<Facts['peerMatrix']> {
   const local = await readPathOrigin(view.status)
-  return local === null ? null : { rows: await askPeers(view, local, networkProbes(view.status)), local }
+  return local === null ? null : { rows: await askPeers(view, local, networkProbes(view)), local }
 }
 
 /** Counters are read again after this time, milliseconds: the status is rewritten once a second. */
@@ -184,18 +181,16 @@ function vxlanSupport(kernelRelease: string): Facts['vxlan'] {
 
 // Devices, routes, filters and ports.
 
-async function readNetwork(underlay: string | undefined, readHere: ReadHere) {
-  const ruleset = readHere(() => run(['nft', '-j', 'list', 'ruleset'], { timeoutMs: PROGRAM_MS }))
+async function readNetwork(view: NodeView, readHere: ReadHere) {
+  const underlay = view.status?.node?.underlayInterface
   const showRoutes = (option: '-4' | '-6') => readHere(() => showJson<RouteInfo>('ip', [option, 'route', 'show']))
-  const showChains = (family: IpFamily) => readHere(() => readFirewall(family, ruleset))
   const noUnderlay = unread<Record<string, boolean>>('no daemon has reported an underlay interface')
   return awaitAll({
     links: readHere(() => showJson<LinkInfo>('ip', ['address', 'show'])),
     routes: awaitAll({ IPv4: showRoutes('-4'), IPv6: showRoutes('-6') }),
     offloads: underlay === undefined ? noUnderlay : readHere(() => readFeatures(underlay)),
     udpPorts: readHere(async () => parsePorts(await run(['ss', '-Hulnp'], { timeoutMs: PROGRAM_MS }))),
-    firewall: awaitAll({ IPv4: showChains('IPv4'), IPv6: showChains('IPv6') }),
-    natRules: readHere(() => new Iptables('ip', {}).translations()),
+    hostFlows: readHere(() => readHostFlows(view)),
     managed: readHere(readManaged),
   })
 }
@@ -204,21 +199,6 @@ async function readNetwork(underlay: string | undefined, readHere: ReadHere) {
 async function awaitAll<T extends object>(promises: T): Promise<{ [Key in keyof T]: Awaited<T[Key]> }> {
   const entries = Object.entries(promises).map(async ([key, value]) => [key, await value] as const)
   return Object.fromEntries(await Promise.all(entries)) as { [Key in keyof T]: Awaited<T[Key]> }
-}
-
-/** iptables (ip6tables) and nftables; it is enough if one of them can be read. */
-async function readFirewall(family: IpFamily, ruleset: Promise<Reading<string>>): Promise<FirewallChain[]> {
-  const { filterProgram: program } = FAMILY_TOOLS[family]
-  const ofProgram = await attemptRead(async () => {
-    return chainsOfIptables(await run([program, '-S'], { timeoutMs: PROGRAM_MS }), program)
-  })
-  const listed = await ruleset
-  const nft = await attemptRead(async () => {
-    if (!listed.readable) throw new Error(listed.why)
-    return chainsOfNft(listed.value, program, ofProgram.readable)
-  })
-  if (!ofProgram.readable && !nft.readable) throw new Error(nft.why)
-  return [ofProgram, nft].flatMap((one) => (one.readable ? one.value : []))
 }
 
 /** A network manager that is not installed, or does not run, manages no devices. */

@@ -25,6 +25,10 @@ export interface EchoOptions {
    * True if one answer is enough: no request is repeated, and `received` may be too small, but never 0 for that reason.
    */
   readonly anyAnswer?: boolean
+  /** Source address; default: the kernel chooses it. */
+  readonly source?: string | undefined
+  /** TTL or hop limit, 1 to 255; default: the kernel's. */
+  readonly ttl?: number
   readonly signal?: AbortSignal | undefined
 }
 
@@ -70,6 +74,8 @@ async function sendSeries(address: string, options: EchoOptions, where: InNamesp
     ...`ping -n -c ${count} -W ${waitMs / 1000} -i ${intervalMs / 1000}`.split(' '),
     ...(packetBytes === undefined ? [] : ['-s', String(packetBytes - echoHeaderBytes(address))]),
     ...(dontFragment === undefined ? [] : ['-M', dontFragment ? 'do' : 'dont']),
+    ...(options.source === undefined ? [] : ['-I', options.source]),
+    ...(options.ttl === undefined ? [] : ['-t', String(options.ttl)]),
     address,
   ]
   const timeoutMs = count * intervalMs + waitMs + 10_000
@@ -114,10 +120,19 @@ const FROM_ROUTER = 'From (\\S*?[^:]|\\S*?::):? icmp_seq=\\d+ '
 const ROUTER_LIMIT = new RegExp(`${FROM_ROUTER}(?:Frag needed and DF set \\(mtu = |Packet too big: mtu=)(\\d+)`)
 const ROUTER_REFUSAL = new RegExp(`${FROM_ROUTER}(?!Frag needed|Packet too big|Redirect)([A-Z][^\\n]*?)\\s*$`, 'm')
 
+/** The errors of connect(2) by type of route (ip-route(8)). Over IPv4 ping takes EACCES for a broadcast address. */
+const NOT_SENT: readonly (readonly [RegExp, string])[] = [
+  [/connect: Network is unreachable/, 'Network is unreachable'],
+  [/connect: No route to host/, 'No route to host'],
+  [/connect: Invalid argument/, 'a blackhole route or rule discards it'],
+  [/connect: Permission denied|want to ping broadcast/, 'a prohibit route or rule refuses it'],
+  [/bind.*: Cannot assign requested address/, 'this host does not have the source address'],
+]
+
 /** Reads ping's output, standard error included; `null` when ping could not start to send. */
 export function parseEcho(output: string): EchoResult | null {
   // Printed before the first request if there is no route; no closing line follows.
-  const unreachable = /connect: (Network is unreachable|No route to host)/.exec(output)?.[1]
+  const unreachable = NOT_SENT.find(([pattern]) => pattern.test(output))?.[1]
   if (unreachable !== undefined) return { sent: 0, received: 0, averageMs: null, tooBig: null, refusal: unreachable }
   const counts = /(\d+) packets transmitted, (\d+) received/.exec(output)
   if (counts === null) return null
@@ -142,5 +157,11 @@ function refusalIn(output: string): string {
   const router = ROUTER_REFUSAL.exec(output)
   if (router !== null) return `${router[2]} from ${router[1]}`
   const local = /sendmsg: ([^\n]+)/.exec(output)?.[1]
-  return local === undefined || /too long/i.test(local) ? '' : local
+  if (local === undefined || /too long/i.test(local)) return ''
+  return NOT_SENT.find(([pattern]) => pattern.test(`connect: ${local}`))?.[1] ?? local
+}
+
+/** Returns the host that tried to forward the request and so does not have its destination; `null` for other results. */
+export function forwardedBy({ refusal }: EchoResult): string | null {
+  return /^(?:Time .*|.*(?:Net Unreachable|Host Unreachable|No route)) from (\S+)$/.exec(refusal)?.[1] ?? null
 }

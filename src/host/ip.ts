@@ -58,11 +58,13 @@ export interface RouteInfo {
   readonly type?: string
   readonly dst: string
   readonly gateway?: string
+  /** Name or number of its table; absent in the listing of a single table. */
+  readonly table?: string
   /** A gateway of the other family. */
   readonly via?: { readonly host: string }
   readonly dev?: string
   /** The next hops of a multipath route, which has no `dev`. */
-  readonly nexthops?: readonly Pick<RouteInfo, 'dev' | 'gateway'>[]
+  readonly nexthops?: readonly Pick<RouteInfo, 'dev' | 'gateway' | 'flags'>[]
   /** Id of the route's nexthop object. */
   readonly nhid?: number
   readonly protocol?: string

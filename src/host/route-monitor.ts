@@ -109,3 +109,8 @@ export function isElsewhere(line: string, device: string): boolean {
 export function isRoute(line: string): boolean {
   return !LINK.test(line) && ROUTE.test(line)
 }
+
+/** Whether a line is about a policy rule, or a route other than those that come and go with the links of pods. */
+export function isRouting(line: string): boolean {
+  return /\d+:\s+(not )?from /.test(line) || (isRoute(line) && !/ table local |fe80::\/64 /.test(line))
+}

@@ -2,15 +2,16 @@
 // other processes flush rules that they did not write.
 import { formatPrefix } from '../../dataplane/index.ts'
 import { type LocalNode, leasedNetworks } from '../backend/node.ts'
-import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
-import type { Log } from '../base/log.ts'
 import { Reconciler } from '../base/reconciler.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { RunOptions } from '../config/options.ts'
 import { FirewallRules } from '../host/firewall/firewall-rules.ts'
-import { bridgeNetfilterProblem, forwardPolicyProblem } from '../host/firewall/host-problems.ts'
+import { bridgeNetfilterProblem, droppingRules } from '../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../host/firewall/rules.ts'
+import { readRuleset } from '../host/firewall/verdict/read-ruleset.ts'
+import { podFlows } from '../host/flows.ts'
+import { type LinkInfo, showJson } from '../host/ip.ts'
 import { syncBlackholeRoutes } from '../host/routes/blackhole-route.ts'
 import { liesWithin } from '../host/routes/network-overlap.ts'
 import {
@@ -25,12 +26,11 @@ import { inUseBy } from '../instances/registry.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition } from '../status/conditions.ts'
 import type { HostWork } from './agent-options.ts'
+import { type PolicyRoutingOptions, PolicyRoutingWatch, podsIn } from './policy-routing.ts'
 
 type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
 
-export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'blackholeRoute'> {
-  readonly clock: Clock
-  readonly log: Log
+export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'blackholeRoute'>, PolicyRoutingOptions {
   /** This daemon in the registry of the host's daemons. */
   readonly instance: Pick<OwnInstance, 'number' | 'others' | 'isRegistered'>
 }
@@ -43,6 +43,7 @@ export class HostIntegration implements HostWork {
   #loop: Reconciler | null = null
   /** Removes what other starts have left; `null` before the start. */
   #sweep: (() => Promise<void>) | null = null
+  #policyRouting: PolicyRoutingWatch | null = null
   #isStopped = false
   /** All rules were complete once: another process has changed what differs later. */
   #wasComplete = false
@@ -66,7 +67,6 @@ export class HostIntegration implements HostWork {
       const missing = bridgeNetfilterProblem(networks.map(({ family }) => family))
       if (missing !== null) log.warn('bridge-netfilter-missing', `${missing.message}; ${missing.remedy}`)
     }
-    if (iptablesForwardRules) await this.#warnOfPolicies(mode)
     const rules = new FirewallRules({
       mode,
       networks,
@@ -83,8 +83,11 @@ export class HostIntegration implements HostWork {
     this.#loop = new Reconciler({ clock, queue, intervalMs, check: () => this.#check() })
     void this.#loop.run()
     const devices = node.tunnels.map(({ deviceName }) => deviceName)
+    const policyRouting = new PolicyRoutingWatch(this.#options)
+    this.#policyRouting = policyRouting
     this.#sweep = () => queue.run(() => this.#removeStale(rules, devices))
-    await this.#sweep()
+    await Promise.all([this.#sweep(), policyRouting.run()])
+    if (iptablesForwardRules) void this.#warnOfDrops(node)
   }
 
   /**
@@ -93,7 +96,7 @@ export class HostIntegration implements HostWork {
    */
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     this.#isStopped = true
-    await this.#loop?.stop()
+    await Promise.all([this.#loop?.stop(), this.#policyRouting?.stop()])
     if (mode === 'keep') return
     if (this.#rules !== null) {
       await Promise.all([this.#rules.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
@@ -110,10 +113,11 @@ export class HostIntegration implements HostWork {
     this.#areRoutesClean = false
     void this.#sweep?.()
     this.#loop?.kick()
+    void this.#policyRouting?.run()
   }
 
   conditions(): readonly Condition[] {
-    return this.#conditions
+    return [...this.#conditions, ...(this.#policyRouting?.conditions ?? [])]
   }
 
   async #check(): Promise<true> {
@@ -159,9 +163,16 @@ export class HostIntegration implements HostWork {
     }
   }
 
-  async #warnOfPolicies(mode: FirewallMode): Promise<void> {
-    const problem = await forwardPolicyProblem(mode).catch(() => null)
-    if (problem !== null) this.#options.log.warn('forward-policy-drop', problem)
+  /** The forward rules have no effect on earlier rules, nor on other base chains. The start does not wait for this. */
+  async #warnOfDrops({ tunnels, underlayInterface }: LocalNode): Promise<void> {
+    const ruleset = await readRuleset()
+    const links = await showJson<LinkInfo>('ip', ['address', 'show']).catch(() => [])
+    if (this.#isStopped) return
+    const flows = tunnels.flatMap(({ deviceName, networks }) => {
+      const hop = { device: deviceName || underlayInterface, gateway: null }
+      return networks.flatMap((network) => podFlows(podsIn(network, links), hop))
+    })
+    for (const warning of droppingRules(flows, ruleset)) this.#options.log.warn('forward-policy-drop', warning)
   }
 
   /** Resolves with `null` while another daemon of this host has not recorded what it uses. */

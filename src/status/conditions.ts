@@ -372,6 +372,24 @@ export const CONDITIONS = {
       ends: ['blackhole-route-recovered', `the blackhole route of ${subnets} is in place again`],
     }),
   }),
+  'policy-rule-conflict': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: [
+      'IPv4 rule 5270',
+      {
+        cause: 'TCP to 10.244.2.2 goes to wg0 by rule "5270: from all lookup 52", not to flannel.1',
+        remedy:
+          'delete the rule, or put an exception before it: ip rule add to 10.244.0.0/16 lookup main priority 5269',
+      },
+    ],
+    message: ({ cause }) => `a policy rule takes packets of the overlay: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, rule, message) => ({
+      begins: ['policy-rule-conflict', withRemedy(message, remedy)],
+      ends: ['policy-rule-conflict-gone', `${rule} no longer takes packets of the overlay`],
+    }),
+  }),
   // all peers
   'table-missing': kind<NoData>({
     severity: 'not-ready',

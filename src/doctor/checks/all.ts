@@ -1,6 +1,6 @@
 // Every check of `flannelette doctor`.
-import type { Facts } from '../facts.ts'
-import { type Check, GROUPS, type Group, type ReportedFinding } from '../finding.ts'
+import type { Check, Facts } from '../facts.ts'
+import { GROUPS, type Group, type ReportedFinding } from '../finding.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { HOST_CHECKS } from './host.ts'
 import { LEASE_CHECKS } from './lease.ts'

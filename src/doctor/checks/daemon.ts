@@ -9,8 +9,8 @@ import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import { commandsOf } from '../../status/launch.ts'
 import { isSilent } from '../../status/peer-watch.ts'
 import { endInWords, isForwarding, stateInWords } from '../../status/status-line.ts'
-import { type Facts, tunnelPort } from '../facts.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { type Check, type Facts, tunnelPort } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { PeerView } from '../node-view.ts'
 import { silenceAdvice } from './peers.ts'
 
@@ -239,7 +239,7 @@ function rejectedSources({ view }: Facts): Finding[] {
     const message = `${packets} packets from ${outerSource} (inner source ${innerSource}) were rejected: ${reason}, last ${lastSeen}`
     const remedy =
       reason === 'unknown-peer'
-        ? `is ${outerSource} a node? then its lease has another public address (--public-ip); else block it`
+        ? `if ${outerSource} is a node, start it with this address as --public-ip; otherwise block it`
         : `if ${outerSource} forwards packets of other hosts: --source-allow ${innerSource}/32 (or their CIDR)`
     return warning(message, remedy)
   })

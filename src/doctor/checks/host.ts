@@ -1,10 +1,10 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
-import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
-import { forwards } from '../../host/firewall/base-chains.ts'
-import { type Facts, overlayName, overlayNames } from '../facts.ts'
-import { carriedNetworks, FAMILY_TOOLS, tunnelFamilies } from '../family.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import type { IpFamily } from '../ping/path.ts'
+import type { IpFamily } from '../../host/packet.ts'
+import { type Check, type Facts, overlayNames } from '../facts.ts'
+import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { forwardPolicy } from './flows.ts'
+import { podBridges } from './pod-bridges.ts'
 import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
@@ -21,7 +21,7 @@ function ipForward(facts: Facts): Finding[] {
 }
 
 function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
-  const { settings, links } = facts
+  const { settings } = facts
   const { forwarding, forwardingIsOn } = FAMILY_TOOLS[family]
   const value = settings.get(forwarding.replaceAll('.', '/'))
   if (value === undefined) return [unreadable(`${forwarding} is not readable`)]
@@ -31,10 +31,8 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
     return [error(message, `sysctl -w ${changes.join(' ')}, and in /etc/sysctl.d for the next boot`)]
   }
   // Only IPv4 has a forwarding setting per device.
-  const names = family === 'IPv4' && links.readable ? links.value.map(({ ifname }) => ifname) : []
-  const closed = names.filter((name) => {
-    return /^(cni|flannel)/.test(name) && settings.get(`net/ipv4/conf/${name}/forwarding`) === '0'
-  })
+  const names = family === 'IPv4' ? podDevices(facts) : []
+  const closed = names.filter((name) => settings.get(`net/ipv4/conf/${name}/forwarding`) === '0')
   if (closed.length === 0) return [ok(forwardingIsOn)]
   return closed.map((name) => {
     const remedy = `sysctl -w net.ipv4.conf.${name.replace('.', '/')}.forwarding=1`
@@ -42,33 +40,9 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
   })
 }
 
-function forwardPolicy(facts: Facts): Finding[] {
-  const carried = carriedNetworks(facts)
-  if (carried.length > 0) return carried.flatMap(({ family, network }) => judgeChains(family, network, facts))
-  return tunnelFamilies(facts).flatMap((family) => judgeChains(family, null, facts))
-}
-
-/** The whole address space: only an equal prefix contains it. */
-const EVERYTHING: Prefix = { address: 0, length: 0 }
-
-/** `network`: `null` before a daemon has reported it; then only a rule that accepts everything suffices. */
-function judgeChains(family: IpFamily, network: Prefix | null, facts: Facts): Finding[] {
-  const { filterProgram, nftFamily } = FAMILY_TOOLS[family]
-  const firewall = facts.firewall[family]
-  if (!firewall.readable) return [unreadable(`firewall (${family}): ${firewall.why}`)]
-  const devices = [...overlayNames(facts).filter((name) => name !== ''), 'cni0']
-  const closed = firewall.value.filter((chain) => {
-    return chain.hook === 'forward' && !forwards(chain, network ?? EVERYTHING, devices)
-  })
-  if (closed.length === 0) return [ok(`no firewall chain drops forwarded packets of pods by default (${family})`)]
-  const cidr = network === null ? 'NETWORK' : formatPrefix(network)
-  return closed.map(({ name }) => {
-    const message = `${name} drops by default and no rule accepts ${cidr}: pods of other hosts are unreachable`
-    const remedy = name.startsWith(filterProgram)
-      ? `${filterProgram} -I FORWARD -s ${cidr} -j ACCEPT; ${filterProgram} -I FORWARD -d ${cidr} -j ACCEPT`
-      : `add to that chain: ${nftFamily} saddr ${cidr} accept; ${nftFamily} daddr ${cidr} accept`
-    return facts.view.alive ? error(message, remedy) : warning(message, remedy)
-  })
+/** The devices that carry packets of pods. */
+function podDevices(facts: Facts): string[] {
+  return [...overlayNames(facts), ...podBridges(facts).map(({ ifname }) => ifname)]
 }
 
 function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
@@ -83,18 +57,22 @@ function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Fin
 
 /** Commands or settings by which each network manager ignores devices. */
 const UNMANAGED = {
-  NetworkManager:
-    '/etc/NetworkManager/conf.d/flannel.conf: [keyfile] unmanaged-devices=interface-name:flannel*;interface-name:cni*;interface-name:veth*',
-  'systemd-networkd': '/etc/systemd/network/10-flannel.network: [Match] Name=flannel* cni* veth*, [Link] Unmanaged=yes',
+  NetworkManager: (patterns: readonly string[]) =>
+    `/etc/NetworkManager/conf.d/flannel.conf: [keyfile] unmanaged-devices=interface-name:${patterns.join(';interface-name:')}`,
+  'systemd-networkd': (patterns: readonly string[]) =>
+    `/etc/systemd/network/10-flannel.network: [Match] Name=${patterns.join(' ')}, [Link] Unmanaged=yes`,
 } as const
+
+const USUAL_NAMES = /^(cni|flannel|veth)/
 
 function managedDevice(facts: Facts): Finding[] {
   const { managed } = facts
   if (!managed.readable) return [unreadable(`network managers: ${managed.why}`)]
-  const name = overlayName(facts)
-  const taken = managed.value.filter(({ device }) => device === name || /^(cni|flannel|veth)/.test(device))
+  const names = podDevices(facts)
+  const taken = managed.value.filter(({ device }) => names.includes(device) || USUAL_NAMES.test(device))
   if (taken.length === 0) return [ok('no network manager manages our devices')]
   return taken.map(({ device, by }) => {
-    return warning(`${by} manages ${device}: it may remove addresses and routes`, UNMANAGED[by])
+    const patterns = ['flannel*', 'cni*', 'veth*', ...(USUAL_NAMES.test(device) ? [] : [device])]
+    return warning(`${by} manages ${device}: it may remove addresses and routes`, UNMANAGED[by](patterns))
   })
 }

@@ -1,6 +1,5 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
-
-import { containsPrefix, type Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
+import { containsPrefix, formatPrefix, type Prefix, samePrefix } from '../../../dataplane/index.ts'
 import { formatSpan } from '../../base/text.ts'
 import { optionOf } from '../../instances/daemon-arguments.ts'
 import { parseSubnetFile } from '../../state/subnet-file.ts'
@@ -8,9 +7,10 @@ import { messageOf } from '../../status/conditions.ts'
 import { commandsOf } from '../../status/launch.ts'
 import { unreachableInWords } from '../../status/status-line.ts'
 import { unreadableCondition } from '../../status/unreadable-leases.ts'
-import type { Facts } from '../facts.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { subnetOf } from '../ping/path.ts'
+import type { Check, Facts } from '../facts.ts'
+import { carriedNetworks } from '../family.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { subnetOf } from '../path.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
   { id: 'store', judge: store },
@@ -38,10 +38,9 @@ function lease(facts: Facts): Finding[] {
     return [error(`this node has no lease (${status.store.why || 'the store answers'})`, remedy)]
   }
   const found: Finding[] = []
-  const subnet = parsePrefix(own.subnet)
-  const network = parsePrefix(node?.network ?? '')
-  if (subnet !== null && network !== null && !containsPrefix(network, subnet)) {
-    const message = `the lease ${own.subnet} lies outside the network ${node?.network}`
+  for (const { network, subnet } of carriedNetworks(facts)) {
+    if (subnet === undefined || containsPrefix(network, subnet)) continue
+    const message = `the lease ${formatPrefix(subnet)} lies outside the network ${formatPrefix(network)}`
     found.push(error(message, 'the network config was changed: restart the daemon'))
   }
   if (node !== null && !hasAddress(facts, own.publicIp) && own.publicIp !== node.underlayAddress) {

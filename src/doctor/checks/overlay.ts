@@ -12,18 +12,21 @@ import { judgeOverlayDevice } from '../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../host/routes/network-overlap.ts'
 import { isOurPeerRoute } from '../../host/routes/route-entry.ts'
 import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../status/peer-paths.ts'
-import { type Facts, overlayNames, tunnelPort } from '../facts.ts'
+import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import type { NodeView } from '../node-view.ts'
-import { leaseSubnets } from '../ping/path.ts'
+import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
+import { routeLookup } from './flows.ts'
+import { podBridges } from './pod-bridges.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
   { id: 'kernel-vtep', needsTunnel: true, judge: kernelVtep },
   { id: 'network-route', needsTunnel: true, judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
+  { id: 'route-lookup', judge: routeLookup },
   { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
 ]
 
@@ -151,14 +154,15 @@ function judgePending(group: PendingGroup, { status }: NodeView): Finding[] {
   return pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRY_REMEDY))
 }
 
-function rpFilter({ view, settings, routes: { IPv4: routes }, links }: Facts): Finding[] {
+function rpFilter(facts: Facts): Finding[] {
+  const { view, settings } = facts
+  const routes = facts.routes.IPv4
   const node = view.status?.node ?? null
   if (node === null) return []
   const read = (name: string) => Number(settings.get(`net/ipv4/conf/${name}/rp_filter`) ?? Number.NaN)
   const all = read('all')
   if (Number.isNaN(all)) return [unreadable('rp_filter: /proc/sys is not readable')]
-  const bridges = links.readable ? links.value.filter(({ ifname }) => /^(cni|docker)\d/.test(ifname)) : []
-  const names = [node.device, node.underlayInterface, ...bridges.map(({ ifname }) => ifname)]
+  const names = [node.device, node.underlayInterface, ...podBridges(facts).map(({ ifname }) => ifname)]
   const text = [`all=${all}`, ...names.map((name) => `${name}=${read(name)}`)].join(' ')
   const network = parsePrefix(node.network)
   const isRouted = !routes.readable || network === null || hasNetworkRoute(routes.value, network, node.device)

@@ -1,9 +1,9 @@
 // The check of the answers to `doctor --peers`: one finding for each tunnel with a problem.
-import { type Facts, tunnelPort } from '../facts.ts'
-import { type Check, error, type Finding, note, warning } from '../finding.ts'
-import type { PathOrigin, TunnelDevice } from '../ping/path.ts'
+import { type Check, type Facts, tunnelPort } from '../facts.ts'
+import { error, type Finding, note, warning } from '../finding.ts'
+import type { PathOrigin, TunnelDevice } from '../path.ts'
 import type { MatrixRow, TunnelRow } from '../ping/peer-matrix.ts'
-import { holeAdvice } from '../ping/sizes.ts'
+import { holeAdvice, sizeRange } from '../ping/sizes.ts'
 
 export const PEER_CHECKS: readonly Check[] = [{ id: 'peer-matrix', judge: peerMatrix }]
 
@@ -35,6 +35,9 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, po
   if (row.refused) {
     const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
     return [error(`${name} refuses UDP: no program listens there`, remedy)]
+  }
+  if (row.direct && row.vtepMs === null) {
+    return [error(`${name} does not answer on its direct route`, `flannelette ping ${publicIp}`)]
   }
   if (isGone(row)) {
     return [
@@ -71,7 +74,7 @@ function judgeSmallPath(
       ping,
     )
   }
-  const message = `${name} receives packets of pods up to ${largest} bytes, those of ${largest + 1} to ${full} are lost: there is an MTU black hole`
+  const message = `${name} receives packets of pods up to ${largest} bytes, those of ${sizeRange(largest + 1, full)} are lost: there is an MTU black hole`
   return error(message, `${holeAdvice(tunnel, local, largest)}; ${ping}`)
 }
 

@@ -1,8 +1,11 @@
 // Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
-import { formatPrefix, type Ipv4Prefix, overlaps, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
+import { formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { type Facts, overlayName } from '../facts.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { type Check, type Facts, overlayNames } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { subnetOf } from '../path.ts'
+import { podsMasqueraded, podsOutside } from './flows.ts'
+import { ownSubnets, podBridges } from './pod-bridges.ts'
 
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', judge: bridgeAddress },
@@ -10,63 +13,67 @@ export const POD_CHECKS: readonly Check[] = [
   { id: 'cni-order', judge: cniOrder },
   { id: 'engine-options', judge: engineOptions },
   { id: 'pods-masqueraded', judge: podsMasqueraded },
+  { id: 'pods-outside', judge: podsOutside },
 ]
-
-/** The subnet for pods of this host: that of the lease, else that of subnet.env. */
-function ownSubnet({ view, subnetFile }: Facts): Ipv4Prefix | null {
-  const text = subnetFile.readable ? /^FLANNEL_SUBNET=(\S+)/m.exec(subnetFile.value ?? '')?.[1] : undefined
-  return parsePrefix(view.status?.lease?.subnet ?? text ?? '')
-}
 
 interface InterfaceAddress {
   readonly ifname: string
   /** Address of the bridge with the length of its prefix. */
   readonly text: string
-  readonly prefix: Ipv4Prefix
+  readonly prefix: Prefix
 }
 
-function addressesOf(links: readonly LinkInfo[]): InterfaceAddress[] {
+/** Returns the addresses of the subnet's family, except link-local ones. */
+function addressesOf(links: readonly LinkInfo[], subnet: Prefix): InterfaceAddress[] {
   return links.flatMap(({ ifname, addr_info }) =>
-    (addr_info ?? []).flatMap(({ family, local, prefixlen }) => {
+    (addr_info ?? []).flatMap(({ local, prefixlen, scope }) => {
       const text = `${local}/${prefixlen}`
-      const prefix = family === 'inet' ? parsePrefix(text) : null
-      return prefix === null ? [] : [{ ifname, text, prefix }]
+      const prefix = subnetOf(text)
+      return prefix === null || scope === 'link' || typeof prefix.address !== typeof subnet.address
+        ? []
+        : [{ ifname, text, prefix }]
     }),
   )
 }
 
-/** Returns the addresses of bridges with such a name whose prefix is not the subnet. */
-function wrongAddresses(links: readonly LinkInfo[], name: RegExp, subnet: Ipv4Prefix): InterfaceAddress[] {
-  const bridges = links.filter(({ ifname, linkinfo }) => name.test(ifname) && linkinfo?.info_kind === 'bridge')
-  return addressesOf(bridges).filter(({ prefix }) => !samePrefix(prefix, subnet))
+function wrongAddresses(bridges: readonly LinkInfo[], subnet: Prefix): InterfaceAddress[] {
+  return addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
 }
 
 function bridgeAddress(facts: Facts): Finding[] {
   const { links } = facts
-  const subnet = ownSubnet(facts)
-  if (subnet === null) return []
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0) return []
   if (!links.readable) return [unreadable(`bridges: ${links.why}`)]
-  const wrong = wrongAddresses(links.value, /^cni/, subnet)
-  if (wrong.length === 0) return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
-  return wrong.map(({ ifname, text }) => {
-    const message = `${ifname} has ${text}, but the subnet of this node is ${formatPrefix(subnet)}: new pods cannot be created`
-    return error(message, `drain the node, then: ip link delete ${ifname} (the CNI plugin creates it again)`)
-  })
+  const found = subnets.flatMap((subnet) =>
+    wrongAddresses(podBridges(facts), subnet).map(({ ifname, text }) => {
+      const message = `${ifname} has ${text}, but the subnet of this node is ${formatPrefix(subnet)}: new pods cannot be created`
+      return error(
+        message,
+        `drain the node, then: ip link delete ${ifname} (the CNI plugin or container engine creates it again)`,
+      )
+    }),
+  )
+  return found.length > 0 ? found : [ok("the bridge of the pods is in this node's subnet, or not created yet")]
 }
 
 function subnetTwice(facts: Facts): Finding[] {
   const { links } = facts
-  const subnet = ownSubnet(facts)
-  if (subnet === null) return []
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0) return []
   if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
-  const others = links.value.filter(({ ifname }) => ifname !== overlayName(facts))
-  const covering = addressesOf(others).filter(({ prefix }) => prefix.length < 32 && overlaps(prefix, subnet))
-  const names = [...new Set(covering.map(({ ifname }) => ifname))]
-  if (names.length < 2) return [ok("this node's subnet is on one interface at most")]
-  const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
-  const spare = names.find((name) => name !== 'cni0')
-  const remedy = `delete the one that pods do not use: ip link delete ${spare}`
-  return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
+  const others = links.value.filter(({ ifname }) => !overlayNames(facts).includes(ifname))
+  const found = subnets.flatMap((subnet) => {
+    const covering = addressesOf(others, subnet).filter(
+      ({ prefix }) => lastAddress(prefix) > prefix.address && overlaps(prefix, subnet),
+    )
+    const names = [...new Set(covering.map(({ ifname }) => ifname))]
+    if (names.length < 2) return []
+    const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
+    const remedy = `delete the one that pods do not use (bridge link shows their ports): ip link delete ${names.join(' or ')}`
+    return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
+  })
+  return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]
 }
 
 function cniOrder({ cniConfigs }: Facts): Finding[] {
@@ -84,8 +91,8 @@ function cniOrder({ cniConfigs }: Facts): Finding[] {
 
 function engineOptions(facts: Facts): Finding[] {
   const { engineOptions: options } = facts
-  const subnet = ownSubnet(facts)
-  if (options === null || subnet === null) return []
+  const subnet = ownSubnets(facts).find(({ address }) => typeof address === 'number')
+  if (options === null || subnet === undefined) return []
   const text = /--bip=([\d.]+\/\d+)/.exec(options.text)?.[1]
   const bip = parsePrefix(text ?? '')
   if (bip === null) return [note(`${options.path} contains no --bip`)]
@@ -99,50 +106,11 @@ function engineOptions(facts: Facts): Finding[] {
 }
 
 /** The bridge of a container engine that was started before the options were written. */
-function engineBridge({ links }: Facts, subnet: Ipv4Prefix): Finding[] {
+function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
   if (!links.readable) return []
-  return wrongAddresses(links.value, /^docker0$/, subnet).map(({ text }) => {
+  const bridges = links.value.filter(({ ifname }) => ifname === 'docker0')
+  return wrongAddresses(bridges, subnet).map(({ text }) => {
     const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
     return warning(message, 'restart the container engine: it was started with older options')
   })
-}
-
-function podsMasqueraded(facts: Facts): Finding[] {
-  const { natRules, view } = facts
-  const node = view.status?.node ?? null
-  const subnet = ownSubnet(facts)
-  const network = parsePrefix(node?.network ?? '')
-  if (node === null || network === null || subnet === null) return []
-  if (!natRules.readable) return [unreadable(`iptables, table nat: ${natRules.why}`)]
-  const device = node.device === '' ? node.underlayInterface : node.device
-  const found = natRules.value.filter((line) => translatesPods(line, network, subnet, device))
-  if (found.length === 0) return [ok('no rule of another program changes the source of packets between pods')]
-  return found.map((line) => {
-    const rule = line.replace(/^-A POSTROUTING /, '')
-    const message = `a rule in POSTROUTING masquerades packets from pods of this host to other pods, which receive the host's address: ${rule}`
-    const remedy = `start the container engine with --ip-masq=false if the rule belongs to it, else iptables -t nat -D POSTROUTING ${rule}`
-    return warning(message, remedy)
-  })
-}
-
-/**
- * Returns whether a rule of another program translates packets from `subnet` to other pods of `network` that leave by
- * `device`. A rule that matches a mark, protocol or port is not judged.
- */
-function translatesPods(line: string, network: Ipv4Prefix, subnet: Ipv4Prefix, device: string): boolean {
-  const text = line.replace(/ -m comment --comment ("[^"]*"|\S+)/, '')
-  if (!/ -j (MASQUERADE|SNAT)\b/.test(text) || / -[mp] /.test(text) || line.includes('"flanneld ')) return false
-  const matches = (flag: string, holds: (word: string) => boolean) => {
-    const [, not, word] = new RegExp(`( !)? ${flag} (\\S+)`).exec(text) ?? []
-    return word === undefined || holds(word) === (not === undefined)
-  }
-  const within = (word: string, whole: Ipv4Prefix) => {
-    const prefix = parsePrefix(word)
-    return prefix !== null && overlaps(prefix, whole)
-  }
-  return (
-    matches('-s', (word) => within(word, subnet)) &&
-    matches('-d', (word) => within(word, network) && word !== formatPrefix(subnet)) &&
-    matches('-o', (word) => word === device)
-  )
 }

@@ -1,7 +1,7 @@
 // Checks of kernel, Node and permissions.
 import { isKernelAtLeast } from '../../../dataplane/linux.ts'
-import type { Facts } from '../facts.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import type { Check, Facts } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'node-version', judge: nodeVersion },

@@ -1,16 +1,17 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 import { formatAddress } from '../../../dataplane/index.ts'
-import { admitsPort, dropsPort } from '../../host/firewall/base-chains.ts'
 import type { LinkInfo } from '../../host/ip.ts'
+import { familyOf } from '../../host/packet.ts'
 import { chooseUnderlay } from '../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../host/underlay/topology.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
-import { type Facts, type PortSocket, tunnelPort } from '../facts.ts'
-import { FAMILY_TOOLS, tunnelFamilies } from '../family.ts'
-import { type Check, error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { isBlackHole } from '../ping/large-packets.ts'
-import { familyOf, type IpFamily, overheadOf } from '../ping/path.ts'
+import { type Check, type Facts, type PortSocket, tunnelPort } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { overheadOf } from '../path.ts'
+import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { icmpAdvice } from '../ping/sizes.ts'
+import { firewallPort } from './flows.ts'
+import { podBridges } from './pod-bridges.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'underlay-interface', judge: underlayInterface },
@@ -63,7 +64,8 @@ function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding
   return error(message, 'ip address add it again, or restart the daemon')
 }
 
-function mtu({ view, links }: Facts): Finding[] {
+function mtu(facts: Facts): Finding[] {
+  const { view, links } = facts
   const node = view.status?.node ?? null
   if (node === null) return []
   if (!links.readable) return [unreadable(`MTU: ${links.why}`)]
@@ -83,8 +85,8 @@ function mtu({ view, links }: Facts): Finding[] {
   } else if (underlay !== undefined && node.mtu + overhead < underlay) {
     found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
   }
-  for (const { ifname, mtu: has, linkinfo } of links.value) {
-    if (linkinfo?.info_kind !== 'bridge' || !/^cni/.test(ifname) || has <= node.mtu) continue
+  for (const { ifname, mtu: has } of podBridges(facts)) {
+    if (has <= node.mtu) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
     found.push(warning(message, `ip link set ${ifname} mtu ${node.mtu}; new pods get FLANNEL_MTU of subnet.env`))
   }
@@ -102,19 +104,31 @@ function largePackets({ view, largePackets: probes }: Facts): Finding[] {
   if (!probes.readable) return [unreadable(`large packets: ${probes.why}`)]
   if (probes.value.length === 0) return []
   const answering = probes.value.filter(({ smallPasses }) => smallPasses)
-  if (answering.length === 0) return [note('large packets: no probed peer answers')]
+  const silent = silentPeers(probes.value)
   const holes = answering.filter(isBlackHole)
-  if (holes.length === 0) {
+  if (holes.length + silent.length === 0) {
     const peers = answering.map(({ publicIp }) => publicIp).join(', ')
     return [ok(`no large packets are lost on the path to ${peers}`)]
   }
   const outerDf = view.status?.outerDf ?? 'clear'
-  return holes.map(({ publicIp, subnet, bytes }) => {
+  const lost = holes.map(({ publicIp, subnet, bytes }) => {
     const message = `large packets to ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
     const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
     const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf })
     return error(message, `set Backend.MTU on all nodes to the size that the underlay passes${icmp}; ${measure}`)
   })
+  return [...lost, ...silent]
+}
+
+function silentPeers(probes: readonly LargePacketProbe[]): Finding[] {
+  const peers = probes.filter(({ smallPasses }) => !smallPasses).map(({ publicIp }) => publicIp)
+  if (peers.length === 0) return []
+  return [
+    warning(
+      `even small probes to ${peers.join(', ')} are lost`,
+      `flannelette ping ${peers[0]} finds the step that fails`,
+    ),
+  ]
 }
 
 function offloads({ offloads: reading, view }: Facts): Finding[] {
@@ -167,42 +181,4 @@ function portOwner(facts: Facts): Finding[] {
   if (!root) return [unreadable(`processes that hold UDP port ${port}: only root can read them`)]
   const remedy = 'ip -d link show type vxlan; delete the device if no program needs it'
   return [error(`UDP port ${port} is held by the kernel, not by the daemon`, remedy)]
-}
-
-/** A chain for both families is reported once. */
-function firewallPort(facts: Facts): Finding[] {
-  const found = tunnelFamilies(facts).flatMap((family) => judgePort(family, facts))
-  return found.filter((one, index) => found.findIndex(({ message }) => message === one.message) === index)
-}
-
-function judgePort(family: IpFamily, facts: Facts): Finding[] {
-  const firewall = facts.firewall[family]
-  if (!firewall.readable) return [unreadable(`firewall (${family}): ${firewall.why}`)]
-  const port = tunnelPort(facts)
-  const hosts = facts.view.peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, ...(publicIpv6 ? [publicIpv6] : [])])
-  const peers = [...new Set(hosts)].filter((one) => familyOf(one) === family)
-  const dropping = firewall.value.filter((chain) => chain.hook !== 'forward' && dropsPort(chain, port, peers))
-  if (dropping.length > 0) return dropping.map(({ name }) => portDropped(name, port))
-  const closed = firewall.value.filter((chain) => chain.hook === 'input' && !admitsPort(chain, port))
-  const from = peersText(peers)
-  if (closed.length === 0) return [ok(`the firewall accepts UDP ${port}; needed from ${from}`)]
-  const message = `${closed.map(({ name }) => name).join(', ')} drops by default and no rule accepts UDP port ${port}`
-  const { filterProgram } = FAMILY_TOOLS[family]
-  return [warning(message, `${filterProgram} -I INPUT -p udp --dport ${port} -j ACCEPT, or by name for ${from}`)]
-}
-
-function portDropped(chain: string, port: number): Finding {
-  const [program, family, ...rest] = chain.split(' ')
-  const list = program === 'nft' ? `nft -a list chain ${family} ${rest.join(' ')}` : `${program} -S ${family}`
-  const message = `${chain} has a rule that drops the tunnel (UDP port ${port})`
-  return error(message, `${list} shows it; delete it, or accept peers before it`)
-}
-
-/** Most addresses in one finding. */
-const NAMED_PEERS = 8
-
-function peersText(addresses: readonly string[]): string {
-  if (addresses.length === 0) return 'every node'
-  const rest = addresses.length - NAMED_PEERS
-  return `${addresses.slice(0, NAMED_PEERS).join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`
 }

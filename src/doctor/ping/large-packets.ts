@@ -1,7 +1,7 @@
-// The quick probe of plain `doctor` for an MTU black hole: a few peers, small packets and full-size packets at the same
-// time. `doctor --peers` and `ping NODE` measure the size that passes.
+// The quick probe of plain `doctor` for an MTU black hole: a few peers, small packets and then full-size packets (sizes.ts
+// says why not at the same time). `doctor --peers` and `ping NODE` measure the size that passes.
 import type { NodeView, PeerView } from '../node-view.ts'
-import { type Path, type PathOrigin, tunnelsTo } from './path.ts'
+import { type Path, type PathOrigin, probedPaths } from '../path.ts'
 import { type Ask, askSize, type Probes, sizeAnswer } from './probes.ts'
 
 /** Result of a small and a large packet to a peer through one tunnel. */
@@ -19,17 +19,17 @@ export interface LargePacketProbe {
 /** Number of peers that are probed, all at the same time. */
 export const PEERS_ASKED = 4
 
-/** At most two series, which take less than two seconds. */
+/** At most two series are lost, which take less than two seconds. */
 const SERIES = { count: 3, intervalMs: 100, waitMs: 700, anyAnswer: true } as const
 
-/** Takes at most two seconds. @throws FlanneletteError `host-command`, `not-permitted` when ping itself fails */
+/** Takes about two seconds at most. @throws FlanneletteError `host-command`, `not-permitted` when ping itself fails */
 export function probeLargePackets(
   view: NodeView,
   local: PathOrigin,
   { echo }: Pick<Probes, 'echo'>,
 ): Promise<LargePacketProbe[]> {
   const ask: Ask = (address, more) => echo(address, { ...SERIES, ...more })
-  const tunnels = peersToAsk(view.peers).flatMap((peer) => tunnelsTo(peer, local))
+  const tunnels = peersToAsk(view.peers).flatMap((peer) => probedPaths(peer, local))
   return Promise.all(tunnels.filter(({ steps }) => steps.includes('sizes')).map((path) => probe(path, ask)))
 }
 
@@ -44,19 +44,20 @@ function peersToAsk(peers: readonly PeerView[]): PeerView[] {
 async function probe(path: Path, ask: Ask): Promise<LargePacketProbe> {
   const { publicIp, subnet, answeringIp, tunnel } = path
   const once = async (): Promise<LargePacketProbe> => {
-    const [small, large] = await Promise.all([ask(answeringIp), askSize(answeringIp, tunnel.mtuBytes, ask)])
+    const small = sizeAnswer(await ask(answeringIp))
+    const large = small.passes ? await askSize(answeringIp, tunnel.mtuBytes, ask) : small
     return {
       publicIp,
       subnet,
       bytes: tunnel.mtuBytes,
-      smallPasses: sizeAnswer(small).passes,
+      smallPasses: small.passes,
       largePasses: large.passes,
       limitBytes: large.limitBytes,
     }
   }
   const found = await once()
   // On a busy host a whole series may be late.
-  return isBlackHole(found) ? once() : found
+  return isBlackHole(found) || !found.smallPasses ? once() : found
 }
 
 /** Small packets are answered, large ones are not, and no limit is reported. */

@@ -1,9 +1,9 @@
 // The result of one step of a path check.
-import type { Path, StepKind } from './path.ts'
+import type { Path, StepKind } from '../path.ts'
 
 /**
  * `unproven`: no answer, which alone proves nothing (ICMP may be blocked). `warning`: works with a problem. `skipped`:
- * an earlier step has failed.
+ * an earlier step has failed, or there is nothing to probe.
  */
 export type Verdict = 'good' | 'bad' | 'unproven' | 'warning' | 'skipped'
 

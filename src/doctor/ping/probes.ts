@@ -1,25 +1,25 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
+import { memoizeByObject } from '../../base/memoize.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../host/echo.ts'
-import { type RouteInfo, readLink, showJson } from '../../host/ip.ts'
+import { traceDrop } from '../../host/firewall/verdict/nft-trace.ts'
+import type { HostFlows } from '../../host/flows.ts'
+import { readLink } from '../../host/ip.ts'
+import { familyOf } from '../../host/packet.ts'
 import { askUdpPort, type UdpAnswer } from '../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
-import { familyOf, type Path, type PathOrigin, pathOriginOf } from './path.ts'
-import type { SizeAnswer } from './sizes.ts'
-
-/** The next hop of a packet. */
-export interface Hop {
-  /** Name of the outgoing interface. */
-  readonly device: string
-  /** Address of the gateway; `null` where the destination is on the link itself. */
-  readonly gateway: string | null
-}
+import { readHostFlows } from '../node-flows.ts'
+import type { NodeView } from '../node-view.ts'
+import { type Path, type PathOrigin, pathOriginOf } from '../path.ts'
+import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
 
 export interface Probes {
   echo(address: string, options: EchoOptions): Promise<EchoResult>
   askUdpPort(address: string, port: number): Promise<UdpAnswer>
-  /** Where this kernel sends packets to an address; `null` without a route. */
-  hopTo(address: string): Promise<Hop | null>
+  /** The firewall of this host, and the routes of the packets along a path. */
+  flowsAlong(path: Path): Promise<HostFlows>
+  /** Returns the firewall rule that drops datagrams of the tunnel to a peer while `probe` runs; `null` if none is found. */
+  traceDrop(peer: string, port: number, probe: () => Promise<unknown>): Promise<string | null>
   /** Wall clock, milliseconds since the epoch. */
   now(): number
 }
@@ -37,8 +37,24 @@ export async function askUnderlay({ publicIp, port }: Pick<Path, 'publicIp' | 'p
 }
 
 /** Probes if packets of a size reach an address without fragmentation. */
-export async function askSize(address: string, packetBytes: number, ask: Ask): Promise<SizeAnswer> {
-  return sizeAnswer(await ask(address, { packetBytes, dontFragment: true, anyAnswer: true }))
+export async function askSize(
+  address: string,
+  packetBytes: number,
+  ask: Ask,
+  series: Partial<EchoOptions> = {},
+): Promise<SizeAnswer> {
+  return sizeAnswer(await ask(address, { ...series, packetBytes, dontFragment: true, anyAnswer: true }))
+}
+
+/** Requests are far enough apart that a daemon sends each one alone. */
+const SIZE_SERIES = {
+  quick: { count: 1, waitMs: 250 },
+  patient: { count: 5, intervalMs: 200, waitMs: 800 },
+} as const
+
+/** Returns the largest packet up to `most` bytes that reaches an address without fragmentation. */
+export function largestTo(address: string, most: number, ask: Ask): Promise<LargestPacket> {
+  return findLargest(most, (bytes, effort) => askSize(address, bytes, ask, SIZE_SERIES[effort]))
 }
 
 /** One answer to several requests suffices: the size passes. */
@@ -50,22 +66,22 @@ export function sizeAnswer({ received, tooBig }: EchoResult): SizeAnswer {
 const REFUSAL_WAIT_MS = 500
 
 /** Probes of the real network. */
-export function networkProbes(status: DaemonStatus | null): Probes {
+export function networkProbes(view: NodeView): Probes {
+  const { status, peers } = view
   const own = [status?.node?.underlayAddress, status?.node?.ipv6Device?.underlayAddress]
+  const ownFor = (address: string) => own.find((one) => one !== undefined && familyOf(one) === familyOf(address))
+  const hosts = new Set(peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6]))
   return {
-    echo,
+    // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
+    echo: (address, options) => echo(address, { ...options, source: hosts.has(address) ? ownFor(address) : undefined }),
     askUdpPort: async (address, port) => {
-      const localAddress = own.find((one) => one !== undefined && familyOf(one) === familyOf(address))
+      const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'
       // Without a route or the local address, ping reports the error.
       return askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS).catch(() => 'silent' as const)
     },
-    hopTo: async (address) => {
-      const family = familyOf(address) === 'IPv6' ? '-6' : '-4'
-      const routes = await showJson<RouteInfo>('ip', [family, 'route', 'get', address]).catch(() => [])
-      const { dev: device, gateway = null } = routes[0] ?? {}
-      return device === undefined ? null : { device, gateway }
-    },
+    flowsAlong: memoizeByObject((path: Path) => readHostFlows(view, [path])),
+    traceDrop,
     now: Date.now,
   }
 }

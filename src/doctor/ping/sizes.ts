@@ -1,7 +1,9 @@
 // Packet sizes: finds the largest size that passes along a path without fragmentation, and the reason if a size does
-// not pass. Several sizes are probed at a time, so that lost sizes cost one wait for all of them.
+// not pass. One probe is in flight at a time: a daemon sends packets that it reads together as one GSO batch, and
+// virtual links (veth, bridges) pass such a batch whatever the size of its segments.
+
+import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from '../path.ts'
 import { type Outcome, outcome } from './outcome.ts'
-import { leastUnderlayBytes, type Path, type PathOrigin, type TunnelDevice } from './path.ts'
 
 /** Probe result of one packet size. */
 export interface SizeAnswer {
@@ -17,53 +19,49 @@ export interface LargestPacket {
   readonly namedBytes: number | null
 }
 
-/** Number of sizes probed at the same time. */
-const PARALLEL = 8
-
 /** Every IPv4 host accepts packets of this size (RFC 791): smaller sizes are not tried. */
 const SMALLEST_BYTES = 576
 
-/** Finds the largest size from {@link SMALLEST_BYTES} to `most` that passes. */
+/**
+ * Finds the largest size from {@link SMALLEST_BYTES} to `most` that passes, by bisection. `quick` probes find the limit,
+ * a `patient` one confirms it.
+ */
 export async function findLargest(
   most: number,
-  ask: (bytes: number) => Promise<SizeAnswer>,
-  signal?: AbortSignal,
+  ask: (bytes: number, effort: 'quick' | 'patient') => Promise<SizeAnswer>,
 ): Promise<LargestPacket> {
-  let whole = await ask(most)
-  // A lost packet may be bad luck; a reported limit is certain.
-  if (!whole.passes && whole.limitBytes === null) whole = await ask(most)
-  if (whole.passes) return { largestBytes: most, namedBytes: null }
-  let namedBytes = whole.limitBytes
+  let namedBytes: number | null = null
   let largest = SMALLEST_BYTES - 1
-  /** Sizes that did not pass; certain if a limit was reported, or if they were lost twice. */
-  const failed = new Map([[most, true]])
-  const askAll = async (sizes: readonly number[]) => {
-    const answers = await Promise.all(sizes.map((bytes) => ask(bytes)))
-    for (const [index, { passes, limitBytes }] of answers.entries()) {
-      const bytes = sizes[index]!
-      if (passes) largest = Math.max(largest, bytes)
-      else failed.set(bytes, limitBytes !== null || failed.has(bytes))
-      namedBytes ??= limitBytes
+  /** True once a quick probe proved wrong: the path is slow or loses packets. */
+  let isUnreliable = false
+  /** Sizes that did not pass; true if that is certain. */
+  const failed = new Map<number, boolean>()
+  while (largest < most && failed.get(largest + 1) !== true) {
+    const bytes = nextSize(largest, [...failed.keys()], namedBytes) ?? most
+    const isPatient = isUnreliable || failed.has(bytes)
+    const { passes, limitBytes } = await ask(bytes, isPatient ? 'patient' : 'quick')
+    namedBytes = limitBytes ?? namedBytes
+    if (passes && failed.has(bytes)) {
+      isUnreliable = true
+      failed.clear()
     }
-  }
-  // Usually the reported limit is right, and only the size above it remains to be probed.
-  if (namedBytes !== null && namedBytes > largest && namedBytes < most) await askAll([namedBytes, namedBytes + 1])
-  // A path may change meanwhile, and pass a size that was refused before.
-  while (largest < most && signal?.aborted !== true) {
-    // If a small size was lost although a larger one passed, the larger one counts.
-    const fails = Math.min(...[...failed.keys()].filter((bytes) => bytes > largest))
-    if (fails - largest > 1) await askAll(between(largest, fails))
-    else if (failed.get(fails) === true) break
-    else await askAll([fails])
+    if (passes) largest = bytes
+    else failed.set(bytes, isPatient || limitBytes !== null)
   }
   return { largestBytes: largest < SMALLEST_BYTES ? null : largest, namedBytes }
 }
 
-/** Returns up to {@link PARALLEL} sizes spread over the open interval. */
-function between(low: number, high: number): number[] {
-  const room = high - low - 1
-  const count = Math.min(PARALLEL, room)
-  return Array.from({ length: count }, (_, index) => low + Math.ceil(((index + 1) * room) / count))
+/** Returns `null` while no size has failed. Usually a reported limit is right, so it is tried first. */
+function nextSize(largest: number, failed: readonly number[], named: number | null): number | null {
+  if (failed.length === 0) return null
+  const fails = Math.min(...failed)
+  if (named !== null && named >= largest && named < fails) return Math.max(named, largest + 1)
+  return Math.ceil((largest + fails) / 2)
+}
+
+/** Returns `1351 to 1450`, or `1450` for a single size. */
+export function sizeRange(least: number, most: number): string {
+  return least === most ? `${most}` : `${least} to ${most}`
 }
 
 /**
@@ -86,7 +84,12 @@ export function judgeTunnelSizes(
     : `${whole} − ${overheadBytes}`
   const largest = inTunnel.largestBytes ?? 0
   if (largest < expected) {
-    const text = `${holeText(inTunnel, expected)}; expected ${expected} (${needed})`
+    // A link may tolerate a few bytes more than its MTU, and probes may share a GSO batch with packets of pods.
+    const safe =
+      isPathSmaller && path - overheadBytes < largest
+        ? `; only ${path - overheadBytes} is safe, since the underlay passes ${path}`
+        : ''
+    const text = `${holeText(inTunnel, expected)}; expected ${expected} (${needed})${safe}`
     if (tooLarge) {
       return outcome('bad', text, `set Backend.MTU to ${whole} or leave it out, then restart the daemons`)
     }
@@ -116,9 +119,10 @@ export function judgeTunnelSizes(
 }
 
 function holeText({ largestBytes, namedBytes }: LargestPacket, expected: number): string {
-  const effect = namedBytes === null ? 'are lost' : `are refused (reported limit: ${namedBytes})`
+  const verb = largestBytes === expected - 1 ? 'is' : 'are'
+  const effect = namedBytes === null ? `${verb} lost` : `${verb} refused (reported limit: ${namedBytes})`
   if (largestBytes === null) return `no large packet passes, ${SMALLEST_BYTES} to ${expected} ${effect}`
-  return `${largestBytes} passes, ${largestBytes + 1} to ${expected} ${effect}`
+  return `${largestBytes} passes, ${sizeRange(largestBytes + 1, expected)} ${effect}`
 }
 
 /** Compares the sizes that a route passes with the MTU of its link; pods may send less. */

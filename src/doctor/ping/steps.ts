@@ -1,11 +1,16 @@
 // The steps that check a path to a peer, one function each: underlay, VTEP or route, sizes, pod side. Each probes the
 // network and interprets the answer or its absence. check-paths.ts runs them in order.
-import { parseIpv6 } from '../../../dataplane/index.ts'
-import type { EchoOptions, EchoResult } from '../../host/echo.ts'
+import { overheadBytes } from '../../config/mtu.ts'
+import { type EchoOptions, type EchoResult, forwardedBy } from '../../host/echo.ts'
+import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import type { Flow } from '../../host/flows.ts'
+import { FAMILY_TOOLS } from '../family.ts'
+import type { Finding } from '../finding.ts'
+import { firewallObstacles, routeObstacles } from '../obstacles.ts'
+import type { Path, StepKind } from '../path.ts'
 import { type Outcome, outcome } from './outcome.ts'
-import type { Path, StepKind } from './path.ts'
-import { type Ask, askSize, askUnderlay, type Probes } from './probes.ts'
-import { findLargest, judgeLinkSizes, judgeTunnelSizes, type LargestPacket } from './sizes.ts'
+import { type Ask, askSize, askUnderlay, largestTo, type Probes } from './probes.ts'
+import { judgeLinkSizes, judgeTunnelSizes } from './sizes.ts'
 
 /** State shared by the steps of one run: each host and each VTEP is probed once. */
 export interface PingRun {
@@ -32,16 +37,36 @@ export const STEPS: Readonly<Record<StepKind, Step>> = {
 
 /** Silence on the underlay proves a fault if the tunnel is silent as well. */
 async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
-  const { publicIp, port, local } = path
+  const { publicIp, port } = path
   const judged = await run.underlay(path)
-  if (path.kind === 'route' || judged.verdict !== 'unproven' || (await run.vtep(path)).received > 0) return judged
+  if (path.kind === 'route' || judged.averageMs !== null) return judged
+  if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
-  const capture = `tcpdump -ni ${local.underlayInterface} 'host ${publicIp} and (${icmp} or udp port ${port})'`
-  return {
-    ...judged,
-    verdict: 'bad',
-    next: `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`,
-  }
+  const capture = `tcpdump -ni ${await egressDevice(path, run)} 'host ${publicIp} and (${icmp} or udp port ${port})'`
+  const advice = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
+  const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
+  return { ...judged, verdict: 'bad', next: withObstacle(obstacle, advice) }
+}
+
+/** Returns what stops, or may stop, these flows of a path on this host; certain obstacles first. */
+async function obstaclesOn(path: Path, { probes }: PingRun, selects: (flow: Flow) => boolean): Promise<Finding[]> {
+  const { flows, ruleset } = await probes.flowsAlong(path)
+  const found = [...routeObstacles(flows.filter(selects)), ...firewallObstacles(flows.filter(selects), ruleset)]
+  return ['error', 'warning'].flatMap((wanted) => found.filter(({ severity }) => severity === wanted))
+}
+
+/** A certain obstacle replaces the advice, a possible one precedes it. */
+function withObstacle(obstacle: Finding | undefined, advice: string): string {
+  if (obstacle === undefined) return advice
+  return `on this host ${obstacle.message}; ${obstacle.severity === 'error' ? obstacle.remedy : advice}`
+}
+
+/** Returns the device by which tunnel packets really leave, as an argument of tcpdump. */
+async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
+  const { flows } = await probes.flowsAlong(path)
+  const sent = flows.filter(({ kind, packet }) => kind === 'tunnel' && packet.direction === 'output')
+  const [device, ...more] = new Set(sent.flatMap(({ routing }) => routing?.hops ?? []).map((hop) => hop.device))
+  return more.length > 0 ? 'any' : (device ?? path.local.underlayInterface)
 }
 
 /** Probes a host on the underlay, and judges its answer if nothing else is known. */
@@ -77,26 +102,38 @@ async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
   const text = `ICMP ${path.answeringIp} through the tunnel: `
   const peer = (path.beside ?? path).publicIp
   if (result.received > 0) return answered(text, result, peer)
-  const next = (await strayRoute(path, run.probes)) ?? (await silentTunnelAdvice(path, run))
+  const isUnderlayBad = path.steps.includes('underlay') && (await underlayStep(path, run)).verdict === 'bad'
+  // The step before has reported the obstacles of tunnel packets if the host is silent too.
+  const isReported = isUnderlayBad && (await run.underlay(path)).averageMs === null
+  const [obstacle] = await obstaclesOn(path, run, ({ kind, packet }) =>
+    kind === 'tunnel' ? !isReported : packet.direction === 'output',
+  )
+  const next =
+    (await tracedDrop(path, run)) ?? withObstacle(obstacle, await silentTunnelAdvice(path, run, isUnderlayBad))
   return outcome('bad', text + silent(result), next)
 }
 
-/** The remedy when this host sends packets for the VTEP elsewhere than into the tunnel; `null` when it does not. */
-async function strayRoute({ answeringIp, family, local }: Path, probes: Probes): Promise<string | null> {
-  const { device: own } = local.tunnels[family]
-  const device = (await probes.hopTo(answeringIp))?.device ?? null
-  if (device === own) return null
-  const what = device === null ? `there is no route to ${answeringIp}` : `a route takes it to ${device}`
-  return `${what}, not into ${own}: ip route get ${answeringIp}; flannelette doctor shows the route`
+/** Long enough for nft to start on a busy host. */
+const TRACED_SERIES: EchoOptions = { count: 10, waitMs: 300, anyAnswer: true }
+
+/** Where the rules do not decide the fate of tunnel packets, the kernel is asked; `null` if it drops none. */
+async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<string | null> {
+  const { flows, ruleset } = await probes.flowsAlong(path)
+  if (!flows.some(({ kind, packet }) => kind === 'tunnel' && firewallVerdict(ruleset, packet).kind === 'unknown'))
+    return null
+  const { publicIp, answeringIp, local } = path
+  const rule = await probes.traceDrop(publicIp, local.port, () =>
+    probes.echo(answeringIp, { ...TRACED_SERIES, signal }),
+  )
+  return rule && `on this host a traced probe was dropped by ${rule}; accept UDP port ${local.port} before it`
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
-async function silentTunnelAdvice(path: Path, run: PingRun): Promise<string> {
-  const { beside, publicIp, port, local, tunnel } = path
-  const isUnderlayBad = path.steps.includes('underlay') && (await run.underlay(path)).verdict === 'bad'
+async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
+  const { beside, publicIp, port, tunnel } = path
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'
-    const here = `(here: tcpdump -ni ${local.underlayInterface} udp port ${port})`
+    const here = `(here: tcpdump -ni ${await egressDevice(path, run)} udp port ${port})`
     return `on ${publicIp}: tcpdump -ni any udp port ${port}; nothing seen there: a firewall or a hypervisor drops UDP ${port} ${here}; seen: its own firewall, VNI, VTEP MAC, source check (flannelette doctor there)`
   }
   const isRoute = beside.kind === 'route'
@@ -113,22 +150,11 @@ async function silentTunnelAdvice(path: Path, run: PingRun): Promise<string> {
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */
 async function routeStep(path: Path, { probes }: PingRun): Promise<Outcome> {
   if (path.isPending) return pending(path)
-  const { subnet, publicIp, bridgeIp, why, local } = path
-  const device = local.underlayInterface
-  const hop = await probes.hopTo(bridgeIp)
-  if (hop?.device === device && isSameAddress(hop.gateway, publicIp)) {
-    const reason = why === '' ? '' : ` (${why})`
-    return outcome('good', `${subnet} via ${publicIp} on ${device}, without a tunnel${reason}`)
-  }
-  const via = hop === null || hop.gateway === null ? '' : `${hop.gateway} on `
-  const what = hop === null ? `there is no route to ${bridgeIp}` : `a route takes ${bridgeIp} to ${via}${hop.device}`
-  const next = `ip route get ${bridgeIp}; the daemon restores its route within seconds: check that it runs`
-  return outcome('bad', `${what}, not via ${publicIp} on ${device}`, next)
-}
-
-/** An IPv6 address has several text forms. */
-function isSameAddress(one: string | null, other: string): boolean {
-  return one === other || (one !== null && parseIpv6(one) !== null && parseIpv6(one) === parseIpv6(other))
+  const { subnet, publicIp, why, local } = path
+  const obstacle = routeObstacles((await probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
+  if (obstacle !== undefined) return outcome('bad', obstacle.message, obstacle.remedy)
+  const reason = why === '' ? '' : ` (${why})`
+  return outcome('good', `${subnet} via ${publicIp} on ${local.underlayInterface}, without a tunnel${reason}`)
 }
 
 function pending({ subnet, why, remedy }: Path): Outcome {
@@ -138,27 +164,21 @@ function pending({ subnet, why, remedy }: Path): Outcome {
 /** The remedy for a pending subnet if the daemon has none for the reason. */
 export const RETRY_REMEDY = 'the daemon tries again by itself; its log shows each change'
 
-/** Three requests, so that one lost packet has no effect; an answer that takes longer counts as lost, milliseconds. */
-const SIZE_SERIES: EchoOptions = { count: 3, intervalMs: 50, waitMs: 800 }
-
-/** Returns the largest packet up to `most` bytes that reaches an address without fragmentation. */
-function largestTo(address: string, most: number, { probes, signal }: PingRun): Promise<LargestPacket> {
-  return findLargest(most, (packetBytes) => askSize(address, packetBytes, sizeSeries(probes, signal)), signal)
-}
-
-function sizeSeries(probes: Probes, signal: AbortSignal | undefined): Ask {
-  return (address, more) => probes.echo(address, { ...SIZE_SERIES, ...more, signal })
+/** Sends one request with a short wait, unless the call says otherwise. */
+function askOnce({ probes, signal }: PingRun): Ask {
+  return (address, more) => probes.echo(address, { count: 1, waitMs: 250, ...more, signal })
 }
 
 /** Measures tunnel and underlay at the same time. */
 async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
   const { tunnel, local, answeringIp, publicIp } = path
   const { verdict } = await run.underlay(path.steps.includes('underlay') ? path : path.beside!)
-  const [inTunnel, above, onUnderlay] = await Promise.all([
-    largestTo(answeringIp, tunnel.mtuBytes, run),
-    askSize(answeringIp, tunnel.mtuBytes + 1, sizeSeries(run.probes, run.signal)),
-    verdict === 'unproven' ? null : largestTo(publicIp, local.underlayMtuBytes, run),
+  const ask = askOnce(run)
+  const [inTunnel, onUnderlay] = await Promise.all([
+    largestTo(answeringIp, tunnel.mtuBytes, ask),
+    verdict === 'unproven' ? null : largestTo(publicIp, local.underlayMtuBytes, ask),
   ])
+  const above = await askSize(answeringIp, tunnel.mtuBytes + 1, ask)
   const judged = judgeTunnelSizes(path, inTunnel, above, onUnderlay)
   const measured = run.paths.filter(({ kind, steps }) => kind === 'tunnel' && steps.includes('sizes'))
   if (measured.length === 1 && path.beside === null) return judged
@@ -169,17 +189,55 @@ async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
 async function linkSizesStep(path: Path, run: PingRun): Promise<Outcome> {
   const { verdict } = await run.underlay(path)
   if (verdict === 'unproven' || verdict === 'bad') return outcome('skipped', 'the host itself does not answer')
-  return judgeLinkSizes(path, await largestTo(path.publicIp, path.local.underlayMtuBytes, run))
+  return judgeLinkSizes(path, await largestTo(path.publicIp, path.local.underlayMtuBytes, askOnce(run)))
 }
 
+/** Probes of this host are not forwarded, so the fate of packets of its pods is judged from rules and routes. */
 async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
-  const { subnet, bridgeIp, publicIp } = path
+  const paths = run.paths.filter((one) => one === path || !one.steps.includes('pod-side'))
+  const lists = await Promise.all(
+    paths.map((one) => obstaclesOn(one, run, ({ packet }) => packet.direction === 'forward')),
+  )
+  const certain = lists.flat().find(({ severity }) => severity === 'error')
+  if (certain !== undefined) return outcome('bad', `on this host ${certain.message}`, certain.remedy)
+  const [possible] = lists.flat()
+  const probed = await askBridge(path, run)
+  if (possible === undefined || probed.verdict === 'bad') return probed
+  return {
+    ...probed,
+    verdict: 'warning',
+    text: `${probed.text}; on this host ${possible.message}`,
+    next: possible.remedy,
+  }
+}
+
+async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
+  const { subnet, bridgeIp, publicIp, beside } = path
   const result = await run.ask(bridgeIp)
   const text = `${bridgeIp}, the bridge of ${subnet}: `
   if (result.received > 0) return answered(text, result, publicIp)
-  const setting = bridgeIp.includes(':') ? 'net.ipv6.conf.all.forwarding' : 'net.ipv4.ip_forward'
-  const next = `on ${publicIp}: check that a pod has run there: ip address show to ${bridgeIp}; sysctl ${setting}`
+  if ((await lacksBridge(path, run)) || (beside !== null && (await lacksBridge(beside, run)))) {
+    return outcome('skipped', `${text}no pod has run there yet`)
+  }
+  const next = `on ${publicIp}: check that a pod has run there: ip address show to ${bridgeIp}; sysctl ${FAMILY_TOOLS[path.family].forwarding}`
+  // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
+  if (path.kind === 'tunnel' && result.refusal === '') {
+    return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
+  }
   return outcome('bad', text + silent(result), (await silentHostAdvice(path, run)) + next)
+}
+
+/**
+ * A peer without the bridge's address tries to forward the request, and reports that it has no route or that the TTL has
+ * expired. With a blackhole route, or without forwarding, it is silent.
+ */
+async function lacksBridge({ bridgeIp, answeringIp, publicIp, tunnel }: Path, run: PingRun): Promise<boolean> {
+  // Each end of a plain UDP tunnel counts as a hop.
+  const ttl = tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : 1
+  const by = forwardedBy(
+    await askOnce(run)(bridgeIp, { ttl, count: 2, intervalMs: 1000, waitMs: 1000, anyAnswer: true }),
+  )
+  return by === answeringIp || by === publicIp
 }
 
 /** Silence of a host that is reached without a tunnel proves a fault if its pods are silent as well. */

@@ -3,7 +3,7 @@
 import { containsAddress, formatPrefix, parseIpv4, parseIpv6, samePrefix } from '../../../dataplane/index.ts'
 import type { LeaseStatus } from '../../status/lease-status.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
-import { leaseSubnets, type Subnets, subnetOf } from './path.ts'
+import { leaseSubnets, type Subnets, subnetOf } from '../path.ts'
 
 /** Name → public address, as text. */
 type NodeNames = ReadonlyMap<string, string>

@@ -1,8 +1,10 @@
 // Problems of a host that make the rules of a node ineffective: a missing kernel module, and chains of other programs
 // that drop packets.
 import { existsSync } from 'node:fs'
-import { attempt, isInstalled } from '../command.ts'
-import type { Family, FirewallMode } from './rules.ts'
+import type { Family } from './rules.ts'
+import { acceptCommand, type WantedPackets } from './verdict/remedy.ts'
+import { describeRule, type HostRuleset } from './verdict/ruleset.ts'
+import { firewallVerdict } from './verdict/verdict.ts'
 
 const BRIDGE_SETTINGS: Readonly<Record<Family, string>> = {
   ip: 'bridge-nf-call-iptables',
@@ -28,33 +30,13 @@ export function bridgeNetfilterProblem(
   }
 }
 
-/** The table of iptables-nft, in which our rules are in the same chain as the policy. */
-const TABLE_OF_IPTABLES = /^table (ip|ip6) filter$/
-
-/**
- * Returns base chains of other programs whose policy is drop, from the output of `nft list chains`: `chain FORWARD of
- * table ip filter`. An accepting rule ends only its own base chain (nft(8), VERDICT STATEMENTS), so our rules have no
- * effect on them.
- */
-export function droppingChains(listing: string, mode: FirewallMode): string[] {
-  const found: string[] = []
-  let table = ''
-  let chain = ''
-  for (const line of listing.split('\n')) {
-    table = /^(table \S+ \S+) \{/.exec(line)?.[1] ?? table
-    chain = /^\s+(chain \S+) \{/.exec(line)?.[1] ?? chain
-    if (!/hook forward .*policy drop/.test(line)) continue
-    if (mode === 'nftables' || !TABLE_OF_IPTABLES.test(table)) found.push(`${chain} of ${table}`)
-  }
-  return found
-}
-
-/** Returns a warning about such chains; `null` if there are none, or if nft is not installed or fails. */
-export async function forwardPolicyProblem(mode: FirewallMode): Promise<string | null> {
-  if (!isInstalled('nft')) return null
-  const { exitCode, stdout } = await attempt(['nft', 'list', 'chains'])
-  const chains = exitCode === 0 ? droppingChains(stdout, mode) : []
-  if (chains.length === 0) return null
-  const names = chains.join(', ')
-  return `chains of other programs may drop forwarded packets of pods: ${names} (policy drop); accept the pod network there`
+/** Returns a warning for each rule or policy that drops one of the flows. */
+export function droppingRules(flows: readonly WantedPackets[], ruleset: HostRuleset): string[] {
+  const warnings = flows.flatMap((flow) => {
+    const verdict = firewallVerdict(ruleset, flow.packet)
+    if (verdict.kind !== 'dropped') return []
+    const remedy = acceptCommand(flow, verdict.rule, ruleset)
+    return [`${describeRule(verdict.rule)} drops forwarded packets of pods; accept them: ${remedy}`]
+  })
+  return [...new Set(warnings)]
 }

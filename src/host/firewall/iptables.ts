@@ -78,11 +78,6 @@ export class Iptables implements Firewall {
     return (await this.#identify())?.variant ?? null
   }
 
-  /** Returns the rules of all programs in POSTROUTING of table nat, as `-S` lists them. */
-  async translations(): Promise<readonly string[]> {
-    return (await this.#mayList('nat')) ? ((await this.#rulesOf('nat', 'POSTROUTING')) ?? []) : []
-  }
-
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
     const randomFully = this.#options.randomFully === true && (await this.#identify())?.randomFully === true
     const texts = new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains)]))

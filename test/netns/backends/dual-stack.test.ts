@@ -172,13 +172,13 @@ describe('hosts with a tunnel of each family', () => {
     await eventually(() => expect(lost()).toEqual(['fd00:10:244:3::/64']))
     const { errors } = await askDoctor(lab(), 'host1')
     expect(errors.map(({ message }) => message).sort()).toEqual([
+      expect.stringContaining(`port ${PORT} is dropped by ip6tables filter INPUT rule 1`),
       expect.stringMatching(
         /^fd00:10:244:3::\/64 \(192\.168\.56\.13\) is pending: a conflicting route takes its packets/,
       ),
       expect.stringMatching(
         /^fd00:10:244:3::\/64 of the pod network leads to eth0, .* 192\.168\.56\.13 are unreachable/,
       ),
-      `ip6tables INPUT has a rule that drops the tunnel (UDP port ${PORT})`,
     ])
   })
 

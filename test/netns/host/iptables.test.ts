@@ -7,7 +7,9 @@ import { holdFileLock } from '../../../src/base/file-lock.ts'
 import { FirewallRules, firewallRemovals } from '../../../src/host/firewall/firewall-rules.ts'
 import { Iptables } from '../../../src/host/firewall/iptables.ts'
 import { forwardRules, masqueradeRules } from '../../../src/host/firewall/rules.ts'
+import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { filterListing, IPV4, IPV6, natListing } from '../../support/host/firewall-listings.ts'
+import { enterNetwork } from '../../support/host/namespace-socket.ts'
 import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
 
 const NETWORKS = {
@@ -76,9 +78,9 @@ test('rules of a variant that is no longer used are found and removed; reading m
   const firewall = new FirewallRules({ ...options, mode: 'nftables' }, { namespace })
   const legacy = new Iptables('ip', { alternative: '-legacy' }, { namespace })
   await firewall.removeStale()
-  expect([await legacy.translations(), legacyTables()]).toEqual([[], ''])
+  const leave = enterNetwork(namespace)
+  expect([(await readRuleset().finally(leave)).chains, legacyTables()]).toEqual([[], ''])
   await legacy.sync([masqueradeRules(NETWORKS.ip)])
-  expect(await legacy.translations()).toEqual([natListing(IPV4)[5]])
   await new Iptables('ip', { alternative: '-nft' }, { namespace }).sync([forwardRules(NETWORKS.ip)])
   expect((await firewall.removeStale()).commands).toHaveLength(2)
   expect(list(namespace, 'iptables-legacy', 'nat')).toEqual(natListing(IPV4).slice(0, 4))

@@ -56,7 +56,14 @@ describe("doctor's report", () => {
   })
 
   test('shows the peers as a table', () => {
-    const row = { publicIp: '192.0.2.2', subnet: '10.244.2.0/24', refused: false, underlayMs: 0.1, vtepMs: null }
+    const row = {
+      publicIp: '192.0.2.2',
+      subnet: '10.244.2.0/24',
+      direct: false,
+      refused: false,
+      underlayMs: 0.1,
+      vtepMs: null,
+    }
     const peers = [{ ...row, whole: false, fragmented: false }]
     expect(doctorText(report([], { peers }), TERMINAL, false)).toContain(
       '192.0.2.2  10.244.2.0/24  0.10 ms   ✗       ✗          ✗\n',

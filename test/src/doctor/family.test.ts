@@ -2,12 +2,13 @@
 import { describe, expect, test } from 'vitest'
 import { examine } from '../../../src/doctor/checks/all.ts'
 import type { Facts } from '../../../src/doctor/facts.ts'
-import { chainsOfIptables } from '../../../src/host/firewall/base-chains.ts'
 import type { RouteInfo } from '../../../src/host/ip.ts'
 import {
-  firewallOf,
+  bridge,
   IPV6_ROUTES,
   ip6tables,
+  link,
+  links,
   readable,
   routesOf,
   sysctl,
@@ -15,6 +16,7 @@ import {
   UNREADABLE,
   withIpv6,
   withIpv6Alone,
+  withStatus,
 } from '../../support/commands/doctor-facts.ts'
 
 const routes = (...more: RouteInfo[]) => routesOf('IPv6', readable([...IPV6_ROUTES, ...more]))
@@ -64,41 +66,32 @@ describe.each(HOSTS)('filters of IPv6 %s', (_, node) => {
   testCheck('ip-forward', [['off', node(OFF), 'error', 'net.ipv6.conf.all.forwarding is 0']])
 
   testCheck('forward-policy', [
-    [
-      'drops',
-      node(ip6tables('-P FORWARD DROP', '-A FORWARD -s 10.244.0.0/16 -j ACCEPT')),
-      'error',
-      /^ip6tables FORWARD drops by default and no rule accepts fd00:10:244::\/48/,
-    ],
-    [
-      'accepts the network',
-      node(ip6tables('-P FORWARD DROP', '-A FORWARD -s fd00:10::/32 -j ACCEPT')),
-      'ok',
-      /no firewall chain .*\(IPv6\)/,
-    ],
-    ['unreadable', node(firewallOf('IPv6', UNREADABLE)), 'unseen', 'firewall (IPv6): not permitted'],
+    ['drops', node(ip6tables(':FORWARD DROP')), 'error', 'dropped by ip6tables filter FORWARD (policy drop)'],
+    ['accepts the network', node(ip6tables(':FORWARD DROP', '-A FORWARD -s fd00:10::/32 -j ACCEPT')), 'ok', 'forwards'],
   ])
 
   testCheck('firewall-port', [
+    ['dropped', node(ip6tables(DROP)), 'error', 'dropped by ip6tables filter INPUT rule 1'],
+    ['a peer dropped', node(ip6tables('-A INPUT -s 2001:db8::3/128 -j DROP')), 'error', /^UDP from 2001:db8::3 /],
+    ['another host dropped', node(ip6tables('-A INPUT -s 2001:db8::3:4/128 -j DROP')), 'ok', 'accepts UDP 8472'],
+  ])
+})
+
+describe.each(HOSTS)('subnets of IPv6 %s', (_, node) => {
+  const own = 'fd00:10:244:1::1/64'
+  const { lease, node: local } = node().view.status!
+  const moved = withStatus({ lease, node: { ...local!, ipv6Network: 'fd00:99::/48' } })
+  testCheck('lease', [['outside', moved, 'error', 'fd00:10:244:1::/64 lies outside the network fd00:99::/48']])
+  testCheck('bridge-address', [
     [
-      'closed',
-      node(ip6tables('-P INPUT DROP', '-A INPUT -p udp -m udp --dport 4789 -j ACCEPT')),
-      'warning',
-      /^ip6tables INPUT drops by default and no rule accepts UDP port 8472/,
-    ],
-    ['dropped', node(ip6tables('-P INPUT ACCEPT', DROP)), 'error', /^ip6tables INPUT has a rule that drops/],
-    [
-      'a peer dropped',
-      node(ip6tables('-P INPUT ACCEPT', '-A INPUT -s 2001:db8::3/128 -j DROP')),
+      'previous',
+      node(links(bridge('pods', 'fd00:10:244:8::1/64'), link('cni0'))),
       'error',
-      /^ip6tables INPUT has a rule that drops/,
+      'pods has fd00:10:244:8::1/64',
     ],
-    [
-      'another host dropped',
-      node(ip6tables('-P INPUT ACCEPT', '-A INPUT -s 2001:db8::3:4/128 -j DROP')),
-      'ok',
-      /accepts UDP 8472; needed from 2001:db8::2, 2001:db8::3$/,
-    ],
+  ])
+  testCheck('subnet-twice', [
+    ['two bridges', node(links(bridge('a', own), bridge('b', own))), 'error', 'two interfaces'],
   ])
 })
 
@@ -106,16 +99,11 @@ test.each(HOSTS)('a healthy host with IPv6 %s has no problem and nothing unreada
   expect(examine(node()).filter(({ severity }) => severity !== 'ok' && severity !== 'note')).toEqual([])
 })
 
-test('a fault of IPv6 is reported for IPv6 only, and a chain of both families once', () => {
+test('a fault of IPv6 is reported for IPv6 only', () => {
   const bad = (facts: Facts) =>
     examine(facts).flatMap(({ severity, remedy }) => (severity === 'error' || severity === 'warning' ? [remedy] : []))
   expect(bad(withIpv6(OFF))).toEqual([expect.stringContaining('net.ipv6.conf.all.forwarding=1')])
-  const value = [{ ...chainsOfIptables(`-P INPUT ACCEPT\n${DROP}`)[0]!, name: 'nft inet filter input' }]
-  const chains = readable(value)
-  expect(bad(withIpv6({ firewall: { IPv4: chains, IPv6: chains } }))).toEqual([
-    expect.stringContaining('nft -a list chain inet filter input'),
-  ])
-  expect(bad(withIpv6(ip6tables('-P FORWARD DROP')))).toEqual([
+  expect(bad(withIpv6(ip6tables(':FORWARD DROP')))).toEqual([
     'ip6tables -I FORWARD -s fd00:10:244::/48 -j ACCEPT; ip6tables -I FORWARD -d fd00:10:244::/48 -j ACCEPT',
   ])
 })

@@ -20,12 +20,13 @@ function withoutPrograms(changes: { ipMasq: boolean; iptablesForwardRules: boole
   const log = new RecordingLog()
   const flags = { ipMasqExclude: [], ipMasqFullyRandom: true, blackholeRoute: false, iptablesResyncSeconds: 5 }
   const instance = { number: 1, isRegistered: false, others: async () => [] }
-  const host = new HostIntegration({ clock, log, instance, ...flags, ...changes })
+  const routing = { watch: () => ({ stop: () => {} }), report: () => expect.unreachable('no policy rule was read') }
+  const host = new HostIntegration({ clock, log, instance, ...routing, ...flags, ...changes })
   onTestFinished(() => host.stop('keep'))
   const failures = () => log.of('firewall-failed')
-  const found = new Set<readonly Condition[]>()
+  const found = new Set<Condition | undefined>()
   /** How many attempts had a result so far; to be asked after each. */
-  const attempts = () => found.add(host.conditions()).size
+  const attempts = () => found.add(host.conditions()[0]).size
   return { clock, host, failures, attempts }
 }
 

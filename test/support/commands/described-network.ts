@@ -1,13 +1,17 @@
 // A simulated network: which addresses answer, how large packets pass, and who reports a limit. Doctor and
 // ping are given it in place of the real one.
+import { tunnelFlowsOf } from '../../../src/doctor/node-flows.ts'
 import type { NodeView } from '../../../src/doctor/node-view.ts'
+import { type Path, type PathOrigin, subnetOf, type TunnelDevice } from '../../../src/doctor/path.ts'
 import { checkPaths } from '../../../src/doctor/ping/check-paths.ts'
 import type { StepName, StepResult } from '../../../src/doctor/ping/outcome.ts'
-import type { PathOrigin, TunnelDevice } from '../../../src/doctor/ping/path.ts'
-import type { Hop, Probes } from '../../../src/doctor/ping/probes.ts'
+import type { Probes } from '../../../src/doctor/ping/probes.ts'
 import { findTarget } from '../../../src/doctor/ping/target.ts'
 import type { EchoOptions, EchoResult } from '../../../src/host/echo.ts'
-import { NOW } from './doctor-facts.ts'
+import { type Flow, podFlows } from '../../../src/host/flows.ts'
+import type { Hop } from '../../../src/host/routes/route-lookup.ts'
+import { routed, savedRules } from '../firewall/described-host.ts'
+import { NOW, withIpv6 } from './doctor-facts.ts'
 
 const IPV4_TUNNEL: TunnelDevice = { underlayFamily: 'IPv4', device: 'flannel.1', mtuBytes: 1450, overheadBytes: 50 }
 const IPV6_TUNNEL: TunnelDevice = { underlayFamily: 'IPv6', device: 'flannel-v6.1', mtuBytes: 1430, overheadBytes: 70 }
@@ -58,8 +62,10 @@ export interface Network {
   readonly received?: number
   /** Series of large packets at the start that nothing answers in time. */
   readonly late?: number
-  /** Where this host sends packets; the default is into the IPv4 tunnel. */
+  /** Where this host sends packets; by default where the daemon intends. */
   readonly hopTo?: (address: string) => Hop | null
+  /** IPv4 rules of this host, as lines of iptables-save. */
+  readonly rules?: readonly string[]
 }
 
 /** Returns the network's probes, which record their calls in `echoes` and `ports`. */
@@ -87,10 +93,22 @@ export function probesOf(network: Network) {
       ports.push(port)
       return refused ? 'refused' : 'silent'
     },
-    hopTo: async (address) => (network.hopTo ? network.hopTo(address) : into('flannel.1')),
+    flowsAlong: async (path) => ({
+      ruleset: savedRules('IPv4', ...(network.rules ?? [])),
+      flows: flowsOf(path, network),
+    }),
+    traceDrop: async () => null,
     now: () => NOW,
   }
   return { ...probes, echoes, ports }
+}
+
+function flowsOf({ kind, family, publicIp: peer, subnet, local }: Path, { hopTo }: Network): Flow[] {
+  const hop = kind === 'route' ? { device: 'eth0', gateway: peer } : into(local.tunnels[family].device)
+  const pods = podFlows({ family }, hop, { peer, subnet: subnetOf(subnet)! }).map((flow) => {
+    return hopTo ? routed(flow, { hops: [hopTo(flow.packet.destination ?? '') ?? []].flat() }) : flow
+  })
+  return kind === 'route' ? pods : [...pods, ...tunnelFlowsOf(withIpv6().view, peer)]
 }
 
 /** The next hop of packets that enter a device. */

@@ -1,14 +1,15 @@
 // A healthy host as doctor's facts, and builders that change one fact at a time.
 import { expect, test } from 'vitest'
 import { examine } from '../../../src/doctor/checks/all.ts'
-import type { Facts } from '../../../src/doctor/facts.ts'
+import { type Facts, readableLinks } from '../../../src/doctor/facts.ts'
 import type { Severity } from '../../../src/doctor/finding.ts'
+import { flowsAlong, judgedPaths } from '../../../src/doctor/node-flows.ts'
 import type { LargePacketProbe } from '../../../src/doctor/ping/large-packets.ts'
-import type { IpFamily } from '../../../src/doctor/ping/path.ts'
-import { chainsOfIptables } from '../../../src/host/firewall/base-chains.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
+import type { IpFamily } from '../../../src/host/packet.ts'
 import type { DaemonStatus, PeerStatus } from '../../../src/status/daemon-status.ts'
 import { HEALTHY } from '../docs/status-example.ts'
+import { savedRules } from '../firewall/described-host.ts'
 
 /** When the facts were gathered. */
 export const NOW = Date.parse('2026-03-01T12:00:00Z')
@@ -205,16 +206,20 @@ export function routesOf(family: IpFamily, reading: Facts['routes'][IpFamily]): 
   return { routes: { ...healthy().routes, [family]: reading } }
 }
 
-/** Replaces the firewall of one family. */
-export function firewallOf(family: IpFamily, reading: Facts['firewall'][IpFamily]): Partial<Facts> {
-  return { firewall: { ...healthy().firewall, [family]: reading } }
-}
+/** Replaces the firewall by lines of iptables-save; {@link healthy} adds the flows. */
+const firewall = (family: IpFamily, lines: string[]) => ({
+  hostFlows: readable({ ruleset: savedRules(family, ...lines), flows: [] }),
+})
+export const iptables = (...lines: string[]) => firewall('IPv4', lines)
+export const ip6tables = (...lines: string[]) => firewall('IPv6', lines)
 
-/** Parses a firewall from the lines that `program -S` lists. */
-const chains = (program: 'iptables' | 'ip6tables', ...lines: string[]) =>
-  readable(chainsOfIptables(lines.join('\n'), program))
-export const iptables = (...lines: string[]) => firewallOf('IPv4', chains('iptables', ...lines))
-export const ip6tables = (...lines: string[]) => firewallOf('IPv6', chains('ip6tables', ...lines))
+/** Adds the flows of the status, unless the facts have routed ones. */
+function withFlows(facts: Facts): Facts {
+  const { hostFlows, view } = facts
+  if (!hostFlows.readable || hostFlows.value.flows.some(({ routing }) => routing)) return facts
+  const flows = flowsAlong(judgedPaths(view), view, readableLinks(facts))
+  return { ...facts, hostFlows: readable({ ...hostFlows.value, flows }) }
+}
 
 export const SUBNET_FILE =
   'FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=10.244.1.1/24\nFLANNEL_MTU=1450\nFLANNEL_IPMASQ=false\n'
@@ -223,7 +228,7 @@ const IPV6_SUBNET_FILE = 'FLANNEL_IPV6_NETWORK=fd00:10:244::/48\nFLANNEL_IPV6_SU
 /** A host on which nothing is wrong, with one difference. */
 export function healthy(more: Partial<Facts> = {}): Facts {
   const daemon = status()
-  return {
+  return withFlows({
     now: NOW,
     root: true,
     kernelRelease: '6.12.30',
@@ -251,8 +256,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     settings: new Map(SETTINGS),
     offloads: readable({ 'generic-receive-offload': true, 'tx-udp-segmentation': true }),
     udpPorts: readable([{ port: 8472, address: '192.0.2.1', holders: [{ pid: PID, program: 'node' }] }]),
-    firewall: { IPv4: chains('iptables', '-P FORWARD ACCEPT'), IPv6: chains('ip6tables', '-P FORWARD ACCEPT') },
-    natRules: readable(['-A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE']),
+    ...iptables(),
     largePackets: readable([largeProbe(2), largeProbe(3)]),
     peerMatrix: null,
     managed: readable([]),
@@ -261,13 +265,13 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     engineOptions: { path: '/run/docker_opts.env', text: 'DOCKER_OPTS=" --bip=10.244.1.1/24 --mtu=1450"\n' },
     cniConfigs: [{ file: '10-flannel.conflist', types: ['flannel', 'portmap'] }],
     ...more,
-  }
+  })
 }
 
 export const findingsOf = (id: string, facts: Facts) => examine(facts).filter(({ check }) => check === id)
 
 /** Expects a finding whose message matches or contains `message`; an error or a warning must have a remedy. */
-export function expectFinding(id: string, facts: Facts, severity: Severity, message: RegExp | string): void {
+function expectFinding(id: string, facts: Facts, severity: Severity, message: RegExp | string): void {
   const findings = findingsOf(id, facts)
   const matches = (text: string) => (typeof message === 'string' ? text.includes(message) : message.test(text))
   const found = findings.find((finding) => matches(finding.message))

@@ -10,7 +10,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const findings = examine(healthy())
   expect(findings.filter(({ severity }) => severity !== 'ok')).toEqual([])
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
-  expect(silent).toEqual(['peer-matrix']) // peers are compared only with --peers
+  expect(silent).toEqual(['pods-outside', 'peer-matrix']) // only with --ip-masq, and with --peers
 })
 
 test('skips the checks of device and port for a backend without a tunnel', () => {
@@ -32,7 +32,7 @@ test('works on a host that no daemon has run on, without root: unreadable, never
     links: UNREADABLE,
     routes: { IPv4: UNREADABLE, IPv6: UNREADABLE },
     udpPorts: UNREADABLE,
-    firewall: { IPv4: UNREADABLE, IPv6: UNREADABLE },
+    hostFlows: UNREADABLE,
     managed: UNREADABLE,
     subnetFile: UNREADABLE,
     settings: new Map(),

@@ -5,9 +5,7 @@ import {
   address,
   bridge,
   findingsOf,
-  firewallOf,
   healthy,
-  iptables,
   largeProbe,
   link,
   links,
@@ -86,29 +84,6 @@ testCheck('port-owner', [
   ['free before the start', neverRun(ports()), 'ok', /is free/],
 ])
 
-testCheck('firewall-port', [
-  ['closed', iptables('-P INPUT DROP'), 'warning', /iptables INPUT drops by default and no rule accepts UDP port 8472/],
-  [
-    'open, with port and peers',
-    iptables('-P INPUT DROP', '-A INPUT -p udp -m udp --dport 8472 -j ACCEPT'),
-    'ok',
-    'accepts UDP 8472; needed from 192.0.2.2, 192.0.2.3',
-  ],
-  [
-    'dropped by a rule',
-    iptables('-P INPUT ACCEPT', '-A INPUT -p udp -m udp --dport 8472 -j DROP'),
-    'error',
-    'iptables INPUT has a rule that drops the tunnel (UDP port 8472)',
-  ],
-  [
-    'a peer shut out',
-    iptables('-P INPUT ACCEPT', '-A INPUT -s 192.0.2.3/32 -j REJECT --reject-with icmp-port-unreachable'),
-    'error',
-    /drops the tunnel/,
-  ],
-  ['unreadable', firewallOf('IPv4', UNREADABLE), 'unseen', /not permitted/],
-])
-
 testCheck('large-packets', [
   ['all arrive', healthy(), 'ok', 'lost on the path to 192.0.2.2, 192.0.2.3'],
   [
@@ -118,7 +93,12 @@ testCheck('large-packets', [
     /^large packets to 192\.0\.2\.2 \(10\.244\.2\.0\/24\) are lost: .* those of 1450 bytes are not/,
   ],
   ['a reported limit', probed({ ...hole, limitBytes: 1350 }), 'ok', /no large packets/],
-  ['no peer answers', probed({ ...hole, smallPasses: false }), 'note', /no probed peer answers/],
+  [
+    'one peer does not answer',
+    probed({ ...hole, smallPasses: false }, largeProbe(3)),
+    'warning',
+    'small probes to 192.0.2.2 are lost',
+  ],
   ['ping is missing', { largePackets: { readable: false, why: 'no ping' } }, 'unseen', /no ping/],
 ])
 

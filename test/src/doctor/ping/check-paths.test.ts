@@ -70,18 +70,31 @@ describe('ping', () => {
 
   test.each([
     ['the tunnel is blocked', into('flannel.1'), 'firewall or a hypervisor'],
-    ['a route bypasses it', into('eth0'), 'a route takes it to eth0, not into flannel.1: ip route get 10.244.2.0'],
-    ['there is no route', null, 'no route to 10.244.2.0'],
+    ['a route bypasses it', into('eth0'), 'goes to eth0, not to flannel.1; correct the route'],
+    ['there is no route', null, 'to 10.244.2.2 port 7777 has no route'],
   ])('fails at the VTEP if %s', async (_, hop, next) => {
     const steps = await ping({ answers: ALL.slice(0, 1), limits: LIMITS, hopTo: () => hop })
     expect(verdictsOf(steps)).toBe('good good bad skipped skipped')
     expect(stepOf(steps, 'vtep').next).toContain(next)
   })
 
-  test('fails at the pod side if the bridge is missing', async () => {
-    const steps = await ping({ answers: ALL.slice(0, 2), limits: LIMITS })
-    expect(verdictsOf(steps)).toBe('good good good good bad')
-    expect(stepOf(steps, 'pod-side').next).toContain('ip address show to 10.244.2.1')
+  test.each([
+    ['Time to live exceeded from 10.244.2.0', 'skipped', /: no pod has run there yet$/],
+    ['Destination Net Unreachable from 10.244.2.0', 'skipped', /: no pod has run there yet$/],
+    ['', 'unproven', /no pod has run there yet, or its firewall drops ICMP$/],
+    ['Packet filtered from 10.244.2.1', 'bad', /Packet filtered/],
+    ['Time to live exceeded from 192.0.2.254', 'bad', /exceeded/],
+  ])('distinguishes a peer without pods from a fault by the answer "%s"', async (refusal, verdict, text) => {
+    const steps = await ping({ answers: ALL.slice(0, 2), limits: LIMITS, refusal })
+    expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringMatching(text) })
+  })
+
+  test.each([
+    ['-j REJECT', 'bad'],
+    ['-m set --match-set banned src -j DROP', 'warning'],
+  ])('reports the forward rule %s although every probe is answered', async (rule, verdict) => {
+    const steps = await ping({ answers: ALL, limits: LIMITS, rules: [`-A FORWARD ${rule}`] })
+    expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringContaining(`rule 1 (${rule})`) })
   })
 
   test('warns of packet loss', async () => {

@@ -1,8 +1,8 @@
 // Peers that are reached by a direct route, without a tunnel, over a network that is only described.
 import { describe, expect, test } from 'vitest'
-import type { PathOrigin } from '../../../../src/doctor/ping/path.ts'
+import type { PathOrigin } from '../../../../src/doctor/path.ts'
 import { askPeers } from '../../../../src/doctor/ping/peer-matrix.ts'
-import type { Hop } from '../../../../src/doctor/ping/probes.ts'
+import type { Hop } from '../../../../src/host/routes/route-lookup.ts'
 import { type Condition, condition } from '../../../../src/status/conditions.ts'
 import { reasonStatus } from '../../../../src/status/peer-paths.ts'
 import {
@@ -125,13 +125,13 @@ describe('without a tunnel', () => {
   })
 
   test.each([
-    [null, 'there is no route to 10.244.2.1'],
-    [into('tun9'), 'a route takes 10.244.2.1 to tun9'],
-    [into('eth0'), 'a route takes 10.244.2.1 to eth0'],
-    [{ device: 'eth0', gateway: '192.0.2.9' }, 'a route takes 10.244.2.1 to 192.0.2.9 on eth0'],
+    [null, 'has no route'],
+    [into('tun9'), 'goes to tun9, not to 192.0.2.2 on eth0'],
+    [into('eth0'), 'goes to eth0, not to 192.0.2.2 on eth0'],
+    [{ device: 'eth0', gateway: '192.0.2.9' }, 'goes to 192.0.2.9 on eth0, not to 192.0.2.2 on eth0'],
   ])('the wrong next hop %o is found before the daemon notices it', async (hop, text) => {
     const { steps, verdicts } = await ping({ hop })
-    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', `${text}, not via 192.0.2.2 on eth0`])
+    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', `TCP to 10.244.2.2 port 7777 ${text}`])
   })
 
   test.each([
@@ -164,7 +164,7 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
       `1500 passes, the whole MTU of the link; pods send up to ${pods}`,
       'fd00:0:0:2::1, the bridge of fd00:0:0:2::/64: answers',
     ])
-    if (local === DUAL) expect(matrix[0]).not.toHaveProperty('ipv6Ms')
+    expect(matrix[0]?.ipv6Tunnel).toMatchObject({ publicIp: IPV6.host, direct: true, whole: true })
   })
 
   test.each<[string, Situation, string[], RegExp]>([
@@ -200,8 +200,8 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
 
   const PENDING = { ipv6Way: 'none', ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host) } as const
   test.each([
-    ['leads to another device', { ipv6Hop: into('tun9') }, /^ip route get fd00:0:0:2::1/],
-    ['leads to another host', { ipv6Hop: { device: 'eth0', gateway: '2001:db8::9' } }, /^ip route get fd00:0:0:2::1/],
+    ['leads to another device', { ipv6Hop: into('tun9') }, /ip -6 route get fd00:0:0:2::2/],
+    ['leads to another host', { ipv6Hop: { device: 'eth0', gateway: '2001:db8::9' } }, /ip -6 route get fd00:0:0:2::2/],
     ['is pending', PENDING, 'check the route: ip route get 2001:db8::2'],
   ])('stops at a route that %s', async (_, situation, next) => {
     const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)

@@ -2,8 +2,8 @@
 // underlay, device, sizes and remedies.
 import { describe, expect, test } from 'vitest'
 import { doctorText } from '../../../../src/cli/doctor-output.ts'
+import type { PathOrigin } from '../../../../src/doctor/path.ts'
 import type { StepResult } from '../../../../src/doctor/ping/outcome.ts'
-import type { PathOrigin } from '../../../../src/doctor/ping/path.ts'
 import { askPeers, type MatrixRow } from '../../../../src/doctor/ping/peer-matrix.ts'
 import {
   into,
@@ -186,7 +186,7 @@ describe('the peer matrix', () => {
   test('has a row for each tunnel, and nothing to say where all is well', async () => {
     expect(await judged({ answers: ALL })).toEqual([])
     const peers = await ask({ answers: ALL, limits: WHOLE })
-    const good = { refused: false, underlayMs: 0.25, vtepMs: 0.25, whole: true, fragmented: true }
+    const good = { direct: false, refused: false, underlayMs: 0.25, vtepMs: 0.25, whole: true, fragmented: true }
     const ipv6Tunnel = { publicIp: IPV6.host, subnet: 'fd00:10:244:2::/64', ...good }
     expect(peers).toEqual([{ publicIp: IPV4.host, subnet: '10.244.2.0/24', ...good, ipv6Ms: 0.25, ipv6Tunnel }])
     expect(tableOf(peers).split('\n').slice(0, 3)).toEqual([

@@ -36,7 +36,7 @@ describe('which peers are asked', () => {
   })
 
   test('both VTEPs of a peer with two tunnels, each by its own MTU', async () => {
-    const probes = network(9000)
+    const probes = probesOf({ answers: [VTEP, '10.244.3.0', 'fd00:10:244:2::', 'fd00:10:244:3::'] })
     await probeLargePackets(withIpv6().view, TWO_TUNNELS, probes)
     const large = probes.echoes.flatMap(({ address, options: { packetBytes } }) =>
       packetBytes ? [[address, packetBytes]] : [],

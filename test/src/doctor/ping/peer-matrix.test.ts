@@ -1,8 +1,8 @@
 // The same questions to every peer, over a network that is only described: what their answers mean.
 import { expect, test } from 'vitest'
 import { askPeers } from '../../../../src/doctor/ping/peer-matrix.ts'
-import { type Network, probesOf, WITH_DF } from '../../../support/commands/described-network.ts'
-import { findingsOf, peer, withPeers } from '../../../support/commands/doctor-facts.ts'
+import { HOST_GW, type Network, probesOf, WITH_DF } from '../../../support/commands/described-network.ts'
+import { findingsOf, peer, withIpv6, withPeers } from '../../../support/commands/doctor-facts.ts'
 
 const ALL = ['192.0.2.2', '10.244.2.0', '10.244.2.1']
 const SMALL = { answers: ALL, limits: { '10.244.2.0': 1400 } }
@@ -29,4 +29,13 @@ test.each([
   const findings = await judged(network)
   if (severity === null) expect(findings).toEqual([])
   else expect(findings).toMatchObject([{ check: 'peer-matrix', severity, message: expect.stringMatching(message) }])
+})
+
+test('finds a direct peer whose IPv6 path is dead', async () => {
+  const facts = withIpv6()
+  const local = { ...HOST_GW, carriesIpv6: true }
+  const rows = await askPeers(facts.view, local, probesOf({ answers: ['192.0.2.2', '192.0.2.3', '2001:db8::3'] }))
+  expect(findingsOf('peer-matrix', { ...facts, peerMatrix: { rows, local } })).toMatchObject([
+    { severity: 'error', message: '2001:db8::2 (fd00:10:244:2::/64) does not answer on its direct route' },
+  ])
 })

@@ -2,7 +2,7 @@
 // measured tunnel and underlay mean.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { PathOrigin } from '../../../../src/doctor/ping/path.ts'
+import type { PathOrigin } from '../../../../src/doctor/path.ts'
 import { findLargest, judgeTunnelSizes, type SizeAnswer } from '../../../../src/doctor/ping/sizes.ts'
 import { LOCAL, WITH_DF } from '../../../support/commands/described-network.ts'
 
@@ -51,14 +51,22 @@ describe('the search', () => {
     )
   })
 
-  test('accepts a size that passes after it was refused', async () => {
-    const asked: number[] = []
+  test('has one probe in flight, since probes that leave together may pass as one GSO batch', async () => {
+    let inFlight = 0
     const ask = async (bytes: number): Promise<SizeAnswer> => {
-      asked.push(bytes)
-      return asked.length === 1 ? { passes: false, limitBytes: 1449 } : { passes: bytes <= 1450, limitBytes: null }
+      inFlight++
+      await Promise.resolve()
+      return { passes: inFlight-- > 1 || bytes <= 1254, limitBytes: null }
     }
-    expect(await findLargest(1450, ask)).toEqual({ largestBytes: 1450, namedBytes: 1449 })
-    expect(asked).toEqual([1450, 1449, 1450])
+    expect(await findLargest(1450, ask)).toMatchObject({ largestBytes: 1254 })
+  })
+
+  test('finds it on a path that is too slow for quick probes', async () => {
+    const found = await findLargest(1450, async (bytes, effort) => ({
+      passes: effort === 'patient' && bytes <= 1254,
+      limitBytes: null,
+    }))
+    expect(found).toMatchObject({ largestBytes: 1254 })
   })
 
   test('ends, and returns the largest size that passed, whatever is lost', async () => {
@@ -99,6 +107,14 @@ test.each([
   ['fragments', largest(1450), largest(1400, 1400), 'warning', /passes 1400 of 1500: large packets are fragmented/],
   ['an underlay that does not answer', largest(1450), null, 'good', /underlay not proven/],
   ['a reported limit', largest(1350, 1350), largest(1400), 'bad', /are refused \(reported limit: 1350\)/],
+  ['a single lost size', largest(1449), null, 'bad', /^1449 passes, 1450 is lost;/],
+  [
+    'more than the underlay allows',
+    largest(1254),
+    largest(1300),
+    'bad',
+    /only 1250 is safe, since the underlay passes 1300$/,
+  ],
   ['nothing large', largest(null), null, 'bad', /no large packet passes, 576 to 1450 are lost/],
 ])('with DF clear: %s', (_, tunnel, underlay, verdict, text) => {
   expect(judge(LOCAL, tunnel, underlay)).toMatchObject({ verdict, text: expect.stringMatching(text) })

@@ -1,7 +1,10 @@
 // What makes rules ineffective: whether iptables sees bridged packets, and chains of other programs that drop.
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { bridgeNetfilterProblem, droppingChains } from '../../../../src/host/firewall/host-problems.ts'
+import { parsePrefix } from '../../../../dataplane/index.ts'
+import { bridgeNetfilterProblem, droppingRules } from '../../../../src/host/firewall/host-problems.ts'
+import { podFlows } from '../../../../src/host/flows.ts'
+import { savedRules } from '../../../support/firewall/described-host.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
 test('each family has its setting, and only families of this node count', () => {
@@ -14,27 +17,16 @@ test('each family has its setting, and only families of this node count', () => 
   expect(bridgeNetfilterProblem(['ip', 'ip6'], directory)?.message).toContain('bridge-nf-call-ip6tables')
 })
 
-const LISTING = `table ip filter {
-	chain INPUT {
-		type filter hook input priority filter; policy drop;
-	}
-	chain FORWARD {
-		type filter hook forward priority filter; policy drop;
-	}
-}
-table inet firewall {
-	chain passing {
-		type filter hook forward priority filter; policy accept;
-	}
-	chain crossing {
-		type filter hook forward priority filter + 10; policy drop;
-	}
-}
-`
-
-test('forward chains whose policy is to drop are found; that of iptables is ours in its mode', () => {
-  const other = 'chain crossing of table inet firewall'
-  expect(droppingChains(LISTING, 'nftables')).toEqual(['chain FORWARD of table ip filter', other])
-  expect(droppingChains(LISTING, 'iptables')).toEqual([other])
-  expect(droppingChains('', 'nftables')).toEqual([])
+test('a rule that drops packets of pods is reported once, a policy behind accepting rules is not', () => {
+  const pods = {
+    family: 'IPv4',
+    network: parsePrefix('10.244.0.0/16')!,
+    subnet: parsePrefix('10.244.0.0/24')!,
+  } as const
+  const flows = podFlows(pods, { device: 'flannel.1', gateway: null })
+  const accept = '-A FORWARD -s 10.244.0.0/16 -j ACCEPT'
+  expect(droppingRules(flows, savedRules('IPv4', ':FORWARD DROP', accept))).toEqual([])
+  expect(droppingRules(flows, savedRules('IPv4', '-A FORWARD -j REJECT', accept))).toEqual([
+    expect.stringMatching(/^iptables filter FORWARD rule 1 \(-j REJECT\) drops .*: iptables -I FORWARD -s 10.244.0.0/),
+  ])
 })

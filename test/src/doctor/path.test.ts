@@ -1,9 +1,9 @@
 // Which paths lead to a peer, from the status and its lease: a table over what both nodes have.
 import { describe, expect, test } from 'vitest'
-import type { PeerView } from '../../../../src/doctor/node-view.ts'
-import { type PathOrigin, pathsTo, tunnelsTo } from '../../../../src/doctor/ping/path.ts'
-import { HOST_GW, LOCAL, ONE_TUNNEL, TWO_TUNNELS } from '../../../support/commands/described-network.ts'
-import { peer, withIpv6, withIpv6Alone } from '../../../support/commands/doctor-facts.ts'
+import type { PeerView } from '../../../src/doctor/node-view.ts'
+import { type PathOrigin, pathsTo, probedPaths } from '../../../src/doctor/path.ts'
+import { HOST_GW, LOCAL, ONE_TUNNEL, TWO_TUNNELS } from '../../support/commands/described-network.ts'
+import { peer, withIpv6, withIpv6Alone } from '../../support/commands/doctor-facts.ts'
 
 const DUAL = withIpv6().view.peers[0]!
 const HOST = '192.0.2.2'
@@ -72,8 +72,10 @@ describe('paths to a peer', () => {
     expect(described(pathsTo(pending, local))).toEqual([['route', 'flannel-v6.1', HOST6, ROUTE[3]]])
   })
 
-  test('for the peer matrix are the tunnels, even with direct routes', () => {
-    expect(described(tunnelsTo(by('direct', 'direct'), TWO_TUNNELS))).toEqual([TUNNEL, SEPARATE])
-    expect(described(tunnelsTo(DUAL, DUAL_HOST_GW))).toEqual([['route', '', HOST, ROUTE[3]!]])
+  test('for the peer matrix are those that packets take, in both families; a pending subnet has its tunnel', () => {
+    const answering = (peer: PeerView, local: PathOrigin) => probedPaths(peer, local).map((path) => path.answeringIp)
+    expect(answering(by('direct', 'direct'), TWO_TUNNELS)).toEqual([HOST, HOST6])
+    expect(answering(DUAL, DUAL_HOST_GW)).toEqual([HOST, HOST6])
+    expect(described(probedPaths(by('none', 'none'), TWO_TUNNELS))).toEqual([TUNNEL, SEPARATE])
   })
 })

@@ -1,12 +1,11 @@
 // The paths from pods of this node to pods of a peer, as data: one for each address family that both nodes carry,
-// through a tunnel or along a direct route. A path contains the steps that check it (steps.ts) and all values that
+// through a tunnel or along a direct route. A path contains the steps that check it (ping/steps.ts) and all values that
 // differ between families and kinds.
-import { formatAddress, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
-import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
-import type { DaemonStatus } from '../../status/daemon-status.ts'
-import type { PeerView } from '../node-view.ts'
-
-export type IpFamily = 'IPv4' | 'IPv6'
+import { formatAddress, type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { overheadBytes, smallestOverlayBytes } from '../config/mtu.ts'
+import { familyOf, type IpFamily } from '../host/packet.ts'
+import type { DaemonStatus } from '../status/daemon-status.ts'
+import type { PeerView } from './node-view.ts'
 
 /** This node's side of a tunnel. */
 export interface TunnelDevice {
@@ -111,9 +110,9 @@ export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
   return second === null ? [first] : [first, second]
 }
 
-/** The paths by which peers are compared: tunnels, even if direct routes are used; without tunnels the host itself. */
-export function tunnelsTo(peer: PeerView, local: PathOrigin): Path[] {
-  return pathsTo({ ...peer, ways: null }, local).filter(({ kind, beside }) => kind === 'tunnel' || beside === null)
+/** The paths by which peers are compared: those that packets take, and for a pending subnet its usual one. */
+export function probedPaths(peer: PeerView, local: PathOrigin): Path[] {
+  return pathsTo({ ...peer, ways: peer.ways?.filter(({ way }) => way !== 'none') ?? null }, local)
 }
 
 /**
@@ -178,11 +177,6 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
     carriesIpv6: node.overlayIpv6 !== null,
     tunnels: { IPv4: tunnel, IPv6: node.ipv6Device ? tunnelOf(node.ipv6Device) : tunnel },
   }
-}
-
-/** Returns the family of an address in text form. */
-export function familyOf(address: string): IpFamily {
-  return address.includes(':') ? 'IPv6' : 'IPv4'
 }
 
 /** Bytes that this node's tunnel adds to each packet; 0 without a tunnel. */

@@ -1,0 +1,135 @@
+// What rules can read of a packet, as the numbers that the kernel compares, and logic with a third value: `undefined`
+// stands for "not known" everywhere in this folder.
+import { parseIpv4, parseIpv6 } from '../../../../dataplane/index.ts'
+import type { DescribedPacket } from '../../packet.ts'
+
+export type Truth = boolean | undefined
+
+/** Returns the opposite if `isNegated`. */
+export function negated(truth: Truth, isNegated: boolean): Truth {
+  return truth === undefined ? undefined : truth !== isNegated
+}
+
+export function anyOf(truths: readonly Truth[]): Truth {
+  return truths.includes(true) || (truths.includes(undefined) ? undefined : false)
+}
+
+export function allOf(truths: readonly Truth[]): Truth {
+  return !truths.includes(false) && (truths.includes(undefined) ? undefined : true)
+}
+
+/** Names that programs print in place of numbers. */
+export type Symbols = Readonly<Record<string, bigint>>
+
+/** IANA's protocol numbers. */
+export const PROTOCOLS = { icmp: 1n, tcp: 6n, udp: 17n, icmpv6: 58n, 'ipv6-icmp': 58n } as const
+/** NFPROTO_* of linux/netfilter.h. */
+export const NETFILTER_FAMILIES = { ipv4: 2n, ipv6: 10n } as const
+/** NF_CT_STATE_* of linux/netfilter/nf_conntrack_common.h. */
+export const CT_STATES = { invalid: 1n, established: 2n, related: 4n, new: 8n, untracked: 64n } as const
+/** IPS_* of linux/netfilter/nf_conntrack_common.h. */
+export const CT_STATUS = { snat: 16n, dnat: 32n } as const
+/** RFC 9293 §3.1. */
+export const TCP_FLAGS = { fin: 1n, syn: 2n, rst: 4n, psh: 8n, ack: 16n, urg: 32n, ecn: 64n, cwr: 128n } as const
+/** RTN_* of linux/rtnetlink.h. */
+export const ADDRESS_TYPES = { unicast: 1n, local: 2n, broadcast: 3n, anycast: 4n, multicast: 5n } as const
+/** RFC 792, RFC 4443 §4. */
+export const ECHO_TYPES = {
+  IPv4: { 'echo-request': 8n, 'echo-reply': 0n },
+  IPv6: { 'echo-request': 128n, 'echo-reply': 129n },
+} as const
+
+export interface PacketFields {
+  readonly family: bigint
+  readonly protocol: bigint
+  readonly source: bigint | undefined
+  readonly destination: bigint | undefined
+  readonly sourceType: bigint | undefined
+  readonly destinationType: bigint
+  readonly sourcePort: bigint | undefined
+  readonly destinationPort: bigint | undefined
+  readonly tcpFlags: bigint
+  readonly icmpType: bigint
+  /** Empty for a packet of this host. */
+  readonly inputDevice: string | undefined
+  /** Empty before routing, and for a packet to this host. */
+  readonly outputDevice: string | undefined
+  readonly hasReversePath: Truth
+  readonly mark: bigint | undefined
+  /** `invalid` until connection tracking has seen the packet. */
+  readonly ctState: bigint
+  /** Only the bits of {@link CT_STATUS}. */
+  readonly ctStatus: bigint
+  readonly ctMark: bigint | undefined
+}
+
+/** Returns the fields of a packet before the first hook. */
+export function fieldsOf(packet: DescribedPacket): PacketFields {
+  const { family, direction, protocol, sourcePort, destinationPort } = packet
+  const isNew = packet.state === 'new'
+  return {
+    family: NETFILTER_FAMILIES[family === 'IPv4' ? 'ipv4' : 'ipv6'],
+    protocol: PROTOCOLS[protocol === 'icmp' && family === 'IPv6' ? 'icmpv6' : protocol],
+    source: numberOf(packet.source ?? ''),
+    destination: numberOf(packet.destination ?? ''),
+    sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],
+    destinationType: ADDRESS_TYPES[direction === 'input' ? 'local' : 'unicast'],
+    sourcePort: sourcePort === undefined ? undefined : BigInt(sourcePort),
+    destinationPort: destinationPort === undefined ? undefined : BigInt(destinationPort),
+    tcpFlags: isNew ? TCP_FLAGS.syn : TCP_FLAGS.syn | TCP_FLAGS.ack,
+    icmpType: ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply'],
+    inputDevice: direction === 'output' ? '' : packet.inputDevice,
+    outputDevice: direction === 'output' ? packet.outputDevice : '',
+    hasReversePath: packet.hasReversePath,
+    mark: 0n,
+    ctState: CT_STATES.invalid,
+    ctStatus: 0n,
+    ctMark: isNew ? 0n : undefined,
+  }
+}
+
+/** Returns whether the packet belongs to a tracked connection. */
+export function isTracked({ ctState }: PacketFields): boolean {
+  return ctState !== CT_STATES.invalid && ctState !== CT_STATES.untracked
+}
+
+/** Returns the change by `notrack`, which has no effect after connection tracking. */
+export function untrack(fields: PacketFields): Partial<PacketFields> {
+  return isTracked(fields) ? {} : { ctState: CT_STATES.untracked }
+}
+
+/** Parses a decimal or hexadecimal number, an address, or one of the symbols. */
+export function numberOf(text: string, symbols: Symbols = {}): bigint | undefined {
+  if (/^(\d+|0x[\da-f]+)$/i.test(text)) return BigInt(text)
+  const address = parseIpv4(text) ?? parseIpv6(text)
+  if (address !== null) return BigInt(address)
+  return Object.hasOwn(symbols, text.toLowerCase()) ? symbols[text.toLowerCase()] : undefined
+}
+
+/** Returns the netmask of a prefix whose address is in text form. */
+export function netmaskOf(address: string, length: number): bigint {
+  return -1n << BigInt((address.includes(':') ? 128 : 32) - length)
+}
+
+type Operand = bigint | undefined
+
+/** Returns whether `low ≤ value ≤ high`. */
+export function isBetween(value: Operand, low: Operand, high: Operand): Truth {
+  return value === undefined || low === undefined || high === undefined ? undefined : low <= value && value <= high
+}
+
+/** Returns whether `value & mask` is `wanted`. */
+export function hasBits(value: Operand, mask: Operand, wanted: Operand): Truth {
+  return value === undefined || mask === undefined || wanted === undefined ? undefined : (value & mask) === wanted
+}
+
+/** Returns the union of bits. */
+export function unionOf(bits: readonly Operand[]): Operand {
+  return bits.reduce((all, one) => (all === undefined || one === undefined ? undefined : all | one), 0n)
+}
+
+/** Returns whether a device has that name, which may end with the program's wildcard. */
+export function isDevice(device: string | undefined, name: string, wildcard: '+' | '*'): Truth {
+  if (device === undefined) return undefined
+  return name.endsWith(wildcard) ? device.startsWith(name.slice(0, -1)) : device === name
+}

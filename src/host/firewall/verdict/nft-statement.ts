@@ -1,0 +1,143 @@
+// The statements of `nft -j` (libnftables-json(5)). A statement that is not listed here may do anything.
+import { isTracked, NETFILTER_FAMILIES, PROTOCOLS, untrack } from './fields.ts'
+import { iptablesTarget } from './iptables-rule.ts'
+import {
+  type ElementsOf,
+  elementsIn,
+  elementTest,
+  isCatchAll,
+  keyOf,
+  matchTest,
+  type NftExpression,
+  type NftMatch,
+  selectorName,
+  selectorOf,
+} from './nft-expression.ts'
+import { always, type Effect, matching, type RulesOf, type Statement, setting } from './ruleset.ts'
+
+/** An object with one key; only the statements whose arguments are read are declared. */
+export interface NftStatement {
+  readonly match?: NftMatch
+  readonly jump?: { readonly target: string }
+  readonly goto?: { readonly target: string }
+  readonly vmap?: { readonly key: NftExpression; readonly data: NftExpression }
+  readonly mangle?: { readonly key: NftExpression; readonly value: NftExpression }
+  readonly reject?: { readonly type?: string } | null
+  readonly snat?: Translation
+  readonly dnat?: Translation
+  /** An extension of iptables, whose options nft does not list; `null` before nft 1.0.6. */
+  readonly xt?: { readonly type: string; readonly name: string } | null
+}
+
+interface Translation {
+  readonly family?: string
+  readonly addr?: string | { readonly map?: { readonly key: NftExpression; readonly data: NftExpression } }
+}
+
+/** The chains and sets of the rule's table. */
+export interface TableScope {
+  readonly rulesOf: RulesOf
+  readonly elementsOf: ElementsOf
+}
+
+/** Depends on earlier packets. */
+const STATEFUL = matching(() => undefined)
+
+const PLAIN: Readonly<Record<string, Statement>> = {
+  accept: always('accept'),
+  drop: always('drop'),
+  return: always('return'),
+  continue: always('break'),
+  masquerade: always('snat'),
+  redirect: always('redirect'),
+  fwd: always('redirect'),
+  notrack: setting(untrack),
+  counter: always('next'),
+  log: always('next'),
+  limit: STATEFUL,
+  quota: STATEFUL,
+  meter: STATEFUL,
+  set: STATEFUL,
+  flow: STATEFUL,
+  'ct count': STATEFUL,
+  'ct helper': STATEFUL,
+}
+
+const ONLY_IPV4 = matching(({ family }) => family === NETFILTER_FAMILIES.ipv4)
+const ONLY_IPV6 = matching(({ family }) => family === NETFILTER_FAMILIES.ipv6)
+
+/** Matches that nft does not list, by the type of rejection or the family of translation that implies them. */
+const IMPLIED: Readonly<Record<string, readonly Statement[]>> = {
+  icmp: [ONLY_IPV4],
+  ip: [ONLY_IPV4],
+  icmpv6: [ONLY_IPV6],
+  ip6: [ONLY_IPV6],
+  'tcp reset': [matching(({ protocol }) => protocol === PROTOCOLS.tcp)],
+}
+
+/** Returns the statement, after the matches that it implies. */
+export function parseNftStatement(statement: NftStatement, scope: TableScope): Statement[] {
+  const { match, jump, goto, vmap, mangle, reject, snat, dnat, xt } = statement
+  if (match) return [matching(matchTest(match, scope.elementsOf))]
+  if (vmap) return [lookup(vmap, scope, (verdict) => parseNftStatement(verdict as NftStatement, scope)[0]!)]
+  if (mangle) return [assignment(mangle)]
+  if (reject !== undefined) return [...(IMPLIED[reject?.type ?? ''] ?? []), always('drop')]
+  if (snat) return translation(snat, always('snat'), scope)
+  if (dnat) return translation(dnat, always('redirect'), scope)
+  if (xt?.type === 'match') return [matching(() => xt.name === 'comment' || undefined)]
+  if (xt) return [iptablesTarget(xt.name)]
+  const rules = scope.rulesOf((jump ?? goto)?.target ?? '')
+  if (rules !== undefined) return [() => [{ kind: jump ? 'jump' : 'goto', rules }]]
+  return [PLAIN[Object.keys(statement)[0] ?? ''] ?? always('unknown')]
+}
+
+function translation({ family = '', addr }: Translation, translate: Statement, scope: TableScope): Statement[] {
+  const map = typeof addr === 'object' ? addr.map : undefined
+  return [...(IMPLIED[family] ?? []), map === undefined ? translate : lookup(map, scope, () => translate)]
+}
+
+/** Runs the statement for the value that a map has for the packet; without a value the rule ends. */
+function lookup(
+  map: NonNullable<NftStatement['vmap']>,
+  scope: TableScope,
+  statementOf: (value: unknown) => Statement,
+): Statement {
+  const pairs = elementsIn(map.data, scope.elementsOf) as [NftExpression, NftExpression][] | undefined
+  if (pairs === undefined) return always('unknown')
+  const key = keyOf(map.key)
+  const entries = pairs
+    .toSorted(([a], [b]) => Number(isCatchAll(a)) - Number(isCatchAll(b)))
+    .map(([element, value]) => ({ test: elementTest(key, element), statement: statementOf(value) }))
+  return (fields) => {
+    const values = key.map(({ read }) => read(fields))
+    const effects: Effect[] = []
+    for (const { test, statement } of values.includes(null) ? [] : entries) {
+      const truth = test(values)
+      if (truth !== false) effects.push(...statement(fields))
+      if (truth === true) return effects
+    }
+    return [...effects, { kind: 'break' }]
+  }
+}
+
+/** Assignments that change nothing that the model reads. */
+const WITHOUT_EFFECT = /^(meta (nftrace|priority|secmark)|ct (zone|label|event|secmark)|ip6? (dscp|ecn|flowlabel))$/
+
+function assignment({ key, value }: NonNullable<NftStatement['mangle']>): Statement {
+  const name = selectorName(key)
+  if (name !== 'meta mark' && name !== 'ct mark') {
+    const isHarmless = WITHOUT_EFFECT.test(name) || Object.hasOwn(Object(key), 'tcp option')
+    // The rule ends if the packet has no such header.
+    return isHarmless ? matching(() => undefined) : always('unknown')
+  }
+  const { read } = selectorOf(value)
+  return (fields) => {
+    const found = read(fields)
+    if (found === null) return [{ kind: 'break' }]
+    const mark = typeof found === 'bigint' ? found : undefined
+    const ofConnection = isTracked(fields) ? { ctMark: mark } : {}
+    const set: Effect = { kind: 'set', fields: name === 'meta mark' ? { mark } : ofConnection }
+    // An unknown value may come from a map that has no element for the packet.
+    return mark === undefined ? [set, { kind: 'break' }] : [set]
+  }
+}

@@ -1,0 +1,66 @@
+// Reads all firewall rules of a host: nf_tables and the legacy tables of both families, which the kernel applies side by
+// side whichever variant `iptables` is. Reading creates no table.
+import { existsSync, readFileSync } from 'node:fs'
+import { attempt, commandFailure, run } from '../../command.ts'
+import { type LinkInfo, showJson } from '../../ip.ts'
+import type { IpFamily } from '../../packet.ts'
+import { Iptables, type IptablesVersion } from '../iptables.ts'
+import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
+import { nftChains } from './nft-listing.ts'
+import type { BaseChain, HostRuleset } from './ruleset.ts'
+
+const FAMILIES = ['IPv4', 'IPv6'] as const
+const PREFIXES = { IPv4: 'ip', IPv6: 'ip6' } as const
+
+/** Reads the network namespace of this thread. Never rejects: what cannot be read is listed in `unread`. */
+export async function readRuleset(): Promise<HostRuleset> {
+  const unread: HostRuleset['unread'][number][] = []
+  const failed = (error: Error, families: readonly IpFamily[] = FAMILIES) => {
+    unread.push(...families.map((family) => ({ family, why: error.message })))
+    return []
+  }
+  const lists = await Promise.all([
+    readNfTables().catch(async (error) => [
+      ...failed(error),
+      ...(await saveNfTables(FAMILIES)).flatMap(iptablesChains),
+    ]),
+    ...FAMILIES.map((family) => readLegacy(family).catch((error) => failed(error, [family]))),
+  ])
+  const chains = lists.flat()
+  const filtersBridges = chains.some(({ hook }) => hook.startsWith('bridge-'))
+  const bridges = filtersBridges ? await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'bridge']).catch(failed) : []
+  return { chains, bridges: bridges.map(({ ifname }) => ifname), unread }
+}
+
+async function readNfTables(): Promise<BaseChain[]> {
+  const argv = ['nft', '--handle', '--stateless', '--terse', 'list', 'ruleset']
+  const result = await attempt(argv)
+  if (/Protocol not supported/.test(result.stderr)) return [] // a kernel without nf_tables
+  if (result.exitCode !== 0) throw commandFailure(argv, result)
+  const text = result.stdout
+  if (!text.includes(' hook ')) return []
+  const hasIptables = (family: IpFamily) =>
+    new RegExp(`^table ${PREFIXES[family]} (filter|nat|mangle|raw|security) `, 'm').test(text)
+  const [json, saved] = await Promise.all([
+    run(['nft', '--json', 'list', 'ruleset']),
+    saveNfTables(FAMILIES.filter(hasIptables)),
+  ])
+  return nftChains({ json, text }, saved.flat())
+}
+
+/** Without iptables-save, nft still lists these rules, and their extensions are unknown matches. */
+function saveNfTables(families: readonly IpFamily[]): Promise<SavedChain[][]> {
+  return Promise.all(families.map((family) => save(family, 'nft').catch(() => [])))
+}
+
+async function readLegacy(family: IpFamily): Promise<BaseChain[]> {
+  const names = `/proc/thread-self/net/${PREFIXES[family]}_tables_names`
+  return existsSync(names) && readFileSync(names, 'latin1') !== '' ? iptablesChains(await save(family, 'legacy')) : []
+}
+
+/** The variant that the host has selected has the plain name. */
+async function save(family: IpFamily, variant: IptablesVersion['variant']): Promise<SavedChain[]> {
+  const plain = new Iptables(PREFIXES[family], {})
+  const program = (await plain.variant().catch(() => null)) === variant ? plain.program : `${plain.program}-${variant}`
+  return parseIptablesSave(await run([`${program}-save`]), program, family)
+}

@@ -1,0 +1,96 @@
+// One model for the rules of iptables and nftables. As in the kernel's nf_tables, a rule is a list of statements, and a
+// match is a statement that may end its rule. A statement that depends on something unknown has several effects.
+import { sanitize } from '../../../base/text.ts'
+import type { IpFamily } from '../../packet.ts'
+import type { PacketFields, Truth } from './fields.ts'
+
+export interface HostRuleset {
+  readonly chains: readonly BaseChain[]
+  /** Names of the bridges whose packets also pass chains of the bridge family. */
+  readonly bridges: readonly string[]
+  /** Families with rules that could not be read, each with the reason as a clause. */
+  readonly unread: readonly { readonly family: IpFamily; readonly why: string }[]
+}
+
+/** A chain as its program addresses it. */
+export interface ChainName {
+  /** `nft`, `iptables`, `ip6tables-legacy`, … */
+  readonly program: string
+  /** `filter`; for nft with its family: `inet filter`. */
+  readonly table: string
+  readonly chain: string
+}
+
+export interface BaseChain {
+  readonly name: ChainName
+  readonly families: readonly IpFamily[]
+  /** As in nft(8); hooks of the bridge family have the prefix `bridge-`. */
+  readonly hook: string
+  /** The devices of an `ingress` or `egress` hook; `null` for other hooks. */
+  readonly devices: readonly string[] | null
+  readonly type: 'filter' | 'nat' | 'route'
+  /** Lower numbers run first. */
+  readonly priority: number
+  readonly policy: 'accept' | 'drop'
+  readonly rules: readonly ParsedRule[]
+}
+
+/** A rule or a policy, as an operator finds it. */
+export interface RuleName extends ChainName {
+  /** The rule's handle (nft) or its number in the chain, from 1 (iptables); `null` for the chain itself. */
+  readonly position: number | null
+  /** As its program lists it. */
+  readonly text: string
+}
+
+export interface ParsedRule {
+  readonly name: RuleName
+  readonly statements: readonly Statement[]
+}
+
+/** Returns each effect that the statement may have on the packet. */
+export type Statement = (fields: PacketFields) => readonly Effect[]
+
+/** `next` continues with the next statement, `break` with the next rule. `unknown` may do anything. */
+type PlainEffect = 'next' | 'break' | 'accept' | 'drop' | 'return' | 'snat' | 'redirect' | 'unknown'
+
+export type Effect =
+  | { readonly kind: PlainEffect }
+  | { readonly kind: 'jump' | 'goto'; readonly rules: readonly ParsedRule[] }
+  | { readonly kind: 'set'; readonly fields: Partial<PacketFields> }
+
+/** Returns the rules of a chain of the same table; `undefined` if there is no such chain. */
+export type RulesOf = (chain: string) => readonly ParsedRule[] | undefined
+
+/** Returns a statement that has this effect on every packet. */
+export function always(kind: PlainEffect): Statement {
+  const effects = [{ kind }]
+  return () => effects
+}
+
+const MATCHES: readonly Effect[] = [{ kind: 'next' }]
+const DIFFERS: readonly Effect[] = [{ kind: 'break' }]
+const EITHER = [...MATCHES, ...DIFFERS]
+
+/** Returns a statement that ends its rule unless the test holds. */
+export function matching(test: (fields: PacketFields) => Truth): Statement {
+  return (fields) => {
+    const truth = test(fields)
+    if (truth === undefined) return EITHER
+    return truth ? MATCHES : DIFFERS
+  }
+}
+
+/** Returns a statement that changes fields. */
+export function setting(change: (fields: PacketFields) => Partial<PacketFields>): Statement {
+  return (fields) => [{ kind: 'set', fields: change(fields) }]
+}
+
+/** Characters of a rule that are shown: an anonymous set may have thousands of elements. */
+const LONGEST_RULE = 200
+
+/** Returns `iptables filter INPUT rule 5 (-j REJECT)` or `nft inet filter input (policy drop)`. */
+export function describeRule({ program, table, chain, position, text }: RuleName): string {
+  const place = position === null ? '' : ` ${program === 'nft' ? 'handle' : 'rule'} ${position}`
+  return `${program} ${table} ${chain}${place} (${sanitize(text, LONGEST_RULE)})`
+}

@@ -1,0 +1,118 @@
+// Runs a packet through a chain, rule by rule, with jumps of any depth. Where a statement has several possible effects,
+// the packet takes all of them as separate branches; branches in the same state merge again.
+import { CT_STATUS, type PacketFields } from './fields.ts'
+import type { BaseChain, Effect, ParsedRule, RuleName } from './ruleset.ts'
+
+/** One possible course of the packet. */
+export interface Branch {
+  /** `next`: at the next statement or chain. `break`: at the next rule. Other values say how it left its chain. */
+  readonly at: 'next' | 'break' | 'return' | 'accept' | 'drop' | 'redirect' | 'unknown'
+  readonly fields: PacketFields
+  /** The last rule or policy that gave a verdict, an accepting policy excepted. */
+  readonly decidedBy: RuleName | null
+  /** The rule that changed the source address. */
+  readonly translatedBy: RuleName | null
+  /** The undecided rules on which this course depends, in order. */
+  readonly choices: readonly Choice[]
+}
+
+/** One of the possible effects of a rule; compared by identity. */
+interface Choice {
+  readonly rule: RuleName
+}
+
+/** Each undecided rule that sets a mark bit doubles the branches; beyond this number the verdict is not known. */
+const MOST_BRANCHES = 256
+
+/** Merges branches with the same key. A choice that only some of them made is not a cause of the result. */
+export function mergeBranches(branches: readonly Branch[], keyOf = branchState): readonly Branch[] {
+  if (branches.length === 1) return branches
+  const merged = new Map<string, Branch>()
+  for (const branch of branches) {
+    const key = keyOf(branch)
+    const first = merged.get(key) ?? branch
+    merged.set(key, { ...first, choices: first.choices.filter((choice) => branch.choices.includes(choice)) })
+  }
+  return [...merged.values()]
+}
+
+/** Returns a text that is equal for branches that later rules cannot distinguish. */
+export function branchState({ at, fields }: Branch): string {
+  return `${at} ${Object.values(fields).map(String)}`
+}
+
+/** Applies `step` to the branches that continue, and keeps the other branches. */
+export function advance(branches: readonly Branch[], step: (branch: Branch) => readonly Branch[]): readonly Branch[] {
+  if (branches.length === 1) return branches[0]!.at === 'next' ? mergeBranches(step(branches[0]!)) : branches
+  return mergeBranches(branches.flatMap((branch) => (branch.at === 'next' ? step(branch) : branch)))
+}
+
+/** Returns the branches after a base chain; those that it accepts are at `next`. */
+export function runChain(
+  { name, rules, policy }: Pick<BaseChain, 'name' | 'rules' | 'policy'>,
+  start: Branch,
+): Branch[] {
+  return runRules(rules, start).map((branch) => {
+    if (branch.at === 'return' && policy === 'drop') {
+      return { ...branch, at: 'drop', decidedBy: { ...name, position: null, text: 'policy drop' } }
+    }
+    return branch.at === 'return' || branch.at === 'accept' ? { ...branch, at: 'next' } : branch
+  })
+}
+
+/** The kernel refuses rules with loops, so the recursion ends. */
+function runRules(rules: readonly ParsedRule[], start: Branch): readonly Branch[] {
+  let branches: readonly Branch[] = [start]
+  for (const rule of rules) {
+    // Most rules of a large chain end at their first match.
+    if (branches.every((branch) => branch.at !== 'next' || endsAtOnce(rule, branch))) continue
+    branches = advance(branches, (branch) => runRule(rule, branch))
+    if (branches.length > MOST_BRANCHES) return [{ ...start, at: 'unknown', decidedBy: rule.name }]
+  }
+  return moved(branches, 'next', 'return')
+}
+
+function endsAtOnce({ statements: [first] }: ParsedRule, { fields }: Branch): boolean {
+  return first === undefined || first(fields).every(({ kind }) => kind === 'break')
+}
+
+function runRule({ name, statements }: ParsedRule, start: Branch): readonly Branch[] {
+  let branches: readonly Branch[] = [start]
+  for (const statement of statements) {
+    branches = advance(branches, (branch) => {
+      const effects = statement(branch.fields)
+      return effects.flatMap((effect) => apply(effect, name, effects.length === 1 ? branch : choose(branch, name)))
+    })
+  }
+  return moved(branches, 'break', 'next')
+}
+
+/** Returns the branch for one of several possibilities at a rule. */
+export function choose(branch: Branch, rule: RuleName): Branch {
+  return { ...branch, choices: [...branch.choices, { rule }] }
+}
+
+function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[] {
+  switch (effect.kind) {
+    case 'next':
+    case 'break':
+    case 'return':
+      return [{ ...branch, at: effect.kind }]
+    case 'set':
+      return [{ ...branch, fields: { ...branch.fields, ...effect.fields } }]
+    case 'jump':
+      return moved(runRules(effect.rules, branch), 'return', 'break')
+    case 'goto':
+      return runRules(effect.rules, branch)
+    case 'snat': {
+      const changed = { source: undefined, sourcePort: undefined, sourceType: undefined, ctStatus: CT_STATUS.snat }
+      return [{ ...branch, at: 'accept', fields: { ...branch.fields, ...changed }, translatedBy: rule }]
+    }
+    default:
+      return [{ ...branch, at: effect.kind, decidedBy: rule }]
+  }
+}
+
+function moved(branches: readonly Branch[], from: Branch['at'], to: Branch['at']): Branch[] {
+  return branches.map((branch) => (branch.at === from ? { ...branch, at: to } : branch))
+}

@@ -1,0 +1,154 @@
+// The verdict of a host's firewall on a described packet: the packet passes the hooks of its direction, and in each hook
+// the base chains of all programs by priority. A verdict is known if every possible course of the packet ends in it.
+import type { DescribedPacket } from '../../packet.ts'
+import { CT_STATES, fieldsOf, type PacketFields } from './fields.ts'
+import { natPriority } from './iptables-save.ts'
+import type { BaseChain, ChainName, HostRuleset, RuleName } from './ruleset.ts'
+import { advance, type Branch, branchState, choose, mergeBranches, runChain } from './traversal.ts'
+
+export type FirewallVerdict =
+  /** `rule`: the last one that accepted the packet; `null` if only policies did. */
+  | { readonly kind: 'accepted'; readonly rule: RuleName | null; readonly source: SourceVerdict }
+  /** A rejected packet is `dropped`. A `redirected` packet gets another destination and is not followed. */
+  | { readonly kind: 'dropped' | 'redirected'; readonly rule: RuleName }
+  /** The verdict depends on this rule, which cannot be decided. */
+  | { readonly kind: 'unknown'; readonly rule: RuleName }
+  /** No rule that was read stops the packet, but other rules could not be read. */
+  | { readonly kind: 'unread'; readonly why: string }
+
+/** What happens to the source address of an accepted packet. */
+type SourceVerdict = { readonly kind: 'kept' } | { readonly kind: 'translated' | 'unknown'; readonly rule: RuleName }
+
+/** A pure function: it sends no packet. */
+export function firewallVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
+  const branches = runHooks(HOOKS[packet.direction], ruleset, packet)
+  const doubt = undecidedRule(branches, ({ at }) => at)
+  if (doubt !== null) return { kind: 'unknown', rule: doubt }
+  const { at, decidedBy: rule } = branches[0]!
+  if (at !== 'next') return { kind: at === 'drop' ? 'dropped' : 'redirected', rule: rule! }
+  const unread = ruleset.unread.find(({ family }) => family === packet.family)
+  return unread ? { kind: 'unread', why: unread.why } : { kind: 'accepted', rule, source: sourceVerdict(branches) }
+}
+
+/** Returns the mark with which the kernel routes the packet; `undefined` if it depends on a rule that cannot be decided. */
+export function routingMark(ruleset: HostRuleset, packet: DescribedPacket): number | undefined {
+  const isOutput = packet.direction === 'output'
+  // A packet of this host is routed again only after a chain of type route.
+  const chains = ruleset.chains.filter(({ type }) => !isOutput || type === 'route')
+  const branches = runHooks(isOutput ? ['output'] : ARRIVAL, { ...ruleset, chains }, packet)
+  const [mark, ...more] = new Set(branches.map(({ fields }) => fields.mark))
+  return mark === undefined || more.length > 0 ? undefined : Number(mark)
+}
+
+function sourceVerdict(branches: readonly Branch[]): SourceVerdict {
+  const doubt = undecidedRule(branches, ({ translatedBy }) => String(translatedBy === null))
+  if (doubt !== null) return { kind: 'unknown', rule: doubt }
+  const { translatedBy: rule } = branches[0]!
+  return rule === null ? { kind: 'kept' } : { kind: 'translated', rule }
+}
+
+/** Returns a rule on which the result depends; `null` if all branches have the same result. */
+function undecidedRule(branches: readonly Branch[], resultOf: (branch: Branch) => string): RuleName | null {
+  const unknown = branches.find(({ at }) => at === 'unknown')
+  if (unknown !== undefined) return unknown.decidedBy
+  const results = mergeBranches(branches, resultOf)
+  if (results.length === 1) return null
+  const [choice] = [...results, ...branches].flatMap(({ choices }) => choices)
+  // Several undecided rules may lead to each result; then the rule that ends a course is named.
+  return (
+    choice?.rule ??
+    results.flatMap(({ at, decidedBy, translatedBy }) => (at === 'next' ? translatedBy : decidedBy) ?? [])[0]!
+  )
+}
+
+const ARRIVAL = ['bridge-prerouting', 'bridge-input', 'ingress', 'prerouting']
+const DEPARTURE = ['postrouting', 'egress', 'bridge-output', 'bridge-postrouting']
+const HOOKS = {
+  input: [...ARRIVAL, 'input'],
+  forward: [...ARRIVAL, 'forward', ...DEPARTURE],
+  output: ['output', ...DEPARTURE],
+} as const
+
+function runHooks(hooks: readonly string[], ruleset: HostRuleset, packet: DescribedPacket): readonly Branch[] {
+  const fields = fieldsOf(packet)
+  let branches: readonly Branch[] = [{ at: 'next', fields, decidedBy: null, translatedBy: null, choices: [] }]
+  for (const hook of hooks) {
+    const isRouted = !HOOKS.input.includes(hook)
+    const device = isRouted ? packet.outputDevice : packet.inputDevice
+    const isBridge = hook.startsWith('bridge-')
+    if (isBridge && device !== undefined && !ruleset.bridges.includes(device)) continue
+    const chains = ruleset.chains.filter((chain) => {
+      const isOnDevice = chain.devices === null || device === undefined || chain.devices.includes(device)
+      return chain.hook === hook && chain.families.includes(packet.family) && isOnDevice
+    })
+    // Chains of a bridge see its ports, which the packet does not name.
+    const inputDevice = isBridge || hook === 'egress' ? undefined : fields.inputDevice
+    const outputDevice = isBridge ? undefined : isRouted ? packet.outputDevice : ''
+    const stages = stagesOf(hook, chains, packet)
+    branches = advance(branches, (branch) => runStages(stages, changed(branch, { inputDevice, outputDevice })))
+  }
+  return branches
+}
+
+function changed(branch: Branch, fields: Partial<PacketFields>): Branch {
+  return { ...branch, fields: { ...branch.fields, ...fields } }
+}
+
+/** A function in a hook: a base chain, connection tracking, or address translation. */
+interface Stage {
+  /** `null` for connection tracking. */
+  readonly name: ChainName | null
+  readonly priority: number
+  readonly run: (branch: Branch) => readonly Branch[]
+}
+
+/** NF_IP_PRI_CONNTRACK of linux/netfilter_ipv4.h. */
+const CONNTRACK_PRIORITY = -200
+
+function stagesOf(hook: string, chains: readonly BaseChain[], { state }: DescribedPacket): Stage[] {
+  const stages = chains.filter(({ type }) => type !== 'nat').map(chainStage)
+  // The priority of a nat chain orders it only among nat chains (nf_nat_register_fn).
+  const nat = chains.filter(({ type }) => type === 'nat').map(chainStage)
+  if (nat.length > 0)
+    stages.push({ name: nat[0]!.name, priority: natPriority(hook), run: (branch) => runStages(nat, branch) })
+  if (hook !== 'prerouting' && hook !== 'output') return stages
+  const track = (branch: Branch) => [
+    branch.fields.ctState === CT_STATES.untracked ? branch : changed(branch, { ctState: CT_STATES[state] }),
+  ]
+  return [...stages, { name: null, priority: CONNTRACK_PRIORITY, run: track }]
+}
+
+/** Only the first packet of a connection passes nat chains, until one of them translates it. */
+function chainStage(chain: BaseChain): Stage {
+  const { name, priority, type } = chain
+  const passes = ({ fields, translatedBy }: Branch) =>
+    type !== 'nat' || (fields.ctState === CT_STATES.new && translatedBy === null)
+  return { name, priority, run: (branch) => (passes(branch) ? runChain(chain, branch) : [branch]) }
+}
+
+function runStages(stages: readonly Stage[], start: Branch): readonly Branch[] {
+  let branches: readonly Branch[] = [start]
+  for (const priority of new Set(stages.map((stage) => stage.priority).sort((a, b) => a - b))) {
+    const equals = stages.filter((stage) => stage.priority === priority)
+    branches = advance(branches, (branch) => runInAnyOrder(equals, branch))
+  }
+  return branches
+}
+
+/** Most stages of one priority whose orders are all tried. */
+const MOST_PERMUTED = 5
+
+/** No listing shows the order of stages with the same priority. It matters only if one of them changes the packet. */
+function runInAnyOrder(stages: readonly Stage[], start: Branch): readonly Branch[] {
+  const changes = (end: Branch) =>
+    end.at === 'redirect' || (end.at === 'next' && branchState(end) !== branchState(start))
+  if (stages.length === 1 || !stages.some(({ run }) => run(start).some(changes))) {
+    return stages.reduce<readonly Branch[]>((branches, { run }) => advance(branches, run), [start])
+  }
+  const rule = { ...stages[0]!.name!, position: null, text: 'its order among chains of the same priority' }
+  if (stages.length > MOST_PERMUTED) return [{ ...start, at: 'unknown', decidedBy: rule }]
+  return stages.flatMap((first) => {
+    const rest = stages.filter((stage) => stage !== first)
+    return advance(first.run(choose(start, rule)), (branch) => runInAnyOrder(rest, branch))
+  })
+}

@@ -1,0 +1,299 @@
+// The packets that a node must pass to work, described for the firewall verdict and the route lookup, and the routes that
+// the kernel gives them. The daemon, `doctor` and `ping` judge the same flows.
+import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
+import type { HostRuleset } from './firewall/verdict/ruleset.ts'
+import { routingMark } from './firewall/verdict/verdict.ts'
+import { type DescribedPacket, describePacket, type IpFamily } from './packet.ts'
+import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
+import {
+  describeDecision,
+  describeHop,
+  type Hop,
+  lookUpRoutes,
+  queryWords,
+  type RouteDecision,
+} from './routes/route-lookup.ts'
+
+/** Most peers whose flows are judged: each flow passes all rules, of which a host may have tens of thousands. */
+export const MOST_JUDGED_PEERS = 256
+
+export interface Flow {
+  /** `outside`: from a pod to an address outside the pod network. */
+  readonly kind: 'tunnel' | 'pods' | 'outside'
+  /** Public address of the peer; absent where the flow stands for any peer. */
+  readonly peer?: string | undefined
+  /** The pod network, text form; absent for a tunnel, or if it is not known. */
+  readonly network?: string | undefined
+  readonly packet: DescribedPacket
+  /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */
+  readonly expected?: Hop | undefined
+  readonly boundDevice?: string | undefined
+  /** Set by {@link routeFlows}. */
+  readonly routing?: Routing
+}
+
+interface Routing extends RouteDecision {
+  readonly query: RouteQuery
+  /** The route of replies to an arriving packet; `null` for a packet of this host. */
+  readonly reverse: RouteDecision | null
+  /** True if a policy rule reads a mark that is not known; the route is then that of mark 0. */
+  readonly isMarkUnknown: boolean
+}
+
+/** Flows with their routes, and the firewall that they pass. */
+export interface HostFlows {
+  readonly ruleset: HostRuleset
+  readonly flows: readonly Flow[]
+}
+
+/** The ends of the kernel's default ip_local_port_range, from which VTEPs and pods take their source ports. */
+const LOCAL_PORTS = [32768, 60999] as const
+/** A port of pods that rules have no reason to single out. */
+const POD_PORT = 7777
+/** The name that flannel's CNI plugin will give a bridge that does not exist yet. */
+const DEFAULT_BRIDGE = 'cni0'
+
+export interface TunnelEnds {
+  readonly family: IpFamily
+  /** This host's address. */
+  readonly local: string | undefined
+  /** The peer's address. */
+  readonly peer: string | undefined
+  readonly port: number
+  readonly underlayInterface: string | undefined
+  /** True for the kernel's VTEP, which looks for routes on the underlay interface only. */
+  readonly isBound: boolean
+}
+
+/** Returns the datagrams from and to a peer. */
+export function tunnelFlows(ends: TunnelEnds): Flow[] {
+  const { family, local, peer, port, underlayInterface: device } = ends
+  const hop = (name?: string) =>
+    peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
+  return LOCAL_PORTS.flatMap((sourcePort): Flow[] => {
+    const udp = { family, protocol: 'udp', state: 'new', sourcePort, destinationPort: port } as const
+    const from = {
+      ...udp,
+      direction: 'input',
+      source: peer,
+      destination: local,
+      inputDevice: device,
+      hasReversePath: true,
+    } as const
+    const to = { ...udp, direction: 'output', source: local, destination: peer, outputDevice: device } as const
+    return [
+      { kind: 'tunnel', peer, packet: from, expected: hop('lo') },
+      { kind: 'tunnel', peer, packet: to, expected: hop(device), boundDevice: ends.isBound ? device : undefined },
+    ]
+  })
+}
+
+/** The pods of this node in one family. */
+export interface LocalPods {
+  readonly family: IpFamily
+  readonly network?: Prefix | undefined
+  readonly subnet?: Prefix | undefined
+  /** Name of their bridge; absent before a pod has run. */
+  readonly bridge?: string | undefined
+}
+
+/**
+ * Returns packets between the first pod of this node and that of a peer, in both directions.
+ * @param hop where the daemon sends packets to the peer's pods
+ * @param remote absent for any peer
+ */
+export function podFlows(
+  pods: LocalPods,
+  hop: Hop,
+  remote?: { readonly peer: string; readonly subnet: Prefix },
+): Flow[] {
+  const subnet = remote?.subnet ?? otherSubnet(pods)
+  const sent = fromPod(pods, subnet && firstPod(subnet), hop.device)
+  const flow = { kind: 'pods', peer: remote?.peer, network: pods.network && formatPrefix(pods.network) } as const
+  const bridge = remote === undefined || pods.bridge === undefined ? undefined : { device: pods.bridge, gateway: null }
+  const flows = [
+    ...variantsOf(sent).map((packet) => ({ ...flow, packet, expected: bridge && hop })),
+    ...variantsOf(reversed(sent)).map((packet) => ({ ...flow, packet, expected: bridge })),
+  ]
+  if (remote === undefined) return flows
+  // The host reaches pods too, and the kernel can route this packet before the bridge exists.
+  const ofHost = { ...sent, direction: 'output', source: undefined, inputDevice: undefined } as const
+  return [...flows, { ...flow, packet: ofHost, expected: hop }]
+}
+
+/** Addresses for documentation (RFC 5737, RFC 3849) stand for the internet. */
+const OUTSIDE = { IPv4: '203.0.113.77', IPv6: '2001:db8:ffff::77' } as const
+
+/** Returns a connection of a pod to the internet, which leaves by `device`. */
+export function outsideFlow(pods: LocalPods, device: string): Flow {
+  const packet = { ...fromPod(pods, OUTSIDE[pods.family], device), destinationPort: 443 }
+  return { kind: 'outside', network: pods.network && formatPrefix(pods.network), packet }
+}
+
+function fromPod(
+  { family, subnet, bridge }: LocalPods,
+  destination: string | undefined,
+  outputDevice: string,
+): DescribedPacket {
+  return {
+    family,
+    direction: 'forward',
+    protocol: 'tcp',
+    state: 'new',
+    source: subnet && firstPod(subnet),
+    destination,
+    sourcePort: LOCAL_PORTS[0],
+    destinationPort: POD_PORT,
+    inputDevice: bridge ?? DEFAULT_BRIDGE,
+    outputDevice,
+    hasReversePath: true,
+  }
+}
+
+function variantsOf(packet: DescribedPacket): DescribedPacket[] {
+  return [
+    packet,
+    { ...packet, protocol: 'udp' },
+    { ...packet, protocol: 'icmp', sourcePort: undefined, destinationPort: undefined },
+    { ...packet, state: 'established', sourcePort: packet.destinationPort, destinationPort: packet.sourcePort },
+  ]
+}
+
+/** Returns the packet that the receiver would send in the opposite direction, to the same port. */
+function reversed(packet: DescribedPacket): DescribedPacket {
+  const { source, destination, inputDevice, outputDevice } = packet
+  const direction = ({ input: 'output', forward: 'forward', output: 'input' } as const)[packet.direction]
+  return {
+    ...packet,
+    direction,
+    source: destination,
+    destination: source,
+    inputDevice: outputDevice,
+    outputDevice: inputDevice,
+  }
+}
+
+/** The addresses before it are those of the VTEP and the bridge. */
+function firstPod({ address }: Prefix): string {
+  return formatAddress(typeof address === 'number' ? address + 2 : address + 2n)
+}
+
+/** Returns a subnet of the network that is not this node's. */
+function otherSubnet({ network, subnet }: LocalPods): Prefix | undefined {
+  return subnet !== undefined && subnet.address === network?.address ? prefixBehind(subnet) : network
+}
+
+/**
+ * Asks the kernel for the route of each flow that has an expected one.
+ * @param ruleset the firewall, which may mark packets before they are routed
+ * @throws FlanneletteError `host-command`
+ */
+export async function routeFlows(
+  flows: readonly Flow[],
+  rules: readonly PolicyRule[],
+  ruleset: HostRuleset,
+): Promise<Flow[]> {
+  const queryOf = (packet: DescribedPacket, boundDevice?: string): RouteQuery => {
+    const readsMark = rules.some(({ family, fwmark }) => family === packet.family && fwmark !== undefined)
+    return {
+      packet: { ...packet, destination: packet.destination! },
+      boundDevice,
+      mark: readsMark ? routingMark(ruleset, packet) : 0,
+    }
+  }
+  // The mark of a reply depends on its connection: only first packets are routed.
+  const asked = flows.filter(({ expected, packet }) => expected !== undefined && packet.state === 'new')
+  const arriving = asked.filter(({ packet }) => packet.direction !== 'output')
+  const replies = await lookUpRoutes(
+    arriving.map(({ packet }) => queryOf(reversed(packet))),
+    rules,
+  )
+  const reverses = new Map(arriving.map((flow, index) => [flow, replies[index]!]))
+  const queries = asked.map((flow) => queryOf(arrivalOf(flow, reverses.get(flow)), flow.boundDevice))
+  const decisions = await lookUpRoutes(queries, rules)
+  const routed = new Map(
+    asked.map((flow, index): [Flow, Flow] => {
+      const query = queries[index]!
+      const routing = {
+        ...decisions[index]!,
+        query,
+        reverse: reverses.get(flow) ?? null,
+        isMarkUnknown: query.mark === undefined,
+      }
+      const outputDevice = routing.hops[0]?.device ?? flow.packet.outputDevice
+      return [flow, { ...flow, packet: { ...query.packet, outputDevice }, routing }]
+    }),
+  )
+  return flows.map((flow) => routed.get(flow) ?? flow)
+}
+
+/** Completes a packet with what the route to its source shows. */
+function arrivalOf({ packet }: Flow, reverse: RouteDecision | undefined): DescribedPacket {
+  const devices = reverse?.hops.map(({ device }) => device) ?? []
+  if (devices.length === 0) return packet
+  // Packets to an address on the loopback device arrive on the interface that leads to their sender.
+  const inputDevice = packet.inputDevice === 'lo' ? devices[0] : packet.inputDevice
+  return { ...packet, inputDevice, hasReversePath: devices.includes(inputDevice ?? '') }
+}
+
+/** Returns whether a packet that takes the route always reaches this hop; without a gateway, any gateway will do. */
+function leadsTo({ hops }: RouteDecision, expected: Hop): boolean {
+  const valueIn = (address: string | null) => parseIpv6(address ?? '') ?? address
+  const isExpected = ({ device, gateway }: Hop) =>
+    device === expected.device && (expected.gateway === null || valueIn(gateway) === valueIn(expected.gateway))
+  return hops.length > 0 && hops.every(isExpected)
+}
+
+export interface Misrouting {
+  /** `detour`: tunnel packets take another path than that of the underlay interface, which may reach the peer. */
+  readonly effect: 'lost' | 'detour' | 'unknown'
+  /** The policy rule that causes it; `null` for another cause. */
+  readonly rule: PolicyRule | null
+  /** What happens to which packet, as a clause. */
+  readonly cause: string
+  readonly remedy: string
+}
+
+/** Returns `null` for a flow that takes the expected route, or that was not routed. */
+export function misroutingOf(flow: Flow): Misrouting | null {
+  const { kind, packet, expected, routing } = flow
+  if (routing === undefined || expected === undefined) return null
+  const { hops, rule, reverse } = routing
+  const what = describePacket(packet)
+  const ip = packet.family === 'IPv6' ? 'ip -6' : 'ip'
+  const ask = `${ip} route get ${queryWords(routing.query)}`
+  if (routing.isMarkUnknown) {
+    const cause = `the route of ${what} is not known: it depends on a mark that the firewall may set`
+    return { effect: 'unknown', rule: null, cause, remedy: `try the marks of ${ip} rule show: ${ask} mark MARK` }
+  }
+  if (hops.length === 0 && packet.hasReversePath === false && packet.family === 'IPv4' && reverse !== null) {
+    const cause = `rp_filter discards ${what} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`
+    const setting = `net.ipv4.conf.${packet.inputDevice?.replaceAll('.', '/')}.rp_filter`
+    return {
+      effect: 'lost',
+      rule: reverse.rule,
+      cause,
+      remedy: `correct the route of the reply, or: sysctl -w ${setting}=2`,
+    }
+  }
+  if (hops.length === 0 && routing.route === null && rule === null && packet.direction === 'forward') {
+    const setting = packet.family === 'IPv4' ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding'
+    return {
+      effect: 'lost',
+      rule,
+      cause: `the kernel does not forward ${what}`,
+      remedy: `check forwarding and the route: sysctl ${setting}; ${ask}`,
+    }
+  }
+  const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0
+  const isExpected = leadsTo(routing, expected)
+  if (isExpected && !(leavesHost && rule !== null)) return null
+  const cause = `${what} ${describeDecision(routing)}${isExpected || hops.length === 0 ? '' : `, not to ${describeHop(expected)}`}`
+  const remedy =
+    rule === null ? `correct the route; check it with: ${ask}` : exemption(ip, rule, flow.network ?? packet.destination)
+  return { effect: leavesHost ? 'detour' : 'lost', rule, cause, remedy }
+}
+
+function exemption(ip: string, { priority }: PolicyRule, destination = ''): string {
+  return `delete the rule, or put an exception before it: ${ip} rule add to ${destination} lookup main priority ${Math.max(0, priority - 1)}`
+}

@@ -1,0 +1,43 @@
+// A packet described by its headers and devices: the question that the firewall verdict (firewall/verdict/) and the
+// route lookup (routes/route-lookup.ts) answer. No such packet is sent.
+
+export type IpFamily = 'IPv4' | 'IPv6'
+
+/** An unfragmented unicast packet without IP options or extension headers. An optional field that is absent is not known. */
+export interface DescribedPacket {
+  readonly family: IpFamily
+  /** `input`: to this host. `output`: from this host. */
+  readonly direction: 'input' | 'forward' | 'output'
+  /** `icmp` is an echo message of the packet's family. */
+  readonly protocol: 'tcp' | 'udp' | 'icmp'
+  /** `new`: the first packet of a connection. `established`: the first reply. */
+  readonly state: 'new' | 'established'
+  /** Source address, text form. */
+  readonly source?: string | undefined
+  /** Destination address, text form. */
+  readonly destination?: string | undefined
+  readonly sourcePort?: number | undefined
+  readonly destinationPort?: number | undefined
+  /** Name of the device on which it arrives; ignored for `output`. */
+  readonly inputDevice?: string | undefined
+  /** Name of the device by which it leaves; ignored for `input`. */
+  readonly outputDevice?: string | undefined
+  /** True if the route to its source leaves by the device on which it arrives. */
+  readonly hasReversePath?: boolean | undefined
+}
+
+/** Returns the family of an address or a prefix in text form. */
+export function familyOf(address: string): IpFamily {
+  return address.includes(':') ? 'IPv6' : 'IPv4'
+}
+
+/** Returns `UDP from 192.0.2.2 to 192.0.2.1 port 8472`. */
+export function describePacket({ protocol, state, source, destination, destinationPort }: DescribedPacket): string {
+  return [
+    protocol.toUpperCase(),
+    ...(state === 'established' ? ['reply'] : []),
+    ...(source === undefined ? [] : ['from', source]),
+    ...(destination === undefined ? [] : ['to', destination]),
+    ...(destinationPort === undefined ? [] : ['port', destinationPort]),
+  ].join(' ')
+}

@@ -1,0 +1,133 @@
+// The route of a described packet as the kernel decides it (`ip route get`): with policy rules, all tables, source, mark,
+// ports, the device of arrival, the reverse-path filter, and every next hop of a multipath route.
+import { attempt, commandFailure } from '../command.ts'
+import { explainFailures, type RouteInfo, showJson } from '../ip.ts'
+import { parseDestination } from './network-overlap.ts'
+import { covers, describePolicyRule, isOrdinary, type PolicyRule, type RouteQuery, rulesFor } from './policy-rules.ts'
+import { describeRoute } from './route-entry.ts'
+
+/** The next hop of a packet. */
+export interface Hop {
+  /** Name of the outgoing interface; `lo` for a packet to this host. */
+  readonly device: string
+  /** Address of the gateway; `null` where the destination is on the link itself. */
+  readonly gateway: string | null
+}
+
+export interface RouteDecision {
+  /** Several for a multipath route, of which each flow takes one; empty if the kernel discards the packet. */
+  readonly hops: readonly Hop[]
+  /** The route that has decided, as `ip route` prints it; `null` without one. */
+  readonly route: string | null
+  /** The policy rule that has decided or has selected the table; `null` for the ordinary tables. */
+  readonly rule: PolicyRule | null
+}
+
+/**
+ * Returns a decision for each query. Needs no privilege and sends no packet.
+ * @param rules the host's policy rules
+ * @throws FlanneletteError `host-command`
+ */
+export async function lookUpRoutes(
+  queries: readonly RouteQuery[],
+  rules: readonly PolicyRule[],
+): Promise<RouteDecision[]> {
+  const commands = queries.map(queryWords).flatMap((words) => [`route get ${words}`, `route get fibmatch ${words}`])
+  const answers = await askKernel(commands)
+  const refused = queries.filter((_, index) => answers[2 * index] === undefined)
+  const discarding = await discardingRoutes(
+    new Set(refused.map(({ packet }) => (packet.family === 'IPv4' ? '-4' : '-6'))),
+  )
+  return queries.map((query, index) => {
+    const [used, entry = used] = answers.slice(2 * index, 2 * index + 2)
+    const selecting = rulesFor(query, rules)
+    if (used === undefined || entry === undefined) return refusal(query, selecting, discarding)
+    const alive = entry.nexthops?.filter(({ flags }) => !flags?.includes('dead')) ?? [used]
+    const hops = alive.map(({ dev = '', gateway = null }) => ({ device: dev, gateway }))
+    return decision(
+      hops,
+      entry,
+      selecting.find(({ table }) => table === (entry.table ?? 'main')),
+    )
+  })
+}
+
+/** Returns the arguments of `ip route get`. */
+export function queryWords({ packet, mark, boundDevice }: RouteQuery): string {
+  const { destination, source, direction, inputDevice, protocol, family } = packet
+  const parts = {
+    from: source,
+    iif: direction === 'output' ? undefined : inputDevice,
+    oif: boundDevice,
+    mark,
+    // Names of protocols would need /etc/protocols.
+    ipproto: { tcp: 6, udp: 17, icmp: family === 'IPv4' ? 1 : 58 }[protocol],
+    sport: packet.sourcePort,
+    dport: packet.destinationPort,
+  }
+  return [
+    destination,
+    ...Object.entries(parts)
+      .filter(([, value]) => value)
+      .flat(),
+  ].join(' ')
+}
+
+/** Returns the route for each command; `undefined` where the kernel answers with an error. */
+async function askKernel(commands: readonly string[]): Promise<(RouteInfo | undefined)[]> {
+  if (commands.length === 0) return []
+  const argv = ['ip', '-json', '-details', '-force', '-batch', '-']
+  const result = await attempt(argv, { input: `${commands.join('\n')}\n` })
+  const failed = new Set(explainFailures(result.stderr).map(({ index }) => index))
+  const lines = result.stdout.split('\n').filter((line) => line.startsWith('[{'))
+  if (lines.length + failed.size !== commands.length) throw commandFailure(argv, result)
+  return commands.map((_, index) => (failed.has(index) ? undefined : JSON.parse(lines.shift()!)[0]))
+}
+
+/** The most specific ones first. A default route has its family in its text. */
+async function discardingRoutes(families: ReadonlySet<'-4' | '-6'>): Promise<RouteInfo[]> {
+  const lists = [...families].flatMap((option) =>
+    ['blackhole', 'unreachable', 'prohibit'].map(async (type) => {
+      const routes = await showJson<RouteInfo>('ip', [option, 'route', 'show', 'table', 'all', 'type', type])
+      const everything = option === '-4' ? '0.0.0.0/0' : '::/0'
+      return routes.map((route) => ({ ...route, type, dst: route.dst === 'default' ? everything : route.dst }))
+    }),
+  )
+  const lengthOf = ({ dst }: RouteInfo) => parseDestination(dst)?.length ?? 0
+  return (await Promise.all(lists)).flat().sort((a, b) => lengthOf(b) - lengthOf(a))
+}
+
+/** The kernel's error names neither route nor rule: returns the first that discards packets to this destination. */
+function refusal(
+  { packet }: RouteQuery,
+  rules: readonly PolicyRule[],
+  discarding: readonly RouteInfo[],
+): RouteDecision {
+  for (const rule of rules) {
+    const route = discarding.find(({ table = 'main', dst }) => table === rule.table && covers(dst, packet.destination))
+    if (route !== undefined || rule.action !== undefined) return decision([], route, rule)
+  }
+  return decision([], undefined, undefined)
+}
+
+function decision(hops: readonly Hop[], route: RouteInfo | undefined, rule: PolicyRule | undefined): RouteDecision {
+  return {
+    hops,
+    route: route === undefined ? null : `${describeRoute(route)} table ${route.table ?? 'main'}`,
+    rule: rule === undefined || isOrdinary(rule) ? null : rule,
+  }
+}
+
+/** Returns `eth0` or `192.0.2.9 on eth0`. */
+export function describeHop({ device, gateway }: Hop): string {
+  return gateway === null ? device : `${gateway} on ${device}`
+}
+
+/** Returns what happens to a packet, as a predicate: `goes to wg0 by rule "…" and route "…"`. */
+export function describeDecision({ hops, route, rule }: RouteDecision): string {
+  const causes = [rule && `rule "${describePolicyRule(rule)}"`, route && `route "${route}"`]
+    .filter(Boolean)
+    .join(' and ')
+  if (hops.length === 0) return causes === '' ? 'has no route' : `is discarded by ${causes}`
+  return `goes to ${hops.map(describeHop).join(' or ')}${causes && ` by ${causes}`}`
+}

@@ -1,0 +1,94 @@
+// Routes of flows as a real kernel decides them, with the rule and the table that are named for them.
+import { expect, test } from 'vitest'
+import { subnetOf } from '../../../src/doctor/path.ts'
+import { run } from '../../../src/host/command.ts'
+import { echo } from '../../../src/host/echo.ts'
+import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
+import { misroutingOf, podFlows, routeFlows, tunnelFlows } from '../../../src/host/flows.ts'
+import type { IpFamily } from '../../../src/host/packet.ts'
+import { readPolicyRules } from '../../../src/host/routes/policy-rules.ts'
+import { savedRules } from '../../support/firewall/described-host.ts'
+import { ADDRESSES } from '../../support/firewall/firewall-host.ts'
+import { readyHost } from '../../support/firewall/kernel-comparison.ts'
+
+const FAMILIES = ['IPv4', 'IPv6'] as const
+
+async function hostOf(family: IpFamily) {
+  const host = await readyHost(family)
+  const { eth0, cni0, 'flannel.1': overlay } = ADDRESSES[family]
+  const [own, remote] = [cni0, overlay].map((start) => `${start}0/${family === 'IPv4' ? 24 : 64}`)
+  const peer = `${eth0}2`
+  const flows = [
+    ...podFlows(
+      { family, subnet: subnetOf(own!)!, bridge: 'cni0' },
+      { device: 'flannel.1', gateway: null },
+      { peer, subnet: subnetOf(remote!)! },
+    ),
+    ...tunnelFlows({ family, local: `${eth0}1`, peer, port: 8472, underlayInterface: 'eth0', isBound: false }),
+  ]
+  const ip = (...lines: string[]) =>
+    run(['ip', family === 'IPv4' ? '-4' : '-6', '-batch', '-'], { input: `${lines.join('\n')}\n` })
+  /** Returns the first misrouting while this rule exists. */
+  const under = async (rule: string, ruleset = savedRules(family)) => {
+    await ip(`rule add priority 100 ${rule}`)
+    const found = (await routeFlows(flows, await readPolicyRules(), ruleset)).map(misroutingOf).find(Boolean)
+    await ip('rule delete priority 100')
+    return found && `${found.effect}: ${found.cause}`
+  }
+  await ip(`route add default via ${peer} table 52`, 'route add default dev cni0 table 53')
+  return { host, ip, under, own, remote, peer, eth0 }
+}
+
+test.each(FAMILIES)(
+  'names the %s rule and table that take packets by destination, source, device or port',
+  async (family) => {
+    const { ip, under, own, remote, peer, eth0 } = await hostOf(family)
+    for (const selector of [`to ${remote}`, `from ${own}`, 'iif cni0', 'not fwmark 0xca6c']) {
+      expect(await under(`${selector} lookup 52`)).toMatch(
+        /^lost: .* on eth0 by rule "100: .*lookup 52" and route "default via .* table 52", not to flannel.1$/,
+      )
+    }
+    expect(await under('lookup 52 suppress_prefixlength 0')).toBeUndefined()
+    expect(await under('lookup 99')).toBeUndefined()
+    expect(await under('dport 8472 lookup 53')).toMatch(
+      /^detour: UDP .* goes to cni0 by rule "100: from all dport 8472 lookup 53"/,
+    )
+    await ip(`route add ${remote} table 54 nexthop via ${peer} nexthop via ${eth0}3`)
+    expect(await under('lookup 54')).toMatch(/goes to \S+ on eth0 or \S+ on eth0 by rule/)
+  },
+)
+
+test.each(FAMILIES)('routes %s with the mark that the firewall sets', async (family) => {
+  const { host, under } = await hostOf(family)
+  const marking = async (match: string) => {
+    const text = `table inet t { chain c { type filter hook prerouting priority 0; ${match} meta mark set 7; }; }`
+    await host.load([{ program: 'nft', text }])
+    return under('fwmark 7 lookup 52', await readRuleset())
+  }
+  expect(await marking('iifname wg0')).toBeUndefined()
+  expect(await marking('iifname cni0')).toMatch(/^lost: .*fwmark 0x7 lookup 52/)
+  expect(await marking('limit rate 1/second')).toMatch(/^unknown: /)
+})
+
+test.each(FAMILIES)(
+  'a %s rule or route that discards packets is named, and does not make ping fail',
+  async (family) => {
+    const { ip, under, peer } = await hostOf(family)
+    for (const type of ['blackhole', 'prohibit', 'unreachable']) {
+      expect(await under(`to ${peer} ${type}`)).toContain(`is discarded by rule "100: from all to ${peer} ${type}"`)
+      await ip(`route replace ${type} default table 55`)
+      expect(await under(`to ${peer} lookup 55`)).toMatch(new RegExp(`lookup 55" and route "${type} .* table 55"`))
+      await ip(`route add ${type} ${peer}`)
+      expect(await echo(peer, { count: 1 })).toMatchObject({ received: 0, refusal: expect.stringMatching(/route/) })
+      await ip(`route delete ${type} ${peer}`)
+    }
+  },
+)
+
+test('a strict reverse-path filter is named with the rule that routes the reply', async () => {
+  const { under, peer } = await hostOf('IPv4')
+  await run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.eth0.rp_filter=1'])
+  expect(await under(`to ${peer} lookup 53`)).toMatch(
+    /^lost: rp_filter discards UDP .* on eth0: the reply goes to cni0 by rule "100/,
+  )
+})

@@ -1,0 +1,140 @@
+// What doctor says about the firewall and the routes that packets of the tunnel and of pods meet.
+import { expect, test } from 'vitest'
+import { readableLinks } from '../../../../src/doctor/facts.ts'
+import { flowsAlong, judgedPaths } from '../../../../src/doctor/node-flows.ts'
+import type { Flow } from '../../../../src/host/flows.ts'
+import type { RouteDecision } from '../../../../src/host/routes/route-lookup.ts'
+import { into } from '../../../support/commands/described-network.ts'
+import {
+  findingsOf,
+  healthy,
+  iptables,
+  largeProbe,
+  neverRun,
+  readable,
+  SUBNET_FILE,
+  testCheck,
+  UNREADABLE,
+  withNode,
+  withPeers,
+} from '../../../support/commands/doctor-facts.ts'
+import { routed, savedRules } from '../../../support/firewall/described-host.ts'
+
+const OPEN = '-A INPUT -p udp -m udp --dport 8472 -j ACCEPT'
+const REJECT = '-A INPUT -j REJECT'
+const PARTLY_READ = { ...savedRules('IPv4'), unread: [{ family: 'IPv4', why: 'nft is missing' }] } as const
+
+testCheck('firewall-port', [
+  ['a policy', iptables(':INPUT DROP'), 'error', 'dropped by iptables filter INPUT (policy drop)'],
+  ['opened before the last rule', iptables(OPEN, REJECT), 'ok', 'accepts UDP 8472'],
+  [
+    'opened too late',
+    iptables(REJECT, OPEN),
+    'error',
+    'UDP from 192.0.2.2 to 192.0.2.1 port 8472 is dropped by iptables filter INPUT rule 1 (-j REJECT); the same for 1 other peer',
+  ],
+  ['closed to one peer', iptables('-A OUTPUT -d 192.0.2.3/32 -j DROP'), 'error', /to 192.0.2.3 .*DROP\)$/],
+  [
+    'a set',
+    iptables('-A INPUT -m set --match-set nodes src -j ACCEPT', REJECT),
+    'warning',
+    /not known .*--match-set nodes/,
+  ],
+  ['an owner', iptables('-A OUTPUT -m owner --uid-owner 0 -j DROP'), 'warning', /not known .*--uid-owner/],
+  ['a queue', iptables('-A INPUT -j NFQUEUE --queue-num 1'), 'warning', /not known .*NFQUEUE/],
+  [
+    'the undecided rule that matters',
+    iptables('-A INPUT -m limit --limit 1/sec -j LOG', '-A INPUT -m time --weekdays Mon -j DROP'),
+    'warning',
+    /not known .*rule 2 /,
+  ],
+  [
+    'another destination',
+    iptables('*nat', ':PREROUTING ACCEPT', '-A PREROUTING -p udp -j REDIRECT --to-ports 53'),
+    'error',
+    'is redirected by',
+  ],
+  ['without peers', { ...withPeers(), ...iptables(REJECT) }, 'error', /^UDP to 192.0.2.1 port 8472 is dropped/],
+  ['before the first start', neverRun(iptables('-A INPUT -i lo -j ACCEPT', REJECT)), 'warning', 'is dropped'],
+  ['read in part', { hostFlows: readable({ ruleset: PARTLY_READ, flows: [] }) }, 'unseen', 'nft is missing'],
+  ['unreadable', { hostFlows: UNREADABLE }, 'unseen', 'not permitted'],
+])
+
+const forwarding = (match: string) => iptables(':FORWARD DROP', `-A FORWARD ${match} -j ACCEPT`)
+
+testCheck('forward-policy', [
+  ['the network', forwarding('-s 10.244.0.0/16'), 'ok', 'forwards'],
+  ['one direction only', forwarding('-i cni0'), 'error', /^TCP from 10.244.2.2 to 10.244.1.2 /],
+  ['TCP only', forwarding('-p tcp'), 'error', /^UDP /],
+  ['no replies', forwarding('-m conntrack --ctstate NEW'), 'error', /^TCP reply /],
+  ['before the first start', neverRun(iptables(':FORWARD DROP')), 'warning', 'policy drop'],
+])
+
+const nat = (...rules: string[]) =>
+  iptables('*nat', ':POSTROUTING ACCEPT', ...rules.map((rule) => `-A POSTROUTING ${rule}`))
+
+test.each([
+  '-s 10.244.1.0/24 ! -o cni0 -j MASQUERADE',
+  '-o flannel.1 -j SNAT --to-source 192.0.2.1',
+  '-o cni0 -p udp -j MASQUERADE',
+])('the rule %s masquerades pods, and is reported with the command that deletes it', (rule) => {
+  expect(findingsOf('pods-masqueraded', healthy(nat(rule)))).toMatchObject([
+    { severity: 'warning', remedy: expect.stringContaining(`iptables -t nat -D POSTROUTING ${rule}`) },
+  ])
+})
+
+testCheck('pods-masqueraded', [
+  ['for other containers', nat('-s 172.17.0.0/16 ! -o docker0 -j MASQUERADE'), 'ok', 'no rule'],
+  ['behind an exception', nat('-d 10.244.0.0/16 -j RETURN', '-j MASQUERADE'), 'ok', 'no rule'],
+  ['for the underlay', nat('-o eth0 -j MASQUERADE'), 'ok', 'no rule'],
+  [
+    'for the underlay, without a tunnel',
+    { ...withNode({ device: '', vni: 0, port: 0 }), ...nat('-o eth0 -j MASQUERADE') },
+    'warning',
+    '-o eth0',
+  ],
+  ['for a set', nat('-m set --match-set x src -j MASQUERADE'), 'warning', 'not known'],
+])
+
+const IP_MASQ = { subnetFile: readable(SUBNET_FILE.replace('false', 'true')) }
+
+testCheck('pods-outside', [
+  ['masqueraded', { ...IP_MASQ, ...nat('-j MASQUERADE') }, 'ok', 'masqueraded'],
+  [
+    'exempted',
+    { ...IP_MASQ, ...nat('-o eth0 -j ACCEPT', '-j MASQUERADE') },
+    'warning',
+    /not masqueraded .*-o eth0 -j ACCEPT/,
+  ],
+  ['dropped', { ...IP_MASQ, ...iptables('-A FORWARD -o eth0 -j DROP') }, 'warning', 'is dropped'],
+])
+
+/** Gives the packets of that kind that leave for a peer another route. */
+function routing(kind: Flow['kind'], decision: Partial<RouteDecision>) {
+  const facts = healthy()
+  const flows = flowsAlong(judgedPaths(facts.view), facts.view, readableLinks(facts))
+    .filter((flow) => flow.kind === kind && flow.packet.direction === 'output')
+    .map((flow) => routed(flow, decision))
+  return { hostFlows: readable({ ruleset: savedRules('IPv4'), flows }) }
+}
+
+const VPN = { hops: [into('wg0')], rule: { family: 'IPv4', priority: 5270, src: 'all', table: '52' } } as const
+
+testCheck('route-lookup', [
+  ['pods in a VPN', routing('pods', VPN), 'error', 'goes to wg0 by rule "5270: from all lookup 52", not to flannel.1'],
+  [
+    'one wrong next hop of two',
+    routing('pods', { hops: [into('flannel.1'), into('eth0')] }),
+    'error',
+    'flannel.1 or eth0',
+  ],
+  ['a detour that works', routing('tunnel', VPN), 'note', 'the peer answers'],
+  [
+    'a detour that fails',
+    { ...routing('tunnel', VPN), largePackets: readable([largeProbe(3, { smallPasses: false })]) },
+    'error',
+    'does not answer',
+  ],
+  ['a detour that was not probed', { ...routing('tunnel', VPN), largePackets: null }, 'warning', 'not to eth0'],
+  ['no route to a peer', routing('tunnel', {}), 'error', 'has no route'],
+])

@@ -40,7 +40,7 @@ export interface Output extends Writers {
 export function program(output: Output, exit: (code: number) => void): CliCommand {
   const root = new CliCommand('flannelette')
     .description('flannel with a userspace dataplane')
-    .version(packageVersion())
+    .version(packageVersion(), '-V, --version', 'print the version')
     .example('flannelette run --etcd-endpoints http://192.0.2.10:2379', 'join a flannel cluster')
     .example('flannelette status', 'check the node')
     .example('flannelette lab demo', 'try it on this machine: three hosts with pods')
@@ -52,7 +52,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
       notPermitted: 'not permitted',
       interrupted: 'interrupted',
     })
-    .addCommand(runCommand(runDaemon, exit).version(packageVersion(), '--version'))
+    .addCommand(runCommand(runDaemon, exit).version(packageVersion(), '--version', 'print the version'))
     .addCommand(statusCommand(output, exit))
     .addCommand(labCommand())
     .addCommand(configCommand(output.out, exit))
@@ -98,7 +98,7 @@ export async function main(argv: readonly string[], output: Output): Promise<num
 }
 
 /** Commands with flannel's flags accept them in Go's form. */
-function normalizeFlags(argv: readonly string[]): string[] {
+export function normalizeFlags(argv: readonly string[]): string[] {
   const commands = argv[0] === 'run' ? 1 : argv[0] === 'config' && argv[1] === 'show' ? 2 : argv.length
   return [...argv.slice(0, commands), ...fromGoFlags(argv.slice(commands))]
 }

@@ -1,6 +1,7 @@
 // Rules for every command, checked on the whole tree of commands.
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { helpText } from '../src/cli/usage/help.ts'
+import { normalizeFlags } from '../src/main.ts'
 import { commandTree } from './support/commands/command-line.ts'
 
 const COMMANDS = commandTree().map((command) => [command.path.join(' '), command] as const)
@@ -22,6 +23,23 @@ describe.each(COMMANDS)('%s', (name, command) => {
     expect([2, 3]).toContain(command.examples.length)
     for (const { line } of command.examples) expect(line).toContain(name)
     expect(help(80)).toMatch(/^Usage: .*\nOptions:\n.*\nExamples:\n.*\nExit codes:\n/s)
+  })
+
+  test('accepts its examples', () => {
+    for (const { line } of command.examples) {
+      const tree = commandTree()
+      const action = vi.fn()
+      for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
+      const words = /flannelette ([^|)>&]*)/.exec(line)![1]!.match(/(?:'[^']*'|\S)+/g)!
+      tree[0]!.parse(normalizeFlags(words), { from: 'user' })
+      expect(action, line).toHaveBeenCalledOnce()
+    }
+  })
+
+  test('accepts 5, 5s and 2m for each duration', () => {
+    for (const { flags, parseArg } of command.options.filter((option) => /<(duration|seconds)>/.test(option.flags))) {
+      for (const text of ['5', '5s', '2m']) expect(parseArg?.(text, undefined), flags).toBeTruthy()
+    }
   })
 
   test('follows the conventions for flags', () => {

@@ -1,6 +1,6 @@
 // Interruptions of a command: signals such as that of Ctrl-C, and a closed output. Commands that build things listen
 // and clean up; the second Ctrl-C ends the process at once.
-import { type EventEmitter, once } from 'node:events'
+import { addAbortListener, type EventEmitter } from 'node:events'
 import type { Writable } from 'node:stream'
 import { setImmediate as immediate } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
@@ -30,7 +30,10 @@ export function interrupt(reason: unknown): boolean {
 export async function drain(streams: readonly Writable[], giveUp: AbortSignal): Promise<boolean> {
   const pending = streams.filter((stream) => stream.writableLength > 0)
   const written = Promise.all(pending.map((stream) => new Promise((resolve) => stream.write('', resolve))))
-  await Promise.race([written, once(giveUp, 'abort')])
+  await new Promise<void>((resolve) => {
+    const listener = addAbortListener(giveUp, () => resolve())
+    void written.then(() => resolve(listener[Symbol.dispose]()))
+  })
   await immediate() // a failed write emits its error
   return !giveUp.aborted
 }

@@ -12,7 +12,7 @@ import { currentLabHost } from '../lab/lab-state.ts'
 import { isForwarding } from '../status/status-line.ts'
 import { exitCodeOf, reportOf, type StatusReport } from '../status/status-report.ts'
 import { peerNames, statusText } from '../status/status-text.ts'
-import { interruption } from './interruption.ts'
+import { drain, interruption } from './interruption.ts'
 import { parseDuration } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -62,7 +62,7 @@ export function statusCommand({ out, err }: Writers, exit: (code: number) => voi
       }
       const form = flags.output
       if (flags.wait === true) exit(await wait(location, flags, form, { out, err }))
-      else if (flags.watch === true) await watch(location, form, out)
+      else if (flags.watch === true) await watch(location, form, { out, err })
       else exit(await once(location, form, out))
     })
 }
@@ -76,9 +76,10 @@ async function selectStateDirectory(err: (text: string) => void): Promise<string
 
 function goalOption(): Option {
   const goal: Goal = { kind: 'ready' }
-  return new Option('--for <goal>', 'ready: as /readyz; healthy: also not degraded; peers=N: at least N peers')
+  return new Option('--for <goal>', 'wait for ready: as /readyz; healthy: also not degraded; peers=N: at least N peers')
     .argParser(parseGoal)
     .default(goal, 'ready')
+    .implies({ wait: true })
 }
 
 async function once(location: StatusLocation, form: Output, out: (text: string) => void): Promise<number> {
@@ -88,16 +89,21 @@ async function once(location: StatusLocation, form: Output, out: (text: string) 
 }
 
 /** Prints repeatedly until Ctrl-C; prints the error while no daemon answers. */
-async function watch(location: StatusLocation, form: Output, out: (text: string) => void): Promise<never> {
+async function watch(location: StatusLocation, form: Output, { out, err }: Writers): Promise<never> {
   const signal = interruption()
   const isScreen = process.stdout.isTTY === true && (form === 'text' || form === 'wide')
   for (;;) {
     const text = await readReport(location).then(
       (report) => render(report, form),
-      (error: FlanneletteError) => `${error.oneLine}\n`,
+      (error: FlanneletteError) => {
+        if (isScreen) return `${error.oneLine}\n`
+        err(`${error.oneLine}\n`)
+        return ''
+      },
     )
     // Moves to the top, clears each line to its end, and everything below: no flicker.
     out(isScreen ? `\x1b[H${text.replaceAll('\n', '\x1b[K\n')}\x1b[J` : `${text}${form === 'text' ? '\n' : ''}`)
+    await drain([process.stdout], signal)
     await pause(WATCH_MS, undefined, { signal }).catch(() => {})
     signal.throwIfAborted()
   }

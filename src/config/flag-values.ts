@@ -187,7 +187,7 @@ export function fromGoFlags(words: readonly string[]): string[] {
     const [, name, value] = /^--?([A-Za-z][\w-]*)(?:=([\s\S]*))?$/.exec(word) ?? []
     if (word === '--') return [...out, ...words.slice(i)]
     const flag = name === undefined ? undefined : flagOf(name)
-    if (name === undefined) out.push(word)
+    if (name === undefined || /^-o(text|json|yaml)$/.test(word)) out.push(word)
     else if (flag === undefined)
       out.push(name.length > 1 ? `--${name}` : `-${name}`, ...(value === undefined ? [] : [value]))
     else if (value !== undefined) out.push(`--${name}=${value}`)

@@ -357,6 +357,11 @@ test.each([
   expect(validate.errors).toHaveLength(1)
 })
 
+test('a goal that is not reached is never exit code 0, also without --wait', async () => {
+  const directory = await daemonWith(() => HEALTHY)
+  expect((await run(directory, '--for', 'peers=9', '--timeout', '0')).code).toBe(3)
+})
+
 test('durations are seconds, or those of Go', () => {
   expect(['0', '5', '300ms', '90s', '1m30s', '1.5h'].map(parseDuration)).toEqual([
     0, 5000, 300, 90_000, 90_000, 5_400_000,

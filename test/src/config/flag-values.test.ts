@@ -98,6 +98,24 @@ test('flags without effect and variables that set nothing are reported', () => {
   ])
 })
 
+test('the spelling of version 0.1.0 ranks between ours and that of flannel', () => {
+  const earlier = { FLANNELLETTE_IFACE: 'eth2', FLANNELD_IFACE: 'eth3', FLANNELETTE_TEST_RUN: '1' }
+  expect(flagValues({}, earlier).notices).toEqual([
+    'FLANNELLETTE_IFACE and FLANNELD_IFACE are both set: FLANNELLETTE_IFACE counts',
+  ])
+  expect(flagValues({}, earlier).text('iface')).toBe('eth2')
+  expect(flagValues({}, { ...earlier, FLANNELETTE_IFACE: 'eth1' }).text('iface')).toBe('eth1')
+  expect(withoutFlagVariables(earlier)).toEqual({})
+})
+
+test('seconds and minutes may have a unit, other numbers may not', () => {
+  const read = (name: string, text: string) => flagValues({ [name]: [text] }).integer(name)
+  expect(['5', '5s', '2m'].map((text) => read('iptables-resync', text))).toEqual([5, 5, 120])
+  expect(['5', '120s', '1.5h'].map((text) => read('subnet-lease-renew-margin', text))).toEqual([5, 2, 90])
+  expect(() => read('subnet-lease-renew-margin', '90s')).toThrow('not a whole number')
+  expect(() => read('workers', '2s')).toThrow('not a whole number')
+})
+
 test('a FLANNELD_ variable is reported only if it resembles a flag', () => {
   const environment = { FLANNELD_ETCD_ENDPOINT: 'http://a:1', FLANNELD_IFACES: 'eth0', FLANNELD_OPTIONS: '-v=4' }
   expect(flagValues({}, environment).notices).toEqual([
@@ -128,6 +146,7 @@ describe('flags as Go writes them', () => {
     ['-h', '-h'],
     ['-ifcae=eth1', '--ifcae eth1'],
     ['-o json', '-o json'],
+    ['-ojson', '-ojson'],
     ['-version', '--version'],
     ['-- -iface=eth1', '-- -iface=eth1'],
   ])('%j', (words, canonical) => {

@@ -141,6 +141,17 @@ Several daemons on one host, each with a separate network, need separate values 
 values of \`Port\` unless all use \`--dataplane kernel\`: see [backends](backends.md#several-networks-on-one-host). Commands without \`--state-dir\`
 use the daemon of the default directory, or the only daemon that runs.
 
+## Conventions
+
+- \`-o text|json|yaml\` selects the form of a result; \`--json\` is \`-o json\`. Each document is an object with \`version\`. Results go to standard
+  output, everything else to standard error. \`run\` has no result: \`--log-format\` sets the form of its log.
+- \`-n\` is a dry run and \`-c\` is a count. Only \`docker-opts\` differs, because it has the flags of flannel's script.
+- A duration is \`5\`, \`5s\`, \`2m\` or \`1m30s\`. A plain number is seconds, unless the help names another unit.
+- Text fits the width of the terminal, or \`COLUMNS\`. A narrow table leaves out minor columns, which \`-o json\` and \`status -o wide\` have.
+  A pipe or a file gets every column and whole lines.
+- \`NO_COLOR\` and \`TERM=dumb\` turn colour off, \`FORCE_COLOR\` turns it on in a pipe. Output is ASCII unless the locale is UTF-8.
+- \`flannelette completion --help\` shows how to enable completion. \`flannelette man-pages DIR\` writes the man pages.
+
 ## Exit codes
 
 | code | meaning |

@@ -1,0 +1,37 @@
+// Wrapped text stays valid for copying.
+import { execFileSync } from 'node:child_process'
+import { expect, test } from 'vitest'
+import { paragraph, wrapLines } from '../../../src/base/wrap.ts'
+
+test('further lines are indented by the label as the terminal shows it', () => {
+  expect(paragraph('one two three', { colour: false, unicode: false, columns: 10 }, '→ ')).toBe(
+    '-> one two\n   three\n',
+  )
+})
+
+test('a long word stays whole, and a long list is split after a comma', () => {
+  expect(wrapLines('in /var/lib/flannelette at http://a:1,http://b:2', 12)).toEqual([
+    'in',
+    '/var/lib/flannelette',
+    'at',
+    'http://a:1,',
+    'http://b:2',
+  ])
+})
+
+test('a command in a sentence stays on one line', () => {
+  expect(wrapLines('delete the spare one: ip link delete cni1; then wait', 30)).toEqual([
+    'delete the spare one:',
+    'ip link delete cni1; then wait',
+  ])
+})
+
+test('a shell reads a command of several lines as the same command', () => {
+  const command = "iptables -I INPUT -p udp --dport 8472 -m comment --comment 'pods, by VXLAN' -j ACCEPT"
+  const argumentsOf = (text: string) => execFileSync('sh', ['-c', `printf '<%s>' ${text}`], { encoding: 'utf8' })
+  for (const width of [20, 45, 70]) {
+    const lines = wrapLines(command, width)
+    expect(lines.filter(({ length }) => length > width)).toEqual([])
+    expect(argumentsOf(lines.join('\n    '))).toBe(argumentsOf(command))
+  }
+})

@@ -23,7 +23,7 @@ export function statusText(report: StatusReport, terminal: Terminal, nowMs: numb
     dropsText(report, terminal, wide),
     wide ? featuresText(report, terminal) : '',
     warningsText(report, terminal, wide),
-    `next: ${paint('bold', report.next, terminal)}\n`,
+    paragraph(report.next, terminal, `${paint('bold', 'next', terminal)}: `),
   ]
   return shown(parts.filter(Boolean).join('\n'), terminal)
 }

@@ -38,8 +38,11 @@ export function explainGap(direction: Direction, before: Step, after: Step): str
     .map((untraced) => line(...untraced))
 }
 
+/** Where the sentence begins in the line of a step, after its number and name. */
+export const SENTENCE_COLUMN = 15
+
 function line(number: number, name: string, sentence: string): string {
-  return `${number === 0 ? ' ' : number} ${name.padEnd(12)} ${sentence}`
+  return `${number === 0 ? ' ' : number} ${name} `.padEnd(SENTENCE_COLUMN) + sentence
 }
 
 function sentenceFor(step: Step): string {

@@ -6,16 +6,23 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
 import { table } from '../../base/table.ts'
 import { paint, shown, type Terminal, terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
 import { Lab } from '../../lab/lab.ts'
 import { labFiles } from '../../lab/lab-state.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
 import { iperfText, labStatusText, pingMatrix, suggestions } from './output.ts'
 import { pingJourney } from './ping-journey.ts'
+import { type LabFlags, printResult } from './subcommand.ts'
 
-interface DemoFlags {
+/** Where the tour is printed. */
+interface Screen {
+  readonly terminal: Terminal
+  show(text: string): void
+}
+
+interface DemoFlags extends LabFlags {
   readonly once?: boolean
-  readonly name: string
 }
 
 export function demoCommand(): CliCommand {
@@ -27,6 +34,7 @@ export function demoCommand(): CliCommand {
     .option('--name <name>', 'name of the lab', 'demo')
     .example('flannelette lab demo', 'stay up until Ctrl-C; try the other lab commands meanwhile')
     .example('flannelette lab demo --once', 'clean up at the end; exit code 0 only if everything worked')
+    .outputForms()
     .action(async (flags: DemoFlags) => {
       process.exitCode = await runDemo(flags)
     })
@@ -43,8 +51,10 @@ async function runDemo(flags: DemoFlags): Promise<number> {
   let worked = false
   let toured = false
   try {
-    worked = await tour(lab, terminalOf(process.stdout), signal)
+    const stream = flags.output === 'text' ? process.stdout : process.stderr
+    worked = await tour(lab, { terminal: terminalOf(stream), show: (text) => stream.write(text) }, signal)
     toured = !signal.aborted
+    if (toured) printResult(flags, { name: lab.name, worked }, '')
     if (flags.once !== true && toured) {
       process.stderr.write(`\n${suggestions(lab.report())}\nthe lab stays up until Ctrl-C\n`)
       // A timer keeps the process alive; the abort ends the loop by throwing.
@@ -62,35 +72,35 @@ async function runDemo(flags: DemoFlags): Promise<number> {
 }
 
 /** Each part prints its result and returns whether it succeeded. */
-async function tour(lab: Lab, terminal: Terminal, signal: AbortSignal): Promise<boolean> {
+async function tour(lab: Lab, screen: Screen, signal: AbortSignal): Promise<boolean> {
   const parts: readonly (readonly [string, () => Promise<boolean>])[] = [
-    ['Hosts and pods', async () => show(labStatusText(lab.report(), terminal))],
-    ['Every pod pings every other pod', () => pingEveryPair(lab, terminal)],
-    ['Throughput, TCP, from host to host', () => measure(lab, signal)],
-    ['Leases, and the forwarding table of host1', async () => showLeases(lab, terminal)],
-    ['One ping from pod1.1 to pod3.1, step by step', () => followPing(lab, terminal)],
+    ['Hosts and pods', async () => showMembers(lab, screen)],
+    ['Every pod pings every other pod', () => pingEveryPair(lab, screen)],
+    ['Throughput, TCP, from host to host', () => measure(lab, screen, signal)],
+    ['Leases, and the forwarding table of host1', async () => showLeases(lab, screen)],
+    ['One ping from pod1.1 to pod3.1, step by step', () => followPing(lab, screen)],
   ]
   let worked = true
   for (const [title, part] of parts) {
     if (signal.aborted) return false
-    process.stdout.write(`\n${paint('bold', title, terminal)}\n`)
+    screen.show(`\n${paint('bold', title, screen.terminal)}\n`)
     if (!(await part())) worked = false
   }
   return worked
 }
 
-function show(text: string): boolean {
-  process.stdout.write(text)
+function showMembers(lab: Lab, { terminal, show }: Screen): boolean {
+  show(labStatusText(lab.report(), terminal))
   return true
 }
 
-async function pingEveryPair(lab: Lab, terminal: Terminal): Promise<boolean> {
+async function pingEveryPair(lab: Lab, { terminal, show }: Screen): Promise<boolean> {
   const results = await lab.pingAll({ count: 2 })
   show(pingMatrix(results, terminal))
   return results.every((result) => result.received === result.sent)
 }
 
-async function measure(lab: Lab, signal: AbortSignal): Promise<boolean> {
+async function measure(lab: Lab, { terminal, show }: Screen, signal: AbortSignal): Promise<boolean> {
   let worked = true
   for (const [from, to] of [
     ['pod1.1', 'pod3.1'],
@@ -98,14 +108,14 @@ async function measure(lab: Lab, signal: AbortSignal): Promise<boolean> {
     ['pod2.1', 'pod3.1'],
   ] as const) {
     const result = await lab.iperf(from, to, { seconds: 2, signal })
-    show(iperfText(result))
+    show(iperfText(result, terminal))
     if (!(result.bitsPerSecond > 0)) worked = false
   }
   return worked
 }
 
 /** Prints the leases of the daemons, one of them in the store's format, and the forwarding table derived from them. */
-function showLeases(lab: Lab, terminal: Terminal): boolean {
+function showLeases(lab: Lab, { terminal, show }: Screen): boolean {
   const hosts = lab.report().hosts
   const leases = hosts.map(({ name, status }) => {
     const { subnet = '', publicIp = '', vtepMac, expiresAt } = status?.lease ?? {}
@@ -117,13 +127,13 @@ function showLeases(lab: Lab, terminal: Terminal): boolean {
   if (first === undefined || status === null) return false
   const file = join(labFiles(lab.name).store, 'subnets', first.subnet.replace('/', '-'))
   const [value] = readFileSync(file, 'utf8').split('\n')
-  show(`in the store, as flannel writes it: ${first.subnet} ${value}\n\n`)
+  show(paragraph(`in the store, as flannel writes it: ${first.subnet} ${value}\n`, terminal))
   const rows = status.peers.map((peer) => [peer.subnet, peer.publicIp, peer.vtepMac ?? ''])
   show(`${table(['TO', 'UNDERLAY', 'VTEP MAC'], rows, terminal)}${first.name}, table generation ${status.generation}\n`)
   return status.peers.length === lab.hosts.length - 1
 }
 
-async function followPing(lab: Lab, terminal: Terminal): Promise<boolean> {
+async function followPing(lab: Lab, { terminal, show }: Screen): Promise<boolean> {
   const journey = await pingJourney(lab, 'pod1.1', 'pod3.1', terminal)
   show(shown(journey.text, terminal))
   return journey.complete

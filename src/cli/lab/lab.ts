@@ -137,7 +137,7 @@ function pingCommand(): CliCommand {
     .outputForms()
     .example('flannelette lab ping all -6', 'ping every pair of pods by IPv6')
     .example('flannelette lab ping pod1.1 pod2.1 -c 10 -s 1400', 'send ten large echo requests')
-    .argument('<from>', 'pod1.1, host1, …, or all')
+    .argument('<from|all>', 'pod1.1, host1, …, or all')
     .argument('[to]', 'member to ping, also by address')
     .option('-6', 'use IPv6 addresses')
     .option('-c, --count <n>', 'echo requests per pair', wholeNumber, 1)
@@ -203,7 +203,7 @@ function iperfCommand(): CliCommand {
       printResult(
         flags,
         { ...result, lostByFault },
-        iperfText(result) + lostText(lostByFault, terminalOf(process.stdout)),
+        iperfText(result, terminalOf(process.stdout)) + lostText(lostByFault, terminalOf(process.stdout)),
       )
     })
 }

@@ -18,6 +18,7 @@ export function execCommand(): CliCommand {
   return labSubcommand('exec', 'run a program in a host, a pod or the switch')
     .example('flannelette lab exec pod1.1 -- ip route', 'print the routes of a pod')
     .example('flannelette lab exec host1 -- flannelette status', 'check the node of a host')
+    .note('The exit code is that of the program, once it has started.')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .argument('<command...>', 'the program and its arguments, after --')
     .action((member: string, words: string[], flags: LabFlags) => {
@@ -30,6 +31,7 @@ export function shellCommand(): CliCommand {
     .example('flannelette lab shell host1', 'work on a node: flannelette status, tcpdump, ip')
     .example('flannelette lab shell pod1.1', 'work in a pod')
     .note("The network and the hostname are the member's. Files and processes are those of this machine.")
+    .note('The exit code is that of the program, once it has started.')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .action((member: string, flags: LabFlags) => {
       return runOnTerminal(inMember(Lab.enter(flags.name).member(member), interactiveShell(flags.name)))

@@ -42,7 +42,7 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     report.pods.map((pod) => [pod.name, pod.host, pod.address, ...(pod.ipv6Address === null ? [] : [pod.ipv6Address])]),
     terminal,
   )
-  return `${hosts}${choicesText(report.hosts)}${dropsText(report.hosts, terminal)}\n${pods}\n${faultsText(report.faults, terminal)}`
+  return `${hosts}${choicesText(report.hosts, terminal)}${dropsText(report.hosts, terminal)}\n${pods}\n${faultsText(report.faults, terminal)}`
 }
 
 /** The faults, and the packets that each has affected on a link or host. */
@@ -85,9 +85,11 @@ export function labListText(labs: readonly LabSummary[], terminal: Terminal): st
 }
 
 /** The dataplane of hosts that choose it, and the reason. */
-function choicesText(hosts: readonly HostReport[]): string {
+function choicesText(hosts: readonly HostReport[], terminal: Terminal): string {
   const chosen = hosts.flatMap(({ name, dataplane, status }) =>
-    dataplane === 'auto' && status?.dataplaneWhy ? [`${name}: ${status.dataplane} (${status.dataplaneWhy})\n`] : [],
+    dataplane === 'auto' && status?.dataplaneWhy
+      ? [paragraph(`${status.dataplane} (${status.dataplaneWhy})`, terminal, `${name}: `)]
+      : [],
   )
   return chosen.length === 0 ? '' : `\n${chosen.join('')}`
 }
@@ -141,13 +143,14 @@ export function pingText(result: PingResult, terminal: Terminal): string {
   return `${good} ${result.from} to ${result.to}: ${result.received} of ${result.sent} answered, ${time}\n`
 }
 
-export function iperfText(result: IperfResult): string {
+export function iperfText(result: IperfResult, terminal: Terminal): string {
   const details =
     result.protocol === 'tcp'
       ? `${result.retransmits ?? 0} retransmits`
       : `${result.lostPackets} of ${result.packets} datagrams lost${overflowText(result)}`
   const rate = formatBitrate(result.bitsPerSecond)
-  return `${result.from} to ${result.to}: ${result.protocol.toUpperCase()} ${rate} in ${result.seconds.toFixed(1)} s, ${details}\n`
+  const text = `${result.protocol.toUpperCase()} ${rate} in ${result.seconds.toFixed(1)} s, ${details}`
+  return paragraph(text, terminal, `${result.from} to ${result.to}: `)
 }
 
 /** Explains losses that the network did not cause. */

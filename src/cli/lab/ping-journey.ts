@@ -1,12 +1,14 @@
 // One ping, traced on both hosts: every step of both engines, host by host, and the fields and bytes of the tunnel packet.
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { describeLayers, type FieldNote, hexDump, type RecordedStep } from '../../../dataplane/index.ts'
+import { describeLayers, hexDump, type RecordedStep } from '../../../dataplane/index.ts'
+import { table } from '../../base/table.ts'
 import { paint, type Terminal } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
 import type { Lab } from '../../lab/lab.ts'
 import { hostFiles } from '../../lab/lab-state.ts'
 import { API_SOCKET } from '../../state/state-directory.ts'
-import { explainGap, explainStep } from '../../trace/explain.ts'
+import { explainGap, explainStep, SENTENCE_COLUMN } from '../../trace/explain.ts'
 import { openTrace, type TraceClient } from '../../trace/trace-stream.ts'
 
 /** Enough for the echoes and their answers, and for other packets of the hosts during that time. */
@@ -79,14 +81,18 @@ function journeyText(journey: readonly HostStep[], terminal: Terminal): string {
     if (step.host === before?.host) {
       const direction = step.host === journey[0]?.host ? 'outbound' : 'inbound'
       for (const gap of explainGap(direction, before.recorded.step, step.recorded.step))
-        text += `${' '.repeat(13)}${gap}\n`
+        text += stepText('', gap, terminal)
     } else {
       text += `${paint('blue', step.host, terminal)}\n`
     }
     const microseconds = Number(step.recorded.timeNs - start) / 1000
-    text += `  ${`+${microseconds.toFixed(0)} µs`.padStart(9)}  ${explainStep(step.recorded.step)}\n`
+    text += stepText(`+${microseconds.toFixed(0)} µs`, explainStep(step.recorded.step), terminal)
   }
   return text
+}
+
+function stepText(time: string, line: string, terminal: Terminal): string {
+  return paragraph(line.slice(SENTENCE_COLUMN), terminal, `  ${time.padStart(9)}  ${line.slice(0, SENTENCE_COLUMN)}`)
 }
 
 /** The UDP payload that went over the underlay, layer by layer, then its bytes. */
@@ -94,16 +100,15 @@ function dissection(journey: readonly HostStep[], terminal: Terminal): string {
   const sent = journey.find(({ recorded }) => recorded.step.kind === 'receive')?.recorded
   if (sent === undefined) return ''
   const bytes = Buffer.from(sent.snap, 'hex')
-  let text = `\n${paint('bold', 'the UDP payload on the underlay', terminal)}\n`
-  let layer = ''
-  for (const note of describeLayers(bytes, 0, bytes.length, 'vxlan')) {
-    text += noteLine(note, note.layer === layer ? '' : note.layer)
-    layer = note.layer
-  }
-  return `${text}\n${hexDump(bytes, 0, bytes.length).join('\n')}\n`
-}
-
-function noteLine(note: FieldNote, heading: string): string {
-  const problem = note.problem === undefined ? '' : `  ! ${note.problem}`
-  return `  ${heading.padEnd(9)} ${note.name.padEnd(15)} ${note.value.padEnd(18)} ${note.about}${problem}\n`
+  const rows = describeLayers(bytes, 0, bytes.length, 'vxlan').map(
+    ({ layer, name, value, about, problem }, index, all) => [
+      layer === all[index - 1]?.layer ? '' : layer,
+      name,
+      value,
+      problem === undefined ? about : `${about}  ! ${problem}`,
+    ],
+  )
+  const title = paint('bold', 'the UDP payload on the underlay', terminal)
+  const fields = table(['LAYER', 'FIELD', 'VALUE', { title: 'MEANING', wrap: true }], rows, terminal)
+  return `\n${title}\n${fields}\n${hexDump(bytes, 0, bytes.length).join('\n')}\n`
 }

@@ -22,9 +22,10 @@ interface Page {
 
 export function pageOf(command: CliCommand): Page {
   const options = command.createHelp().visibleOptions(command)
+  const explained = command.registeredArguments.filter(({ description }) => description !== '')
   const groupOf = (option: Option) => option.helpGroupHeading ?? 'Options'
   const lists: TermList[] = [
-    { title: 'Arguments', entries: command.registeredArguments.map((one) => [one.name(), meaningOf(one)]) },
+    { title: 'Arguments', entries: explained.map((one) => [one.name(), meaningOf(one)]) },
     { title: 'Commands', entries: command.listedCommands.map((one) => [one.name(), one.description()]) },
     ...[...new Set(options.map(groupOf))].map((title) => ({
       title,

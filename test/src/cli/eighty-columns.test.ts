@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest'
 import { DROP_REASONS } from '../../../dataplane/drop-reason.ts'
 import type { Terminal } from '../../../src/base/terminal.ts'
 import { doctorText } from '../../../src/cli/doctor-output.ts'
-import { pingMatrix } from '../../../src/cli/lab-output.ts'
+import { pingMatrix } from '../../../src/cli/lab/output.ts'
 import { pingStepText } from '../../../src/cli/ping-node.ts'
 import { error } from '../../../src/doctor/finding.ts'
 import { reportOf } from '../../../src/status/status-report.ts'
@@ -35,7 +35,9 @@ const REPORTS: Record<string, (terminal: Terminal) => string | Promise<string>> 
   'status -o wide': (terminal) => statusText(STATUS, terminal, TAKEN_MS, true),
   'doctor --peers': (terminal) => {
     const findings = [{ check: 'peers', group: 'peers', docs: 'docs', ...error(SENTENCE, SENTENCE) } as const]
-    const peers = [{ ...FAR, refused: false, underlayMs: 1000, vtepMs: 1000, whole: false, fragmented: false }]
+    const peers = [
+      { ...FAR, refused: false, direct: false, underlayMs: 1000, vtepMs: 1000, whole: false, fragmented: false },
+    ]
     return doctorText({ at: '', findings, peers, strict: false }, terminal, true)
   },
   ping: (terminal) =>

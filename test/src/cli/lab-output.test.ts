@@ -84,10 +84,10 @@ test.each([
 test('socket buffer overflows are shown apart from network loss', () => {
   const measured = { from: 'a', to: 'b', protocol: 'udp', seconds: 1, bitsPerSecond: 1e8, bytes: 1 } as const
   const udp = { ...measured, retransmits: null, packets: 100, lostPackets: 3 }
-  expect(iperfText({ ...udp, overflowedPackets: 2 })).toBe(
+  expect(iperfText({ ...udp, overflowedPackets: 2 }, PLAIN)).toBe(
     'a to b: UDP 100 Mbit/s in 1.0 s, 3 of 100 datagrams lost, 2 of them by a full socket buffer in b\n',
   )
-  expect(iperfText({ ...udp, overflowedPackets: 0 })).toMatch(/datagrams lost\n$/)
+  expect(iperfText({ ...udp, overflowedPackets: 0 }, PLAIN)).toMatch(/datagrams lost\n$/)
 })
 
 describe('the status of a lab', () => {

@@ -145,6 +145,7 @@ use the daemon of the default directory, or the only daemon that runs.
 
 - \`-o text|json|yaml\` selects the form of a result; \`--json\` is \`-o json\`. Each document is an object with \`version\`. Results go to standard
   output, everything else to standard error. \`run\` has no result: \`--log-format\` sets the form of its log.
+  \`lab exec\` and \`lab shell\` pass on the output of another program.
 - \`-n\` is a dry run and \`-c\` is a count. Only \`docker-opts\` differs, because it has the flags of flannel's script.
 - A duration is \`5\`, \`5s\`, \`2m\` or \`1m30s\`. A plain number is seconds, unless the help names another unit.
 - Text fits the width of the terminal, or \`COLUMNS\`. A narrow table leaves out minor columns, which \`-o json\` and \`status -o wide\` have.

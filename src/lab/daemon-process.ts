@@ -12,7 +12,7 @@ import { writeSubnetFile } from '../state/subnet-file.ts'
 import { withRemedy } from '../status/conditions.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../status/launch.ts'
-import { hostFiles, type LabHost } from './lab-state.ts'
+import { hostFiles, type LabHost, NAMESPACES } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
 const READY_LIMIT_MS = 60_000
@@ -111,7 +111,7 @@ export function runningDaemon(lab: string, { name, namespace, daemon }: LabHost)
   if (daemon !== null && isAlive(daemon)) return daemon
   try {
     const { pid } = readStatusFile(hostFiles(lab, name).stateDirectory)
-    return networkNamespaceOf(pid) === String(statSync(`/run/netns/${namespace}`).ino) ? identify(pid) : null
+    return networkNamespaceOf(pid) === String(statSync(`${NAMESPACES}/${namespace}`).ino) ? identify(pid) : null
   } catch {
     return null
   }

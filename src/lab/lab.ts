@@ -3,6 +3,7 @@
 // held between calls, and any process may open it again.
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { holdFileLock } from '../base/file-lock.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
@@ -32,6 +33,9 @@ import {
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
 import { type AddressFamily, type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
+
+/** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
+const LOCK_LIMIT_MS = 120_000
 
 /** A host in the output of `status`. */
 export interface HostReport extends LabHost {
@@ -198,7 +202,11 @@ export class Lab {
    * Applies one more fault, in place of one with the same kind and hosts. A fault that fails is undone.
    * @throws FlanneletteError `usage` for an unknown host or an impossible fault, `host-command`, `lab-state`
    */
-  async fault(fault: Fault): Promise<void> {
+  fault(fault: Fault): Promise<void> {
+    return this.#exclusively(() => this.#inject(fault))
+  }
+
+  async #inject(fault: Fault): Promise<void> {
     const earlier = this.#state.faults.find((one) => faultName(one) === faultName(fault))
     const active = this.#state.faults.filter((one) => one !== earlier)
     checkFault(this.#target, fault, active)
@@ -237,12 +245,14 @@ export class Lab {
    */
   async heal(what?: string): Promise<void> {
     if (what !== undefined) checkHealing(what, this.#state.hosts)
-    for (const fault of this.#state.faults.toReversed()) if (isHealedBy(fault, what)) await this.#heal(fault)
-    for (const { name, daemon } of this.#state.hosts) {
-      if (!isHealedBy({ kind: 'crash', host: name }, what)) continue
-      // The operator may have stopped a daemon by SIGSTOP.
-      if (daemon === null || !signal(daemon, 'SIGCONT')) await this.restart(name)
-    }
+    await this.#exclusively(async () => {
+      for (const fault of this.#state.faults.toReversed()) if (isHealedBy(fault, what)) await this.#heal(fault)
+      for (const { name, daemon } of this.report().hosts) {
+        if (!isHealedBy({ kind: 'crash', host: name }, what)) continue
+        // The operator may have stopped a daemon by SIGSTOP.
+        if (daemon === null || !signal(daemon, 'SIGCONT')) await this.restart(name)
+      }
+    })
   }
 
   /** Starts a host's daemon (again) without waiting for it. */
@@ -255,6 +265,22 @@ export class Lab {
     this.startDaemon(name)
     const { faults, hosts } = this.#state
     await waitReady(this.name, this.host(name), faults.some(affectsStore) ? null : hosts.length - 1)
+  }
+
+  /** Runs `change` on the latest state, while no other command changes faults. */
+  async #exclusively(change: () => Promise<void>): Promise<void> {
+    const release = await holdFileLock(`${labFiles(this.name).directory}/lock`, LOCK_LIMIT_MS)
+    if (release === null) {
+      throw new FlanneletteError('lab-state', 'another command changes the faults of this lab', {
+        remedy: 'end it first',
+      })
+    }
+    try {
+      this.#state = requireLabState(this.name)
+      await change()
+    } finally {
+      release()
+    }
   }
 
   get #target(): FaultTarget {

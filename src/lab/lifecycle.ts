@@ -9,7 +9,7 @@ import { batch, batchEach } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
 import { sweepRegistry } from '../instances/registry.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
-import { startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
+import { runningDaemon, startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
 import {
   claimLab,
   currentNamespace,
@@ -118,7 +118,7 @@ const PROCESS_GRACE_MS = 1500
 
 /** Removes all parts of the lab of that name; does nothing if there are none. */
 export async function tearDown(name: string): Promise<Removed> {
-  const daemons = (readLabState(name)?.hosts ?? []).flatMap(({ daemon }) => daemon ?? []).filter(isAlive)
+  const daemons = (readLabState(name)?.hosts ?? []).flatMap((host) => runningDaemon(name, host) ?? [])
   await endProcesses(daemons, DAEMON_GRACE_MS)
   const namespaces = existingNamespaces(name)
   await removeNamespaces(namespaces)
@@ -177,7 +177,7 @@ export function listLabs(): LabSummary[] {
     const state = readLabState(name)
     const why = whyStale(name, state, new Set(existingNamespaces(name)))
     const { options = null, hosts = [], faults = [] } = state ?? {}
-    const daemons = hosts.filter(({ daemon }) => daemon !== null && isAlive(daemon)).length
+    const daemons = hosts.filter((host) => runningDaemon(name, host) !== null).length
     return { name, state: state === null || why !== null ? 'stale' : state.phase, why, options, daemons, faults }
   })
 }
@@ -210,5 +210,6 @@ function whyStale(name: string, state: LabState | null, namespaces: ReadonlySet<
   if (state.owned && !isAlive(state.starter)) return 'the command that held it is gone'
   const missing = [...state.hosts, ...state.pods].filter((member) => !namespaces.has(member.namespace))
   if (missing.length > 0) return `${missing.length} of its namespaces are gone`
-  return state.hosts.every(({ daemon }) => daemon !== null && !isAlive(daemon)) ? 'all its daemons are gone' : null
+  const areGone = state.hosts.every((host) => host.daemon !== null && runningDaemon(name, host) === null)
+  return areGone ? 'all its daemons are gone' : null
 }

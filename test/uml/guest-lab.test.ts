@@ -1,8 +1,9 @@
-// A lab on a kernel with netem: the faults of timing use it, and no delay line.
+// The links of a lab on a kernel with netem: the faults of timing use it, and no delay line.
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
+import { ROOT } from '../support/rules/source-tree.ts'
 import { TIMING_FAULTS } from '../support/scenarios/lab-faults.ts'
-import { guestObstacle, loadModule, mustRunIn, UmlGuest } from '../support/uml/uml-guest.ts'
+import { guestObstacle, loadModule, mustRunIn, runIn, UmlGuest } from '../support/uml/uml-guest.ts'
 
 const obstacle = guestObstacle()
 let guest: UmlGuest
@@ -10,13 +11,13 @@ let guest: UmlGuest
 const lab = (line: string) => mustRunIn(guest, flannelette('lab', ...line.split(' ')))
 const qdiscs = () => mustRunIn(guest, ['tc', '-n', 'flannelette-lab-switch', 'qdisc'])
 const ping = (flags: string[]) =>
-  mustRunIn(guest, ['ip', 'netns', 'exec', 'flannelette-lab-pod1.1', 'ping', ...flags, '10.244.2.2'])
+  mustRunIn(guest, ['ip', 'netns', 'exec', 'flannelette-lab-host1', 'ping', ...flags, '192.168.56.12'])
 
 beforeAll(async () => {
   if (obstacle !== null) return
   guest = await UmlGuest.boot()
-  for (const module of ['ipv6', 'veth', 'bridge', 'vxlan', 'sch_netem']) await loadModule(guest, module)
-  await lab('up --hosts 2 --pods 1 --kernel host1,host2 --daemon-arg=--iptables-forward-rules=false')
+  for (const module of ['ipv6', 'veth', 'bridge', 'sch_netem']) await loadModule(guest, module)
+  await mustRunIn(guest, [process.execPath, `${ROOT}/test/support/uml/lab-underlay.mjs`])
 }, 240_000)
 afterAll(() => guest?.stop())
 
@@ -27,8 +28,8 @@ test.for(TIMING_FAULTS)('%s is done by netem', async ([line, check], context) =>
   await check(ping)
   if (line.startsWith('rate')) {
     await ping('-c 100 -l 100 -s 1200 -W 1'.split(' '))
-    expect(await lab('status')).toMatch(/rate +link to host2 +lost by fault: \d+/)
+    expect((await runIn(guest, flannelette('lab', 'status'))).stdout).toMatch(/rate +link to host2 +lost by fault: \d+/)
   }
-  await lab('heal')
+  await lab(`heal ${line.split(' ')[0]}`)
   expect(await qdiscs()).not.toContain('netem')
 })

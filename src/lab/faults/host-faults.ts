@@ -4,13 +4,14 @@ import { usageError } from '../../base/errors.ts'
 import { attempt, run } from '../../host/command.ts'
 import { batch, batchEach } from '../../host/ip.ts'
 import { writeSetting } from '../../host/sysctl.ts'
+import { readStatus } from '../daemon-process.ts'
 import { hostFiles, type LabHost } from '../lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
 import { type FaultChain, protocolOf } from './rules.ts'
 
 /** flannel's defaults, which a lab's network config does not change. */
-const TUNNELS = { vxlan: { port: 8472, device: 'flannel.1' }, udp: { port: 8285, device: 'flannel0' } } as const
+const PORTS = { vxlan: 8472, udp: 8285 } as const
 /** Addresses in the pod networks, in a subnet that no host of a lab has. */
 const SPOOFED = { ip: '10.244.254.2', ip6: 'fd00:10:244:fe::2' } as const
 /** Routing table and rule priority of the second path to the peers. */
@@ -31,7 +32,7 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
         hostChain(lab.host(host), `${hook} priority 0`, [`${match} counter drop`], 'lost')
       const routed = drop('forward', `iifname "${UNDERLAY_INTERFACE}"`)
       if (backend === 'host-gw') return [routed]
-      return [drop('input', `udp dport ${TUNNELS[backend].port}`), ...(directRouting ? [routed] : [])]
+      return [drop('input', `udp dport ${PORTS[backend]}`), ...(directRouting ? [routed] : [])]
     },
   },
   'rp-filter': {
@@ -107,7 +108,7 @@ function savedFilter(lab: FaultTarget, name: string): SavedFilter | null {
 
 async function filterReversePath(lab: FaultTarget, name: string): Promise<void> {
   const where = { namespace: lab.host(name).namespace }
-  const { device } = TUNNELS[lab.options.backend === 'udp' ? 'udp' : 'vxlan']
+  const device = readStatus(lab.name, name)?.node?.device ?? 'all'
   // The larger of both values applies (ip-sysctl.rst).
   const paths = ['all', device].map((one) => `net/ipv4/conf/${one}/rp_filter`)
   const saved: SavedFilter = { settings: {}, packets: await filteredPackets(lab.host(name)) }

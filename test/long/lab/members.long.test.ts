@@ -41,3 +41,10 @@ test('the remedy for a dead daemon starts it and shows its log', async () => {
   expect((await typed(next)).stdout).toMatch(/Z INFO +ready /)
   expect(Lab.open('members').host('host2').status?.state).toBe('ready')
 })
+
+test('faults that are added at the same time are all recorded', async () => {
+  const kinds = ['loss', 'duplicate'] as const
+  await Promise.all(kinds.map((kind) => Lab.open('members').fault({ kind, percent: 1 })))
+  expect(Lab.open('members').report().faults).toHaveLength(2)
+  await lab().heal()
+})

@@ -1,7 +1,7 @@
 // The log: one event per line on stderr, each with a fixed `event` name; log-line.ts formats the lines. A warning or
 // error that repeats is written once and then counted, so that a broken store cannot fill a disk. It is written again
 // once the opposite event was written in between. A pair of events that alternates all the time is counted as well.
-import { pino } from 'pino'
+import { createRequire } from 'node:module'
 import type { Clock, Timer } from './clock.ts'
 import {
   klogLine,
@@ -92,6 +92,8 @@ function emitterOf({ format, level: least, clock, sink, reader }: LogOptions): E
       sink.write(PLAIN_FORMS[form]({ level, wallMs: clock.wallMs(), event, message, fields }))
     }
   }
+  // Loaded on demand: short commands, and each Tab of the completion, write no JSON log.
+  const { pino } = createRequire(import.meta.url)('pino') as typeof import('pino')
   const logger = pino(
     {
       level: least,

@@ -8,7 +8,7 @@ import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
 
 /** The only programs in PATH: those that npm and a lab need. */
-const PROGRAMS = 'node sh tee cat ip bridge ping nft ethtool'.split(' ')
+const PROGRAMS = 'node sh env tee cat ip bridge ping nft ethtool'.split(' ')
 
 // Not below tmpdir(): Node searches the folders above for packages too, and /tmp may contain some.
 const directory = mkdtempSync('/var/tmp/flannelette-package-')

@@ -1,5 +1,4 @@
 // `flannelette run` as a process: the only place that names concrete stores and dataplanes, and that handles signals.
-
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
@@ -85,8 +84,8 @@ export async function runDaemon(options: RunOptions): Promise<number> {
   const onTerminal = !options.detach && (process.stdin.isTTY || process.stderr.isTTY)
   // On a terminal SIGHUP means that the terminal was closed.
   const signal = firstSignal(onTerminal ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'])
-  const state = new StateDirectory(options.stateDirectory, log)
   const store = new MeteredStore(await openStore(options, log, clock), clock)
+  const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
   const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
   const connecting = options.takeOver ? Predecessor.connect(options, own) : null
@@ -150,6 +149,7 @@ function createAgent(context: Context): NodeAgent {
     tunnelFlags: options.tunnelFlags,
     subnetFile: options.subnetFile,
     ...(options.dockerOptsFile === undefined ? {} : { dockerOptsFile: options.dockerOptsFile }),
+    resyncMs: options.iptablesResyncSeconds * 1000,
     renewMarginMs: options.renewMarginMinutes * 60_000,
   })
   return agent
@@ -163,7 +163,7 @@ function openLog({ logFormat: format, verbose }: RunOptions, clock: Clock) {
 /** SIGHUP checks the host again. It must not end the pod network: operators send it to all daemons of a host. */
 function resync(agent: NodeAgent, log: Log): void {
   const rest = 'flags, variables and the network config take a restart'
-  log.info('reload', `SIGHUP: checking rules, routes and the config in the store now; ${rest}`)
+  log.info('reload', `SIGHUP: checking rules, routes, files and the config in the store now; ${rest}`)
   agent.resync()
 }
 

@@ -1,13 +1,15 @@
 // Endpoints and credentials of etcd, from flanneld's flags and defaults.
 import { isIP } from 'node:net'
+import { posix } from 'node:path'
 import { usageError } from '../base/errors.ts'
+import { shellWord } from '../base/text.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from './flag-table.ts'
 import type { FlagValues } from './flag-values.ts'
 
 export interface EtcdOptions {
   /** `http://host:port` or `https://host:port`, always with the port, tried in turn. */
   readonly endpoints: readonly string[]
-  /** Begins with a slash and does not end with one; empty for the root. */
+  /** Cleaned as by Go's `path.Join`: with or without a slash in front, or empty. `keyUnder` makes keys of it. */
   readonly prefix: string
   /** Paths of PEM files; `null` for none. Key and certificate come together. */
   readonly keyFile: string | null
@@ -106,8 +108,22 @@ function hostOf(name: string): string | null {
   }
 }
 
-/** Slashes cleaned up as flannel joins paths: one in front, none doubled, none at the end. */
+/** Resolves `.` and `..`, and removes doubled and final slashes. Adds none in front: `net` and `/net` are two networks. */
 export function cleanPrefix(text: string): string {
-  const parts = text.split('/').filter((part) => part !== '' && part !== '.')
-  return parts.map((part) => `/${part}`).join('')
+  const prefix = posix.join(text, '.')
+  return prefix === '.' ? '' : prefix
+}
+
+/** The key that flannel uses for `name` under a prefix. */
+export function keyUnder(prefix: string, name: string): string {
+  return posix.join(prefix, name)
+}
+
+/** An etcdctl command with the endpoints and credentials of the daemon; etcdctl asks for the password. */
+export function etcdctlCommand({ endpoints, caFile, certFile, keyFile, username }: EtcdOptions): string {
+  const flags = { endpoints: endpoints.join(','), cacert: caFile, cert: certFile, key: keyFile, user: username }
+  const words = Object.entries(flags).flatMap(([name, value]) =>
+    value === null ? [] : [`--${name}`, shellWord(value)],
+  )
+  return ['etcdctl', ...words].join(' ')
 }

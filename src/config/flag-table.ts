@@ -135,7 +135,7 @@ const FIREWALL = [
     'seconds',
     5,
     [1, 86_400],
-    'seconds between two checks of firewall rules and blackhole route (1-86400)',
+    'seconds between two checks of firewall rules, blackhole route, subnet file and network config (1-86400)',
     { unit: 'seconds', ...LENIENT },
   ),
   flannel.toggle('iptables-forward-rules', true, 'accept pod packets that the host forwards'),

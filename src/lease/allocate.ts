@@ -66,7 +66,7 @@ export function chooseSubnets(
     if (previous !== undefined && note === null) return previous
     if (note !== null) notes.push(note)
     const subnet = allocate(range, taken, random)
-    if (subnet === null) throw outOfSubnets(range, leases)
+    if (subnet === null) throw outOfSubnets(range, leases, blocked.length)
     return subnet
   }
   const subnets = rangesOf(network).map(choose) as [Prefix, ...Prefix[]]
@@ -142,13 +142,14 @@ function whyUnavailable(
   return isBlocked ? `remembered subnet ${text} has a lease that cannot be read` : null
 }
 
-function outOfSubnets(range: FamilyRange, leases: readonly Lease[]): FlanneletteError {
+function outOfSubnets(range: FamilyRange, leases: readonly Lease[], blockedCount: number): FlanneletteError {
   const { subnetMin, subnetMax, subnetLength } = range
   const expiries = leases.flatMap(({ expiresAtMs }) => expiresAtMs ?? [])
   const firstMs = expiries.reduce((least, expiry) => Math.min(least, expiry), Number.POSITIVE_INFINITY)
   const soonest = expiries.length === 0 ? 'none expires' : `soonest expiry ${new Date(firstMs).toISOString()}`
   const bounds = `${formatAddress(subnetMin)}-${formatAddress(subnetMax)}`
-  const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases, ${soonest})`
+  const unreadable = blockedCount === 0 ? '' : `, ${blockedCount} more that cannot be read`
+  const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases${unreadable}, ${soonest})`
   const network = addressFamily(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
   const remedy = `remove leases of dead nodes, or enlarge ${network}`
   return new FlanneletteError('out-of-subnets', message, { remedy, retryable: true })

@@ -20,11 +20,12 @@ import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import { LEASE_TTL_MS } from './allocations.ts'
-import { leaseFor, sameAttributes } from './diff.ts'
+import { isUnchanged, leaseFor, sameAttributes } from './diff.ts'
 import { makeLease } from './flannel-json.ts'
 import { hasKey, type Lease, type LeaseAttributes, leaseKey, nameOf } from './lease.ts'
-import { type LeaseNews, type LeaseStore, type UnreadableEntry, withDeadline } from './lease-store.ts'
+import { type LeaseNews, type LeaseStore, type OnStore, type UnreadableEntry, withDeadline } from './lease-store.ts'
 import { judgeOwnKey, type LeaseState, leaseState, nextState, type OwnLease, type OwnLeaseEvent } from './own-lease.ts'
+import { UnreadableLog } from './unreadable-log.ts'
 
 export interface LeaseManagerOptions {
   readonly store: LeaseStore
@@ -37,7 +38,7 @@ export interface LeaseManagerOptions {
   /** Called when the own lease was renewed, rewritten or taken over: revision and expiry are new. */
   onOwnLease(lease: Lease): void
   /** Called when the store becomes reachable or unreachable, or the reason changes. */
-  onStore(reachable: boolean, why: string): void
+  readonly onStore: OnStore
   /** Called once when another node or host holds the subnet; the manager has stopped. */
   onLost(error: FlanneletteError): void
 }
@@ -69,7 +70,7 @@ export class LeaseManager {
   #own: OwnLease
   /** Last arguments of `onStore`; `null` before the first call. */
   #store: { readonly reachable: boolean; readonly why: string } | null = null
-  #unreadable: readonly UnreadableEntry[] = []
+  readonly #unreadable: UnreadableLog
   #lastTickBootMs: number
   /** Boot-clock time of the last rewrite of an own key that contained no lease. */
   #rewrittenAtBootMs = Number.NEGATIVE_INFINITY
@@ -83,6 +84,7 @@ export class LeaseManager {
    */
   constructor(lease: Lease, confirmed: boolean, options: LeaseManagerOptions) {
     this.#options = options
+    this.#unreadable = new UnreadableLog(options.log, options.clock)
     this.#lastTickBootMs = options.clock.bootMs()
     const { renewAtMs, expiresAtMs } = this.#schedule(lease)
     // The remaining lifetime of a lease from the state directory is unknown: its renewal is due at once.
@@ -104,7 +106,7 @@ export class LeaseManager {
       isExpired: nowMs >= expiresAtMs,
       renewedWallMs: this.#lastRenewalWallMs,
       renewalDueInMs: Number.isFinite(renewAtMs) ? renewAtMs - nowMs : null,
-      unreadable: this.#unreadable,
+      unreadable: this.#unreadable.entries,
     }
   }
 
@@ -154,6 +156,7 @@ export class LeaseManager {
 
   /** Ends both activities at once without waiting for pending store calls. The lease stays in the store. */
   stop(): void {
+    this.#unreadable.stop()
     this.#stopped.abort()
     this.#timer?.cancel()
     this.resume()
@@ -190,10 +193,10 @@ export class LeaseManager {
     await this.#validate(await this.#call(store.read(this.lease)), null)
   }
 
-  async #renew(): Promise<void> {
+  async #renew(lease = this.lease): Promise<void> {
     const { store, log } = this.#options
     if (store.renewal === 'never') return
-    const isWritten = await this.#write(this.lease, { attributes: null, renewal: true })
+    const isWritten = await this.#write(lease, { attributes: null, renewal: true })
     if (isWritten) log.info('lease-renewed', `lease ${nameOf(this.lease)} renewed`, { revision: this.lease.revision })
   }
 
@@ -237,7 +240,7 @@ export class LeaseManager {
       try {
         for await (const news of store.watch(signal)) {
           if (this.#done) return
-          if (news.type === 'disconnected') this.#reportStore(false, news.why)
+          if (news.type === 'disconnected') this.#reportStore(news.error)
           else await this.#enqueue(() => this.#receive(news))
         }
       } catch (error) {
@@ -247,9 +250,12 @@ export class LeaseManager {
     }
   }
 
-  async #receive({ leases, revision, unreadable }: Snapshot): Promise<void> {
-    const { store } = this.#options
-    this.#unreadable = unreadable
+  async #receive({ leases, revision, unreadable, restored }: Snapshot): Promise<void> {
+    const { store, log } = this.#options
+    this.#unreadable.replace(unreadable)
+    if (restored !== undefined) {
+      log.warn('store-restored', `the store was restored or replaced (${restored}): read all leases again`)
+    }
     const inSnapshot = leaseFor(leases, this.lease)
     // A snapshot from before the reconnection, or from before our last write, does not show the current own key.
     const isOutdated = revision < this.lease.revision
@@ -257,16 +263,19 @@ export class LeaseManager {
     const seen = mustRead ? await this.#call(store.read(this.lease)) : inSnapshot
     const isUnreadable = unreadable.some(({ key }) => key !== null && hasKey(this.lease, key))
     if (isUnreadable && (seen === null || !isOutdated)) await this.#replaceUnreadable(seen ?? inSnapshot, revision)
+    else if (seen === null && restored !== undefined) await this.#writeBack(this.lease)
     else await this.#validate(seen, revision)
     if (this.#done) return
-    this.#reportStore(true, '')
+    this.#reportStore(null)
     this.#options.onLeases(leases)
   }
 
-  #reportStore(reachable: boolean, why: string): void {
+  #reportStore(error: FlanneletteError | null): void {
+    const reachable = error === null
+    const why = error?.message ?? ''
     if (this.#store?.reachable === reachable && this.#store.why === why) return
     this.#store = { reachable, why }
-    this.#options.onStore(reachable, why)
+    this.#options.onStore(reachable, error)
   }
 
   // --- the own key ---
@@ -279,10 +288,11 @@ export class LeaseManager {
       const cause = this.report().isExpired ? 'expired' : 'deleted by another program'
       const fields = storeRevision === null ? { cause } : { cause, revision: storeRevision }
       log.error('lease-gone', `own lease ${nameOf(this.lease)} is gone (${cause}): writing it again`, fields)
-      return this.#renew()
+      return this.#writeBack(this.lease)
     }
     const verdict = judgeOwnKey(seen, this.#own)
     if (verdict === 'ours') this.#confirm(seen)
+    else if (verdict === 'outdated') await this.#writeBack({ ...this.lease, revision: seen.revision })
     else if (verdict !== 'same') this.#lose(verdict)
   }
 
@@ -292,8 +302,15 @@ export class LeaseManager {
     this.#apply({ type: 'write-sent', attributes: null, renewal: false })
     const seen = await this.#call(this.#options.store.read(this.lease))
     // It has not written, so the next write is that of another host.
-    if (seen?.revision === this.lease.revision) this.#confirm(seen)
+    if (seen?.revision === this.lease.revision && isUnchanged(seen, this.lease)) this.#confirm(seen)
     else await this.#validate(seen, null)
+  }
+
+  /** Writes a lease that the store lacks. After a failure the next tick tries again, and peers are still reported. */
+  async #writeBack(lease: Lease): Promise<void> {
+    if (this.#options.store.renewal === 'never') return
+    this.#apply({ type: 'renewal-due', atMs: this.#options.clock.bootMs() })
+    await this.#renew(lease).catch((error) => this.#failed(error))
   }
 
   /** `before`: the last lease at the key, `null` if unknown. */
@@ -310,8 +327,7 @@ export class LeaseManager {
     // A key that is overwritten repeatedly is written at the next tick.
     if (isRepeated) return
     this.#rewrittenAtBootMs = now
-    // Peers are reported although the own key could not be written.
-    await this.#renew().catch((error) => this.#failed(error))
+    await this.#writeBack(this.lease)
   }
 
   #confirm(lease: Lease): void {

@@ -42,12 +42,21 @@ export type LeaseNews =
       readonly leases: readonly Lease[]
       /** Entries that do not contain a lease now; `leases` still has their last lease, if any. */
       readonly unreadable: readonly UnreadableEntry[]
+      /** In the first snapshot of a store that was restored from a backup or replaced: the evidence, as a clause. */
+      readonly restored?: string
     }
-  | { readonly type: 'disconnected'; readonly why: string }
+  | { readonly type: 'disconnected'; readonly error: FlanneletteError }
+
+/** Called with whether the store answers, and with the error of the last call to it; `null` after a success. */
+export type OnStore = (isReachable: boolean, error: FlanneletteError | null) => void
 
 export interface LeaseStore {
   /** Name for operators: `file:/run/…`, `etcd`, `memory`. */
   readonly name: string
+  /** One name for each server of the store, with the key prefix. Two stores that share a name are the same store. */
+  readonly locations: readonly string[]
+  /** Beginning of a command with which an operator reads and writes the store; `null` if it needs none. */
+  readonly client: string | null
   /** `by-margin`: the lease manager renews. `never`: the store keeps leases without renewal (Kubernetes). */
   readonly renewal: 'by-margin' | 'never'
   /**
@@ -58,8 +67,8 @@ export interface LeaseStore {
   /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */
   readNetworkConfig(): Promise<string>
   /**
-   * Resolves as soon as the store contains a network config, valid or not, and when `signal` aborts. A hint only: with
-   * an unreachable store, or a broken watch, it resolves when `signal` aborts.
+   * Resolves as soon as the store contains a network config, valid or not, and when `signal` aborts. Survives
+   * outages.
    */
   awaitNetworkConfig(signal: AbortSignal): Promise<void>
   /**

@@ -14,10 +14,11 @@
 //   a lease of another node        lost
 //   ours, at a later revision      a write of ours whose answer did not arrive, or a reservation made by an operator:
 //                                  taken over; otherwise another host uses our address: lost
-//   ours, at an earlier revision   the store was restored from a backup: taken over
+//   ours, at an earlier revision   the store was restored from a backup: taken over, and written again if it has an
+//                                  earlier MAC or address of this node
 import { FlanneletteError } from '../base/errors.ts'
 import { isUnchanged, sameAttributes } from './diff.ts'
-import { identityInWords, identityOf, type Lease, type LeaseAttributes, nameOf } from './lease.ts'
+import { hasKey, identityInWords, identityOf, type Lease, type LeaseAttributes, leaseKey, nameOf } from './lease.ts'
 
 /** Writes sent since the store last confirmed the lease; none of them was answered. */
 interface Unanswered {
@@ -95,21 +96,35 @@ export function leaseState(own: OwnLease, nowMs: number): LeaseState {
   return own.kind === 'held' && nowMs < own.expiresAtMs ? 'held' : 'suspect'
 }
 
-/** `same`: as it was written. `ours`: to be taken over. Otherwise the error with which the lease is lost. */
-export type OwnKeyVerdict = 'same' | 'ours' | FlanneletteError
+/**
+ * `same`: as it was written. `ours`: to be taken over. `outdated`: an earlier lease of this node, to be replaced. Otherwise
+ * the error with which the lease is lost.
+ */
+export type OwnKeyVerdict = 'same' | 'ours' | 'outdated' | FlanneletteError
 
 /** Judges `seen`, the current lease at the own key. */
 export function judgeOwnKey(seen: Lease, own: ClaimedLease): OwnKeyVerdict {
   const { lease, kind, unanswered } = own
   const isConfirmed = kind === 'held' || kind === 'renewal-failed'
-  if (seen.revision === lease.revision && isConfirmed) return 'same'
+  const isEqual = isUnchanged(seen, lease)
+  // A restored store uses revisions a second time.
+  if (seen.revision === lease.revision && isEqual && isConfirmed) return 'same'
   const attempted = unanswered?.attributes ?? null
   if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
+  if (!isEqual && isEarlierLease(seen, lease)) return 'outdated'
   if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
   const mayBeOurWrite = kind === 'unconfirmed' || unanswered !== null
   const isOurs = mayBeOurWrite || isReserved || seen.revision <= lease.revision
-  return isOurs && isUnchanged(seen, lease) ? 'ours' : duplicate(lease, seen)
+  return isOurs && isEqual ? 'ours' : duplicate(lease, seen)
+}
+
+/** A node keeps its MAC when its address changes, and its address when it gets a new MAC. */
+function isEarlierLease(seen: Lease, own: Lease): boolean {
+  const [{ vtepMac }] = own.tunnels
+  const hasOwnMac = vtepMac !== null && vtepMac === seen.tunnels[0].vtepMac
+  const isThisNode = hasOwnMac || identityOf(seen.attributes) === identityOf(own.attributes)
+  return isThisNode && seen.revision < own.revision && hasKey(seen, leaseKey(own))
 }
 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {

@@ -1,5 +1,4 @@
 // Options of a node agent. Everything that uses the host is passed in, so that tests can replace it.
-
 import type { UnderlayAddress } from '../../dataplane/index.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode, NodePlan } from '../backend/node.ts'
@@ -59,6 +58,8 @@ export interface AgentOptions {
   /** File for Docker options made from subnet.env. Default: none is written. */
   readonly dockerOptsFile?: string
   readonly renewMarginMs: number
+  /** Interval at which the published files and the config in the store are checked. */
+  readonly resyncMs: number
   /** Value of FLANNEL_IPMASQ: whether the daemon masquerades instead of the container engine. */
   readonly ipMasq: boolean
 }

@@ -17,12 +17,10 @@
 // A running node follows the underlay: sockets and lease take a changed address; device, workers and subnet.env take a
 // changed MTU. Each validated snapshot goes to the backend. A lost lease ends the node: forwarding stops and subnet.env
 // is removed, since it would give pods addresses of another node.
-
 import { formatMac } from '../../dataplane/index.ts'
 import type { Backend, BackendReport } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { FlanneletteError } from '../base/errors.ts'
-import type { Reconciler } from '../base/reconciler.ts'
 import type { UnderlayInterface } from '../host/underlay/choice.ts'
 import { addressFamily, identityInWords, identityOf, type Lease, nameOf, subnetsInWords } from '../lease/lease.ts'
 import { LeaseManager } from '../lease/lease-manager.ts'
@@ -34,16 +32,16 @@ import { type Condition, condition, messageOf } from '../status/conditions.ts'
 import { leaseStatus } from '../status/lease-status.ts'
 import { type AgentState, type NodeStage, needsAttention, stateOf } from '../status/node-state.ts'
 import type { AgentOptions } from './agent-options.ts'
-import { checkConfig } from './config-check.ts'
+import { ConfigCheck } from './config-check.ts'
 import { describeNode, type InheritedNode, invariantsOf, refuseChanges } from './inherited-node.ts'
 import { localNode, movedTo, podNetworks, subnetsOfNode, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
-import { leaseConditions, type NodeReport, networkConditions, type StoreReport } from './node-report.ts'
+import { leaseConditions, type NodeReport, networkConditions } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
 import { addressesOfLease, refusePodAddresses, whyNotStart } from './own-addresses.ts'
 import { PeerUpdates } from './peer-updates.ts'
 import { underlayRequest } from './previous-lease.ts'
-import type { OnStore } from './start-config.ts'
 import { planStart, removeStaleFiles, type StartPlan } from './start-plan.ts'
+import { StoreContact } from './store-contact.ts'
 import { UnderlayFollower } from './underlay-follower.ts'
 
 export class NodeAgent {
@@ -52,14 +50,14 @@ export class NodeAgent {
   readonly #persisted: PersistedLeases
   readonly #stopping = new AbortController()
   #stage: NodeStage = 'starting'
-  #store: StoreReport
+  readonly #store: StoreContact
   /** `null` until the network config is known. */
   #backend: Backend | null = null
   /** `null` until the backend is started. */
   #node: LocalNode | null = null
   #rawConfig = ''
   #manager: LeaseManager | null = null
-  #configCheck: Reconciler | null = null
+  #configCheck: ConfigCheck | null = null
   /** The underlay after a move; `null` before. */
   #underlay: UnderlayInterface | null = null
   #follower: UnderlayFollower | null = null
@@ -80,7 +78,7 @@ export class NodeAgent {
   constructor(options: AgentOptions) {
     this.#options = options
     const { clock, log, store, state } = options
-    this.#store = { name: store.name, isReachable: false, why: 'not asked yet' }
+    this.#store = new StoreContact(store, log)
     this.#peers = new PeerUpdates({
       clock,
       log,
@@ -93,7 +91,7 @@ export class NodeAgent {
   async start(): Promise<void> {
     try {
       const { signal } = this.#stopping
-      const plan = await planStart(this.#options, signal, this.#onStore)
+      const plan = await planStart(this.#options, signal, this.#store.onCall)
       this.#rawConfig = plan.rawConfig
       const obtained = await this.#join(plan)
       if (obtained.isNew) this.#newLease = obtained.lease
@@ -148,7 +146,7 @@ export class NodeAgent {
   /** Checks the host and the config in the store now. */
   resync(): void {
     this.#options.hostWork.resync()
-    this.#configCheck?.kick()
+    this.#configCheck?.resync()
   }
 
   get state(): AgentState {
@@ -165,26 +163,21 @@ export class NodeAgent {
       stage: this.#stage,
       conditions: [
         ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
-        ...this.#storeConditions(),
+        ...this.#store.conditions(lease !== null),
+        ...(this.#configCheck?.conditions ?? []),
         ...leaseConditions(lease),
         ...networkConditions(this.#node),
         ...this.#peers.conditions(backend.paths),
         ...this.#backendConditions(backend),
         ...missing,
       ],
-      store: this.#store,
+      store: this.#store.report(),
       node: this.#node,
       lease,
       peers,
       backend,
       hostProblem: hostProblem === undefined ? null : messageOf(hostProblem),
     }
-  }
-
-  #storeConditions(): readonly Condition[] {
-    const { name, isReachable, why: cause } = this.#store
-    if (this.#manager === null) return cause === '' ? [] : [condition('store-waiting', name, { cause })]
-    return isReachable ? [] : [condition('store-unreachable', name, { cause })]
   }
 
   /** Lists a missing underlay address once: the backend's condition replaces the follower's. */
@@ -212,12 +205,7 @@ export class NodeAgent {
     const leaseData = await backend.prepare(plan.node)
     await claimIdentity(identityOf(plan.addresses))
     const { signal } = this.#stopping
-    return obtainLease({ options: this.#options, plan, leaseData, signal, onStore: this.#onStore })
-  }
-
-  /** Records the state of the store for the report. */
-  readonly #onStore: OnStore = (isReachable, why) => {
-    this.#store = { name: this.#options.store.name, isReachable, why }
+    return obtainLease({ options: this.#options, plan, leaseData, signal, onStore: this.#store.onCall })
   }
 
   async #forward(plan: StartPlan, { lease, isConfirmed }: ObtainedLease): Promise<void> {
@@ -232,14 +220,13 @@ export class NodeAgent {
       renewMarginMs,
       onLeases: (leases) => this.#onLeases(leases, selection),
       onOwnLease: (own) => state.writeLease({ lease: own, config: plan.rawConfig }),
-      onStore: (isReachable, why) => this.#onStoreChange(isReachable, why),
+      onStore: this.#store.onWatch,
       onLost: (error) => void this.#onLost(error),
     })
     this.#manager.start()
-    this.#configCheck = checkConfig({
-      store,
-      clock,
-      log,
+    this.#configCheck = new ConfigCheck({
+      ...this.#options,
+      isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
       whyNotStart: (raw) => whyNotStart(raw, { ...this.#options, underlay: this.#underlay ?? plan.underlay }),
     })
@@ -255,13 +242,6 @@ export class NodeAgent {
       if (this.#peers.generation !== generation) await this.#persisted.offer(leases)
       this.#resolveFirstSnapshot()
     })
-  }
-
-  #onStoreChange(isReachable: boolean, why: string): void {
-    const { log, store } = this.#options
-    this.#onStore(isReachable, why)
-    if (isReachable) log.info('store-connected', `store ${store.name} answers`)
-    else log.warn('store-disconnected', `store ${store.name} is unreachable, forwarding continues: ${why}`)
   }
 
   async #onLost(error: FlanneletteError): Promise<void> {
@@ -369,7 +349,7 @@ export class NodeAgent {
     this.#follower?.stop()
     this.#stopping.abort()
     this.#manager?.stop()
-    void this.#configCheck?.stop()
+    this.#configCheck?.stop()
     this.#peers.close()
     this.#resolveFirstSnapshot()
   }

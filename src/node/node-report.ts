@@ -25,6 +25,8 @@ export interface NodeReport {
 
 export interface StoreReport {
   readonly name: string
+  /** See `LeaseStore.client`. */
+  readonly client: string | null
   readonly isReachable: boolean
   /** Why the store is unreachable, or what a start waits for although it answers; else empty. */
   readonly why: string

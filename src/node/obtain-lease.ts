@@ -1,5 +1,4 @@
 // The lease of a start: acquired from the store, inherited, or the persisted one while the store is unreachable.
-
 import { formatMac } from '../../dataplane/index.ts'
 import { delay } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -15,18 +14,11 @@ import {
   type TunnelFamily,
   tunnelFor,
 } from '../lease/lease.ts'
-import { withDeadline } from '../lease/lease-store.ts'
+import { type OnStore, withDeadline } from '../lease/lease-store.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease } from './inherited-node.ts'
-import {
-  FIRST_RETRY_MS,
-  isOutage,
-  isUnreachable,
-  LONGEST_RETRY_MS,
-  type OnStore,
-  UNREACHABLE_RETRY_MS,
-} from './start-config.ts'
+import { FIRST_RETRY_MS, isOutage, isUnreachable, LONGEST_RETRY_MS, UNREACHABLE_RETRY_MS } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
 
 export interface ObtainedLease {
@@ -66,8 +58,7 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   }
   const lease = usableLease(plan)
   if (lease === null) throw outage
-  const why = outage.code === 'config-invalid' ? 'the config in the store cannot be used' : 'the store is unreachable'
-  log.warn('degraded-start', `${why} (${outage.message}): starting from the persisted lease ${subnetsInWords(lease)}`)
+  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${outage.oneLine}`)
   return { lease, isNew: false, isConfirmed: false }
 }
 
@@ -101,11 +92,11 @@ async function acquire(search: LeaseSearch) {
   for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
     try {
       const lease = await withDeadline(clock, store.acquire(request), store.name)
-      onStore(true, '')
+      onStore(true, null)
       return { lease, isNew }
     } catch (error) {
-      onStore(!isOutage(error), error instanceof Error ? error.message : String(error))
       if (!(error instanceof FlanneletteError) || signal.aborted) throw error
+      onStore(!isOutage(error), error)
       const { retryable, oneLine } = error
       const isRetried = isUnreachable(error) ? store.remote && usableLease(plan) === null : retryable
       if (!isRetried) throw error

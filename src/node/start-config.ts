@@ -3,7 +3,7 @@ import { delay } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { type BackendConfig, decodeBackend } from '../config/backend-config.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../config/network-config.ts'
-import { withDeadline } from '../lease/lease-store.ts'
+import { type OnStore, withDeadline } from '../lease/lease-store.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
 
@@ -14,9 +14,6 @@ export const UNREACHABLE_RETRY_MS = 1000
 
 /** Delay before a config that has just appeared is read, milliseconds: the writer of a file may not have finished. */
 const SETTLE_MS = 500
-
-/** Called with whether the store answers, and with what the start waits for; empty for nothing. */
-export type OnStore = (isReachable: boolean, why: string) => void
 
 export interface StartConfig {
   readonly rawConfig: string
@@ -43,12 +40,12 @@ export async function readConfig(
   for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
     try {
       const read = decode(await withDeadline(clock, store.readNetworkConfig(), store.name))
-      onStore(true, '')
+      onStore(true, null)
       return read
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
       const { code, oneLine } = error
-      onStore(!isOutage(error), error.message)
+      onStore(!isOutage(error), error)
       const isUnusable = store.remote && code === 'config-invalid'
       if ((isOutage(error) || isUnusable) && known !== null) return { ...known, outage: error }
       if (signal.aborted) throw error

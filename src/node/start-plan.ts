@@ -6,6 +6,7 @@ import type { BackendConfig } from '../config/backend-config.ts'
 import { checkNetworkConfig } from '../config/check-network-config.ts'
 import type { UnderlayInterface } from '../host/underlay/choice.ts'
 import { addressFamily, identityInWords, type PublicAddresses, tunnelFor } from '../lease/lease.ts'
+import type { OnStore } from '../lease/lease-store.ts'
 import { tryPublishing, withdrawStale } from '../state/published-subnet.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
 import type { KnownSubnets } from '../state/subnet-file.ts'
@@ -13,7 +14,7 @@ import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
 import { leaseOfSubnetFile, underlayRequest } from './previous-lease.ts'
-import { type OnStore, readConfig, type StartConfig } from './start-config.ts'
+import { readConfig, type StartConfig } from './start-config.ts'
 
 export interface StartPlan extends StartConfig {
   readonly underlay: UnderlayInterface

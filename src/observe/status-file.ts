@@ -48,7 +48,12 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     driver: backend.driver,
     outerDf: backend.outerDf,
     features: Object.fromEntries(backend.features.map(({ name, on, why }) => [name, { on, why }])),
-    store: { name: store.name, reachable: store.isReachable, why: store.why },
+    store: {
+      name: store.name,
+      reachable: store.isReachable,
+      why: store.why,
+      ...(store.client === null ? {} : { client: store.client }),
+    },
     node: node === null ? null : nodeStatus(node),
     lease: report.lease === null ? null : ownLeaseStatus(report.lease, clock),
     generation: peers.generation,

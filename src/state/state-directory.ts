@@ -1,7 +1,7 @@
 // The state directory: what survives a restart of the daemon. It contains the MACs of the VTEPs, the own lease with the
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
-// store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent.
-
+// store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
+// a file that was written for another store or key prefix.
 import { readFileSync } from 'node:fs'
 import { formatMac, parseMac } from '../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../base/atomic-file.ts'
@@ -11,6 +11,7 @@ import { openLocked } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { memoizeByObject } from '../base/memoize.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
+import { sanitize } from '../base/text.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { type Lease, leaseKey, type TunnelFamily } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
@@ -36,11 +37,22 @@ export interface WrittenLease {
   readonly Content: string
 }
 
+/** What `lease.json` and `leases.json` share. */
+interface StateFile {
+  /** The locations of the store; version 0.1.0 neither writes nor reads them. */
+  readonly Store?: readonly string[]
+}
+
 export class StateDirectory {
   readonly path: string
   readonly #log: Log
+  readonly #store: readonly string[] | undefined
+  /** The last `readLease` found a lease of another store. */
+  #hasForeignLease = false
 
-  constructor(path: string, log: Log) {
+  /** `store`: the locations of the daemon's store. Default: the state of any store is read. */
+  constructor(path: string, log: Log, store?: readonly string[]) {
+    this.#store = store
     this.path = path
     this.#log = log
   }
@@ -79,8 +91,9 @@ export class StateDirectory {
     throw new FlanneletteError('device-busy', message, { remedy: 'stop it first, or choose another with --state-dir' })
   }
 
-  /** The MAC of the tunnel device over that family. */
+  /** The MAC of the tunnel device over that family; call `readLease` first, whose store it belongs to. */
   readMac(family: TunnelFamily): number | null {
+    if (this.#hasForeignLease) return null
     return this.#read(MAC_FILES[family], (text) => {
       const mac = parseMac(text.trim())
       if (mac === null) throw new Error('it contains no MAC')
@@ -94,22 +107,26 @@ export class StateDirectory {
 
   readLease(): PersistedLease | null {
     return this.#read('lease.json', (text) => {
-      const { Config, Lease } = JSON.parse(text) as { Config: unknown; Lease: WrittenLease }
+      const { Store, Config, Lease } = JSON.parse(text) as StateFile & { Config: unknown; Lease: WrittenLease }
       if (typeof Config !== 'string') throw new Error('it has no Config')
-      return { config: Config, lease: fromWritten(Lease) }
+      this.#hasForeignLease = !this.#isOwnStore(Store)
+      if (!this.#hasForeignLease) return { config: Config, lease: fromWritten(Lease) }
+      const message = `ignored lease, MAC and peers in ${this.path}: they belong to the store ${sanitize(`${Store}`, 200)}`
+      this.#log.warn('state-of-another-store', message)
+      return null
     })
   }
 
   writeLease({ lease, config }: PersistedLease): void {
-    const content = { Version: 1, Config: config, Lease: toWritten(lease) }
+    const content = { Version: 1, Store: this.#store, Config: config, Lease: toWritten(lease) }
     this.#write('lease.json', `${JSON.stringify(content)}\n`)
   }
 
   /** The last set of leases, own one included; empty when there is none. */
   readLeases(): readonly Lease[] {
     const leases = this.#read('leases.json', (text) => {
-      const { Leases } = JSON.parse(text) as { Leases: readonly WrittenLease[] }
-      return Leases.map(fromWritten)
+      const { Store, Leases } = JSON.parse(text) as StateFile & { Leases: readonly WrittenLease[] }
+      return this.#isOwnStore(Store) ? Leases.map(fromWritten) : []
     })
     return leases ?? []
   }
@@ -118,11 +135,17 @@ export class StateDirectory {
   async writeLeases(leases: readonly Lease[]): Promise<void> {
     const path = `${this.path}/leases.json`
     try {
-      const content = `{"Version":1,"Leases":[${leases.map(textOf).join()}]}\n`
+      const head = JSON.stringify({ Version: 1, Store: this.#store }).slice(0, -1)
+      const content = `${head},"Leases":[${leases.map(textOf).join()}]}\n`
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
     } catch (error) {
       this.#warnUnwritable(path, error)
     }
+  }
+
+  /** One shared location is enough: members join and leave a cluster. */
+  #isOwnStore(written: StateFile['Store']): boolean {
+    return written === undefined || (this.#store?.some((location) => written.includes(location)) ?? true)
   }
 
   #read<T>(name: string, parse: (text: string) => T): T | null {

@@ -62,7 +62,7 @@ type NoData = Readonly<Record<string, never>>
 interface Caused {
   readonly cause: string
 }
-/** An error from a change of the host's rules or routes. */
+/** An error that has its remedy. */
 interface Failed extends Caused {
   readonly remedy: string | null
 }
@@ -86,6 +86,16 @@ const NO_IPTABLES = {
   cause: 'the program `iptables` is missing',
   remedy: 'install it: apt-get install iptables',
 }
+
+const NO_ETCD = {
+  cause: 'etcd cannot be reached (http://192.0.2.10:2379: connection refused)',
+  remedy: 'check that etcd runs there, and --etcd-endpoints',
+}
+
+const otherConfig = ({ remedy }: { remedy: string }, _: string, message: string): ConditionLines => ({
+  begins: ['config-changed', withRemedy(message, remedy)],
+  ends: ['config-back', 'the network config in the store is the one of this node'],
+})
 
 const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
   begins: ['peer-pending', `cannot send to ${subnet}: ${message}`],
@@ -157,18 +167,48 @@ export const CONDITIONS = {
       `rejected packets from ${outerSource} with inner source ${innerSource} (${reason})`,
   }),
   // store and leases
-  'store-waiting': kind({
+  'store-waiting': kind<Failed>({
     severity: 'not-ready',
     about: 'store',
-    example: ['etcd', { cause: 'there is no network config' }],
+    example: ['etcd', NO_ETCD],
     message: ({ cause }) => `waiting for the store: ${cause}`,
+    remedy: ({ remedy }) => remedy,
   }),
-  'store-unreachable': kind({
+  'store-unreachable': kind<Failed>({
     severity: 'degraded',
     about: 'store',
-    example: ['etcd', { cause: 'store etcd cannot be reached (refused)' }],
+    example: ['etcd', NO_ETCD],
     message: ({ cause }) => `the store is unreachable, forwarding continues with the last table: ${cause}`,
-    remedy: () => 'start the store or restore the connection; the daemon reconnects by itself',
+    remedy: ({ remedy }) => `${remedy ?? 'start the store or restore the connection'}; the daemon reconnects by itself`,
+  }),
+  'store-refused': kind<Failed>({
+    severity: 'degraded',
+    about: 'store',
+    example: [
+      'etcd',
+      { cause: 'etcd refuses access (authentication failed)', remedy: 'check --etcd-username and --etcd-password' },
+    ],
+    message: ({ cause }) => `${cause}, forwarding continues with the last table`,
+    remedy: ({ remedy }) => remedy,
+  }),
+  'config-changed': kind({
+    severity: 'notice',
+    about: 'store',
+    example: [
+      'network config',
+      { changes: 'Backend.VNI: 1 → 2', remedy: 'restart the daemon of every node to use it' },
+    ],
+    message: ({ changes }) => `the network config in the store has changed (${changes})`,
+    remedy: ({ remedy }) => remedy,
+    log: otherConfig,
+  }),
+  'config-deleted': kind({
+    severity: 'notice',
+    about: 'store',
+    example: ['network config', { remedy: 'write it again: "Config" in /var/lib/flannelette/lease.json has its text' }],
+    message: () => 'the network config is gone from the store: no daemon can start',
+    remedy: ({ remedy }) => remedy,
+    log: otherConfig,
   }),
   'lease-missing': kind<NoData>({
     severity: 'not-ready',

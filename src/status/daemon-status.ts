@@ -39,7 +39,13 @@ export interface DaemonStatus {
    * `why`: the reason for which the store cannot be reached, as a clause with the store's name, or the event that a
    * start waits for; else empty.
    */
-  readonly store: { readonly name: string; readonly reachable: boolean; readonly why: string }
+  readonly store: {
+    readonly name: string
+    readonly reachable: boolean
+    readonly why: string
+    /** `etcdctl` with the daemon's endpoints and TLS files; absent for other stores. */
+    readonly client?: string
+  }
   readonly node: {
     readonly device: string
     readonly vni: number

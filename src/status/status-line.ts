@@ -4,9 +4,10 @@ import type { DaemonStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { isSilent } from './peer-watch.ts'
 
-/** Describes a store that cannot be reached; the daemon's reason contains the name of the store. */
-export function unreachableInWords({ name, why }: DaemonStatus['store']): string {
-  return why === '' ? `unreachable: ${name}` : `unreachable: ${why}`
+/** Describes a store that cannot be used; the daemon's reason contains the address of the store. */
+export function outageInWords({ store: { name, why }, conditions = [] }: DaemonStatus): string {
+  const state = conditions.some(({ code }) => code === 'store-refused') ? 'not accessible' : 'unreachable'
+  return `${state}: ${why || name}`
 }
 
 /** How the daemon ended. */
@@ -45,7 +46,7 @@ export function stateInWords(status: DaemonStatus): string {
 /** `ready: 10.244.1.0/24, 12 peers (1 without an answer), 40 packets dropped`, and why a node is degraded. */
 export function statusLine(status: DaemonStatus): string {
   const { state, lease, peers, store } = status
-  if (lease === null) return `${state}: no lease yet from ${store.name}${store.why === '' ? '' : ` (${store.why})`}`
+  if (lease === null) return `${state}: no lease yet${store.why === '' ? ` from ${store.name}` : `: ${store.why}`}`
   const silent = peers.filter(isSilent).length
   const problems = [
     ...(status.pendingPeers > 0 ? [`${status.pendingPeers} pending`] : []),

@@ -6,7 +6,7 @@ import { paragraph } from '../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
-import { endOf, stateInWords, unreachableInWords } from './status-line.ts'
+import { endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
 
 /** Most peers on one screen, those that need attention first; `-o wide` shows all. */
@@ -69,7 +69,7 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
   if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
-  lines.push(['store', store.reachable ? `${store.name} answers${why}` : unreachableInWords(store)])
+  lines.push(['store', store.reachable ? `${store.name} answers${why}` : outageInWords(status)])
   lines.push([
     'table',
     `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,

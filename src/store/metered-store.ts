@@ -16,6 +16,8 @@ export interface OperationCount {
 
 export class MeteredStore implements LeaseStore {
   readonly name: string
+  readonly locations: readonly string[]
+  readonly client: string | null
   readonly renewal: LeaseStore['renewal']
   readonly remote: boolean
   readonly #store: LeaseStore
@@ -25,6 +27,8 @@ export class MeteredStore implements LeaseStore {
 
   constructor(store: LeaseStore, clock: Clock) {
     this.name = store.name
+    this.locations = store.locations
+    this.client = store.client
     this.renewal = store.renewal
     this.remote = store.remote
     this.#store = store

@@ -55,13 +55,14 @@ function read(snapshot: ReadSnapshot): LeaseNews {
   try {
     return { type: 'snapshot', ...snapshot() }
   } catch (error) {
-    if (error instanceof FlanneletteError) return { type: 'disconnected', why: error.message }
+    if (error instanceof FlanneletteError) return { type: 'disconnected', error }
     throw error
   }
 }
 
 /** A renewal changes the revision. The expiry alone may move when a clock is set, which is not reported. */
 function fingerprint(news: LeaseNews): string {
+  if (news.type === 'disconnected') return news.error.message
   return JSON.stringify(news, (name, value: unknown) => {
     if (name === 'expiresAtMs') return value === null
     return typeof value === 'bigint' ? `${value}` : value

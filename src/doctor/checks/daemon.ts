@@ -52,6 +52,7 @@ function daemon({ view }: Facts): Finding[] {
 
 /** Conditions that another check reports in full, each as a short phrase. */
 const REPORTED_ELSEWHERE: Partial<Readonly<Record<ConditionCode, string>>> = {
+  'store-refused': 'the store refuses access',
   'store-unreachable': 'the store is unreachable',
   'host-unreadable': 'it cannot read its host',
 }

@@ -4,8 +4,9 @@ import { formatSpan } from '../../base/text.ts'
 import { optionOf } from '../../instances/daemon-arguments.ts'
 import { parseSubnetFile } from '../../state/subnet-file.ts'
 import { messageOf } from '../../status/conditions.ts'
+import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { commandsOf } from '../../status/launch.ts'
-import { unreachableInWords } from '../../status/status-line.ts'
+import { outageInWords } from '../../status/status-line.ts'
 import { unreadableCondition } from '../../status/unreadable-leases.ts'
 import type { Check, Facts } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
@@ -21,11 +22,22 @@ export const LEASE_CHECKS: readonly Check[] = [
 
 function store({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
-  const { store, lease: own } = view.status
-  if (store.reachable) return [ok(`the store ${store.name} answers`)]
+  const { store, lease: own, conditions = [] } = view.status
+  const ofStore = conditions.filter(({ about }) => about === 'store')
+  if (store.reachable) {
+    return [
+      ok(`the store ${store.name} answers`),
+      ...ofStore.map(({ message, remedy }) => warning(message, remedy ?? '')),
+    ]
+  }
   const then = own === null ? 'the start waits for it' : 'forwarding continues with the last leases'
-  const message = `the store is ${unreachableInWords(store)}; ${then}`
-  return [warning(message, 'start the store or restore the connection; the daemon reconnects by itself')]
+  const message = `the store is ${outageInWords(view.status)}; ${then}`
+  return [
+    warning(
+      message,
+      ofStore[0]?.remedy ?? 'start the store or restore the connection; the daemon reconnects by itself',
+    ),
+  ]
 }
 
 function lease(facts: Facts): Finding[] {
@@ -133,7 +145,7 @@ function unreadableLeases({ view }: Facts): Finding[] {
   const found = unreadableCondition(summary)
   if (found === null) return [ok('all leases in the store can be read')]
   const message = `${messageOf(found)}; its node is unreachable, unless its lease was read before`
-  return [warning(message, inspectionAdvice(store.name, summary.examples[0]!.key))]
+  return [warning(message, inspectionAdvice(store, summary.examples[0]!.key))]
 }
 
 /**
@@ -143,11 +155,10 @@ function unreadableLeases({ view }: Facts): Finding[] {
 const PLAIN_KEY = /^[\w./:&-]+$/
 
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
-function inspectionAdvice(store: string, key: string): string {
+function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
   const isPlain = PLAIN_KEY.test(key)
   const owner = 'start the daemon of its node again, or delete it if no node has it'
-  if (store.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`
-  const access = "with the daemon's endpoints and TLS files"
-  if (isPlain) return `look at it: etcdctl get -w fields '${key}' (${access}); ${owner}: etcdctl del '${key}'`
-  return `look at it: etcdctl get -w fields --prefix PREFIX/subnets/ (${access}); ${owner}`
+  if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`
+  if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`
+  return `look at it: ${client} get -w fields --prefix PREFIX/subnets/; ${owner}`
 }

@@ -1,5 +1,6 @@
 // The calls to an etcd server that the store makes. connection.ts implements them with npm's etcd3, and tests with a
 // server in memory. Revisions are numbers (they stay far below 2^53), ids of etcd leases are text (63 bits).
+import { FlanneletteError } from '../../base/errors.ts'
 
 /** A key as stored by the server. */
 export interface KeyValue {
@@ -27,6 +28,8 @@ export interface RangeRequest extends KeyRange {
 }
 
 export interface RangeAnswer {
+  /** Derived from the members' URLs and the cluster token: a restored cluster often has its previous id. */
+  readonly clusterId: string
   /** Revision of the whole server at the instant of the read. */
   readonly revision: number
   readonly pairs: readonly KeyValue[]
@@ -52,6 +55,8 @@ export interface ChangeAnswer {
   readonly revision: number
   /** The result of `readAfter` or `readOtherwise`. */
   readonly pairs: readonly KeyValue[]
+  /** The keys that were overwritten or deleted, as they were before. */
+  readonly replaced: readonly KeyValue[]
 }
 
 export interface GrantedLease {
@@ -93,15 +98,19 @@ export interface EtcdCalls {
   revoke(id: string): Promise<void>
   /** Returns the seconds that an etcd lease has left; `null` when it is gone. */
   timeToLive(id: string): Promise<number | null>
+  /** Returns whether an etcd lease exists and no key has it. */
+  isUnused(id: string): Promise<boolean>
   /** Reports every change in the range from that revision on. */
   watch(range: KeyRange, fromRevision: number, listener: WatchListener): Promise<WatchStream>
   close(): void
 }
 
 /** The server has compacted the requested revision. */
-export class CompactedError extends Error {
+export class CompactedError extends FlanneletteError {
   constructor(revision: number) {
-    super(`the server has compacted its history up to revision ${revision || 'unknown'}`)
+    super('store-unreadable', `etcd has compacted its history up to revision ${revision || 'unknown'}`, {
+      retryable: true,
+    })
     this.name = 'CompactedError'
   }
 }

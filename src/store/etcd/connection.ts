@@ -34,30 +34,31 @@ interface Link {
 
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
-  readonly #name: string
   readonly #log: Log
   #index = 0
   #link: Link | null = null
   #withAuth = true
   #closed = false
 
-  /** `name` is the name of the store in messages. @throws FlanneletteError `usage` when a TLS file cannot be read */
-  constructor(options: EtcdOptions, name: string, log: Log) {
+  /** @throws FlanneletteError `usage` when a TLS file cannot be read */
+  constructor(options: EtcdOptions, log: Log) {
     this.#options = options
-    this.#name = name
     this.#log = log
     this.#current()
   }
 
   async range(request: RangeRequest): Promise<RangeAnswer> {
-    const answer = await this.#call(({ kv }) => kv.range(rangeRequest(request)))
-    return { revision: Number(answer.header.revision), pairs: answer.kvs.map(keyValueOf), more: answer.more }
+    const { header, kvs, more } = await this.#call(({ kv }) => kv.range(rangeRequest(request)))
+    return { clusterId: header.cluster_id, revision: Number(header.revision), pairs: kvs.map(keyValueOf), more }
   }
 
   async commit(change: Change): Promise<ChangeAnswer> {
     const answer = await this.#call(({ kv }) => kv.txn(transactionOf(change)))
     const pairs = answer.responses.flatMap((response) => response.response_range?.kvs ?? []).map(keyValueOf)
-    return { done: answer.succeeded, revision: Number(answer.header.revision), pairs }
+    const replaced = answer.responses
+      .flatMap((response) => response.response_put?.prev_kv ?? response.response_delete_range?.prev_kvs ?? [])
+      .map(keyValueOf)
+    return { done: answer.succeeded, revision: Number(answer.header.revision), pairs, replaced }
   }
 
   async grant(ttlSeconds: number): Promise<GrantedLease> {
@@ -74,6 +75,11 @@ export class EtcdConnection implements EtcdCalls {
     return Number(TTL) < 0 ? null : Number(TTL)
   }
 
+  async isUnused(id: string): Promise<boolean> {
+    const { TTL, keys } = await this.#call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id, keys: true }))
+    return Number(TTL) >= 0 && keys.length === 0
+  }
+
   async watch(range: KeyRange, fromRevision: number, listener: WatchListener): Promise<WatchStream> {
     const link = this.#current()
     let over = false
@@ -82,7 +88,7 @@ export class EtcdConnection implements EtcdCalls {
       over = true
       this.#disconnect(link)
       const failure = failureOf(error, link.endpoint, this.#options)
-      listener.onEnd(failure.kind === 'compacted' ? new CompactedError(0) : storeError([failure], this.#name, error))
+      listener.onEnd(failure.kind === 'compacted' ? new CompactedError(0) : storeError([failure], error))
     }
     try {
       const stream = await link.client.watchClient.watch()
@@ -129,13 +135,15 @@ export class EtcdConnection implements EtcdCalls {
         this.#disconnect(link)
         left--
         if (failure.kind === 'auth-disabled' && this.#withAuth) this.#disableAuth()
-        else if (!failure.tryNext || left <= 0) throw storeError(failures, this.#name, error)
+        // Authentication is off for a while in a cluster that is set up again.
+        else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
+        else if (!failure.tryNext || left <= 0) throw storeError(failures, error)
       }
     }
   }
 
   #current(): Link {
-    if (this.#closed) throw new FlanneletteError('interrupted', `store ${this.#name} has been closed`)
+    if (this.#closed) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
     const endpoint = this.#options.endpoints[this.#index % this.#options.endpoints.length]!
     this.#link ??= { endpoint, client: newClient(endpoint, this.#options, this.#withAuth) }
     return this.#link
@@ -152,7 +160,7 @@ export class EtcdConnection implements EtcdCalls {
   /** As flannel does, user and password are left out if the server has authentication disabled. */
   #disableAuth(): void {
     this.#withAuth = false
-    const sentence = `store ${this.#name} has authentication switched off: user and password are not used`
+    const sentence = 'etcd has authentication switched off: user and password are not used'
     this.#log.info('etcd-auth-off', sentence)
   }
 }
@@ -230,9 +238,9 @@ function rangeRequest(request: RangeRequest): IRangeRequest {
 /** All of it happens at one revision; if a condition does not hold, the keys in `readOtherwise` are read instead. */
 function transactionOf(change: Change): ITxnRequest {
   const puts = (change.puts ?? []).map(({ key, value, leaseId }) => ({
-    request_put: { key: bytesOf(key), value: Buffer.from(value), ...(leaseId === null ? {} : { lease: leaseId }) },
+    request_put: { key: bytesOf(key), value: Buffer.from(value), lease: leaseId ?? 0, prev_kv: true },
   }))
-  const deletes = (change.deletes ?? []).map((key) => ({ request_delete_range: { key: bytesOf(key) } }))
+  const deletes = (change.deletes ?? []).map((key) => ({ request_delete_range: { key: bytesOf(key), prev_kv: true } }))
   const read = change.readAfter === undefined ? [] : [{ request_range: rangeRequest(change.readAfter) }]
   return {
     compare: change.when.map(comparison),

@@ -3,9 +3,11 @@
 // etcd lease is a reservation: it never expires, and a write keeps it a reservation.
 //
 // Every write is a transaction whose conditions are the values read before. A write that loses a race revokes its etcd
-// lease and reads again.
+// lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
+import { delay } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { shellWord } from '../../base/text.ts'
+import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../config/etcd-options.ts'
 import { chooseSubnets, type SubnetChoice } from '../../lease/allocate.ts'
 import { LEASE_TTL_MS, leaseConflict } from '../../lease/allocations.ts'
 import { collide } from '../../lease/diff.ts'
@@ -20,6 +22,8 @@ import { WatchSession } from './watch-session.ts'
 
 /** Number of lost races after which acquiring fails, as with flannel. */
 const RACE_RETRIES = 10
+/** Milliseconds after which a broken watch of the config key is started again. */
+const CONFIG_RETRY_MS = 3000
 
 /** The etcd lease of a key, and its expiry by the wall clock. `null`: a reservation. */
 type Lifetime = { readonly leaseId: string; readonly expiresAtMs: number } | null
@@ -40,13 +44,23 @@ interface Written {
 
 /** @throws FlanneletteError `usage` when a TLS file cannot be read */
 export function openEtcdStore(etcd: EtcdOptions, options: StoreOptions): LeaseStore {
-  // `etcd:http://10.0.0.1:2379,http://10.0.0.2:2379/coreos.com/network`, in whatever order the endpoints are given.
-  const name = `etcd:${etcd.endpoints.toSorted().join(',')}${etcd.prefix}`
-  return new EtcdStore(name, etcd.prefix, new EtcdConnection(etcd, name, options.log), options)
+  return new EtcdStore(etcd, new EtcdConnection(etcd, options.log), options)
+}
+
+/** `etcd:http://10.0.0.1:2379,http://10.0.0.2:2379/coreos.com/network`, in whatever order the endpoints are given. */
+function storeName(endpoints: readonly string[], prefix: string): string {
+  return `etcd:${endpoints.toSorted().join(',')}${prefix.startsWith('/') ? prefix : ` (prefix "${prefix}")`}`
+}
+
+/** One character per byte, as in all keys of calls. */
+function inBytes(key: string): string {
+  return Buffer.from(key).toString('latin1')
 }
 
 export class EtcdStore implements LeaseStore {
   readonly name: string
+  readonly locations: readonly string[]
+  readonly client: string
   readonly renewal = 'by-margin'
   readonly remote = true
   readonly #prefix: string
@@ -54,35 +68,43 @@ export class EtcdStore implements LeaseStore {
   readonly #calls: EtcdCalls
   readonly #options: StoreOptions
   readonly #keys: LeaseKeys
+  /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
+  #lastLeaseId: string | null = null
 
-  constructor(name: string, prefix: string, calls: EtcdCalls, options: StoreOptions) {
-    this.name = name
-    // One character per byte, as in all keys here.
-    this.#prefix = Buffer.from(prefix).toString('latin1')
-    this.#configKey = { from: `${this.#prefix}/config`, to: null }
+  constructor(etcd: EtcdOptions, calls: EtcdCalls, options: StoreOptions) {
+    const { endpoints, prefix } = etcd
+    this.name = storeName(endpoints, prefix)
+    this.locations = endpoints.map((endpoint) => storeName([endpoint], prefix))
+    this.client = etcdctlCommand(etcd)
+    this.#prefix = prefix
+    this.#configKey = { from: inBytes(keyUnder(prefix, 'config')), to: null }
     this.#calls = calls
     this.#options = options
-    this.#keys = new LeaseKeys(this.#prefix, options.clock, options.log)
+    this.#keys = new LeaseKeys(inBytes(prefix), options.clock)
   }
 
   async readNetworkConfig(): Promise<string> {
     const { pairs } = await this.#calls.range(this.#configKey)
-    return pairs[0]?.value ?? this.#missingConfig(this.#configKey.from)
+    return pairs[0]?.value ?? this.#missingConfig()
   }
 
   async awaitNetworkConfig(signal: AbortSignal): Promise<void> {
-    const session = new WatchSession(this.#options.clock, this.name, signal)
-    try {
-      const { pairs, revision } = await this.#calls.range(this.#configKey)
-      if (pairs.length > 0 || signal.aborted) return
-      await session.open(this.#calls, this.#configKey, revision + 1)
-      const isPut = ({ events }: WatchMessage) => events.some(({ type }) => type === 'put')
-      while (!(await session.next()).some(isPut));
-    } catch {
-      // The caller reads the config again after a while, and then gets the error.
-      if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
-    } finally {
-      session.close()
+    const { clock } = this.#options
+    const isPut = ({ events }: WatchMessage) => events.some(({ type }) => type === 'put')
+    while (!signal.aborted) {
+      const session = new WatchSession(clock, signal)
+      try {
+        const { pairs, revision } = await this.#calls.range(this.#configKey)
+        if (pairs.length > 0) return
+        await session.open(this.#calls, this.#configKey, revision)
+        while (!(await session.next()).some(isPut));
+        return
+      } catch {
+        // The caller reads the config from time to time, and reports the error then.
+        await delay(clock, CONFIG_RETRY_MS, signal)
+      } finally {
+        session.close()
+      }
     }
   }
 
@@ -110,7 +132,8 @@ export class EtcdStore implements LeaseStore {
 
   async release(lease: Lease): Promise<void> {
     const key = this.#keyOf(lease)
-    await this.#calls.commit({ when: [this.#unchanged(lease)], deletes: [key], readOtherwise: { from: key, to: null } })
+    const change = { when: [this.#unchanged(lease)], deletes: [key], readOtherwise: { from: key, to: null } }
+    await this.#revokeUnused(await this.#calls.commit(change))
   }
 
   async read(own: Lease): Promise<Lease | null> {
@@ -125,7 +148,7 @@ export class EtcdStore implements LeaseStore {
 
   watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
     const { clock, random } = this.#options
-    return new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random, name: this.name }).run(signal)
+    return new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
   }
 
   async publishReady(): Promise<void> {}
@@ -134,20 +157,31 @@ export class EtcdStore implements LeaseStore {
     this.#calls.close()
   }
 
-  /** The error contains what flanneld's does not: the key, the API, and if the config is stored one level too high. */
-  async #missingConfig(key: string): Promise<never> {
-    const above = (await this.#holdsJson(this.#prefix)) ? ` (but ${this.#prefix} itself holds JSON: move it)` : ''
-    const message = `there is no network config at ${key} of ${this.name}, by etcd's API v3${above}`
+  /** The error contains what flanneld's does not: the key, the API, and a config under a similar key. */
+  async #missingConfig(): Promise<never> {
+    const key = keyUnder(this.#prefix, 'config')
+    const message = `there is no network config at ${key}, by etcd's API v3${await this.#similarKey()}`
     const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
-    const remedy = `write one, for example: ETCDCTL_API=3 etcdctl put ${key} '${example}'`
+    const remedy = `write one, for example: ETCDCTL_API=3 ${this.client} put ${shellWord(key)} '${example}'`
     throw new FlanneletteError('config-missing', message, { remedy, retryable: true })
+  }
+
+  /** Returns a hint at a config one level too high, or with the other use of a leading slash; empty without one. */
+  async #similarKey(): Promise<string> {
+    const prefix = this.#prefix
+    if (await this.#holdsJson(prefix)) return ` (but ${prefix} itself holds JSON: move it)`
+    const other = prefix.startsWith('/') ? prefix.slice(1) : `/${prefix}`
+    const key = keyUnder(other, 'config')
+    return (await this.#holdsJson(key))
+      ? ` (but ${key} holds JSON: for that give --etcd-prefix ${shellWord(other)})`
+      : ''
   }
 
   /** Used for a message only: a user without rights on that key gets no answer. */
   async #holdsJson(key: string): Promise<boolean> {
     if (key === '') return false
     try {
-      const { pairs } = await this.#calls.range({ from: key, to: null })
+      const { pairs } = await this.#calls.range({ from: inBytes(key), to: null })
       return pairs[0]?.value.trim().startsWith('{') === true
     } catch {
       return false
@@ -232,7 +266,8 @@ export class EtcdStore implements LeaseStore {
     const rival = this.#rivalIn(written.answer.pairs, lease)
     if (rival !== null) throw leaseConflict(lease, rival)
     const message = `the own lease ${key} cannot be restored: its key contains something else`
-    throw new FlanneletteError('store-unreadable', message, { remedy: 'delete that key', retryable: true })
+    const remedy = `delete that key: ${this.client} del ${shellWord(key)}`
+    throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })
   }
 
   #unchanged(lease: Lease): KeyCondition {
@@ -266,7 +301,7 @@ export class EtcdStore implements LeaseStore {
     const commit = this.#calls.commit({ when, puts: [put], deletes, ...readAfter, readOtherwise })
     const answer = await commit.catch(async (error: unknown) => {
       // The write may have happened nevertheless: revoking its etcd lease now would delete a renewed key.
-      if (absentAt !== undefined) await this.#revoke(lifetime)
+      if (absentAt !== undefined) await this.#revoke(put.leaseId)
       throw error
     })
     // After a first attempt without an answer the second one fails: then the key has our etcd lease.
@@ -276,10 +311,12 @@ export class EtcdStore implements LeaseStore {
     const revision = answer.done ? answer.revision : mine?.modRevision
     if (revision !== undefined) {
       const written = { ...lease, expiresAtMs: lifetime?.expiresAtMs ?? null, revision }
+      await this.#revokeUnused(answer)
+      this.#lastLeaseId = put.leaseId
       if (absentAt === undefined || !this.#isLater(written, answer.pairs)) return { lease: written, answer }
       await this.release(written)
     }
-    await this.#revoke(lifetime)
+    await this.#revoke(put.leaseId)
     return { lease: null, answer }
   }
 
@@ -300,14 +337,18 @@ export class EtcdStore implements LeaseStore {
     return { leaseId: id, expiresAtMs: grantedAtMs + ttlSeconds * 1000 }
   }
 
+  /** Revokes the etcd leases that a write has left without a key. An operator may have attached other keys to them. */
+  async #revokeUnused({ replaced }: ChangeAnswer): Promise<void> {
+    for (const id of new Set([this.#lastLeaseId, ...replaced.map(({ leaseId }) => leaseId)])) {
+      if (id !== null && (await this.#calls.isUnused(id).catch(() => false))) await this.#revoke(id)
+    }
+  }
+
   /** Best effort: an etcd lease that is not revoked expires. */
-  async #revoke(lifetime: Lifetime): Promise<void> {
-    if (lifetime === null) return
-    await this.#calls.revoke(lifetime.leaseId).catch((error: unknown) => {
-      this.#options.log.debug(
-        'etcd-lease-left',
-        `etcd lease ${lifetime.leaseId} could not be revoked: ${String(error)}`,
-      )
+  async #revoke(id: string | null): Promise<void> {
+    if (id === null) return
+    await this.#calls.revoke(id).catch((error: unknown) => {
+      this.#options.log.debug('etcd-lease-left', `etcd lease ${id} could not be revoked: ${String(error)}`)
     })
   }
 }

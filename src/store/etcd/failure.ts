@@ -1,6 +1,6 @@
 // Classifies an error of etcd, gRPC or TLS for operators: which endpoint failed, why, and the remedy.
 import { FlanneletteError } from '../../base/errors.ts'
-import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../config/etcd-options.ts'
 
 /** `unreachable`: another endpoint, or this endpoint later, may answer. `refused`: the operator has to change a setting. */
 export interface EtcdFailure {
@@ -21,11 +21,12 @@ const CERTIFICATE = /certificate|self-signed|altnames|Hostname\/IP|\bCERT_|\bssl
 export function failureOf(error: unknown, endpoint: string, options: EtcdOptions): EtcdFailure {
   const text = error instanceof Error ? error.message : String(error)
   const [, , status = '', details = text] = STATUS.exec(text) ?? []
-  const base = { endpoint, why: details, remedy: `check that etcd runs at ${endpoint}` }
+  const base = { endpoint, why: details, remedy: 'check that etcd runs there, and --etcd-endpoints' }
   if (/required revision has been compacted/.test(text)) return { ...base, kind: 'compacted', tryNext: false }
   if (/authentication is not enabled/.test(text)) return { ...base, kind: 'auth-disabled', tryNext: false }
   return (
-    loginFailure(text, base, options) ?? tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base) }
+    loginFailure(text, base, options) ??
+    tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base, options) }
   )
 }
 
@@ -42,7 +43,11 @@ function loginFailure(text: string, base: Base, { username, prefix }: EtcdOption
   }
   if (!/permission denied|PERMISSION_DENIED/.test(text)) return null
   const who = username === null ? 'without a user' : `for user "${username}"`
-  return { ...refused, why: `permission denied ${who}`, remedy: `grant read and write on ${prefix}/` }
+  return {
+    ...refused,
+    why: `permission denied ${who}`,
+    remedy: `grant read on ${keyUnder(prefix, 'config')}, and read and write on ${keyUnder(prefix, 'subnets/')}`,
+  }
 }
 
 function tlsFailure(text: string, base: Base): EtcdFailure | null {
@@ -54,7 +59,12 @@ function tlsFailure(text: string, base: Base): EtcdFailure | null {
   return { kind: 'refused', tryNext: true, endpoint: base.endpoint, why, remedy }
 }
 
-function connectionFailure(status: string, text: string, base: Base): Omit<EtcdFailure, 'endpoint'> {
+function connectionFailure(
+  status: string,
+  text: string,
+  base: Base,
+  options: EtcdOptions,
+): Omit<EtcdFailure, 'endpoint'> {
   const unreachable = { kind: 'unreachable', tryNext: true, remedy: base.remedy } as const
   if (/ECONNREFUSED/.test(text)) return { ...unreachable, why: 'connection refused' }
   if (/ENOTFOUND|EAI_AGAIN|Name resolution failed/.test(text)) {
@@ -66,12 +76,17 @@ function connectionFailure(status: string, text: string, base: Base): Omit<EtcdF
     return { ...unreachable, why: 'its cluster has no leader', remedy: 'check that most members of the cluster run' }
   }
   if (/database space exceeded/.test(text)) {
-    const remedy = 'compact and defragment it, then etcdctl alarm disarm'
+    const remedy = `compact and defragment it, then: ${etcdctlCommand(options)} alarm disarm`
     return { ...unreachable, tryNext: false, why: 'its database is full', remedy }
   }
-  if (/Connection dropped|ECONNRESET|Protocol error|Failed to connect|before secure TLS/i.test(text)) {
+  // grpc-js has no last error for a connection that the other end closed before it sent anything.
+  if (
+    /Last error: (?:null|undefined)|Connection dropped|ECONNRESET|Protocol error|Failed to connect|before secure TLS/i.test(
+      text,
+    )
+  ) {
     const [other, speaks] = base.endpoint.startsWith('https:') ? ['http', 'does not speak'] : ['https', 'speaks']
-    const remedy = `check that etcd runs at ${base.endpoint}; if it ${speaks} TLS, give ${other}:// in --etcd-endpoints`
+    const remedy = `check that etcd runs there; if it ${speaks} TLS, give ${other}:// in --etcd-endpoints`
     return { ...unreachable, why: 'it closed the connection', remedy }
   }
   return { ...unreachable, why: lastReason(base.why) }
@@ -87,15 +102,15 @@ function lastReason(words: string): string {
 }
 
 /** Returns the error for a call that failed on all endpoints that were tried. */
-export function storeError(failures: readonly EtcdFailure[], storeName: string, cause: unknown): FlanneletteError {
+export function storeError(failures: readonly EtcdFailure[], cause: unknown): FlanneletteError {
   const refused = failures.findLast(({ kind }) => kind === 'refused')
   const decisive = refused ?? failures.at(-1)!
   // Sorted: the same failures give the same line of the log, in whatever order the endpoints were tried.
   const all = [...new Set(failures.map(({ endpoint, why }) => `${endpoint}: ${why}`))].sort()
   if (refused === undefined) {
-    const message = `store ${storeName} cannot be reached (${all.join('; ')})`
+    const message = `etcd cannot be reached (${all.join('; ')})`
     return new FlanneletteError('store-unreadable', message, { remedy: decisive.remedy, retryable: true, cause })
   }
-  const message = `store ${storeName} refuses access (${all.join('; ')})`
+  const message = `etcd refuses access (${all.join('; ')})`
   return new FlanneletteError('store-refused', message, { remedy: decisive.remedy, cause })
 }

@@ -1,51 +1,49 @@
 // All leases of the store at one revision: listed page by page, then updated by events. A key that cannot be read does
-// not affect other keys: it is warned about once, and the last good content of that key stays valid until the key is
+// not affect other keys: snapshots list it, and the last good content of that key stays valid until the key is
 // deleted.
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Log } from '../../base/log.ts'
-import { sanitize } from '../../base/text.ts'
+import { keyUnder } from '../../config/etcd-options.ts'
 import { LEASE_TTL_MS } from '../../lease/allocations.ts'
 import { inAddressOrder, replaceLease } from '../../lease/diff.ts'
 import { formatSubnetKey, makeLease, parseLeaseValue, parseSubnetKey } from '../../lease/flannel-json.ts'
 import type { Lease, LeaseKey } from '../../lease/lease.ts'
 import type { UnreadableEntry } from '../../lease/lease-store.ts'
-import { CompactedError, type EtcdCalls, type KeyRange, type KeyValue, keysUnder, type WatchMessage } from './calls.ts'
+import {
+  CompactedError,
+  type EtcdCalls,
+  type KeyRange,
+  type KeyValue,
+  keysUnder,
+  type RangeAnswer,
+  type WatchMessage,
+} from './calls.ts'
 
 /** Number of keys per page of a listing. */
 const PAGE_KEYS = 1000
 /** Number of listings that are started again because the server compacted the revision of the first page meanwhile. */
 const MAX_LISTINGS = 3
-/** Most characters of a key in a log line. */
-const MOST_OF_NAME = 200
 
 /** The known state of one key. */
-export interface KnownKey {
+export interface KnownKey extends KeyValue {
   /** `null`: the key never contained a readable lease. */
   readonly lease: Lease | null
-  readonly modRevision: number
-  /** The etcd lease of the key, `null` for none. */
-  readonly leaseId: string | null
   /** Why the present content is not a lease, `null` if it is a lease. */
   readonly unreadable: UnreadableEntry | null
   /** Subnets that the key claims although the node that holds them is unknown. */
   readonly blocked: readonly Prefix[]
 }
 
-/** Keys of leases and their content. One instance for each store: a warning about a key is written once. */
+/** Keys of leases and their content. */
 export class LeaseKeys {
   /** All keys of leases. */
   readonly range: KeyRange
   readonly #clock: Clock
-  readonly #log: Log
-  /** Keys that were warned about, with the reason. */
-  readonly #warned = new Map<string, string>()
 
   /** `prefix` as in EtcdOptions, one character a byte. */
-  constructor(prefix: string, clock: Clock, log: Log) {
-    this.range = keysUnder(`${prefix}/subnets/`)
+  constructor(prefix: string, clock: Clock) {
+    this.range = keysUnder(keyUnder(prefix, 'subnets/'))
     this.#clock = clock
-    this.#log = log
   }
 
   keyOf(subnets: LeaseKey): string {
@@ -70,30 +68,15 @@ export class LeaseKeys {
     try {
       if (key === null) throw new Error('its name is not a lease key such as 10.244.1.0-24')
       const attributes = parseLeaseValue(pair.value)
-      this.#warned.delete(pair.key)
       const expiresAtMs = leaseId === null ? null : this.#clock.wallMs() + LEASE_TTL_MS
       const lease = makeLease(key, attributes, expiresAtMs, modRevision)
-      return { lease, modRevision, leaseId, unreadable: null, blocked: [] }
+      return { ...pair, lease, unreadable: null, blocked: [] }
     } catch (error) {
       const lease = before?.lease ?? null
       const why = (error as Error).message
-      this.#warn(pair.key, why, lease !== null)
       const blocked = lease === null ? (key ?? keyBefore(name) ?? []) : []
-      return { lease, modRevision, leaseId, unreadable: { key, name: inUtf8(pair.key), why }, blocked }
+      return { ...pair, lease, unreadable: { key, name: inUtf8(pair.key), why }, blocked }
     }
-  }
-
-  /** The key is gone; a later warning about it is written again. */
-  forget(key: string): void {
-    this.#warned.delete(key)
-  }
-
-  #warn(key: string, why: string, isKept: boolean): void {
-    if (this.#warned.get(key) === why) return
-    this.#warned.set(key, why)
-    const consequence = isKept ? 'its last good content stays valid' : 'it is ignored'
-    const name = sanitize(inUtf8(key), MOST_OF_NAME)
-    this.#log.warn('lease-unreadable', `lease ${name} cannot be read, ${consequence}: ${why}`)
   }
 }
 
@@ -115,6 +98,7 @@ export class LeaseTable {
   readonly #keys: LeaseKeys
   readonly #known = new Map<string, KnownKey>()
   #revision = 0
+  #clusterId = ''
   /** The leases of `#known`, kept in address order: an event causes no sort. */
   #leases: Lease[] = []
   readonly #unreadable = new Map<string, UnreadableEntry>()
@@ -123,7 +107,7 @@ export class LeaseTable {
     this.#keys = keys
   }
 
-  /** Revision of the last listing or message; all changes up to it are included. */
+  /** Revision of the last listing or event, 0 before the first; all changes up to it are included. */
   get revision(): number {
     return this.#revision
   }
@@ -152,42 +136,47 @@ export class LeaseTable {
     return [...this.#known.values()].find((known) => known.lease === lease)
   }
 
-  /** Reads everything again, all pages at the revision of the first. */
-  async list(calls: EtcdCalls): Promise<void> {
-    for (let listing = 1; ; listing++) {
-      try {
-        const { pairs, revision } = await readAll(calls, this.#keys.range)
-        const listed = new Set(pairs.map(({ key }) => key))
-        for (const key of this.#known.keys()) if (!listed.has(key)) this.#delete(key)
-        for (const pair of pairs) this.#put(pair)
-        this.#leases = [...this.#known.values()].flatMap(({ lease }) => lease ?? []).sort(inAddressOrder)
-        this.#revision = revision
-        return
-      } catch (error) {
-        if (!(error instanceof CompactedError) || listing === MAX_LISTINGS) throw error
-      }
-    }
+  /** Reads everything again. Resolves with the evidence if the store was restored or replaced since, else with `null`. */
+  async list(calls: EtcdCalls): Promise<string | null> {
+    const listing = await readAll(calls, this.#keys.range)
+    const listed = new Set(listing.pairs.map(({ key }) => key))
+    const gone = [...this.#known.keys()].filter((key) => !listed.has(key))
+    const restored = this.#revision === 0 ? null : await this.#evidenceOfRestore(listing, gone, calls)
+    for (const key of restored === null ? gone : this.#known.keys()) this.#delete(key)
+    for (const pair of listing.pairs) this.#put(pair)
+    this.#leases = [...this.#known.values()].flatMap(({ lease }) => lease ?? []).sort(inAddressOrder)
+    this.#revision = listing.revision
+    this.#clusterId = listing.clusterId
+    return restored
   }
 
-  /** Applies the events of a message. Returns true if it had any. */
-  apply({ events }: WatchMessage): boolean {
+  /** `gone`: the known keys that the listing lacks. */
+  async #evidenceOfRestore(listing: RangeAnswer, gone: readonly string[], calls: EtcdCalls): Promise<string | null> {
+    const revision = this.#revision
+    if (listing.clusterId !== this.#clusterId) return 'it has another cluster id'
+    if (listing.revision < revision) return `its revision went back from ${revision} to ${listing.revision}`
+    const otherHistory = `its keys at revision ${revision} are not those that this node has read`
+    const isKnown = ({ key, modRevision, value }: KeyValue) => {
+      const known = this.#known.get(key)
+      return known?.modRevision === modRevision && known.value === value
+    }
+    if (listing.pairs.some((pair) => pair.modRevision <= revision && !isKnown(pair))) return otherHistory
+    if (gone[0] === undefined) return null
+    // A deleted key is still in the history. A compacted history proves nothing.
+    const before = await calls.range({ from: gone[0], to: null, revision }).catch(() => null)
+    return before === null || before.pairs.some(isKnown) ? null : otherHistory
+  }
+
+  /** Applies the events of a message. */
+  apply({ events }: WatchMessage): void {
     for (const { type, pair } of events) {
       const old = this.#known.get(pair.key)?.lease ?? null
       if (type === 'put') this.#put(pair)
       else this.#delete(pair.key)
       replaceLease(this.#leases, old, this.#known.get(pair.key)?.lease ?? null)
+      // Not the message's revision, which is ahead of its events while a watch catches up.
+      this.#revision = pair.modRevision
     }
-    const last = events.at(-1)
-    if (last === undefined) return false
-    // Not the message's own revision: a watch that is catching up reports a revision ahead of the events it has
-    // delivered.
-    this.reach(last.pair.modRevision)
-    return true
-  }
-
-  /** Records that no change up to that revision is missing here. */
-  reach(revision: number): void {
-    this.#revision = Math.max(this.#revision, revision)
   }
 
   #put(pair: KeyValue): void {
@@ -200,18 +189,29 @@ export class LeaseTable {
   #delete(key: string): void {
     this.#known.delete(key)
     this.#unreadable.delete(key)
-    this.#keys.forget(key)
   }
 }
 
-async function readAll(calls: EtcdCalls, range: KeyRange): Promise<{ pairs: KeyValue[]; revision: number }> {
+/** Starts again if the server compacts the revision of the first page meanwhile. */
+async function readAll(calls: EtcdCalls, range: KeyRange): Promise<RangeAnswer> {
+  for (let listing = 1; ; listing++) {
+    try {
+      return await readPages(calls, range)
+    } catch (error) {
+      if (!(error instanceof CompactedError) || listing === MAX_LISTINGS) throw error
+    }
+  }
+}
+
+/** Reads all pages at the revision of the first. */
+async function readPages(calls: EtcdCalls, range: KeyRange): Promise<RangeAnswer> {
   const pairs: KeyValue[] = []
   let answer = await calls.range({ ...range, limit: PAGE_KEYS })
   const { revision } = answer
   for (;;) {
     pairs.push(...answer.pairs)
     const last = answer.pairs.at(-1)
-    if (!answer.more || last === undefined) return { pairs, revision }
+    if (!answer.more || last === undefined) return { ...answer, pairs, revision }
     answer = await calls.range({ from: `${last.key}\0`, to: range.to, limit: PAGE_KEYS, revision })
   }
 }

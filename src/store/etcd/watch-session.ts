@@ -21,36 +21,38 @@ const CONFIRM_MS = 250
 
 export class WatchSession {
   readonly #clock: Clock
-  readonly #name: string
   readonly #signal: AbortSignal
-  readonly #openedAtMs: number
+  #openedAtMs = 0
+  /** The revision of the read that the stream continues. */
+  #readRevision = 0
   #stream: WatchStream | null = null
   readonly #received: WatchMessage[] = []
   #failure: Error | null = null
   #wake: () => void = () => {}
-  #receivedAtMs: number
+  #receivedAtMs = 0
   #created = false
   /** True once the server has sent a message after it created the watch. */
   #confirmed = false
   #timer: Timer | null = null
 
-  /** `name` is the name of the store in messages. The session is closed when `signal` aborts. */
-  constructor(clock: Clock, name: string, signal: AbortSignal) {
+  /** The session is closed when `signal` aborts. */
+  constructor(clock: Clock, signal: AbortSignal) {
     this.#clock = clock
-    this.#name = name
     this.#signal = signal
     signal.addEventListener('abort', this.close)
-    this.#openedAtMs = clock.bootMs()
-    this.#receivedAtMs = this.#openedAtMs
   }
 
   /**
-   * Resolves once the server has sent a message on the watch, which may be a progress message. @throws the reason of an
-   * earlier end
+   * Opens a stream of the changes after `readRevision`. Resolves once the server has sent a message on it, which may be a
+   * progress message. @throws the reason of an earlier end
    */
-  async open(calls: EtcdCalls, range: KeyRange, fromRevision: number): Promise<void> {
+  async open(calls: EtcdCalls, range: KeyRange, readRevision: number): Promise<void> {
+    if (this.#failure !== null) throw this.#failure
+    this.#openedAtMs = this.#clock.bootMs()
+    this.#readRevision = readRevision
     this.#arm(OPEN_LIMIT_MS)
-    const opening = calls.watch(range, fromRevision, {
+    // Not from the next revision: etcd 3.7 answers no progress request of a watch that starts in the future.
+    const opening = calls.watch(range, readRevision, {
       onMessage: (message) => this.#receive(message),
       onEnd: (error) => this.#fail(error),
     })
@@ -62,11 +64,6 @@ export class WatchSession {
   async next(): Promise<readonly WatchMessage[]> {
     while (this.#received.length === 0) await this.#nextEvent()
     return this.#received.splice(0)
-  }
-
-  /** Milliseconds since the session began. */
-  get ageMs(): number {
-    return this.#clock.bootMs() - this.#openedAtMs
   }
 
   readonly close = (): void => this.#fail(new FlanneletteError('interrupted', 'the watch was ended'))
@@ -92,14 +89,17 @@ export class WatchSession {
     if (message.compactRevision !== 0) {
       this.#fail(new CompactedError(message.compactRevision))
     } else if (message.canceled) {
-      this.#fail(this.#unreachable(`the server cancelled the watch: ${message.reason || 'no reason'}`))
+      this.#fail(watchError(`the server cancelled the watch: ${message.reason || 'no reason'}`))
     } else if (message.created) {
       this.#created = true
       this.#arm(CONFIRM_MS)
+    } else if (message.revision < this.#readRevision) {
+      this.#fail(watchError(`the revision went back from ${this.#readRevision} to ${message.revision}`))
     } else {
       if (!this.#confirmed) this.#arm(CHECK_MS)
       this.#confirmed = true
-      this.#received.push(message)
+      const events = message.events.filter(({ pair }) => pair.modRevision > this.#readRevision)
+      this.#received.push({ ...message, events })
     }
     this.#wake()
   }
@@ -111,13 +111,13 @@ export class WatchSession {
 
   #check(): void {
     const silentMs = this.#clock.bootMs() - this.#receivedAtMs
-    if (!this.#created || (!this.#confirmed && this.ageMs >= OPEN_LIMIT_MS)) {
-      this.#fail(this.#unreachable(`no watch within ${OPEN_LIMIT_MS / 1000} s`))
+    if (!this.#created || (!this.#confirmed && this.#clock.bootMs() - this.#openedAtMs >= OPEN_LIMIT_MS)) {
+      this.#fail(watchError(`no watch within ${OPEN_LIMIT_MS / 1000} s`))
     } else if (!this.#confirmed) {
       this.#stream?.requestProgress()
       this.#arm(CONFIRM_MS)
     } else if (silentMs >= SILENCE_LIMIT_MS) {
-      this.#fail(this.#unreachable(`the watch received no message for ${Math.round(silentMs / 1000)} s`))
+      this.#fail(watchError(`the watch received no message for ${Math.round(silentMs / 1000)} s`))
     } else {
       if (silentMs >= PROGRESS_MS) this.#stream?.requestProgress()
       this.#arm(CHECK_MS)
@@ -131,9 +131,9 @@ export class WatchSession {
       this.#wake = resolve
     })
   }
+}
 
-  #unreachable(why: string): FlanneletteError {
-    const remedy = 'check that etcd and the network to it work'
-    return new FlanneletteError('store-unreadable', `store ${this.#name}: ${why}`, { remedy, retryable: true })
-  }
+export function watchError(why: string): FlanneletteError {
+  const remedy = 'check that etcd and the network to it work'
+  return new FlanneletteError('store-unreadable', `etcd: ${why}`, { remedy, retryable: true })
 }

@@ -26,6 +26,8 @@ const POLL_MS = 1000
 
 export class FileStore implements LeaseStore {
   readonly name: string
+  readonly locations: readonly string[]
+  readonly client = null
   readonly renewal = 'by-margin'
   readonly remote = false
   readonly #directory: string
@@ -34,9 +36,10 @@ export class FileStore implements LeaseStore {
 
   constructor(directory: string, options: StoreOptions) {
     this.name = `file:${directory}`
+    this.locations = [this.name]
     this.#directory = directory
     this.#options = options
-    this.#files = new LeaseFiles(`${directory}/subnets`, options.log, options.clock)
+    this.#files = new LeaseFiles(`${directory}/subnets`, options.clock)
   }
 
   async readNetworkConfig(): Promise<string> {

@@ -1,9 +1,8 @@
-// The lease files of the file store. An unreadable file affects no other: it is warned about once, and the last good
+// The lease files of the file store. An unreadable file affects no other: snapshots list it, and the last good
 // content of that file stays valid until it expires or the file is gone.
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Log } from '../../base/log.ts'
 import { parseSubnetKey } from '../../lease/flannel-json.ts'
 import type { Lease } from '../../lease/lease.ts'
 import { type BootExpiry, formatLeaseFile, parseLeaseFile } from '../../lease/lease-file.ts'
@@ -20,14 +19,12 @@ interface KnownFile {
 
 export class LeaseFiles {
   readonly #directory: string
-  readonly #log: Log
   readonly #clock: Clock
   readonly #bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
   #known = new Map<string, KnownFile>()
 
-  constructor(directory: string, log: Log, clock: Clock) {
+  constructor(directory: string, clock: Clock) {
     this.#directory = directory
-    this.#log = log
     this.#clock = clock
   }
 
@@ -82,10 +79,6 @@ export class LeaseFiles {
       // An entry that cannot be opened (lost+found, a link that loops, a file of another user) is tried at every read.
       stamp ??= `unreadable: ${message}`
       const { lease = null, boot = null } = before ?? {}
-      if (before?.stamp !== stamp) {
-        const consequence = lease === null ? 'it is ignored' : 'its last good content stays valid'
-        this.#log.warn('lease-file-unreadable', `lease file ${path} cannot be read, ${consequence}: ${message}`)
-      }
       return { stamp, lease, boot, problem: message }
     }
   }

@@ -127,7 +127,7 @@ describe('users', () => {
     [
       'no permissions',
       { username: 'reader', password: SECRET },
-      /permission denied for user "reader".*grant read and write on \/coreos/,
+      /permission denied for user "reader".*read and write on \/coreos/,
     ],
   ])('%s: refused, with the remedy', async (_, options, words) => {
     const { code, oneLine } = await attempt(server.url, options)

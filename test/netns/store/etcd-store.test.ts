@@ -45,6 +45,21 @@ describe('a real server', () => {
     expect(Math.abs(server.secondsLeft(key) - 86_400)).toBeLessThanOrEqual(60)
   })
 
+  test('keeps one etcd lease for a key through restarts and renewals, and any that another key has', async () => {
+    const key = `${harness.prefix}/subnets/10.244.6.0-24`
+    const etcdLeases = () => Number(/found (\d+)/.exec(server.ctl('lease', 'list'))?.[1])
+    const before = etcdLeases()
+    await harness.open().acquire(request(A, '10.244.6.0/24'))
+    const store = harness.open()
+    let lease = await store.renew(await store.acquire(request(A)))
+    server.ctl('del', key)
+    lease = await store.renew(lease)
+    expect(etcdLeases()).toBe(before + 1)
+    server.ctl('put', '--lease', server.leaseId(key), `${harness.prefix}/other`, 'stays')
+    await store.release(await store.renew(lease))
+    expect([etcdLeases(), server.value(`${harness.prefix}/other`)]).toEqual([before + 1, 'stays'])
+  })
+
   test('writes leases of dual-stack and of IPv6-only nodes as flannel does', async () => {
     const written: string[] = []
     for (const [families, lease, key, address] of [

@@ -1,6 +1,6 @@
 // The flags that say where etcd is.
 import { describe, expect, test } from 'vitest'
-import { cleanPrefix, etcdOptions, parseEndpoints } from '../../../src/config/etcd-options.ts'
+import { cleanPrefix, etcdctlCommand, etcdOptions, parseEndpoints } from '../../../src/config/etcd-options.ts'
 import { DEFAULT_ETCD_ENDPOINTS } from '../../../src/config/flag-table.ts'
 import { flagValues, refusalOf } from '../../support/commands/operator-input.ts'
 
@@ -70,8 +70,8 @@ describe('endpoints', () => {
 
 test.each([
   ['/coreos.com/network', '/coreos.com/network'],
-  ['coreos.com//network/', '/coreos.com/network'],
-  ['/', ''],
+  ['coreos.com//network/', 'coreos.com/network'],
+  ['/', '/'],
   ['', ''],
 ])('prefix %j becomes %j', (text, prefix) => {
   expect(cleanPrefix(text)).toBe(prefix)
@@ -91,4 +91,9 @@ test.each([
 ])('an endpoint without a scheme, with %j, uses %s, as etcd’s own client does', (files, scheme) => {
   const { endpoints } = optionsOf({ 'etcd-endpoints': 'a:1,http://b:2,https://c:3', 'etcd-prefix': '', ...files })
   expect(endpoints).toEqual([`${scheme}://a:1`, 'http://b:2', 'https://c:3'])
+})
+
+test('the etcdctl of remedies has endpoints, TLS files and user, and no password', () => {
+  const flags = { 'etcd-endpoints': '[::1]:2379', 'etcd-cafile': '/ca', 'etcd-username': 'u', 'etcd-password': 'p' }
+  expect(etcdctlCommand(optionsOf(flags))).toBe("etcdctl --endpoints 'https://[::1]:2379' --cacert /ca --user u")
 })

@@ -1,10 +1,10 @@
-// The own key after a compaction, a suspend, or an invalid write of another program; on an etcd in memory.
+// The own key after a compaction, a restore, a suspend, or an invalid write of another program; on an etcd in memory.
 import { describe, expect, test, vi } from 'vitest'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import { formatLeaseValue } from '../../../src/lease/flannel-json.ts'
+import { formatLeaseValue, vxlanData } from '../../../src/lease/flannel-json.ts'
 import { nameOf } from '../../../src/lease/lease.ts'
 import { A, request, startManager } from '../../support/etcd/store-harness.ts'
-import { stubStore } from '../../support/etcd/stub-etcd.ts'
+import { type StubEtcd, stubStore } from '../../support/etcd/stub-etcd.ts'
 import { hostLease } from '../../support/host/peer-lease.ts'
 
 const SUBNET = '10.244.1.0/24'
@@ -96,7 +96,6 @@ describe('an invalid value on the own key', () => {
 
   test('over another node’s claim does not give the subnet back to us', async () => {
     const { clock, etcd, manager, losses, stored } = await holding()
-    etcd.breakStreams()
     etcd.put(KEY, THEIRS, '7')
     etcd.put(KEY, 'rubbish')
     await clock.advance(10_000)
@@ -185,5 +184,70 @@ describe('during a pause for a successor', () => {
     await write()
     await clock.advance(1000)
     expect(manager.report().state).toBe('lost')
+  })
+})
+
+describe('a store that was restored', () => {
+  const peerKey = (third: number) => `/net/subnets/10.244.${third}.0-24`
+  const overtake = (etcd: StubEtcd) => {
+    for (let write = 0; write < 20; write++) etcd.put('/elsewhere', 'x')
+  }
+
+  test.each<[string, number, (etcd: StubEtcd) => void, string[]]>([
+    ['from a backup with the own lease', 2, () => {}, []],
+    ['empty', 1, () => {}, []],
+    ['and has overtaken the known revision', 1, overtake, []],
+    ['and has another lease at the known revision', 2, (etcd) => etcd.put(peerKey(3), THEIRS), ['10.244.3.0/24']],
+    ['with another cluster id', 3, (etcd) => Object.assign(etcd, { clusterId: '2' }), ['10.244.2.0/24']],
+  ])('%s is listed again and gets the own lease back, with one warning', async (_, revision, then, peers) => {
+    const { clock, etcd, log, snapshots } = await holding()
+    etcd.put(peerKey(2), THEIRS)
+    await clock.advance(1000)
+    etcd.restore(revision)
+    then(etcd)
+    await clock.advance(5000)
+    etcd.put(peerKey(9), THEIRS)
+    await clock.advance(0)
+    expect(snapshots.at(-1)?.map(nameOf)).toEqual([SUBNET, ...peers, '10.244.9.0/24'])
+    expect(log.lines.filter(({ level }) => level !== 'info')).toMatchObject([{ event: 'store-restored' }])
+  })
+
+  test('behind a stream that stays open is noticed by its revision', async () => {
+    const { clock, etcd, stored } = await holding()
+    vi.spyOn(etcd, 'breakStreams').mockImplementationOnce(() => {})
+    etcd.restore(1)
+    etcd.send({})
+    await clock.advance(5000)
+    expect((await stored())?.value).toBe(formatLeaseValue(OWN))
+  })
+
+  test.each([
+    ['address', { publicIp: 0xc0000263 }],
+    ['MAC', { backendData: vxlanData(1, 0x0200_0000_0099) }],
+  ])('with an earlier %s of this node gets the present one', async (_, change) => {
+    const { clock, etcd, manager, losses, stored } = await holding()
+    await manager.rewrite({ ...OWN, ...change })
+    await clock.advance(1000)
+    etcd.restore(2)
+    await clock.advance(5000)
+    expect([losses, (await stored())?.value]).toEqual([[], formatLeaseValue({ ...OWN, ...change })])
+  })
+
+  test('with another node at the own key and revision is a loss', async () => {
+    const { clock, etcd, manager, stored } = await holding()
+    etcd.restore(1)
+    etcd.put(KEY, THEIRS)
+    await clock.advance(5000)
+    expect([manager.report().state, (await stored())?.value]).toEqual(['lost', THEIRS])
+  })
+
+  test('and refuses the first write gets the lease at the next tick', async () => {
+    const { clock, etcd, manager, stored } = await holding()
+    vi.spyOn(etcd, 'grant').mockRejectedValueOnce(new FlanneletteError('store-unreadable', 'no leader'))
+    etcd.restore(1)
+    await clock.advance(5000)
+    expect(manager.report().state).toBe('suspect')
+    await clock.advance(30_000)
+    expect([manager.report().state, (await stored())?.value]).toEqual(['held', formatLeaseValue(OWN)])
   })
 })

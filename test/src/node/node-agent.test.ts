@@ -238,7 +238,7 @@ describe('a running node', () => {
       if (failures < 0) for await (const news of store.watch(AbortSignal.any([signal, broken.signal]))) yield news
       else if (failures >= 1000) yield* store.watch(signal)
       failures += 1
-      yield { type: 'disconnected', why: 'connection reset' }
+      yield { type: 'disconnected', error: new FlanneletteError('store-unreadable', 'connection reset') }
     }
     const broken = new AbortController()
     const { agent, backend } = await started(host, { store: { ...store, watch } })
@@ -272,7 +272,7 @@ describe('a running node', () => {
     host.shared.config = '{"Network":"10.99.0.0/16","Backend":{"Type":"vxlan"}}'
     await host.clock.advance(900_000)
     expect(host.log.messages('config-changed')).toEqual([
-      'the network config in the store has changed (Network): restart this node to use it',
+      expect.stringContaining('"10.99.0.0/16"); restart the daemon'),
     ])
     host.shared.setOutage('switched off')
     await host.clock.advance(900_000)

@@ -7,6 +7,7 @@ import { formatLeaseValue } from '../../../src/lease/flannel-json.ts'
 import { sameSubnet } from '../../../src/lease/lease.ts'
 import type { LeaseStore } from '../../../src/lease/lease-store.ts'
 import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
+import { etcdOptionsFor } from '../../support/etcd/etcd-harness.ts'
 import { StubEtcd } from '../../support/etcd/stub-etcd.ts'
 import { CONFIG, healthOf, makeHost, reassignSubnet, running, started } from '../../support/host/agent-host.ts'
 import { hostLease, peerLease } from '../../support/host/peer-lease.ts'
@@ -114,7 +115,11 @@ test('a watch that breaks a thousand times, its revision compacted each time, co
   const lines: string[] = []
   const sink = { write: (line: string) => lines.push(line) }
   const log = createLog({ format: 'json', level: 'info', clock: host.clock, reader: 'other', sink })
-  const store = new EtcdStore('etcd', '/net', etcd, { clock: host.clock, log, random: seededRandom(7) })
+  const store = new EtcdStore(etcdOptionsFor(['http://192.0.2.10:2379'], '/net'), etcd, {
+    clock: host.clock,
+    log,
+    random: seededRandom(7),
+  })
   const { agent, backend } = await started(host, { store, log })
   const begun = { lines: lines.length, ms: host.clock.bootMs(), tables: backend.tables.length }
   const after = etcd.count('watch') + 1000

@@ -95,7 +95,7 @@ describe('a node', () => {
     const { host } = await running({ publicAddresses: [OUTSIDE] })
     const logged = 'the network config in the store has changed'
     expect(await changedTo(host, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(
-      `${logged} (Network), and this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
+      `${logged} (Network: "10.244.0.0/16" → "192.0.0.0/16"); this node cannot start with it: the pod network 192.0.0.0/16 covers this host's own`,
     )
     expect(await changedTo(host, '{"Network":"203.0.113.0/24","SubnetLen":28,"Backend":{"Type":"vxlan"}}')).toMatch(
       'cannot start with it: --public-ip 203.0.113.5 lies inside the pod network 203.0.113.0/24',
@@ -104,7 +104,7 @@ describe('a node', () => {
       /cannot start with it: network config: Network/,
     )
     expect(await changedTo(host, '{"Network":')).toMatch(/\(the text\), and this node cannot start with it: .*line 1/)
-    expect(await changedTo(host, CONFIG.replace('244', '99'))).toBe(`${logged} (Network): restart this node to use it`)
+    expect(await changedTo(host, CONFIG.replace('244', '99'))).toBe(`${logged} (Network): restart the daemon to use it`)
   })
 
   test('judges it by the address that the node has moved to', async () => {
@@ -112,7 +112,7 @@ describe('a node', () => {
     node.readdress('203.0.113.5')
     await node.clock.advance(30_000)
     expect(OLD_TEXT).toMatch(/^192\.0\./)
-    expect(await changedTo(node, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(/restart this node/)
+    expect(await changedTo(node, '{"Network":"192.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(/restart the daemon/)
     expect(await changedTo(node, '{"Network":"203.0.0.0/16","Backend":{"Type":"vxlan"}}')).toMatch(
       /cannot start with it/,
     )

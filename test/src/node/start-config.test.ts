@@ -88,9 +88,7 @@ describe('a start', () => {
     const again = await started(host, { store: remote(host) })
     expect(subnetOf(again.backend.local)).toEqual(subnetOf(agent.report().node))
     expect(host.log.messages('degraded-start')).toEqual([
-      expect.stringMatching(
-        /^the config in the store cannot be used \(network config: .* from the persisted lease 10\.244\./,
-      ),
+      expect.stringMatching(/^starting from the persisted lease 10\.244\.\S+: network config: /),
     ])
     await host.clock.advance(300_000)
     expect(host.log.of('config-changed')).toHaveLength(1)

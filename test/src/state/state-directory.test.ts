@@ -90,3 +90,20 @@ test('a directory that cannot be made is an error with a remedy', () => {
     expect.objectContaining({ exitCode: 2, oneLine: expect.stringContaining('--state-dir') }),
   )
 })
+
+test.each([
+  ['another prefix', ['etcd:a/one'], ['etcd:a/two'], false],
+  ['another kind of store', ['etcd:a/one'], ['file:/one'], false],
+  ['a cluster with a replaced member', ['etcd:a/one', 'etcd:b/one'], ['etcd:b/one', 'etcd:c/one'], true],
+  ['version 0.1.0, which names no store', undefined, ['etcd:a/one'], true],
+])('state counts only for its store: %s', async (_, before, now, counts) => {
+  const path = temporaryDirectory()
+  const log = new RecordingLog()
+  const earlier = new StateDirectory(path, log, before)
+  earlier.writeLease({ lease: hostLease(1), config: '{}' })
+  earlier.writeMac(2, 'ipv4')
+  await earlier.writeLeases([hostLease(2)])
+  const state = new StateDirectory(path, log, now)
+  const found = [state.readLease(), state.readMac('ipv4'), ...state.readLeases()].filter((one) => one !== null)
+  expect([found.length, log.of('state-of-another-store').length]).toEqual(counts ? [3, 0] : [0, 1])
+})

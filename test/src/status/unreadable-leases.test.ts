@@ -8,6 +8,7 @@ import { messageOf } from '../../../src/status/conditions.ts'
 import { EXAMPLES, unreadableCondition, unreadableLeases } from '../../../src/status/unreadable-leases.ts'
 import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
 import { FileStore } from '../../../src/store/file/file-store.ts'
+import { etcdOptionsFor } from '../../support/etcd/etcd-harness.ts'
 import { StubEtcd } from '../../support/etcd/stub-etcd.ts'
 import { CONFIG, type Host, makeHost } from '../../support/host/agent-host.ts'
 import { peerLease } from '../../support/host/peer-lease.ts'
@@ -33,7 +34,10 @@ describe('in etcd', () => {
     etcd.put('/net/config', CONFIG)
     etcd.put('/net/subnets/10.244.2.0-24', VALUE)
     const { clock, log } = host
-    const unreadable = await startNode(host, new EtcdStore('etcd', '/net', etcd, { clock, log, random: () => 0 }))
+    const unreadable = await startNode(
+      host,
+      new EtcdStore(etcdOptionsFor(['http://192.0.2.10:2379'], '/net'), etcd, { clock, log, random: () => 0 }),
+    )
     expect(await unreadable()).toEqual({ count: 0, examples: [] })
     etcd.put('/net/subnets/10.244.2.0-24', '{"PublicIP":')
     etcd.put('/net/subnets/backup\x1b[2J', VALUE)

@@ -87,7 +87,10 @@ export const HEALTHY: DaemonStatus = {
   counters: { 'outbound.packets.read': 12, 'outbound.dropped.no-route': 0 },
 }
 
-const UNREACHABLE = condition('store-unreachable', 'file:/store', { cause: 'store file:/store cannot be used: gone' })
+const UNREACHABLE = condition('store-unreachable', 'file:/store', {
+  cause: 'store file:/store cannot be used: gone',
+  remedy: null,
+})
 
 /** A degraded node with one problem of each kind. */
 export const TROUBLED: DaemonStatus = {
@@ -132,7 +135,11 @@ export function metricSources({
     conflicts: [],
   }
   const backend = { ...emptyReport('userspace'), traffic: () => new Map() }
-  const quiet = { stage: 'running', conditions: [], store: { name: '', isReachable: true, why: '' } } as const
+  const quiet = {
+    stage: 'running',
+    conditions: [],
+    store: { name: '', client: null, isReachable: true, why: '' },
+  } as const
   return {
     report: { ...quiet, node: null, lease: null, peers, backend, hostProblem: null, ...report },
     status: { ...HEALTHY, generation: 0, peers: [], counters: {}, ...status },

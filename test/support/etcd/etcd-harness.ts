@@ -57,7 +57,7 @@ export class EtcdHarness implements StoreHarness {
         await proxy.quiet()
       } while (this.#pending > 0)
     })
-    this.#direct = new EtcdConnection(etcdOptionsFor([server.url], prefix), 'direct', silentLog)
+    this.#direct = new EtcdConnection(etcdOptionsFor([server.url], prefix), silentLog)
   }
 
   static async make(server: EtcdServer, prefix: string): Promise<EtcdHarness> {
@@ -66,9 +66,13 @@ export class EtcdHarness implements StoreHarness {
 
   /** A property, because tests destructure the harness. */
   readonly open = (log: Log = silentLog): EtcdStore => {
-    const calls = this.#timed(new EtcdConnection(etcdOptionsFor([this.proxy.url], this.prefix), 'etcd', log))
+    const calls = this.#timed(new EtcdConnection(etcdOptionsFor([this.proxy.url], this.prefix), log))
     this.#open.push(calls)
-    return new EtcdStore('etcd', this.prefix, calls, { clock: this.clock, log, random: this.#random })
+    return new EtcdStore(etcdOptionsFor([this.proxy.url], this.prefix), calls, {
+      clock: this.clock,
+      log,
+      random: this.#random,
+    })
   }
 
   setConfig(text: string | null): void {
@@ -113,6 +117,7 @@ export class EtcdHarness implements StoreHarness {
         return granted
       },
       revoke: (id) => pending(calls.revoke(id)),
+      isUnused: (id) => pending(calls.isUnused(id)),
       timeToLive: async (id) => {
         if ((await pending(calls.timeToLive(id))) === null) return null
         return ((this.#ends.get(id) ?? 0) - this.clock.bootMs()) / 1000

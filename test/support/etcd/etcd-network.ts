@@ -63,7 +63,7 @@ export class Underlay {
     ip('-n', this.#switch, 'link', 'set', 'test', 'master', 'br0', 'up')
     ip('address', 'add', '192.0.2.254/24', 'dev', device)
     ip('link', 'set', device, 'up')
-    const calls = new EtcdConnection(etcdOptionsFor([server.url], PREFIX), 'test', silentLog)
+    const calls = new EtcdConnection(etcdOptionsFor([server.url], PREFIX), silentLog)
     onTestFinished(() => calls.close())
     return calls
   }

@@ -187,6 +187,15 @@ export class EtcdServer {
     await once(child, 'exit')
   }
 
+  /** Starts again from a file of `etcdctl snapshot save`, or without any data. The cluster id stays the same. */
+  async restore(snapshot: string | null): Promise<void> {
+    await this.stop()
+    const member = this.#argv.filter((word) => /^--(name|data-dir|initial-)/.test(word))
+    if (snapshot !== null) this.ctl('snapshot', 'restore', snapshot, ...member)
+    this.run()
+    await this.ready()
+  }
+
   async stop(): Promise<void> {
     await this.end()
     rmSync(this.#directory, { recursive: true, force: true })

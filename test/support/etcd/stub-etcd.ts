@@ -19,6 +19,7 @@ import type {
 import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
 import { RecordingLog } from '../host/recording-log.ts'
 import { VirtualClock } from '../host/virtual-clock.ts'
+import { etcdOptionsFor } from './etcd-harness.ts'
 
 type Event = WatchMessage['events'][number]
 
@@ -31,10 +32,16 @@ interface Watcher {
 export function stubStore({ clock = new VirtualClock(), prefix = '/net', random = (): number => 0 } = {}) {
   const etcd = new StubEtcd(clock)
   const log = new RecordingLog()
-  return { clock, etcd, log, store: new EtcdStore('etcd', prefix, etcd, { clock, log, random }) }
+  return {
+    clock,
+    etcd,
+    log,
+    store: new EtcdStore(etcdOptionsFor(['http://192.0.2.10:2379'], prefix), etcd, { clock, log, random }),
+  }
 }
 
 export class StubEtcd implements EtcdCalls {
+  clusterId = '1'
   revision = 1
   compacted = 0
   /** Every call fails. */
@@ -49,8 +56,8 @@ export class StubEtcd implements EtcdCalls {
   readonly asked: string[] = []
   readonly grants = new Map<string, number>()
   readonly #clock: Clock
-  readonly #pairs = new Map<string, KeyValue>()
-  readonly #history: Event[] = []
+  #pairs = new Map<string, KeyValue>()
+  #history: Event[] = []
   readonly #watchers = new Set<Watcher>()
 
   constructor(clock: Clock) {
@@ -81,6 +88,14 @@ export class StubEtcd implements EtcdCalls {
     this.compacted = this.revision
   }
 
+  /** Goes back to a backup of that revision; 1 is an empty store. */
+  restore(revision: number): void {
+    this.breakStreams()
+    this.revision = revision
+    this.#pairs = this.#pairsAt(revision)
+    this.#history = this.#history.filter(({ pair }) => pair.modRevision <= revision)
+  }
+
   /** Ends all streams, as a server does that stops. */
   breakStreams(): void {
     const watchers = [...this.#watchers]
@@ -97,12 +112,14 @@ export class StubEtcd implements EtcdCalls {
     this.#ask(`range${request.revision === undefined ? '' : ` at ${request.revision}`}`)
     const found = this.#within(request).filter((pair) => pair.modRevision >= (request.minModRevision ?? 0))
     const pairs = found.slice(0, request.limit ?? found.length)
-    return { revision: this.revision, pairs, more: pairs.length < found.length }
+    return { clusterId: this.clusterId, revision: this.revision, pairs, more: pairs.length < found.length }
   }
 
   async commit(change: Change): Promise<ChangeAnswer> {
     this.#ask('commit')
     const done = change.when.every((condition) => this.#holds(condition))
+    const written = done ? [...(change.puts ?? []).map(({ key }) => key), ...(change.deletes ?? [])] : []
+    const replaced = written.flatMap((key) => this.#pairs.get(key) ?? [])
     if (done) {
       this.revision++
       for (const { key, value, leaseId } of change.puts ?? []) this.#put(key, value, leaseId)
@@ -111,7 +128,7 @@ export class StubEtcd implements EtcdCalls {
     const read = done ? change.readAfter : change.readOtherwise
     const found = read === undefined ? [] : this.#within(read)
     const pairs = found.filter((pair) => pair.modRevision >= (read?.minModRevision ?? 0))
-    return { done, revision: this.revision, pairs }
+    return { done, revision: this.revision, pairs, replaced }
   }
 
   async grant(ttlSeconds: number): Promise<GrantedLease> {
@@ -133,6 +150,11 @@ export class StubEtcd implements EtcdCalls {
     return end === undefined ? null : Math.floor((end - this.#clock.bootMs()) / 1000)
   }
 
+  async isUnused(id: string): Promise<boolean> {
+    this.#ask('isUnused')
+    return this.grants.has(id) && ![...this.#pairs.values()].some(({ leaseId }) => leaseId === id)
+  }
+
   async watch(range: KeyRange, fromRevision: number, listener: WatchListener): Promise<WatchStream> {
     this.#ask(`watch from ${fromRevision}`)
     const watcher = { range, listener }
@@ -140,6 +162,8 @@ export class StubEtcd implements EtcdCalls {
     this.#watchers.add(watcher)
     return {
       requestProgress: () => {
+        // As etcd 3.7 does, which sends no progress before the first revision of a watch.
+        if (fromRevision > this.revision) return
         if (!this.silent && this.#watchers.has(watcher)) listener.onMessage(this.#message({}))
       },
       cancel: () => void this.#watchers.delete(watcher),
@@ -150,10 +174,10 @@ export class StubEtcd implements EtcdCalls {
     this.breakStreams()
   }
 
-  #begin({ listener }: Watcher, fromRevision: number): void {
+  #begin({ range, listener }: Watcher, fromRevision: number): void {
     listener.onMessage(this.#message({ created: true }))
-    const events = this.#history.filter(({ pair }) => pair.modRevision >= fromRevision)
-    if (fromRevision <= this.compacted) {
+    const events = this.#history.filter(({ pair }) => pair.modRevision >= fromRevision && isWithin(range, pair.key))
+    if (fromRevision < this.compacted) {
       listener.onMessage(this.#message({ canceled: true, compactRevision: this.compacted }))
     } else if (events.length > 0) {
       listener.onMessage(this.#message({ events }))
@@ -189,8 +213,18 @@ export class StubEtcd implements EtcdCalls {
     }
   }
 
-  #within(range: KeyRange): KeyValue[] {
-    const found = [...this.#pairs.values()].filter(({ key }) => isWithin(range, key))
+  #pairsAt(revision: number): Map<string, KeyValue> {
+    const pairs = new Map<string, KeyValue>()
+    for (const { type, pair } of this.#history.filter(({ pair }) => pair.modRevision <= revision)) {
+      if (type === 'put') pairs.set(pair.key, pair)
+      else pairs.delete(pair.key)
+    }
+    return pairs
+  }
+
+  #within(range: RangeRequest): KeyValue[] {
+    const pairs = range.revision === undefined ? this.#pairs : this.#pairsAt(range.revision)
+    const found = [...pairs.values()].filter(({ key }) => isWithin(range, key))
     return found.sort((a, b) => (a.key < b.key ? -1 : 1))
   }
 

@@ -24,6 +24,8 @@ import { temporaryDirectory } from './temporary-directory.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 export const CONFIG = '{"Network":"10.244.0.0/16","Backend":{"Type":"vxlan"}}'
+/** Long, because tests advance the clock by days. */
+export const RESYNC_MS = 300_000
 export const ETH0 = {
   name: 'eth0',
   addresses: [parseIpv4('192.0.2.1')!],
@@ -83,6 +85,7 @@ export function makeHost(config: string | null = CONFIG) {
       publicAddresses: [],
       ipMasq: false,
       subnetFile,
+      resyncMs: RESYNC_MS,
       renewMarginMs: 3600_000,
       ...changes,
     }

@@ -53,6 +53,8 @@ export class MemoryLeases implements PolledSource {
     const snapshot = () => ({ revision: this.allocations().revision, leases: this.leases(), unreadable: [] })
     return {
       name: 'memory',
+      locations: ['memory'],
+      client: null,
       renewal: 'by-margin',
       remote: false,
       readNetworkConfig: async () => this.#readConfig(),

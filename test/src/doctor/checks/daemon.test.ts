@@ -82,7 +82,7 @@ testCheck('daemon', [
     degraded(
       condition('underlay-gone', '192.0.2.1', { interface: 'eth0', address: '192.0.2.1' }),
       condition('peer-silent', '10.244.2.0/24', { publicIp: '192.0.2.2' }),
-      condition('store-unreachable', 'etcd', { cause: 'refused' }),
+      condition('store-unreachable', 'etcd', { cause: 'refused', remedy: null }),
     ),
     'warning',
     /is degraded: the underlay address 192\.0\.2\.1 is gone from eth0; the store is unreachable$/,

@@ -20,7 +20,7 @@ const file = (text: string | null, facts: Facts = healthy()): Facts => ({ ...fac
 const unreadable = (...keys: string[]) => unreadableIn('etcd:https://192.0.2.9:2379', ...keys)
 const unreadableIn = (store: string, ...keys: string[]) =>
   withStatus({
-    store: { name: store, reachable: true, why: '' },
+    store: { name: store, client: 'etcdctl --endpoints e:1', reachable: true, why: '' },
     unreadableLeases: { count: keys.length, examples: keys.map((key) => ({ key, why: 'it is no lease' })) },
   })
 
@@ -69,9 +69,13 @@ testCheck('subnet-file', [
 ])
 
 test.each([
-  ['etcd', '/net/subnets/10.244.2.0-24&fd00::-64', "etcdctl get -w fields '/net/subnets/10.244.2.0-24&fd00::-64' ("],
-  ['etcd', "/net/subnets/x'; reboot '", 'etcdctl get -w fields --prefix PREFIX/subnets/ ('],
-  ['etcd', '/net/subnets/x\\x1b[2J', 'etcdctl get -w fields --prefix PREFIX/subnets/ ('],
+  [
+    'etcd',
+    '/net/subnets/10.244.2.0-24&fd00::-64',
+    "etcdctl --endpoints e:1 get -w fields '/net/subnets/10.244.2.0-24&fd00::-64';",
+  ],
+  ['etcd', "/net/subnets/x'; reboot '", 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/;'],
+  ['etcd', '/net/subnets/x\\x1b[2J', 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/;'],
   ['file:/store', '/store/subnets/10.244.2.0-24', "cat -v '/store/subnets/10.244.2.0-24';"],
   ['file:/store', '/store/subnets/$(reboot)', 'look at it with cat -v;'],
 ])('the command for an unreadable lease in %s at %s is safe to paste', (store, key, command) => {

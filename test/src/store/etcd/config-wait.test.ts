@@ -1,4 +1,4 @@
-// The wait for a config in etcd: one read and one stream, however both end, and nothing remains open.
+// The wait for a config in etcd: it survives the end of its stream, and nothing remains open.
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { type StubEtcd, stubStore } from '../../../support/etcd/stub-etcd.ts'
 
@@ -55,22 +55,19 @@ const PAIR = { key: '/net/config', value: '', createRevision: 0, modRevision: 0,
 test.each([
   ['a stream that breaks', (etcd: StubEtcd) => etcd.breakStreams()],
   ['a history that was compacted', (etcd: StubEtcd) => etcd.send({ canceled: true, compactRevision: 9 })],
-])('asks nothing more after %s, and ends with its signal', async (_, trouble) => {
-  const { clock, etcd, resolved, end } = await waiting()
-  const { length } = etcd.asked
+  ['a restore from a backup', (etcd: StubEtcd) => etcd.restore(1)],
+])('sees the config within 5 s after %s', async (_, trouble) => {
+  const { clock, etcd, resolved } = await waiting((stub) => stub.put('/elsewhere', 'x'))
   trouble(etcd)
   etcd.put('/net/config', '{}')
-  await clock.advance(60_000)
-  expect([etcd.asked.length, resolved.mock.calls.length]).toEqual([length, 0])
-  end.abort()
-  await clock.advance(0)
+  await clock.advance(5000)
   expect(resolved).toHaveBeenCalled()
 })
 
-test('a server that is unreachable is asked once', async () => {
+test('a server that is unreachable is asked every few seconds', async () => {
   const { etcd, clock } = await waiting((stub) => {
     stub.away = true
   })
   await clock.advance(60_000)
-  expect(etcd.asked).toEqual(['range'])
+  expect(etcd.asked).toEqual(Array(21).fill('range'))
 })

@@ -2,8 +2,10 @@
 import { describe, expect, test, vi } from 'vitest'
 import { parseIpv4 } from '../../../../dataplane/wire/address.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
+import { cleanPrefix } from '../../../../src/config/etcd-options.ts'
 import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 import { type LeaseAttributes, nameOf } from '../../../../src/lease/lease.ts'
+import { A, request } from '../../../support/etcd/store-harness.ts'
 import { stubStore } from '../../../support/etcd/stub-etcd.ts'
 import { ipv6TextOf, prefixes } from '../../../support/host/peer-lease.ts'
 import { seededRandom } from '../../../support/wire/seeded-random.ts'
@@ -59,7 +61,7 @@ describe('acquire', () => {
 
   test('when another node is faster ten times in a row fails with a retryable error, and leaves no etcd lease', async () => {
     const { acquire, etcd, commits } = makeStore()
-    commits.mockResolvedValue({ done: false, revision: 5, pairs: [] })
+    commits.mockResolvedValue({ done: false, revision: 5, pairs: [], replaced: [] })
     await expect(acquire()).rejects.toMatchObject({ code: 'lease-conflict', retryable: true })
     expect(etcd.grants.size).toBe(0)
     expect(etcd.asked.filter((call) => call === 'range')).toHaveLength(10)
@@ -106,14 +108,14 @@ describe('acquire', () => {
 })
 
 describe('renew', () => {
-  test('writes the same value with a fresh etcd lease and leaves the old one alone', async () => {
+  test('writes the same value with a fresh etcd lease and revokes the old one', async () => {
     const { acquire, store, pairs, etcd, clock } = makeStore()
     const lease = await acquire()
     await clock.advance(DAY_MS - 3600_000)
     const renewed = await store.renew(lease)
     expect(renewed).toEqual({ ...lease, revision: renewed.revision, expiresAtMs: clock.wallMs() + DAY_MS })
     expect(await pairs()).toMatchObject([{ value: PLAIN_VALUE }])
-    expect(etcd.asked).not.toContain('revoke')
+    expect(etcd.grants.size).toBe(1)
   })
 
   test('that loses gives its etcd lease back and writes nothing', async () => {
@@ -189,8 +191,10 @@ describe('the config', () => {
   test('that is missing is named with its key, the API and an example', async () => {
     await expect(makeStore().store.readNetworkConfig()).rejects.toMatchObject({
       code: 'config-missing',
-      message: expect.stringMatching(/\/coreos\.com\/network\/config .*API v3$/),
-      remedy: expect.stringContaining("ETCDCTL_API=3 etcdctl put /coreos.com/network/config '{"),
+      message: expect.stringMatching(/\/coreos\.com\/network\/config, .*API v3$/),
+      remedy: expect.stringContaining(
+        "ETCDCTL_API=3 etcdctl --endpoints http://192.0.2.10:2379 put /coreos.com/network/config '{",
+      ),
     })
   })
 
@@ -204,5 +208,30 @@ describe('the config', () => {
     const { store, etcd } = makeStore()
     etcd.put(`${PREFIX}/config`, '{ "Network": "10.3.0.0/16" }\n')
     expect(await store.readNetworkConfig()).toBe('{ "Network": "10.3.0.0/16" }\n')
+  })
+})
+
+test.each([
+  ['net', 'net/'],
+  ['a/../b', 'b/'],
+  ['/../a//./b/', '/a/b/'],
+  ['../x/', '../x/'],
+  ['/', '/'],
+  ['.', ''],
+  ['', ''],
+])('the keys of --etcd-prefix %j begin with %j, as those of flanneld do', async (prefix, start) => {
+  const { etcd, store } = stubStore({ prefix: cleanPrefix(prefix) })
+  etcd.put(`${start}config`, '{}')
+  expect(await store.readNetworkConfig()).toBe('{}')
+  await store.acquire(request(A, '10.244.1.0/24'))
+  expect((await etcd.range({ from: `${start}subnets/10.244.1.0-24`, to: null })).pairs).toHaveLength(1)
+})
+
+test('a missing config names one that differs by the leading slash, and a command with the endpoints', async () => {
+  const { etcd, store } = stubStore({ prefix: 'net' })
+  etcd.put('/net/config', '{}')
+  await expect(store.readNetworkConfig()).rejects.toMatchObject({
+    message: expect.stringContaining('give --etcd-prefix /net'),
+    remedy: expect.stringContaining('etcdctl --endpoints http://192.0.2.10:2379 put net/config'),
   })
 })

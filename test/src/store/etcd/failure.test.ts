@@ -15,8 +15,8 @@ test('a handshake that fails is reported by its reason alone, the same in every 
     failureOf(new Error(words(thread)), 'https://a:1', OPTIONS),
   )
   expect(failures[0]).toEqual(failures[1])
-  expect(storeError(failures, 'etcd', null).oneLine).toBe(
-    'store etcd refuses access (https://a:1: no TLS connection: sslv3 alert bad certificate); ' +
+  expect(storeError(failures, null).oneLine).toBe(
+    'etcd refuses access (https://a:1: no TLS connection: sslv3 alert bad certificate); ' +
       'give a client certificate that etcd trusts with --etcd-certfile and --etcd-keyfile',
   )
 })
@@ -33,7 +33,16 @@ test('endpoints that fail are named in one order, whichever was asked first', ()
   const failures = ['http://b:2', 'http://a:1'].map((endpoint) =>
     failureOf(new Error('14 UNAVAILABLE: connect ECONNREFUSED'), endpoint, options),
   )
-  const message = 'store etcd cannot be reached (http://a:1: connection refused; http://b:2: connection refused)'
-  expect(storeError(failures, 'etcd', null).message).toBe(message)
-  expect(storeError(failures.toReversed(), 'etcd', null).message).toBe(message)
+  const message = 'etcd cannot be reached (http://a:1: connection refused; http://b:2: connection refused)'
+  expect(storeError(failures, null).message).toBe(message)
+  expect(storeError(failures.toReversed(), null).message).toBe(message)
+})
+
+test.each([
+  ['No connection established. Last error: null. Resolution note: ', 'it closed the connection'],
+  ['connect ECONNREFUSED', 'connection refused'],
+])('%j is one line with a reason, and with the endpoint once', (text, why) => {
+  const { oneLine } = storeError([failureOf(new Error(`14 UNAVAILABLE: ${text}`), 'https://a:1', OPTIONS)], null)
+  expect(oneLine).toContain(`(https://a:1: ${why})`)
+  expect(oneLine.match(/a:1/g)).toHaveLength(1)
 })

@@ -1,17 +1,12 @@
 // The watch over leases against a server that does what a test says, on a clock that a test moves.
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { silentLog } from '../../../../src/base/log.ts'
 import { sortedLeases } from '../../../../src/lease/diff.ts'
 import { formatLeaseValue } from '../../../../src/lease/flannel-json.ts'
 import type { LeaseNews } from '../../../../src/lease/lease-store.ts'
 import type { WatchMessage } from '../../../../src/store/etcd/calls.ts'
 import { LeaseKeys, LeaseTable } from '../../../../src/store/etcd/lease-table.ts'
-import {
-  FIRST_BACKOFF_MS,
-  LONGEST_BACKOFF_MS,
-  LONGEST_FLAP_BACKOFF_MS,
-} from '../../../../src/store/etcd/lease-watch.ts'
+import { LONGEST_BACKOFF_MS, LONGEST_FLAP_BACKOFF_MS } from '../../../../src/store/etcd/lease-watch.ts'
 import { OPEN_LIMIT_MS, PROGRESS_MS, SILENCE_LIMIT_MS } from '../../../../src/store/etcd/watch-session.ts'
 import { subnetsOf } from '../../../support/etcd/store-harness.ts'
 import { stubStore } from '../../../support/etcd/stub-etcd.ts'
@@ -55,13 +50,13 @@ async function following() {
 }
 
 describe('after a break', () => {
-  test('the watch continues after the last revision it saw, and lists nothing again', async () => {
+  test('everything is listed again, and the watch continues from there', async () => {
     const { clock, etcd, subnets, put } = await following()
     etcd.breakStreams()
     put('10.244.2.0/24')
     await clock.advance(LONGEST_BACKOFF_MS)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
-    expect(etcd.asked).toEqual(['range', 'watch from 3', 'watch from 3'])
+    expect(etcd.asked).toEqual(['range', 'watch from 2', 'range', 'watch from 3'])
   })
 
   test('the break and the reconnection are reported, though nothing changed', async () => {
@@ -70,46 +65,9 @@ describe('after a break', () => {
     await clock.advance(LONGEST_BACKOFF_MS)
     expect(news.map(({ type }) => type)).toEqual(['snapshot', 'disconnected', 'snapshot'])
   })
-
-  test('progress without events moves the revision, one message late, so that compaction does not reach it', async () => {
-    const { clock, etcd, subnets } = await following()
-    for (let other = 0; other < 50; other++) etcd.put('/elsewhere', String(other))
-    await clock.advance(3 * PROGRESS_MS)
-    etcd.compact()
-    etcd.breakStreams()
-    await clock.advance(LONGEST_BACKOFF_MS)
-    expect(etcd.asked.at(-1)).toBe('watch from 53')
-    expect(etcd.asked.filter((call) => call === 'range')).toHaveLength(1)
-    expect(subnets()).toEqual(['10.244.1.0/24'])
-  })
-
-  test('progress that runs ahead of its events loses none of them', async () => {
-    const { clock, etcd, subnets, put } = await following()
-    etcd.send({ revision: 3 }) // though the event of revision 3 has not been sent
-    etcd.breakStreams()
-    put('10.244.2.0/24')
-    await clock.advance(LONGEST_BACKOFF_MS)
-    expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
-  })
 })
 
 describe('compaction meanwhile', () => {
-  test('is no reconnection: nothing is reported before the listing', async () => {
-    const { clock, etcd, news, put } = await following()
-    put('10.244.2.0/24')
-    await clock.advance(20_000)
-    etcd.away = true
-    etcd.breakStreams()
-    put('10.244.3.0/24')
-    etcd.put('/elsewhere', 'x')
-    etcd.compact()
-    etcd.away = false
-    const before = news.length
-    await clock.advance(FIRST_BACKOFF_MS)
-    expect(news.slice(before).map(({ type }) => type)).toEqual(['disconnected', 'snapshot'])
-    expect(etcd.asked.slice(-3)).toEqual(['watch from 4', 'range', `watch from ${etcd.revision + 1}`])
-  })
-
   test('leads to one listing, which shows what is gone, new and changed, and one watch behind it', async () => {
     const { clock, etcd, news, put } = await following()
     put('10.244.2.0/24')
@@ -125,7 +83,7 @@ describe('compaction meanwhile', () => {
     etcd.away = false
     etcd.asked.length = 0
     await clock.advance(LONGEST_BACKOFF_MS)
-    expect(etcd.asked).toEqual(['watch from 4', 'range', `watch from ${etcd.revision + 1}`])
+    expect(etcd.asked).toEqual(['range', 'range at 3', `watch from ${etcd.revision}`])
     expect(news.at(-1)).toMatchObject({
       type: 'snapshot',
       leases: [
@@ -153,14 +111,14 @@ describe('a silent stream', () => {
     etcd.silent = true
     const before = etcd.asked.length
     await clock.advance(SILENCE_LIMIT_MS)
-    expect(news.at(-1)).toMatchObject({
+    expect(news[1]).toMatchObject({
       type: 'disconnected',
-      why: expect.stringMatching(/received no message for 25 s/),
+      error: { message: expect.stringMatching(/received no message for 25 s/) },
     })
     put('10.244.2.0/24')
     etcd.silent = false
     await clock.advance(LONGEST_BACKOFF_MS)
-    expect(etcd.asked.slice(before)).toEqual(['watch from 3'])
+    expect(etcd.asked.slice(before)).toEqual(['range', 'watch from 2'])
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
   })
 
@@ -168,7 +126,7 @@ describe('a silent stream', () => {
     const { clock, etcd, news } = await following()
     await clock.advance(600_000)
     expect(news).toHaveLength(1)
-    expect(etcd.asked).toEqual(['range', 'watch from 3'])
+    expect(etcd.asked).toEqual(['range', 'watch from 2'])
   })
 
   test('that is never confirmed has failed', async () => {
@@ -176,7 +134,10 @@ describe('a silent stream', () => {
     etcd.mute = true
     start()
     await clock.advance(OPEN_LIMIT_MS)
-    expect(news.at(-1)).toMatchObject({ type: 'disconnected', why: expect.stringContaining('no watch within 5 s') })
+    expect(news.at(-1)).toMatchObject({
+      type: 'disconnected',
+      error: { message: expect.stringContaining('no watch within 5 s') },
+    })
   })
 
   test('after a suspend has failed at the first check: its connection may be long gone', async () => {
@@ -220,7 +181,7 @@ describe('many failures', () => {
       etcd.why = why
       await clock.advance(60_000)
     }
-    const reasons = news.flatMap((item) => (item.type === 'disconnected' ? [item.why] : []))
+    const reasons = news.flatMap((item) => (item.type === 'disconnected' ? [item.error.message] : []))
     expect(reasons).toEqual(['the stub is away', 'wrong password', 'the stub is away'])
   })
 
@@ -264,8 +225,8 @@ describe('keys that are not leases', () => {
     ['a name', `${PREFIX}/subnets/planted`, '{}'],
     ['a value', keyOf('10.244.5.0/24'), '{bad'],
     ['a public address', keyOf('10.244.5.0/24'), '{"PublicIP":"::1"}'],
-  ])('%s: warned about once, listed or written later, and other leases stay', async (_, key, value) => {
-    const { clock, etcd, log, start, subnets, put } = follow()
+  ])('%s: reported once, listed or written later, and other leases stay', async (_, key, value) => {
+    const { clock, etcd, news, start, subnets, put } = follow()
     put('10.244.1.0/24')
     etcd.put(key, value)
     start()
@@ -275,27 +236,25 @@ describe('keys that are not leases', () => {
     put('10.244.2.0/24')
     await clock.advance(0)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
-    expect(log.lines).toEqual([expect.objectContaining({ event: 'lease-unreadable' })])
-    expect(log.lines[0]?.message).toContain(key)
+    expect(news.at(-1)).toMatchObject({ unreadable: [{ name: key }] })
   })
 
   test('a lease whose value breaks stays as it was, until its key is gone', async () => {
-    const { clock, etcd, subnets, put, log } = await following()
+    const { clock, etcd, subnets, put } = await following()
     put('10.244.1.0/24', '{bad')
     await clock.advance(0)
     expect(subnets()).toEqual(['10.244.1.0/24'])
-    expect(log.lines).toHaveLength(1)
     etcd.delete(keyOf('10.244.1.0/24'))
     await clock.advance(0)
     expect(subnets()).toEqual([])
   })
 
   test('a key beside the folder is not looked at', async () => {
-    const { clock, etcd, log, subnets } = await following()
+    const { clock, etcd, news, subnets } = await following()
     etcd.put(`${PREFIX}/subnetsX`, '{bad')
     await clock.advance(0)
     expect(subnets()).toEqual(['10.244.1.0/24'])
-    expect(log.lines).toEqual([])
+    expect(news.at(-1)).toMatchObject({ unreadable: [] })
   })
 })
 
@@ -336,7 +295,7 @@ test('after any events the table lists what collecting and sorting all keys give
   const keys = ['10.0.2.0/24', '10.0.10.0/24', '10.0.2.0/23', '10.0.2.0/24&fd00::-64', 'planted'].map(keyOf)
   const values = fc.constantFrom(valueWith(1), valueWith(2), '{bad', null)
   const check = (writes: [string, string | null][]) => {
-    const table = new LeaseTable(new LeaseKeys(PREFIX, new VirtualClock(), silentLog))
+    const table = new LeaseTable(new LeaseKeys(PREFIX, new VirtualClock()))
     const events: WatchMessage['events'] = writes.map(([key, value], modRevision) => ({
       type: value === null ? 'delete' : 'put',
       pair: { key, value: value ?? '', createRevision: 0, modRevision, leaseId: null },

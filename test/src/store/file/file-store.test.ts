@@ -60,12 +60,15 @@ const BOOT = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
 /** The second line of a lease whose expiry is beyond the range of Date. */
 const FAR = `{"Expires":"2026-01-02T00:00:00Z","Boot":"${BOOT}","ExpiresAtBootMs":${2 ** 53 - 1}}`
 
+async function firstNews(store: FileStore) {
+  for await (const news of store.watch(AbortSignal.timeout(10_000))) return news
+  throw new Error('the watch reported nothing')
+}
+
 /** Subnets in the present snapshot. */
 async function present(store: FileStore): Promise<string[]> {
-  for await (const news of store.watch(AbortSignal.timeout(10_000))) {
-    return news.type === 'snapshot' ? news.leases.map(nameOf) : [news.why]
-  }
-  return []
+  const news = await firstNews(store)
+  return news.type === 'snapshot' ? news.leases.map(nameOf) : [news.error.message]
 }
 
 describe('lease files', () => {
@@ -108,15 +111,14 @@ describe('lease files', () => {
     ['a name that is not a key', 'README', 'hello'],
     ['an end that is no date', '10.244.9.0-24', `{"PublicIP":"192.0.2.9"}\n${FAR}`],
     ['a revision that is too large', '10.244.9.0-24', `{"PublicIP":"192.0.2.9"}\n{"Revision":${2 ** 53 - 1}}`],
-  ])('one with %s causes one warning; other leases stay', async (_, name, content) => {
-    const { open, fileOf, log } = makeStore()
+  ])('one with %s is reported; other leases stay', async (_, name, content) => {
+    const { open, fileOf } = makeStore()
     await open().acquire(request('192.0.2.1', '10.244.6.0/24'))
     writeFileSync(fileOf(name), content)
     const store = open()
     expect(await present(store)).toEqual(['10.244.6.0/24'])
     expect(await present(store)).toEqual(['10.244.6.0/24'])
-    expect(log.of('lease-file-unreadable')).toHaveLength(1)
-    expect(log.of('lease-file-unreadable')[0]?.message).toContain(name)
+    expect(await firstNews(store)).toMatchObject({ unreadable: [{ name: fileOf(name) }] })
   })
 
   test.each<[string, string, (path: string) => void]>([
@@ -124,13 +126,13 @@ describe('lease files', () => {
     ['a directory with the name of a key', '10.244.9.0-24', (path) => mkdirSync(path)],
     ['a link that leads to itself', '10.244.9.0-24', (path) => symlinkSync(path, path)],
     ['a pipe without a writer', '10.244.9.0-24', (path) => execFileSync('mkfifo', [path])],
-  ])('an entry that is %s causes one warning; other leases stay', async (_, name, place) => {
-    const { open, fileOf, log } = makeStore()
+  ])('an entry that is %s is reported; other leases stay', async (_, name, place) => {
+    const { open, fileOf } = makeStore()
     place(fileOf(name))
     const store = open()
     await store.acquire(request('192.0.2.1', '10.244.6.0/24'))
     expect(await present(store)).toEqual(['10.244.6.0/24'])
-    expect(log.messages('lease-file-unreadable')).toEqual([expect.stringContaining(name)])
+    expect(await firstNews(store)).toMatchObject({ unreadable: [{ name: fileOf(name) }] })
     const other = await store.acquire(request('192.0.2.2', '10.244.9.0/24'))
     expect(nameOf(other) === '10.244.9.0/24').toBe(name === 'lost+found')
   })

@@ -6,12 +6,14 @@ import { formatAddress } from '../dataplane/index.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { vxlanObstacle } from './backend/kernel/vtep-device.ts'
+import { outlivesDaemon } from './backend/node.ts'
 import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
 import { type Clock, pausable, systemClock } from './base/clock.ts'
-import { EXIT, FlanneletteError } from './base/errors.ts'
-import { createLog, type Log } from './base/log.ts'
+import { missingDirectories, removeEmptyDirectory } from './base/directories.ts'
+import { EXIT, FlanneletteError, inOneLine } from './base/errors.ts'
+import { type ClosableLog, createLog, type Log } from './base/log.ts'
 import { readerOf } from './base/log-line.ts'
 import { SharedDescriptors } from './base/shared-descriptors.ts'
 import { packageVersion } from './base/version.ts'
@@ -22,6 +24,7 @@ import { isRoute, isRouting, sharedMonitor } from './host/route-monitor.ts'
 import { routeTable } from './host/routes/route-table.ts'
 import { selectUnderlay } from './host/underlay/select.ts'
 import { OwnInstance } from './instances/own-instance.ts'
+import { REGISTRY_DIRECTORY, sweepRegistry } from './instances/registry.ts'
 import { type LeaseStore, withDeadline } from './lease/lease-store.ts'
 import { HostIntegration } from './node/host-integration.ts'
 import { awaitHealth, type InheritedNode } from './node/inherited-node.ts'
@@ -55,7 +58,7 @@ const HEAP_GROWTH_PERCENT = 40
 interface Context {
   readonly options: RunOptions
   readonly clock: Clock
-  readonly log: Log
+  readonly log: ClosableLog
   readonly store: MeteredStore
   readonly state: StateDirectory
   readonly instance: OwnInstance
@@ -106,14 +109,27 @@ export async function runDaemon(options: RunOptions): Promise<number> {
   const daemon = { ...context, agent, operations, handover, signal }
   if (!onTerminal) process.on('SIGHUP', () => resync(agent, log))
   if (!state.exists) await requireStore(store, clock)
+  const created = [state.path, REGISTRY_DIRECTORY].flatMap((path) => missingDirectories(resolve(path)))
   await state.claim(descriptors)
-  await instance.register(descriptors)
   try {
+    await instance.register(descriptors)
     if (predecessor === null) return await serve(daemon, start(daemon))
     await takeOver(daemon, predecessor)
     return await serve(daemon, predecessor.awaitExit())
   } finally {
+    if (predecessor === null && agent.report().lease === null) await removeTraces(daemon, created)
     log.close()
+  }
+}
+
+/** A daemon that never had a lease leaves no file. `created`: the directories that it made. */
+async function removeTraces({ state, log }: Daemon, created: readonly string[]): Promise<void> {
+  try {
+    state.unclaim()
+    if (created.includes(REGISTRY_DIRECTORY)) await sweepRegistry()
+    for (const directory of created) removeEmptyDirectory(directory)
+  } catch (error) {
+    log.warn('leftovers-kept', `cannot remove the files of this start: ${inOneLine(error)}`)
   }
 }
 
@@ -224,9 +240,11 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
     if (event instanceof FlanneletteError) return EXIT.failed
     operations.stopping()
     const { onExit } = options
-    log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? 'device, routes and rules stay' : 'removing all'}`)
+    const { node } = agent.report()
+    const kept = node === null || outlivesDaemon(node) ? 'device, routes and rules stay' : 'rules stay'
+    log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? kept : 'removing all'}`)
     await stopAgent(daemon, onExit)
-    log.info('stopped', 'stopped')
+    log.close(['stopped', 'stopped'])
     return EXIT.ok
   } finally {
     if (typeof event !== 'number') {
@@ -240,7 +258,7 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
 async function leave(daemon: Daemon, successorPid: number): Promise<number> {
   await daemon.operations.release(successorPid)
   await stopAgent(daemon, 'keep')
-  daemon.log.info('handed-over', `handed the node over to pid ${successorPid}`)
+  daemon.log.close(['handed-over', `handed the node over to pid ${successorPid}`])
   return EXIT.ok
 }
 

@@ -8,15 +8,14 @@ import {
   lstatSync,
   openSync,
   readdirSync,
-  readFileSync,
   renameSync,
   rmSync,
-  statSync,
   writeFileSync,
 } from 'node:fs'
 import { open, rename } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { isDirectory, makeDirectory } from './directories.ts'
+import { kindAt, readOwnFile, refuseForeignFile, removeOwnFile } from './own-file.ts'
 
 export interface AtomicWriteOptions {
   /** Permission bits, set regardless of the umask. */
@@ -29,8 +28,10 @@ export interface AtomicWriteOptions {
  * Writes a temporary file beside `path` and renames it over `path`, rename(2); creates a missing directory. The name of
  * the temporary file starts with a dot and has the pid and a random number: two processes never use the same name, even
  * if each is process 1 of a container.
+ * @throws ForeignFileError when `path` holds anything but a regular file; Error of the file system
  */
-export function writeFileAtomically(path: string, content: string, options: AtomicWriteOptions): void {
+export function writeFileAtomically(path: string, content: string | Uint8Array, options: AtomicWriteOptions): void {
+  refuseForeignFile(path)
   makeDirectory(dirname(path))
   const temporary = temporaryIn(dirname(path))
   try {
@@ -56,7 +57,7 @@ export function writeFileAtomically(path: string, content: string, options: Atom
  */
 export function holdsAlready(path: string, content: string): boolean {
   try {
-    return statSync(path).isFile() && readFileSync(path, 'utf8') === content
+    return readOwnFile(path) === content
   } catch {
     return false
   }
@@ -64,6 +65,7 @@ export function holdsAlready(path: string, content: string): boolean {
 
 /** Same as writeFileAtomically, without blocking the event loop: for megabytes, which take long to reach the disk. */
 export async function writeFileInBackground(path: string, content: string, options: AtomicWriteOptions): Promise<void> {
+  refuseForeignFile(path)
   makeDirectory(dirname(path))
   const temporary = temporaryIn(dirname(path))
   try {
@@ -94,10 +96,8 @@ const TRIAL_BYTES = 4096
 export function writingProblem(path: string): string | null {
   let directory = dirname(path)
   try {
-    const existing = statSync(path, { throwIfNoEntry: false })
-    if (existing?.isDirectory() === true) return 'it is a directory'
-    // A rename would replace a device or a pipe for every process.
-    if (existing !== undefined) return existing.isFile() ? null : 'it is not a regular file'
+    const existing = kindAt(path)
+    if (existing !== null) return existing === 'regular file' ? null : `it is a ${existing}`
     directory = nearestDirectory(directory)
     const temporary = temporaryIn(directory)
     try {
@@ -133,7 +133,7 @@ function temporaryIn(directory: string): string {
 /** Removes temporary files of killed writers from a directory. Call it only under a lock that all its writers take. */
 export function sweepTemporaryFiles(directory: string): void {
   for (const name of readdirSync(directory)) {
-    if (/^\.\d+-[0-9a-f-]+\.tmp$/.test(name)) rmSync(`${directory}/${name}`, { force: true })
+    if (/^\.\d+-[0-9a-f-]+\.tmp$/.test(name)) removeOwnFile(`${directory}/${name}`)
   }
 }
 

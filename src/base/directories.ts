@@ -1,5 +1,5 @@
 // Creates directories with their missing parents, and removes empty directories.
-import { mkdirSync, rmdirSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, rmdirSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 
 /**
@@ -17,6 +17,11 @@ export function makeDirectory(path: string): void {
     // Another process may have created it in the meantime.
     if (!isDirectory(path)) throw error
   }
+}
+
+/** Returns the directories that `makeDirectory` would create, the deepest first. */
+export function missingDirectories(path: string): string[] {
+  return existsSync(path) || dirname(path) === path ? [] : [path, ...missingDirectories(dirname(path))]
 }
 
 /**

@@ -24,6 +24,7 @@ export type ErrorCode =
   | 'port-busy'
   | 'device-foreign'
   | 'device-busy'
+  | 'file-foreign'
   | 'tun-unavailable'
   | 'driver-unavailable'
   | 'not-permitted'

@@ -1,9 +1,12 @@
 // Exclusion between processes of one machine by flock(2) on a file. The kernel releases the lock when its holder ends,
 // for whatever reason. It works across network and pid namespaces, and two opens in one process exclude each other as
 // well.
-import { closeSync, fstatSync, openSync, statSync } from 'node:fs'
+import { closeSync, fstatSync, statSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import koffi from 'koffi'
+import { makeDirectory } from './directories.ts'
+import { openOwnFile } from './own-file.ts'
 
 const LOCK_EX = 2
 const LOCK_NB = 4
@@ -18,7 +21,7 @@ const RETRY_MS = 5
 /**
  * Takes the lock on `path` (created when missing) until the returned function is called or the process ends. Returns
  * `null` if another holder kept it for the whole of `timeoutMs`. The holder may remove the file: a waiting process
- * then takes the lock on a new file.
+ * then takes the lock on a new file. @throws ForeignFileError, Error of open(2)
  */
 export async function holdFileLock(path: string, timeoutMs: number): Promise<(() => void) | null> {
   const fd = await openLocked(path, timeoutMs)
@@ -29,7 +32,7 @@ export async function holdFileLock(path: string, timeoutMs: number): Promise<(()
 export async function openLocked(path: string, timeoutMs: number): Promise<number | null> {
   const giveUpAt = performance.now() + timeoutMs
   for (;;) {
-    const fd = openSync(path, 'a', 0o644)
+    const fd = openOwnFile(path, 'append')
     while (flock(fd, LOCK_EX | LOCK_NB) !== 0) {
       if (performance.now() > giveUpAt) {
         closeSync(fd)
@@ -40,6 +43,17 @@ export async function openLocked(path: string, timeoutMs: number): Promise<numbe
     if (isFileAt(path, fd)) return fd
     closeSync(fd)
   }
+}
+
+/** As {@link openLocked}, and creates the directory, also when the previous holder has removed it with the file. */
+export async function openLockedWithDirectory(path: string, timeoutMs: number): Promise<number | null> {
+  const attempt = () => {
+    makeDirectory(dirname(path))
+    return openLocked(path, timeoutMs)
+  }
+  return attempt().catch((error: NodeJS.ErrnoException) =>
+    error.code === 'ENOENT' ? attempt() : Promise.reject(error),
+  )
 }
 
 /** Returns false if the file was removed in the meantime: a lock on a removed file excludes no later process. */

@@ -65,16 +65,25 @@ export interface LogOptions {
   readonly reader: LogReader
 }
 
-/** `close` writes the counts that are still pending. */
-export function createLog(options: LogOptions): Log & { close(): void } {
-  const emit = emitterOf(options)
+export interface ClosableLog extends Log {
+  /** Writes the counts that are still pending, then the last line if one is given. Later lines are dropped. */
+  close(last?: readonly [event: string, message: string]): void
+}
+
+export function createLog(options: LogOptions): ClosableLog {
+  let write: Emit | null = emitterOf(options)
+  const emit: Emit = (...line) => write?.(...line)
   const limiter = new RepeatLimiter(options.clock, emit)
   return {
     debug: (event, message, fields) => emit('debug', event, message, fields),
     info: (event, message, fields) => limiter.writeAlways('info', event, message, fields),
     warn: (event, message, fields) => limiter.writeOnce('warn', event, message, fields),
     error: (event, message, fields) => limiter.writeOnce('error', event, message, fields),
-    close: () => limiter.close(),
+    close: (last) => {
+      limiter.close()
+      if (last !== undefined) emit('info', ...last)
+      write = null
+    },
   }
 }
 

@@ -1,9 +1,10 @@
 // `flannelette docker-opts`: writes Docker options like mk-docker-opts.sh of flannel, with its flags.
-import { readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../state/docker-options.ts'
@@ -29,8 +30,8 @@ export function dockerOptsCommand(): CliCommand {
       'write one variable for the unit of Docker',
     )
     .note("The letters of the flags are those of flannel's mk-docker-opts.sh.")
-    .exitCodes({ failed: 'the subnet of this node is not usable' })
-    .option('-f <file>', "this node's subnet.env; may be missing", DEFAULT_SUBNET_FILE)
+    .exitCodes({ failed: 'subnet.env is missing or invalid, or its subnet is routed elsewhere' })
+    .option('-f <file>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
     .option('-d <file>', 'file to write; its directory must exist', '/run/docker_opts.env')
     .option('-i', 'write a variable for each option (default: both forms)')
     .option('-c', 'write one variable with all options')
@@ -56,27 +57,30 @@ async function writeDockerOptions({ f, d, i, c, m, k }: Flags): Promise<void> {
   await refuseRouteElsewhere(routeToSubnet(subnetFile))
 }
 
-function read(path: string): string | null {
+/** Paths of descriptors and of the null device, which are used in place. */
+const STREAM = /^\/dev\/(?:null|std(?:in|out|err)|fd\/\d+)$/
+
+function read(path: string): string {
   try {
-    return readFileSync(path, 'utf8')
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
-    throw new FlanneletteError('usage', `${path} cannot be read: ${(error as Error).message}`, { cause: error })
+    return STREAM.test(path) ? readFileSync(path, 'utf8') : readRegularFile(path)
+  } catch (cause) {
+    const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
+    const message = `${path} ${isMissing ? 'is missing' : `cannot be read: ${fileProblem(cause)}`}`
+    const remedy = 'wait for the daemon with flannelette status --wait, or choose another file with -f'
+    throw new FlanneletteError('config-missing', message, { remedy, cause })
   }
 }
 
-/** Like a shell's redirection: creates no directory for a mistyped name, and writes to the target of a link. */
+/** Like a shell's redirection, it creates no directory for a mistyped name. */
 function write(path: string, text: string): void {
   try {
     const directory = dirname(path)
     if (!isDirectory(directory)) throw new Error(`${directory} is not a directory`)
-    const existing = statSync(path, { throwIfNoEntry: false })
-    // A terminal, a pipe, /dev/null: a new file would replace them for every process.
-    if (existing !== undefined && !existing.isFile()) writeFileSync(path, text)
-    else writeFileAtomically(existing === undefined ? path : realpathSync(path), text, { mode: 0o644, durable: false })
+    if (STREAM.test(path)) writeFileSync(path, text)
+    else writeFileAtomically(path, text, { mode: 0o644, durable: false })
   } catch (cause) {
     const remedy = 'choose another file with -d'
-    throw new FlanneletteError('usage', `${path} cannot be written: ${(cause as Error).message}`, { remedy, cause })
+    throw new FlanneletteError('usage', `${path} cannot be written: ${fileProblem(cause)}`, { remedy, cause })
   }
 }
 

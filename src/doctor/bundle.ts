@@ -2,15 +2,18 @@
 // secrets. Works without a running daemon: it packs existing files and lists missing ones.
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { basename, join, resolve } from 'node:path'
+import { basename, dirname, join } from 'node:path'
+import { writeFileAtomically } from '../base/atomic-file.ts'
+import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { readOwnFile, readRegularFile } from '../base/own-file.ts'
 import { maskSecrets, maskWords } from '../base/secrets.ts'
 import { attempt, run } from '../host/command.ts'
 import { wordsOf } from '../instances/daemon-arguments.ts'
 import type { Facts } from './facts.ts'
 
 interface BundleOptions {
-  /** Path of the archive; an existing file is replaced. */
+  /** Path of the archive; mode 0600. Only a regular file is replaced. */
   readonly path: string
   readonly facts: Facts
   /** The report of doctor, as text and as JSON. */
@@ -42,11 +45,12 @@ const PROGRAM_MS = 10_000
 
 /**
  * Resolves with the names of the packed files.
- * @throws FlanneletteError `host-command` when the archive cannot be written
+ * @throws FlanneletteError `host-command` when the archive cannot be written, `file-foreign`
  */
 export async function writeBundle(options: BundleOptions): Promise<BundledFile[]> {
   const directory = mkdtempSync(join(tmpdir(), 'flannelette-bundle-'))
   try {
+    if (!isDirectory(dirname(options.path))) throw new Error('its directory is missing')
     const root = join(directory, basename(options.path).replace(/\.(tar\.gz|tgz)$/, '') || 'bundle')
     mkdirSync(root)
     const files: BundledFile[] = []
@@ -55,7 +59,9 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
       writeFileSync(join(root, name), masked, { mode: 0o600 })
       files.push({ name, bytes: Buffer.byteLength(masked) })
     }
-    await run(['tar', '-C', directory, '-czf', resolve(options.path), basename(root)], { timeoutMs: 60_000 })
+    const archive = `${root}.packed`
+    await run(['tar', '-C', directory, '-czf', archive, '--', basename(root)], { timeoutMs: 60_000 })
+    writeFileAtomically(options.path, readFileSync(archive), { mode: 0o600, durable: false })
     return files
   } catch (cause) {
     if (cause instanceof FlanneletteError) throw cause
@@ -73,8 +79,8 @@ async function contents({ facts, report, logFile, cniDirectory }: BundleOptions)
   return [
     ['doctor.txt', report.text],
     ['doctor.json', report.json],
-    ...stateFiles.map((file): Entry => [`state-${file}`, fileText(join(view.stateDirectory, file))]),
-    ['subnet.env', fileText(subnetFilePath)],
+    ...stateFiles.map((file): Entry => [`state-${file}`, fileText(join(view.stateDirectory, file), readOwnFile)]),
+    ['subnet.env', fileText(subnetFilePath, readOwnFile)],
     ['daemon-process.txt', daemonProcess(facts)],
     ['os-release.txt', fileText('/etc/os-release')],
     ...settings.map((path): Entry => [path.slice(1).replaceAll('/', '-'), fileText(path)]),
@@ -128,10 +134,10 @@ async function outputOf(command: string): Promise<string> {
 }
 
 /** Returns the end of a file, or the reason for which it cannot be read. */
-function fileText(path: string): string {
+function fileText(path: string, read = readRegularFile): string {
   try {
     const skipped = statSync(path).size - LOG_BYTES
-    const text = readFileSync(path, 'utf8')
+    const text = read(path)
     return skipped > 0 ? `(${skipped} bytes before this are left out)\n${text.slice(-LOG_BYTES)}` : text
   } catch (error) {
     return `${(error as Error).message}\n`

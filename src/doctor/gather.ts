@@ -6,6 +6,7 @@ import { release } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
+import { readRegularFile } from '../base/own-file.ts'
 import { attempt, firstLine, run } from '../host/command.ts'
 import { readFeatures } from '../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
@@ -267,7 +268,7 @@ function readSettings(links: Facts['links']): Map<string, string> {
 /** `null` when there is no such file. @throws Error when it cannot be read, unless `quiet` */
 function readOrNull(path: string, quiet = false): string | null {
   try {
-    return readFileSync(path, 'utf8')
+    return readRegularFile(path)
   } catch (error) {
     if (quiet || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error

@@ -1,14 +1,14 @@
 // This daemon's record in the registry: its number, which is part of the names of its firewall chains, and its claims
 // to files, network resources and identities. A daemon that would share one of these with a running daemon is refused
 // at its start.
-
-import { closeSync, rmSync } from 'node:fs'
+import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix, overlaps } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { openLocked } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
+import { ForeignFileError, isForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { networkNamespaceOf } from '../host/process.ts'
 import {
@@ -89,17 +89,18 @@ export class OwnInstance {
       for (const other of running) refuseSharedFile(this.#files, other)
       const taken = new Set(running.map(({ number }) => number))
       for (let number = 1; number <= MOST_INSTANCES && this.#fd === null; number++) {
-        if (taken.has(number)) continue
+        if (taken.has(number) || isForeignFile(recordPath(this.#directory, number))) continue
         this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_PATIENCE_MS)
         if (this.#fd !== null) this.#number = number
       }
       if (this.#fd === null) throw new Error(`all ${MOST_INSTANCES} numbers are taken`)
       this.#write()
+      if (running.length === 0) return
+      this.#log.info(
+        'daemon-beside',
+        `${running.length + 1} daemons run on this host: this one is instance ${this.#number}`,
+      )
     })
-    if (this.#number > 1) {
-      const count = `${this.#number - 1} or more daemons run on this host`
-      this.#log.info('daemon-beside', `${count}: this one is instance ${this.#number}`)
-    }
   }
 
   async #inherit(fd: number): Promise<void> {
@@ -177,7 +178,7 @@ export class OwnInstance {
   /** Releases the number and all claims. */
   unregister(): void {
     if (this.#fd === null) return
-    rmSync(recordPath(this.#directory, this.#number), { force: true }) // while no other process can have locked it
+    removeOwnFile(recordPath(this.#directory, this.#number)) // while no other process can have locked it
     closeSync(this.#fd)
     this.#fd = null
   }
@@ -188,7 +189,7 @@ export class OwnInstance {
       release = await holdGuard(this.#directory)
       await work()
     } catch (error) {
-      if (error instanceof FlanneletteError) throw error
+      if (error instanceof FlanneletteError && !(error instanceof ForeignFileError)) throw error
       const why = (error as Error).message
       this.#log.warn('registry-unwritable', `other daemons on this host would not be noticed: ${why}`)
     } finally {

@@ -2,11 +2,12 @@
 // NAMESPACE-NUMBER, the number being the smallest free one in its network namespace. The record contains the daemon's
 // resources, so that no other daemon uses them; the lock shows if the daemon still runs, even after it was killed.
 // Claims are made under one more lock, the guard; src/instances/own-instance.ts makes them.
-import { existsSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
+import { closeSync, existsSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
 import { type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
-import { isDirectory, makeDirectory, removeEmptyDirectory } from '../base/directories.ts'
+import { isDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { holdFileLock } from '../base/file-lock.ts'
+import { holdFileLock, openLockedWithDirectory } from '../base/file-lock.ts'
+import { isForeignFile, kindAt, readOwnFile, writeOwnFile } from '../base/own-file.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { hasEnded, networkNamespaceOf } from '../host/process.ts'
 import type { InUse } from '../host/stale-entries.ts'
@@ -84,7 +85,7 @@ type StoredRecord = Omit<InstanceRecord, 'resources' | 'identities'> & {
 
 function readRecord(path: string): InstanceRecord {
   try {
-    const { place, identities = [], ...record } = JSON.parse(readFileSync(path, 'utf8')) as StoredRecord
+    const { place, identities = [], ...record } = JSON.parse(readOwnFile(path)) as StoredRecord
     return { ...record, resources: place, identities }
   } catch {
     return UNREADABLE
@@ -94,7 +95,7 @@ function readRecord(path: string): InstanceRecord {
 /** Called only under the guard, by the process that holds the record's lock. */
 export function writeRecord(directory: string, number: number, { resources, ...record }: InstanceRecord): void {
   const stored: StoredRecord = { ...record, place: resources }
-  writeFileSync(recordPath(directory, number), `${JSON.stringify(stored)}\n`)
+  writeOwnFile(recordPath(directory, number), `${JSON.stringify(stored)}\n`, 'overwrite')
 }
 
 export function recordPath(directory: string, number: number): string {
@@ -112,8 +113,8 @@ export function numberOfRecord(fd: number): number {
  * @throws Error of mkdir(2) or open(2)
  */
 export async function holdGuard(directory: string): Promise<(() => void) | null> {
-  makeDirectory(directory)
-  return holdFileLock(`${directory}/${GUARD}`, GUARD_PATIENCE_MS)
+  const fd = await openLockedWithDirectory(`${directory}/${GUARD}`, GUARD_PATIENCE_MS)
+  return fd === null ? null : () => closeSync(fd)
 }
 
 /** Returns the records whose lock is held, in any network namespace. `sweep`: stale ones are removed. */
@@ -135,9 +136,10 @@ export async function readRecords(directory: string, sweep = false): Promise<rea
   return found.sort((a, b) => a.number - b.number)
 }
 
+/** Only a regular file can be a record or the guard. */
 function namesIn(directory: string): string[] {
   try {
-    return readdirSync(directory)
+    return readdirSync(directory).filter((name) => kindAt(`${directory}/${name}`) === 'regular file')
   } catch {
     return []
   }
@@ -171,8 +173,8 @@ export async function staleRecords(directory = REGISTRY_DIRECTORY): Promise<read
  * @throws Error of open(2) where this process has no permission
  */
 export async function sweepRegistry(directory = REGISTRY_DIRECTORY): Promise<void> {
-  if (!isDirectory(directory)) return
   const guard = `${directory}/${GUARD}`
+  if (!isDirectory(directory) || isForeignFile(guard)) return
   const release = await holdFileLock(guard, 0)
   if (release === null) return // a daemon is making a claim, and sweeps too
   try {

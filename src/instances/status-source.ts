@@ -1,9 +1,9 @@
 // Reads the status of a node for commands: from the local socket of its daemon, else from the last status file.
-import { readFileSync } from 'node:fs'
 import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { FlanneletteError } from '../base/errors.ts'
+import { readOwnFile } from '../base/own-file.ts'
 import { sanitize } from '../base/text.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
 import type { DaemonStatus, StatusFound } from '../status/daemon-status.ts'
@@ -70,7 +70,7 @@ function lastStatus(directory: string): DaemonStatus | null {
  * content
  */
 export function readStatusFile(directory: string): DaemonStatus {
-  return statusIn(JSON.parse(readFileSync(join(directory, STATUS_FILE), 'utf8')))
+  return statusIn(JSON.parse(readOwnFile(join(directory, STATUS_FILE))))
 }
 
 /** An answer that is not a status of this version: it comes from another version, or another program. */

@@ -1,9 +1,10 @@
 // Starts one daemon per host in the host's namespace, and waits until its status is ready.
 import { spawn } from 'node:child_process'
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { closeSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { FlanneletteError } from '../base/errors.ts'
+import { openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
 import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../host/process.ts'
@@ -79,7 +80,7 @@ export function startDaemon(
 /** Starts a program that outlives this process, with its output appended to a file. @throws FlanneletteError `lab-state` */
 export function startInNamespace(namespace: string, command: readonly string[], logFile: string): ProcessIdentity {
   const [program = '', ...words] = inNamespace(namespace, command)
-  const log = openSync(logFile, 'a')
+  const log = openOwnFile(logFile, 'append')
   try {
     // `ip netns exec` replaces itself by the program, so the program has this pid.
     const child = spawn(program, words, {
@@ -154,7 +155,7 @@ export async function waitReady(lab: string, host: LabHost, peers: number | null
 /** The last line of a daemon's log, as a sentence; empty without a log. */
 export function lastLine(path: string): string {
   try {
-    const line = readFileSync(path, 'utf8').trimEnd().split('\n').at(-1) ?? ''
+    const line = readOwnFile(path).trimEnd().split('\n').at(-1) ?? ''
     if (!line.startsWith('{')) return line.replace(/^flannelette: /, '') // the prefix of this program's messages
     const { msg, remedy } = JSON.parse(line) as { readonly msg: string; readonly remedy?: string }
     return withRemedy(msg, remedy || null)

@@ -1,10 +1,11 @@
 // State of a lab between commands: one JSON file in /run, written atomically, gone after a reboot like the namespaces
 // that it lists. Also finds out if this process runs on a host of a lab.
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { readOwnFile } from '../base/own-file.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
@@ -112,7 +113,7 @@ export function readLabState(name: string): LabState | null {
 
 function readState(path: string): LabState | null {
   try {
-    const state = JSON.parse(readFileSync(path, 'utf8')) as LabState
+    const state = JSON.parse(readOwnFile(path)) as LabState
     return state.version === 1 ? state : null
   } catch {
     return null

@@ -1,6 +1,7 @@
 // The logs of a lab's daemons as one sequence of lines.
-import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, readSync } from 'node:fs'
 import { textLine } from '../base/log-line.ts'
+import { openOwnFile } from '../base/own-file.ts'
 import { escapeControls } from '../base/text.ts'
 
 export interface HostLogLine {
@@ -47,7 +48,7 @@ export class LabLogs {
 
 function newLines(file: LogFile): string[] {
   if (!existsSync(file.path)) return []
-  const fd = openSync(file.path, 'r')
+  const fd = openOwnFile(file.path, 'read')
   try {
     const { size } = fstatSync(fd)
     if (size < file.offset) file.offset = 0 // truncated by the operator

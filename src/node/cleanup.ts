@@ -1,7 +1,6 @@
 // Removes flannelette from a host: everything that carries its tag or name, and nothing else. All of it is found first and
 // becomes a list of steps, which an operator may read before they run.
-
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { formatAddress, samePrefix } from '../../dataplane/index.ts'
 import { JOURNAL_FILE } from '../backend/extension/journal.ts'
@@ -9,6 +8,7 @@ import { isDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import { silentLog } from '../base/log.ts'
+import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { shellWord } from '../base/text.ts'
 import type { CommandOptions } from '../host/command.ts'
 import type { FirewallCommand } from '../host/firewall/rules.ts'
@@ -24,7 +24,7 @@ import {
   sweepRegistry,
 } from '../instances/registry.ts'
 import { publishedFiles } from '../state/published-subnet.ts'
-import { StateDirectory } from '../state/state-directory.ts'
+import { API_SOCKET, STATUS_FILE, StateDirectory } from '../state/state-directory.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 
 export interface CleanupOptions {
@@ -51,7 +51,7 @@ export interface CleanupPlan {
 }
 
 /** Files of a state directory that only a running daemon needs. */
-const RUNTIME_FILES = ['status.json', 'api.sock', 'lock']
+const RUNTIME_FILES = [STATUS_FILE, API_SOCKET, 'lock']
 const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
 
 /**
@@ -63,7 +63,7 @@ export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan>
     const message = 'cannot list the rules and devices of this host: CAP_NET_ADMIN is missing'
     throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root, also with --dry-run' })
   }
-  if (existsSync(lockOf(options))) {
+  if (kindAt(lockOf(options)) === 'regular file') {
     const release = await holdFileLock(lockOf(options), 0)
     if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
     release()
@@ -85,6 +85,8 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
   const files: string[] = []
   if (instances.some((other) => other.subnetFile === resolve(subnetFile))) {
     kept.push(`${subnetFile} stays with it`)
+  } else if (isForeignFile(subnetFile)) {
+    kept.push(foreignFileStays(subnetFile))
   } else if (existsSync(subnetFile)) {
     if (isOurSubnetFile(options, found.addresses)) files.push(...publishedFiles(options))
     else
@@ -93,10 +95,13 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
       )
   }
   files.push(...(await staleRecords(registry)))
-  const names = [...(options.state ? PERSISTED_FILES : []), ...RUNTIME_FILES]
-  files.push(...names.map((name) => `${stateDirectory}/${name}`).filter((path) => existsSync(path)))
+  for (const name of [...(options.state ? PERSISTED_FILES : []), ...RUNTIME_FILES]) {
+    const path = `${stateDirectory}/${name}`
+    if (isForeignFile(path, name === API_SOCKET ? 'socket' : 'regular file')) kept.push(foreignFileStays(path))
+    else if (existsSync(path)) files.push(path)
+  }
   const emptied = (path: string) => readdirSync(path).every((name) => files.includes(`${path}/${name}`))
-  const directories = [registry, stateDirectory].filter((path) => isDirectory(path) && emptied(path))
+  const directories = [registry, stateDirectory].filter((path) => kindAt(path) === 'directory' && emptied(path))
   return {
     steps: [
       ...found.commands.map((command) => ({ kind: 'command' as const, ...command })),
@@ -115,14 +120,16 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
  */
 export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan): Promise<readonly CleanupStep[]> {
   const registry = registryOf(options)
-  const release = isDirectory(options.stateDirectory) ? await holdFileLock(lockOf(options), 0) : () => {}
+  // No daemon starts while the lock's path holds a foreign file.
+  const isLockable = isDirectory(options.stateDirectory) && !isForeignFile(lockOf(options))
+  const release = isLockable ? await holdFileLock(lockOf(options), 0) : () => {}
   if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
   const failures: unknown[] = []
   // Last: stale locks, which a daemon may have taken again, and directories, which hold our lock until then.
   const isLast = (step: CleanupStep) => step.kind === 'directory' || isRegistryFile(step, options)
   const left: CleanupStep[] = []
   const runtime = dirname(registry)
-  const isFresh = !isDirectory(runtime)
+  const isFresh = kindAt(runtime) === null
   // Where the registry cannot be written, no daemon registers.
   const endGuard = await holdGuard(registry).catch(() => null)
   try {
@@ -131,7 +138,7 @@ export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan
     const first = steps.filter((step) => !isLast(step))
     left.push(...first.filter((step) => !isPlanned(step)))
     failures.push(...(await runAll(first.filter(isPlanned), options)))
-    rmSync(lockOf(options), { force: true })
+    removeOwnFile(lockOf(options))
   } finally {
     endGuard?.()
     release()
@@ -170,6 +177,10 @@ async function runStep(step: CleanupStep, where: Pick<CommandOptions, 'namespace
   return runRemoval(step, where)
 }
 
+function foreignFileStays(path: string): string {
+  return `${path} stays: flannelette creates no ${kindAt(path)} there`
+}
+
 function daemonRunningError(pid: number | null): FlanneletteError {
   const who = pid === null ? 'a daemon' : `a daemon (pid ${pid})`
   return new FlanneletteError('device-busy', `${who} runs on this host`, {
@@ -179,7 +190,7 @@ function daemonRunningError(pid: number | null): FlanneletteError {
 
 function pidIn(stateDirectory: string): number | null {
   try {
-    const { pid } = JSON.parse(readFileSync(`${stateDirectory}/status.json`, 'utf8')) as { readonly pid?: unknown }
+    const { pid } = JSON.parse(readOwnFile(`${stateDirectory}/${STATUS_FILE}`)) as { readonly pid?: unknown }
     return typeof pid === 'number' ? pid : null
   } catch {
     return null

@@ -27,7 +27,7 @@ import { LeaseManager } from '../lease/lease-manager.ts'
 import { withDeadline } from '../lease/lease-store.ts'
 import type { SelectionConfig } from '../lease/peer-selection.ts'
 import { PersistedLeases } from '../state/persisted-leases.ts'
-import { publishSubnet, withdrawSubnet } from '../state/published-subnet.ts'
+import { withdrawSubnet } from '../state/published-subnet.ts'
 import { type Condition, condition, messageOf } from '../status/conditions.ts'
 import { leaseStatus } from '../status/lease-status.ts'
 import { type AgentState, type NodeStage, needsAttention, stateOf } from '../status/node-state.ts'
@@ -42,12 +42,14 @@ import { PeerUpdates } from './peer-updates.ts'
 import { underlayRequest } from './previous-lease.ts'
 import { planStart, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { StoreContact } from './store-contact.ts'
+import { SubnetPublisher } from './subnet-publisher.ts'
 import { UnderlayFollower } from './underlay-follower.ts'
 
 export class NodeAgent {
   readonly #options: AgentOptions
   readonly #peers: PeerUpdates
   readonly #persisted: PersistedLeases
+  readonly #publisher: SubnetPublisher
   readonly #stopping = new AbortController()
   #stage: NodeStage = 'starting'
   readonly #store: StoreContact
@@ -84,6 +86,7 @@ export class NodeAgent {
       log,
       setPeers: (peers, cause) => this.#openedBackend.setPeers(peers, cause),
     })
+    this.#publisher = new SubnetPublisher(options)
     this.#persisted = new PersistedLeases(state, clock)
   }
 
@@ -103,7 +106,8 @@ export class NodeAgent {
       const mode = plan.config.enableNftables ? 'nftables' : 'iptables'
       await Promise.all([this.#forward(plan, obtained), this.#options.hostWork.start(node, mode)])
       if (signal.aborted) return
-      this.#publish(node)
+      this.#publisher.publish(node)
+      this.#publisher.start()
       if (obtained.isConfirmed) this.#persist(node, plan)
       this.#becomeReady(obtained.lease, node)
       this.#follow(plan)
@@ -125,8 +129,9 @@ export class NodeAgent {
     await this.#options.store.close()
   }
 
-  /** Leaves lease, peers and state directory to a successor; the backend forwards by its last table. */
+  /** Leaves lease, peers and files to a successor; the backend forwards by its last table. */
   async pause(): Promise<InheritedNode> {
+    this.#publisher.stop()
     await this.#manager?.pause()
     await this.#persisted.flush()
     return describeNode(this.report(), this.#rawConfig)
@@ -135,6 +140,7 @@ export class NodeAgent {
   /** Continues after a successor has failed, and restores what that has changed. */
   resume(): void {
     this.#manager?.resume()
+    if (this.#stage === 'running') this.#publisher.start()
     this.resync()
   }
 
@@ -143,9 +149,10 @@ export class NodeAgent {
     return (await this.#manager?.wake()) ?? true
   }
 
-  /** Checks the host and the config in the store now. */
+  /** Checks the host, the published files and the config in the store now. */
   resync(): void {
     this.#options.hostWork.resync()
+    this.#publisher.resync()
     this.#configCheck?.resync()
   }
 
@@ -166,6 +173,7 @@ export class NodeAgent {
         ...this.#store.conditions(lease !== null),
         ...(this.#configCheck?.conditions ?? []),
         ...leaseConditions(lease),
+        ...this.#publisher.conditions(),
         ...networkConditions(this.#node),
         ...this.#peers.conditions(backend.paths),
         ...this.#backendConditions(backend),
@@ -255,11 +263,6 @@ export class NodeAgent {
     this.#resolveLost(error)
   }
 
-  #publish(node: LocalNode): void {
-    const { mtuBytes } = node.tunnels[0]
-    publishSubnet(this.#options, { ...subnetsOfNode(node), mtuBytes, ipMasq: this.#options.ipMasq })
-  }
-
   /** Called at the end of a start: a failed one must not persist the lease that it acquired. */
   #persist({ tunnels }: LocalNode, { rawConfig }: StartPlan): void {
     const lease = this.#manager?.lease
@@ -340,7 +343,7 @@ export class NodeAgent {
     await this.#openedBackend.update(changed)
     this.#node = changed
     if (this.#stage === 'lost') return // subnet.env stays removed
-    this.#publish(changed)
+    this.#publisher.publish(changed)
     log.info('mtu-changed', sentence)
   }
 
@@ -349,6 +352,7 @@ export class NodeAgent {
     this.#follower?.stop()
     this.#stopping.abort()
     this.#manager?.stop()
+    this.#publisher.stop()
     this.#configCheck?.stop()
     this.#peers.close()
     this.#resolveFirstSnapshot()

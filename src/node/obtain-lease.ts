@@ -15,7 +15,6 @@ import {
   tunnelFor,
 } from '../lease/lease.ts'
 import { type OnStore, withDeadline } from '../lease/lease-store.ts'
-import { readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease } from './inherited-node.ts'
 import { FIRST_RETRY_MS, isOutage, isUnreachable, LONGEST_RETRY_MS, UNREACHABLE_RETRY_MS } from './start-config.ts'
@@ -77,13 +76,11 @@ async function acquire(search: LeaseSearch) {
   const { options, plan, signal, onStore } = search
   const { store, clock, log } = options
   const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
-  const file = readSubnetFile(options.subnetFile)
-  const published = [file?.subnet ?? null, file?.ipv6Subnet ?? null].filter((subnet) => subnet !== null)
   let isNew = true
   const request = {
     network: plan.config,
     publicIp: identityOf(plan.addresses),
-    previousSubnets: [...persisted, ...published],
+    previousSubnets: [...persisted, ...plan.published],
     attributes: (existing: Lease | null) => {
       isNew = existing === null
       return ownAttributes(search, existing)

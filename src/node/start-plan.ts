@@ -1,6 +1,6 @@
 // What a start finds out before it opens the backend: the state directory, the network config, the underlay, and the plan of
 // the node that follows from them.
-import { formatAddress, formatIpv6 } from '../../dataplane/index.ts'
+import { formatAddress, formatIpv6, type Prefix } from '../../dataplane/index.ts'
 import type { NodePlan } from '../backend/node.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import { checkNetworkConfig } from '../config/check-network-config.ts'
@@ -9,7 +9,7 @@ import { addressFamily, identityInWords, type PublicAddresses, tunnelFor } from 
 import type { OnStore } from '../lease/lease-store.ts'
 import { tryPublishing, withdrawStale } from '../state/published-subnet.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
-import type { KnownSubnets } from '../state/subnet-file.ts'
+import { type KnownSubnets, readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
@@ -22,6 +22,8 @@ export interface StartPlan extends StartConfig {
   readonly node: NodePlan
   /** Own lease of an earlier run. */
   readonly persisted: PersistedLease | null
+  /** The subnets in subnet.env before this start, IPv4 first: pods may still use them. */
+  readonly published: readonly Prefix[]
 }
 
 /** @throws FlanneletteError when the node cannot start */
@@ -29,13 +31,16 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   const { state, log } = options
   state.prepare()
   const persisted = state.readLease()
+  // Read before a stale file is removed: a wrong line must not cost the subnet that another line names.
+  const file = readSubnetFile(options.subnetFile)
+  const published = [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
   removeStaleFiles(persisted === null ? {} : { subnet: tunnelFor(persisted.lease, 'ipv4')?.subnet ?? null }, options)
   tryPublishing(options)
   const { rawConfig, config, backend, outage } = await readConfig(options, persisted, signal, onStore)
   for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
   const networks = podNetworks(config)
   removeStaleFiles(networks, options)
-  const previous = persisted?.lease ?? (await leaseOfSubnetFile(options))
+  const previous = persisted?.lease ?? (await leaseOfSubnetFile(published, options))
   const underlay = await options.selectUnderlay(underlayRequest(config, backend, previous))
   const own = { ...options, underlay }
   const addresses = addressesOfLease(own)
@@ -44,14 +49,14 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   refusePodAddresses(networks, backend, own)
   const node = planNode(config, backend, underlay, log)
   warnOfUnusedFlags(backend, options)
-  return { rawConfig, config, backend, underlay, addresses, node, persisted, outage }
+  return { rawConfig, config, backend, underlay, addresses, node, persisted, published, outage }
 }
 
 /** Removes published files that contradict what is known of this node. */
 export function removeStaleFiles(known: KnownSubnets, options: AgentOptions) {
   if (options.inherited !== undefined) return // the running daemon has published them
   for (const path of withdrawStale(options, known)) {
-    options.log.warn('subnet-file-stale', `${path} did not match this node's network or lease and was removed`)
+    options.log.warn('subnet-file-stale', `${path} did not name this node's network and subnet, and was removed`)
   }
 }
 

@@ -6,15 +6,15 @@
 //   GET /health             checks and whether they passed
 //   GET /trace?steps=200    the engine's next steps as JSON lines, until that many were seen or the reader disconnects
 //   GET /takeover           with an Upgrade header: the protocol of src/takeover/channel.ts
-
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
 import type { Server, ServerResponse } from 'node:http'
+import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { getSystemErrorMap } from 'node:util'
 import { type UnixStream, unixSockets } from '../../dataplane/linux.ts'
 import type { Tracer } from '../backend/backend.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { fileProblem, kindAt, refuseForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { stepToLine } from '../trace/trace-stream.ts'
@@ -62,7 +62,7 @@ export class ApiServer {
       await once(this.#server.listen({ fd }), 'listening')
       shared.offer('api', () => [fd])
     } catch (error) {
-      const message = `cannot create the socket ${path}: ${(error as Error).message}`
+      const message = `cannot create the socket ${path}: ${fileProblem(error)}`
       throw new FlanneletteError('usage', message, { remedy: 'choose another with --api-socket', cause: error })
     }
   }
@@ -73,7 +73,7 @@ export class ApiServer {
   }
 
   stop(): void {
-    if (this.#server.listening) rmSync(this.#options.path, { force: true })
+    if (this.#server.listening) removeOwnFile(this.#options.path, 'socket')
     this.#server.close()
     this.#server.closeAllConnections()
   }
@@ -130,12 +130,28 @@ export class ApiServer {
 async function bind(path: string): Promise<number> {
   const { bindUnixSocket } = await unixSockets()
   if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw new Error(`longer than ${MAX_PATH_BYTES} bytes`)
-  rmSync(path, { force: true })
+  refuseForeignFile(path, 'socket')
+  if (await isInUse(path)) throw new Error('another process uses it')
+  removeOwnFile(path, 'socket')
   const before = process.umask(0o177)
   const fd = bindUnixSocket(path)
   process.umask(before)
   if (fd < 0) throw new Error(getSystemErrorMap().get(fd)?.join(': '))
   return fd
+}
+
+/** The socket of a process that has ended refuses connections, unix(7). */
+async function isInUse(path: string): Promise<boolean> {
+  if (kindAt(path) === null) return false
+  const socket = connect(path)
+  try {
+    await once(socket, 'connect')
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED'
+  } finally {
+    socket.destroy()
+  }
 }
 
 function sendJson(response: ServerResponse, body: unknown): void {

@@ -1,6 +1,8 @@
-// Converts subnet.env to options of a Docker daemon, byte for byte as flannel's mk-docker-opts.sh does.
+// Converts subnet.env to options of a Docker daemon, byte for byte as flannel's mk-docker-opts.sh does. Unlike the script it
+// checks and quotes the values: a shell or systemd reads the result as root.
 import { formatPrefix, parsePrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { sanitize } from '../base/text.ts'
 import { parseDotenv } from './subnet-file.ts'
 
 export interface DockerOptionsWanted {
@@ -15,55 +17,64 @@ export interface DockerOptionsWanted {
 
 type Variables = ReadonlyMap<string, string>
 
+const isPrefix = (value: string) => parsePrefix(value) !== null
+const isMtu = (value: string) => /^[1-9]\d*$/.test(value) && Number(value) >= 68 && Number(value) <= 65_536
+const isBoolean = (value: string) => value === 'true' || value === 'false'
+
 /**
- * Returns the file's text. As in a shell that has sourced subnet.env (`null` if there is none), variables of the
- * environment with `DOCKER_OPT_` in their name are included. @throws FlanneletteError `config-missing` for an
- * `FLANNEL_IPMASQ` other than true or false
+ * Returns the file's text. As in a shell that has sourced subnet.env, variables of the environment with `DOCKER_OPT_` in
+ * their name are included. @throws FlanneletteError `config-missing` for a value that is missing or invalid
  */
 export function dockerOptions(
-  subnetFile: string | null,
+  subnetFile: string,
   environment: Readonly<Record<string, string | undefined>>,
   wanted: DockerOptionsWanted,
 ): string {
   const variables = new Map(
     Object.entries(environment).filter((entry): entry is [string, string] => entry[1] !== undefined),
   )
-  for (const [name, value] of parseDotenv(subnetFile ?? '')) variables.set(name, value)
+  for (const [name, value] of parseDotenv(subnetFile)) variables.set(name, value)
   const before = variables.get(wanted.key) ?? ''
   for (const [name, value] of ownOptions(variables, wanted)) variables.set(name, value)
   const options = [...variables]
-    .filter(([name, value]) => `${name}=${value}`.includes('DOCKER_OPT_'))
+    .filter(([name]) => /^\w*DOCKER_OPT_\w*$/.test(name))
     .sort(([one], [other]) => (one < other ? -1 : 1))
-  const lines = wanted.individual ? options.map(([name, value]) => `${name}="${value}"\n`) : []
+  const lines = wanted.individual ? options.map(([name, value]) => assignment(name, value)) : []
   if (wanted.combined) {
     const all = options.map(([, value]) => ` ${value}`).join('')
-    lines.push(`${wanted.key}="${before === '' ? '' : `${before} `}${all}"\n`)
+    lines.push(assignment(wanted.key, before === '' ? all : `${before} ${all}`))
   }
   return lines.join('')
 }
 
+/** Escapes what a shell interprets between double quotes; systemd's EnvironmentFile reads the same escapes. */
+function assignment(name: string, value: string): string {
+  return `${name}="${value.replace(/["$`\\]/g, '\\$&')}"\n`
+}
+
 function ownOptions(variables: Variables, { ipMasq }: DockerOptionsWanted): [string, string][] {
-  const subnet = variables.get('FLANNEL_SUBNET') ?? ''
-  const mtu = variables.get('FLANNEL_MTU') ?? ''
-  const masquerades = variables.get('FLANNEL_IPMASQ') ?? ''
   const options: [string, string][] = []
-  if (subnet !== '') options.push(['DOCKER_OPT_BIP', `--bip=${subnet}`])
-  if (mtu !== '') options.push(['DOCKER_OPT_MTU', `--mtu=${mtu}`])
-  if (ipMasq && masquerades !== '') options.push(['DOCKER_OPT_IPMASQ', `--ip-masq=${opposite(masquerades)}`])
+  const isIpv6Only =
+    variables.has('FLANNEL_IPV6_SUBNET') && !variables.has('FLANNEL_NETWORK') && !variables.has('FLANNEL_SUBNET')
+  if (!isIpv6Only) options.push(['DOCKER_OPT_BIP', `--bip=${checked(variables, 'FLANNEL_SUBNET', isPrefix)}`])
+  options.push(['DOCKER_OPT_MTU', `--mtu=${checked(variables, 'FLANNEL_MTU', isMtu)}`])
+  // Either the container engine masquerades or flannel does.
+  if (ipMasq)
+    options.push(['DOCKER_OPT_IPMASQ', `--ip-masq=${checked(variables, 'FLANNEL_IPMASQ', isBoolean) === 'false'}`])
   return options
 }
 
-/** Either the container engine masquerades or flannel does. */
-function opposite(masquerades: string): string {
-  if (masquerades === 'true') return 'false'
-  if (masquerades === 'false') return 'true'
-  throw new FlanneletteError('config-missing', `FLANNEL_IPMASQ is "${masquerades}", neither true nor false`, {
-    remedy: 'let the daemon write subnet.env again, or leave the option out with -m',
+function checked(variables: Variables, name: string, isValid: (value: string) => boolean): string {
+  const value = variables.get(name)
+  if (value !== undefined && isValid(value)) return value
+  const problem = value === undefined ? `contains no ${name}` : `has an unreadable ${name}: "${sanitize(value)}"`
+  throw new FlanneletteError('config-missing', `the subnet file ${problem}`, {
+    remedy: 'let the daemon write it again',
   })
 }
 
 /** Returns the node's subnet as its first address with a length; `null` if the file does not contain it. */
-export function routeToSubnet(subnetFile: string | null): string | null {
-  const prefix = parsePrefix(parseDotenv(subnetFile ?? '').get('FLANNEL_SUBNET') ?? '')
+export function routeToSubnet(subnetFile: string): string | null {
+  const prefix = parsePrefix(parseDotenv(subnetFile).get('FLANNEL_SUBNET') ?? '')
   return prefix === null ? null : formatPrefix(prefix)
 }

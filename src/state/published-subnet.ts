@@ -1,8 +1,9 @@
 // Files with which a node publishes its subnets to other programs of the host: subnet.env and, if requested, the
 // options of a Docker daemon derived from it. They change together: options of another subnet never exist beside it,
 // and subnet.env, which other programs wait for, is written last.
-import { readFileSync, rmSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
+import { fileProblem, kindAt, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { dockerOptions } from './docker-options.ts'
 import {
   formatSubnetFile,
@@ -41,23 +42,50 @@ export function publishSubnet({ subnetFile, dockerOptsFile }: PublishedFiles, su
   try {
     writeSubnetFile(subnetFile, subnet)
   } catch (error) {
-    if (dockerOptsFile !== undefined) rmSync(dockerOptsFile, { force: true })
+    if (dockerOptsFile !== undefined) removeOwnFile(dockerOptsFile)
     throw error
+  }
+}
+
+export interface FileFault {
+  readonly path: string
+  /** A predicate: `is missing`. */
+  readonly fault: string
+}
+
+/** Returns the files that do not hold what `publishSubnet` writes. */
+export function findFileFaults({ subnetFile, dockerOptsFile }: PublishedFiles, subnet: SubnetFile): FileFault[] {
+  const text = formatSubnetFile(subnet)
+  return [
+    ...faultOf(subnetFile, text),
+    ...(dockerOptsFile === undefined ? [] : faultOf(dockerOptsFile, optionsFor(text))),
+  ]
+}
+
+function faultOf(path: string, text: string): FileFault[] {
+  const kind = kindAt(path)
+  if (kind !== 'regular file') return [{ path, fault: kind === null ? 'is missing' : `is a ${kind}` }]
+  try {
+    // The size comes first: another process may have written gigabytes.
+    const isIntact = statSync(path).size === text.length && readOwnFile(path) === text
+    return isIntact ? [] : [{ path, fault: 'was changed by another process' }]
+  } catch {
+    return [] // a daemon without a file descriptor left learns nothing about the file
   }
 }
 
 /** Removes both; not an error when they are not there. */
 export function withdrawSubnet({ subnetFile, dockerOptsFile }: PublishedFiles): void {
-  if (dockerOptsFile !== undefined) rmSync(dockerOptsFile, { force: true })
-  rmSync(subnetFile, { force: true })
+  if (dockerOptsFile !== undefined) removeOwnFile(dockerOptsFile)
+  removeOwnFile(subnetFile)
 }
 
 /** Removes files that contradict the known state, and options not made from subnet.env. Returns their paths. */
 export function withdrawStale({ subnetFile, dockerOptsFile }: PublishedFiles, known: KnownSubnets): string[] {
   const removed = removeStaleSubnetFile(subnetFile, known) ? [subnetFile] : []
   if (dockerOptsFile === undefined) return removed
-  if (textOf(dockerOptsFile) === null || isDerived(dockerOptsFile, subnetFile)) return removed
-  rmSync(dockerOptsFile, { force: true })
+  if (kindAt(dockerOptsFile) !== 'regular file' || isDerived(dockerOptsFile, subnetFile)) return removed
+  removeOwnFile(dockerOptsFile)
   return [...removed, dockerOptsFile]
 }
 
@@ -71,7 +99,7 @@ export function publishedFiles({ subnetFile, dockerOptsFile }: PublishedFiles): 
 /** Returns false also if a file is missing or invalid: any program may have written it. */
 function isDerived(dockerOptsFile: string, subnetFile: string): boolean {
   try {
-    return holdsAlready(dockerOptsFile, optionsFor(readFileSync(subnetFile, 'utf8')))
+    return holdsAlready(dockerOptsFile, optionsFor(readOwnFile(subnetFile)))
   } catch {
     return false
   }
@@ -86,14 +114,6 @@ function writeOptions(path: string, text: string): void {
   try {
     if (!holdsAlready(path, text)) writeFileAtomically(path, text, { mode: 0o644, durable: true })
   } catch (cause) {
-    throw unwritable(path, '--docker-opts-file', (cause as Error).message, cause)
-  }
-}
-
-function textOf(path: string): string | null {
-  try {
-    return readFileSync(path, 'utf8')
-  } catch {
-    return null
+    throw unwritable(path, '--docker-opts-file', fileProblem(cause), cause)
   }
 }

@@ -2,14 +2,14 @@
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
 // a file that was written for another store or key prefix.
-import { readFileSync } from 'node:fs'
 import { formatMac, parseMac } from '../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { openLocked } from '../base/file-lock.ts'
+import { openLockedWithDirectory } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { memoizeByObject } from '../base/memoize.ts'
+import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { sanitize } from '../base/text.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
@@ -49,6 +49,8 @@ export class StateDirectory {
   readonly #store: readonly string[] | undefined
   /** The last `readLease` found a lease of another store. */
   #hasForeignLease = false
+  /** The text of the status file at the time of the claim; `null` without one. */
+  #previousStatus: string | null = null
 
   /** `store`: the locations of the daemon's store. Default: the state of any store is read. */
   constructor(path: string, log: Log, store?: readonly string[]) {
@@ -74,18 +76,28 @@ export class StateDirectory {
 
   /**
    * Locks the directory until the process ends: two daemons with one identity would take each other's lease.
-   * @throws FlanneletteError `device-busy` when another daemon has it
+   * @throws FlanneletteError `device-busy` when another daemon has it, `file-foreign`
    */
   async claim(shared = new SharedDescriptors()): Promise<void> {
     this.prepare()
+    refuseForeignFile(`${this.path}/${STATUS_FILE}`)
     const [inherited] = shared.take('state lock')
     const fd = inherited ?? (await this.#lock())
     shared.offer('state lock', () => [fd])
-    if (inherited === undefined) sweepTemporaryFiles(this.path)
+    if (inherited !== undefined) return
+    sweepTemporaryFiles(this.path)
+    this.#previousStatus = this.#read(STATUS_FILE, (text) => text)
+  }
+
+  /** Undoes the claim of a start that has failed: the status is that of the previous run again. */
+  unclaim(): void {
+    if (this.#previousStatus === null) removeOwnFile(`${this.path}/${STATUS_FILE}`)
+    else this.#write(STATUS_FILE, this.#previousStatus)
+    removeOwnFile(`${this.path}/lock`)
   }
 
   async #lock(): Promise<number> {
-    const fd = await openLocked(`${this.path}/lock`, CLAIM_PATIENCE_MS)
+    const fd = await openLockedWithDirectory(`${this.path}/lock`, CLAIM_PATIENCE_MS)
     if (fd !== null) return fd
     const message = `another daemon runs with state directory ${this.path}`
     throw new FlanneletteError('device-busy', message, { remedy: 'stop it first, or choose another with --state-dir' })
@@ -151,10 +163,10 @@ export class StateDirectory {
   #read<T>(name: string, parse: (text: string) => T): T | null {
     const path = `${this.path}/${name}`
     try {
-      return parse(readFileSync(path, 'utf8'))
+      return parse(readOwnFile(path))
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
-      this.#log.warn('state-unreadable', `${path} cannot be read and is ignored: ${(error as Error).message}`)
+      this.#log.warn('state-unreadable', `${path} cannot be read and is ignored: ${fileProblem(error)}`)
       return null
     }
   }
@@ -170,7 +182,7 @@ export class StateDirectory {
   }
 
   #warnUnwritable(path: string, error: unknown): void {
-    this.#log.warn('state-unwritable', `${path} cannot be written: ${(error as Error).message}`)
+    this.#log.warn('state-unwritable', `${path} cannot be written: ${fileProblem(error)}`)
   }
 }
 

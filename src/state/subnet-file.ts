@@ -1,6 +1,6 @@
 // subnet.env: the file from which the CNI plugin and container engines read this node's subnets and MTU. Written byte
 // for byte as flannel writes it, read leniently, and removed as soon as its content is no longer true.
-import { readFileSync, rmSync, statSync } from 'node:fs'
+import { rmSync, statSync } from 'node:fs'
 import {
   formatAddress,
   formatPrefix,
@@ -13,8 +13,9 @@ import {
 } from '../../dataplane/index.ts'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { fileProblem, readOwnFile } from '../base/own-file.ts'
 
-/** The subnets of a node. In a file that was read, `null` is a value that is missing or ambiguous. */
+/** The subnets of a node. */
 export interface NodeSubnets {
   /** Both `null` where IPv4 is off. */
   readonly network: Ipv4Prefix | null
@@ -30,6 +31,16 @@ export type KnownSubnets = Partial<NodeSubnets>
 export interface SubnetFile extends NodeSubnets {
   readonly mtuBytes: number
   readonly ipMasq: boolean
+}
+
+/** What a file says. Entries that are not prefixes are skipped. */
+export interface ReadSubnets {
+  /** Some versions of flannel write a list. */
+  readonly network: readonly Ipv4Prefix[]
+  /** `null` unless the file names exactly one. */
+  readonly subnet: Ipv4Prefix | null
+  readonly ipv6Network: readonly Ipv6Prefix[]
+  readonly ipv6Subnet: Ipv6Prefix | null
 }
 
 /** In the order of their lines. */
@@ -68,7 +79,7 @@ export function writeSubnetFile(path: string, file: SubnetFile): void {
     const mode = (statSync(path, { throwIfNoEntry: false })?.mode ?? 0o644) & 0o777
     writeFileAtomically(path, text, { mode, durable: true })
   } catch (cause) {
-    throw unwritable(path, '--subnet-file', (cause as Error).message, cause)
+    throw unwritable(path, '--subnet-file', fileProblem(cause), cause)
   }
 }
 
@@ -78,11 +89,11 @@ export function unwritable(path: string, flag: string, why: string, cause?: unkn
   return new FlanneletteError('usage', `${path} cannot be written: ${why}`, { remedy, cause })
 }
 
-/** Reads a file back; `null` when there is none. */
-export function readSubnetFile(path: string): NodeSubnets | null {
+/** Reads a file back; `null` when there is none, or it cannot be opened. */
+export function readSubnetFile(path: string): ReadSubnets | null {
   let text: string
   try {
-    text = readFileSync(path, 'utf8')
+    text = readOwnFile(path)
   } catch {
     return null
   }
@@ -90,12 +101,12 @@ export function readSubnetFile(path: string): NodeSubnets | null {
 }
 
 /** Reads the text of a subnet file. */
-export function parseSubnetFile(text: string): NodeSubnets {
+export function parseSubnetFile(text: string): ReadSubnets {
   const values = parseDotenv(text)
   return {
-    network: onlyPrefix(values.get(VARIABLES.network), parsePrefix),
+    network: prefixesIn(values.get(VARIABLES.network), parsePrefix),
     subnet: onlyPrefix(values.get(VARIABLES.subnet), parsePrefix),
-    ipv6Network: onlyPrefix(values.get(VARIABLES.ipv6Network), parseIpv6Prefix),
+    ipv6Network: prefixesIn(values.get(VARIABLES.ipv6Network), parseIpv6Prefix),
     ipv6Subnet: onlyPrefix(values.get(VARIABLES.ipv6Subnet), parseIpv6Prefix),
   }
 }
@@ -107,23 +118,22 @@ export function parseSubnetFile(text: string): NodeSubnets {
 export function removeStaleSubnetFile(path: string, known: KnownSubnets): boolean {
   const remembered = readSubnetFile(path)
   if (remembered === null) return false
-  if (NAMES.every((name) => agrees(remembered[name], known[name]))) return false
+  if (NAMES.every((name) => agrees([remembered[name] ?? []].flat(), known[name]))) return false
   rmSync(path, { force: true })
   return true
 }
 
-function agrees(remembered: Prefix | null, known: Prefix | null | undefined): boolean {
+function agrees(remembered: readonly Prefix[], known: Prefix | null | undefined): boolean {
   if (known === undefined) return true
-  if (known === null || remembered === null) return known === remembered
-  return samePrefix(remembered, known)
+  return known === null ? remembered.length === 0 : remembered.some((prefix) => samePrefix(prefix, known))
 }
 
-/**
- * Values may be lists; entries that are not prefixes are skipped. A list of several prefixes, or of none, counts as
- * absent.
- */
+function prefixesIn<P extends Prefix>(value: string | undefined, parse: (text: string) => P | null): P[] {
+  return (value ?? '').split(',').flatMap((entry) => parse(entry.trim()) ?? [])
+}
+
 function onlyPrefix<P extends Prefix>(value: string | undefined, parse: (text: string) => P | null): P | null {
-  const prefixes = (value ?? '').split(',').flatMap((entry) => parse(entry.trim()) ?? [])
+  const prefixes = prefixesIn(value, parse)
   return prefixes.length === 1 ? prefixes[0]! : null
 }
 

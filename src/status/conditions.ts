@@ -140,6 +140,16 @@ export const CONDITIONS = {
     example: ['node', { stage: 'starting' }],
     message: ({ stage }) => `the node is ${stage}`,
   }),
+  'published-file-wrong': kind<{ readonly fault: string; readonly cause: string | null }>({
+    severity: 'not-ready',
+    about: 'node',
+    example: ['/run/flannel/subnet.env', { fault: 'is missing', cause: null }],
+    message: ({ fault }, path) => `${path} ${fault}`,
+    remedy: ({ cause }) =>
+      cause === null
+        ? 'the daemon restores it at the next resync, or at once after SIGHUP'
+        : `remove the cause, and the daemon restores it: ${cause}`,
+  }),
   'workers-restarted': kind({
     severity: 'notice',
     about: 'driver',

@@ -1,6 +1,5 @@
 // The status document of a daemon, version 1: the content of its local socket and of status.json. Fields are added,
 // never renamed, and incompatible changes increment `version`. docs/status.schema.json describes it for other programs.
-
 import type { WorkerDriver } from '../../dataplane/index.ts'
 import type { FeatureName } from '../../dataplane/linux.ts'
 import type { ConditionStatus } from './condition-status.ts'

@@ -2,10 +2,10 @@
 // removed at the next start. A journal, because a set of ten thousand peers is not written again for each of them: a line is
 // appended before the command of a peer runs, and another when the peer has been removed. A start replaces the file by the
 // current set. A line that cannot be read is ignored.
-import { appendFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { Log } from '../../base/log.ts'
+import { fileProblem, readOwnFile, writeOwnFile } from '../../base/own-file.ts'
 import { pluralize } from '../../base/text.ts'
 import { type Lease, nameOf } from '../../lease/lease.ts'
 import { fromWritten, toWritten, type WrittenLease } from '../../state/state-directory.ts'
@@ -76,12 +76,12 @@ export class ExtensionJournal {
 
   #readLines(): readonly string[] {
     try {
-      const lines = readFileSync(this.#path, 'utf8').split('\n').filter(Boolean)
+      const lines = readOwnFile(this.#path).split('\n').filter(Boolean)
       this.#lines = lines.length
       return lines
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
-        this.#log.warn('state-unreadable', `${this.#path} cannot be read and is ignored: ${(error as Error).message}`)
+        this.#log.warn('state-unreadable', `${this.#path} cannot be read and is ignored: ${fileProblem(error)}`)
       }
       return []
     }
@@ -91,7 +91,7 @@ export class ExtensionJournal {
   #append(line: string): void {
     this.#lines += 1
     if (this.#lines === 1 || this.#lines > this.#current.size + SPARE_LINES) this.#replace()
-    else this.#write(() => appendFileSync(this.#path, `\n${line}\n`, { mode: 0o644 }))
+    else this.#write(() => writeOwnFile(this.#path, `\n${line}\n`, 'append'))
   }
 
   #replace(): void {
@@ -105,7 +105,7 @@ export class ExtensionJournal {
     try {
       work()
     } catch (error) {
-      this.#log.warn('state-unwritable', `${this.#path} cannot be written: ${(error as Error).message}`)
+      this.#log.warn('state-unwritable', `${this.#path} cannot be written: ${fileProblem(error)}`)
     }
   }
 }

@@ -1,5 +1,4 @@
 // Checks of the daemon by its status: running, drops, unused peers.
-
 import type { DropReason } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
 import type { ConditionStatus } from '../../status/condition-status.ts'

@@ -1,8 +1,8 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
-import { containsPrefix, formatPrefix, type Prefix, samePrefix } from '../../../dataplane/index.ts'
-import { formatSpan } from '../../base/text.ts'
+import { containsPrefix, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
+import { formatSpan, sanitize } from '../../base/text.ts'
 import { optionOf } from '../../instances/daemon-arguments.ts'
-import { parseSubnetFile } from '../../state/subnet-file.ts'
+import { parseDotenv, parseSubnetFile } from '../../state/subnet-file.ts'
 import { messageOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { commandsOf } from '../../status/launch.ts'
@@ -59,6 +59,8 @@ function lease(facts: Facts): Finding[] {
     const message = `peers send to ${own.publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
     found.push(note(message, 'this is correct behind NAT; otherwise leave --public-ip out'))
   }
+  const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
+  if (untunnelled !== undefined) found.push(warning(untunnelled.message, untunnelled.remedy ?? ''))
   return [...found, judgeExpiry(own, facts.now)]
 }
 
@@ -78,6 +80,8 @@ function hasAddress({ links }: Facts, address: string): boolean {
   if (!links.readable) return true
   return links.value.some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
 }
+
+const RESTORED = 'a running daemon restores it at the next resync, or at once after SIGHUP'
 
 function subnetFile(facts: Facts): Finding[] {
   const { subnetFile: reading, subnetFilePath: path } = facts
@@ -104,36 +108,40 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
     return error(message, 'the store needs a network config, and this node a free subnet: see the log')
   }
   const message = `${path} is missing although this node has the lease ${status.lease.subnet}`
-  return error(message, 'another process removed it: restart the daemon, which writes it again')
+  return error(message, RESTORED)
 }
 
 function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): Finding[] {
   const { status } = view
   const { subnet, network, ipv6Subnet, ipv6Network } = parseSubnetFile(text)
-  const [own, whole] = subnet === null && network === null ? [ipv6Subnet, ipv6Network] : [subnet, network]
-  if (own === null || whole === null) {
-    return [error(`${path} contains no FLANNEL_SUBNET or FLANNEL_NETWORK`, 'remove it and restart the daemon')]
+  const lines = parseDotenv(text)
+  const lineOf = (name: string) => sanitize(lines.get(name) ?? '')
+  const ipv4 = [
+    { name: 'FLANNEL_SUBNET', has: [subnet ?? []].flat(), wanted: status?.lease?.subnet },
+    { name: 'FLANNEL_NETWORK', has: network, wanted: status?.node?.network },
+  ]
+  const ipv6 = [
+    { name: 'FLANNEL_IPV6_SUBNET', has: [ipv6Subnet ?? []].flat(), wanted: status?.lease?.ipv6Subnet },
+    { name: 'FLANNEL_IPV6_NETWORK', has: ipv6Network, wanted: status?.node?.ipv6Network },
+  ]
+  const named = [ipv4, ipv6].filter((family) => family.some(({ name }) => lines.has(name))).flat()
+  const broken = (named.length === 0 ? ipv4 : named).find(({ has }) => has.length === 0)?.name
+  if (broken !== undefined) {
+    const problem = lines.has(broken) ? `has an unreadable ${broken}: "${lineOf(broken)}"` : `contains no ${broken}`
+    return [error(`${path} ${problem}`, RESTORED)]
   }
-  if (status?.lease == null) return [ok(`${path} says ${/^FLANNEL_(?:IPV6_)?SUBNET=(.*)$/m.exec(text)?.[1] ?? ''}`)]
+  if (status?.lease == null) return [ok(`${path} says ${lineOf(named[0]!.name)}`)]
   const found: Finding[] = []
-  const lineOf = (name: string) => new RegExp(`^${name}=(.*)$`, 'm').exec(text)?.[1] ?? ''
-  const differs = (what: string, has: Prefix | null, wanted: string | null | undefined) => {
+  for (const { name, has, wanted } of new Set([...named, ...ipv6])) {
     const prefix = subnetOf(wanted ?? null)
-    if (prefix === null || (has !== null && samePrefix(has, prefix))) return
-    const inFile = lineOf(what) || 'nothing'
-    const message = `${path} says ${what} ${inFile}, the daemon ${wanted}: new pods get addresses of another node`
-    found.push(error(message, 'restart the daemon, which writes it again; then restart the pods created meanwhile'))
+    if (prefix === null || has.some((one) => samePrefix(one, prefix))) continue
+    const message = `${path} says ${name} ${lineOf(name) || 'nothing'}, the daemon ${wanted}: new pods get addresses of another node`
+    found.push(error(message, `${RESTORED}; then restart the pods created meanwhile`))
   }
-  if (own === subnet) {
-    differs('FLANNEL_SUBNET', subnet, status.lease.subnet)
-    differs('FLANNEL_NETWORK', network, status.node?.network)
-  }
-  differs('FLANNEL_IPV6_SUBNET', ipv6Subnet, status.lease.ipv6Subnet)
-  differs('FLANNEL_IPV6_NETWORK', ipv6Network, status.node?.ipv6Network)
   const mtu = Number(lineOf('FLANNEL_MTU'))
   if (status.node !== null && mtu !== status.node.mtu) {
     const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, the daemon ${status.node.mtu}`
-    found.push(warning(message, 'restart the daemon, which writes it again'))
+    found.push(warning(message, RESTORED))
   }
   return found.length === 0 ? [ok(`${path} agrees with the lease`)] : found
 }

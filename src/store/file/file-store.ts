@@ -8,10 +8,11 @@
 //
 // A reader needs no lock: each file is replaced as a whole. A file without a second line is a reservation that never
 // expires.
-import { existsSync, type FSWatcher, mkdirSync, readFileSync, rmSync, statSync, watch } from 'node:fs'
+import { existsSync, type FSWatcher, mkdirSync, rmSync, statSync, watch } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { withFileLock } from '../../base/file-lock.ts'
+import { ForeignFileError, readOwnFile, readRegularFile } from '../../base/own-file.ts'
 import { Allocations, type LeaseChange } from '../../lease/allocations.ts'
 import { leaseFor } from '../../lease/diff.ts'
 import type { Lease } from '../../lease/lease.ts'
@@ -46,7 +47,7 @@ export class FileStore implements LeaseStore {
     this.#requireDirectory()
     const path = `${this.#directory}/config`
     try {
-      return readFileSync(path, 'utf8')
+      return readRegularFile(path)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw this.#asStoreError(error)
       const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
@@ -139,7 +140,7 @@ export class FileStore implements LeaseStore {
 
   #readRevision(): number {
     try {
-      const revision = Number.parseInt(readFileSync(`${this.#directory}/revision`, 'latin1'), 10)
+      const revision = Number.parseInt(readOwnFile(`${this.#directory}/revision`), 10)
       // If the file contains no number, the revisions of the leases are the lower bound.
       return revision >= 0 && revision <= LARGEST_REVISION ? revision : 0
     } catch (error) {
@@ -160,13 +161,17 @@ export class FileStore implements LeaseStore {
   /** Converts an error of the file system to a store error with a remedy; other errors are returned unchanged. */
   #asStoreError(error: unknown): unknown {
     const { code, message, path } = error as NodeJS.ErrnoException
+    if (error instanceof ForeignFileError) return this.#unreadable(message, error)
     if (error instanceof FlanneletteError || code === undefined) return error
     return this.#unreadable(code === 'ENOENT' ? `${path ?? 'it'} does not exist` : message, error)
   }
 
   #unreadable(why: string, cause?: unknown): FlanneletteError {
     const message = `store ${this.name} cannot be used: ${why}`
-    const remedy = 'make the directory with a file "config" in it, or correct --store'
+    const remedy =
+      cause instanceof ForeignFileError
+        ? cause.remedy
+        : 'make the directory with a file "config" in it, or correct --store'
     return new FlanneletteError('store-unreadable', message, { remedy, retryable: true, cause })
   }
 }

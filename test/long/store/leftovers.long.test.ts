@@ -1,6 +1,18 @@
 // What a daemon leaves on its host when it ends, and what it does not touch.
-import { expect, test } from 'vitest'
-import { CONFIG, networkStateOf, readyDaemon, twoHosts, writeConfig } from '../../support/lab/daemon-under-test.ts'
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
+import {
+  CONFIG,
+  flannelette,
+  networkStateOf,
+  RunningDaemon,
+  readyDaemon,
+  startDaemon,
+  twoHosts,
+  writeConfig,
+} from '../../support/lab/daemon-under-test.ts'
 
 test.each(['SIGTERM', 'SIGKILL'] as const)(
   'after %s flanneld finds no device or route of the udp backend',
@@ -14,3 +26,51 @@ test.each(['SIGTERM', 'SIGKILL'] as const)(
     await expect.poll(() => networkStateOf(host), { timeout: 15_000 }).toMatchObject({ links, routes })
   },
 )
+
+test('a start that fails by a typo leaves no file, and the status of an earlier run', async () => {
+  const [host] = twoHosts()
+  const mistyped = () => startDaemon(host, ['--iface', 'eht0']).exited()
+  expect([await mistyped(), existsSync(host.stateDirectory)]).toEqual([1, false])
+  const earlier = await readyDaemon(host, 0)
+  await earlier.end('SIGTERM')
+  expect([await mistyped(), earlier.status?.state]).toEqual([1, 'stopping'])
+})
+
+test('--api-socket replaces neither a file nor the socket of another process', async () => {
+  const [host] = twoHosts()
+  writeFileSync(`${host.store}/file`, 'theirs')
+  const server = createServer().listen(`${host.store}/socket`)
+  onTestFinished(() => void server.close())
+  for (const path of [`${host.store}/file`, `${host.store}/socket`]) {
+    const { ino } = statSync(path)
+    expect([await startDaemon(host, ['--api-socket', path]).exited(), statSync(path).ino]).toEqual([2, ino])
+  }
+})
+
+test('foreign files in the state directory end a start by name, and cleanup leaves them', async () => {
+  const [host] = twoHosts()
+  const { stateDirectory, subnetFile } = host
+  mkdirSync(`${stateDirectory}/api.sock`, { recursive: true })
+  execFileSync('mkfifo', [`${stateDirectory}/lock`, `${stateDirectory}/lease.json`, subnetFile])
+  const daemon = startDaemon(host)
+  expect([await daemon.exited(), daemon.messages]).toEqual([1, [expect.stringContaining('/lock is a FIFO')]])
+  const cleanup = new RunningDaemon(
+    host,
+    flannelette('cleanup', '--yes', '--state', '--state-dir', stateDirectory, '--subnet-file', subnetFile),
+  )
+  expect([await cleanup.exited(), readdirSync(stateDirectory).length]).toEqual([0, 3])
+  expect(cleanup.output).toContain('api.sock stays')
+})
+
+test('a bundle has mode 0600, and is written through no link', async () => {
+  const [host] = twoHosts()
+  const file = `${host.store}/bundle.tar.gz`
+  const bundle = (path: string) =>
+    new RunningDaemon(host, flannelette('doctor', '--state-dir', host.stateDirectory, '--bundle', path)).exited()
+  writeFileSync(file, 'old', { mode: 0o644 })
+  symlinkSync(file, `${host.store}/link.tar.gz`)
+  await bundle(`${host.store}/link.tar.gz`)
+  expect(readFileSync(file, 'utf8')).toBe('old')
+  await bundle(file)
+  expect(statSync(file).mode & 0o777).toBe(0o600)
+})

@@ -94,7 +94,7 @@ describe('writingProblem', () => {
   })
 
   test('finds a device, which a rename would replace', () => {
-    expect(writingProblem('/dev/null')).toBe('it is not a regular file')
+    expect(writingProblem('/dev/null')).toBe('it is a device')
   })
 
   test('accepts an existing file without touching it', () => {

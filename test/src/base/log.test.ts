@@ -222,3 +222,13 @@ describe('a change of state', () => {
     expect(OPPOSITES.flat().filter((event) => !code.includes(`'${event}'`))).toEqual([])
   })
 })
+
+test('no line follows the last one, neither a pending count nor a late event', () => {
+  const { log, written } = make('text')
+  log.warn('store-awaited', 'waiting')
+  log.warn('store-awaited', 'waiting')
+  log.close(['stopped', 'stopped'])
+  log.warn('store-call-failed', 'late')
+  log.close()
+  expect(written.slice(1)).toEqual([expect.stringContaining('1 more times'), expect.stringContaining('stopped')])
+})

@@ -1,5 +1,5 @@
 // `flannelette docker-opts` from file to file.
-import { existsSync, lstatSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { expect, test, vi } from 'vitest'
 import { runMain } from '../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -36,20 +36,27 @@ test('makes no directory for its file, and says what is missing', async () => {
   expect(readdirSync(directory)).toEqual([])
 })
 
-test('writes what a link leads to, also a device, and leaves the link', async () => {
+test('writes to the null device, and through no link', async () => {
   const directory = temporaryDirectory()
-  const file = `${directory}/file`
-  const link = `${directory}/link`
-  const sink = `${directory}/sink`
-  writeFileSync(file, 'old, and longer than what comes: '.repeat(100))
-  symlinkSync(file, link)
-  symlinkSync('/dev/null', sink)
-  for (const path of [link, sink]) {
-    expect((await dockerOpts('-c', '-m', '-d', path)).code).toBeUndefined()
-    expect(lstatSync(path).isSymbolicLink()).toBe(true)
-  }
-  expect(readFileSync(file, 'utf8')).toBe('DOCKER_OPTS=" --bip=10.1.74.1/24 --mtu=1472"\n')
-  expect(lstatSync('/dev/null').isCharacterDevice()).toBe(true)
+  writeFileSync(`${directory}/file`, 'old')
+  symlinkSync('file', `${directory}/link`)
+  expect((await dockerOpts('-d', `${directory}/link`)).err).toContain('it is a symbolic link')
+  expect(readFileSync(`${directory}/link`, 'utf8')).toBe('old')
+  expect((await dockerOpts('-d', '/dev/null')).code).toBeUndefined()
+})
+
+test.each([
+  [null, 'is missing'],
+  ['', 'contains no FLANNEL_SUBNET'],
+  ['FLANNEL_SUBNET=10.1.74.1/24', 'contains no FLANNEL_MTU'],
+  ['FLANNEL_SUBNET=10.1.74.1/24"; reboot "', 'unreadable FLANNEL_SUBNET'],
+  ['FLANNEL_SUBNET=10.1.74.1/24\nFLANNEL_MTU=1450 -H :2375', 'unreadable FLANNEL_MTU'],
+])('with the subnet file %j it fails and keeps the old options', async (text, words) => {
+  const directory = temporaryDirectory()
+  if (text !== null) writeFileSync(`${directory}/from`, text)
+  writeFileSync(`${directory}/to`, 'good')
+  const { code, err } = await dockerOpts('-f', `${directory}/from`, '-d', `${directory}/to`)
+  expect([code, err, readFileSync(`${directory}/to`, 'utf8')]).toEqual([1, expect.stringContaining(words), 'good'])
 })
 
 test.each(['', 'two words', '1ST', 'A=B'])('refuses %j as the name of a variable, and writes nothing', async (name) => {

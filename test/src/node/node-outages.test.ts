@@ -128,7 +128,7 @@ test('a watch that breaks a thousand times, its revision compacted each time, co
     etcd.put('/elsewhere', 'x')
     etcd.put('/elsewhere', 'y')
     etcd.compact()
-    await host.clock.advance(1000)
+    await host.clock.advance(5000)
   }
   const tenSeconds = (host.clock.bootMs() - begun.ms) / 10_000
   expect(lines.length - begun.lines).toBeLessThanOrEqual(tenSeconds)

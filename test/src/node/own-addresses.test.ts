@@ -103,8 +103,8 @@ describe('a node', () => {
     expect(await changedTo(host, '{"Network":"10.244.0.0/30"}')).toMatch(
       /cannot start with it: network config: Network/,
     )
-    expect(await changedTo(host, '{"Network":')).toMatch(/\(the text\), and this node cannot start with it: .*line 1/)
-    expect(await changedTo(host, CONFIG.replace('244', '99'))).toBe(`${logged} (Network): restart the daemon to use it`)
+    expect(await changedTo(host, '{"Network":')).toMatch(/\(the whole text\); this node cannot start with it: .*line 1/)
+    expect(await changedTo(host, CONFIG.replace('244', '99'))).toMatch(/; restart the daemon of every node to use it/)
   })
 
   test('judges it by the address that the node has moved to', async () => {

@@ -1,4 +1,5 @@
 // Options of a Docker daemon, byte for byte as flannel's script writes them.
+import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import { type DockerOptionsWanted, dockerOptions, routeToSubnet } from '../../../src/state/docker-options.ts'
 
@@ -38,9 +39,15 @@ test('existing options are kept: in front of the new ones, and in alphabetical o
   )
 })
 
-test('without subnet.env there are no options', () => {
-  expect(dockerOptions(null, {}, BOTH)).toBe('DOCKER_OPTS=""\n')
-  expect(routeToSubnet(null)).toBeNull()
+test('a shell reads the values of the environment back unchanged', () => {
+  const value = '--label="$(echo x)" `echo y` \\'
+  const script = `${dockerOptions(FILE, { DOCKER_OPT_X: value }, BOTH)}printf %s "$DOCKER_OPT_X"`
+  expect(execFileSync('sh', ['-c', script], { encoding: 'utf8' })).toBe(value)
+})
+
+test('a node without IPv4 has no --bip', () => {
+  const file = 'FLANNEL_IPV6_SUBNET=fd00::1/64\nFLANNEL_MTU=1472\nFLANNEL_IPMASQ=false\n'
+  expect(dockerOptions(file, {}, { ...BOTH, combined: false })).toBe(IPMASQ + MTU)
 })
 
 test('routeToSubnet clears the host bits', () => {

@@ -1,9 +1,10 @@
 // Docker options beside subnet.env: both say the same subnet, or there are no options.
-import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { publishedFiles } from '../../../src/state/published-subnet.ts'
-import { closeGate, makeHost, reassignSubnet, started } from '../../support/host/agent-host.ts'
+import { closeGate, healthOf, makeHost, RESYNC_MS, reassignSubnet, started } from '../../support/host/agent-host.ts'
 import { settle } from '../../support/host/virtual-clock.ts'
 
 const OLD = 'DOCKER_OPTS=" --bip=10.244.77.1/24 --ip-masq=true --mtu=1450"\n'
@@ -125,4 +126,61 @@ test('cleanup takes options that were made from subnet.env, and no others', asyn
   expect(publishedFiles(files)).toEqual([wanted.dockerOptsFile, host.subnetFile])
   leave(OLD)
   expect(publishedFiles(files)).toEqual([host.subnetFile])
+})
+
+test.each([
+  ['a list of networks', '10.9.0.0/16,10.244.0.0/16', 0],
+  ['an unreadable network', 'x', 1],
+])('a start keeps the subnet of a subnet.env with %s', async (_, networks, warnings) => {
+  const { host, leave } = dockerHost()
+  leave(`FLANNEL_NETWORK=${networks}\nFLANNEL_SUBNET=10.244.177.1/24\n`, host.subnetFile)
+  await started(host)
+  expect([subnetIn(host.env()), host.log.of('subnet-file-stale').length]).toEqual(['10.244.177.1/24', warnings])
+})
+
+describe.each(['subnet.env', 'docker_opts.env'])('%s of a running node', (name) => {
+  async function published() {
+    const { host, wanted } = dockerHost()
+    return { host, path: `${host.directory}/run/${name}`, ...(await started(host, wanted)) }
+  }
+
+  test.each<[string, (path: string) => void]>([
+    ['deleted', (path) => rmSync(path)],
+    ['emptied', (path) => writeFileSync(path, '')],
+    ['altered', (path) => writeFileSync(path, readFileSync(path, 'utf8').replace('1450', '1451'))],
+    ['removed with its directory', (path) => rmSync(dirname(path), { recursive: true })],
+  ])('is %s: not ready until the next resync restores it, with one line', async (_, damage) => {
+    const { host, path, agent, status } = await published()
+    const text = readFileSync(path, 'utf8')
+    damage(path)
+    expect(healthOf(agent).ready).toBe(false)
+    expect(status().conditions?.find(({ subject }) => subject === path)?.code).toBe('published-file-wrong')
+    await host.clock.advance(RESYNC_MS)
+    expect([readFileSync(path, 'utf8'), agent.state]).toEqual([text, 'ready'])
+    await host.clock.advance(RESYNC_MS)
+    expect(host.log.of('published-file-restored')).toHaveLength(1)
+  })
+
+  test('is not restored over a directory, and at once on request when that is gone', async () => {
+    const { host, path, agent, status } = await published()
+    rmSync(path)
+    mkdirSync(path)
+    await host.clock.advance(RESYNC_MS)
+    expect(status().conditions?.[0]?.remedy).toContain('cannot be written: it is a directory')
+    rmSync(path, { recursive: true })
+    agent.resync()
+    await host.clock.advance(0)
+    expect(agent.state).toBe('ready')
+  })
+
+  test('is left to a successor, and restored when that fails', async () => {
+    const { host, path, agent } = await published()
+    await agent.pause()
+    writeFileSync(path, 'other')
+    await host.clock.advance(RESYNC_MS)
+    expect([readFileSync(path, 'utf8'), agent.state]).toEqual(['other', 'ready'])
+    agent.resume()
+    await host.clock.advance(0)
+    expect(readFileSync(path, 'utf8')).toContain('1450')
+  })
 })

@@ -112,9 +112,11 @@ test('the error for an unwritable path names --subnet-file', () => {
 })
 
 describe('reading back', () => {
+  const READ_IPV6 = { ...IPV6, ipv6Network: [IPV6.ipv6Network] }
+
   test('gives what was written, host bits cleared', () => {
-    expect(remembered(TEXT)).toEqual({ network: NETWORK, subnet: SUBNET, ipv6Network: null, ipv6Subnet: null })
-    expect(remembered(DUAL_TEXT)).toEqual({ network: NETWORK, subnet: SUBNET, ...IPV6 })
+    expect(remembered(TEXT)).toEqual({ network: [NETWORK], subnet: SUBNET, ipv6Network: [], ipv6Subnet: null })
+    expect(remembered(DUAL_TEXT)).toEqual({ network: [NETWORK], subnet: SUBNET, ...READ_IPV6 })
   })
 
   test.each([
@@ -136,7 +138,7 @@ describe('reading back', () => {
     ['nothing', ''],
     ['noise', '\u0000\u0001 = = =\n==\nFLANNEL_SUBNET'],
   ])('%s remembers no subnet', (_, text) => {
-    expect(remembered(text)).toEqual({ network: null, subnet: null, ipv6Network: null, ipv6Subnet: null })
+    expect(remembered(text)).toEqual({ network: [], subnet: null, ipv6Network: [], ipv6Subnet: null })
   })
 
   test('quotes, comments and variables do not change the values', () => {
@@ -158,11 +160,11 @@ describe('reading back', () => {
       const lines = formatSubnetFile({ ...FILE, network, subnet, ...IPV6 })
         .trimEnd()
         .split('\n')
-      return fc.tuple(fc.constant({ network, subnet }), fc.tuple(...lines.map(line)))
+      return fc.tuple(fc.constant({ network: [network], subnet }), fc.tuple(...lines.map(line)))
     })
     fc.assert(
       fc.property(files, ([known, lines]) => {
-        expect(remembered(lines.join('\n'))).toEqual({ ...known, ...IPV6 })
+        expect(remembered(lines.join('\n'))).toEqual({ ...known, ...READ_IPV6 })
       }),
       { numRuns: 50 },
     )

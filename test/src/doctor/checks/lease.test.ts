@@ -1,6 +1,8 @@
 // What doctor says of store, lease and subnet.env, each on a host where one thing is wrong.
 import { expect, test } from 'vitest'
 import type { Facts } from '../../../../src/doctor/facts.ts'
+import { conditionStatuses } from '../../../../src/status/condition-status.ts'
+import { condition } from '../../../../src/status/conditions.ts'
 import {
   findingsOf,
   healthy,
@@ -37,6 +39,12 @@ testCheck('lease', [
   ['late', withLease({ expiresAt: new Date(NOW + 60_000).toISOString() }), 'warning', /was not renewed/],
   ['reserved', withLease({ expiresAt: null }), 'ok', /never expires/],
   ['outside the network', withNode({ network: '10.0.0.0/16' }), 'error', /outside the network/],
+  [
+    'with a subnet that no tunnel carries',
+    withStatus(conditionStatuses([condition('network-untunnelled', 'fd00::/48', {})])),
+    'warning',
+    /not tunnelled/,
+  ],
   ['behind NAT', withLease({ publicIp: '203.0.113.1' }), 'note', /not an address of this host/],
 ])
 
@@ -63,6 +71,9 @@ testCheck('subnet-file', [
   ],
   ['removed', file(null), 'error', /although this node has the lease/],
   ['nonsense', file('x'), 'error', /contains no FLANNEL_SUBNET/],
+  ['a list of networks', file(SUBNET_FILE.replace('NETWORK=', 'NETWORK=10.9.0.0/16,')), 'ok', /agrees/],
+  ['an unreadable network', file(SUBNET_FILE.replace('/16', '/x')), 'error', /unreadable FLANNEL_NETWORK: "10/],
+  ['no network', file(SUBNET_FILE.replace('NETWORK', 'X')), 'error', /contains no FLANNEL_NETWORK/],
   ['another subnet', file(SUBNET_FILE.replace('244.1.1', '244.9.1')), 'error', '10.244.9.1/24, the daemon 10.244.1.0'],
   ['another network', file(SUBNET_FILE.replace('0.0/16', '0.0/20')), 'error', /FLANNEL_NETWORK/],
   ['another MTU', file(SUBNET_FILE.replace('1450', '1500')), 'warning', /FLANNEL_MTU 1500, the daemon 1450/],

@@ -1,0 +1,106 @@
+// Opens and removes files whose paths other programs can write to. Only a regular file can be one of ours: opening a FIFO
+// would block, and a symbolic link leads to a file of another program.
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  type Stats,
+  writeFileSync,
+} from 'node:fs'
+import { FlanneletteError } from './errors.ts'
+
+const { O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_TRUNC, O_WRONLY } = constants
+const OPEN_FLAGS = { read: O_RDONLY, append: O_WRONLY | O_CREAT | O_APPEND, overwrite: O_WRONLY | O_CREAT | O_TRUNC }
+
+export type FileKind = 'regular file' | 'directory' | 'symbolic link' | 'FIFO' | 'socket' | 'device'
+
+/** Returns what is at a path, without following a link; `null` if there is nothing that this process can see. */
+export function kindAt(path: string): FileKind | null {
+  try {
+    return kindOf(lstatSync(path))
+  } catch {
+    return null
+  }
+}
+
+function kindOf(stats: Stats): FileKind {
+  if (stats.isFile()) return 'regular file'
+  if (stats.isDirectory()) return 'directory'
+  if (stats.isSymbolicLink()) return 'symbolic link'
+  if (stats.isFIFO()) return 'FIFO'
+  return stats.isSocket() ? 'socket' : 'device'
+}
+
+/** A path holds another kind of file than flannelette creates there. */
+export class ForeignFileError extends FlanneletteError {
+  /** The message without the path. */
+  readonly why: string
+
+  constructor(path: string, found: FileKind, own: FileKind) {
+    super('file-foreign', `${path} is a ${found}, not a ${own}`, { remedy: 'remove it if no program needs it' })
+    this.why = `it is a ${found}, not a ${own}`
+  }
+}
+
+/** Returns why an operation on a file failed, for a message that has the path already. */
+export function fileProblem(error: unknown): string {
+  return error instanceof ForeignFileError ? error.why : (error as Error).message
+}
+
+/** Returns whether the path holds a file of another kind. */
+export function isForeignFile(path: string, own: FileKind = 'regular file'): boolean {
+  return (kindAt(path) ?? own) !== own
+}
+
+/** @throws ForeignFileError unless the path is free or holds a file of that kind */
+export function refuseForeignFile(path: string, own: FileKind = 'regular file'): void {
+  const found = kindAt(path)
+  if (found !== null && found !== own) throw new ForeignFileError(path, found, own)
+}
+
+/** Returns a descriptor; a file to write is created with mode 0644. @throws ForeignFileError, Error of open(2) */
+export function openOwnFile(path: string, purpose: keyof typeof OPEN_FLAGS): number {
+  refuseForeignFile(path)
+  return openRegular(path, OPEN_FLAGS[purpose] | O_NOFOLLOW)
+}
+
+/** Returns the text of a file that flannelette writes. @throws ForeignFileError, Error of open(2) and read(2) */
+export function readOwnFile(path: string): string {
+  return closing(openOwnFile(path, 'read'), (fd) => readFileSync(fd, 'utf8'))
+}
+
+/** As {@link readOwnFile} for a file of the operator, to which a link may lead. */
+export function readRegularFile(path: string): string {
+  return closing(openRegular(path, O_RDONLY), (fd) => readFileSync(fd, 'utf8'))
+}
+
+/** Writes in place, so that a lock on the file stays. @throws ForeignFileError, Error of open(2) and write(2) */
+export function writeOwnFile(path: string, text: string, purpose: 'append' | 'overwrite'): void {
+  closing(openOwnFile(path, purpose), (fd) => writeFileSync(fd, text))
+}
+
+/** Removes a file of that kind, and leaves anything else. @throws Error of unlink(2) */
+export function removeOwnFile(path: string, own: FileKind = 'regular file'): void {
+  if (kindAt(path) === own) rmSync(path, { force: true })
+}
+
+/** Checks the descriptor, because the path may change at any time. */
+function openRegular(path: string, flags: number): number {
+  const fd = openSync(path, flags | O_NONBLOCK, 0o644)
+  const found = kindOf(fstatSync(fd))
+  if (found === 'regular file') return fd
+  closeSync(fd)
+  throw new ForeignFileError(path, found, 'regular file')
+}
+
+function closing<T>(fd: number, use: (fd: number) => T): T {
+  try {
+    return use(fd)
+  } finally {
+    closeSync(fd)
+  }
+}

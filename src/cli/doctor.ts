@@ -1,5 +1,5 @@
 // `flannelette doctor`: checks this host, reports problems with their remedies, and changes nothing.
-import { EXIT } from '../base/errors.ts'
+import { EXIT, usageError } from '../base/errors.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { writeBundle } from '../doctor/bundle.ts'
@@ -14,6 +14,7 @@ import { type OutputForm, resultText } from './usage/result.ts'
 interface Flags {
   readonly verbose: boolean
   readonly strict: boolean
+  readonly preflight: boolean
   readonly peers: boolean
   readonly bundle?: string
   readonly logFile?: string
@@ -28,11 +29,15 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
   return new CliCommand('doctor')
     .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; nothing is changed')
     .example('flannelette doctor', 'find what is wrong on this host, and what to do')
-    .example('flannelette doctor -v --peers', 'probe every peer, and print every check')
-    .example('flannelette doctor --bundle trouble.tar.gz', 'pack everything into one file to send, without secrets')
+    .example('flannelette doctor --preflight', 'check a host before the first start')
+    .example(
+      'flannelette doctor --peers --bundle trouble.tar.gz',
+      'probe every peer, and pack a report without secrets',
+    )
     .exitCodes({ ok: 'nothing is wrong', failed: 'an error was found; with --strict also a warning' })
     .option('-v, --verbose', 'also print checks that passed, and those that could not be done', false)
     .option('--strict', 'exit code 1 also for warnings', false)
+    .option('--preflight', 'check only what a start needs from this host; needs no daemon', false)
     .option('--peers', 'probe every peer through the underlay and the tunnel', false)
     .option('--bundle <file>', 'pack report, state, logs and dumps into a .tar.gz; secrets are masked')
     .option('--log-file <file>', "the daemon's log, for the bundle, when journalctl does not have it")
@@ -44,6 +49,8 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
 }
 
 async function doctor(flags: Flags): Promise<number> {
+  const { preflight } = flags
+  if (preflight && flags.peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
   const labHost = currentLabHost()
   const selected = flags.stateDir === undefined && labHost === null ? await selectDaemon() : null
   if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
@@ -52,10 +59,11 @@ async function doctor(flags: Flags): Promise<number> {
     subnetFile: flags.subnetFile ?? labHost?.subnetFile ?? selected?.subnetFile ?? DEFAULT_SUBNET_FILE,
     cniDirectory: flags.cniDir,
     askEveryPeer: flags.peers,
+    preflight,
   })
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
-    findings: examine(facts),
+    findings: examine(facts, { preflight }),
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
     strict: flags.strict,
   }

@@ -47,6 +47,8 @@ export interface Facts {
   readonly nodeVersion: string
   /** The reason for which koffi does not load; empty if it does. */
   readonly koffiProblem: string
+  /** Whether the programs that the daemon runs are in the PATH of doctor. */
+  readonly installed: Readonly<Record<'ip' | 'iptables' | 'nft', boolean>>
   /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */
   readonly tunProblem: string | null
   /** Support of this kernel for VXLAN devices. */
@@ -117,6 +119,8 @@ export function readableLinks({ links }: Facts): readonly LinkInfo[] {
 export interface Check {
   /** Kebab-case; `docs/troubleshooting.md#doctor-<id>`. */
   readonly id: string
+  /** True if the check is about what a start needs from the host, and so part of `--preflight`. */
+  readonly preflight?: true
   /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
   readonly needsTunnel?: true
   /** A pure function; returns no finding when the check does not apply to this host. */

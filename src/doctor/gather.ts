@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
-import { attempt, firstLine, run } from '../host/command.ts'
+import { attempt, firstLine, isInstalled, run } from '../host/command.ts'
 import { readFeatures } from '../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { mayConfigureNetwork, sharesNetwork } from '../host/process.ts'
@@ -26,6 +26,8 @@ interface GatherOptions {
   readonly cniDirectory: string
   /** True if the tunnels of every peer are probed; otherwise a few peers are probed with large packets. */
   readonly askEveryPeer: boolean
+  /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
+  readonly preflight?: boolean
 }
 
 export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
@@ -40,7 +42,9 @@ type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
 
 /** @throws FlanneletteError `host-command`, `not-permitted` when every peer is to be probed and ping itself fails */
 export async function gatherFacts(options: GatherOptions): Promise<Facts> {
-  const view = await askNodeView(options.stateDirectory)
+  const known = await askNodeView(options.stateDirectory)
+  const view = options.preflight && !known.alive ? { ...known, status: null, peers: [] } : known
+  const probesSomePeers = view.alive && !options.askEveryPeer && !options.preflight
   const pid = view.alive ? (view.status?.pid ?? null) : null
   const apiSocket = apiSocketOf(pid, options.stateDirectory)
   const inOtherNamespace = pid !== null && !sharesNetwork(pid)
@@ -68,7 +72,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     stateProblem: system.root ? storageProblem(options.stateDirectory) : null,
     settings: inOtherNamespace ? new Map() : readSettings(network.links),
     // After the counters were read: otherwise these packets would count as traffic of pods.
-    largePackets: !options.askEveryPeer && view.alive ? await readHere(() => askForLargePackets(view)) : null,
+    largePackets: probesSomePeers ? await readHere(() => askForLargePackets(view)) : null,
     peerMatrix: options.askEveryPeer && !inOtherNamespace ? await askForMatrix(view) : null,
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
@@ -121,6 +125,7 @@ async function readSystem(daemon: number | null) {
     kernelRelease: release(),
     nodeVersion: process.versions.node,
     koffiProblem: await koffiProblem(),
+    installed: { ip: isInstalled('ip'), iptables: isInstalled('iptables'), nft: isInstalled('nft') },
     tunProblem: tunProblem(),
     vxlan: vxlanSupport(release()),
     mayConfigure: await readProcess('status', mayConfigureNetwork),

@@ -21,11 +21,12 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
   peers: PEER_CHECKS,
 }
 
-/** All findings, group by group. */
-export function examine(facts: Facts): ReportedFinding[] {
+/** All findings, group by group; with `preflight` only those about what a start needs from the host. */
+export function examine(facts: Facts, { preflight = false } = {}): ReportedFinding[] {
   const hasTunnel = facts.view.status?.node?.device !== ''
   return GROUPS.flatMap((group) =>
     CHECKS[group]
+      .filter((check) => !preflight || check.preflight)
       .filter(({ needsTunnel }) => hasTunnel || needsTunnel === undefined)
       .flatMap(({ id, judge }) =>
         judge(facts).map((finding) => ({ check: id, group, ...finding, docs: `docs/troubleshooting.md#doctor-${id}` })),

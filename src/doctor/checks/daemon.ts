@@ -16,9 +16,9 @@ import { silenceAdvice } from './peers.ts'
 export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'daemon', judge: daemon },
   { id: 'host-view', judge: hostAccess },
-  { id: 'network-namespace', judge: networkNamespace },
+  { id: 'network-namespace', preflight: true, judge: networkNamespace },
   { id: 'api-socket', judge: apiSocket },
-  { id: 'state-directory', judge: stateDirectory },
+  { id: 'state-directory', preflight: true, judge: stateDirectory },
   { id: 'drops', needsTunnel: true, judge: drops },
   { id: 'silence', needsTunnel: true, judge: silence },
   { id: 'peers', judge: peers },

@@ -8,11 +8,11 @@ import { podBridges } from './pod-bridges.ts'
 import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
 
 export const HOST_CHECKS: readonly Check[] = [
-  { id: 'ip-forward', judge: ipForward },
+  { id: 'ip-forward', preflight: true, judge: ipForward },
   { id: 'router-advertisements', judge: routerAdvertisements },
-  { id: 'forward-policy', judge: forwardPolicy },
-  { id: 'br-netfilter', judge: bridgeNetfilter },
-  { id: 'managed-device', needsTunnel: true, judge: managedDevice },
+  { id: 'forward-policy', preflight: true, judge: forwardPolicy },
+  { id: 'br-netfilter', preflight: true, judge: bridgeNetfilter },
+  { id: 'managed-device', preflight: true, needsTunnel: true, judge: managedDevice },
 ]
 
 function ipForward(facts: Facts): Finding[] {

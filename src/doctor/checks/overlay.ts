@@ -23,7 +23,7 @@ import { podBridges } from './pod-bridges.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
-  { id: 'kernel-vtep', needsTunnel: true, judge: kernelVtep },
+  { id: 'kernel-vtep', preflight: true, needsTunnel: true, judge: kernelVtep },
   { id: 'network-route', needsTunnel: true, judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'route-lookup', judge: routeLookup },

@@ -10,7 +10,7 @@ import { ownSubnets, podBridges } from './pod-bridges.ts'
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', judge: bridgeAddress },
   { id: 'subnet-twice', judge: subnetTwice },
-  { id: 'cni-order', judge: cniOrder },
+  { id: 'cni-order', preflight: true, judge: cniOrder },
   { id: 'engine-options', judge: engineOptions },
   { id: 'pods-masqueraded', judge: podsMasqueraded },
   { id: 'pods-outside', judge: podsOutside },

@@ -1,18 +1,19 @@
-// Checks of kernel, Node and permissions.
+// Checks of kernel, Node, programs and permissions.
 import { isKernelAtLeast } from '../../../dataplane/linux.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
-  { id: 'node-version', judge: nodeVersion },
-  { id: 'koffi', judge: koffi },
-  { id: 'tun-device', needsTunnel: true, judge: tunDevice },
-  { id: 'vxlan-module', needsTunnel: true, judge: vxlanModule },
+  { id: 'node-version', preflight: true, judge: nodeVersion },
+  { id: 'koffi', preflight: true, judge: koffi },
+  { id: 'programs', preflight: true, judge: programs },
+  { id: 'tun-device', preflight: true, needsTunnel: true, judge: tunDevice },
+  { id: 'vxlan-module', preflight: true, needsTunnel: true, judge: vxlanModule },
   { id: 'dataplane', judge: dataplane },
-  { id: 'capability', judge: capability },
-  { id: 'file-limit', judge: fileLimit },
-  { id: 'udp-segments', needsTunnel: true, judge: udpSegments },
-  { id: 'udp-merging', needsTunnel: true, judge: udpMerging },
+  { id: 'capability', preflight: true, judge: capability },
+  { id: 'file-limit', preflight: true, judge: fileLimit },
+  { id: 'udp-segments', preflight: true, needsTunnel: true, judge: udpSegments },
+  { id: 'udp-merging', preflight: true, needsTunnel: true, judge: udpMerging },
   { id: 'features', judge: features },
 ]
 
@@ -25,6 +26,16 @@ function koffi({ koffiProblem }: Facts): Finding[] {
   if (koffiProblem === '') return [ok('the koffi library loads')]
   const remedy = 'install again, with optional dependencies: npm install --include=optional'
   return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
+}
+
+function programs({ installed, root }: Facts): Finding[] {
+  if (!root) return [unreadable('programs of the daemon: the PATH of this user may lack them; run doctor as root')]
+  if (!installed.ip) return [error('the program ip is missing: a daemon cannot start', 'apt-get install iproute2')]
+  if (installed.iptables) return [ok('ip and iptables are installed')]
+  const remedy = 'apt-get install iptables'
+  if (installed.nft)
+    return [note('iptables is missing: firewall rules need EnableNFTables in the network config', remedy)]
+  return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 
 function tunDevice({ tunProblem, root }: Facts): Finding[] {

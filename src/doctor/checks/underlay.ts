@@ -14,12 +14,12 @@ import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 
 export const UNDERLAY_CHECKS: readonly Check[] = [
-  { id: 'underlay-interface', judge: underlayInterface },
+  { id: 'underlay-interface', preflight: true, judge: underlayInterface },
   { id: 'mtu', needsTunnel: true, judge: mtu },
   { id: 'large-packets', judge: largePackets },
   { id: 'offloads', needsTunnel: true, judge: offloads },
-  { id: 'port-owner', needsTunnel: true, judge: portOwner },
-  { id: 'firewall-port', needsTunnel: true, judge: firewallPort },
+  { id: 'port-owner', preflight: true, needsTunnel: true, judge: portOwner },
+  { id: 'firewall-port', preflight: true, needsTunnel: true, judge: firewallPort },
 ]
 
 type Node = NonNullable<DaemonStatus['node']>

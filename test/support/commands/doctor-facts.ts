@@ -234,6 +234,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     kernelRelease: '6.12.30',
     nodeVersion: '20.19.4',
     koffiProblem: '',
+    installed: { ip: true, iptables: true, nft: true },
     tunProblem: null,
     vxlan: 'present',
     mayConfigure: readable(true),

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { CHECKS, examine } from '../../../../src/doctor/checks/all.ts'
+import type { Facts } from '../../../../src/doctor/facts.ts'
 import { healthy, neverRun, readable, status, UNREADABLE, withStatus } from '../../../support/commands/doctor-facts.ts'
 
 const IDS = Object.values(CHECKS).flatMap((checks) => checks.map(({ id }) => id))
@@ -39,6 +40,21 @@ test('works on a host that no daemon has run on, without root: unreadable, never
   })
   expect(examine(blind).some(({ severity }) => severity === 'error')).toBe(false)
   expect(examine(blind).filter(({ severity }) => severity === 'unseen').length).toBeGreaterThan(5)
+})
+
+test.each<[string, Partial<Facts>, string[]]>([
+  ['that is healthy', {}, []],
+  ['without vxlan', { vxlan: 'absent' }, []],
+  ['with nft only', { installed: { ip: true, iptables: false, nft: true } }, []],
+  ['without firewall programs', { installed: { ip: true, iptables: false, nft: false } }, ['warning programs']],
+  ['without ip', { installed: { ip: false, iptables: true, nft: true } }, ['error programs']],
+  ['without TUN', { tunProblem: 'ENOENT' }, ['error tun-device']],
+  ['with a full disk', { stateProblem: 'its disk is full' }, ['error state-directory']],
+  ['whose port is taken', { udpPorts: readable([{ port: 8472, address: '*', holders: [] }]) }, ['warning port-owner']],
+])('the preflight of a fresh host %s', (_, facts, problems) => {
+  const fresh = neverRun({ udpPorts: readable([]), subnetFile: readable(null), ...facts })
+  const found = examine(fresh, { preflight: true }).map(({ severity, check }) => `${severity} ${check}`)
+  expect(found.filter((line) => /^(error|warning)/.test(line))).toEqual(problems)
 })
 
 test('every check has its anchor in the docs, and every anchor its check', () => {

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Makes a fresh Debian ready: Debian packages, npm packages, build. First step of `npm run demo` (mode demo), of
 # `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
-# Linux) and of `npm run test:all` (mode all: as test, with the large packages that only long tests need).
+# Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
+# all: as package, with the large packages that only long tests need).
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
@@ -10,8 +11,11 @@ NEED_NODE='20.19.0'
 # command:Debian package that brings it; the names are the same in Debian 12 and 13
 DEMO_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping iperf3:iperf3 nft:nftables ethtool:ethtool'
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
-TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base"
+TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 LONG_COMMANDS='prometheus:prometheus promtool:prometheus zsh:zsh fish:fish'
+PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
+# test/support/package/clean-machine.ts boots this root and never writes to it.
+CLEAN_ROOT=/var/cache/flannelette-test/bookworm
 # Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
 UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
 UML_MACHINE='x86_64'
@@ -141,11 +145,23 @@ build() {
   printf '%s\n' "$now" >dist/.fingerprint
 }
 
+make_clean_root() { # the packages of a plain debootstrap
+  [ ! -d "$CLEAN_ROOT" ] || return 0
+  report "installing Debian 12 into $CLEAN_ROOT"
+  mkdir -p "${CLEAN_ROOT%/*}"
+  unshare --mount mmdebstrap --quiet --variant=important bookworm "$CLEAN_ROOT.$$" </dev/null >&2 || {
+    rm -rf --one-file-system "$CLEAN_ROOT.$$"
+    fail 'mmdebstrap failed' 'see its words above; is there a network?'
+  }
+  mv -T "$CLEAN_ROOT.$$" "$CLEAN_ROOT"
+}
+
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
-  all) commands="$TEST_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | all' ;;
+  package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
+  all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $LONG_COMMANDS" ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | package | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
@@ -160,4 +176,5 @@ flock 9
 install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
+case $MODE in package | all) make_clean_root ;; esac
 build

@@ -1,0 +1,73 @@
+// `npm run bench:footprint`: the memory of a daemon, and the conntrack entries that its tunnel needs, in labs of two hosts.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import { EXIT } from '../../src/base/errors.ts'
+import { run } from '../../src/host/command.ts'
+import { Lab } from '../../src/lab/lab.ts'
+import { labFiles } from '../../src/lab/lab-state.ts'
+import type { LabOptions } from '../../src/lab/plan.ts'
+
+const NAME = 'footprint'
+const FLOWS = 1000
+/** With the other host, 250 peers: nearly all subnets of a /16. */
+const MORE_PEERS = 249
+/** V8 returns the memory of the start within this time. */
+const SETTLE_MS = 30_000
+
+const SETUPS: Readonly<Record<string, Partial<LabOptions>>> = {
+  userspace: {},
+  '`--workers 2`': { daemonArguments: ['--workers=2'] },
+  '`--source-ports 1`': { daemonArguments: ['--source-ports=1'] },
+  '`--dataplane kernel`': { kernel: ['host1', 'host2'] },
+}
+
+/** `VmRSS`: resident now. `VmHWM`: the most since the start. */
+function memory(lab: Lab, field: 'VmRSS' | 'VmHWM'): string {
+  const status = readFileSync(`/proc/${lab.host('host1').daemon?.pid}/status`, 'latin1')
+  return `${Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) / 1024)} MiB`
+}
+
+/** Opens TCP connections to a closed port of a pod: each is a flow with one packet in each direction. */
+async function tunnelEntries(lab: Lab): Promise<number> {
+  const host = { namespace: lab.namespace('host1') }
+  // The kernel tracks connections only while a rule needs that.
+  await run(['nft', 'table inet tracked { chain in { type filter hook input priority 0; ct state new; }; }'], host)
+  const connect = `for _ in {1..${FLOWS}}; do true </dev/tcp/${lab.endpoint('pod2.1').address}/9; done`
+  await lab.exec('pod1.1', ['bash', '-c', connect])
+  const entries = await run(['conntrack', '--dump', '--proto', 'udp', '--dport', '8472'], host)
+  return entries.split('\n').filter(Boolean).length
+}
+
+async function addPeers(lab: Lab): Promise<void> {
+  for (let number = 3; number < 3 + MORE_PEERS; number++) {
+    const VtepMAC = `02:00:00:00:00:${number.toString(16).padStart(2, '0')}`
+    const lease = { PublicIP: `198.51.100.${number}`, BackendType: 'vxlan', BackendData: { VNI: 1, VtepMAC } }
+    writeFileSync(`${labFiles(NAME).store}/subnets/10.244.${number}.0-24`, JSON.stringify(lease))
+  }
+  await pause(SETTLE_MS)
+  if (lab.host('host1').status?.peers.length !== MORE_PEERS + 1) throw new Error('the daemon has not added all peers')
+}
+
+async function measure(options: Partial<LabOptions>): Promise<(string | number)[]> {
+  const lab = await Lab.up({ name: NAME, hosts: 2, pods: 1, ...options })
+  try {
+    await pause(SETTLE_MS)
+    const idle = memory(lab, 'VmRSS')
+    const entries = await tunnelEntries(lab)
+    await addPeers(lab)
+    const withPeers = memory(lab, 'VmRSS')
+    await lab.iperf('pod1.1', 'pod2.1', { streams: 8, seconds: 5 })
+    await lab.iperf('pod2.1', 'pod1.1', { streams: 8, seconds: 5 })
+    return [idle, withPeers, memory(lab, 'VmHWM'), entries]
+  } finally {
+    await lab.down()
+  }
+}
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => void Lab.down(NAME).finally(() => process.exit(EXIT.interrupted)))
+}
+console.log(`| daemon | 1 peer | ${MORE_PEERS + 1} peers | peak, with TCP load | tunnel entries for ${FLOWS} flows |`)
+console.log('|---|---|---|---|---|')
+for (const [name, options] of Object.entries(SETUPS))
+  console.log(`| ${[name, ...(await measure(options))].join(' | ')} |`)

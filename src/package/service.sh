@@ -1,0 +1,59 @@
+#!/bin/sh
+# Keeps the service in step with the installed files. The scripts of the .deb and of the tarball call it:
+#   service installed [PREVIOUS_VERSION]    after the files were written
+#   service removing                        before the files are removed
+set -eu
+prefix=${0%/lib/*}
+
+has_systemd() { [ -d /run/systemd/system ]; }
+
+is_older() { ! printf '%s\n' "$2" "$1" | sed 's/-/~/' | sort -CV; }
+
+# A start waits for the store without a time limit.
+restart() { systemctl restart --no-block flannelette; }
+
+replace_daemon() { # previous version
+  has_systemd || return 0
+  systemctl daemon-reload
+  case $(systemctl is-active flannelette) in
+    inactive | failed | deactivating) return 0 ;;
+    activating) restart && return 0 ;; # only a daemon that has finished its start can be taken over
+  esac
+  if is_older "$("$prefix/bin/flannelette" --version)" "$1"; then
+    restart
+  elif ! systemctl reload flannelette; then
+    echo 'flannelette: the takeover failed, and the previous daemon still runs;' \
+      'read journalctl -u flannelette, then restart the service or roll back' >&2
+  fi
+}
+
+stop_service() {
+  if has_systemd; then
+    systemctl stop flannelette
+    systemctl reset-failed flannelette 2>/dev/null || true
+  fi
+  if command -v systemctl >/dev/null; then systemctl --quiet disable flannelette || true; fi
+}
+
+clean_host() {
+  # Without state no daemon has run from this root. In a chroot, devices and rules belong to the host outside.
+  [ -d /var/lib/flannelette ] || return 0
+  # A host that went back to flanneld uses the same subnet.env and the same names of chains.
+  if grep -qs '^flanneld' /proc/[0-9]*/comm; then
+    echo 'flannelette: flanneld runs, so devices, routes, rules and subnet.env stay'
+  elif ! "$prefix/bin/flannelette" cleanup --yes --docker-opts-file /run/flannel/docker; then
+    echo 'flannelette: devices, routes and rules stay until the next boot' >&2
+  fi
+}
+
+case $1 in
+  installed)
+    replace_daemon "${2:-}"
+    [ -n "${2:-}" ] || echo "flannelette: to configure and start it, see $prefix/share/doc/flannelette/docs/install.md"
+    ;;
+  removing)
+    stop_service
+    clean_host
+    rmdir /run/flannel /run/flannelette 2>/dev/null || true
+    ;;
+esac

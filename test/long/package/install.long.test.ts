@@ -1,0 +1,138 @@
+// The commands of docs/install.md, word for word, with the packages of `npm run dist` on a fresh Debian. The machine has
+// no Node, and reaches only an etcd and a kernel VTEP.
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { packageVersion } from '../../../src/base/version.ts'
+import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import { codeBlocks } from '../../support/docs/code-blocks.ts'
+import { EtcdServer } from '../../support/etcd/etcd-server.ts'
+import { execIn, ip, joinedNamespaces } from '../../support/host/own-namespace.ts'
+import { makePlainVtep, setPlainPeer } from '../../support/lab/plain-vtep.ts'
+import { SteadyPing } from '../../support/lab/steady-ping.ts'
+import { CLEAN_ROOT, CleanMachine } from '../../support/package/clean-machine.ts'
+import { ROOT, textOf } from '../../support/rules/source-tree.ts'
+
+/** The metrics have the version of the running daemon. */
+const ENABLE_METRICS = 'echo FLANNELETTE_METRICS_ADDRESS=:9401 >>/etc/default/flannelette\n'
+const NEWER = '99.0.0'
+/** Packs both packages again as a newer version, with a file that the roll back must remove. */
+const MAKE_NEWER = `
+mkdir -p new unpacked/tar
+dpkg-deb --raw-extract *.deb unpacked/deb
+tar -xf *.tar.gz -C unpacked/tar
+sed -i 's/^Version: .*/Version: ${NEWER}/' unpacked/deb/DEBIAN/control
+for prefix in unpacked/deb/usr unpacked/tar/*; do
+  sed -i 's/"version": ".*"/"version": "${NEWER}"/' $prefix/lib/flannelette/package.json
+  touch $prefix/share/man/man1/flannelette-newer.1
+done
+dpkg-deb -Znone --build unpacked/deb new
+tar -c -C unpacked/tar . | gzip -1 >new/flannelette-${NEWER}.tar.gz`
+
+const release = mkdtempSync(join(tmpdir(), 'flannelette-release-'))
+
+function obstacle(): string | null {
+  if (!existsSync(CLEAN_ROOT)) return `${CLEAN_ROOT} is missing; npm run test:package installs it`
+  return process.config.variables.node_shared_openssl
+    ? 'this Node needs shared libraries, so it cannot be packed'
+    : null
+}
+
+beforeAll(() => {
+  if (obstacle() !== null) return
+  // Without the build of `npm run dist`, which would replace files that other tests run.
+  execFileSync('bash', ['src/package/dist.sh', '--out', release], { cwd: ROOT })
+  execFileSync('bash', ['-ec', `sha256sum -c SHA256SUMS ${MAKE_NEWER}`], { cwd: release })
+}, 900_000)
+
+afterAll(() => rmSync(release, { recursive: true }))
+
+/** Returns a block of commands of a numbered step. */
+function step(title: string, block = 0): string {
+  const sections = textOf('docs/install.md').split(/^## \d\. /m)
+  return codeBlocks(sections.find((section) => section.startsWith(title))!, 'sh')[block]!
+}
+
+/** Boots the machine beside its gateway, which is also the etcd of the page and a peer. */
+async function machineInNetwork() {
+  const [own, namespace] = joinedNamespaces()
+  ip('-n', own, 'route', 'add', 'default', 'via', '192.0.2.2')
+  execIn(own, 'sh', '-c', 'echo 0 >/proc/sys/net/ipv4/ip_forward')
+  ip('-n', namespace, 'address', 'add', '192.0.2.10/24', 'dev', 'eth0')
+  const etcd = await EtcdServer.inTest({ namespace, address: '192.0.2.10', clientPort: 2379 })
+  execIn(namespace, 'sh', '-c', step('Configure'))
+  const peer = { namespace, underlayAddress: '192.0.2.2', overlayAddress: '10.244.200.0', mac: '02:00:00:00:00:02' }
+  makePlainVtep(peer)
+  const lease = { PublicIP: peer.underlayAddress, BackendType: 'vxlan', BackendData: { VNI: 1, VtepMAC: peer.mac } }
+  etcd.ctl('put', '/coreos.com/network/subnets/10.244.200.0-24', JSON.stringify(lease))
+  return { machine: await CleanMachine.boot(own, release), peer }
+}
+
+async function daemonOf(machine: CleanMachine) {
+  const { lease, node } = JSON.parse(await machine.run('flannelette status --json')).status as DaemonStatus
+  const metrics = await machine.run(
+    "exec 3<>/dev/tcp/127.0.0.1/9401; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3",
+  )
+  return { version: /build_info\{version="(.*?)"/.exec(metrics)?.[1], subnet: lease!.subnet, mac: node!.mac }
+}
+
+test.for([
+  { kind: '.deb', block: 0, prefix: '/usr' },
+  { kind: 'tarball', block: 1, prefix: '/usr/local' },
+])('the $kind installs, starts, upgrades, rolls back and leaves no trace', async ({ block, prefix }, context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  const { machine, peer } = await machineInNetwork()
+  const fresh = await machine.inventory()
+  expect(await machine.attempt('command -v node')).toMatchObject({ exitCode: 1 })
+
+  await machine.run(step('Install', block))
+  await machine.run(`cd ${prefix}/share; ls man/man1/flannelette-run.1.gz {bash-completion,zsh,fish}/*/*flannelette*`)
+  expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
+  expect(await machine.attempt('flannelette doctor --preflight')).toMatchObject({
+    exitCode: 1,
+    stdout: expect.stringMatching(/ip_forward is 0.*1 error, 0 warnings/s),
+  })
+  expect(await machine.run(step('Configure', 1))).toContain('nothing wrong found')
+
+  await machine.run(ENABLE_METRICS + step('Start'))
+  const daemon = await daemonOf(machine)
+  const overlayAddress = daemon.subnet.split('/')[0]!
+  setPlainPeer(peer, { ...daemon, overlayAddress, underlayAddress: '192.0.2.1' })
+  expect(await machine.run(step('Verify'))).toMatch(/10\.244\.200\.0\/24.*nothing wrong found/s)
+  await machine.run('flannelette doctor --preflight --strict; nft list ruleset | grep masquerade')
+
+  expect(await machine.run('journalctl -u flannelette --priority=warning --quiet')).not.toContain('FLANNELETTE_')
+
+  const ping = new SteadyPing(peer.namespace, overlayAddress)
+  await ping.nextAnswer()
+  await machine.run(step('Upgrade', block))
+  await expect.poll(() => daemonOf(machine), { timeout: 60_000 }).toEqual({ ...daemon, version: NEWER })
+  expect((await ping.end()).lost).toEqual([])
+
+  await machine.run(step('Roll back', block))
+  await expect.poll(() => daemonOf(machine), { timeout: 60_000 }).toEqual({ ...daemon, version: packageVersion() })
+  execIn(peer.namespace, 'ping', '-c1', '-w30', overlayAddress)
+
+  await machine.run(step('Remove', block))
+  expect(await machine.inventory()).toEqual(fresh)
+})
+
+test('a failed upgrade keeps the daemon, and a removal keeps the files of a running flanneld', async (context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  const { machine } = await machineInNetwork()
+  await machine.run(step('Install') + step('Configure', 1) + ENABLE_METRICS + step('Start'))
+  const daemon = await daemonOf(machine)
+
+  await machine.run('echo FLANNELETTE_WORKERS=2 >>/etc/default/flannelette')
+  expect(await machine.attempt(step('Upgrade'))).toMatchObject({
+    exitCode: 0,
+    stderr: expect.stringContaining('the previous daemon still runs'),
+  })
+  expect(await daemonOf(machine)).toEqual(daemon)
+
+  await machine.run('cp /bin/sleep /opt/flanneld; systemd-run --service-type=exec /opt/flanneld 600')
+  await machine.run('dpkg --remove flannelette')
+  await machine.run('ls /run/flannel/subnet.env /var/lib/flannelette/lease.json /etc/default/flannelette')
+})

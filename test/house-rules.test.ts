@@ -339,6 +339,11 @@ describe('the documents agree with the code', () => {
     expect(deadLinks(FILES)).toEqual([])
   })
 
+  test('the index links every page', () => {
+    const pages = FILES.flatMap(({ path }) => /^docs\/([^/]+\.md)$/.exec(path)?.[1] ?? [])
+    expect(pages.filter((page) => !textOf('docs/README.md').includes(`](${page})`))).toEqual(['README.md'])
+  })
+
   test('events, flags, fields and reasons named in documents exist', () => {
     const source = file('src/a.ts', "log('lease-lost', { pendingPeers })")
     const page = file('docs/a.md', '`lease-lost` `pendingPeers` `--planted-flag` `planted-event` `plantedField` a-b')

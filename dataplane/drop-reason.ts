@@ -1,5 +1,5 @@
 // Reasons for which packets are dropped, in one table: the key is the counter, the traced verdict and the anchor in
-// docs/troubleshooting.md. Every packet that was read is passed on or counted under exactly one of these.
+// docs/troubleshooting/dataplane.md. Every packet that was read is passed on or counted under exactly one of these.
 
 export const DROP_REASONS = {
   // outbound: TUN → underlay

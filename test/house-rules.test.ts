@@ -296,12 +296,12 @@ holds(
 )
 
 describe('the documents agree with the code', () => {
-  const troubleshooting = textOf('docs/troubleshooting.md')
+  const troubleshooting = textOf('docs/troubleshooting/dataplane.md')
 
-  test('the drop reasons in docs/troubleshooting.md are those of the code', async () => {
+  test('the drop reasons in docs/troubleshooting/dataplane.md are those of the code', async () => {
     // `npm run vitest -- run test/house-rules.test.ts -u` writes the section.
     const page = withDropReasons(troubleshooting)
-    await expect(page).toMatchFileSnapshot('../docs/troubleshooting.md')
+    await expect(page).toMatchFileSnapshot('../docs/troubleshooting/dataplane.md')
     for (const name of DROP_REASON_NAMES) expect(page).toContain(`<a id="${name}"></a>`)
   })
 
@@ -318,10 +318,11 @@ describe('the documents agree with the code', () => {
     expect(unusedDropReasons(DROP_REASON_NAMES, FILES)).toEqual([])
   })
 
-  test('every error code has its line in docs/troubleshooting.md', () => {
+  test('every error code has its line in docs/troubleshooting/errors.md', () => {
+    const page = textOf('docs/troubleshooting/errors.md')
     const codes = errorCodes(textOf('src/base/errors.ts'))
     expect(codes).toContain('tun-unavailable')
-    expect([...codes, 'planted'].filter((code) => !troubleshooting.includes(`\n| \`${code}\` | `))).toEqual(['planted'])
+    expect([...codes, 'planted'].filter((code) => !page.includes(`\n| \`${code}\` | `))).toEqual(['planted'])
   })
 
   test('npm scripts named in docs exist', () => {

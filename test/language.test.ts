@@ -36,8 +36,8 @@ describe('code and documents use the words of the field', () => {
 
   test('accepts names that other programs rely on', () => {
     const promises = [
-      "const { offenders } = status; status.offenders; { offenders: [] }; '`offenders`'; docs/troubleshooting.md#doctor-offenders",
-      '`host-view`, [host](troubleshooting.md#doctor-host-view); /run/flannelette/seats/1',
+      "const { offenders } = status; status.offenders; { offenders: [] }; '`offenders`'; docs/troubleshooting/doctor.md#doctor-offenders",
+      '`host-view`, [host](troubleshooting/doctor.md#doctor-host-view); /run/flannelette/seats/1',
     ]
     expect(promises.flatMap((text) => wordsAreTheFields([file('docs/a.md', text)]))).toEqual([])
   })

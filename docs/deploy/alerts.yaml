@@ -68,7 +68,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} drops {{ $value | humanize }} packets a second: {{ $labels.reason }}"
-          description: docs/troubleshooting.md explains each reason.
+          description: docs/troubleshooting/dataplane.md explains each reason.
       - alert: FlanneletteReceiveQueueOverflows
         expr: rate(flannelette_socket_dropped_datagrams_total[5m]) > 1
         for: 10m

@@ -117,7 +117,7 @@ export function readableLinks({ links }: Facts): readonly LinkInfo[] {
 
 /** Judges the facts. Its name is also its anchor in the docs. */
 export interface Check {
-  /** Kebab-case; `docs/troubleshooting.md#doctor-<id>`. */
+  /** Kebab-case; `docs/troubleshooting/doctor.md#doctor-<id>`. */
   readonly id: string
   /** True if the check is about what a start needs from the host, and so part of `--preflight`. */
   readonly preflight?: true

@@ -29,7 +29,12 @@ export function examine(facts: Facts, { preflight = false } = {}): ReportedFindi
       .filter((check) => !preflight || check.preflight)
       .filter(({ needsTunnel }) => hasTunnel || needsTunnel === undefined)
       .flatMap(({ id, judge }) =>
-        judge(facts).map((finding) => ({ check: id, group, ...finding, docs: `docs/troubleshooting.md#doctor-${id}` })),
+        judge(facts).map((finding) => ({
+          check: id,
+          group,
+          ...finding,
+          docs: `docs/troubleshooting/doctor.md#doctor-${id}`,
+        })),
       ),
   )
 }

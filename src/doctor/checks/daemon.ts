@@ -138,8 +138,8 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
   'tx-unreachable': 'the underlay has no route to a peer: flannelette doctor --peers shows the peer',
   'tx-too-big':
     'the underlay passes less than its MTU: flannelette doctor --peers shows the peer, ping NODE measures the size',
-  'tun-queue-full': 'pods send more than this host forwards: see docs/troubleshooting.md#low-throughput',
-  'rx-queue-full': 'this host receives more than it forwards: see docs/troubleshooting.md#low-throughput',
+  'tun-queue-full': 'pods send more than this host forwards: see docs/troubleshooting/dataplane.md#low-throughput',
+  'rx-queue-full': 'this host receives more than it forwards: see docs/troubleshooting/dataplane.md#low-throughput',
   'vni-unknown': 'another overlay uses this port: compare VNI and Port of Backend on all nodes',
   'vxlan-no-vni': 'datagrams other than VXLAN arrive at this port: tcpdump -ni any udp port shows the sender',
   'inner-destination-mac':
@@ -154,7 +154,7 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
 
 /** @param reason as in the counters */
 export function dropRemedy(reason: string): string {
-  const meaning = `docs/troubleshooting.md#${reason} explains it`
+  const meaning = `docs/troubleshooting/dataplane.md#${reason} explains it`
   const todo = DROP_REMEDIES[reason as DropReason]
   return todo === undefined ? meaning : `${todo}; ${meaning}`
 }

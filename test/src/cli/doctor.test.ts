@@ -9,7 +9,7 @@ import { error, note, ok, unreadable, warning } from '../../../src/doctor/findin
 const TERMINAL = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }
 const finding = (group: ReportedFinding['group'], check: string, found: Finding): ReportedFinding => {
-  return { check, group, ...found, docs: `docs/troubleshooting.md#doctor-${check}` }
+  return { check, group, ...found, docs: `docs/troubleshooting/doctor.md#doctor-${check}` }
 }
 const report = (findings: readonly ReportedFinding[], more: Partial<DoctorReport> = {}): DoctorReport => {
   return { at: '2026-03-01T12:00:00.000Z', findings, peers: null, strict: false, ...more }
@@ -34,12 +34,12 @@ describe("doctor's report", () => {
         'lease',
         '  !    the store is away',
         '       → start it',
-        '       docs/troubleshooting.md#doctor-store',
+        '       docs/troubleshooting/doctor.md#doctor-store',
         '',
         'host',
         '  ✗    ip_forward is 0 − off',
         '       → sysctl -w net.ipv4.ip_forward=1',
-        '       docs/troubleshooting.md#doctor-ip-forward',
+        '       docs/troubleshooting/doctor.md#doctor-ip-forward',
         '',
         '1 error, 1 warning in 3 checks',
         '',

@@ -1,4 +1,4 @@
-// Checks that the documents agree with the code: the drop-reason section of docs/troubleshooting.md, npm scripts, links, error codes.
+// Checks that the documents agree with the code: the drop-reason section of docs/troubleshooting/dataplane.md, npm scripts, links, error codes.
 import { existsSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { DROP_REASONS } from '../../../dataplane/drop-reason.ts'
@@ -15,7 +15,7 @@ const COUNTS_PACKETS = /^dataplane\/|^src\/backend\/userspace\/(userspace|worker
 
 const DROP_SECTION = { begin: '<!-- drop reasons: begin -->', end: '<!-- drop reasons: end -->' } as const
 
-/** The part of docs/troubleshooting.md that lists every drop reason, from the table in the code. */
+/** The part of docs/troubleshooting/dataplane.md that lists every drop reason, from the table in the code. */
 export function dropReasonSection(reasons: Readonly<Record<string, { where: string; about: string }>>): string {
   const parts = Object.entries(WHERE_IN_WORDS).map(([where, title]) => {
     const rows = Object.entries(reasons)
@@ -30,7 +30,8 @@ export function dropReasonSection(reasons: Readonly<Record<string, { where: stri
 export function withDropReasons(text: string): string {
   const from = text.indexOf(DROP_SECTION.begin)
   const to = text.indexOf(DROP_SECTION.end)
-  if (from < 0 || to < from) throw new Error('docs/troubleshooting.md has lost the marks of its drop-reason section')
+  if (from < 0 || to < from)
+    throw new Error('docs/troubleshooting/dataplane.md has lost the marks of its drop-reason section')
   return text.slice(0, from) + dropReasonSection(DROP_REASONS) + text.slice(to + DROP_SECTION.end.length)
 }
 

@@ -58,7 +58,7 @@ test.each<[string, Partial<Facts>, string[]]>([
 })
 
 test('every check has its anchor in the docs, and every anchor its check', () => {
-  const page = readFileSync('docs/troubleshooting.md', 'utf8')
+  const page = readFileSync('docs/troubleshooting/doctor.md', 'utf8')
   const anchors = [...page.matchAll(/<a id="doctor-([\w-]+)">/g)].map(([, id]) => id)
   expect(anchors.sort()).toEqual(IDS.sort())
   for (const finding of examine(healthy())) expect(page).toContain(`<a id="${finding.docs.split('#')[1]}">`)

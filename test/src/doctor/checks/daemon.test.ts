@@ -196,9 +196,9 @@ test('each cause of silence comes with a way to tell it apart (firewall, hypervi
 })
 
 test('each reason of drops leads to its row in the docs, those with a cause outside the daemon also to what to do', () => {
-  const page = readFileSync('docs/troubleshooting.md', 'utf8')
+  const page = readFileSync('docs/troubleshooting/dataplane.md', 'utf8')
   for (const reason of DROP_REASON_NAMES) {
-    const anchor = /docs\/troubleshooting\.md#([\w-]+) explains it$/.exec(dropRemedy(reason))?.[1]
+    const anchor = /docs\/troubleshooting\/dataplane\.md#([\w-]+) explains it$/.exec(dropRemedy(reason))?.[1]
     expect(page).toContain(`<a id="${anchor}">`)
   }
   expect(dropRemedy('inner-destination-mac')).toMatch(

@@ -56,7 +56,8 @@ test('a bundle holds what is needed and no secret', async () => {
   const own = ['doctor.txt', 'doctor.json', 'state-status.json', 'state-lease.json', 'daemon.log']
   const ofHost = ['ip-route.txt', 'nft-ruleset.txt', 'cni-10-flannel.conflist', 'ethtool-k-eth0.txt']
   expect(names).toEqual(expect.arrayContaining([...own, ...ofHost]))
-  expect(text).toMatch(/run --etcd-password ‹masked› --token=‹masked›\nFLANNELD_ETCD_PASSWORD=‹masked›\n/)
+  expect(text).toMatch(/run --etcd-password ‹masked› --token=‹masked›\n/)
+  expect(text).toContain('\nFLANNELD_ETCD_PASSWORD=‹masked›\n')
   expect(text).toContain('FLANNELD_IFACE=eth7')
   expect(text).toContain('https://root:‹masked›@192.0.2.1:2379 does not answer')
   expect(text).toContain('last line')

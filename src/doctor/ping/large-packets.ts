@@ -33,8 +33,8 @@ export function probeLargePackets(
   return Promise.all(tunnels.filter(({ steps }) => steps.includes('sizes')).map((path) => probe(path, ask)))
 }
 
-/** Peers from which packets were received recently first, then unknown ones; never a peer that does not answer. */
-const ORDER = ['active', 'sending', null, 'idle'] as const
+/** Peers from which packets were received recently first, silent ones last: they may answer again. */
+const ORDER = ['active', 'sending', null, 'idle', 'no-answer', 'never-answered'] as const
 
 function peersToAsk(peers: readonly PeerView[]): PeerView[] {
   const inOrder = ORDER.flatMap((state) => peers.filter((peer) => (peer.state ?? null) === state))

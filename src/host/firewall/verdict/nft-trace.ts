@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { familyOf } from '../../packet.ts'
 
 /** `trace id 5c1e inet filter input rule udp dport 8472 drop (verdict drop)`, `trace id 5c1e ip filter INPUT policy drop` */
-const DROPPED = /^trace id \w+ (\S+ \S+ \S+) (?:rule (.*) \(verdict drop\)|(policy drop))/
+const DROPPED = /^trace id \w+ (\S+ \S+ \S+) (?:(?:unknown )?rule (.*) \(verdict drop\)|(policy drop))/
 
 /**
  * Traces datagrams to a port from and to a peer while `probe` runs. Resolves with the first rule that dropped one, in the

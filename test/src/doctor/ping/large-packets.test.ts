@@ -20,10 +20,11 @@ describe('which peers are asked', () => {
     return [...new Set(probes.echoes.map(({ address }) => address))]
   }
 
-  test('those that packets came from recently first, and none that is known not to answer', async () => {
+  test('those that packets came from recently first, and silent ones only if there is room', async () => {
     const states = ['idle', 'no-answer', 'sending', 'active', null] as const
     const peers = states.map((state, index) => peer(index + 2, { state }))
     expect(await addressesOf(viewOf(...peers))).toEqual(['10.244.5.0', '10.244.4.0', '10.244.6.0', '10.244.2.0'])
+    expect(await addressesOf(viewOf(peers[1]!))).toEqual(['10.244.3.0'])
   })
 
   test('a few of many, all at the same time', async () => {

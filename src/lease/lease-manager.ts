@@ -214,7 +214,9 @@ export class LeaseManager {
     } catch (error) {
       if (!(error instanceof FlanneletteError) || error.code !== 'lease-conflict') throw error
       const seen = await this.#call(store.read(lease))
-      if (seen === null) this.#lose(error)
+      // An outdated lease that this write could not replace is under another spelling of the key.
+      const isIrreplaceable = seen?.revision === lease.revision && lease.revision < this.lease.revision
+      if (seen === null || isIrreplaceable) this.#lose(error)
       else await this.#validate(seen, null)
       return false
     }

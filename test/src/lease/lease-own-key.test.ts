@@ -241,6 +241,15 @@ describe('a store that was restored', () => {
     expect([manager.report().state, (await stored())?.value]).toEqual(['lost', THEIRS])
   })
 
+  test('with an earlier lease under another spelling of the key is a loss, not a loop of writes', async () => {
+    const { clock, etcd, manager } = await holding()
+    await manager.rewrite({ ...OWN, publicIp: 0xc0000263 })
+    etcd.restore(1)
+    etcd.put(`${KEY}/10.244.1.0-24`, formatLeaseValue(OWN))
+    await clock.advance(5000)
+    expect([manager.report().state, etcd.count('commit')]).toEqual(['lost', 3])
+  })
+
   test('and refuses the first write gets the lease at the next tick', async () => {
     const { clock, etcd, manager, stored } = await holding()
     vi.spyOn(etcd, 'grant').mockRejectedValueOnce(new FlanneletteError('store-unreadable', 'no leader'))

@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { mainProgram } from '../../src/lab/daemon-process.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
-import { SteadyPing } from '../support/lab/steady-ping.ts'
+import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
 import { pingedNode, replace } from '../support/scenarios/takeover.ts'
 
 const TAKEOVERS = 50
@@ -75,7 +75,7 @@ test.for([
     const running = await run(before)
     const { overlayAddress, mac } = running.status!.node!
     await untilAnswered(peer.namespace, overlayAddress, 10_000)
-    const ping = new SteadyPing(peer.namespace, overlayAddress)
+    const ping = new SteadyPing(peer.namespace, overlayAddress, 56, FULL_RATE)
     await ping.nextAnswer()
     await running.end('SIGTERM')
     const next = await run(after)

@@ -20,8 +20,8 @@ test('a successor that is killed or stopped at any step leaves the daemon forwar
     expect(await askStatus(`${host.stateDirectory}/api.sock`)).toMatchObject({ pid: first.pid, state: 'ready' })
     expect(networkStateOf(host)).toEqual(network)
   }
-  // A worker that is killed takes the packet with it that it has just read.
-  expect((await lost()).length).toBeLessThanOrEqual(2)
+  // A worker that is killed takes the packets with it that it has just read, at most a burst of ping.
+  expect((await lost()).length).toBeLessThanOrEqual(8)
   ip('-n', host.namespace, 'route', 'delete', '10.244.0.0/16')
   await expect.poll(() => networkStateOf(host)).toEqual(network)
   await replace(first, successor())
@@ -34,15 +34,12 @@ test('a successor that would change the node is refused, and one that fails late
     ['--workers=2 --driver=plain', '--driver from offload to plain, --workers from 1 to 2'],
     ['--dataplane=kernel --public-ip=192.0.2.9', 'userspace to kernel, public address from 192.0.2.1 to 192.0.2.9'],
     [`--api-socket=${host.stateDirectory}/other`, '--api-socket from'],
-    [
-      '--iptables-forward-rules --ip-blackhole-route --metrics-address=192.0.2.9:9401',
-      'cannot listen on 192.0.2.9:9401',
-    ],
+    ['--ip-masq --ip-blackhole-route --metrics-address=192.0.2.9:9401', 'cannot listen on 192.0.2.9:9401'],
   ] as const) {
     expect(await refusalOf(successor(...flags.split(' ')))).toContain(message)
     await expect.poll(() => first.output).toContain(message)
   }
-  await expect.poll(() => execIn(host.namespace, 'iptables-save')).not.toContain('10.244.0.0')
+  await expect.poll(() => execIn(host.namespace, 'iptables-save')).not.toContain('MASQUERADE')
   await expect.poll(() => networkStateOf(host)).toEqual(network)
   expect(await lost()).toEqual([])
 })
@@ -54,7 +51,7 @@ test('a successor that hangs excludes a second one, and is killed at the time li
   expect(await refusalOf(successor())).toContain('another takeover is in progress')
   await hanging.exited()
   await expect.poll(() => first.output).toContain('the successor was not ready within 30 s')
-  expect((await lost()).length).toBeLessThanOrEqual(1)
+  expect((await lost()).length).toBeLessThanOrEqual(4)
   const last = successorUntil('ready', 'SIGSTOP')
   await last.logged('ready')
   expect(await first.end('SIGTERM')).toMatchObject({ exitCode: 0 })

@@ -22,14 +22,27 @@ export interface SteadyPingResult {
   readonly lost: readonly number[]
 }
 
+/** ping sleeps in ticks of the kernel, up to 16 ms in place of 10; with a preload it catches up, and sends 100 a second. */
+export const FULL_RATE = ['-l', '4']
+
 /** For at most ten minutes, after which the numbers start again. */
 export class SteadyPing {
   readonly #child
   readonly #closed
   #output = ''
 
-  constructor(namespace: string, address: string, payloadBytes = 56) {
-    const command = ['ping', '-n', '-D', '-i', String(INTERVAL_MS / 1000), '-s', String(payloadBytes), address]
+  constructor(namespace: string, address: string, payloadBytes = 56, flags: readonly string[] = []) {
+    const command = [
+      'ping',
+      '-n',
+      '-D',
+      '-i',
+      String(INTERVAL_MS / 1000),
+      '-s',
+      String(payloadBytes),
+      ...flags,
+      address,
+    ]
     const argv = inNamespace(namespace, command)
     this.#child = spawn(argv[0]!, argv.slice(1), { stdio: ['ignore', 'pipe', 'pipe'] })
     for (const stream of [this.#child.stdout, this.#child.stderr]) {

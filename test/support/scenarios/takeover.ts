@@ -10,7 +10,7 @@ import {
   twoHosts,
   writeConfig,
 } from '../lab/daemon-under-test.ts'
-import { SteadyPing } from '../lab/steady-ping.ts'
+import { FULL_RATE, SteadyPing } from '../lab/steady-ping.ts'
 
 /** Both nodes run with these flags, and with these keys in the network config. Call inside a test. */
 export async function pingedNode(flags: readonly string[] = [], config: object = {}) {
@@ -23,7 +23,7 @@ export async function pingedNode(flags: readonly string[] = [], config: object =
   const { device, overlayAddress, overlayIpv6 } = first!.status!.node!
   if (device === '') ip('-n', host.namespace, 'address', 'add', overlayAddress, 'dev', 'lo') // in place of a pod
   const addresses = [...new Set([overlayAddress, overlayIpv6 ?? overlayAddress])]
-  const pings = addresses.map((address) => new SteadyPing(peer.namespace, address))
+  const pings = addresses.map((address) => new SteadyPing(peer.namespace, address, 56, FULL_RATE))
   const nextAnswers = () => Promise.all(pings.map((ping) => ping.nextAnswer()))
   await nextAnswers()
   return {

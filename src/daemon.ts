@@ -27,7 +27,7 @@ import { OwnInstance } from './instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from './instances/registry.ts'
 import { type LeaseStore, withDeadline } from './lease/lease-store.ts'
 import { HostIntegration } from './node/host-integration.ts'
-import { awaitHealth, type InheritedNode } from './node/inherited-node.ts'
+import { awaitHealth, awaitTrial, type InheritedNode } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
 import { ResumeCheck } from './node/resume.ts'
@@ -212,8 +212,12 @@ async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void>
     await operations.listen()
   }
   const lost = agent.lost.then((error) => Promise.reject(error))
+  const unlessEnded = (work: Promise<void>) => Promise.race([work, lost, interruption(signal)])
   try {
-    await predecessor.replace(Promise.race([becomeReady(), lost, interruption(signal)]))
+    await predecessor.relieve(unlessEnded(becomeReady()))
+    const forwarding = descriptors.setStandby(false)
+    log.info('takeover-trial', `forwarding in place of pid ${predecessor.pid}, which stands by`)
+    await predecessor.replace(unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock))))
   } catch (error) {
     await Promise.allSettled([operations.release(), stopAgent(daemon, 'keep')])
     throw error

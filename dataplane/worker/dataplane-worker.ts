@@ -37,6 +37,8 @@ export class DataplaneWorker {
   readonly #options: DataplaneWorkerOptions
   readonly #tableWaiters = new Map<number, () => void>()
   #mtuWaiters: (() => void)[] = []
+  readonly #standbyWaiters: (() => void)[] = []
+  #isStandby = false
   #tunFd: number
   #mtuBytes: number
   #table: WorkerTable | null = null
@@ -54,7 +56,7 @@ export class DataplaneWorker {
     this.#supervisor = new WorkerSupervisor({
       run,
       setup: () => this.#setup(),
-      onStart: () => this.#releaseMtuWaiters(), // the setup holds the latest MTU
+      onStart: () => release(this.#mtuWaiters, this.#standbyWaiters), // the setup holds the latest values
       onReport: (report) => this.#onMessage(report),
       onWorkerDeath: (error, delayMs) => {
         this.counters.add(RESTARTS, 1)
@@ -117,6 +119,16 @@ export class DataplaneWorker {
     })
   }
 
+  /** Stops or continues reading packets, which wait in the kernel's queues. Resolves once that is in force. */
+  setStandby(isStandby: boolean): Promise<void> {
+    this.#isStandby = isStandby
+    if (this.#ended || this.#table === null) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#standbyWaiters.push(resolve)
+      this.#post({ type: 'standby', isStandby })
+    })
+  }
+
   /** Continues with a TUN that was opened again. */
   replaceDevice(fd: number): void {
     this.#tunFd = fd
@@ -135,7 +147,7 @@ export class DataplaneWorker {
     if (!this.#ended) this.#wakeUp.close()
     this.#ended = true
     this.#releaseTableWaiters(Number.POSITIVE_INFINITY)
-    this.#releaseMtuWaiters()
+    release(this.#mtuWaiters, this.#standbyWaiters)
   }
 
   #setup(): WorkerSetup {
@@ -145,6 +157,7 @@ export class DataplaneWorker {
       descriptors: { ...descriptors, tunFd: this.#tunFd, wakeUpFd: this.#wakeUp.fd },
       counters: this.counters.buffer,
       table: this.#table!,
+      isStandby: this.#isStandby,
     }
   }
 
@@ -158,18 +171,15 @@ export class DataplaneWorker {
     if (report.type === 'steps') this.#onSteps?.(report.steps)
     else if (report.type === 'started') this.#threadId = report.threadId
     else if (report.type === 'table') this.#onTableInForce(report.generation)
+    else if (report.type === 'standby') release(this.#standbyWaiters)
     else if (report.type === 'mtu') {
-      if (report.mtuBytes === this.#mtuBytes) this.#releaseMtuWaiters()
+      if (report.mtuBytes === this.#mtuBytes) release(this.#mtuWaiters)
     } else if (!this.#stopping) this.#options.onReport(report)
   }
 
   #onTableInForce(generation: number): void {
     this.#traffic.settle(generation)
     this.#releaseTableWaiters(generation)
-  }
-
-  #releaseMtuWaiters(): void {
-    for (const resolve of this.#mtuWaiters.splice(0)) resolve()
   }
 
   /** A table that was replaced by a later one will never be in force: its waiters are released with that one's. */
@@ -180,6 +190,10 @@ export class DataplaneWorker {
       resolve()
     }
   }
+}
+
+function release(...lists: (() => void)[][]): void {
+  for (const waiters of lists) for (const resolve of waiters.splice(0)) resolve()
 }
 
 async function starterOf(driver: WorkerDriver): Promise<StartLoop> {

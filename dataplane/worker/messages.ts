@@ -30,6 +30,7 @@ export interface WorkerSetup {
   readonly counters: SharedArrayBuffer
   /** In force before the first packet is read. */
   readonly table: WorkerTable
+  readonly isStandby: boolean
 }
 
 export type WorkerCommand =
@@ -41,6 +42,8 @@ export type WorkerCommand =
   | { readonly type: 'mtu'; readonly mtuBytes: number }
   /** The TUN was opened again. */
   | { readonly type: 'device'; readonly fd: number }
+  /** In standby the worker leaves TUN and socket to another process; the socket of the dgram driver is still read. */
+  | { readonly type: 'standby'; readonly isStandby: boolean }
   /** End the pause after a stall. */
   | { readonly type: 'resume' }
   | { readonly type: 'stop' }
@@ -52,6 +55,8 @@ export type WorkerReport =
   | { readonly type: 'table'; readonly generation: number }
   /** Packets of up to that size are accepted. */
   | { readonly type: 'mtu'; readonly mtuBytes: number }
+  /** A standby command is in force. */
+  | { readonly type: 'standby' }
   | { readonly type: 'steps'; readonly steps: readonly RecordedStep[] }
   /** Reading failed; the worker does not read the descriptor again until it is replaced. */
   | { readonly type: 'device-failed'; readonly errno: number }

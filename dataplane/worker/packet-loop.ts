@@ -51,6 +51,7 @@ export class PacketLoop {
   #recorder: StepRecorder | null = null
   /** An MTU that is not in force yet. */
   #nextMtu: number | null = null
+  #isStandby = false
   #socketRestsUntilMs = 0
   #rejectedSourcesDueMs = 0
 
@@ -76,6 +77,7 @@ export class PacketLoop {
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
     channel.report({ type: 'started', threadId: Number(basename(readlinkSync('/proc/thread-self'))) })
+    this.#setStandby(setup.isStandby)
     this.#replaceTable(setup.table)
   }
 
@@ -86,7 +88,7 @@ export class PacketLoop {
     const running = (this.waits.ready(WAKE_UP) === 0 && ready !== 0) || this.#runCommands()
     if (this.#nextMtu !== null && !this.#stalls.isPaused) this.#takeMtu(this.#nextMtu)
     this.#engine.recheckPaths()
-    this.#move()
+    if (!this.#isStandby) this.#move()
     this.reportPending()
     return running
   }
@@ -99,7 +101,8 @@ export class PacketLoop {
 
   /** Leaves the device out of the next wait while the driver is full, so that the wait does not spin. */
   holdBack(): void {
-    this.waits.setDescriptor(TUN, this.driver.isFull() || this.#stalls.isPaused ? -1 : this.#tunFd)
+    if (this.driver.isFull()) this.waits.setDescriptor(TUN, -1)
+    else this.#pollTun()
   }
 
   /** Sends recorded steps and rejected sources to the main thread; pending sends add steps between two turns. */
@@ -133,6 +136,10 @@ export class PacketLoop {
         this.#stalls.resume()
         this.#pollTun()
       }
+      if (command.type === 'standby') {
+        this.#setStandby(command.isStandby)
+        this.#channel.report({ type: 'standby' })
+      }
       if (command.type === 'table') this.#replaceTable(command)
     }
     // A descriptor that is always ready and cannot be read would keep the thread from ever sleeping.
@@ -145,6 +152,12 @@ export class PacketLoop {
   #replaceTable({ table, activity }: WorkerTable): void {
     this.#engine.replaceTable(table, activity)
     this.#channel.report({ type: 'table', generation: this.#engine.table.generation })
+  }
+
+  #setStandby(isStandby: boolean): void {
+    this.#isStandby = isStandby
+    this.waits.setDescriptor(SOCKET, isStandby ? -1 : this.driver.receiveFd)
+    this.#pollTun()
   }
 
   /** One turn of both directions. */
@@ -181,9 +194,9 @@ export class PacketLoop {
     this.#channel.report({ type: 'mtu', mtuBytes })
   }
 
-  /** Polls the TUN, except during a pause. */
+  /** Polls the TUN, except during a pause and in standby. */
   #pollTun(): void {
-    this.waits.setDescriptor(TUN, this.#stalls.isPaused ? -1 : this.#tunFd)
+    this.waits.setDescriptor(TUN, this.#stalls.isPaused || this.#isStandby ? -1 : this.#tunFd)
   }
 
   #checkForStall(): void {

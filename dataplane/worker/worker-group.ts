@@ -82,6 +82,11 @@ export class WorkerGroup {
     await Promise.all(this.workers.map((worker) => worker.setMtu(mtuBytes)))
   }
 
+  /** Stops or continues reading packets, for another process that has the same descriptors. Resolves once it is in force. */
+  async setStandby(isStandby: boolean): Promise<void> {
+    await Promise.all(this.workers.map((worker) => worker.setStandby(isStandby)))
+  }
+
   /** Continues with a TUN that was opened again: a descriptor for each worker. */
   replaceDevice(fds: readonly number[]): void {
     for (const [index, worker] of this.workers.entries()) worker.replaceDevice(fds[index]!)

@@ -8,9 +8,27 @@ export type NamedDescriptors = ReadonlyMap<string, readonly number[]>
 export class SharedDescriptors {
   readonly #inherited: Map<string, readonly number[]>
   readonly #offers = new Map<string, () => readonly number[]>()
+  readonly #readers: ((isStandby: boolean) => Promise<void> | undefined)[] = []
+  #isStandby: boolean
 
   constructor(inherited: NamedDescriptors = new Map()) {
     this.#inherited = new Map(inherited)
+    this.#isStandby = inherited.size > 0
+  }
+
+  /** True while the other daemon reads the packets: two readers would reorder them. */
+  get isStandby(): boolean {
+    return this.#isStandby
+  }
+
+  /** Resolves when all readers of packets have followed. */
+  async setStandby(isStandby: boolean): Promise<void> {
+    this.#isStandby = isStandby
+    await Promise.all(this.#readers.map((follow) => follow(isStandby)))
+  }
+
+  onStandby(follow: (isStandby: boolean) => Promise<void> | undefined): void {
+    this.#readers.push(follow)
   }
 
   /** Returns the inherited descriptors of that name, once; the caller closes them. Empty if there are no such descriptors. */

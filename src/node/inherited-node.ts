@@ -12,7 +12,7 @@ import { messageOf } from '../status/conditions.ts'
 import { needsAttention } from '../status/node-state.ts'
 import type { NodeReport } from './node-report.ts'
 
-/** Time in which both daemons forward, milliseconds: a successor that dies of its first packets must not be alone. */
+/** Time for which a successor forwards before the running daemon ends, milliseconds. */
 const TRIAL_MS = 300
 /** Time for the conditions of a successor's start to end, and the interval at which they are read, milliseconds. */
 const SETTLE_MS = 3000
@@ -95,10 +95,6 @@ export async function confirmLease(inherited: InheritedNode, store: LeaseStore, 
 
 /** A healthy daemon is replaced by a healthy one only. @throws FlanneletteError `takeover-failed` */
 export async function awaitHealth({ isHealthy }: InheritedNode, report: () => NodeReport, clock: Clock): Promise<void> {
-  await delay(clock, TRIAL_MS)
-  if (report().backend.workerRestarts.some((count) => count > 0)) {
-    throw takeoverError('a dataplane worker of the new daemon died', 'see its log')
-  }
   if (!isHealthy) return
   const deadline = clock.bootMs() + SETTLE_MS
   for (;;) {
@@ -108,5 +104,13 @@ export async function awaitHealth({ isHealthy }: InheritedNode, report: () => No
       throw takeoverError(`the node would be degraded: ${messageOf(problem)}`, 'remove the cause, then try again')
     }
     await delay(clock, SETTLE_POLL_MS)
+  }
+}
+
+/** A successor that dies of its first packets must not be alone. @throws FlanneletteError `takeover-failed` */
+export async function awaitTrial(report: () => NodeReport, clock: Clock): Promise<void> {
+  await delay(clock, TRIAL_MS)
+  if (report().backend.workerRestarts.some((count) => count > 0)) {
+    throw takeoverError('a dataplane worker of the new daemon died', 'see its log')
   }
 }

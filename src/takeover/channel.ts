@@ -2,7 +2,9 @@
 // side sends lines of JSON:
 //
 //   running daemon                                  successor
-//   pauses its control plane      ── offer ──▶      starts on the same descriptors; both forward
+//   pauses its control plane      ── offer ──▶      starts on the same descriptors, with workers in standby
+//                                 ◀─ started ─
+//   puts its workers in standby   ─ forward ─▶      forwards, on trial
 //                                 ◀── ready ──
 //   stops and ends                ── done ───▶      is the node's daemon
 //
@@ -23,7 +25,7 @@ export const TAKEOVER_LIMIT_MS = 30_000
 /** Longest wait for the end of a daemon that is stopping, milliseconds. */
 const EXIT_LIMIT_MS = 5000
 /** The socket is polled, because Node's event loop would discard its descriptors. Milliseconds. */
-const POLL_MS = 5
+const POLL_MS = 2
 
 export interface Offer {
   readonly type: 'offer'
@@ -35,7 +37,10 @@ export interface Offer {
   readonly descriptors: readonly (readonly [name: string, count: number])[]
 }
 
-type Message = Offer | { readonly type: 'ready' | 'done' } | { readonly type: 'abort'; readonly why: string }
+type Message =
+  | Offer
+  | { readonly type: 'started' | 'forward' | 'ready' | 'done' }
+  | { readonly type: 'abort'; readonly why: string }
 
 /** `closed`: the other process has ended. `timeout`: it has sent nothing. `unknown`: it speaks another protocol. */
 export type Received = Message | { readonly type: 'closed' | 'timeout' | 'unknown' }

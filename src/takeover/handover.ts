@@ -1,5 +1,5 @@
-// The running daemon's side of a takeover (channel.ts). Its workers forward all the time. Its control plane pauses from the
-// offer on, and resumes if the successor fails, ends or hangs.
+// The running daemon's side of a takeover (channel.ts). Its control plane pauses from the offer on, its workers
+// once the successor has started. Both resume if the successor fails, ends or hangs.
 import type { UnixStream } from '../../dataplane/linux.ts'
 import type { PausableClock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
@@ -7,10 +7,12 @@ import type { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { sanitize } from '../base/text.ts'
 import { type InheritedNode, whyNotHandOver } from '../node/inherited-node.ts'
 import type { NodeAgent } from '../node/node-agent.ts'
-import { Channel, type Offer, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
+import { Channel, type Offer, type Received, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
 
 /** Characters of a successor's error that go into the log. */
 const MOST_OF_REASON = 1000
+/** Longest standby, milliseconds: the workers then read again, in case the successor hangs. */
+const STANDBY_LIMIT_MS = 1000
 
 export interface HandoverOptions {
   readonly agent: Pick<NodeAgent, 'pause' | 'resume' | 'report'>
@@ -37,7 +39,7 @@ export class Handover {
 
   /** Serves a successor that has connected. */
   async accept(stream: UnixStream): Promise<void> {
-    const { agent, clock, log } = this.#options
+    const { agent, clock, descriptors, log } = this.#options
     const channel = new Channel(stream, UPGRADE_RESPONSE)
     const { peerPid } = channel
     const why = this.#successor === null ? whyNotHandOver(agent.report()) : 'another takeover is in progress'
@@ -52,6 +54,7 @@ export class Handover {
     clock.pause()
     const failure = await this.#offer(channel, node)
     if (failure === null) return this.#resolveDone(peerPid)
+    void descriptors.setStandby(false)
     await channel.awaitExit()
     clock.resume()
     this.#successor = null
@@ -75,7 +78,7 @@ export class Handover {
     const descriptors = offered.map(([name, fds]) => [name, fds.length] as const)
     const attached = offered.flatMap(([, fds]) => fds)
     if (!channel.send({ type: 'offer', ...daemon, node, descriptors }, attached)) return 'the offer could not be sent'
-    const answer = await channel.receive(TAKEOVER_LIMIT_MS)
+    const answer = await this.#awaitTrial(channel)
     if (answer.type === 'ready' && channel.send({ type: 'done' })) return null
     if (answer.type === 'ready' || answer.type === 'closed') return 'the successor ended'
     if (answer.type === 'abort') return sanitize(String(answer.why), MOST_OF_REASON)
@@ -85,5 +88,17 @@ export class Handover {
     channel.send({ type: 'abort', why }) // for a successor in another pid namespace, which cannot be killed
     channel.killPeer()
     return why
+  }
+
+  /** Leaves the packets to the successor when it has started. Resolves with its last message. */
+  async #awaitTrial(channel: Channel): Promise<Received> {
+    const { descriptors } = this.#options
+    const deadline = performance.now() + TAKEOVER_LIMIT_MS
+    const started = await channel.receive(TAKEOVER_LIMIT_MS)
+    if (started.type !== 'started') return started
+    const limit = setTimeout(() => void descriptors.setStandby(false), STANDBY_LIMIT_MS)
+    // Not awaited: a worker that hangs must not disable the deadline.
+    void descriptors.setStandby(true).then(() => channel.send({ type: 'forward' }))
+    return channel.receive(deadline - performance.now()).finally(() => clearTimeout(limit))
   }
 }

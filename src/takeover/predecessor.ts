@@ -54,20 +54,30 @@ export class Predecessor {
     return this.#channel.peerPid
   }
 
+  /** Reports the outcome of `start`. Resolves when this process is to read the packets. @throws as {@link replace} */
+  relieve(start: Promise<void>): Promise<void> {
+    return this.#step(start, 'started', 'forward')
+  }
+
   /**
-   * Reports the outcome of `start`. Resolves when this process is the node's daemon: the predecessor has agreed, or has died
-   * in the meantime. @throws what `start` throws; FlanneletteError `takeover-failed`
+   * Reports the outcome of `trial`. Resolves when this process is the node's daemon.
+   * @throws what `trial` throws; FlanneletteError `takeover-failed`
    */
-  async replace(start: Promise<void>): Promise<void> {
+  replace(trial: Promise<void>): Promise<void> {
+    return this.#step(trial, 'ready', 'done')
+  }
+
+  /** A predecessor that has died counts as one that agrees. */
+  async #step(work: Promise<void>, report: 'started' | 'ready', agreement: 'forward' | 'done'): Promise<void> {
     const channel = this.#channel
     // Longer than the predecessor waits, so that it decides unless it hangs.
     const agreed = channel.receive(1.5 * TAKEOVER_LIMIT_MS).then((answer) => {
-      if (answer.type === 'done' || answer.type === 'closed') return
+      if (answer.type === agreement || answer.type === 'closed') return
       channel.close() // a late `done` must fail
       throw errorOf(answer)
     })
     try {
-      await Promise.all([start.then(() => channel.send({ type: 'ready' })), agreed])
+      await Promise.all([work.then(() => channel.send({ type: report })), agreed])
     } catch (error) {
       channel.send({ type: 'abort', why: (error as Error).message })
       throw error

@@ -116,6 +116,7 @@ export class UserspaceBackend implements TunnelBackend {
     const { settings, descriptors = new SharedDescriptors() } = this.#options
     this.#sockets = (await adoptSockets(plan, settings, descriptors)) ?? (await openSockets(plan, settings, this.#log))
     offerSockets(plan.deviceName, () => this.#sockets, descriptors)
+    descriptors.onStandby((isStandby) => this.#workers?.setStandby(isStandby))
     await this.#device.open(plan.deviceName, descriptors)
   }
 
@@ -159,6 +160,7 @@ export class UserspaceBackend implements TunnelBackend {
       onWorkerDeath: (error, delayMs) => this.#onWorkerDeath(error, delayMs),
     })
     this.#counters.open(this.#workers)
+    if (this.#options.descriptors?.isStandby) await this.#workers.setStandby(true)
     return { maxSegments }
   }
 

@@ -7,7 +7,7 @@ import { networkStateOf } from '../../support/lab/daemon-under-test.ts'
 import { pingedNode, refusalOf, replace } from '../../support/scenarios/takeover.ts'
 
 /** Events that a successor logs, in their order. */
-const STEPS = ['taking-over', 'underlay-chosen', 'dataplane-started', 'store-connected', 'peers-replaced', 'ready']
+const STEPS = ['taking-over', 'underlay-chosen', 'dataplane-started', 'peers-replaced', 'ready', 'takeover-trial']
 
 test('a successor that is killed or stopped at any step leaves the daemon forwarding and repairing', async () => {
   const { host, first, successorUntil, successor, lost } = await pingedNode(['--on-exit=remove'])
@@ -21,7 +21,7 @@ test('a successor that is killed or stopped at any step leaves the daemon forwar
     expect(networkStateOf(host)).toEqual(network)
   }
   // A worker that is killed takes the packets with it that it has just read, at most a burst of ping.
-  expect((await lost()).length).toBeLessThanOrEqual(8)
+  expect((await lost()).length).toBeLessThanOrEqual(4)
   ip('-n', host.namespace, 'route', 'delete', '10.244.0.0/16')
   await expect.poll(() => networkStateOf(host)).toEqual(network)
   await replace(first, successor())
@@ -45,9 +45,10 @@ test('a successor that would change the node is refused, and one that fails late
 })
 
 test('a successor that hangs excludes a second one, and is killed at the time limit or when the node stops', async () => {
-  const { first, successorUntil, successor, lost } = await pingedNode()
-  const hanging = successorUntil('peers-replaced', 'SIGSTOP')
-  await hanging.logged('peers-replaced')
+  const { peer, first, successorUntil, successor, lost } = await pingedNode()
+  const hanging = successorUntil('takeover-trial', 'SIGSTOP')
+  await hanging.logged('takeover-trial')
+  expect(await answered(peer.namespace, first.overlayAddress)).toBe(3)
   expect(await refusalOf(successor())).toContain('another takeover is in progress')
   await hanging.exited()
   await expect.poll(() => first.output).toContain('the successor was not ready within 30 s')

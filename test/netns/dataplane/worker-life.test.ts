@@ -68,3 +68,20 @@ describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver t
     expect(worker.counters.get('worker.restarts')).toBe(3)
   })
 })
+
+test('packets wait in the kernel until a worker has a table, and while it is in standby', async () => {
+  const { group, worker, host, pod, peer } = await runningWorker()
+  for (const before of [0, 1]) {
+    await group.setStandby(true)
+    await host.write(outgoing)
+    await peer.write(toPod(333))
+    for (let turn = 0; turn < 3; turn++) await group.replaceTable([entryFor(THERE)])
+    expect(worker.counters.snapshot()).toMatchObject({
+      'outbound.packets.read': before,
+      'inbound.packets.read': before,
+    })
+    await group.setStandby(false)
+    expect(await peer.readMany(1)).toEqual([vxlanFrame(outgoing)])
+    expect(await pod.readMany(1)).toEqual([countingBytes(333)])
+  }
+})

@@ -2,19 +2,21 @@
 // for whatever reason. It works across network and pid namespaces, and two opens in one process exclude each other as
 // well.
 import { closeSync, fstatSync, statSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import koffi from 'koffi'
 import { makeDirectory } from './directories.ts'
+import { memoizeLast } from './memoize.ts'
 import { openOwnFile } from './own-file.ts'
 
 const LOCK_EX = 2
 const LOCK_NB = 4
 
-const flock = koffi.load('libc.so.6').func('int flock(int fd, int operation)') as (
-  fd: number,
-  operation: number,
-) => number
+/** Loaded at the first use: `doctor` must start without koffi to report that it is missing. */
+const loadFlock = memoizeLast((): ((fd: number, operation: number) => number) => {
+  const koffi: typeof import('koffi') = createRequire(import.meta.url)('koffi')
+  return koffi.load('libc.so.6').func('int flock(int fd, int operation)')
+})
 
 const RETRY_MS = 5
 
@@ -30,6 +32,7 @@ export async function holdFileLock(path: string, timeoutMs: number): Promise<(()
 
 /** As {@link holdFileLock}, with the descriptor: the lock is held until every process that has it has closed it. */
 export async function openLocked(path: string, timeoutMs: number): Promise<number | null> {
+  const flock = loadFlock()
   const giveUpAt = performance.now() + timeoutMs
   for (;;) {
     const fd = openOwnFile(path, 'append')

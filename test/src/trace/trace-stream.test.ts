@@ -1,5 +1,7 @@
 // From the engine's recorded steps, over the daemon's local socket, to a reader: nothing is lost or altered, and the
 // engine stops recording when the last reader hangs up.
+import { spawnSync } from 'node:child_process'
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -90,7 +92,13 @@ describe('the trace stream', () => {
   })
 
   it('takes over the socket of a daemon that died', async () => {
-    const path = await serve(new FakeTracer())
+    const path = join(temporaryDirectory(), API_SOCKET)
+    spawnSync(process.execPath, [
+      '-e',
+      'net.createServer().listen(process.argv[1], () => process.kill(process.pid, 9))',
+      path,
+    ])
+    expect(statSync(path).isSocket()).toBe(true)
     const trace = await openTrace(await serve(new FakeTracer(), path), 5)
     trace.close()
   })

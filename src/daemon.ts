@@ -45,7 +45,7 @@ import { Predecessor } from './takeover/predecessor.ts'
  * Longest time that a stop may take, milliseconds: a supervisor kills the daemon after 10 s or more. Removal runs programs,
  * each of which may wait on a busy host.
  */
-const STOP_LIMIT_MS = { keep: 1500, remove: 5000 } as const
+const STOP_LIMIT_MS = { keep: 1500, remove: 8000 } as const
 
 /**
  * Percent by which the heap may outgrow what survived the last garbage collection, V8's `--heap-growing-percent`. With the
@@ -247,9 +247,10 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
     const { node } = agent.report()
     const kept = node === null || outlivesDaemon(node) ? 'device, routes and rules stay' : 'rules stay'
     log.info('stopping', `${event}: stopping, ${onExit === 'keep' ? kept : 'removing all'}`)
-    await stopAgent(daemon, onExit)
+    const isIncomplete = !(await stopAgent(daemon, onExit)) && onExit === 'remove'
+    if (isIncomplete) log.error('removal-incomplete', 'cannot remove everything in time; run: flannelette cleanup')
     log.close(['stopped', 'stopped'])
-    return EXIT.ok
+    return isIncomplete ? EXIT.failed : EXIT.ok
   } finally {
     if (typeof event !== 'number') {
       operations.stop()
@@ -266,10 +267,12 @@ async function leave(daemon: Daemon, successorPid: number): Promise<number> {
   return EXIT.ok
 }
 
-async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promise<void> {
+/** Resolves with whether the stop ended within its time limit. */
+async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promise<boolean> {
   const limitMs = STOP_LIMIT_MS[mode]
   const outcome = await Promise.race([agent.stop(mode), setTimeout(limitMs, 'late', { ref: false })])
   if (outcome === 'late') log.warn('stop-cut-off', `stopping took longer than ${limitMs} ms and was aborted`)
+  return outcome !== 'late'
 }
 
 /** @throws FlanneletteError `interrupted` at the signal */

@@ -115,6 +115,7 @@ export class Operations {
   }
 
   stopping(): void {
+    void this.#statusLine?.stop()
     this.#sendStatusLine()
     this.#systemd?.stopping()
   }

@@ -5,6 +5,7 @@ import { createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
 import {
   CONFIG,
+  daemonArguments,
   flannelette,
   networkStateOf,
   RunningDaemon,
@@ -26,6 +27,18 @@ test.each(['SIGTERM', 'SIGKILL'] as const)(
     await expect.poll(() => networkStateOf(host), { timeout: 15_000 }).toMatchObject({ links, routes })
   },
 )
+
+test('a removal that runs out of time ends with exit code 1 and names the remedy', async () => {
+  const [host] = twoHosts()
+  const programs = `${host.store}/bin`
+  mkdirSync(programs)
+  const path = `PATH=${programs}:${process.env.PATH}`
+  const daemon = new RunningDaemon(host, ['env', path, ...daemonArguments(host, ['--on-exit', 'remove'])])
+  await daemon.ready(0)
+  writeFileSync(`${programs}/ip`, '#!/bin/sh\nexec sleep 15\n', { mode: 0o755 })
+  expect((await daemon.end('SIGTERM')).exitCode).toBe(1)
+  expect(daemon.output).toContain('flannelette cleanup')
+})
 
 test('a start that fails by a typo leaves no file, and the status of an earlier run', async () => {
   const [host] = twoHosts()

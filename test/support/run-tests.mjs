@@ -2,7 +2,7 @@
 //
 //   node test/support/run-tests.mjs [--all | --project NAME…] [--root DIR] [--minutes N] [FILTER…]
 //
-// `--root` runs the *.test.mjs of another folder with Vitest's globals: test/long/test-runner.long.test.ts tests this
+// `--root` runs the *.test.mjs of another folder with Vitest's globals: test/long/support/test-runner.long.test.ts tests this
 // file so.
 //
 // The whole run has its own network, process and mount namespace (unshare), with its own /run: tests cannot touch the

@@ -1,5 +1,5 @@
 // The engine against the reference engine: mutated packets of both families, both directions, both encapsulations. The
-// long form is test/long/reference-*.long.test.ts.
+// long form is test/long/dataplane/reference-*.long.test.ts.
 import { describe, expect, test } from 'vitest'
 import { compareEngines } from '../../support/reference/random-load.ts'
 

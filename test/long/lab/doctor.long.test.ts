@@ -1,9 +1,9 @@
 // ping and doctor, tests that are too slow for the short suite: paths that are cut or lose packets, time limits, hosts with
 // the kernel dataplane and other drivers.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { askDoctor, askPing } from '../support/lab/ask-in-host.ts'
-import { flannelette } from '../support/lab/daemon-under-test.ts'
-import { labUnderTest } from '../support/lab/lab-under-test.ts'
+import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { labUnderTest } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'doctorlong', hosts: 2, pods: 1, kernel: ['host2'] })
 const ping = (host: string, node: string, ...args: string[]) => askPing(lab(), host, node, ...args)

@@ -1,8 +1,8 @@
 // DF set on a node with a tunnel of each family: each tunnel has its own path MTU, and the status of a peer has the smaller.
 import { expect, onTestFinished, test } from 'vitest'
-import { echoHeaderBytes } from '../../src/host/echo.ts'
-import { askDoctor, askPing } from '../support/lab/ask-in-host.ts'
-import { eventually, ipOn, labUnderTest, statusOf } from '../support/lab/lab-under-test.ts'
+import { echoHeaderBytes } from '../../../src/host/echo.ts'
+import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
+import { eventually, ipOn, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'dualway', hosts: 2, pods: 1, family: 'dual', daemonArguments: ['--outer-df', 'set'] })
 /** Underlay addresses of host2. */

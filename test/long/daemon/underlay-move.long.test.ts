@@ -1,7 +1,7 @@
 // The underlay address is replaced under every driver, each of which holds its sockets in another way.
 import { describe } from 'vitest'
-import { DRIVERS } from '../../src/config/flag-table.ts'
-import { testUnderlayMove } from '../support/scenarios/underlay-move.ts'
+import { DRIVERS } from '../../../src/config/flag-table.ts'
+import { testUnderlayMove } from '../../support/scenarios/underlay-move.ts'
 
 describe.each(DRIVERS)('with --driver %s', (driver) => {
   const name = `move${driver}`

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { temporaryDirectory } from '../support/host/temporary-directory.ts'
-import { ROOT } from '../support/rules/source-tree.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
 
 /** Runs a suite of that one file; the lines are what the runner printed after Vitest's own report. */
 function runSuite(text: string, ...words: string[]): { status: number | null; lines: string[] } {

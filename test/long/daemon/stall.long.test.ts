@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { MAX_PAUSE_MS, STALL_MS } from '../../dataplane/worker/stall-detector.ts'
+import { MAX_PAUSE_MS, STALL_MS } from '../../../dataplane/worker/stall-detector.ts'
 import {
   flannelValue,
   KERNEL_OVERLAY,
@@ -13,9 +13,9 @@ import {
   type Place,
   PREFIX,
   Underlay,
-} from '../support/etcd/etcd-network.ts'
-import { Capture } from '../support/lab/capture.ts'
-import type { RunningDaemon } from '../support/lab/daemon-under-test.ts'
+} from '../../support/etcd/etcd-network.ts'
+import { Capture } from '../../support/lab/capture.ts'
+import type { RunningDaemon } from '../../support/lab/daemon-under-test.ts'
 
 /** Suspends the daemon for longer than any turn takes. */
 async function suspend(daemon: RunningDaemon, meanwhile: () => void): Promise<void> {

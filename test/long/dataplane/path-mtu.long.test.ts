@@ -1,8 +1,8 @@
 // DF set on tunnel packets and a router with a smaller MTU: tests that are too slow for the short suite.
 import { expect, test } from 'vitest'
-import { parseEcho } from '../../src/host/echo.ts'
-import { askDoctor, askPing } from '../support/lab/ask-in-host.ts'
-import { BOTH_DIRECTIONS, counter, eventually } from '../support/lab/lab-under-test.ts'
+import { parseEcho } from '../../../src/host/echo.ts'
+import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
+import { BOTH_DIRECTIONS, counter, eventually } from '../../support/lab/lab-under-test.ts'
 import {
   FORGOTTEN_WITHIN_MS,
   limitedPath,
@@ -12,8 +12,8 @@ import {
   TCP_STALL_LIMIT_MS,
   transferOverShrinkingPath,
   WHOLE,
-} from '../support/scenarios/path-mtu.ts'
-import { expectSizes } from '../support/scenarios/size-sweep.ts'
+} from '../../support/scenarios/path-mtu.ts'
+import { expectSizes } from '../../support/scenarios/size-sweep.ts'
 
 const path = limitedPath('pathmtu')
 const { lab, router, pathMtu, reset } = path

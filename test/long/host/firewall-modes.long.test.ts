@@ -1,11 +1,11 @@
 // A node that changes from iptables to nftables and back, or to another network, by a restart of its daemon.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { labFiles } from '../../src/lab/lab-state.ts'
-import { filterListing, IPV4, IPV6, natListing, nftListing } from '../support/host/firewall-listings.ts'
-import { execIn } from '../support/host/own-namespace.ts'
-import { readyDaemon, twoHosts, writeConfig } from '../support/lab/daemon-under-test.ts'
-import { killDaemon, labUnderTest, linesOn, outputOn } from '../support/lab/lab-under-test.ts'
+import { labFiles } from '../../../src/lab/lab-state.ts'
+import { filterListing, IPV4, IPV6, natListing, nftListing } from '../../support/host/firewall-listings.ts'
+import { execIn } from '../../support/host/own-namespace.ts'
+import { readyDaemon, twoHosts, writeConfig } from '../../support/lab/daemon-under-test.ts'
+import { killDaemon, labUnderTest, linesOn, outputOn } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'fwmode', hosts: 2, pods: 1, ipv6: true, daemonArguments: ['--ip-masq'] })
 const onHost = (...argv: string[]) => outputOn(lab(), 'host1', ...argv)

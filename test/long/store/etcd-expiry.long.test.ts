@@ -1,13 +1,13 @@
 // A lease in a real etcd that is not renewed expires, and the watch reports it.
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/base/clock.ts'
-import { silentLog } from '../../src/base/log.ts'
-import type { LeaseNews } from '../../src/lease/lease-store.ts'
-import { openEtcdStore } from '../../src/store/etcd/etcd-store.ts'
-import { etcdOptionsFor } from '../support/etcd/etcd-harness.ts'
-import { flannelValue, PREFIX } from '../support/etcd/etcd-network.ts'
-import { EtcdServer } from '../support/etcd/etcd-server.ts'
-import { subnetsOf } from '../support/etcd/store-harness.ts'
+import { systemClock } from '../../../src/base/clock.ts'
+import { silentLog } from '../../../src/base/log.ts'
+import type { LeaseNews } from '../../../src/lease/lease-store.ts'
+import { openEtcdStore } from '../../../src/store/etcd/etcd-store.ts'
+import { etcdOptionsFor } from '../../support/etcd/etcd-harness.ts'
+import { flannelValue, PREFIX } from '../../support/etcd/etcd-network.ts'
+import { EtcdServer } from '../../support/etcd/etcd-server.ts'
+import { subnetsOf } from '../../support/etcd/store-harness.ts'
 
 test('a key with an etcd lease of 3 s is reported, and then its expiry', async () => {
   const server = await EtcdServer.inTest()

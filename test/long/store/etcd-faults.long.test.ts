@@ -18,11 +18,11 @@ import {
   startOnEtcd,
   stateOf,
   Underlay,
-} from '../support/etcd/etcd-network.ts'
-import type { EtcdServer } from '../support/etcd/etcd-server.ts'
-import { answered } from '../support/lab/answered.ts'
-import type { Host, RunningDaemon } from '../support/lab/daemon-under-test.ts'
-import { SteadyPing } from '../support/lab/steady-ping.ts'
+} from '../../support/etcd/etcd-network.ts'
+import type { EtcdServer } from '../../support/etcd/etcd-server.ts'
+import { answered } from '../../support/lab/answered.ts'
+import type { Host, RunningDaemon } from '../../support/lab/daemon-under-test.ts'
+import { SteadyPing } from '../../support/lab/steady-ping.ts'
 
 /** Keys of peers without traffic that the test changes; daemons have subnets below 10.244.100.0. */
 const keyOf = (third: number) => `${PREFIX}/subnets/10.244.${third}.0-24`

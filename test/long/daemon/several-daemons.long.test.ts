@@ -1,8 +1,8 @@
 // Two daemons on each of two hosts, whose networks differ in everything that a daemon makes on its host.
 import { expect, test } from 'vitest'
-import { execIn } from '../support/host/own-namespace.ts'
-import { answered } from '../support/lab/answered.ts'
-import { nodeOfNetwork, readyDaemon, runDaemons, twoHosts } from '../support/lab/daemon-under-test.ts'
+import { execIn } from '../../support/host/own-namespace.ts'
+import { answered } from '../../support/lab/answered.ts'
+import { nodeOfNetwork, readyDaemon, runDaemons, twoHosts } from '../../support/lab/daemon-under-test.ts'
 
 const RED = { Network: '10.66.0.0/16', Backend: { Type: 'vxlan', VNI: 7 } }
 const RED_ON_4789 = { ...RED, Backend: { ...RED.Backend, Port: 4789 } }

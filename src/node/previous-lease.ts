@@ -1,22 +1,32 @@
 // The lease that this node had before its start. Its public address is the node's identity, which the choice of the underlay
 // keeps: with another address the node would get another subnet, and its pods would be cut off.
-import { type Prefix, samePrefix } from '../../dataplane/index.ts'
+import { samePrefix, type UnderlayAddress } from '../../dataplane/index.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
 import type { UnderlayRequest } from '../host/underlay/choice.ts'
 import { type Lease, leaseKey } from '../lease/lease.ts'
 import { withDeadline } from '../lease/lease-store.ts'
+import type { ReadSubnets } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 
 /**
- * Returns the store's lease for the subnet in subnet.env, which is all that flanneld leaves. `null` without such a lease
- * or without an answer of the store.
+ * The request of a start without a persisted lease. It uses the store's lease for the subnet in subnet.env, which is all that
+ * flanneld leaves. A damaged file shows only that the node has run before: then any lease with an address of this host counts.
  */
-export async function leaseOfSubnetFile(
-  [subnet]: readonly Prefix[],
-  { store, clock }: AgentOptions,
-): Promise<Lease | null> {
-  if (subnet === undefined) return null
+export async function requestFromSubnetFile(
+  config: NetworkConfig,
+  backend: BackendConfig,
+  file: ReadSubnets | null,
+  options: AgentOptions,
+): Promise<UnderlayRequest> {
+  const leases = file === null ? [] : await readLeases(options)
+  const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
+  if (subnet === null) return { ...underlayRequest(config, backend, null), previous: leases.flatMap(publicAddresses) }
+  return underlayRequest(config, backend, leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet)) ?? null)
+}
+
+/** Resolves with no leases if the store does not answer. */
+async function readLeases({ store, clock }: AgentOptions): Promise<readonly Lease[]> {
   const done = new AbortController()
   const firstLeases = async () => {
     for await (const news of store.watch(done.signal)) if (news.type === 'snapshot') return news.leases
@@ -24,16 +34,19 @@ export async function leaseOfSubnetFile(
   }
   const leases = await withDeadline(clock, firstLeases(), store.name).catch(() => [])
   done.abort()
-  return leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet)) ?? null
+  return leases
 }
 
 /** What the choice of the underlay needs to know of the network config and of the previous lease. */
 export function underlayRequest(config: NetworkConfig, backend: BackendConfig, lease: Lease | null): UnderlayRequest {
   const networks = [config.ipv4, config.ipv6].flatMap((range) => range?.network ?? [])
-  const { publicIp = 0, publicIpv6 = null } = lease?.attributes ?? {}
   return {
     families: backend.underlay,
     podPrefixes: [...networks, ...(lease === null ? [] : leaseKey(lease))],
-    previous: [...(publicIp === 0 ? [] : [publicIp]), ...(publicIpv6 === null ? [] : [publicIpv6])],
+    previous: lease === null ? [] : publicAddresses(lease),
   }
+}
+
+function publicAddresses({ attributes: { publicIp, publicIpv6 = null } }: Lease): UnderlayAddress[] {
+  return [...(publicIp === 0 ? [] : [publicIp]), ...(publicIpv6 === null ? [] : [publicIpv6])]
 }

@@ -55,7 +55,7 @@ export interface UnderlayRequest {
   readonly families: UnderlayFamilies
   /** The pod networks, and the subnets of an earlier lease. */
   readonly podPrefixes: readonly Prefix[]
-  /** The addresses by which peers know this node, its identity first; empty for a new node. */
+  /** The addresses by which peers may know this node; empty for a new node. */
   readonly previous: readonly UnderlayAddress[]
   /** A running node follows its address even to an interface that no flag names. Default: the node starts. */
   readonly isRunning?: boolean

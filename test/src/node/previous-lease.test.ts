@@ -1,5 +1,5 @@
 // How a start learns the address that its node had before.
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { expect, test, vi } from 'vitest'
 import { ETH0, started, stopped } from '../../support/host/agent-host.ts'
 
@@ -13,4 +13,13 @@ test.each([
   const selectUnderlay = vi.fn(async () => ETH0)
   await started(host, { selectUnderlay })
   expect(selectUnderlay).toHaveBeenCalledWith(expect.objectContaining({ previous }))
+})
+
+test('with a damaged subnet.env and no state, the leases in the store name the previous address', async () => {
+  const { host } = await stopped()
+  rmSync(`${host.directory}/state`, { recursive: true })
+  writeFileSync(host.subnetFile, 'FLANNEL_SUBNET=10.2')
+  const selectUnderlay = vi.fn(async () => ETH0)
+  await started(host, { selectUnderlay })
+  expect(selectUnderlay).toHaveBeenCalledWith(expect.objectContaining({ previous: ETH0.addresses }))
 })

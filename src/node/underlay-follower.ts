@@ -2,14 +2,14 @@
 // the interface has its address the node does not move, even if the selection would now choose another interface. Once the
 // address is gone the selection is made again; the node moves to a result that stays the same for five seconds. An address
 // that returns within that time causes no move. A changed MTU is followed at once, and so is an address that is on another
-// interface now: the lease stays as it is.
+// interface now: the lease stays as it is. A virtual IP to which the node had to move is left when a better address appears.
 import { formatAddress, type UnderlayAddress } from '../../dataplane/index.ts'
 import type { Clock } from '../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { Reconciler, type Watch } from '../base/reconciler.ts'
 import type { LinkInfo } from '../host/ip.ts'
-import { carries } from '../host/underlay/addresses.ts'
+import { addressOf, carries, looksVirtual, usableAddresses } from '../host/underlay/addresses.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../host/underlay/choice.ts'
 import { hasCarrier, vrfOf } from '../host/underlay/topology.ts'
 import { ConditionLog } from '../status/condition-log.ts'
@@ -47,6 +47,7 @@ export interface UnderlayFollowerOptions extends UnderlayWatch {
 export class UnderlayFollower {
   readonly #options: UnderlayFollowerOptions
   #current: UnderlayInterface
+  readonly #startAddresses: readonly UnderlayAddress[]
   /** The selected underlay, and the boot time since which it is selected. */
   #next: { readonly to: UnderlayInterface; readonly sinceMs: number } | null = null
   #mtuBytes: number
@@ -66,6 +67,7 @@ export class UnderlayFollower {
 
   constructor(current: UnderlayInterface, options: UnderlayFollowerOptions) {
     this.#current = current
+    this.#startAddresses = current.addresses
     this.#mtuBytes = current.mtuBytes
     this.#vrf = current.vrf
     this.#options = options
@@ -104,6 +106,8 @@ export class UnderlayFollower {
     const missing = addresses.filter((address) => link === null || !carries(link, address))
     // For an address of a loopback device the routes decide on the interface, so the selection is always made.
     const isIntact = link !== null && missing.length === 0 && loopback === undefined
+    const better = isIntact ? await this.#replaceVirtualIp(link) : null
+    if (better !== null) return this.#leave([], better)
     const to = isIntact ? await this.#stay(link) : await this.#select()
     const isInOtherVrf = to !== null && to.vrf !== this.#vrf
     this.#otherVrf = isInOtherVrf ? condition('underlay-vrf-changed', to.name, { vrf: to.vrf ?? 'default' }) : null
@@ -115,6 +119,16 @@ export class UnderlayFollower {
     this.#next = null
     await this.#compareMtu(to.mtuBytes)
     return CHECK_MS
+  }
+
+  /** The replacement for a virtual IP to which the node has moved, and which another host may take; else `null`. */
+  async #replaceVirtualIp(link: LinkInfo): Promise<UnderlayInterface | null> {
+    const { name, addresses } = this.#current
+    const virtual = usableAddresses(link).filter(looksVirtual).map(addressOf)
+    const isLasting = (address: UnderlayAddress) => !virtual.includes(address) || this.#startAddresses.includes(address)
+    if (addresses.every(isLasting)) return null
+    const to = await this.#select([...this.#startAddresses, ...addresses.filter(isLasting)])
+    return to?.name === name && to.addresses.every(isLasting) ? to : null
   }
 
   /** An interface that has its addresses is left only if it has no carrier, and another one has the same addresses. */
@@ -147,9 +161,9 @@ export class UnderlayFollower {
   }
 
   /** The underlay that is selected now; `null` if no interface is usable. */
-  async #select(): Promise<UnderlayInterface | null> {
+  async #select(previous: readonly UnderlayAddress[] = this.#current.addresses): Promise<UnderlayInterface | null> {
     try {
-      return await this.#options.select(this.#current.addresses)
+      return await this.#options.select(previous)
     } catch (error) {
       if (error instanceof FlanneletteError && error.code === 'interface-unsuitable') return null
       throw error

@@ -20,8 +20,7 @@ const DRAWBACKS: readonly (readonly [string, (info: AddressInfo, known: KnownAdd
   ['is link-local', ({ scope }) => scope === 'link'],
   ['is deprecated', ({ deprecated }) => deprecated === true],
   ['is temporary', ({ temporary }) => temporary === true],
-  // DHCPv6 and some clouds lease single addresses; the programs that move virtual IPs add permanent ones.
-  ['looks like a virtual IP', (info) => isSingle(info) && info.dynamic !== true],
+  ['looks like a virtual IP', looksVirtual],
   ["is not the route's source address", ({ local }, { source }) => local !== source],
   ['is a single address', isSingle],
   ['is a secondary address', ({ secondary }) => secondary === true],
@@ -51,6 +50,11 @@ export function preferredAddress(
 /** Returns whether the address is a /32 or /128 that is not one end of a point-to-point link. */
 function isSingle({ family, prefixlen, address: peer }: AddressInfo): boolean {
   return peer === undefined && prefixlen === (family === 'inet' ? 32 : 128)
+}
+
+/** DHCPv6 and some clouds lease single addresses; the programs that move virtual IPs add permanent ones. */
+export function looksVirtual(info: AddressInfo): boolean {
+  return isSingle(info) && info.dynamic !== true
 }
 
 /** The address as an unsigned number, one of IPv6 as a bigint. */

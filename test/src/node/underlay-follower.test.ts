@@ -103,6 +103,27 @@ test.each([
   expect(node.backend.local?.underlayInterface).toBe(name)
 })
 
+describe('when a DHCP address appears', () => {
+  const dhcp = { family: 'inet', local: OLD_TEXT, prefixlen: 24, scope: 'global', dynamic: true } as const
+  test.each([
+    ['a node leaves the virtual IP to which it had to move', ETH0, 32, ETH0],
+    ['a node keeps an ordinary address to which it has moved', ETH0, 24, NEW],
+    ['a node keeps the virtual IP with which it started', NEW, 32, NEW],
+  ])('%s', async (_, first, prefixlen, last) => {
+    const node = await following({}, CONFIG, { choice: first, texts: [OLD_TEXT, NEW_TEXT] })
+    const other = { family: 'inet', local: NEW_TEXT, prefixlen, scope: 'global' } as const
+    node.choose(NEW)
+    node.carry([], 1500, { addr_info: [other] })
+    await node.clock.advance(LONG_MS)
+    node.choose(ETH0)
+    node.carry([], 1500, { addr_info: [other, dhcp] })
+    await node.clock.advance(4000)
+    expect([node.agent.state, node.lease().attributes.publicIp]).toEqual(['ready', NEW.addresses[0]])
+    await node.clock.advance(LONG_MS)
+    expect(node.lease().tunnels).toMatchObject([{ subnet: node.subnet, publicAddress: last.addresses[0] }])
+  })
+})
+
 describe('nothing moves', () => {
   test('when the address is back within five seconds', async () => {
     const node = await following()

@@ -6,7 +6,6 @@ import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
 import { cleanupCommand } from './cli/cleanup.ts'
@@ -164,7 +163,9 @@ export async function start(): Promise<void> {
     process.on(event, (error: unknown) => end(report(error, output), error))
   }
   const code = await main(argv, output)
-  const isUrgent = argv[0] === 'run' || code === EXIT.interrupted
+  // A daemon writes only to standard error; `run --help` and `run --version` wait for their reader.
+  const isDaemon = argv[0] === 'run' && process.stdout.writableLength === 0
+  const isUrgent = isDaemon || code === EXIT.interrupted
   const giveUp = isUrgent ? AbortSignal.timeout(DRAIN_LIMIT_MS) : interruption()
   if (!(await drain([process.stdout, process.stderr], giveUp)) && !isUrgent) ended ??= EXIT.interrupted
   // A daemon may still have timers and a worker.

@@ -23,6 +23,11 @@ test('a slow reader gets the whole status of 500 peers, and its exit code', asyn
   expect(exitCode).toBe(4)
 })
 
+test('the help of run waits longer for its reader than the log of a daemon', async () => {
+  const { stdout } = await attempt(withSlowReader(flannelette('run', '--help'), 3))
+  expect(stdout).toContain('Exit codes:')
+})
+
 test('the wait for a reader that has stalled can be given up', async () => {
   const stalled = new Writable({ write() {} })
   stalled.write('unread')

@@ -63,9 +63,10 @@ function reasonsOf(status: DaemonStatus): string {
   return reasons.length === 0 ? '' : `: ${reasons.join('; ')}`
 }
 
+/** Leaves out `node-not-running`, which repeats the state. */
 function nodeReasons(conditions: readonly ConditionStatus[]): string[] {
   return conditions
-    .filter(({ severity, about }) => severity !== 'notice' && about !== 'peer')
+    .filter(({ code, severity, about }) => severity !== 'notice' && about !== 'peer' && code !== 'node-not-running')
     .map(({ code, message }) => REPORTED_ELSEWHERE[code] ?? message)
 }
 

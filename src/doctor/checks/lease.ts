@@ -105,7 +105,7 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
   if (status?.lease == null) {
     const why = status?.store.why || (status?.store.reachable === true ? 'no lease yet' : 'the store does not answer')
     const message = `${path} is missing: the daemon has no lease (${why})`
-    return error(message, 'the store needs a network config, and this node a free subnet: see the log')
+    return error(message, 'the daemon writes it once it has a lease: see the other findings')
   }
   const message = `${path} is missing although this node has the lease ${status.lease.subnet}`
   return error(message, RESTORED)

@@ -175,6 +175,7 @@ function portOwner(facts: Facts): Finding[] {
   }
   if (sockets.some(isOurs)) return [ok(`UDP port ${port} is the daemon's`)]
   if (sockets.length === 0) {
+    if (view.status?.state === 'starting') return [ok(`UDP port ${port} is free`)]
     return [error(`no process listens on UDP port ${port}`, 'restart the daemon and keep its log')]
   }
   if (view.status?.dataplane === 'kernel') return [ok(`UDP port ${port} is held by the kernel's VTEP`)]

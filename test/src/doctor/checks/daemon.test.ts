@@ -55,7 +55,15 @@ const couldNotRun = (code: string) => {
   return new FlanneletteError('host-command', '`ip route` could not run', { cause })
 }
 
+const STARTING = [condition('node-not-running', 'node', { stage: 'starting' }), condition('lease-missing', 'lease', {})]
+
 testCheck('daemon', [
+  [
+    'names its state once',
+    withStatus({ state: 'starting', ...conditionStatuses(STARTING) }),
+    'error',
+    /^the daemon is starting: this node has no lease yet$/,
+  ],
   ['no status', neverRun(), 'warning', /there is no status of a daemon/],
   ['gone', withoutDaemon(), 'error', /is gone; its last status is of 2026/],
   ['stopped', ended({ state: 'stopping' }), 'error', /the daemon was stopped; its last/],

@@ -80,6 +80,7 @@ testCheck('port-owner', [
   ['only root may know', { ...ports(socket()), root: false }, 'unseen', /only root/],
   ['its own kernel VTEP', withStatus({ dataplane: 'kernel' }, ports(socket())), 'ok', /kernel's VTEP/],
   ['no process', ports(), 'error', /no process listens/],
+  ['free while the start waits', withStatus({ state: 'starting' }, ports()), 'ok', /is free/],
   ['taken before the start', neverRun(ports(socket(holder(9, 'flanneld')))), 'warning', /held by flanneld/],
   ['free before the start', neverRun(ports()), 'ok', /is free/],
 ])

@@ -16,7 +16,7 @@ export const DROP_REASONS = {
   'tx-unreachable': { where: 'outbound', about: 'the underlay has no route to the peer, or refuses it' },
   'tx-too-big': { where: 'outbound', about: 'the underlay refused the size (EMSGSIZE)' },
   'tx-error': { where: 'outbound', about: 'the send failed with another errno' },
-  'tun-queue-full': { where: 'outbound', about: "the kernel's TUN queue overflowed before the read (tx_dropped)" },
+  'tun-queue-full': { where: 'outbound', about: "the kernel's TUN queue was full, or no daemon ran (tx_dropped)" },
   // inbound: underlay → TUN
   'rx-truncated': { where: 'inbound', about: 'the datagram was larger than its buffer (MSG_TRUNC)' },
   'rx-queue-full': { where: 'inbound', about: "the socket's receive queue overflowed (SO_RXQ_OVFL)" },

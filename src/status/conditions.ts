@@ -231,7 +231,7 @@ export const CONDITIONS = {
     about: 'lease',
     example: ['10.244.1.0/24', {}],
     message: () => 'the lease is not confirmed by the store',
-    remedy: () => 'check that the store is reachable; the daemon tries again every 30 s',
+    remedy: () => 'check access to the store; the daemon tries again every 30 s',
     log: (_, subnet) => ({
       begins: ['lease-unconfirmed', `the lease ${subnet} is not confirmed by the store, forwarding continues`],
       ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],

@@ -64,16 +64,18 @@ function lease(facts: Facts): Finding[] {
   return [...found, judgeExpiry(own, facts.now)]
 }
 
-/** Renewal is an hour before the end by default: below this, renewals have failed for a while. */
+/** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
 const LATE_MS = 30 * 60_000
 
-function judgeExpiry({ subnet, expiresAt }: { subnet: string; expiresAt: string | null }, now: number): Finding {
+function judgeExpiry({ subnet, expiresAt, renewsAt, state }: NonNullable<DaemonStatus['lease']>, now: number): Finding {
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
   const remedy = 'restore the connection to the store, then restart the daemon'
   if (left <= 0) return error(`the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`, remedy)
-  if (left < LATE_MS) return warning(`the lease ${subnet} ends in ${formatSpan(left)} and was not renewed`, remedy)
-  return ok(`lease ${subnet} for ${formatSpan(left)} more`)
+  // A small --subnet-lease-renew-margin puts the renewal close to the expiry.
+  const isOnSchedule = state === 'held' && renewsAt !== null && Date.parse(renewsAt) > now
+  if (left >= LATE_MS || isOnSchedule) return ok(`lease ${subnet} for ${formatSpan(left)} more`)
+  return warning(`the lease ${subnet} ends in ${formatSpan(left)} and was not renewed`, remedy)
 }
 
 function hasAddress({ links }: Facts, address: string): boolean {

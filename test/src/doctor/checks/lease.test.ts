@@ -33,10 +33,14 @@ testCheck('store', [
   ['unreachable at the start', withStatus({ lease: null, store: DOWN }), 'warning', /refused; the start waits for it/],
 ])
 
+const SHORT_MARGIN = { expiresAt: new Date(NOW + 600_000).toISOString(), renewsAt: new Date(NOW + 1000).toISOString() }
+
 testCheck('lease', [
   ['none', withStatus({ lease: null }), 'error', /no lease/],
   ['expired', withLease({ expiresAt: new Date(NOW - 61_000).toISOString() }), 'error', /expired 1m1s ago/],
   ['late', withLease({ expiresAt: new Date(NOW + 60_000).toISOString() }), 'warning', /was not renewed/],
+  ['with a renewal that is not due yet', withLease({ ...SHORT_MARGIN, state: 'held' }), 'ok', /for 10m/],
+  ['after a failed renewal', withLease({ ...SHORT_MARGIN, state: 'suspect' }), 'warning', /was not renewed/],
   ['reserved', withLease({ expiresAt: null }), 'ok', /never expires/],
   ['outside the network', withNode({ network: '10.0.0.0/16' }), 'error', /outside the network/],
   [

@@ -35,7 +35,7 @@ export function runCommand(
       failed: 'the node could not start, or its lease went to another host',
       usage: 'wrong usage, environment or network config',
       notPermitted: 'not permitted: a capability or a device is missing',
-      interrupted: 'a second signal ended the stop',
+      interrupted: 'a second signal aborted the shutdown',
     })
   return addRunFlags(command).action(async () => {
     const options = runOptions(new FlagValues(givenFlags(command), environment))

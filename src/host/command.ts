@@ -33,6 +33,8 @@ const PACKAGES: Readonly<Record<string, string>> = {
   ip: 'iproute2',
   bridge: 'iproute2',
   tc: 'iproute2',
+  ss: 'iproute2',
+  nstat: 'iproute2',
   nft: 'nftables',
   iptables: 'iptables',
   ip6tables: 'iptables',

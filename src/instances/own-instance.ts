@@ -191,7 +191,7 @@ export class OwnInstance {
     } catch (error) {
       if (error instanceof FlanneletteError && !(error instanceof ForeignFileError)) throw error
       const why = (error as Error).message
-      this.#log.warn('registry-unwritable', `other daemons on this host would not be noticed: ${why}`)
+      this.#log.warn('registry-unwritable', `cannot check for conflicts with other daemons on this host: ${why}`)
     } finally {
       release?.()
     }

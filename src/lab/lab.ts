@@ -271,7 +271,7 @@ export class Lab {
   async #exclusively(change: () => Promise<void>): Promise<void> {
     const release = await holdFileLock(`${labFiles(this.name).directory}/lock`, LOCK_LIMIT_MS)
     if (release === null) {
-      throw new FlanneletteError('lab-state', 'another command changes the faults of this lab', {
+      throw new FlanneletteError('lab-state', 'another command is changing the faults of this lab', {
         remedy: 'end it first',
       })
     }

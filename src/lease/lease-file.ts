@@ -14,12 +14,10 @@ export interface BootExpiry {
 
 /** Far below 2⁵³, so that the next revisions are exact numbers too. */
 export const LARGEST_REVISION = 2 ** 50
-/**
- * Three thousand years: a later time is not a valid date (ECMA-262, Time Values), and could not be shown in a status.
- */
+/** About three thousand years. The bound keeps every expiry a valid date (ECMA-262, Time Values). */
 const LATEST_BOOT_MS = 1e14
 
-/** Flannel's value, byte for byte, then our own line. */
+/** Returns flannel's value, byte for byte, and a second line with expiry and revision. */
 export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null): string {
   const meta = {
     Expires: lease.expiresAtMs === null ? null : new Date(lease.expiresAtMs).toISOString(),
@@ -39,10 +37,10 @@ export function parseLeaseFile(key: LeaseKey, text: string): { lease: Lease; boo
   const expiresAtMs = expires === '' ? null : Date.parse(expires)
   if (Number.isNaN(expiresAtMs)) throw fields.refusal('Expires', 'must be a time such as 2026-01-31T12:00:00Z')
   const revision = fields.get('Revision', 'unsigned') ?? 0
-  if (revision > LARGEST_REVISION) throw fields.refusal('Revision', 'is larger than any store reaches')
+  if (revision > LARGEST_REVISION) throw fields.refusal('Revision', `must be at most ${LARGEST_REVISION}`)
   const lease = makeLease(key, attributes, expiresAtMs, revision)
   const bootId = fields.get('Boot', 'string') ?? ''
   const atBootMs = fields.get('ExpiresAtBootMs', 'integer') ?? 0
-  if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is longer than a machine runs')
+  if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is out of range')
   return { lease, boot: bootId === '' ? null : { bootId, atBootMs } }
 }

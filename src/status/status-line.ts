@@ -56,6 +56,6 @@ export function statusLine(status: DaemonStatus): string {
   const [worst] = status.conditions ?? []
   const why = state === 'degraded' && worst !== undefined ? `; ${worst.message}` : ''
   const dropped = droppedPackets(status)
-  const drops = dropped === null ? 'drops not counted' : `${dropped} packets dropped`
+  const drops = dropped === null ? 'drops not counted' : `${pluralize(dropped, 'packet')} dropped`
   return `${stateInWords(status)}: ${lease.subnet}, ${known}, ${drops}${why}`
 }

@@ -102,8 +102,8 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
 /** The remedy for a small receive buffer; `null` when it is large enough, or unknown (0). */
 export function smallBufferAdvice(grantedBytes: number): string | null {
   if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
-  const lost = 'datagrams of bursts are lost and counted as rx-queue-full'
-  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; sysctl -w net.core.rmem_max=${LEAST_RECEIVE_BUFFER}, then start again`
+  const lost = 'bursts overflow it, and are dropped as rx-queue-full'
+  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; sysctl -w net.core.rmem_max=${LEAST_RECEIVE_BUFFER}, then restart the daemon`
 }
 
 /** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */

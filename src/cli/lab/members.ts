@@ -58,7 +58,7 @@ export function logsCommand(): CliCommand {
     .example('flannelette lab logs --follow', 'watch all daemons')
     .argument('[host...]', 'hosts; all when absent')
     .option('-f, --follow', 'print new lines until Ctrl-C, or until the lab is taken down')
-    .option('-c, --count <n>', 'print only so many of the last lines', wholeNumber)
+    .option('-c, --count <n>', 'print only the last n lines', wholeNumber)
     .action(async (names: string[], flags: LogsFlags) => {
       const lab = Lab.open(flags.name)
       const hosts = names.length === 0 ? lab.hosts : names.map((name) => lab.host(name))

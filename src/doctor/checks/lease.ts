@@ -167,7 +167,7 @@ const PLAIN_KEY = /^[\w./:&-]+$/
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
 function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
   const isPlain = PLAIN_KEY.test(key)
-  const owner = 'start the daemon of its node again, or delete it if no node has it'
+  const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
   if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`
   if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`
   return `look at it: ${client} get -w fields --prefix PREFIX/subnets/; ${owner}`

@@ -126,7 +126,7 @@ function partialRoutes(
     const via = gateway === undefined ? '' : ` via ${gateway}`
     const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
-    const remedy = `find its program, such as a container network: ${FAMILY_TOOLS[family].showRoutes} ${dst}; use another range there`
+    const remedy = `give another range to the program that added the route, such as a container engine: see ${FAMILY_TOOLS[family].showRoutes} ${dst}`
     const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => overlaps(subnet, prefix)))
     if (hit.length === 0) return [warning(message, remedy)]
     return [error(`${message}: pods of ${hit.map(({ publicIp }) => publicIp).join(', ')} are unreachable`, remedy)]

@@ -24,6 +24,7 @@ import { LeaseFiles } from './lease-files.ts'
 /** Longest wait of a change for the lock, in milliseconds; then it fails (retryable). */
 const LOCK_PATIENCE_MS = 5000
 const POLL_MS = 1000
+const CREATE_STORE = 'make the directory with a file "config" in it, or correct --store'
 
 export class FileStore implements LeaseStore {
   readonly name: string
@@ -108,7 +109,8 @@ export class FileStore implements LeaseStore {
     } catch (error) {
       throw this.#asStoreError(error)
     }
-    throw this.#unreadable(`another process held its lock for ${LOCK_PATIENCE_MS / 1000} s`)
+    const remedy = `find that process with lslocks: it holds ${this.#directory}/lock`
+    throw this.#unreadable(`another process held its lock for ${LOCK_PATIENCE_MS / 1000} s`, remedy)
   }
 
   /** Writes the revision first: after a crash in between a number is skipped, never assigned twice. */
@@ -155,23 +157,19 @@ export class FileStore implements LeaseStore {
     } catch (error) {
       throw this.#asStoreError(error)
     }
-    throw this.#unreadable('it is not a directory')
+    throw this.#unreadable('it is not a directory', CREATE_STORE)
   }
 
   /** Converts an error of the file system to a store error with a remedy; other errors are returned unchanged. */
   #asStoreError(error: unknown): unknown {
     const { code, message, path } = error as NodeJS.ErrnoException
-    if (error instanceof ForeignFileError) return this.#unreadable(message, error)
+    if (error instanceof ForeignFileError) return this.#unreadable(message, error.remedy, error)
     if (error instanceof FlanneletteError || code === undefined) return error
-    return this.#unreadable(code === 'ENOENT' ? `${path ?? 'it'} does not exist` : message, error)
+    return this.#unreadable(code === 'ENOENT' ? `${path ?? 'it'} does not exist` : message, CREATE_STORE, error)
   }
 
-  #unreadable(why: string, cause?: unknown): FlanneletteError {
+  #unreadable(why: string, remedy: string, cause?: unknown): FlanneletteError {
     const message = `store ${this.name} cannot be used: ${why}`
-    const remedy =
-      cause instanceof ForeignFileError
-        ? cause.remedy
-        : 'make the directory with a file "config" in it, or correct --store'
     return new FlanneletteError('store-unreadable', message, { remedy, retryable: true, cause })
   }
 }

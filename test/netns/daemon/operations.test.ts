@@ -114,7 +114,7 @@ test('systemd is notified of readiness, status, watchdog and stop; a reload ends
   const lines = all().filter((line) => line !== 'WATCHDOG=1')
   expect(lines[0]).toMatch(/^STATUS=starting: no lease yet/)
   expect(lines.indexOf('READY=1')).toBeGreaterThan(0)
-  expect(lines.join('\n')).toMatch(/STATUS=ready: 10\.244\.\d+\.0\/24, 0 peers, \d+ packets dropped/)
+  expect(lines.join('\n')).toMatch(/STATUS=ready: 10\.244\.\d+\.0\/24, 0 peers, \d+ packets? dropped/)
   expect(lines.at(-1)).toBe('STOPPING=1')
 })
 

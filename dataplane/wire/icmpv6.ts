@@ -13,7 +13,7 @@ import {
   readFields,
   writeFields,
 } from './field.ts'
-import { type Carriage, transportChecksumProblem } from './internet-checksum.ts'
+import { type IpContext, transportChecksumProblem } from './internet-checksum.ts'
 import { PROTOCOL_ICMPV6 } from './ipv6.ts'
 
 export {
@@ -134,12 +134,12 @@ export function emit(header: Icmpv6Header, buf: Uint8Array, at: number): void {
   writeFields(FIELDS, header, buf, at)
 }
 
-/** With a `carriage` the checksum is verified. */
-export function describe(buf: Uint8Array, at: number, end: number, carriage?: Carriage): FieldNote[] {
+/** With `ipContext` the checksum is verified. */
+export function describe(buf: Uint8Array, at: number, end: number, ipContext?: IpContext): FieldNote[] {
   const length = limitOf(buf, end) - at
   if (length < HEADER_LEN) return describeFields('ICMPv6', FIELDS, buf, at, end)
   const { type, checksum } = readFields(FIELDS, buf, at)
-  const problem = transportChecksumProblem(buf, at, length, checksum, PROTOCOL_ICMPV6, carriage)
+  const problem = transportChecksumProblem(buf, at, length, checksum, PROTOCOL_ICMPV6, ipContext)
   return describeFields('ICMPv6', fieldsFor(type), buf, at, end, { checksum: problem })
 }
 

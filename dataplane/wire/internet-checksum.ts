@@ -3,7 +3,7 @@
 import { formatHex } from './field.ts'
 
 /** Values of the IP layer that a transport checksum depends on. */
-export interface Carriage {
+export interface IpContext {
   /** IPv4 addresses as unsigned 32-bit numbers, IPv6 addresses as bigints; both of one family. */
   readonly source: number | bigint
   readonly destination: number | bigint
@@ -64,7 +64,7 @@ export function sumPseudoHeader6(source: bigint, destination: bigint, nextHeader
   return sumAddress6(source) + sumAddress6(destination) + words
 }
 
-function sumCarriage({ source, destination }: Carriage, protocol: number, length: number): number {
+function sumPseudoHeaderOf({ source, destination }: IpContext, protocol: number, length: number): number {
   return typeof source === 'bigint'
     ? sumPseudoHeader6(source, BigInt(destination), protocol, length)
     : sumPseudoHeader(source, Number(destination), protocol, length)
@@ -91,14 +91,14 @@ export function transportChecksumProblem(
   length: number,
   found: number,
   protocol: number,
-  carriage: Carriage | undefined,
+  ipContext: IpContext | undefined,
 ): string | undefined {
-  if (carriage === undefined || carriage.partial) return undefined
-  const pseudo = sumCarriage(carriage, protocol, length)
+  if (ipContext === undefined || ipContext.partial) return undefined
+  const pseudo = sumPseudoHeaderOf(ipContext, protocol, length)
   const problem = checksumProblem(found, sumWords(buf, at, at + length, pseudo))
   if (problem === undefined) return undefined
   if (found !== fold(pseudo)) return problem
-  return carriage.pending
+  return ipContext.pending
     ? undefined
     : `${problem}; it holds only the pseudo-header sum, as left for hardware to complete`
 }

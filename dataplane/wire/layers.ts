@@ -5,7 +5,7 @@ import * as ethernet from './ethernet.ts'
 import { type FieldNote, hexOf, limitOf } from './field.ts'
 import * as icmpv4 from './icmpv4.ts'
 import * as icmpv6 from './icmpv6.ts'
-import type { Carriage } from './internet-checksum.ts'
+import type { IpContext } from './internet-checksum.ts'
 import * as ipv4 from './ipv4.ts'
 import * as ipv6 from './ipv6.ts'
 import * as extension from './ipv6-extension.ts'
@@ -27,7 +27,7 @@ interface Stretch {
   readonly at: number
   readonly end: number
   /** Set by the IP layer; absent when the walk starts further in. */
-  readonly carriage: Carriage | undefined
+  readonly ipContext: IpContext | undefined
   /**
    * The end is missing, and that is not an error: the quote in an ICMP error, or the first of several fragments.
    */
@@ -57,7 +57,7 @@ export function describeLayers(
   const view = new DataView(buf.buffer, buf.byteOffset, buf.byteLength)
   const notes: FieldNote[] = []
   let layer: Layer | null = first
-  let stretch: Stretch = { buf, view, at, end: limitOf(buf, end), carriage: undefined, mayEndEarly: false, vxlanPort }
+  let stretch: Stretch = { buf, view, at, end: limitOf(buf, end), ipContext: undefined, mayEndEarly: false, vxlanPort }
   while (layer !== null) {
     const described: Described = LAYERS[layer](stretch)
     notes.push(...described.notes.filter((note) => !(stretch.mayEndEarly && note.problem === 'truncated')))
@@ -103,7 +103,7 @@ function walkVirtioNet(stretch: Stretch): Described {
   if (!holds(stretch, virtioNet.HEADER_LEN)) return { notes, next: null, rest }
   const next = rest.at < end && ipv6.getVersion(view, rest.at) === 6 ? 'ipv6' : 'ipv4'
   const pending = (virtioNet.getFlags(view, at) & virtioNet.FLAG_NEEDS_CSUM) !== 0
-  return { notes, next, rest: { ...rest, carriage: { source: 0, destination: 0, partial: false, pending } } }
+  return { notes, next, rest: { ...rest, ipContext: { source: 0, destination: 0, partial: false, pending } } }
 }
 
 function walkEthernet(stretch: Stretch): Described {
@@ -150,24 +150,24 @@ function walkIpv4(stretch: Stretch): Described {
   const packetEnd = Math.min(end, at + totalLength)
   const word = ipv4.getFragmentWord(view, at)
   const fragment = (word & (ipv4.MORE_FRAGMENTS | ipv4.OFFSET_MASK)) !== 0
-  const carriage = {
+  const ipContext = {
     source: ipv4.getSource(view, at),
     destination: ipv4.getDestination(view, at),
     partial: fragment || mayEndEarly || packetEnd < at + totalLength,
-    pending: stretch.carriage?.pending === true,
+    pending: stretch.ipContext?.pending === true,
   }
   // A later fragment has no transport header: its first bytes are payload.
   const later = (word & ipv4.OFFSET_MASK) !== 0
   return {
     notes: [...notes, ...describeRest(packetEnd, end, 'padding', 'bytes behind the end of the IPv4 packet')],
     next: later ? null : layerOf(ipv4.getProtocol(view, at), 'icmpv6'),
-    rest: { ...behind({ ...stretch, end: packetEnd }, headerBytes), carriage, mayEndEarly: mayEndEarly || fragment },
+    rest: { ...behind({ ...stretch, end: packetEnd }, headerBytes), ipContext, mayEndEarly: mayEndEarly || fragment },
   }
 }
 
 function walkIcmpv4(stretch: Stretch): Described {
   const { buf, view, at, end } = stretch
-  const notes = icmpv4.describe(buf, at, end, stretch.carriage?.partial === true)
+  const notes = icmpv4.describe(buf, at, end, stretch.ipContext?.partial === true)
   const rest = behind(stretch, icmpv4.HEADER_LEN)
   const quotes = holds(stretch, icmpv4.HEADER_LEN) && icmpv4.isError(icmpv4.getType(view, at))
   return quotes ? { notes, next: 'ipv4', rest: { ...rest, mayEndEarly: true } } : { notes, next: null, rest }
@@ -181,17 +181,17 @@ function walkIpv6(stretch: Stretch): Described {
   const announced = rest.at + ipv6.getPayloadLength(view, at)
   rest = { ...rest, end: Math.min(end, announced) }
   const inside = walkExtensions(rest, ipv6.getNextHeader(view, at))
-  const carriage = {
+  const ipContext = {
     source: ipv6.getSource(view, at),
     destination: ipv6.getDestination(view, at),
     partial: mayEndEarly || inside.fragment || inside.routed || rest.end < announced,
-    pending: stretch.carriage?.pending === true,
+    pending: stretch.ipContext?.pending === true,
   }
   const padding = describeRest(rest.end, end, 'padding', 'bytes behind the end of the IPv6 packet')
   return {
     notes: [...notes, ...inside.notes, ...padding],
     next: inside.later ? null : layerOf(inside.protocol, 'icmpv4'),
-    rest: { ...rest, at: inside.at, carriage, mayEndEarly: mayEndEarly || inside.fragment },
+    rest: { ...rest, at: inside.at, ipContext, mayEndEarly: mayEndEarly || inside.fragment },
   }
 }
 
@@ -218,7 +218,7 @@ function walkExtensions({ buf, view, at, end, mayEndEarly }: Stretch, first: num
 
 function walkIcmpv6(stretch: Stretch): Described {
   const { buf, view, at, end } = stretch
-  const notes = icmpv6.describe(buf, at, end, stretch.carriage)
+  const notes = icmpv6.describe(buf, at, end, stretch.ipContext)
   const type = holds(stretch, icmpv6.HEADER_LEN) ? icmpv6.getType(view, at) : icmpv6.TYPE_ECHO_REQUEST
   const rest = behind(stretch, icmpv6.isNeighbour(type) ? icmpv6.NEIGHBOUR_LEN : icmpv6.HEADER_LEN)
   return icmpv6.isError(type)
@@ -228,14 +228,14 @@ function walkIcmpv6(stretch: Stretch): Described {
 
 function walkTcp(stretch: Stretch): Described {
   const { buf, view, at, end } = stretch
-  const notes = tcp.describe(buf, at, end, stretch.carriage)
+  const notes = tcp.describe(buf, at, end, stretch.ipContext)
   const headerBytes = holds(stretch, tcp.HEADER_LEN) ? Math.max(tcp.HEADER_LEN, tcp.getHeaderBytes(view, at)) : end - at
   return { notes, next: null, rest: behind(stretch, headerBytes) }
 }
 
 function walkUdp(stretch: Stretch): Described {
   const { buf, view, at, end, vxlanPort } = stretch
-  const notes = udp.describe(buf, at, end, stretch.carriage)
+  const notes = udp.describe(buf, at, end, stretch.ipContext)
   const tunnel = holds(stretch, udp.HEADER_LEN) && udp.getDestinationPort(view, at) === vxlanPort
   return { notes, next: tunnel ? 'vxlan' : null, rest: behind(stretch, udp.HEADER_LEN) }
 }
@@ -244,7 +244,11 @@ function walkVxlan(stretch: Stretch): Described {
   const { buf, at, end, mayEndEarly } = stretch
   const notes = vxlan.describe(buf, at, end, mayEndEarly)
   const frame = holds(stretch, vxlan.HEADER_LEN + ethernet.HEADER_LEN)
-  return { notes, next: frame ? 'ethernet' : null, rest: { ...behind(stretch, vxlan.HEADER_LEN), carriage: undefined } }
+  return {
+    notes,
+    next: frame ? 'ethernet' : null,
+    rest: { ...behind(stretch, vxlan.HEADER_LEN), ipContext: undefined },
+  }
 }
 
 const BYTES_PER_LINE = 16

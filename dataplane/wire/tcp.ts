@@ -11,7 +11,7 @@ import {
   readFields,
   writeFields,
 } from './field.ts'
-import { type Carriage, transportChecksumProblem } from './internet-checksum.ts'
+import { type IpContext, transportChecksumProblem } from './internet-checksum.ts'
 import { PROTOCOL_TCP } from './ipv4.ts'
 import { describeOptions, numberIn, type OptionName } from './options.ts'
 
@@ -175,16 +175,16 @@ const OPTION_NAMES: Readonly<Record<number, OptionName>> = {
   },
 }
 
-/** With a `carriage` the checksum is verified. */
-export function describe(buf: Uint8Array, at: number, end: number, carriage?: Carriage): FieldNote[] {
+/** With `ipContext` the checksum is verified. */
+export function describe(buf: Uint8Array, at: number, end: number, ipContext?: IpContext): FieldNote[] {
   const limit = limitOf(buf, end)
   if (limit - at < HEADER_LEN) return describeFields('TCP', FIELDS, buf, at, end)
   const { headerWords, reserved, checksum } = readFields(FIELDS, buf, at)
   const headerEnd = at + headerWords * 4
   const notes = describeFields('TCP', FIELDS, buf, at, end, {
-    headerWords: headerWordsProblem(headerWords, carriage?.partial === true ? Infinity : limit - at),
+    headerWords: headerWordsProblem(headerWords, ipContext?.partial === true ? Infinity : limit - at),
     reserved: reserved === 0 ? undefined : 'reserved bits are set',
-    checksum: transportChecksumProblem(buf, at, limit - at, checksum, PROTOCOL_TCP, carriage),
+    checksum: transportChecksumProblem(buf, at, limit - at, checksum, PROTOCOL_TCP, ipContext),
   })
   return headerEnd <= at + HEADER_LEN
     ? notes

@@ -12,7 +12,7 @@ import {
   readFields,
   writeFields,
 } from './field.ts'
-import { type Carriage, transportChecksumProblem } from './internet-checksum.ts'
+import { type IpContext, transportChecksumProblem } from './internet-checksum.ts'
 import { PROTOCOL_UDP } from './ipv4.ts'
 
 export const FIELDS = [
@@ -89,17 +89,17 @@ export function emit(header: UdpHeader, buf: Uint8Array, at: number): void {
   writeFields(FIELDS, header, buf, at)
 }
 
-/** With a `carriage` the checksum is verified; over IPv6 it is mandatory (RFC 8200 §8.1). */
-export function describe(buf: Uint8Array, at: number, end: number, carriage?: Carriage): FieldNote[] {
+/** With `ipContext` the checksum is verified; over IPv6 it is mandatory (RFC 8200 §8.1). */
+export function describe(buf: Uint8Array, at: number, end: number, ipContext?: IpContext): FieldNote[] {
   const available = limitOf(buf, end) - at
   if (available < HEADER_LEN) return describeFields('UDP', FIELDS, buf, at, end)
   const { length, checksum } = readFields(FIELDS, buf, at)
   const problems: FieldProblems<typeof FIELDS> = {}
   if (length < HEADER_LEN) problems.length = `below the ${HEADER_LEN} bytes of the header`
-  else if (length > available && carriage?.partial !== true) problems.length = `only ${available} bytes are here`
-  else if (checksum === 0 && typeof carriage?.source === 'bigint' && !carriage.partial)
+  else if (length > available && ipContext?.partial !== true) problems.length = `only ${available} bytes are here`
+  else if (checksum === 0 && typeof ipContext?.source === 'bigint' && !ipContext.partial)
     problems.checksum = 'none, and IPv6 demands one'
   else if (checksum !== 0)
-    problems.checksum = transportChecksumProblem(buf, at, length, checksum, PROTOCOL_UDP, carriage)
+    problems.checksum = transportChecksumProblem(buf, at, length, checksum, PROTOCOL_UDP, ipContext)
   return describeFields('UDP', FIELDS, buf, at, end, problems)
 }

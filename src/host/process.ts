@@ -62,10 +62,10 @@ export async function waitGone(identities: readonly ProcessIdentity[], limitMs: 
   return true
 }
 
-/** Sends SIGTERM, and SIGKILL to the processes that still live after `patienceMs`. */
-export async function endProcesses(identities: readonly ProcessIdentity[], patienceMs: number): Promise<void> {
+/** Sends SIGTERM, and SIGKILL to the processes that still live after `graceMs`. */
+export async function endProcesses(identities: readonly ProcessIdentity[], graceMs: number): Promise<void> {
   for (const identity of identities) signal(identity, 'SIGTERM')
-  if (await waitGone(identities, patienceMs)) return
+  if (await waitGone(identities, graceMs)) return
   for (const identity of identities) signal(identity, 'SIGKILL')
   await waitGone(identities, 2_000)
 }

@@ -12,7 +12,7 @@ import { ForeignFileError, isForeignFile, removeOwnFile } from '../base/own-file
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { networkNamespaceOf } from '../host/process.ts'
 import {
-  CHECK_PATIENCE_MS,
+  CHECK_TIMEOUT_MS,
   holdGuard,
   type Identity,
   type Instance,
@@ -30,7 +30,7 @@ import {
 /** More than the number of daemons on any host. */
 const MOST_INSTANCES = 32
 /** Longest wait, milliseconds, for a daemon that is stopping. */
-const IDENTITY_PATIENCE_MS = 2000
+const IDENTITY_TIMEOUT_MS = 2000
 const IDENTITY_RETRY_MS = 50
 
 export class OwnInstance {
@@ -90,7 +90,7 @@ export class OwnInstance {
       const taken = new Set(running.map(({ number }) => number))
       for (let number = 1; number <= MOST_INSTANCES && this.#fd === null; number++) {
         if (taken.has(number) || isForeignFile(recordPath(this.#directory, number))) continue
-        this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_PATIENCE_MS)
+        this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_TIMEOUT_MS)
         if (this.#fd !== null) this.#number = number
       }
       if (this.#fd === null) throw new Error(`all ${MOST_INSTANCES} numbers are taken`)
@@ -135,9 +135,9 @@ export class OwnInstance {
    * port, so that nothing else collides) would take the lease of the first.
    * @throws FlanneletteError `device-busy` when another daemon of this host has it, in any network namespace
    */
-  async claimIdentity(identity: Identity, patienceMs = IDENTITY_PATIENCE_MS): Promise<void> {
+  async claimIdentity(identity: Identity, timeoutMs = IDENTITY_TIMEOUT_MS): Promise<void> {
     if (this.#identities.some((own) => isSame(own, identity))) return
-    const deadline = performance.now() + patienceMs
+    const deadline = performance.now() + timeoutMs
     for (;;) {
       const holder = await this.#tryIdentity(identity)
       if (holder === null) return

@@ -17,9 +17,9 @@ export const REGISTRY_DIRECTORY = '/run/flannelette/seats'
 
 const GUARD = 'lock'
 /** Longest wait for the guard, milliseconds; a claim takes a few. */
-const GUARD_PATIENCE_MS = 2000
+const GUARD_TIMEOUT_MS = 2000
 /** Longest wait for the lock of a record, milliseconds; a process that only checks a record holds its lock for less. */
-export const CHECK_PATIENCE_MS = 20
+export const CHECK_TIMEOUT_MS = 20
 /** Network namespace and number. */
 const RECORD = /^(\d+)-(\d+)$/
 
@@ -113,7 +113,7 @@ export function numberOfRecord(fd: number): number {
  * @throws Error of mkdir(2) or open(2)
  */
 export async function holdGuard(directory: string): Promise<(() => void) | null> {
-  const fd = await openLockedWithDirectory(`${directory}/${GUARD}`, GUARD_PATIENCE_MS)
+  const fd = await openLockedWithDirectory(`${directory}/${GUARD}`, GUARD_TIMEOUT_MS)
   return fd === null ? null : () => closeSync(fd)
 }
 
@@ -124,8 +124,8 @@ export async function readRecords(directory: string, sweep = false): Promise<rea
     const [, namespace, number] = RECORD.exec(name) ?? []
     if (namespace === undefined) continue
     const path = `${directory}/${name}`
-    const patienceMs = sweep && namespace === networkNamespaceOf('self') ? CHECK_PATIENCE_MS : 0
-    const release = await holdFileLock(path, patienceMs).catch(() => null)
+    const timeoutMs = sweep && namespace === networkNamespaceOf('self') ? CHECK_TIMEOUT_MS : 0
+    const release = await holdFileLock(path, timeoutMs).catch(() => null)
     if (release === null) {
       found.push({ ...readRecord(path), namespace, number: Number(number) })
     } else {

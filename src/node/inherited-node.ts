@@ -107,7 +107,7 @@ export async function awaitHealth({ isHealthy }: InheritedNode, report: () => No
   }
 }
 
-/** A successor that dies of its first packets must not be alone. @throws FlanneletteError `takeover-failed` */
+/** Lets the successor forward for TRIAL_MS. @throws FlanneletteError `takeover-failed` if one of its workers has died */
 export async function awaitTrial(report: () => NodeReport, clock: Clock): Promise<void> {
   await delay(clock, TRIAL_MS)
   if (report().backend.workerRestarts.some((count) => count > 0)) {

@@ -123,23 +123,24 @@ export class Operations {
   /** Leaves all outputs to another daemon, in place of `stop`. `successorPid`: absent in a successor that has failed. */
   async release(successorPid?: number): Promise<void> {
     if (successorPid !== undefined) this.#systemd?.handOver(successorPid)
-    void this.#statusLine?.stop()
-    this.#systemd?.close()
-    this.#keepalive?.stop()
-    this.#keepalive = null
+    this.#stopSending()
     this.#file.release()
     await Promise.all([this.#probes.drain(), this.#api.drain()])
   }
 
   stop(): void {
-    void this.#statusLine?.stop()
-    this.#keepalive?.stop()
-    this.#keepalive = null
+    this.#stopSending()
     this.#lag.stop()
     this.#probes.stop()
     this.#api.stop()
     this.#file.stop()
+  }
+
+  #stopSending(): void {
+    void this.#statusLine?.stop()
     this.#systemd?.close()
+    this.#keepalive?.stop()
+    this.#keepalive = null
   }
 
   #status(report = this.#health.report()): DaemonStatus {

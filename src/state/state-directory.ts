@@ -20,7 +20,7 @@ import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 export const API_SOCKET = 'api.sock'
 export const STATUS_FILE = 'status.json'
 /** Longest wait for a daemon that is stopping, milliseconds. */
-const CLAIM_PATIENCE_MS = 2000
+const CLAIM_TIMEOUT_MS = 2000
 
 /** MACs by the family of the tunnel's underlay addresses. */
 const MAC_FILES: Readonly<Record<TunnelFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
@@ -97,7 +97,7 @@ export class StateDirectory {
   }
 
   async #lock(): Promise<number> {
-    const fd = await openLockedWithDirectory(`${this.path}/lock`, CLAIM_PATIENCE_MS)
+    const fd = await openLockedWithDirectory(`${this.path}/lock`, CLAIM_TIMEOUT_MS)
     if (fd !== null) return fd
     const message = `another daemon runs with state directory ${this.path}`
     throw new FlanneletteError('device-busy', message, { remedy: 'stop it first, or choose another with --state-dir' })

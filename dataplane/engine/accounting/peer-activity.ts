@@ -12,7 +12,7 @@ const RECEIVED_BYTES = 4
 const LAST_RECEIVED = 5
 const PATH_LIMIT = 6
 const CELLS = 7
-/** The ID is not a peer's. */
+/** Result of a lookup for an ID that belongs to no peer. */
 const NONE = -1
 
 /** Sums since the peer is known. Bytes are those of inner packets; times are the engine's clock in ms, 0 for never. */
@@ -20,7 +20,7 @@ export interface PeerTraffic {
   readonly sentPackets: number
   readonly sentBytes: number
   readonly lastSentMs: number
-  /** Packets that passed the source check. A super-packet of a peer's kernel counts as one. */
+  /** Packets that passed the source check. A super-packet counts as the packets it stands for. */
   readonly receivedPackets: number
   readonly receivedBytes: number
   readonly lastReceivedMs: number
@@ -38,7 +38,7 @@ export class PeerActivity {
   #cells: Float64Array
   /** Milliseconds, as of {@link readClock}. */
   #now = 0
-  /** The peer of the last message is often that of the next. A signed peer ID. */
+  /** Signed peer ID of the last lookup: consecutive messages often have the same peer. */
   #lastPeer = 0
   #lastCell = NONE
 
@@ -57,7 +57,7 @@ export class PeerActivity {
     this.#lastCell = NONE
   }
 
-  /** Reads the clock, once a run: its value is boxed, and one for each send would be measurable garbage. */
+  /** Caches the time for a batch of packets: V8 allocates a number for each reading of the clock. */
   readClock(): void {
     this.#now = this.#nowMs()
   }
@@ -101,7 +101,7 @@ export class PeerActivity {
   }
 }
 
-/** Shared by all peers without traffic: most of ten thousand, read each second. */
+/** One object for all peers without traffic, which saves an allocation per idle peer in each status. */
 const NOTHING: PeerTraffic = Object.freeze({
   sentPackets: 0,
   sentBytes: 0,

@@ -22,7 +22,7 @@ import { awaitConfig, type PolledSource, watchSnapshots } from '../polling.ts'
 import { LeaseFiles } from './lease-files.ts'
 
 /** Longest wait of a change for the lock, in milliseconds; then it fails (retryable). */
-const LOCK_PATIENCE_MS = 5000
+const LOCK_TIMEOUT_MS = 5000
 const POLL_MS = 1000
 const CREATE_STORE = 'make the directory with a file "config" in it, or correct --store'
 
@@ -99,7 +99,7 @@ export class FileStore implements LeaseStore {
     this.#requireDirectory()
     try {
       mkdirSync(`${this.#directory}/subnets`, { recursive: true, mode: 0o755 })
-      const done = await withFileLock(`${this.#directory}/lock`, LOCK_PATIENCE_MS, () => {
+      const done = await withFileLock(`${this.#directory}/lock`, LOCK_TIMEOUT_MS, () => {
         const { allocations } = this.#read()
         const result = operation(allocations)
         if (allocations.changes.length > 0) this.#write(allocations.revision, allocations.changes)
@@ -110,7 +110,7 @@ export class FileStore implements LeaseStore {
       throw this.#asStoreError(error)
     }
     const remedy = `find that process with lslocks: it holds ${this.#directory}/lock`
-    throw this.#unreadable(`another process held its lock for ${LOCK_PATIENCE_MS / 1000} s`, remedy)
+    throw this.#unreadable(`another process held its lock for ${LOCK_TIMEOUT_MS / 1000} s`, remedy)
   }
 
   /** Writes the revision first: after a crash in between a number is skipped, never assigned twice. */

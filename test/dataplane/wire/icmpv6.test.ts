@@ -72,13 +72,13 @@ describe('an ICMPv6 message', () => {
 })
 
 describe('the ICMPv6 checksum in a description', () => {
-  const carriage = { source: 0xfd00n << 112n, destination: (0xfd00n << 112n) | 2n, partial: false, pending: false }
+  const ipContext = { source: 0xfd00n << 112n, destination: (0xfd00n << 112n) | 2n, partial: false, pending: false }
   const message = bytesFrom('80 00 00 00 00 07 00 06 aa bb cc')
-  const pseudo = sumPseudoHeader6(carriage.source, carriage.destination, PROTOCOL_ICMPV6, message.length)
+  const pseudo = sumPseudoHeader6(ipContext.source, ipContext.destination, PROTOCOL_ICMPV6, message.length)
   const problemOf = (checksum: number, how = {}) => {
     const buf = message.slice()
     icmpv6.setChecksum(new DataView(buf.buffer), 0, checksum)
-    return icmpv6.describe(buf, 0, buf.length, { ...carriage, ...how }).flatMap(({ problem }) => problem ?? [])
+    return icmpv6.describe(buf, 0, buf.length, { ...ipContext, ...how }).flatMap(({ problem }) => problem ?? [])
   }
 
   it('covers the addresses of the packet', () => {

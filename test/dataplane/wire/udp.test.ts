@@ -28,16 +28,16 @@ checkWireFormat<udp.UdpHeader>('UDP', udp, {
   ],
 })
 
-const CARRIAGE = { source: 0x0af40107, destination: 0x0af40209, partial: false, pending: false }
+const IP_CONTEXT = { source: 0x0af40107, destination: 0x0af40209, partial: false, pending: false }
 
 /** The description of the checksum of a datagram with `payload` that carries `checksum`. */
-function problemOf(payload: Uint8Array, checksum: (right: number, pseudo: number) => number, carriage = CARRIAGE) {
+function problemOf(payload: Uint8Array, checksum: (right: number, pseudo: number) => number, ipContext = IP_CONTEXT) {
   const buf = new Uint8Array(udp.HEADER_LEN + payload.length)
   udp.emit({ sourcePort: 4000, destinationPort: 5000, length: buf.length, checksum: 0 }, buf, 0)
   buf.set(payload, udp.HEADER_LEN)
-  const pseudo = sumPseudoHeader(carriage.source, carriage.destination, PROTOCOL_UDP, buf.length)
+  const pseudo = sumPseudoHeader(ipContext.source, ipContext.destination, PROTOCOL_UDP, buf.length)
   udp.setChecksum(new DataView(buf.buffer), 0, checksum(finish(sumWords(buf, 0, buf.length, pseudo)), fold(pseudo)))
-  return udp.describe(buf, 0, buf.length, carriage).find((note) => note.name === 'checksum')?.problem
+  return udp.describe(buf, 0, buf.length, ipContext).find((note) => note.name === 'checksum')?.problem
 }
 
 describe('the UDP checksum in a description', () => {
@@ -61,11 +61,11 @@ describe('the UDP checksum in a description', () => {
 
   it('is recognized when it holds only the pseudo-header sum, which is right where the kernel completes it', () => {
     expect(problemOf(odd, (_, pseudo) => pseudo)).toMatch(/only the pseudo-header sum/)
-    expect(problemOf(odd, (_, pseudo) => pseudo, { ...CARRIAGE, pending: true })).toBeUndefined()
-    expect(problemOf(odd, () => 0xbeef, { ...CARRIAGE, pending: true })).toMatch(/wrong/)
+    expect(problemOf(odd, (_, pseudo) => pseudo, { ...IP_CONTEXT, pending: true })).toBeUndefined()
+    expect(problemOf(odd, () => 0xbeef, { ...IP_CONTEXT, pending: true })).toMatch(/wrong/)
   })
 
   it('is not verified in a fragment, which lacks most of what it covers', () => {
-    expect(problemOf(odd, () => 0xbeef, { ...CARRIAGE, partial: true })).toBeUndefined()
+    expect(problemOf(odd, () => 0xbeef, { ...IP_CONTEXT, partial: true })).toBeUndefined()
   })
 })

@@ -8,7 +8,7 @@ import type { Completion, TypedFlags } from './candidates.ts'
 
 const SOURCES: Readonly<Record<string, (flags: TypedFlags) => Completion[] | Promise<Completion[]>>> = {
   'true|false': () => [['true'], ['false']],
-  goal: () => [['ready']],
+  goal: () => [['ready'], ['healthy']],
   'name|address': () => Object.entries(networkInterfaces()).map(([name, all]) => [name, all?.[0]?.address ?? '']),
   node: peers,
   lab: () => labNames().map((name) => [name]),

@@ -1,6 +1,8 @@
 // `flannelette man-pages DIR`, for packagers: renders the page of each command in the macros of man(7).
-import { mkdirSync, writeFileSync } from 'node:fs'
+
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { makeDirectory } from '../../base/directories.ts'
 import { usageError } from '../../base/errors.ts'
 import { packageVersion } from '../../base/version.ts'
 import { shellLines } from '../../base/wrap.ts'
@@ -20,7 +22,7 @@ export function manPagesCommand(): CliCommand {
       const seconds = Number.parseInt(process.env.SOURCE_DATE_EPOCH ?? '', 10)
       const date = Number.isNaN(seconds) ? new Date() : new Date(seconds * 1000)
       try {
-        mkdirSync(directory, { recursive: true })
+        makeDirectory(directory)
         for (const command of self.parent!.tree)
           writeFileSync(join(directory, `${nameOf(command)}.1`), manPage(command, date))
       } catch (error) {

@@ -26,8 +26,8 @@ test('each command has a page without warnings, in 80 columns, whose flags and e
   }
 })
 
-test('a directory that cannot be written is wrong usage', async () => {
-  expect(await runMain('man-pages', '/dev/null/man1')).toMatchObject({
+test.each(['/dev/null/man1', '/proc/man/man1'])('%s cannot be written, which is wrong usage', async (path) => {
+  expect(await runMain('man-pages', path)).toMatchObject({
     code: 2,
     err: expect.stringContaining('choose another'),
   })

@@ -68,8 +68,13 @@ export class FlanneletteError extends Error {
 
   /** Message and remedy as the line for stderr. */
   get oneLine(): string {
-    return this.remedy === '' ? this.message : `${this.message}; ${this.remedy}`
+    return messageAndRemedy(this)
   }
+}
+
+/** Returns the message, followed by the remedy if there is one. */
+export function messageAndRemedy({ message, remedy }: { readonly message: string; readonly remedy: string }): string {
+  return remedy === '' ? message : `${message}; ${remedy}`
 }
 
 /** Any error as one line of the log. */

@@ -1,6 +1,6 @@
 // `flannelette config`: checks a network config, and prints the values of this node's flags and variables.
 import { readFileSync } from 'node:fs'
-import { EXIT, FlanneletteError, usageError } from '../base/errors.ts'
+import { EXIT, FlanneletteError, messageAndRemedy, usageError } from '../base/errors.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
@@ -83,10 +83,7 @@ async function hostOutcome(rawConfig: string, options: RunOptions): Promise<Host
 
 function hostText(host: HostOutcome | null, terminal: Terminal): string {
   if (host === null) return paragraph(WITHOUT_HOST, terminal)
-  if ('error' in host) {
-    const { message, remedy } = host.error
-    return paragraph(`this host: error: ${message}${remedy === '' ? '' : `; ${remedy}`}`, terminal)
-  }
+  if ('error' in host) return paragraph(`this host: error: ${messageAndRemedy(host.error)}`, terminal)
   const rows = [
     ['interface', host.interface],
     ['address', host.addresses.join(', ')],
@@ -108,10 +105,7 @@ function readText(file: string): string {
 
 function checkText(name: string, { findings, derived }: ConfigReport, terminal: Terminal): string {
   const lines = findings.map(({ severity, line, column, message, remedy }) => {
-    return paragraph(
-      `${name}:${line}:${column}: ${severity}: ${message}${remedy === '' ? '' : `; ${remedy}`}`,
-      terminal,
-    )
+    return paragraph(`${name}:${line}:${column}: ${severity}: ${messageAndRemedy({ message, remedy })}`, terminal)
   })
   const meaning = derived === null ? '' : table(['NAME', VALUE], Object.entries(derived), terminal)
   return lines.join('') + meaning

@@ -1,5 +1,6 @@
 // The packets that a node must pass to work, described for the firewall verdict and the route lookup, and the routes that
 // the kernel gives them. The daemon, `doctor` and `ping` judge the same flows.
+
 import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
@@ -13,6 +14,7 @@ import {
   queryWords,
   type RouteDecision,
 } from './routes/route-lookup.ts'
+import { deviceSysctl } from './sysctl.ts'
 
 /** Most peers whose flows are judged: each flow passes all rules, of which a host may have tens of thousands. */
 export const MOST_JUDGED_PEERS = 256
@@ -268,7 +270,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   }
   if (hops.length === 0 && packet.hasReversePath === false && packet.family === 'IPv4' && reverse !== null) {
     const cause = `rp_filter discards ${what} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`
-    const setting = `net.ipv4.conf.${packet.inputDevice?.replaceAll('.', '/')}.rp_filter`
+    const setting = deviceSysctl('ipv4', packet.inputDevice ?? 'all', 'rp_filter')
     return {
       effect: 'lost',
       rule: reverse.rule,

@@ -9,6 +9,11 @@ export async function writeSetting(path: string, value: string | number, where: 
   else await run(['tee', `/proc/sys/${path}`], { ...where, input: `${value}\n` })
 }
 
+/** Returns `net.ipv4.conf.flannel/1.rp_filter`: sysctl(8) takes a slash for a dot inside the name of a device. */
+export function deviceSysctl(family: 'ipv4' | 'ipv6', device: string, setting: string): string {
+  return `net.${family}.conf.${device.replaceAll('.', '/')}.${setting}`
+}
+
 /** Returns false for a kernel built without IPv6, started with `ipv6.disable=1`, or without the module. */
 export function kernelHasIpv6(): boolean {
   return existsSync('/proc/sys/net/ipv6')

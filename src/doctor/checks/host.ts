@@ -1,5 +1,7 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
+
 import type { IpFamily } from '../../host/packet.ts'
+import { deviceSysctl } from '../../host/sysctl.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -35,7 +37,7 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
   const closed = names.filter((name) => settings.get(`net/ipv4/conf/${name}/forwarding`) === '0')
   if (closed.length === 0) return [ok(forwardingIsOn)]
   return closed.map((name) => {
-    const remedy = `sysctl -w net.ipv4.conf.${name.replace('.', '/')}.forwarding=1`
+    const remedy = `sysctl -w ${deviceSysctl('ipv4', name, 'forwarding')}=1`
     return error(`${name} does not forward although ip_forward is 1`, remedy)
   })
 }

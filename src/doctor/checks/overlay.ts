@@ -1,4 +1,5 @@
 // Checks of the overlay on this host: its device, the routes of the pod networks and of peers.
+
 import {
   containsPrefix,
   formatPrefix,
@@ -11,6 +12,7 @@ import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import { judgeOverlayDevice } from '../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../host/routes/network-overlap.ts'
 import { isOurPeerRoute } from '../../host/routes/route-entry.ts'
+import { deviceSysctl } from '../../host/sysctl.ts'
 import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../status/peer-paths.ts'
 import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
@@ -170,8 +172,7 @@ function rpFilter(facts: Facts): Finding[] {
   const isStrict = Math.max(all, read(node.device)) === 1
   if (isStrict && !isRouted && view.status?.dataplane === 'userspace') {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
-    // sysctl(8) takes a slash for a dot inside a name.
-    const setting = `net.ipv4.conf.${node.device.replace('.', '/')}.rp_filter`
+    const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
     return [error(message, `sysctl -w ${setting}=2, and see network-route`)]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]

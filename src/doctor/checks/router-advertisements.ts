@@ -2,6 +2,7 @@
 // accept_ra is 2 (ip-sysctl.rst): it deletes their default routes at once, and their addresses expire.
 
 import { formatSpan } from '../../base/text.ts'
+import { deviceSysctl } from '../../host/sysctl.ts'
 import type { Facts } from '../facts.ts'
 import { tunnelFamilies } from '../family.ts'
 import { error, type Finding, ok, unreadable, warning } from '../finding.ts'
@@ -18,9 +19,8 @@ function dependentInterfaces({ links, routes, settings }: Facts) {
   })
 }
 
-/** sysctl(8) takes a slash for a dot inside a name. */
 function acceptSetting(name: string): string {
-  return `net.ipv6.conf.${name.replaceAll('.', '/')}.accept_ra=2`
+  return `${deviceSysctl('ipv6', name, 'accept_ra')}=2`
 }
 
 /** The arguments of sysctl(8) that must precede the one which turns on IPv6 forwarding. */

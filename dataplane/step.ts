@@ -139,7 +139,7 @@ export const STEPS = {
   fit: { direction: 'outbound', number: 4, about: 'compared with the MTU' },
   segment: { direction: 'outbound', number: 5, about: 'segment of a super-packet' },
   checksum: { direction: 'both', number: 5, about: 'transport checksum completed or verified' },
-  encap: { direction: 'outbound', number: 6, about: 'encapsulated and added to a message' },
+  encap: { direction: 'outbound', number: 6, about: 'encapsulated and queued for sending' },
   send: { direction: 'outbound', number: 7, about: 'handed to the UDP socket' },
   receive: { direction: 'inbound', number: 1, about: 'received from the UDP socket' },
   decap: { direction: 'inbound', number: 2, about: 'tunnel headers checked and removed' },

@@ -1,4 +1,4 @@
-// ICMP for IPv4, RFC 792: errors to pods, and ICMP errors, which are never answered.
+// ICMP for IPv4, RFC 792: the headers of echo and error messages.
 import type { DropReason } from '../drop-reason.ts'
 import {
   describeFields,

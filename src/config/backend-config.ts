@@ -106,7 +106,7 @@ export function decodeBackend(config: NetworkConfig): BackendConfig {
 }
 
 const ENCRYPTION =
-  'encrypt between the hosts (separate WireGuard or IPsec tunnels, with Backend.MTU lowered by what that adds) and use "vxlan" above it, or run flanneld on this network'
+  'connect the hosts by separate WireGuard or IPsec tunnels, use "vxlan" over them and lower Backend.MTU by their overhead; or run flanneld on this network'
 
 /** Remedies for the types that this version does not run. */
 const REMEDIES: Readonly<Partial<Record<BackendType, string>>> = {
@@ -161,7 +161,7 @@ function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendConfig {
   if (ipv4 === null) {
     const add = 'add for example "Backend": {"Type": "vxlan"}'
     if (backend === null) throw invalid('Backend', `is missing, and flannel's default ${why}`, add)
-    throw invalid('EnableIPv6', `cannot be combined with this Backend: ${why}`, 'use Backend.Type "vxlan"')
+    throw invalid('EnableIPv6', `without IPv4 needs another Backend: ${why}`, 'use Backend.Type "vxlan"')
   }
   const message = `EnableIPv6 gives pods IPv6 addresses, but no tunnel between nodes: ${why}`
   return {

@@ -1,3 +1,5 @@
+// The output of `flannelette doctor`: findings, each with a severity, one sentence and a remedy.
+
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
  * The default output shows warnings and errors, and counts those that could not be checked.

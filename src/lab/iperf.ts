@@ -9,7 +9,7 @@ export interface IperfOptions {
   /** Default 4. */
   readonly family?: AddressFamily
   readonly udp?: boolean | undefined
-  /** As iperf3 writes it: `100M`; UDP only, there 1 Mbit/s when absent. */
+  /** Bits per second as iperf3 takes them: `100M`. Default: 1 Mbit/s for UDP, no limit for TCP. */
   readonly bitrate?: string | undefined
   /** Bytes of a datagram (16 to 65,507), or of a write with TCP (1 to 1,048,576). */
   readonly lengthBytes?: number | undefined
@@ -59,7 +59,7 @@ export async function iperf(from: Endpoint, to: Endpoint, options: IperfOptions 
     const overflowedPackets = summary.lostPackets === null ? null : Math.min(overflows, summary.lostPackets)
     return { from: from.name, to: to.name, ...summary, overflowedPackets }
   } catch (error) {
-    // The error of a program that was killed is not the reason.
+    // An abort kills iperf3: the caller gets the reason of the abort, not that failure.
     options.signal?.throwIfAborted()
     throw error
   } finally {

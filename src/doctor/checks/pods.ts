@@ -70,7 +70,7 @@ function subnetTwice(facts: Facts): Finding[] {
     const names = [...new Set(covering.map(({ ifname }) => ifname))]
     if (names.length < 2) return []
     const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
-    const remedy = `delete the one that pods do not use (bridge link shows their ports): ip link delete ${names.join(' or ')}`
+    const remedy = `find the one without pods: bridge link show; then delete it: ip link delete NAME`
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
   })
   return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]

@@ -61,7 +61,7 @@ function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding
   const lost = ours.find((one) => held.every(({ local }) => local !== one))
   if (lost === undefined) return ok(`${name} is up with ${ours.join(' and ')}`)
   const message = `${name} no longer has the address ${lost} that peers send to`
-  return error(message, 'ip address add it again, or restart the daemon')
+  return error(message, 'add the address again, or restart the daemon')
 }
 
 function mtu(facts: Facts): Finding[] {

@@ -144,7 +144,7 @@ describe('EnableIPv4 and EnableIPv6', () => {
     [{ Backend: undefined }, [must, missing, `Backend is missing, and flannel's default ${udp}`]],
     [
       { EnableIPv6: true, IPv6Network, Backend: { Type: 'udp' } },
-      [`EnableIPv6 cannot be combined with this Backend: ${udp}`],
+      [`EnableIPv6 without IPv4 needs another Backend: ${udp}`],
     ],
     [{ EnableIPv6: 'yes', IPv6Network }, ['EnableIPv6 must be true or false']],
     [{ EnableIPv4: 'no', EnableIPv6: true, IPv6Network }, ['EnableIPv4 must be true or false']],

@@ -20,6 +20,7 @@ export async function readRuleset(): Promise<HostRuleset> {
     return []
   }
   const lists = await Promise.all([
+    // Without nft, iptables-save still lists the part of nf_tables that iptables wrote.
     readNfTables().catch(async (error) => [
       ...failed(error),
       ...(await saveNfTables(FAMILIES)).flatMap(iptablesChains),
@@ -58,7 +59,7 @@ async function readLegacy(family: IpFamily): Promise<BaseChain[]> {
   return existsSync(names) && readFileSync(names, 'latin1') !== '' ? iptablesChains(await save(family, 'legacy')) : []
 }
 
-/** The variant that the host has selected has the plain name. */
+/** Runs `iptables-save` if that is the wanted variant, else `iptables-nft-save` or `iptables-legacy-save`. */
 async function save(family: IpFamily, variant: IptablesVersion['variant']): Promise<SavedChain[]> {
   const plain = new Iptables(PREFIXES[family], {})
   const program = (await plain.variant().catch(() => null)) === variant ? plain.program : `${plain.program}-${variant}`

@@ -19,23 +19,25 @@ const loadFlock = memoizeLast((): ((fd: number, operation: number) => number) =>
 })
 
 const RETRY_MS = 5
+/** Any user who can read a file can lock it, and so block its owner. */
+const OWNER_ONLY = 0o600
 
 /**
- * Takes the lock on `path` (created when missing) until the returned function is called or the process ends. Returns
+ * Takes the lock on `path` (created with `mode`) until the returned function is called or the process ends. Returns
  * `null` if another holder kept it for the whole of `timeoutMs`. The holder may remove the file: a waiting process
  * then takes the lock on a new file. @throws ForeignFileError, Error of open(2)
  */
-export async function holdFileLock(path: string, timeoutMs: number): Promise<(() => void) | null> {
-  const fd = await openLocked(path, timeoutMs)
+export async function holdFileLock(path: string, timeoutMs: number, mode = OWNER_ONLY): Promise<(() => void) | null> {
+  const fd = await openLocked(path, timeoutMs, mode)
   return fd === null ? null : () => closeSync(fd)
 }
 
 /** As {@link holdFileLock}, with the descriptor: the lock is held until every process that has it has closed it. */
-export async function openLocked(path: string, timeoutMs: number): Promise<number | null> {
+export async function openLocked(path: string, timeoutMs: number, mode = OWNER_ONLY): Promise<number | null> {
   const flock = loadFlock()
   const giveUpAt = performance.now() + timeoutMs
   for (;;) {
-    const fd = openOwnFile(path, 'append')
+    const fd = openOwnFile(path, 'append', mode)
     while (flock(fd, LOCK_EX | LOCK_NB) !== 0) {
       if (performance.now() > giveUpAt) {
         closeSync(fd)

@@ -62,10 +62,10 @@ export function refuseForeignFile(path: string, own: FileKind = 'regular file'):
   if (found !== null && found !== own) throw new ForeignFileError(path, found, own)
 }
 
-/** Returns a descriptor; a file to write is created with mode 0644. @throws ForeignFileError, Error of open(2) */
-export function openOwnFile(path: string, purpose: keyof typeof OPEN_FLAGS): number {
+/** Returns a descriptor; a file to write is created with `mode`. @throws ForeignFileError, Error of open(2) */
+export function openOwnFile(path: string, purpose: keyof typeof OPEN_FLAGS, mode = 0o644): number {
   refuseForeignFile(path)
-  return openRegular(path, OPEN_FLAGS[purpose] | O_NOFOLLOW)
+  return openRegular(path, OPEN_FLAGS[purpose] | O_NOFOLLOW, mode)
 }
 
 /** Returns the text of a file that flannelette writes. @throws ForeignFileError, Error of open(2) and read(2) */
@@ -89,8 +89,8 @@ export function removeOwnFile(path: string, own: FileKind = 'regular file'): voi
 }
 
 /** Checks the descriptor, because the path may change at any time. */
-function openRegular(path: string, flags: number): number {
-  const fd = openSync(path, flags | O_NONBLOCK, 0o644)
+function openRegular(path: string, flags: number, mode?: number): number {
+  const fd = openSync(path, flags | O_NONBLOCK, mode)
   const found = kindOf(fstatSync(fd))
   if (found === 'regular file') return fd
   closeSync(fd)

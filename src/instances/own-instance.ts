@@ -21,6 +21,7 @@ import {
   type NetworkResources,
   numberOfRecord,
   parseNetwork,
+  RECORD_MODE,
   REGISTRY_DIRECTORY,
   readRecords,
   recordPath,
@@ -90,7 +91,7 @@ export class OwnInstance {
       const taken = new Set(running.map(({ number }) => number))
       for (let number = 1; number <= MOST_INSTANCES && this.#fd === null; number++) {
         if (taken.has(number) || isForeignFile(recordPath(this.#directory, number))) continue
-        this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_TIMEOUT_MS)
+        this.#fd = await openLocked(recordPath(this.#directory, number), CHECK_TIMEOUT_MS, RECORD_MODE)
         if (this.#fd !== null) this.#number = number
       }
       if (this.#fd === null) throw new Error(`all ${MOST_INSTANCES} numbers are taken`)

@@ -117,6 +117,9 @@ export async function holdGuard(directory: string): Promise<(() => void) | null>
   return fd === null ? null : () => closeSync(fd)
 }
 
+/** Commands of any user read the records to find a daemon. */
+export const RECORD_MODE = 0o644
+
 /** Returns the records whose lock is held, in any network namespace. `sweep`: stale ones are removed. */
 export async function readRecords(directory: string, sweep = false): Promise<readonly Instance[]> {
   const found: Instance[] = []
@@ -125,7 +128,7 @@ export async function readRecords(directory: string, sweep = false): Promise<rea
     if (namespace === undefined) continue
     const path = `${directory}/${name}`
     const timeoutMs = sweep && namespace === networkNamespaceOf('self') ? CHECK_TIMEOUT_MS : 0
-    const release = await holdFileLock(path, timeoutMs).catch(() => null)
+    const release = await holdFileLock(path, timeoutMs, RECORD_MODE).catch(() => null)
     if (release === null) {
       found.push({ ...readRecord(path), namespace, number: Number(number) })
     } else {

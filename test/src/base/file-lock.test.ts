@@ -1,5 +1,5 @@
 // File locks whose holder removes or replaces the file.
-import { rmSync, writeFileSync } from 'node:fs'
+import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -27,4 +27,11 @@ test('a waiting process keeps waiting if the file was replaced and locked again'
   first!()
   expect(await waiting).toBeNull()
   other!()
+})
+
+test('other users cannot open a lock file, and so cannot take the lock', async () => {
+  const path = `${temporaryDirectory()}/lock`
+  const release = await holdFileLock(path, 0)
+  release!()
+  expect(statSync(path).mode & 0o077).toBe(0)
 })

@@ -82,7 +82,7 @@ With \`--host\` it also checks the config against the interfaces and routes of t
 | \`SubnetLen\` | 24, or prefix + 2 for networks smaller than /22 | prefix length of each node's subnet, at most 30 |
 | \`SubnetMin\`, \`SubnetMax\` | second and last subnet of \`Network\` | first and last subnet that may be assigned |
 | \`EnableIPv4\` | true | false, together with \`EnableIPv6\`: pods and hosts have IPv6 only |
-| \`EnableIPv6\` | false | pods also have IPv6 addresses; every backend except \`udp\`. With \`vxlan\` the hosts have a second tunnel between their IPv6 addresses, with the device \`flannel-v6.VNI\` |
+| \`EnableIPv6\` | false | pods also have IPv6 addresses; \`udp\` does not carry IPv6 between nodes. With \`vxlan\` the hosts have a second tunnel between their IPv6 addresses, with the device \`flannel-v6.VNI\` |
 | \`IPv6Network\` | required with \`EnableIPv6\` | the pod network of IPv6, a CIDR of unicast addresses |
 | \`IPv6SubnetLen\` | 64, or prefix + 2 for networks smaller than /62 | prefix length of each node's IPv6 subnet, at most 126 |
 | \`IPv6SubnetMin\`, \`IPv6SubnetMax\` | second and last subnet of \`IPv6Network\` | first and last IPv6 subnet that may be assigned |

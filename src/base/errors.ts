@@ -68,13 +68,13 @@ export class FlanneletteError extends Error {
 
   /** Message and remedy as the line for stderr. */
   get oneLine(): string {
-    return messageAndRemedy(this)
+    return withRemedy(this.message, this.remedy)
   }
 }
 
 /** Returns the message, followed by the remedy if there is one. */
-export function messageAndRemedy({ message, remedy }: { readonly message: string; readonly remedy: string }): string {
-  return remedy === '' ? message : `${message}; ${remedy}`
+export function withRemedy(message: string, remedy?: string | null): string {
+  return remedy ? `${message}; ${remedy}` : message
 }
 
 /** Any error as one line of the log. */

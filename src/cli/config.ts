@@ -1,6 +1,6 @@
 // `flannelette config`: checks a network config, and prints the values of this node's flags and variables.
 import { readFileSync } from 'node:fs'
-import { EXIT, FlanneletteError, messageAndRemedy, usageError } from '../base/errors.ts'
+import { EXIT, FlanneletteError, usageError, withRemedy } from '../base/errors.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
@@ -83,7 +83,8 @@ async function hostOutcome(rawConfig: string, options: RunOptions): Promise<Host
 
 function hostText(host: HostOutcome | null, terminal: Terminal): string {
   if (host === null) return paragraph(WITHOUT_HOST, terminal)
-  if ('error' in host) return paragraph(`this host: error: ${messageAndRemedy(host.error)}`, terminal)
+  if ('error' in host)
+    return paragraph(`this host: error: ${withRemedy(host.error.message, host.error.remedy)}`, terminal)
   const rows = [
     ['interface', host.interface],
     ['address', host.addresses.join(', ')],
@@ -105,7 +106,7 @@ function readText(file: string): string {
 
 function checkText(name: string, { findings, derived }: ConfigReport, terminal: Terminal): string {
   const lines = findings.map(({ severity, line, column, message, remedy }) => {
-    return paragraph(`${name}:${line}:${column}: ${severity}: ${messageAndRemedy({ message, remedy })}`, terminal)
+    return paragraph(`${name}:${line}:${column}: ${severity}: ${withRemedy(message, remedy)}`, terminal)
   })
   const meaning = derived === null ? '' : table(['NAME', VALUE], Object.entries(derived), terminal)
   return lines.join('') + meaning

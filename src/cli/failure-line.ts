@@ -1,6 +1,6 @@
 // The last line of a command that failed. `run` writes it in the format of its log if a program reads standard error,
 // so that the stream has one format.
-import { type ErrorCode, messageAndRemedy } from '../base/errors.ts'
+import { type ErrorCode, withRemedy } from '../base/errors.ts'
 import { klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
 import { escapeControls } from '../base/text.ts'
 import { flagOf, variablesOf } from '../config/flag-table.ts'
@@ -39,7 +39,7 @@ function givenFormat(argv: readonly string[]): string | undefined {
 
 /** One line with its line feed. `wallMs`: milliseconds since 1970. */
 export function failureLine({ code, message, remedy }: Failure, form: FailureForm, wallMs: number): string {
-  const sentence = form === 'json' ? message : messageAndRemedy({ message, remedy })
+  const sentence = form === 'json' ? message : withRemedy(message, remedy)
   // Commander puts its suggestion on a separate line; texts of other programs may contain any character.
   const text = escapeControls(sentence.trim().replace(/\s*\n\s*/g, ' '))
   if (form === 'plain') return `flannelette: ${text}\n`

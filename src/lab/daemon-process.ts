@@ -3,14 +3,13 @@ import { spawn } from 'node:child_process'
 import { closeSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
 import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../host/process.ts'
 import { readStatusFile } from '../instances/status-source.ts'
 import { writeSubnetFile } from '../state/subnet-file.ts'
-import { withRemedy } from '../status/conditions.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../status/launch.ts'
 import { hostFiles, type LabHost, NAMESPACES } from './lab-state.ts'
@@ -158,7 +157,7 @@ export function lastLine(path: string): string {
     const line = readOwnFile(path).trimEnd().split('\n').at(-1) ?? ''
     if (!line.startsWith('{')) return line.replace(/^flannelette: /, '') // the prefix of this program's messages
     const { msg, remedy } = JSON.parse(line) as { readonly msg: string; readonly remedy?: string }
-    return withRemedy(msg, remedy || null)
+    return withRemedy(msg, remedy)
   } catch {
     return ''
   }

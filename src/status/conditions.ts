@@ -3,6 +3,7 @@
 // log and docs/conditions.md are rendered from it. No code compares a message.
 //
 // Longer than 400 lines: each row defines its condition completely.
+import { withRemedy } from '../base/errors.ts'
 import type { LogLevel } from '../base/log-line.ts'
 import { pluralize } from '../base/text.ts'
 import type { HostFailure } from '../host/command.ts'
@@ -674,9 +675,4 @@ export function severityOf({ code }: Pick<Condition, 'code'>): ConditionSeverity
 
 export function aboutOf({ code }: Pick<Condition, 'code'>): ConditionAbout {
   return CONDITIONS[code].about
-}
-
-/** A message with its remedy, as one line for people. */
-export function withRemedy(message: string, remedy: string | null): string {
-  return remedy === null ? message : `${message}; ${remedy}`
 }

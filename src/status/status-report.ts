@@ -1,8 +1,8 @@
 // The report of `flannelette status`, computed from the status document: drops with their meaning, warnings, the next
 // command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
 
-import { EXIT } from '../base/errors.ts'
-import { type ConditionCode, condition, messageOf, remedyOf, withRemedy } from './conditions.ts'
+import { EXIT, withRemedy } from '../base/errors.ts'
+import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
 import { commandsOf } from './launch.ts'

@@ -1,5 +1,7 @@
 // The table of conditions: complete, and with messages that fit into a sentence.
+
 import { expect, test } from 'vitest'
+import { withRemedy } from '../../../src/base/errors.ts'
 import {
   aboutOf,
   CONDITION_CODES,
@@ -8,7 +10,6 @@ import {
   messageOf,
   remedyOf,
   severityOf,
-  withRemedy,
 } from '../../../src/status/conditions.ts'
 import { CONDITION_EXAMPLES } from '../../support/docs/conditions-page.ts'
 

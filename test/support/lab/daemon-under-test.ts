@@ -6,9 +6,9 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { setImmediate as immediate } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
+import { withRemedy } from '../../../src/base/errors.ts'
 import { inNamespace } from '../../../src/host/command.ts'
 import { mainProgram } from '../../../src/lab/daemon-process.ts'
-import { withRemedy } from '../../../src/status/conditions.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
@@ -108,7 +108,7 @@ export class RunningDaemon {
       if (!line.startsWith('{')) return [line]
       if (!line.startsWith('{"level":"fatal"')) return []
       const { msg, remedy } = JSON.parse(line) as { readonly msg: string; readonly remedy: string }
-      return [withRemedy(msg, remedy || null)]
+      return [withRemedy(msg, remedy)]
     })
   }
 

@@ -124,7 +124,8 @@ function drops({ view, laterCounters }: Facts): Finding[] {
     const total = now.reduce((sum, { packets }) => sum + packets, 0)
     if (total === 0) return [ok('no packets were dropped')]
     const since = laterCounters === null ? 'the counters could not be read again' : 'none just now'
-    return [note(`${total} packets were dropped earlier, ${since}`)]
+    const reasons = now.filter(({ packets }) => packets > 0).map(({ reason, packets }) => `${packets} ${reason}`)
+    return [note(`${total} packets were dropped earlier (${reasons.join(', ')}), ${since}`)]
   }
   return grown.map(({ what, reason, packets, more }) => {
     const message = `packets are being dropped: ${what}, ${more} in the last second, ${packets} in all`

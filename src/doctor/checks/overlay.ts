@@ -13,6 +13,7 @@ import { judgeOverlayDevice } from '../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../host/routes/network-overlap.ts'
 import { isOurPeerRoute } from '../../host/routes/route-entry.ts'
 import { deviceSysctl } from '../../host/sysctl.ts'
+import { commandsOf } from '../../status/launch.ts'
 import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../status/peer-paths.ts'
 import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
 import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
@@ -48,7 +49,7 @@ function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }
   if (!link.flags.includes('UP')) return error(`${name} is down`, `ip link set ${name} up`)
   if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
-    return error(message, 'start the daemon')
+    return error(message, commandsOf(status.launch).start)
   }
   return ok(`${name} is up`)
 }

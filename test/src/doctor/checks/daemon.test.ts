@@ -122,7 +122,12 @@ testCheck('state-directory', [['full', { stateProblem: 'its disk is full' }, 'er
 
 testCheck('drops', [
   ['growing', later('inbound.dropped.unknown-peer', 3, 9), 'warning', /unknown-peer, 6 in .* 9 in all/],
-  ['of the past', later('inbound.dropped.unknown-peer', 3, 3), 'note', /3 packets were dropped earlier/],
+  [
+    'of the past',
+    later('inbound.dropped.unknown-peer', 3, 3),
+    'note',
+    /3 packets were dropped earlier \(3 unknown-peer\)/,
+  ],
   ['not counted', withStatus({ counters: {} }), 'unseen', /does not count/],
   ['by the kernel', later('outbound.dropped', 3, 9), 'warning', /outbound kernel, 6 in .* 9 in all/],
   ['none by the kernel', withStatus({ counters: { 'inbound.errors': 0 } }), 'ok', /no packets/],

@@ -48,6 +48,11 @@ testCheck('overlay-device', [
   ['held by no process', withoutDaemon(tun({ flags: ['UP'] })), 'error', /no process holds/],
 ])
 
+test('the remedy for a device without a process is the command that starts the daemon', () => {
+  const facts = withStatus({ launch: { by: 'lab', lab: 'a', host: 'host3' } }, tun({ flags: ['UP'] }))
+  expect(findingsOf('overlay-device', facts)[0]!.remedy).toContain('lab heal host3')
+})
+
 testCheck('kernel-vtep', [
   ['beside ours', links(vtep('flannel.2')), 'error', 'flannel.2 is a kernel VTEP'],
   ['under our name', neverRun(links(vtep('flannel.1', 4789))), 'warning', 'flannel.1 is a kernel'],

@@ -2,6 +2,7 @@
 // the first one that fails shows where the fault is.
 import { memoizeByObject } from '../../base/memoize.ts'
 import { formatSpan } from '../../base/text.ts'
+import { commandsOf } from '../../status/launch.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
@@ -35,7 +36,7 @@ export async function* checkPaths(target: Target, view: NodeView, options: Check
   yield report('store', storeStep(target, view, probes.now()), signal)
   const paths = target.kind === 'peer' && local !== null ? pathsTo(target.lease, local) : []
   if (paths.length > 0) {
-    yield* takeSteps(paths, options)
+    yield* takeSteps(paths, view, options)
     return
   }
   const publicIp = target.kind === 'peer' || target.kind === 'self' ? target.lease.publicIp : target.publicIp
@@ -46,12 +47,17 @@ export async function* checkPaths(target: Target, view: NodeView, options: Check
   for (const name of ['vtep', 'sizes', 'pod-side'] as const) yield report(name, notTaken, signal)
 }
 
-async function* takeSteps(paths: readonly Path[], options: CheckOptions): AsyncGenerator<StepResult> {
+async function* takeSteps(
+  paths: readonly Path[],
+  { alive, status }: NodeView,
+  options: CheckOptions,
+): AsyncGenerator<StepResult> {
   const { probes, signal } = options
   const ask = askWithRetry(options)
   const underlay = memoizeByObject((path: Path) => askHost(path, ask, probes))
   const vtep = memoizeByObject((path: Path) => ask(path.answeringIp))
-  const run: PingRun = { paths, probes, signal, ask, underlay, vtep }
+  const startCommand = !alive && status?.dataplane === 'userspace' ? commandsOf(status.launch).start : null
+  const run: PingRun = { paths, probes, signal, startCommand, ask, underlay, vtep }
   const blocked = new Set<Path>()
   for (const [path, kind] of inOrder(paths)) {
     const { beside, suffix } = path

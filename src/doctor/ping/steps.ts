@@ -17,6 +17,8 @@ export interface PingRun {
   readonly paths: readonly Path[]
   readonly probes: Probes
   readonly signal?: AbortSignal | undefined
+  /** How to start the daemon, if it has ended and its userspace dataplane with it; else `null`. */
+  readonly startCommand: string | null
   /** Sends a series of echo requests; a series without any answer is repeated. */
   readonly ask: Ask
   /** Verdict on the answer of the peer's host on the underlay, if nothing else is known. */
@@ -102,6 +104,9 @@ async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
   const text = `ICMP ${path.answeringIp} through the tunnel: `
   const peer = (path.beside ?? path).publicIp
   if (result.received > 0) return answered(text, result, peer)
+  if (run.startCommand !== null) {
+    return outcome('bad', text + silent(result), `this host has no tunnel without its daemon: ${run.startCommand}`)
+  }
   const isUnderlayBad = path.steps.includes('underlay') && (await underlayStep(path, run)).verdict === 'bad'
   // The step before has reported the obstacles of tunnel packets if the host is silent too.
   const isReported = isUnderlayBad && (await run.underlay(path)).averageMs === null
@@ -216,7 +221,11 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
   const result = await run.ask(bridgeIp)
   const text = `${bridgeIp}, the bridge of ${subnet}: `
   if (result.received > 0) return answered(text, result, publicIp)
-  if ((await lacksBridge(path, run)) || (beside !== null && (await lacksBridge(beside, run)))) {
+  if (
+    isForwardedByPeer(result, path) ||
+    (await lacksBridge(path, run)) ||
+    (beside !== null && (await lacksBridge(beside, run)))
+  ) {
     return outcome('skipped', `${text}no pod has run there yet`)
   }
   const next = `on ${publicIp}: check that a pod has run there: ip address show to ${bridgeIp}; sysctl ${FAMILY_TOOLS[path.family].forwarding}`
@@ -228,15 +237,24 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
 }
 
 /**
+ * Linux charges an ICMP error for a missing IPv4 route twice, one second each (`route.error_cost`, `icmp_ratelimit`).
+ * After a burst, requests at a shorter interval get no error at all.
+ */
+const ICMP_ERROR_INTERVAL_MS = 2200
+
+/**
  * A peer without the bridge's address tries to forward the request, and reports that it has no route or that the TTL has
  * expired. With a blackhole route, or without forwarding, it is silent.
  */
-async function lacksBridge({ bridgeIp, answeringIp, publicIp, tunnel }: Path, run: PingRun): Promise<boolean> {
+async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
   // Each end of a plain UDP tunnel counts as a hop.
-  const ttl = tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : 1
-  const by = forwardedBy(
-    await askOnce(run)(bridgeIp, { ttl, count: 2, intervalMs: 1000, waitMs: 1000, anyAnswer: true }),
-  )
+  const ttl = path.tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : 1
+  const series = { ttl, count: 2, intervalMs: ICMP_ERROR_INTERVAL_MS, waitMs: 1000, anyAnswer: true }
+  return isForwardedByPeer(await askOnce(run)(path.bridgeIp, series), path)
+}
+
+function isForwardedByPeer(result: EchoResult, { answeringIp, publicIp }: Path): boolean {
+  const by = forwardedBy(result)
   return by === answeringIp || by === publicIp
 }
 

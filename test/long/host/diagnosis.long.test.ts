@@ -86,5 +86,11 @@ describe.each([
     ipOn(lab(), 'host2', 'link', 'delete', 'cni0')
     const { exitCode, steps } = await ping(lab())
     expect([steps.at(-1)!.text, exitCode]).toEqual([expect.stringMatching(/no pod has run there yet$/), 0])
+    // Without any route for its subnet, the peer limits its ICMP errors more strictly.
+    ipOn(lab(), 'host2', 'route', 'add', 'throw', '10.244.2.0/24')
+    for (let round = 0; round < 2; round++) {
+      const { exitCode, steps } = await ping(lab())
+      expect([steps.at(-1)!.text, exitCode]).toEqual([expect.stringMatching(/no pod has run there yet$/), 0])
+    }
   })
 })

@@ -97,6 +97,14 @@ describe('ping', () => {
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringContaining(`rule 1 (${rule})`) })
   })
 
+  test.each([
+    ['userspace', /without its daemon: flannelette lab heal host3/],
+    ['kernel', /firewall or a hypervisor/],
+  ] as const)('explains a silent %s tunnel after the daemon has ended', async (dataplane, next) => {
+    const view = { ...withStatus({ dataplane, launch: { by: 'lab', lab: 'a', host: 'host3' } }).view, alive: false }
+    expect(stepOf(await ping({ answers: ALL.slice(0, 1) }, '192.0.2.2', view), 'vtep').next).toMatch(next)
+  })
+
   test('warns of packet loss', async () => {
     const steps = await ping({ answers: ALL, limits: LIMITS, received: 2 })
     expect(verdictsOf(steps)).toBe('good warning warning good warning')

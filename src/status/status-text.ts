@@ -82,7 +82,7 @@ function publicText({ publicIp, publicIpv6 }: NonNullable<DaemonStatus['lease']>
   return publicIpv6 == null || publicIpv6 === publicIp ? publicIp : `${publicIp} and ${publicIpv6}`
 }
 
-function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
+function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
   if (status.peers.length === 0) return 'no peers\n'
   const isPending = ({ ways }: PeerStatus) => (ways ?? []).some(({ way }) => way === 'none')
   const rank = (peer: PeerStatus) => (isSilent(peer) || isPending(peer) ? 0 : 1)
@@ -110,7 +110,7 @@ function peersText({ status }: StatusReport, terminal: Terminal, nowMs: number, 
       publicIp,
       subnet,
       ...(hasPaths ? [pathOf(peer)] : []),
-      stateOf(peer, terminal),
+      daemon === 'dead' && peer.state !== null ? `- last: ${peer.state}` : stateOf(peer, terminal),
       ago(traffic?.lastSent),
       ago(traffic?.lastReceived),
       ...counts,

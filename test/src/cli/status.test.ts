@@ -215,6 +215,12 @@ describe('one screen', () => {
     expect(textOf({ peers }, true).split('\n').length).toBeGreaterThan(10_000)
   })
 
+  test('has no check mark for the peers of a dead daemon', () => {
+    const text = statusText(reportOf({ isLive: false, status: HEALTHY }), PLAIN, TAKEN_MS, false)
+    expect(text).toContain('- last: active')
+    expect(text).not.toContain('✓')
+  })
+
   test('is ASCII where nothing else can be shown', () => {
     const text = statusText(live(TROUBLED), { colour: false, unicode: false }, TAKEN_MS, true)
     expect(text).toMatch(/^FAIL 192/)

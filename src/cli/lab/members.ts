@@ -22,7 +22,7 @@ export function execCommand(): CliCommand {
     .argument('<member>', 'host1, pod1.1, switch, …')
     .argument('<command...>', 'the program and its arguments, after --')
     .action((member: string, words: string[], flags: LabFlags) => {
-      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), withOwnProgram(words)))
+      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), withOwnProgram(words)), 'SIGTERM')
     })
 }
 
@@ -34,12 +34,14 @@ export function shellCommand(): CliCommand {
     .note('The exit code is that of the program, once it has started.')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .action((member: string, flags: LabFlags) => {
-      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), interactiveShell(flags.name)))
+      // An interactive bash ignores SIGTERM; at SIGHUP it ends with its jobs.
+      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), interactiveShell(flags.name)), 'SIGHUP')
     })
 }
 
-/** Runs a program on this terminal, and takes over its exit code. */
-async function runOnTerminal([program = '', ...words]: readonly string[]): Promise<void> {
+/** Runs a program on this terminal, and takes over its exit code. SIGTERM reaches it as `stop`. */
+async function runOnTerminal([program = '', ...words]: readonly string[], stop: NodeJS.Signals): Promise<void> {
+  process.on('SIGTERM', () => child.kill(stop))
   const child = spawn(program, words, { stdio: 'inherit' })
   process.on('SIGINT', () => {}) // the terminal sends it to the program as well, which handles it
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]

@@ -19,6 +19,15 @@ test('a shell on a terminal has the prompt, hostname and network of its member',
   expect([exitCode, hostname()]).toEqual([7, before])
 })
 
+test.each([
+  ['exec', 'TERM', ['--', 'bash']],
+  ['shell', 'HUP', []],
+])('SIGTERM to lab %s reaches its program as SIG%s', async (command, signal, words) => {
+  const input = `trap 'exit 7' ${signal}; kill $PPID; for i in {1..300}; do sleep 0.1; done`
+  const argv = flannelette('lab', command, 'host1', '--name', 'members', ...words)
+  expect((await attempt(argv, { input, timeoutMs })).exitCode).toBe(7)
+})
+
 test('commands inside a lab need no name', async () => {
   const { stdout } = await typed('flannelette lab exec 10.244.1.2 -- uname -n; flannelette lab list')
   expect(stdout).toMatch(/^pod1\.1\n.*\nmembers +up +vxlan +2 of 2 +2 +none\n/s)

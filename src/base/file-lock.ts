@@ -3,20 +3,32 @@
 // well.
 import { closeSync, fstatSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { constants } from 'node:os'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { getSystemErrorName } from 'node:util'
 import { makeDirectory } from './directories.ts'
+import { FlanneletteError } from './errors.ts'
 import { memoizeLast } from './memoize.ts'
 import { openOwnFile } from './own-file.ts'
 
 const LOCK_EX = 2
 const LOCK_NB = 4
 
-/** Loaded at the first use: `doctor` must start without koffi to report that it is missing. */
+/** The call returns 0 or an errno. Loaded at the first use: `doctor` must start without koffi to report its absence. */
 const loadFlock = memoizeLast((): ((fd: number, operation: number) => number) => {
   const koffi: typeof import('koffi') = createRequire(import.meta.url)('koffi')
-  return koffi.load('libc.so.6').func('int flock(int fd, int operation)')
+  const flock = koffi.load('libc.so.6').func('int flock(int fd, int operation)')
+  return (fd, operation) => (flock(fd, operation) === 0 ? 0 : koffi.errno())
 })
+
+/** flock(2) failed for another reason than a holder, as with ENOLCK on NFS without its lock service. */
+export class LockError extends FlanneletteError {
+  constructor(path: string, errno: number) {
+    const remedy = 'use a directory on a file system that supports flock(2)'
+    super('host-command', `${path} cannot be locked (${getSystemErrorName(-errno)})`, { remedy })
+  }
+}
 
 const RETRY_MS = 5
 /** Any user who can read a file can lock it, and so block its owner. */
@@ -25,7 +37,7 @@ const OWNER_ONLY = 0o600
 /**
  * Takes the lock on `path` (created with `mode`) until the returned function is called or the process ends. Returns
  * `null` if another holder kept it for the whole of `timeoutMs`. The holder may remove the file: a waiting process
- * then takes the lock on a new file. @throws ForeignFileError, Error of open(2)
+ * then takes the lock on a new file. @throws ForeignFileError, LockError, Error of open(2)
  */
 export async function holdFileLock(path: string, timeoutMs: number, mode = OWNER_ONLY): Promise<(() => void) | null> {
   const fd = await openLocked(path, timeoutMs, mode)
@@ -38,7 +50,13 @@ export async function openLocked(path: string, timeoutMs: number, mode = OWNER_O
   const giveUpAt = performance.now() + timeoutMs
   for (;;) {
     const fd = openOwnFile(path, 'append', mode)
-    while (flock(fd, LOCK_EX | LOCK_NB) !== 0) {
+    for (;;) {
+      const errno = flock(fd, LOCK_EX | LOCK_NB)
+      if (errno === 0) break
+      if (errno !== constants.errno.EWOULDBLOCK) {
+        closeSync(fd)
+        throw new LockError(path, errno)
+      }
       if (performance.now() > giveUpAt) {
         closeSync(fd)
         return null

@@ -11,7 +11,7 @@
 import { existsSync, type FSWatcher, mkdirSync, rmSync, statSync, watch } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { withFileLock } from '../../base/file-lock.ts'
+import { LockError, withFileLock } from '../../base/file-lock.ts'
 import { ForeignFileError, readOwnFile, readRegularFile } from '../../base/own-file.ts'
 import { Allocations, type LeaseChange } from '../../lease/allocations.ts'
 import { leaseFor } from '../../lease/diff.ts'
@@ -163,7 +163,9 @@ export class FileStore implements LeaseStore {
   /** Converts an error of the file system to a store error with a remedy; other errors are returned unchanged. */
   #asStoreError(error: unknown): unknown {
     const { code, message, path } = error as NodeJS.ErrnoException
-    if (error instanceof ForeignFileError) return this.#unreadable(message, error.remedy, error)
+    if (error instanceof ForeignFileError || error instanceof LockError) {
+      return this.#unreadable(message, error.remedy, error)
+    }
     if (error instanceof FlanneletteError || code === undefined) return error
     return this.#unreadable(code === 'ENOENT' ? `${path ?? 'it'} does not exist` : message, CREATE_STORE, error)
   }

@@ -8,8 +8,9 @@
 //
 // A reader needs no lock: each file is replaced as a whole. A file without a second line is a reservation that never
 // expires.
-import { existsSync, type FSWatcher, mkdirSync, rmSync, statSync, watch } from 'node:fs'
+import { existsSync, type FSWatcher, rmSync, statSync, watch } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
+import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { LockError, withFileLock } from '../../base/file-lock.ts'
 import { ForeignFileError, readOwnFile, readRegularFile } from '../../base/own-file.ts'
@@ -98,7 +99,7 @@ export class FileStore implements LeaseStore {
   async #change<T>(operation: (allocations: Allocations) => T): Promise<T> {
     this.#requireDirectory()
     try {
-      mkdirSync(`${this.#directory}/subnets`, { recursive: true, mode: 0o755 })
+      makeDirectory(`${this.#directory}/subnets`)
       const done = await withFileLock(`${this.#directory}/lock`, LOCK_TIMEOUT_MS, () => {
         const { allocations } = this.#read()
         const result = operation(allocations)

@@ -255,3 +255,8 @@ describe('other processes', () => {
     await expect(waiting).resolves.toBeDefined()
   })
 })
+
+test('a store below /proc fails instead of hanging', async () => {
+  const store = new FileStore('/proc/sys', { clock: new VirtualClock(), log: silentLog, random: seededRandom(1) })
+  await expect(store.acquire(request('192.0.2.1'))).rejects.toMatchObject({ code: 'store-unreadable' })
+})

@@ -14,7 +14,7 @@ const ROUND_MS = 1000
 /** Most keepalives of a round: even if the dataplane drops all of them, the rate stays below that of the drop alert. */
 const MOST_PER_ROUND = 8
 
-/** Sends keepalives until it is stopped. @throws FlanneletteError `not-permitted` without CAP_NET_RAW */
+/** Sends keepalives until stopped. @throws FlanneletteError `not-permitted` without CAP_NET_RAW, `host-command` */
 export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Watch> {
   const sockets = { ipv4: await open('ipv4'), ipv6: await open('ipv6') }
   const monotonicMs = monotonicClock()
@@ -39,5 +39,9 @@ async function open(family: TunnelFamily): Promise<EchoSocket | null> {
   if (typeof socket !== 'number') return socket
   if (socket === constants.errno.EAFNOSUPPORT) return null
   const message = `cannot open an ICMP socket for --peer-keepalive (${getSystemErrorName(-socket)})`
-  throw new FlanneletteError('not-permitted', message, { remedy: 'grant CAP_NET_RAW, or leave the flag out' })
+  if (socket === constants.errno.EPERM || socket === constants.errno.EACCES) {
+    throw new FlanneletteError('not-permitted', message, { remedy: 'grant CAP_NET_RAW, or leave the flag out' })
+  }
+  const remedy = 'check the limits on open files and memory, or leave the flag out'
+  throw new FlanneletteError('host-command', message, { remedy })
 }

@@ -7,6 +7,7 @@ import {
   lstatSync,
   openSync,
   readFileSync,
+  readSync,
   rmSync,
   type Stats,
   writeFileSync,
@@ -76,6 +77,16 @@ export function readOwnFile(path: string): string {
 /** As {@link readOwnFile} for a file of the operator, to which a link may lead. */
 export function readRegularFile(path: string): string {
   return closing(openRegular(path, O_RDONLY), (fd) => readFileSync(fd, 'utf8'))
+}
+
+/** As {@link readRegularFile}, but reads only the last `bytes` of a longer file. */
+export function readFileEnd(path: string, bytes: number): string {
+  return closing(openRegular(path, O_RDONLY), (fd) => {
+    const start = fstatSync(fd).size - bytes
+    if (start <= 0) return readFileSync(fd, 'utf8')
+    const buffer = Buffer.alloc(bytes)
+    return buffer.toString('utf8', 0, readSync(fd, buffer, 0, bytes, start))
+  })
 }
 
 /** Writes in place, so that a lock on the file stays. @throws ForeignFileError, Error of open(2) and write(2) */

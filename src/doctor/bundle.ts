@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { readOwnFile, readRegularFile } from '../base/own-file.ts'
+import { readFileEnd, readOwnFile } from '../base/own-file.ts'
 import { maskSecrets, maskWords } from '../base/secrets.ts'
 import { attempt, run } from '../host/command.ts'
 import { wordsOf } from '../instances/daemon-arguments.ts'
@@ -134,7 +134,7 @@ async function outputOf(command: string): Promise<string> {
 }
 
 /** Returns the end of a file, or the reason for which it cannot be read. */
-function fileText(path: string, read = readRegularFile): string {
+function fileText(path: string, read = (file: string) => readFileEnd(file, LOG_BYTES)): string {
   try {
     const skipped = statSync(path).size - LOG_BYTES
     const text = read(path)

@@ -1,6 +1,6 @@
 // A bundle of a host with secrets in every place that is packed: flags, variables, status, config, CNI, log.
 import { spawn } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
 import { writeBundle } from '../../../src/doctor/bundle.ts'
 import { gatherFacts } from '../../../src/doctor/gather.ts'
@@ -78,4 +78,17 @@ test('a bundle that cannot be written says so and leaves nothing', async () => {
   await expect(writing).rejects.toMatchObject({ code: 'host-command', exitCode: 1 })
   expect(existsSync(path)).toBe(false)
   expect(readFileSync(`${directory}/daemon.log`, 'utf8')).toContain(SECRET) // the host itself is left alone
+})
+
+test('a bundle has the end of a log that is too long for a string', async () => {
+  const directory = temporaryDirectory()
+  const facts = await gatherFacts(plant(directory, 4_194_305))
+  const logFile = `${directory}/daemon.log`
+  truncateSync(logFile, 2 ** 30)
+  appendFileSync(logFile, '\nthe end\n')
+  const path = `${directory}/out.tar.gz`
+  await writeBundle({ path, facts, report: { text: '', json: '' }, logFile, cniDirectory: directory })
+  await run(['tar', '-C', directory, '-xzf', path])
+  const packed = readFileSync(`${directory}/out/daemon.log`, 'utf8')
+  expect(packed).toMatch(/^\(\d+ bytes before this are left out\)\n.*\nthe end\n$/)
 })

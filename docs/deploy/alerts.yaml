@@ -39,7 +39,8 @@ groups:
           summary: '{{ $labels.instance }} gets no answer from {{ or $labels.node "a peer" }}'
           description: Run `flannelette doctor --peers` on the node. Without --peer-keepalive a one-way flow looks the same.
       - alert: FlanneletteLeaseExpires
-        # A lease is renewed one hour before expiry; this one has less than half an hour left.
+        # 1800 s is half of the default --subnet-lease-renew-margin. With another margin, use half of that and keep
+        # `for` shorter still: a threshold above the margin can fire before every renewal.
         expr: flannelette_lease_expiry_timestamp_seconds - time() < 1800
         for: 5m
         labels: { severity: critical }

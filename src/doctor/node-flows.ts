@@ -13,6 +13,7 @@ import { type LinkInfo, showJson } from '../host/ip.ts'
 import { familyOf } from '../host/packet.ts'
 import { bridgesIn } from '../host/pod-bridge.ts'
 import { readPolicyRules } from '../host/routes/policy-rules.ts'
+import { isLoopback } from '../host/underlay/topology.ts'
 import { type CarriedNetwork, carriedNetworks } from './family.ts'
 import type { NodeView } from './node-view.ts'
 import { type Path, pathOriginOf, pathsTo, subnetOf } from './path.ts'
@@ -22,7 +23,7 @@ export async function readHostFlows(view: NodeView, paths = judgedPaths(view)): 
   const [ruleset, rules, links] = await Promise.all([
     readRuleset(),
     readPolicyRules(),
-    showJson<LinkInfo>('ip', ['address', 'show']),
+    showJson<LinkInfo>('ip', ['-details', 'address', 'show']),
   ])
   return { ruleset, flows: await routeFlows(flowsAlong(paths, view, links), rules, ruleset) }
 }
@@ -43,19 +44,32 @@ export function flowsAlong(paths: readonly Path[], view: NodeView, links: readon
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
         const remote = { peer, subnet: subnetOf(subnet)! }
         if (kind === 'route') return podFlows(pods, { device: local.underlayInterface, gateway: peer }, remote)
-        return [...tunnelFlowsOf(view, peer), ...podFlows(pods, { device: carried.device, gateway: null }, remote)]
+        return [
+          ...tunnelFlowsOf(view, peer, links),
+          ...podFlows(pods, { device: carried.device, gateway: null }, remote),
+        ]
       })
   })
 }
 
-/** @param peer its public address; absent for any peer, in each family of tunnels */
-export function tunnelFlowsOf({ status }: NodeView, peer?: string): Flow[] {
+/**
+ * @param peer its public address; absent for any peer, in each family of tunnels
+ * @param links the host's interfaces with addresses and kinds; only the route to a given peer depends on them
+ */
+export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readonly LinkInfo[] = []): Flow[] {
   if (status?.node == null) return []
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
   const isBound = status.dataplane === 'kernel'
-  return [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
+  const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
+  const usesAnyUplink = addresses.some((address) => {
+    const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
+    return holders.length > 0 && holders.every(isLoopback)
+  })
+  return addresses
     .filter((local) => familyOf(local) === familyOf(peer ?? local))
-    .flatMap((local) => tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound }))
+    .flatMap((local) =>
+      tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),
+    )
 }
 
 export function localPods({ family, network, subnet }: CarriedNetwork, links: readonly LinkInfo[]): LocalPods {

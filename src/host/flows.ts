@@ -30,6 +30,8 @@ export interface Flow {
   /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */
   readonly expected?: Hop | undefined
   readonly boundDevice?: string | undefined
+  /** True if every interface that the ordinary tables choose is as right as the one in `packet` and `expected`. */
+  readonly usesAnyUplink?: boolean
   /** Set by {@link routeFlows}. */
   readonly routing?: Routing
 }
@@ -63,13 +65,16 @@ export interface TunnelEnds {
   readonly peer: string | undefined
   readonly port: number
   readonly underlayInterface: string | undefined
-  /** True for the kernel's VTEP, which looks for routes on the underlay interface only. */
+  /** True for the kernel's VTEP, which looks for routes on the underlay interface only, unless `usesAnyUplink`. */
   readonly isBound: boolean
+  /** True if a loopback device holds the underlay address. Default: false. */
+  readonly usesAnyUplink?: boolean
 }
 
 /** Returns the datagrams from and to a peer. */
 export function tunnelFlows(ends: TunnelEnds): Flow[] {
-  const { family, local, peer, port, underlayInterface: device } = ends
+  const { family, local, peer, port, underlayInterface: device, usesAnyUplink = false } = ends
+  const boundDevice = ends.isBound && !usesAnyUplink ? device : undefined
   const hop = (name?: string) =>
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
   return LOCAL_PORTS.flatMap((sourcePort): Flow[] => {
@@ -84,8 +89,8 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
     } as const
     const to = { ...udp, direction: 'output', source: local, destination: peer, outputDevice: device } as const
     return [
-      { kind: 'tunnel', peer, packet: from, expected: hop('lo') },
-      { kind: 'tunnel', peer, packet: to, expected: hop(device), boundDevice: ends.isBound ? device : undefined },
+      { kind: 'tunnel', peer, packet: from, expected: hop('lo'), usesAnyUplink },
+      { kind: 'tunnel', peer, packet: to, expected: hop(device), usesAnyUplink, boundDevice },
     ]
   })
 }
@@ -230,11 +235,12 @@ export async function routeFlows(
 }
 
 /** Completes a packet with what the route to its source shows. */
-function arrivalOf({ packet }: Flow, reverse: RouteDecision | undefined): DescribedPacket {
+function arrivalOf({ packet, usesAnyUplink }: Flow, reverse: RouteDecision | undefined): DescribedPacket {
   const devices = reverse?.hops.map(({ device }) => device) ?? []
   if (devices.length === 0) return packet
   // Packets to an address on the loopback device arrive on the interface that leads to their sender.
-  const inputDevice = packet.inputDevice === 'lo' ? devices[0] : packet.inputDevice
+  const followsRoute = packet.inputDevice === 'lo' || (usesAnyUplink && reverse?.rule === null)
+  const inputDevice = followsRoute ? devices[0] : packet.inputDevice
   return { ...packet, inputDevice, hasReversePath: devices.includes(inputDevice ?? '') }
 }
 
@@ -288,7 +294,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
     }
   }
   const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0
-  const isExpected = leadsTo(routing, expected)
+  const isExpected = (leavesHost && flow.usesAnyUplink) || leadsTo(routing, expected)
   if (isExpected && !(leavesHost && rule !== null)) return null
   const cause = `${what} ${describeDecision(routing)}${isExpected || hops.length === 0 ? '' : `, not to ${describeHop(expected)}`}`
   const remedy =

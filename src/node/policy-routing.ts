@@ -114,6 +114,7 @@ function flowsOf(
   if (backend.dataplane === 'none' || backend.dataplane === 'commands') return []
   const { port, underlayInterface } = node
   const isBound = backend.dataplane === 'kernel'
+  const usesAnyUplink = node.underlayLoopback !== undefined
   const carried = node.tunnels.flatMap((tunnel) => tunnel.networks.map((network) => ({ ...tunnel, network })))
   return carried.flatMap(({ deviceName, underlayAddress, network }) => {
     const pods = podsIn(network, links)
@@ -128,7 +129,7 @@ function flowsOf(
       if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway: peer }, { peer, subnet })
       return [
         ...podFlows(pods, { device: deviceName, gateway: null }, { peer, subnet }),
-        ...tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound }),
+        ...tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),
       ]
     })
   })

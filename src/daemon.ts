@@ -295,7 +295,7 @@ function firstSignal(names: readonly NodeJS.Signals[]): Promise<string> {
 }
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
-async function openStore({ store, etcd }: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
+export async function openStore({ store, etcd }: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')

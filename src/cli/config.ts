@@ -5,8 +5,10 @@ import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type ConfigReport, checkNetworkConfig } from '../config/check-network-config.ts'
+import { FLAGS } from '../config/flag-table.ts'
 import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
+import { openStore } from '../daemon.ts'
 import { checkOnHost, type HostChoice } from '../node/host-check.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
@@ -29,7 +31,17 @@ export function configCommand(
 }
 
 /** The flags of `run` on which the choice of the underlay depends. */
-const HOST_FLAGS = ['iface', 'iface-regex', 'iface-can-reach', 'public-ip', 'public-ipv6', 'state-dir']
+const HOST_FLAGS = [
+  'iface',
+  'iface-regex',
+  'iface-can-reach',
+  'public-ip',
+  'public-ipv6',
+  'state-dir',
+  'subnet-file',
+  'store',
+  ...FLAGS.map(({ name }) => name).filter((name) => name.startsWith('etcd-')),
+]
 const WITHOUT_HOST =
   'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes; add --host on a node'
 
@@ -74,7 +86,7 @@ function checkCommand(
 
 async function hostOutcome(rawConfig: string, options: RunOptions): Promise<HostOutcome> {
   try {
-    return await checkOnHost(rawConfig, options)
+    return await checkOnHost(rawConfig, options, openStore)
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
     return { error: { code: error.code, message: error.message, remedy: error.remedy } }

@@ -1,17 +1,20 @@
-// What a start would choose on this host for a network config, and whether it would refuse it. Only reads the host.
+// What a start would choose on this host for a network config, and whether it would refuse it. Changes nothing.
 import { formatAddress } from '../../dataplane/index.ts'
 import { vtepsOf } from '../backend/node.ts'
-import { silentLog } from '../base/log.ts'
+import { type Clock, systemClock } from '../base/clock.ts'
+import { type Log, silentLog } from '../base/log.ts'
 import { decodeBackend } from '../config/backend-config.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { refuseNetworkOverlap } from '../host/routes/network-overlap.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { identityInWords } from '../lease/lease.ts'
+import type { LeaseStore } from '../lease/lease-store.ts'
 import { StateDirectory } from '../state/state-directory.ts'
+import { readSubnetFile } from '../state/subnet-file.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, addsRoutes, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
-import { underlayRequest } from './previous-lease.ts'
+import { requestOfStart } from './previous-lease.ts'
 
 export interface HostChoice {
   readonly interface: string
@@ -29,14 +32,22 @@ export interface HostChoice {
   readonly warnings: readonly string[]
 }
 
-/** @throws FlanneletteError `config-invalid`, `interface-unsuitable`, `network-overlap`, `host-command` */
-export async function checkOnHost(rawConfig: string, options: RunOptions): Promise<HostChoice> {
+/** @throws FlanneletteError `config-invalid`, `interface-unsuitable`, `network-overlap`, `host-command`, `usage` */
+export async function checkOnHost(
+  rawConfig: string,
+  options: RunOptions,
+  openStore: (options: RunOptions, log: Log, clock: Clock) => Promise<LeaseStore>,
+): Promise<HostChoice> {
   const warnings: string[] = []
   const log = { ...silentLog, warn: (_event: string, message: string) => void warnings.push(message) }
   const config = parseNetworkConfig(rawConfig)
   const backend = decodeBackend(config)
-  const previous = new StateDirectory(options.stateDirectory, log).readLease()?.lease ?? null
-  const underlay = await selectUnderlay(options, underlayRequest(config, backend, previous))
+  const clock = systemClock()
+  const store = await openStore(options, log, clock)
+  const persisted = new StateDirectory(options.stateDirectory, log, store.locations).readLease()
+  const previous = { persisted, file: readSubnetFile(options.subnetFile) }
+  const request = await requestOfStart(config, backend, previous, { store, clock, log }).finally(() => store.close())
+  const underlay = await selectUnderlay(options, request)
   const own = { underlay, publicAddresses: [options.publicIp, options.publicIpv6].filter((one) => one !== undefined) }
   const addresses = addressesOfLease(own)
   refuseOtherGateway(backend, addresses, underlay)

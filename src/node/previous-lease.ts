@@ -1,38 +1,46 @@
 // The lease that this node had before its start. Its public address is the node's identity, which the choice of the underlay
 // keeps: with another address the node would get another subnet, and its pods would be cut off.
 import { samePrefix, type UnderlayAddress } from '../../dataplane/index.ts'
+import { inOneLine } from '../base/errors.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
 import type { UnderlayRequest } from '../host/underlay/choice.ts'
 import { type Lease, leaseKey } from '../lease/lease.ts'
 import { withDeadline } from '../lease/lease-store.ts'
+import type { PersistedLease } from '../state/state-directory.ts'
 import type { ReadSubnets } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 
+type StoreAccess = Pick<AgentOptions, 'store' | 'clock' | 'log'>
+
 /**
- * The request of a start without a persisted lease. It uses the store's lease for the subnet in subnet.env, which is all that
+ * The request of a start. Without a persisted lease it uses the store's lease for the subnet in subnet.env, which is all that
  * flanneld leaves. A damaged file shows only that the node has run before: then any lease with an address of this host counts.
  */
-export async function requestFromSubnetFile(
+export async function requestOfStart(
   config: NetworkConfig,
   backend: BackendConfig,
-  file: ReadSubnets | null,
-  options: AgentOptions,
+  { persisted, file }: { readonly persisted: PersistedLease | null; readonly file: ReadSubnets | null },
+  options: StoreAccess,
 ): Promise<UnderlayRequest> {
+  if (persisted !== null) return underlayRequest(config, backend, persisted.lease)
   const leases = file === null ? [] : await readLeases(options)
   const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
   if (subnet === null) return { ...underlayRequest(config, backend, null), previous: leases.flatMap(publicAddresses) }
   return underlayRequest(config, backend, leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet)) ?? null)
 }
 
-/** Resolves with no leases if the store does not answer. */
-async function readLeases({ store, clock }: AgentOptions): Promise<readonly Lease[]> {
+/** Warns and resolves with no leases if the store does not answer. */
+async function readLeases({ store, clock, log }: StoreAccess): Promise<readonly Lease[]> {
   const done = new AbortController()
   const firstLeases = async () => {
     for await (const news of store.watch(done.signal)) if (news.type === 'snapshot') return news.leases
     return []
   }
-  const leases = await withDeadline(clock, firstLeases(), store.name).catch(() => [])
+  const leases = await withDeadline(clock, firstLeases(), store.name).catch((error) => {
+    log.warn('previous-lease-unknown', `choosing the address without this node's previous lease: ${inOneLine(error)}`)
+    return []
+  })
   done.abort()
   return leases
 }

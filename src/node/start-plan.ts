@@ -13,7 +13,7 @@ import { type KnownSubnets, readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
-import { requestFromSubnetFile, underlayRequest } from './previous-lease.ts'
+import { requestOfStart } from './previous-lease.ts'
 import { readConfig, type StartConfig } from './start-config.ts'
 
 export interface StartPlan extends StartConfig {
@@ -40,10 +40,7 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
   const networks = podNetworks(config)
   removeStaleFiles(networks, options)
-  const request =
-    persisted === null
-      ? await requestFromSubnetFile(config, backend, file, options)
-      : underlayRequest(config, backend, persisted.lease)
+  const request = await requestOfStart(config, backend, { persisted, file }, options)
   const underlay = await options.selectUnderlay(request)
   const own = { ...options, underlay }
   const addresses = addressesOfLease(own)

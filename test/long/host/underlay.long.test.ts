@@ -1,7 +1,7 @@
 // Daemons on hosts whose underlay is unusual or changes: another interface, virtual IPs, an address on lo, a small MTU.
 import { readFileSync, rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { attempt } from '../../../src/host/command.ts'
+import { attempt, run } from '../../../src/host/command.ts'
 import { batch } from '../../../src/host/ip.ts'
 import { ip } from '../../support/host/own-namespace.ts'
 import { untilAnswered } from '../../support/lab/answered.ts'
@@ -87,6 +87,34 @@ describe.each([
     await expect.poll(() => daemon!.status, LIMIT).toMatchObject({ state: 'ready', node: { mtu: 1350 } })
   })
 
+  test('an address on lo may reach a peer by any uplink', async () => {
+    const [host, peer] = twoHosts()
+    await on(host, `link add eth1 up type veth peer name eth1 netns ${peer.namespace}`)
+    await on(peer, 'link set eth1 up', 'address add 198.51.100.2/24 dev eth1', 'address add 203.0.113.2/32 dev lo')
+    await on(peer, 'route add default via 198.51.100.1')
+    await on(host, 'address add 198.51.100.1/24 dev eth1', 'address add 203.0.113.1/32 dev lo')
+    await on(host, `route add default via ${peer.address}`, 'route add 203.0.113.2 via 198.51.100.2')
+    const where = { namespace: host.namespace }
+    await run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=1', 'net.ipv4.conf.eth0.rp_filter=1'], where)
+    const [daemon, other] = await runDaemons([host, peer], [...flags, '--iface', 'lo'])
+    await untilAnswered(host.namespace, other!.overlayAddress, LIMIT.timeout)
+    const argv = flannelette('doctor', '--state-dir', host.stateDirectory, '-o', 'json')
+    const findings = async () => (await attempt(argv, where)).stdout
+    await expect.poll(() => daemon!.status?.peers, LIMIT).toHaveLength(1)
+    expect.soft(await findings()).not.toMatch(/rp_filter discards|, not to eth/)
+    await on(host, `route replace 203.0.113.2 nexthop via ${peer.address} nexthop via 198.51.100.2`)
+    expect.soft(await findings()).not.toMatch(/rp_filter discards|, not to eth/)
+    await run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.eth0.rp_filter=0'], where)
+    // A lookup that is bound to eth0 would not see this rule.
+    await on(
+      host,
+      'rule add priority 99 oif eth0 lookup main',
+      'rule add priority 100 dport 8472 to 203.0.113.2 prohibit',
+    )
+    expect.soft(await findings()).toContain('is discarded by rule')
+    await expect.poll(() => daemon!.output, LIMIT).toContain('is discarded by rule')
+  })
+
   test('an overlay works at the smallest MTU, and has no link-local address after it grew', async () => {
     const [host, peer] = twoHosts()
     await on(host, 'link set eth0 mtu 626')
@@ -105,6 +133,22 @@ describe.each([
     await on(host, 'link delete flannel.1')
     await expectWorking(1279)
   })
+})
+
+test('config check --host finds the previous lease as a start does', async () => {
+  const [host] = twoHosts()
+  await (await readyDaemon(host, 0)).end('SIGTERM')
+  await on(host, 'address change 192.0.2.1/24 dev eth0 preferred_lft 0', 'address add 198.51.100.1/24 dev eth0')
+  const choice = async (store: string, subnetFile: string) => {
+    const variables = [`FLANNELETTE_STORE=file:${store}`, `FLANNELETTE_SUBNET_FILE=${subnetFile}`]
+    const flags = ['--iface', 'eth0', '--state-dir', host.stateDirectory, '-o', 'json']
+    const argv = ['env', ...variables, ...flannelette('config', 'check', '--host', `${host.store}/config`, ...flags)]
+    return JSON.parse((await attempt(argv, { namespace: host.namespace })).stdout).host.publicIp
+  }
+  expect(await choice(host.store, '/absent')).toBe(host.address)
+  expect.soft(await choice('/another-store', '/absent')).toBe('198.51.100.1')
+  rmSync(host.stateDirectory, { recursive: true })
+  expect(await choice(host.store, host.subnetFile)).toBe(host.address)
 })
 
 test('config check --host prints the choice of a start, and refuses what a start refuses', async () => {

@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
+import { identify } from '../../../src/host/process.ts'
 import { iperf } from '../../../src/lab/iperf.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles, LABS_DIRECTORY, labFiles, readLabState, writeLabState } from '../../../src/lab/lab-state.ts'
@@ -113,7 +114,7 @@ describe('a command that was killed', () => {
     await Lab.down('early')
     await expectNoTrace('early')
     expect(pids).toHaveLength(2)
-    expect(pids.filter((pid) => existsSync(`/proc/${pid}`))).toEqual([])
+    expect(pids.filter((pid) => identify(pid!) !== null)).toEqual([])
   })
 
   test('while it claimed a name: the incomplete directory is removed with the next lab up or down', async () => {

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { attempt } from '../../../src/host/command.ts'
+import { identify } from '../../../src/host/process.ts'
 import { REGISTRY_DIRECTORY } from '../../../src/instances/registry.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { labFiles } from '../../../src/lab/lab-state.ts'
@@ -139,7 +140,7 @@ describe('a lab is removed completely', () => {
     expect(await traces('gone')).toEqual([])
     const left = existsSync(REGISTRY_DIRECTORY) ? readdirSync(REGISTRY_DIRECTORY) : []
     expect(left.filter((name) => records.includes(name))).toEqual([])
-    expect(pids.filter((pid) => existsSync(`/proc/${pid}`))).toEqual([])
+    expect(pids.filter((pid) => identify(pid!) !== null)).toEqual([])
     expect(await Lab.down('gone')).toEqual({ daemons: 0, namespaces: 0, files: false })
   })
 
@@ -167,7 +168,7 @@ describe('a lab is removed completely', () => {
     const second = await Lab.up({ name: 'crashed', ...KERNEL }, { progress: (line) => lines.push(line) })
     expect(lines[0]).toContain('1 of its namespaces are gone')
     expect(await withLongWaits(second).ping('pod1.1', 'pod2.1')).toMatchObject({ received: 1 })
-    const survivors = first.hosts.filter((host) => existsSync(`/proc/${host.daemon?.pid}`))
+    const survivors = first.hosts.filter((host) => identify(host.daemon!.pid) !== null)
     expect(survivors).toEqual([])
   })
 
@@ -182,7 +183,7 @@ describe('a lab is removed completely', () => {
     const lines: string[] = []
     await Lab.up({ name: 'orphan', ...KERNEL }, { progress: (line) => lines.push(line) })
     expect(lines[0]).toContain('the command that held it is gone')
-    expect(existsSync(`/proc/${first}`)).toBe(false)
+    expect(identify(first!)).toBeNull()
   })
 
   test('and leaves another lab alone whose name has the same start', async () => {

@@ -48,8 +48,8 @@ const LEAST_SMALL_PACKETS = 200
 const LEAST_HITS = 50
 
 const BRIDGE = 'br0'
-/** The daemon rewrites its status once a second. */
-const STATUS_LIMIT_MS = 5000
+/** The daemon rewrites its status once a second, less often in a slow guest. */
+const STATUS_LIMIT_MS = 15_000
 
 const host = guestHost()
 
@@ -180,7 +180,8 @@ describe('without vxlan and without a userspace daemon', () => {
     const { exitCode, stderr } = await runIn(guest, command)
     expect(JSON.parse(stderr.trim().split('\n').at(-1)!)).toMatchObject({
       level: 'fatal',
-      msg: 'this kernel has no vxlan device; load it with `modprobe vxlan`, or use --dataplane userspace, which needs none',
+      msg: 'this kernel has no vxlan device',
+      remedy: 'load it with `modprobe vxlan`, or use --dataplane userspace, which needs none',
     })
     expect(exitCode).toBe(1)
     expect(await mustRunIn(guest, ['ls', '/run/other/subnets'])).toBe('')

@@ -76,7 +76,7 @@ export function describeForwarding(
   describe(`${name}, IPv${family} inside, from a userspace to a ${peer} node`, () => {
     const kernel = peer === 'kernel' && options.auto === undefined ? ['host2'] : []
     // Frames as they are on a wire: segmented and with complete checksums.
-    const common = { name: `fwd${name}${family}${peer}`, hosts: 2, pods: 1, underlay: 'wire', kernel } as const
+    const common = { name: `fwd${name}${family}${peer[0]}`, hosts: 2, pods: 1, underlay: 'wire', kernel } as const
     const lab = labUnderTest({ ...common, ...options })
 
     test('answers every ping', () => expectPodsReachEachOther(lab(), PINGS, family))

@@ -89,6 +89,7 @@ export class StatusFile {
   readonly #clock: Clock
   readonly #status: () => DaemonStatus
   #last = ''
+  #lastCheckMs = 0
   #loop: Reconciler | null = null
 
   constructor(directory: string, clock: Clock, status: () => DaemonStatus) {
@@ -107,7 +108,10 @@ export class StatusFile {
     const start = this.#clock.bootMs()
     this.write()
     const tookMs = this.#clock.bootMs() - start
-    return Math.max(PERIOD_MS, tookMs / LARGEST_SHARE)
+    // A single slow check is a process that was suspended, not a large cluster.
+    const costMs = Math.min(tookMs, this.#lastCheckMs)
+    this.#lastCheckMs = tookMs
+    return Math.max(PERIOD_MS, costMs / LARGEST_SHARE)
   }
 
   /** Writes the file if anything but the time differs. A failure is ignored: the next check tries again. */

@@ -143,7 +143,7 @@ test('the file is checked once a second, and rewritten only when anything but th
   expect([read().state, clock.timers]).toEqual(['stopping', 0])
 })
 
-test('the file is checked less often where a check takes long', async () => {
+test('the file is checked less often where checks take long, but not after a single slow one', async () => {
   const { directory, clock, agent } = make()
   let checks = 0
   let checkMs = 200
@@ -159,13 +159,15 @@ test('the file is checked less often where a check takes long', async () => {
     return statusOf(agent.report(), { clock })
   })
   await file.start()
+  await clock.advance(1000)
+  expect(checks).toBe(2)
   await clock.advance(3900)
-  expect(checks).toBe(1)
+  expect(checks).toBe(2)
   checkMs = 0
   await clock.advance(200)
-  expect(checks).toBe(2)
+  expect(checks).toBe(3)
   await clock.advance(3000)
-  expect(checks).toBe(5)
+  expect(checks).toBe(6)
   file.stop()
 })
 

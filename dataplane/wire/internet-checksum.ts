@@ -1,6 +1,6 @@
 // The Internet checksum (RFC 1071), a plain sum of byte pairs: for descriptions, parsers and tests, and the reference
 // implementation for the fast one in `dataplane/memory/`.
-import { formatHex } from './field.ts'
+import { type FieldNote, formatHex } from './field.ts'
 
 /** Values of the IP layer that a transport checksum depends on. */
 export interface IpContext {
@@ -98,7 +98,12 @@ export function transportChecksumProblem(
   const problem = checksumProblem(found, sumWords(buf, at, at + length, pseudo))
   if (problem === undefined) return undefined
   if (found !== fold(pseudo)) return problem
-  return ipContext.pending
-    ? undefined
-    : `${problem}; it holds only the pseudo-header sum, as left for hardware to complete`
+  return ipContext.pending ? undefined : problem + PARTIAL
+}
+
+const PARTIAL = '; it holds only the pseudo-header sum, as left for hardware to complete'
+
+/** Returns whether the note describes a partial checksum, as captures on the sending host show it. */
+export function isPartialChecksum({ problem }: FieldNote): boolean {
+  return problem?.endsWith(PARTIAL) === true
 }

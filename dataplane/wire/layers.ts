@@ -2,7 +2,7 @@
 // truncated or hostile, and never throws. Every step of the walk advances by a header, so that it ends.
 import * as arp from './arp.ts'
 import * as ethernet from './ethernet.ts'
-import { type FieldNote, hexOf, limitOf } from './field.ts'
+import { describeFields, type Field, type FieldNote, hexOf, lengthOf, limitOf, offsetOf } from './field.ts'
 import * as icmpv4 from './icmpv4.ts'
 import * as icmpv6 from './icmpv6.ts'
 import type { IpContext } from './internet-checksum.ts'
@@ -10,6 +10,7 @@ import * as ipv4 from './ipv4.ts'
 import * as ipv6 from './ipv6.ts'
 import * as extension from './ipv6-extension.ts'
 import * as fragment from './ipv6-fragment.ts'
+import * as link from './link-headers.ts'
 import * as tcp from './tcp.ts'
 import * as udp from './udp.ts'
 import * as virtioNet from './virtio-net.ts'
@@ -45,7 +46,7 @@ interface Described {
 /**
  * Describes all layers of `buf[at, end)`, starting with `first`, and the payload and padding behind them. It knows
  * Ethernet → ARP, IPv4, IPv6 (with its extension headers) → ICMP (with the packet it quotes), TCP, UDP → VXLAN
- * (on `vxlanPort`) → Ethernet → …
+ * (on `vxlanPort`) → Ethernet → … With `mayEndEarly` a snap length has removed the end, which is then not a problem.
  */
 export function describeLayers(
   buf: Uint8Array,
@@ -53,11 +54,12 @@ export function describeLayers(
   end: number,
   first: Layer,
   vxlanPort: number = VXLAN_PORT,
+  mayEndEarly = false,
 ): FieldNote[] {
   const view = new DataView(buf.buffer, buf.byteOffset, buf.byteLength)
   const notes: FieldNote[] = []
   let layer: Layer | null = first
-  let stretch: Stretch = { buf, view, at, end: limitOf(buf, end), ipContext: undefined, mayEndEarly: false, vxlanPort }
+  let stretch: Stretch = { buf, view, at, end: limitOf(buf, end), ipContext: undefined, mayEndEarly, vxlanPort }
   while (layer !== null) {
     const described: Described = LAYERS[layer](stretch)
     notes.push(...described.notes.filter((note) => !(stretch.mayEndEarly && note.problem === 'truncated')))
@@ -76,6 +78,9 @@ function describeRest(at: number, end: number, name: string, about: string): Fie
 const LAYERS = {
   'virtio-net': walkVirtioNet,
   ethernet: walkEthernet,
+  vlan: walkLinkHeader('VLAN', link.VLAN_FIELDS),
+  sll: walkLinkHeader('Linux cooked', link.SLL_FIELDS),
+  sll2: walkLinkHeader('Linux cooked v2', link.SLL2_FIELDS),
   arp: walkArp,
   ipv4: walkIpv4,
   ipv6: walkIpv6,
@@ -113,6 +118,16 @@ function walkEthernet(stretch: Stretch): Described {
   return { notes, next: next ?? null, rest: behind(stretch, ethernet.HEADER_LEN) }
 }
 
+function walkLinkHeader(name: string, fields: readonly Field[]): (stretch: Stretch) => Described {
+  const headerBytes = lengthOf(fields)
+  const etherType = offsetOf(fields, 'etherType')
+  return (stretch) => {
+    const { buf, view, at, end } = stretch
+    const next = holds(stretch, headerBytes) ? LAYER_OF_ETHERTYPE[view.getUint16(at + etherType)] : undefined
+    return { notes: describeFields(name, fields, buf, at, end), next: next ?? null, rest: behind(stretch, headerBytes) }
+  }
+}
+
 function walkArp(stretch: Stretch): Described {
   const { buf, at, end } = stretch
   const rest = behind(stretch, arp.HEADER_LEN)
@@ -124,6 +139,8 @@ const LAYER_OF_ETHERTYPE: Readonly<Record<number, Layer>> = {
   [ethernet.ETHERTYPE_IPV4]: 'ipv4',
   [ethernet.ETHERTYPE_ARP]: 'arp',
   [ethernet.ETHERTYPE_IPV6]: 'ipv6',
+  [link.ETHERTYPE_VLAN]: 'vlan',
+  [link.ETHERTYPE_SERVICE_VLAN]: 'vlan',
 }
 
 const LAYER_OF_PROTOCOL: Readonly<Record<number, Layer>> = {

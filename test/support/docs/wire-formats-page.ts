@@ -9,6 +9,7 @@ import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import * as extension from '../../../dataplane/wire/ipv6-extension.ts'
 import * as fragment from '../../../dataplane/wire/ipv6-fragment.ts'
 import { describeLayers, hexDump } from '../../../dataplane/wire/layers.ts'
+import * as link from '../../../dataplane/wire/link-headers.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
@@ -66,6 +67,9 @@ const SECTIONS: readonly Section[] = [
     fields: virtioNet.FIELDS,
     note: 'Between the kernel and the daemon, before each packet of the TUN; never on the underlay. Numbers of two bytes are little-endian.',
   },
+  { title: 'VLAN tag', file: 'link-headers.ts', source: 'IEEE 802.1Q', fields: link.VLAN_FIELDS },
+  { title: 'Linux cooked capture', file: 'link-headers.ts', source: 'pcap/sll.h', fields: link.SLL_FIELDS },
+  { title: 'Linux cooked capture v2', file: 'link-headers.ts', source: 'pcap/sll.h', fields: link.SLL2_FIELDS },
 ]
 
 const cell = (text: string) => text.replaceAll('|', '\\|')

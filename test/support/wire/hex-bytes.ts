@@ -6,3 +6,10 @@ export function bytesFrom(hex: string): Uint8Array {
   if (!/^([0-9a-f]{2})*$/i.test(digits)) throw new Error(`not hex: ${hex}`)
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16))
 }
+
+/** Returns a copy with other bytes from `at` on. */
+export function patched(bytes: Uint8Array, at: number, hex: string): Uint8Array {
+  const copy = Uint8Array.from(bytes)
+  copy.set(bytesFrom(hex), at)
+  return copy
+}

@@ -1,0 +1,71 @@
+// The input and the result of a dissection.
+import type { FieldNote, Layer } from '../../../dataplane/index.ts'
+
+export interface Frame {
+  readonly bytes: Uint8Array
+  /** The header at byte 0. */
+  readonly first: Layer
+  /** Bytes of the whole frame; more than `bytes` holds if a snap length shortened it. */
+  readonly wireLength?: number
+}
+
+/** Who writes bytes, as the object of "written by". */
+export const WRITERS = {
+  capture: 'the capture program',
+  tun: 'the kernel or the daemon, at the TUN',
+  link: 'the last hop',
+  node: 'the sending node',
+  vtep: 'the sending VTEP',
+  sender: "the sender's kernel",
+  router: 'every router',
+  application: 'the sending program',
+  unknown: 'an unknown sender',
+} as const
+
+export type ByteWriter = keyof typeof WRITERS
+
+/** A header, or the bytes named `payload` or `padding`. */
+export interface Header {
+  /** `Ethernet`, `IPv4`, `VXLAN`, … */
+  readonly layer: string
+  /** `null` in a frame without a tunnel, and for VXLAN itself; `quoted` inside an ICMP error. */
+  readonly side: 'outer' | 'inner' | 'quoted' | null
+  /** Offset in the frame, in bytes. */
+  readonly at: number
+  readonly length: number
+  readonly writer: ByteWriter
+  /** In a truncated header they end with the first incomplete field. */
+  readonly fields: readonly DissectedField[]
+}
+
+export interface DissectedField extends FieldNote {
+  /** A checksum that the network card completes after the capture point. */
+  readonly partial?: true
+}
+
+type Fields = Pick<Header, 'layer' | 'fields'>
+
+export function isIpHeader({ layer }: Fields): boolean {
+  return layer === 'IPv4' || layer === 'IPv6'
+}
+
+/** Returns the value of a field as text; empty if the header lacks it. */
+export function fieldValue({ fields }: Fields, name: string): string {
+  return fields.find((field) => field.name === name)?.value ?? ''
+}
+
+/** Returns whether the header has all these fields, each without a problem. */
+export function hasValid({ fields }: Fields, ...names: string[]): boolean {
+  return names.every((name) => fields.some((field) => field.name === name && field.problem === undefined))
+}
+
+/** Returns whether the header marks its packet as one of several fragments. */
+export function marksFragment(header: Header): boolean {
+  const more = header.layer === 'IPv4' ? fieldValue(header, 'flags') : fieldValue(header, 'moreFragments')
+  return Number(more) % 2 === 1 || Number(fieldValue(header, 'fragmentOffset')) > 0
+}
+
+/** Returns the writer of a field: that of its header, unless routers rewrite it. */
+export function fieldWriter(header: Header, { name }: FieldNote): ByteWriter {
+  return isIpHeader(header) && ['ttl', 'hopLimit', 'checksum'].includes(name) ? 'router' : header.writer
+}

@@ -139,3 +139,9 @@ export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocke
   const { openEcho } = await import('./io/linux/echo-socket.ts')
   return openEcho(family)
 }
+
+/** Compiles a tcpdump expression for raw IP packets; libpcap's message for a bad one, null without the library. */
+export async function compileWithLibpcap(expression: string) {
+  const { pcapCompile } = await import('./io/linux/libpcap.ts')
+  return pcapCompile(expression)
+}

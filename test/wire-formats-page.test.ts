@@ -1,6 +1,6 @@
 // docs/wire-formats.md agrees with the field tables.
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, parse } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { wireFormatsPage } from './support/docs/wire-formats-page.ts'
 import { ROOT } from './support/rules/source-tree.ts'
@@ -12,8 +12,8 @@ describe('docs/wire-formats.md', () => {
   })
 
   it('has a section for every wire file with a header', () => {
-    const vocabulary = ['address.ts', 'field.ts', 'internet-checksum.ts', 'layers.ts', 'options.ts', 'prefix.ts']
-    const files = readdirSync(join(ROOT, 'dataplane', 'wire')).filter((name) => !vocabulary.includes(name))
+    const vocabulary = ['address', 'bpf', 'field', 'internet-checksum', 'layers', 'options', 'prefix']
+    const files = readdirSync(join(ROOT, 'dataplane', 'wire')).filter((name) => !vocabulary.includes(parse(name).name))
     expect(files.length).toBeGreaterThan(5)
     for (const file of files) expect(wireFormatsPage()).toContain(`\`dataplane/wire/${file}\``)
   })

@@ -33,6 +33,7 @@ export type ErrorCode =
   | 'daemon-unreachable'
   | 'takeover-failed'
   | 'lab-state'
+  | 'capture-invalid'
   | 'interrupted'
 
 const EXIT_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {

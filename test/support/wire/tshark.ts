@@ -8,14 +8,14 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 const LINKTYPE_ETHERNET = 1
 const SNAP_LENGTH = 262_144
 
-/** A capture file (pcap, the old format) of Ethernet frames, one a second since the epoch. */
-function pcapOf(frames: readonly Uint8Array[]): Uint8Array {
+/** A capture file (pcap, the old format) of frames, one a second since the epoch. */
+export function pcapOf(frames: readonly Uint8Array[], linkType = LINKTYPE_ETHERNET): Uint8Array {
   const header = Buffer.alloc(24)
   header.writeUInt32LE(0xa1b2c3d4, 0)
   header.writeUInt16LE(2, 4)
   header.writeUInt16LE(4, 6)
   header.writeUInt32LE(SNAP_LENGTH, 16)
-  header.writeUInt32LE(LINKTYPE_ETHERNET, 20)
+  header.writeUInt32LE(linkType, 20)
   const records = frames.flatMap((frame, seconds) => {
     const record = Buffer.alloc(16)
     record.writeUInt32LE(seconds, 0)

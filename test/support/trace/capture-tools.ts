@@ -1,0 +1,40 @@
+// tcpdump and Wireshark's programs as references for filters and capture files. Call these inside a test.
+import { execFileSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { TestContext } from 'vitest'
+import { isInstalled } from '../../../src/host/command.ts'
+import { type CapturedPacket, readCapture } from '../../../src/trace/capture/read-capture.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+
+export function needCaptureTools(context: TestContext): void {
+  if (!['tcpdump', 'tshark'].every(isInstalled)) context.skip('a program is missing: apt-get install tcpdump tshark')
+}
+
+export function captureFile(bytes: Uint8Array = new Uint8Array(0)): string {
+  const path = join(temporaryDirectory(), 'capture')
+  writeFileSync(path, bytes)
+  return path
+}
+
+/** Returns the lines that a program prints. @throws Error if it fails */
+export function toolLines([program, ...words]: readonly string[], env: NodeJS.ProcessEnv = {}): string[] {
+  const options = { env: { ...process.env, ...env }, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 28 } as const
+  return execFileSync(program!, words, options).split('\n').slice(0, -1)
+}
+
+/** Returns the values of the fields for each packet; several values of one field are separated by `|`. */
+export function tsharkFields(
+  words: readonly string[],
+  fields: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+): string[][] {
+  const argv = ['tshark', ...words, '-T', 'fields', '-E', 'aggregator=|', ...fields.flatMap((field) => ['-e', field])]
+  return toolLines(argv, env).map((line) => line.split('\t'))
+}
+
+/** Adds the packets to `packets`, where they remain after an error. */
+export async function readAll(chunks: Iterable<Uint8Array>, packets: CapturedPacket[] = []): Promise<CapturedPacket[]> {
+  for await (const packet of readCapture(chunks, 'the file')) packets.push(packet)
+  return packets
+}

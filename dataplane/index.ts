@@ -15,6 +15,8 @@ export { VxlanEncapsulation } from './encap/vxlan.ts'
 export { type CounterName, Counters, MESSAGE_SIZES } from './engine/accounting/counters.ts'
 export { activityMemory, mergeTraffic, type PeerTraffic, sumTraffic } from './engine/accounting/peer-activity.ts'
 export { ENGINE_MEMORY_BYTES, Engine } from './engine/engine.ts'
+export { DropLogReader, dropLogMemory } from './engine/flight-recorder/drop-log.ts'
+export { decodeDrops } from './engine/flight-recorder/drop-steps.ts'
 export type { EngineOptions } from './engine/options.ts'
 export { Ipv6PeerAddresses, type PeerAddresses } from './engine/source-check/peer-addresses.ts'
 export {
@@ -39,7 +41,22 @@ export {
   type UdpGsoMode,
   type WorkerDriver,
 } from './settings.ts'
-export { type ChecksumVerdict, type Direction, STEPS, type Step, type StepKind, type StepSink } from './step.ts'
+export {
+  type ChecksumVerdict,
+  type Direction,
+  type RecordedStep,
+  type Selection,
+  SKIP_FLOW,
+  SKIP_PACKET,
+  STEPS,
+  type Step,
+  type StepKind,
+  type StepSink,
+  TRACE_PACKET,
+} from './step.ts'
+export type { TakenRecords } from './trace/record-ring.ts'
+export type { RecordingOptions } from './trace/ring-sink.ts'
+export { decodeSteps, RECORD_FORMAT, stepBytes } from './trace/step-record.ts'
 export { formatAddress, formatIpv4, formatIpv6, formatMac, parseIpv4, parseIpv6, parseMac } from './wire/address.ts'
 export { type BpfInstruction, type BpfMatcher, type BpfProgram, bpfMatcher, isBpfProgram } from './wire/bpf.ts'
 export { type FieldNote, hexOf } from './wire/field.ts'
@@ -50,7 +67,8 @@ export { describeLayers, hexDump, type Layer, VXLAN_PORT } from './wire/layers.t
 export * from './wire/prefix.ts'
 export { gsoTypeName } from './wire/virtio-net.ts'
 export type { DataplaneWorker } from './worker/dataplane-worker.ts'
-export type { RecordedStep, WorkerReport } from './worker/messages.ts'
+export type { WorkerReport } from './worker/messages.ts'
 export { monotonicClock } from './worker/monotonic-clock.ts'
 export { STALL_MS } from './worker/stall-detector.ts'
 export { WorkerGroup, type WorkerGroupOptions, type WorkerQueue } from './worker/worker-group.ts'
+export type { Recording, WorkerTraces } from './worker/worker-traces.ts'

@@ -3,7 +3,7 @@
 //
 // A packet ID is a hash of inner fields that encapsulation leaves alone, so that it is equal at every capture point and on
 // every host. A super-packet has an ID, and so has each of its segments. Offsets (`at`) point into the worker's packet
-// memory and are valid only during the call.
+// memory and are valid only during the call. Inside the engine a packet that is not traced has the ID 0.
 import type { DropReason } from './drop-reason.ts'
 import type { ForwardingEntry, UnderlayAddress } from './forwarding/remote-vtep.ts'
 
@@ -70,6 +70,7 @@ export type Step =
   // inbound: underlay → TUN, numbered as in engine/inbound.ts
   | {
       readonly kind: 'receive'
+      /** Each frame of a GRO batch has a separate step, with the same number. */
       readonly datagram: number
       readonly at: number
       readonly length: number
@@ -151,8 +152,34 @@ export const STEPS = {
   'icmp-answer': { direction: 'both', number: 0, about: 'answered with an ICMP error' },
 } as const satisfies Record<StepKind, { direction: Direction | 'both'; number: number; about: string }>
 
+/** A step with its time and a copy of its bytes. */
+export interface RecordedStep {
+  /** CLOCK_MONOTONIC, nanoseconds: comparable between processes of one machine. */
+  readonly timeNs: bigint
+  /** `message`, `datagram` and `into` refer to steps of the same worker. */
+  readonly worker: number
+  readonly step: Step
+  /** The packet or frame, up to the snap length; empty for a step without bytes. */
+  readonly bytes: Uint8Array
+}
+
+/**
+ * Skips this packet, and permits the engine to skip the following ones without asking if they have the same ports and the
+ * same IP header, IPv4 identification and checksum aside.
+ */
+export const SKIP_FLOW = 0
+export const SKIP_PACKET = 1
+export const TRACE_PACKET = 2
+/** Of the answers of several sinks, the largest holds. */
+export type Selection = typeof SKIP_FLOW | typeof SKIP_PACKET | typeof TRACE_PACKET
+
 /** Called on the worker's thread, in the order of the steps; must not throw. */
 export interface StepSink {
+  /**
+   * Called before the first step of the inner packet of `length` bytes at `at`, which is not checked yet. Absent: every
+   * packet is traced. Steps about whole messages may also be emitted for packets that were skipped.
+   */
+  select?(at: number, length: number): Selection
   step(step: Step): void
   /**
    * Marks the time of the `send` step of that message. The step follows the call, because it holds the result; the peer

@@ -3,16 +3,22 @@
 //
 //   node dist/bench/engine/main.js [PACKETS]             all scenarios, as a table
 //   node dist/bench/engine/main.js PACKETS SCENARIO      one of them by number, as JSON
+//   node dist/bench/engine/main.js trace [SCENARIO]      the cost of a trace, as a table or for one scenario as JSON
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { type Figures, runScenario, SCENARIOS, type Way } from './scenario.ts'
+import { measureTraceCost } from './trace-cost.ts'
 
 const DEFAULT_PACKETS = 5_000_000
+const TRACED = ['64-byte UDP', 'TCP super-packets', '64-byte UDP of 32 flows in turns']
 
 const packets = Number(process.argv[2] ?? DEFAULT_PACKETS)
 const chosen = process.argv[3] === undefined ? null : SCENARIOS[Number(process.argv[3])]
-if (!Number.isInteger(packets) || packets < 1 || chosen === undefined) {
-  console.error(`usage: main [PACKETS [0-${SCENARIOS.length - 1}]]`)
+if (process.argv[2] === 'trace' && chosen !== undefined) {
+  if (chosen === null) await printTraceCosts()
+  else console.log(JSON.stringify(await measureTraceCost(chosen)))
+} else if (!Number.isInteger(packets) || packets < 1 || chosen === undefined) {
+  console.error(`usage: main [PACKETS|trace [0-${SCENARIOS.length - 1}]]`)
   process.exitCode = 2
 } else if (chosen !== null) {
   console.log(JSON.stringify(await runScenario(chosen, packets)))
@@ -23,6 +29,16 @@ if (!Number.isInteger(packets) || packets < 1 || chosen === undefined) {
     const output = execFileSync(process.execPath, [self, String(packets), String(index)], { encoding: 'utf8' })
     console.log(row(name, JSON.parse(output)))
   })
+}
+
+async function printTraceCosts(): Promise<void> {
+  console.log(`CPU time per packet on both nodes, and share of the speed without tracing code; Node ${process.version}`)
+  for (const scenario of SCENARIOS.filter(({ name }) => TRACED.includes(name))) {
+    console.log(scenario.name)
+    for (const { variant, nanoseconds, ratio } of await measureTraceCost(scenario)) {
+      console.log(`  ${variant.padEnd(24)}${nanoseconds.toFixed(0).padStart(5)} ns  ${ratio.toFixed(2)}`)
+    }
+  }
 }
 
 function row(name: string, figures: Figures): string {

@@ -28,6 +28,8 @@ export interface Scenario {
    * Packets of that kind that one message of the underlay carries, roughly: bounds what is sent before it is received.
    */
   readonly readsPerTurn: number
+  /** True if one of the nodes drops every packet. */
+  readonly isDropped?: boolean
 }
 
 export interface Way {
@@ -107,6 +109,18 @@ export const SCENARIOS: readonly Scenario[] = [
     packet: () => superFromTun(tcpPacket({ ...IPV6, ...partial(SUPER_PAYLOAD_BYTES) }), MSS_IPV6_BYTES),
     readsPerTurn: 16,
   },
+  {
+    name: 'multicast, dropped by the sender',
+    packet: () => fromTun(udpPacket({ destination: '224.0.0.251', payload: new Uint8Array(64) })),
+    readsPerTurn: 1024,
+    isDropped: true,
+  },
+  {
+    name: 'spoofed, dropped by the receiver',
+    packet: () => fromTun(udpPacket({ source: '10.244.7.7', payload: new Uint8Array(64) })),
+    readsPerTurn: 1024,
+    isDropped: true,
+  },
 ]
 
 const WHOLE_COLLECTIONS = [constants.NODE_PERFORMANCE_GC_MINOR, constants.NODE_PERFORMANCE_GC_MAJOR]
@@ -172,7 +186,10 @@ export function buildNode(
 }
 
 /** A sending and a receiving node, and the packet in their memory. */
-class Pair {
+export class Pair {
+  /** Called where a worker ends a turn. */
+  afterTurn = (): void => {}
+  readonly memory: PacketMemory
   readonly sender
   readonly receiver
   readonly outboundMs = { spent: 0 }
@@ -191,6 +208,7 @@ class Pair {
     )
     const open = ({ underlayAddress }: NodePlan) =>
       underlay.open({ address: underlayAddress, port: PORT, queueLength: QUEUE_LENGTH, senders: SENDERS })
+    this.memory = underlay.memory
     this.sender = buildNode(NODES[0], NODES[1], underlay.memory, open(NODES[0]), scenario.encapsulation)
     this.receiver = buildNode(NODES[1], NODES[0], underlay.memory, open(NODES[1]), scenario.encapsulation)
     this.#packetAt = underlay.memory.reserve(packet.length * this.#flows)
@@ -207,9 +225,9 @@ class Pair {
     while (this.read < until) {
       const start = performance.now()
       this.sender.device.replay(this.#packetAt, this.#packetLength, this.#readsPerTurn, this.#flows)
-      while (this.sender.engine.outbound() > 0);
+      while (this.sender.engine.outbound() > 0) this.afterTurn()
       const between = performance.now()
-      while (this.receiver.engine.inbound() > 0);
+      while (this.receiver.engine.inbound() > 0) this.afterTurn()
       this.outboundMs.spent += between - start
       this.inboundMs.spent += performance.now() - between
     }
@@ -241,7 +259,8 @@ export async function runScenario(scenario: Scenario, packets: number): Promise<
     inbound: way(moved, received, pair.inboundMs.spent),
     collections,
     heapBytesPerPacket: collections > 0 ? null : heapBytes / moved,
-    dropped: pair.read - receiver.counters.get('inbound.packets.passed'),
+    dropped:
+      moved - (receiver.counters.get('inbound.packets.passed') - (before.received['inbound.packets.passed'] ?? 0)),
     imbalance: Math.abs(sender.counters.imbalance().packets) + Math.abs(receiver.counters.imbalance().packets),
   }
 }

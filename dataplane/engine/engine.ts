@@ -3,6 +3,8 @@
 import { encodeForwardingTable, ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { StepSink } from '../step.ts'
 import { activityMemory, PeerActivity } from './accounting/peer-activity.ts'
+import { dropLogMemory } from './flight-recorder/drop-log.ts'
+import { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { Inbound } from './inbound.ts'
 import type { EngineOptions } from './options.ts'
 import { Outbound } from './outbound.ts'
@@ -17,6 +19,7 @@ export class Engine {
   readonly #inbound: Inbound
   readonly #activity: PeerActivity
   readonly #peerAddresses: PeerAddresses
+  readonly #drops: DropRecorder
   #table = new ForwardingTable(encodeForwardingTable([], 0))
 
   constructor(options: EngineOptions) {
@@ -24,8 +27,9 @@ export class Engine {
     this.#peerAddresses = peerAddresses
     this.#activity = new PeerActivity(nowMs, this.#table)
     const shared = { ...options, peerAddresses, table: this.#table, activity: this.#activity }
-    this.#outbound = new Outbound(shared)
-    this.#inbound = new Inbound(shared)
+    this.#drops = new DropRecorder(options.dropLog ?? dropLogMemory(), shared)
+    this.#outbound = new Outbound({ ...shared, drops: this.#drops })
+    this.#inbound = new Inbound({ ...shared, drops: this.#drops })
   }
 
   get table(): ForwardingTable {
@@ -40,6 +44,7 @@ export class Engine {
     this.#table = new ForwardingTable(encoded)
     this.#peerAddresses.replaceTable(this.#table)
     this.#activity.replaceTable(this.#table, activity ?? activityMemory(this.#table.peers.count))
+    this.#drops.table = this.#table
     this.#outbound.replaceTable(this.#table)
     this.#inbound.replaceTable(this.#table)
   }
@@ -55,7 +60,7 @@ export class Engine {
     this.#outbound.recheckPaths()
   }
 
-  /** Emits every step into `sink` from now on; `null` emits none, which costs nothing. */
+  /** Emits the steps of the packets that `sink` selects; `null` emits none, which costs nothing. */
   setSink(sink: StepSink | null): void {
     this.#outbound.setSink(sink)
     this.#inbound.setSink(sink)

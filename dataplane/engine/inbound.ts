@@ -18,12 +18,13 @@ import type { DropReason } from '../drop-reason.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
-import type { StepSink } from '../step.ts'
+import { SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
 import * as ipv4 from '../wire/ipv4.ts'
 import * as ipv6 from '../wire/ipv6.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
+import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { decapsulateEcn, ECN_ILLEGAL, ECN_MASK } from './inner/ecn.ts'
 import { InnerPacket } from './inner/inner-packet.ts'
 import { OwnSubnets } from './inner/own-subnets.ts'
@@ -70,6 +71,7 @@ export class Inbound {
   readonly #encapsulation: Encapsulation
   readonly #encapBytes: number
   readonly #counters: Counters
+  readonly #drops: DropRecorder
   readonly #slots: ReceiveSlots
   readonly #writer: TunWriter
   readonly #coalescer: Coalescer
@@ -81,7 +83,7 @@ export class Inbound {
   #datagramSerial = 0
   #mtu: number
   #sink: StepSink | null = null
-  /** True if frames may pass without a separate check of each: nothing is traced, and no TTL is decremented. */
+  /** True if frames may pass without a separate check of each: their flow is not traced, and no TTL is decremented. */
   #mayExtend: boolean
 
   constructor(options: DirectionOptions) {
@@ -98,6 +100,8 @@ export class Inbound {
     this.#slots = new ReceiveSlots(memory, SLOTS)
     const support = new TunGsoSupport(counters, settings)
     this.#writer = new TunWriter(memory, options.device, counters, support)
+    this.#drops = options.drops
+    this.#writer.drops = options.drops
     this.#coalescer = new Coalescer(memory, this.#writer, support)
     const own = new OwnSubnets(settings.subnet, settings.ipv6Subnet)
     this.#peerAddresses = peerAddresses
@@ -159,9 +163,9 @@ export class Inbound {
     const length = slots.length[slot]!
     const segmentSize = slots.segmentSize[slot]!
     this.#datagramSerial += 1
-    if (this.#sink !== null) this.#traceReceive(this.#sink, slot)
     if (slots.truncated[slot] === 1) {
-      this.#drop('rx-truncated', 0, at, length, segmentSize === 0 ? 1 : Math.ceil(length / segmentSize))
+      const id = this.#sink === null ? 0 : this.#beginTrace(this.#sink, slot, at, length)
+      this.#drop('rx-truncated', id, slot, at, length, segmentSize === 0 ? 1 : Math.ceil(length / segmentSize))
       return
     }
     let passed = 0
@@ -206,10 +210,12 @@ export class Inbound {
   #frame(slot: number, at: number, length: number, segmentSize: number): number {
     const inner = at + this.#encapBytes
     const sink = this.#sink
-    const id = sink === null ? 0 : packetId(this.#view, inner, Math.max(0, length - this.#encapBytes))
+    const id = sink === null ? 0 : this.#beginTrace(sink, slot, at, length)
     let reason = this.#checkFrame(at, length)
     if (reason === null) {
-      sink?.step({ kind: 'decap', id, datagram: this.#datagramSerial, at: inner, length: this.#packet.length })
+      if (id !== 0) {
+        sink?.step({ kind: 'decap', id, datagram: this.#datagramSerial, at: inner, length: this.#packet.length })
+      }
       const outerSource = this.#slots.peer[slot]! | 0
       reason =
         this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
@@ -217,7 +223,7 @@ export class Inbound {
         this.#decrementTtl()
     }
     if (reason === null) return this.#deliver(id, length, segmentSize)
-    this.#drop(reason, id, at, length, this.#packetsInRejected(inner, length - this.#encapBytes, segmentSize))
+    this.#drop(reason, id, slot, at, length, this.#packetsInRejected(inner, length - this.#encapBytes, segmentSize))
     return 0
   }
 
@@ -257,7 +263,7 @@ export class Inbound {
         ipv6.setTrafficClass(this.#view, packet.at, packet.tos)
       }
     }
-    this.#sink?.step({ kind: 'ecn', id, innerBefore: before, outer, inner: after })
+    if (id !== 0) this.#sink?.step({ kind: 'ecn', id, innerBefore: before, outer, inner: after })
     return null
   }
 
@@ -276,8 +282,8 @@ export class Inbound {
       return 1
     }
     const state = verifyTransport(this.#memory, packet)
-    if (this.#sink !== null) {
-      this.#sink.step({ kind: 'checksum', id, verdict: state === CHECKSUM_BAD ? 'bad' : VERDICTS[state as 0 | 1 | 2] })
+    if (id !== 0) {
+      this.#sink?.step({ kind: 'checksum', id, verdict: state === CHECKSUM_BAD ? 'bad' : VERDICTS[state as 0 | 1 | 2] })
     }
     if (state === CHECKSUM_PARTIAL) {
       this.#counters.add(PARTIAL, 1)
@@ -322,20 +328,32 @@ export class Inbound {
     return packets
   }
 
-  #drop(reason: DropReason, id: number, at: number, length: number, packets: number): void {
+  #drop(reason: DropReason, id: number, slot: number, at: number, length: number, packets: number): void {
     this.#counters.add(READ_PACKETS, packets)
     this.#counters.add(READ_BYTES, length)
     this.#counters.drop('inbound', reason, packets, length)
-    this.#sink?.step({ kind: 'drop', id, direction: 'inbound', reason, packets, at, length })
+    this.#drops.rejected(reason, at, length, packets, this.#slots, slot)
+    if (id !== 0) this.#sink?.step({ kind: 'drop', id, direction: 'inbound', reason, packets, at, length })
   }
 
-  #traceReceive(sink: StepSink, slot: number): void {
+  /** Returns the ID of the packet in the frame of `length` bytes at `at`, 0 if the sink skips it. */
+  #beginTrace(sink: StepSink, slot: number, at: number, length: number): number {
+    const inner = at + this.#encapBytes
+    const innerLength = Math.max(0, length - this.#encapBytes)
+    const selection = sink.select?.(inner, innerLength) ?? TRACE_PACKET
+    this.#mayExtend = selection === SKIP_FLOW && !this.#encapsulation.countsHop
+    if (selection !== TRACE_PACKET) return 0
+    this.#traceReceive(sink, slot, at, length)
+    return packetId(this.#view, inner, innerLength)
+  }
+
+  #traceReceive(sink: StepSink, slot: number, at: number, length: number): void {
     const slots = this.#slots
     sink.step({
       kind: 'receive',
       datagram: this.#datagramSerial,
-      at: slots.at(slot),
-      length: slots.length[slot]!,
+      at,
+      length,
       address: this.#peerAddresses.addressOf(slots.peer[slot]!),
       port: slots.port[slot]!,
       tos: slots.tos[slot]!,

@@ -7,6 +7,7 @@ import type { PacketMemory } from '../memory/packet-memory.ts'
 import type { EngineSettings } from '../settings.ts'
 import type { Counters } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
+import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 
 export interface EngineOptions {
@@ -21,11 +22,14 @@ export interface EngineOptions {
   readonly nowMs: () => number
   /** Peer IDs of an IPv6 underlay, shared with the socket; absent over IPv4. */
   readonly peerAddresses?: PeerAddresses
+  /** Memory from dropLogMemory, in which the last drops are kept for a DropLogReader. */
+  readonly dropLog?: SharedArrayBuffer
 }
 
 /** The options of an engine, and the shared state of its directions. */
-export interface DirectionOptions extends Required<EngineOptions> {
+export interface DirectionOptions extends Required<Omit<EngineOptions, 'dropLog'>> {
   /** Empty, until the first table is handed over. */
   readonly table: ForwardingTable
   readonly activity: PeerActivity
+  readonly drops: DropRecorder
 }

@@ -4,10 +4,13 @@ import type { SendBatch } from '../driver/send-batch.ts'
 import type { UnderlaySocket } from '../driver/underlay-socket.ts'
 import type { StepSink } from '../step.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
+import { packetId } from './inner/packet-id.ts'
 import { vnetOf } from './outbound-check.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 
-export function traceRead(sink: StepSink, view: DataView, id: number, at: number, length: number): void {
+/** Returns the ID of the packet. */
+export function traceRead(sink: StepSink, view: DataView, at: number, length: number): number {
+  const id = packetId(view, at, length)
   const vnet = vnetOf(at)
   sink.step({
     kind: 'tun-read',
@@ -18,6 +21,7 @@ export function traceRead(sink: StepSink, view: DataView, id: number, at: number
     gsoSize: virtioNet.getGsoSize(view, vnet),
     needsChecksum: (virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) !== 0,
   })
+  return id
 }
 
 /** Sends a batch and traces each of its messages. */

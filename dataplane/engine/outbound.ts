@@ -16,6 +16,8 @@
 // Memory: packets are read one behind the other so that each one's tunnel header ends where the packet starts and
 // starts where the previous frame ends. Consecutive small packets are thus contiguous: nothing is copied and one iovec
 // covers them. The batch owns these bytes until it is sent.
+//
+// Longer than 400 lines: the steps share the state of one packet and one batch.
 import type { PacketDevice } from '../driver/packet-device.ts'
 import { SendBatch } from '../driver/send-batch.ts'
 import type { CompletedSend, UnderlaySocket } from '../driver/underlay-socket.ts'
@@ -23,12 +25,13 @@ import type { DropReason } from '../drop-reason.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import { type ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
-import type { StepSink } from '../step.ts'
+import { SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
 import * as udp from '../wire/udp.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
 import { countCompleted, countSent } from './accounting/sent-counts.ts'
+import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { FlowCache } from './flow-cache.ts'
 import { IcmpAnswer } from './icmp/icmp-answer.ts'
 import { encapsulateEcn } from './inner/ecn.ts'
@@ -65,6 +68,8 @@ const SUPER_PACKETS = cellOf('outbound.super-packets')
 const FOREIGN_SOURCE = cellOf('outbound.foreign-source')
 const OVERSIZED = cellOf('outbound.oversized')
 
+type Refusal = 'no-route' | 'too-big' | 'ttl-expired'
+
 export class Outbound {
   readonly #device: PacketDevice
   readonly #socket: UnderlaySocket
@@ -72,6 +77,7 @@ export class Outbound {
   readonly #memory: PacketMemory
   readonly #view: DataView
   readonly #counters: Counters
+  readonly #drops: DropRecorder
   readonly #encapBytes: number
   readonly #headroom: number
   #mtu: number
@@ -97,6 +103,8 @@ export class Outbound {
   #lastTable: ForwardingTable | null = null
   #lastEntry = NO_ENTRY
   #messageSerial = 0
+  /** The highest serial of a message with a traced frame. */
+  #lastTracedMessage = 0
   #segments = 0
   #sink: StepSink | null = null
   readonly #sendBatch = (): void => this.#send()
@@ -111,6 +119,7 @@ export class Outbound {
     this.#memory = memory
     this.#view = memory.view
     this.#counters = options.counters
+    this.#drops = options.drops
     this.#encapBytes = encapsulation.headerBytes
     this.#headroom = Math.max(this.#encapBytes, virtioNet.HEADER_LEN)
     this.#mtu = settings.mtuBytes
@@ -190,32 +199,30 @@ export class Outbound {
     const sink = this.#sink
     const packet = this.#packet
     this.#lastFlow.clear()
-    const id = sink === null ? 0 : packetId(this.#view, at, length)
-    if (sink !== null) traceRead(sink, this.#view, id, at, length)
+    const selection = sink === null ? SKIP_FLOW : (sink.select?.(at, length) ?? TRACE_PACKET)
+    const id = sink !== null && selection === TRACE_PACKET ? traceRead(sink, this.#view, at, length) : 0
     const reason = checkOutbound(this.#view, packet, at, length)
     if (reason !== null) {
-      this.#drop(reason, id, at, Math.max(length, 0))
+      const bytes = Math.max(length, 0)
+      this.#drops.malformed(reason, at, bytes, this.#drop(reason, id, at, bytes))
       return
     }
     const entry = this.#lookup(id)
     if (entry === NO_ENTRY) {
-      this.#drop('no-route', id, at, length)
-      this.#icmp.networkUnreachable(id, packet)
+      this.#refuse('no-route', id, length, entry, 0, 0)
       return
     }
     const gsoSize = gsoSizeOf(this.#view, packet, length)
     const size = gsoSize === 0 ? packet.length : packet.headerBytes + gsoSize
     const limit = this.#limits.count === 0 ? this.#mtu : this.#limits.unfragmented(this.#table.peer(entry), this.#mtu)
     const fits = size <= limit
-    sink?.step({ kind: 'fit', id, length: size, mtuBytes: limit })
+    if (id !== 0) sink?.step({ kind: 'fit', id, length: size, mtuBytes: limit })
     if (!fits && !packet.routersMayFragment && size > this.#advertisedMtu(entry)) {
-      this.#drop('too-big', id, at, length)
-      this.#icmp.tooBig(id, packet, this.#advertisedMtu(entry))
+      this.#refuse('too-big', id, length, entry, size, limit)
       return
     }
     if (this.#encapsulation.countsHop && !decrementTtl(this.#memory, packet)) {
-      this.#drop('ttl-expired', id, at, length)
-      this.#icmp.timeExceeded(id, packet)
+      this.#refuse('ttl-expired', id, length, entry, size, limit)
       return
     }
     const isOwn = this.#own.containsSource(this.#view, packet)
@@ -226,7 +233,7 @@ export class Outbound {
       this.#superPacket(id, gsoSize, entry, !fits)
       return
     }
-    if (sink === null && fits && isOwn && !this.#encapsulation.countsHop) {
+    if (selection === SKIP_FLOW && fits && isOwn && !this.#encapsulation.countsHop) {
       this.#lastFlow.remember(this.#view, at, length)
     }
     this.#lastFlowEntry = entry
@@ -249,6 +256,7 @@ export class Outbound {
   #lookup(id: number): number {
     const entry =
       this.#packet.version === 4 ? this.#lookupIpv4() : this.#table.lookupIpv6(this.#view, destinationOf(this.#packet))
+    if (id === 0) return entry
     this.#sink?.step({
       kind: 'lookup',
       id,
@@ -279,7 +287,7 @@ export class Outbound {
       const start = virtioNet.getChecksumStart(view, vnet)
       const offset = virtioNet.getChecksumOffset(view, vnet)
       completeChecksum(this.#memory, at + start, length - start, at + start + offset, offset === udp.CHECKSUM_OFFSET)
-      this.#sink?.step({ kind: 'checksum', id, verdict: 'completed' })
+      if (id !== 0) this.#sink?.step({ kind: 'checksum', id, verdict: 'completed' })
     }
     this.#encapsulate(at, entry)
   }
@@ -288,7 +296,7 @@ export class Outbound {
   #add(id: number, entry: number, alone: boolean): void {
     const { at, length } = this.#packet
     this.#addFrame(this.#encapBytes + length, entry, alone)
-    if (this.#sink !== null) this.#traceEncap(id, at, length, 0, 0)
+    if (id !== 0) this.#traceEncap(id, at, length, 0, 0)
     this.#batch.add(at - this.#encapBytes, this.#encapBytes + length)
     this.#cursor = at + length
   }
@@ -312,10 +320,18 @@ export class Outbound {
       const payloadAt = segmenter.payloadAt(index)
       const payloadLength = segmenter.payloadLength(index)
       this.#addFrame(encapBytes + headerBytes + payloadLength, entry, alone)
-      if (this.#sink !== null) {
+      if (id !== 0) {
         const segmentId = packetId(this.#view, header, headerBytes + payloadLength, payloadAt)
-        const segment = { index, at: header, headerLength: headerBytes, payloadAt, payloadLength }
-        this.#sink.step({ kind: 'segment', id: segmentId, parent: id, ...segment })
+        this.#sink?.step({
+          kind: 'segment',
+          id: segmentId,
+          parent: id,
+          index,
+          at: header,
+          headerLength: headerBytes,
+          payloadAt,
+          payloadLength,
+        })
         this.#traceEncap(segmentId, header, headerBytes, payloadAt, payloadLength)
       }
       batch.addPair(header - encapBytes, encapBytes + headerBytes, payloadAt, payloadLength)
@@ -345,9 +361,19 @@ export class Outbound {
   /** Traces the frame just added: `bytes` of inner packet at `at`, and for a segment its payload. */
   #traceEncap(id: number, at: number, bytes: number, payloadAt: number, payloadLength: number): void {
     const headerLength = this.#encapBytes
-    const frame = { at: at - headerLength, length: headerLength + bytes + payloadLength, payloadAt, payloadLength }
     const message = this.#messageSerial + this.#batch.current + 1
-    this.#sink?.step({ kind: 'encap', id, ...frame, headerLength, outerTos: encapsulateEcn(this.#packet.tos), message })
+    this.#lastTracedMessage = Math.max(this.#lastTracedMessage, message)
+    this.#sink?.step({
+      kind: 'encap',
+      id,
+      at: at - headerLength,
+      length: headerLength + bytes + payloadLength,
+      payloadAt,
+      payloadLength,
+      headerLength,
+      outerTos: encapsulateEcn(this.#packet.tos),
+      message,
+    })
   }
 
   /** All that is left of the batch lies in the present area: the other one is free. */
@@ -367,9 +393,10 @@ export class Outbound {
     const batch = this.#batch
     if (batch.count === 0) return
     batch.firstSerial = this.#messageSerial + 1
-    if (this.#sink === null) this.#socket.send(batch)
+    if (this.#sink === null || this.#lastTracedMessage < batch.firstSerial) this.#socket.send(batch)
     else sendTraced(this.#sink, this.#socket, batch, this.#peerAddresses)
-    countSent(this.#counters, batch, this.#encapBytes, this.#activity)
+    const hasFailed = countSent(this.#counters, batch, this.#encapBytes, this.#activity)
+    if (hasFailed) this.#drops.unsent(batch)
     if (this.#refusals?.handle(batch, this.#mtu)) this.#lastFlow.clear()
     this.#messageSerial += batch.count
     batch.clear()
@@ -378,20 +405,32 @@ export class Outbound {
   /** Step 7 for a message whose send was pending. */
   #onCompleted(completed: CompletedSend): void {
     countCompleted(this.#counters, completed, this.#encapBytes)
-    if (this.#sink === null) return
+    if (completed.errno !== 0) this.#drops.unsentLater(completed.errno, completed.bytes)
+    if (this.#sink === null || completed.serial > this.#lastTracedMessage) return
     const { serial, peer, ...rest } = completed
     const address = this.#peerAddresses.addressOf(peer)
     this.#sink.step({ kind: 'send', message: serial, packets: 1, segmentSize: 0, address, ...rest })
   }
 
-  /** A super-packet counts as the packets and bytes that its segmentation would have given. */
-  #drop(reason: DropReason, id: number, at: number, length: number): void {
+  /** Drops the present packet, a read of `length` bytes, and answers it with ICMP. `size` and `limit` are those of step 4. */
+  #refuse(reason: Refusal, id: number, length: number, entry: number, size: number, limit: number): void {
+    const packet = this.#packet
+    const packets = this.#drop(reason, id, packet.at, length)
+    if (reason === 'no-route') this.#icmp.networkUnreachable(id, packet)
+    else if (reason === 'too-big') this.#icmp.tooBig(id, packet, this.#advertisedMtu(entry))
+    else this.#icmp.timeExceeded(id, packet)
+    this.#drops.refused(reason, packet.at, length, packets, size, limit, this.#icmp.last)
+  }
+
+  /** A super-packet counts as the packets and bytes that its segmentation would have given. Returns these packets. */
+  #drop(reason: DropReason, id: number, at: number, length: number): number {
     const packet = this.#packet
     const packets = packet.segments(gsoSizeOf(this.#view, packet, length))
     const bytes = length + (packets - 1) * packet.headerBytes
     this.#counters.add(READ_PACKETS, packets)
     this.#counters.add(READ_BYTES_CELL, bytes)
     this.#counters.drop('outbound', reason, packets, bytes)
-    this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length })
+    if (id !== 0) this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length })
+    return packets
   }
 }

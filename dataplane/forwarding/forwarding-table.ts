@@ -176,27 +176,29 @@ export class ForwardingTable {
 
   /** The entry as an object. Allocates: off the hot path. */
   entry(index: number): ForwardingEntry {
-    const at = HEADER_WORDS + index * ENTRY_WORDS
-    return {
-      prefix: this.#prefix(at),
-      vtep: {
-        underlayAddress: this.underlayAddress(index),
-        port: this.port(index),
-        mac: this.macHigh(index) * 2 ** 32 + (this.macLow(index) >>> 0),
-        vni: this.vni(index),
-      },
-    }
+    return copiedEntry(this.#words, HEADER_WORDS + index * ENTRY_WORDS, this.underlayAddress(index))
   }
 
-  #prefix(at: number): Prefix {
-    const length = this.#words[at + PREFIX_LENGTH]!
-    if (this.#words[at + FAMILY] === 4) return { address: this.#words[at + PREFIX]!, length }
-    return { address: ipv6FromWords(this.#words, at + PREFIX), length }
+  /** Copies the 11 words of an entry to `target` from index `at` on, for {@link copiedEntry}. Allocates nothing. */
+  copyEntry(index: number, target: Int32Array, at: number): void {
+    const from = HEADER_WORDS + index * ENTRY_WORDS
+    for (let word = 0; word < ENTRY_WORDS; word++) target[at + word] = this.#signed[from + word]!
   }
 
   entries(): ForwardingEntry[] {
     return Array.from({ length: this.size }, (_, index) => this.entry(index))
   }
+}
+
+/** The entry whose words start at index `at`; they hold the peer's ID in place of its address. */
+export function copiedEntry(words: Uint32Array, at: number, underlayAddress: UnderlayAddress): ForwardingEntry {
+  const length = words[at + PREFIX_LENGTH]!
+  const isIpv6 = words[at + FAMILY] !== 4
+  const prefix: Prefix = isIpv6
+    ? { address: ipv6FromWords(words, at + PREFIX), length }
+    : { address: words[at + PREFIX]!, length }
+  const mac = words[at + MAC_HIGH]! * 2 ** 32 + words[at + MAC_LOW]!
+  return { prefix, vtep: { underlayAddress, port: words[at + PORT]!, mac, vni: words[at + VNI]! } }
 }
 
 /** Returns whether the four words at `index` are at most the 16 bytes at `at`, both as unsigned 128-bit numbers. */

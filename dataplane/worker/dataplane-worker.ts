@@ -1,20 +1,21 @@
 // The main thread's handle on a worker, one per TUN queue: posts commands, handles reports, stops it. A thread that dies is
-// replaced: device, socket, table and counters stay, recording of steps ends.
+// replaced: device, socket, table, counters, traces and the last drops stay.
 import { Counters, cellOf } from '../engine/accounting/counters.ts'
 import type { PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import type { UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import type { DataplaneSettings, WorkerDriver } from '../settings.ts'
 import type {
-  RecordedStep,
   WorkerCommand,
   WorkerDescriptors,
   WorkerReport,
   WorkerSetup,
   WorkerTable,
+  WorkerTrace,
 } from './messages.ts'
 import { type StartLoop, startInThread } from './running-loop.ts'
 import { openWakeUpFd, type WakeUpFd } from './wake-up-fd.ts'
 import { WorkerSupervisor } from './worker-supervisor.ts'
+import { WorkerTraces } from './worker-traces.ts'
 import { WorkerTraffic } from './worker-traffic.ts'
 
 const RESTARTS = cellOf('worker.restarts')
@@ -31,6 +32,7 @@ export interface DataplaneWorkerOptions {
 
 export class DataplaneWorker {
   readonly counters = new Counters()
+  readonly traces = new WorkerTraces((traces) => this.#setTraces(traces))
   readonly #traffic = new WorkerTraffic()
   readonly #supervisor: WorkerSupervisor
   readonly #wakeUp: WakeUpFd
@@ -38,11 +40,12 @@ export class DataplaneWorker {
   readonly #tableWaiters = new Map<number, () => void>()
   #mtuWaiters: (() => void)[] = []
   readonly #standbyWaiters: (() => void)[] = []
+  /** One for each command that is not confirmed yet, oldest first. */
+  readonly #traceWaiters: (() => void)[] = []
   #isStandby = false
   #tunFd: number
   #mtuBytes: number
   #table: WorkerTable | null = null
-  #onSteps: ((steps: readonly RecordedStep[]) => void) | null = null
   #threadId: number | null = null
   #stopping = false
   /** The wake-up fd is closed, and its number may belong to another file: no command is posted any more. */
@@ -56,7 +59,7 @@ export class DataplaneWorker {
     this.#supervisor = new WorkerSupervisor({
       run,
       setup: () => this.#setup(),
-      onStart: () => release(this.#mtuWaiters, this.#standbyWaiters), // the setup holds the latest values
+      onStart: () => release(this.#mtuWaiters, this.#standbyWaiters, this.#traceWaiters), // the setup holds the latest values
       onReport: (report) => this.#onMessage(report),
       onWorkerDeath: (error, delayMs) => {
         this.counters.add(RESTARTS, 1)
@@ -103,10 +106,12 @@ export class DataplaneWorker {
     })
   }
 
-  /** Records at most `steps` steps from now on; `onSteps` gets them in order, as they happen. 0 stops recording. */
-  trace(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void {
-    this.#onSteps = onSteps
-    this.#post({ type: 'trace', steps })
+  #setTraces(traces: readonly WorkerTrace[]): Promise<void> {
+    if (this.#ended || this.#table === null) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#traceWaiters.push(resolve)
+      this.#post({ type: 'traces', traces })
+    })
   }
 
   /** Sets the largest inner packet, bytes. Resolves once it is in force, see {@link replaceTable}. */
@@ -147,7 +152,7 @@ export class DataplaneWorker {
     if (!this.#ended) this.#wakeUp.close()
     this.#ended = true
     this.#releaseTableWaiters(Number.POSITIVE_INFINITY)
-    release(this.#mtuWaiters, this.#standbyWaiters)
+    release(this.#mtuWaiters, this.#standbyWaiters, this.#traceWaiters)
   }
 
   #setup(): WorkerSetup {
@@ -156,6 +161,8 @@ export class DataplaneWorker {
       settings: { ...settings, mtuBytes: this.#mtuBytes },
       descriptors: { ...descriptors, tunFd: this.#tunFd, wakeUpFd: this.#wakeUp.fd },
       counters: this.counters.buffer,
+      dropLog: this.traces.dropLog,
+      traces: this.traces.running,
       table: this.#table!,
       isStandby: this.#isStandby,
     }
@@ -168,7 +175,7 @@ export class DataplaneWorker {
   }
 
   #onMessage(report: WorkerReport): void {
-    if (report.type === 'steps') this.#onSteps?.(report.steps)
+    if (report.type === 'traces') this.#traceWaiters.shift()?.()
     else if (report.type === 'started') this.#threadId = report.threadId
     else if (report.type === 'table') this.#onTableInForce(report.generation)
     else if (report.type === 'standby') release(this.#standbyWaiters)

@@ -1,9 +1,9 @@
 // Messages between the main thread and a worker. The main thread opens descriptors and passes them as numbers: all threads
-// of a process share them. Counters and tables are shared memory.
+// of a process share them. Counters, tables and recorded steps are shared memory.
 import type { RejectedSource } from '../engine/source-check/rejected-sources.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
 import type { DataplaneSettings } from '../settings.ts'
-import type { Step } from '../step.ts'
+import type { RecordingOptions } from '../trace/ring-sink.ts'
 
 /** The descriptors that a worker uses; the main thread closes them. */
 export interface WorkerDescriptors {
@@ -23,11 +23,21 @@ export interface WorkerTable {
   readonly activity: SharedArrayBuffer
 }
 
+/** The trace of one reader. */
+export interface WorkerTrace {
+  /** Identifies the trace in later commands. */
+  readonly serial: number
+  readonly ring: SharedArrayBuffer
+  readonly options: RecordingOptions
+}
+
 /** Everything a worker needs to start. */
 export interface WorkerSetup {
   readonly settings: DataplaneSettings
   readonly descriptors: WorkerDescriptors
   readonly counters: SharedArrayBuffer
+  readonly dropLog: SharedArrayBuffer
+  readonly traces: readonly WorkerTrace[]
   /** In force before the first packet is read. */
   readonly table: WorkerTable
   readonly isStandby: boolean
@@ -36,8 +46,8 @@ export interface WorkerSetup {
 export type WorkerCommand =
   /** Forward by this table from the next packet on. */
   | ({ readonly type: 'table' } & WorkerTable)
-  /** Record at most this many steps; 0 stops recording. */
-  | { readonly type: 'trace'; readonly steps: number }
+  /** Run these traces and no other. */
+  | { readonly type: 'traces'; readonly traces: readonly WorkerTrace[] }
   /** Largest inner packet from now on; a smaller one than before holds once the TUN has been emptied. */
   | { readonly type: 'mtu'; readonly mtuBytes: number }
   /** The TUN was opened again. */
@@ -57,7 +67,8 @@ export type WorkerReport =
   | { readonly type: 'mtu'; readonly mtuBytes: number }
   /** A standby command is in force. */
   | { readonly type: 'standby' }
-  | { readonly type: 'steps'; readonly steps: readonly RecordedStep[] }
+  /** A traces command is in force. */
+  | { readonly type: 'traces' }
   /** Reading failed; the worker does not read the descriptor again until it is replaced. */
   | { readonly type: 'device-failed'; readonly errno: number }
   | { readonly type: 'socket-failed'; readonly errno: number }
@@ -66,12 +77,3 @@ export type WorkerReport =
   /** Sources that the source check rejected since the last such report; at most one report a second. */
   | { readonly type: 'rejected-sources'; readonly rejectedSources: readonly RejectedSource[] }
   | { readonly type: 'stopped' }
-
-/** A step with its time and, where it has bytes, a copy of them. */
-export interface RecordedStep {
-  /** CLOCK_MONOTONIC, nanoseconds: comparable between processes of one machine. */
-  readonly timeNs: bigint
-  readonly step: Step
-  /** Bytes of the packet or frame, up to the snap length, as hex; empty for a step without bytes. */
-  readonly snap: string
-}

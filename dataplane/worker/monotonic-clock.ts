@@ -2,6 +2,8 @@
 
 /** CLOCK_MONOTONIC in milliseconds. `performance.now` has the origin of its thread, and is the cheapest clock to read. */
 export function monotonicClock(): () => number {
-  const originMs = Number(process.hrtime.bigint()) / 1e6 - performance.now()
+  // The time between the two readings lowers the result, so the largest of several is the best.
+  const readOriginMs = () => Number(process.hrtime.bigint()) / 1e6 - performance.now()
+  const originMs = Math.max(...Array.from({ length: 16 }, readOriginMs))
   return () => originMs + performance.now()
 }

@@ -12,11 +12,11 @@ import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
 import * as libc from '../io/linux/libc.ts'
 import { PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
+import { joinSinks, RingSink } from '../trace/ring-sink.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
-import type { WorkerCommand, WorkerReport, WorkerSetup, WorkerTable } from './messages.ts'
+import type { WorkerCommand, WorkerReport, WorkerSetup, WorkerTable, WorkerTrace } from './messages.ts'
 import { monotonicClock } from './monotonic-clock.ts'
 import { StallDetector } from './stall-detector.ts'
-import { StepRecorder } from './step-recorder.ts'
 
 /** How long a failed socket is not polled, milliseconds. */
 const SOCKET_REST_MS = 1000
@@ -48,7 +48,9 @@ export class PacketLoop {
   readonly #stalls = new StallDetector()
   /** -1 after it has failed. */
   #tunFd: number
-  #recorder: StepRecorder | null = null
+  readonly #nowMs = monotonicClock()
+  /** By the serial of their trace. */
+  #sinks = new Map<number, RingSink>()
   /** An MTU that is not in force yet. */
   #nextMtu: number | null = null
   #isStandby = false
@@ -73,11 +75,13 @@ export class PacketLoop {
       encapsulation: settings.encapsulation === 'vxlan' ? new VxlanEncapsulation(settings) : new UdpEncapsulation(),
       counters: new Counters(setup.counters),
       settings,
-      nowMs: monotonicClock(),
+      nowMs: this.#nowMs,
+      dropLog: setup.dropLog,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
     })
     channel.report({ type: 'started', threadId: Number(basename(readlinkSync('/proc/thread-self'))) })
     this.#setStandby(setup.isStandby)
+    this.#setTraces(setup.traces)
     this.#replaceTable(setup.table)
   }
 
@@ -105,9 +109,9 @@ export class PacketLoop {
     else this.#pollTun()
   }
 
-  /** Sends recorded steps and rejected sources to the main thread; pending sends add steps between two turns. */
+  /** Publishes recorded steps and reports rejected sources; pending sends add steps between two turns. */
   reportPending(): void {
-    this.#sendSteps()
+    if (this.#sinks.size > 0) for (const sink of this.#sinks.values()) sink.publish()
     this.#reportRejectedSources()
   }
 
@@ -125,7 +129,10 @@ export class PacketLoop {
       const command = this.#channel.nextCommand()
       if (command === undefined) break
       if (command.type === 'stop') return false
-      if (command.type === 'trace') this.#trace(command.steps)
+      if (command.type === 'traces') {
+        this.#setTraces(command.traces)
+        this.#channel.report({ type: 'traces' })
+      }
       if (command.type === 'mtu') this.#nextMtu = command.mtuBytes
       if (command.type === 'device') {
         this.#tunFd = command.fd
@@ -219,21 +226,12 @@ export class PacketLoop {
     this.#channel.report({ type: 'socket-failed', errno })
   }
 
-  #trace(steps: number): void {
-    this.#sendSteps()
-    this.#recorder = steps > 0 ? new StepRecorder(this.#memory, steps, process.hrtime.bigint) : null
-    this.#engine.setSink(this.#recorder)
-  }
-
-  /** Sends the steps of this turn, and stops recording once there are enough. */
-  #sendSteps(): void {
-    const recorder = this.#recorder
-    if (recorder === null) return
-    const steps = recorder.take()
-    if (steps.length > 0) this.#channel.report({ type: 'steps', steps })
-    if (!recorder.isFull) return
-    this.#recorder = null
-    this.#engine.setSink(null)
+  /** A trace that continues keeps its sink, which knows its pending sends. */
+  #setTraces(traces: readonly WorkerTrace[]): void {
+    const sinkOf = ({ serial, ring, options }: WorkerTrace) =>
+      this.#sinks.get(serial) ?? new RingSink(this.#memory, ring, options, this.#nowMs)
+    this.#sinks = new Map(traces.map((trace) => [trace.serial, sinkOf(trace)]))
+    this.#engine.setSink(joinSinks([...this.#sinks.values()]))
   }
 
   #reportRejectedSources(): void {

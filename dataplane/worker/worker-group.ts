@@ -7,7 +7,6 @@ import { PeerIds } from '../forwarding/peer-ids.ts'
 import type { ForwardingEntry, UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
 import { DataplaneWorker, type DataplaneWorkerOptions } from './dataplane-worker.ts'
-import type { RecordedStep } from './messages.ts'
 
 /** The descriptors of one worker. */
 export interface WorkerQueue {
@@ -58,23 +57,6 @@ export class WorkerGroup {
     this.#peerIds.retain(entries)
     await Promise.all(this.workers.map((worker) => worker.replaceTable(encoded)))
     return generation
-  }
-
-  /** Records at most `steps` steps of all workers together; see DataplaneWorker.trace. */
-  trace(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void {
-    let left = steps
-    const share = (recorded: readonly RecordedStep[]): void => {
-      if (left <= 0) return // recorded before the worker received the command to stop
-      const taken = recorded.slice(0, left)
-      left -= taken.length
-      if (left === 0) this.#traceEach(0, null)
-      onSteps?.(taken)
-    }
-    this.#traceEach(steps, share)
-  }
-
-  #traceEach(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void {
-    for (const worker of this.workers) worker.trace(steps, onSteps)
   }
 
   /** Sets the largest inner packet, bytes. Resolves once it is in force in all workers. */

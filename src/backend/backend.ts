@@ -3,10 +3,10 @@
 import type {
   OuterDf,
   PeerTraffic,
-  RecordedStep,
   RejectedSource,
   UnderlayAddress,
   WorkerDriver,
+  WorkerTraces,
 } from '../../dataplane/index.ts'
 import type { Feature } from '../../dataplane/linux.ts'
 import type { Lease } from '../lease/lease.ts'
@@ -19,8 +19,8 @@ import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 export interface Tracer {
   /** False until the workers run. */
   readonly isStarted: boolean
-  /** Records at most `steps` steps from now on; 0 stops. `onSteps` replaces the previous reader. */
-  trace(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void
+  /** The workers that run at the time of the call. */
+  workers(): readonly WorkerTraces[]
 }
 
 /** A snapshot. Functions compute what is expensive. */

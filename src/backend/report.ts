@@ -3,7 +3,7 @@ import type { Feature } from '../../dataplane/linux.ts'
 import { type ConditionSeverity, severityOf } from '../status/conditions.ts'
 import type { DataplaneName } from '../status/daemon-status.ts'
 import { NO_PATHS, type PeerPath, type PeerPaths } from '../status/peer-paths.ts'
-import type { BackendReport, Tracer } from './backend.ts'
+import type { BackendReport } from './backend.ts'
 
 /** A report without conditions, paths and counters. */
 export function emptyReport(dataplane: DataplaneName): BackendReport {
@@ -30,9 +30,7 @@ export function emptyReport(dataplane: DataplaneName): BackendReport {
 export function mergeReports(first: BackendReport, ...others: readonly Partial<BackendReport>[]): BackendReport {
   const all: readonly Partial<BackendReport>[] = [first, ...others]
   const traffic = all.flatMap((one) => one.traffic ?? [])
-  const trace: Tracer['trace'] = (steps, onSteps) => {
-    for (const { tracer } of all) tracer?.trace(steps, onSteps)
-  }
+  const workers = () => all.flatMap(({ tracer }) => tracer?.workers() ?? [])
   return {
     ...first,
     entropy: [...new Set(all.flatMap(({ entropy }) => entropy ?? []))].join(', over IPv6 '),
@@ -44,7 +42,7 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
     rejectedSources: all
       .flatMap(({ rejectedSources }) => rejectedSources ?? [])
       .sort((a, b) => b.lastSeenMs - a.lastSeenMs),
-    tracer: first.tracer === null ? null : { isStarted: first.tracer.isStarted, trace },
+    tracer: first.tracer === null ? null : { isStarted: first.tracer.isStarted, workers },
     counters: () => sumCounters(all.map(({ counters }) => counters?.() ?? {})),
     // Underlay addresses of different tunnels are never equal.
     traffic: first.traffic === null ? null : () => new Map(traffic.flatMap((read) => [...read()])),

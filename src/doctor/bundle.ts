@@ -11,6 +11,7 @@ import { maskSecrets, maskWords } from '../base/secrets.ts'
 import { attempt, run } from '../host/command.ts'
 import { wordsOf } from '../instances/daemon-arguments.ts'
 import type { Facts } from './facts.ts'
+import { lastDropsText } from './last-drops.ts'
 
 interface BundleOptions {
   /** Path of the archive; mode 0600. Only a regular file is replaced. */
@@ -79,6 +80,7 @@ async function contents({ facts, report, logFile, cniDirectory }: BundleOptions)
   return [
     ['doctor.txt', report.text],
     ['doctor.json', report.json],
+    ['last-drops.txt', await lastDropsText(view)],
     ...stateFiles.map((file): Entry => [`state-${file}`, fileText(join(view.stateDirectory, file), readOwnFile)]),
     ['subnet.env', fileText(subnetFilePath, readOwnFile)],
     ['daemon-process.txt', daemonProcess(facts)],

@@ -4,7 +4,8 @@
 //   GET /status             the status of the node, as in status.json
 //   GET /counters           counters by name
 //   GET /health             checks and whether they passed
-//   GET /trace?steps=200    the engine's next steps as JSON lines, until that many were seen or the reader disconnects
+//   GET /trace              the engine's steps, until the reader disconnects (src/trace/trace-protocol.ts)
+//   GET /drops              the last dropped packets; with ?follow the next ones
 //   GET /takeover           with an Upgrade header: the protocol of src/takeover/channel.ts
 import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
@@ -17,13 +18,11 @@ import { FlanneletteError } from '../base/errors.ts'
 import { fileProblem, kindAt, refuseForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
-import { stepToLine } from '../trace/trace-stream.ts'
-import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, PLAIN_TEXT } from './http-server.ts'
+import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, refuseRequest } from './http-server.ts'
+import { TraceServer } from './trace-server.ts'
 
-const DEFAULT_STEPS = 200
-const MAX_STEPS = 100_000
-/** A reader that is so many bytes behind loses steps, so that it does not fill the daemon's memory. */
-const MAX_BACKLOG_BYTES = 4 * 1024 * 1024
+/** A reader of /trace may wait long for the next step, and its request may hold a filter of 4096 instructions. */
+const LIMITS = { ...HTTP_LIMITS, silenceMs: 0, headerBytes: 256 * 1024 }
 /** Longest path of a socket (unix(7)), without the final zero byte. */
 const MAX_PATH_BYTES = 107
 const NO_UPGRADE = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nuse HTTP/1.1 without an Upgrade header\n'
@@ -40,18 +39,17 @@ export interface ApiOptions {
 export class ApiServer {
   readonly #server: Server
   readonly #options: ApiOptions
-  #lostSteps = 0
+  readonly #traces = new TraceServer()
 
   constructor(options: ApiOptions) {
     this.#options = options
-    // A reader of /trace may wait long for the next step.
-    this.#server = createHttpServer((url, response) => this.#answer(url, response), { ...HTTP_LIMITS, silenceMs: 0 })
+    this.#server = createHttpServer((url, response) => this.#answer(url, response), LIMITS)
     this.#server.on('upgrade', ({ url }, socket) => void this.#upgrade(url, socket))
   }
 
   /** Recorded steps that were dropped because a reader was too slow. */
   get lostSteps(): number {
-    return this.#lostSteps
+    return this.#traces.lostRecords
   }
 
   /** Listens; replaces the socket of a daemon that died. @throws FlanneletteError `usage` when the socket cannot be created */
@@ -87,42 +85,13 @@ export class ApiServer {
     if (typeof stream === 'object') onTakeover(stream)
   }
 
-  #answer(url: URL, response: ServerResponse): void {
-    const { status } = this.#options
+  async #answer(url: URL, response: ServerResponse): Promise<void> {
+    const { status, tracer } = this.#options
     if (url.pathname === '/status') sendJson(response, status())
     else if (url.pathname === '/counters') sendJson(response, status().counters)
     else if (url.pathname === '/health') sendJson(response, status().health)
-    else if (url.pathname === '/trace') this.#trace(url.searchParams.get('steps'), response)
-    else refuse(response, 404, 'not found; the paths are /status, /counters, /health and /trace?steps=N')
-  }
-
-  #trace(wanted: string | null, response: ServerResponse): void {
-    const tracer = this.#options.tracer()
-    const steps = Number(wanted ?? DEFAULT_STEPS)
-    if (tracer === null) {
-      refuse(response, 409, 'the kernel dataplane has no steps to trace')
-    } else if (!tracer.isStarted) {
-      refuse(response, 409, 'the node has not started to forward')
-    } else if (!Number.isInteger(steps) || steps < 1 || steps > MAX_STEPS) {
-      refuse(response, 400, `steps must be an integer from 1 to ${MAX_STEPS}`)
-    } else {
-      this.#stream(tracer, steps, response)
-    }
-  }
-
-  #stream(tracer: Tracer, steps: number, response: ServerResponse): void {
-    let left = steps
-    response.writeHead(200, { 'content-type': 'application/jsonl' })
-    response.flushHeaders()
-    response.on('close', () => {
-      if (left > 0) tracer.trace(0, null)
-    })
-    tracer.trace(steps, (recorded) => {
-      left -= recorded.length
-      if (response.writableLength > MAX_BACKLOG_BYTES) this.#lostSteps += recorded.length
-      else for (const step of recorded) response.write(`${stepToLine(step)}\n`)
-      if (left <= 0) response.end()
-    })
+    else if (['/trace', '/drops'].includes(url.pathname)) await this.#traces.answer(url, tracer(), response)
+    else refuseRequest(response, 404, 'not found; the paths are /status, /counters, /health, /trace and /drops')
   }
 }
 
@@ -156,8 +125,4 @@ async function isInUse(path: string): Promise<boolean> {
 
 function sendJson(response: ServerResponse, body: unknown): void {
   response.writeHead(200, { 'content-type': 'application/json' }).end(`${JSON.stringify(body)}\n`)
-}
-
-function refuse(response: ServerResponse, status: number, why: string): void {
-  response.writeHead(status, PLAIN_TEXT).end(`${why}\n`)
 }

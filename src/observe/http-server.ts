@@ -18,6 +18,8 @@ export interface HttpLimits {
   readonly silenceMs: number
   /** Most connections from loopback, and as many from all other addresses: the daemon needs file descriptors, too. */
   readonly connections: number
+  /** Most bytes of a request's path and headers; Node's 16 KiB by default. */
+  readonly headerBytes?: number
 }
 
 export const HTTP_LIMITS: HttpLimits = { requestMs: 10_000, silenceMs: 10_000, connections: 250 }
@@ -28,16 +30,19 @@ export type Answer = (url: URL, response: ServerResponse) => void | Promise<void
 /** A server that does not listen yet. */
 export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMITS): Server {
   const connectionsCheckingInterval = Math.min(CHECK_MS, limits.requestMs)
-  const server = createServer({ connectionsCheckingInterval }, (request, response) => {
-    request.resume()
-    const url = urlOf(request.url)
-    if (url === null) {
-      response.writeHead(400, PLAIN_TEXT).end('invalid path\n')
-      return
-    }
-    // Wrapped in a promise, which handles synchronous and asynchronous exceptions in one place.
-    new Promise((resolve) => resolve(answer(url, response))).catch((error: Error) => fail(response, error))
-  })
+  const server = createServer(
+    { connectionsCheckingInterval, maxHeaderSize: limits.headerBytes },
+    (request, response) => {
+      request.resume()
+      const url = urlOf(request.url)
+      if (url === null) {
+        response.writeHead(400, PLAIN_TEXT).end('invalid path\n')
+        return
+      }
+      // Wrapped in a promise, which handles synchronous and asynchronous exceptions in one place.
+      new Promise((resolve) => resolve(answer(url, response))).catch((error: Error) => fail(response, error))
+    },
+  )
   server.headersTimeout = limits.requestMs
   server.requestTimeout = limits.requestMs
   server.timeout = limits.silenceMs
@@ -94,6 +99,10 @@ function urlOf(target = '/'): URL | null {
   } catch {
     return null
   }
+}
+
+export function refuseRequest(response: ServerResponse, status: number, why: string): void {
+  response.writeHead(status, PLAIN_TEXT).end(`${why}\n`)
 }
 
 function fail(response: ServerResponse, error: Error): void {

@@ -1,62 +1,126 @@
-// Recorded steps over a daemon's local socket: JSON lines as the daemon writes them, and their reader.
-import { type ClientRequest, type IncomingMessage, request } from 'node:http'
-import { createInterface } from 'node:readline'
-import { formatIpv6, parseIpv6, type RecordedStep } from '../../dataplane/index.ts'
+// Reads recorded steps and the last drops from a daemon's local socket. Several readers may do so at once. A reader that
+// falls behind loses records and is told how many; the daemon never waits for it.
+import { get, type IncomingMessage } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { type BpfProgram, decodeDrops, decodeSteps, type RecordedStep } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { sanitize } from '../base/text.ts'
+import { decodeChunks, recordingQuery, recordsContentType, WALL_OFFSET_HEADER } from './trace-protocol.ts'
 
-/** One line, without its line feed. Nanoseconds and IPv6 addresses are text: they do not fit a JSON number. */
-export function stepToLine({ timeNs, snap, step }: RecordedStep): string {
-  const fields = { timeNs: timeNs.toString(), snap, ...step }
-  return JSON.stringify(fields, (_, value) => (typeof value === 'bigint' ? formatIpv6(value) : value))
+/** Most steps in a batch. */
+const BATCH_STEPS = 1024
+/** Milliseconds without an answer after which a daemon counts as dead; above the longest delay of a worker's restart. */
+const ANSWER_LIMIT_MS = 10_000
+
+export interface TraceOptions {
+  /** Bytes kept of each packet, 1 to 262,144. Default: 192, which holds all headers. */
+  readonly snapBytes?: number
+  /** Records one of so many flows, both directions, and the same flows on every node. Default: 1. */
+  readonly sampleOneIn?: number
+  /** Classic BPF for the inner IP packet (DLT_RAW), run by the workers. Outer filter, verdict, peer: the reader's work. */
+  readonly filter?: BpfProgram
+  /** Follows the flight recorder: dropped packets only, at no cost for the others. The options above do not apply. */
+  readonly dropsOnly?: boolean
 }
 
-/** @throws SyntaxError for a line that is not JSON */
-export function stepFromLine(line: string): RecordedStep {
-  const reviveIpv6 = (_: string, value: unknown) => (typeof value === 'string' ? (parseIpv6(value) ?? value) : value)
-  const { timeNs, snap, ...step } = JSON.parse(line, reviveIpv6)
-  return { timeNs: BigInt(timeNs), snap, step }
-}
-
-export interface TraceClient {
-  /** The steps received so far, in order. */
+export interface TraceBatch {
+  readonly worker: number
+  /** In the worker's order. */
   readonly steps: readonly RecordedStep[]
-  /** Closes the connection; the daemon stops recording. */
+  /** Records of that worker that were lost directly before these steps; a packet that was skipped counts as one. */
+  readonly lost: number
+}
+
+/** Ends after `close`, or when the daemon ends. */
+export interface TraceStream extends AsyncIterable<TraceBatch> {
+  /** Added to `timeNs`, gives nanoseconds since 1970. */
+  readonly wallOffsetNs: bigint
   close(): void
 }
 
+export interface LastDrops {
+  readonly wallOffsetNs: bigint
+  /** The steps of each dropped packet, with a `drop` step; oldest first. A refused TUN write starts at `decap`. */
+  readonly drops: readonly (readonly RecordedStep[])[]
+}
+
 /**
- * Starts recording at most `steps` steps on the daemon behind that socket. Resolves when the daemon records.
- * @throws FlanneletteError `daemon-unreachable` when no daemon answers there or its backend cannot record steps
+ * Resolves when all workers record.
+ * @throws FlanneletteError `daemon-unreachable` without a daemon that can record, `not-permitted`, `usage` for bad options
  */
-export async function openTrace(socketPath: string, steps: number): Promise<TraceClient> {
-  const { call, response } = await connect(socketPath, `/trace?steps=${steps}`)
-  if (response.statusCode !== 200) {
-    call.destroy()
-    const message = `the daemon at ${socketPath} cannot record steps (${response.statusCode})`
-    throw new FlanneletteError('daemon-unreachable', message)
-  }
-  const received: RecordedStep[] = []
-  const lines = createInterface({ input: response })
-  lines.on('line', (line) => received.push(stepFromLine(line)))
+export async function openTrace(socketPath: string, options: TraceOptions = {}): Promise<TraceStream> {
+  const response = await ask(socketPath, options.dropsOnly ? '/drops?follow' : `/trace?${recordingQuery(options)}`)
+  response.socket?.setTimeout(0) // the next packet may take any time
+  let isClosed = false
   return {
-    steps: received,
-    close: () => {
-      lines.close()
-      call.destroy()
+    wallOffsetNs: wallOffsetOf(response),
+    close() {
+      isClosed = true
+      response.destroy()
+    },
+    async *[Symbol.asyncIterator]() {
+      for await (const { worker, words, lost } of decodeChunks(untilDisconnected(response))) {
+        const batches = options.dropsOnly ? decodeDrops(words, worker) : inBatches(decodeSteps(words, worker))
+        for (const steps of batches) {
+          if (isClosed) break
+          yield { worker, steps, lost: 0 }
+        }
+        if (lost > 0) yield { worker, steps: [], lost }
+      }
     },
   }
 }
 
-function connect(socketPath: string, path: string): Promise<{ call: ClientRequest; response: IncomingMessage }> {
-  return new Promise((resolve, reject) => {
-    const call = request({ socketPath, path }, (response) => {
-      response.on('error', () => {}) // a daemon that ends also ends the trace
-      resolve({ call, response })
-    })
-    call.on('error', (cause) => {
-      const message = `no daemon answers at ${socketPath}`
-      reject(new FlanneletteError('daemon-unreachable', message, { remedy: 'check that it is running', cause }))
-    })
-    call.end()
+/** Returns the latest drops of each reason and worker. @throws FlanneletteError as {@link openTrace} */
+export async function readLastDrops(socketPath: string): Promise<LastDrops> {
+  const response = await ask(socketPath, '/drops')
+  const drops: RecordedStep[][] = []
+  for await (const { worker, words } of decodeChunks(untilDisconnected(response)))
+    drops.push(...decodeDrops(words, worker))
+  if (!response.complete) throw unreachable(socketPath, response.errored)
+  return { wallOffsetNs: wallOffsetOf(response), drops: drops.sort((a, b) => Number(a[0]!.timeNs - b[0]!.timeNs)) }
+}
+
+function* inBatches(steps: Iterable<RecordedStep>): Generator<RecordedStep[]> {
+  const batch: RecordedStep[] = []
+  for (const step of steps) if (batch.push(step) === BATCH_STEPS) yield batch.splice(0)
+  if (batch.length > 0) yield batch
+}
+
+async function* untilDisconnected(response: IncomingMessage): AsyncGenerator<Uint8Array> {
+  try {
+    yield* response
+  } catch {
+    // Either side ends a trace by closing the connection.
+  }
+}
+
+function wallOffsetOf({ headers }: IncomingMessage): bigint {
+  return BigInt(String(headers[WALL_OFFSET_HEADER]))
+}
+
+async function ask(socketPath: string, path: string): Promise<IncomingMessage> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const call = get({ socketPath, path, agent: false, timeout: ANSWER_LIMIT_MS }, resolve)
+    call.on('timeout', () => call.destroy(new Error('no answer in time')))
+    call.on('error', (cause) => reject(unreachable(socketPath, cause)))
   })
+  if (response.headers['content-type'] === recordsContentType()) return response
+  if (response.statusCode === 200 || response.statusCode === 404) {
+    response.destroy()
+    const remedy = 'restart the daemon, or use the version of flannelette that it has'
+    throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} has another trace format`, { remedy })
+  }
+  const answer = sanitize((await text(untilDisconnected(response))).trim())
+  const code = response.statusCode === 400 ? 'usage' : 'daemon-unreachable'
+  throw new FlanneletteError(code, `the daemon at ${socketPath} cannot trace: ${answer}`)
+}
+
+function unreachable(socketPath: string, cause: NodeJS.ErrnoException | null): FlanneletteError {
+  if (cause?.code === 'EACCES' || cause?.code === 'EPERM') {
+    const remedy = 'run the command as root'
+    return new FlanneletteError('not-permitted', `permission denied for the socket ${socketPath}`, { remedy })
+  }
+  const remedy = 'check that it is running'
+  return new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy, cause })
 }

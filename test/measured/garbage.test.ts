@@ -20,7 +20,7 @@ test.each(SCENARIOS.map(({ name }, index) => [name, index]))(
     })
     const figures = JSON.parse(output) as Figures
     expect(figures.packets).toBeGreaterThanOrEqual(packets)
-    expect(figures).toMatchObject({ dropped: 0, imbalance: 0 })
+    expect(figures).toMatchObject({ dropped: SCENARIOS[index]!.isDropped ? figures.packets : 0, imbalance: 0 })
     expect(figures.collections).toBeLessThanOrEqual(packets / PACKETS_PER_COLLECTION)
   },
 )

@@ -18,14 +18,15 @@ const UDP_GSO_DISABLED = cellOf('downgrade.udp-gso')
 
 /**
  * Counts a batch after its send. `encapBytes` is the tunnel header of each frame, which is not counted. `activity` counts
- * the traffic of each peer; it counts a pending send as sent.
+ * the traffic of each peer; it counts a pending send as sent. Returns whether a message has failed.
  */
 export function countSent(
   counters: Counters,
   batch: SendBatch,
   encapBytes: number,
   activity: PeerActivity | null = null,
-): void {
+): boolean {
+  let hasFailed = false
   counters.add(SEND_CALLS, 1)
   for (let message = 0; message < batch.count; message++) {
     const errno = batch.errno[message]!
@@ -42,16 +43,18 @@ export function countSent(
       counters.add(PASSED_BYTES, bytes)
       counters.add(MESSAGES_SENT, 1)
     } else {
+      hasFailed = true
       countFailed(counters, batch, message, packets, bytes, encapBytes)
       const left = batch.sentPackets[message]!
       if (left > 0) activity?.sent(batch.peer[message]! | 0, left, batch.sentBytes[message]! - left * encapBytes)
     }
   }
-  if (batch.resent === 0) return
+  if (batch.resent === 0) return hasFailed
   counters.add(MESSAGES_RESENT, batch.resent)
   counters.add(UDP_GSO_DISABLED, batch.gsoDisabled)
   batch.resent = 0
   batch.gsoDisabled = 0
+  return hasFailed
 }
 
 /** Counts a message of one packet whose send was pending when its batch was counted. */

@@ -57,7 +57,15 @@ interface IcmpAnswerOptions {
   readonly nowMs: () => number
 }
 
+/** The ICMP error that was last sent or suppressed. */
+export interface LastAnswer {
+  type: number
+  code: number
+  suppressed: boolean
+}
+
 export class IcmpAnswer {
+  readonly last: LastAnswer = { type: 0, code: 0, suppressed: false }
   sink: StepSink | null = null
   readonly #options: IcmpAnswerOptions
   readonly #memory: PacketMemory
@@ -94,14 +102,13 @@ export class IcmpAnswer {
     const [type, code] = packet.version === 4 ? answer.v4 : answer.v6
     const hasSource = (packet.version === 4 ? settings.overlayAddress : settings.overlayIpv6) !== null
     const suppressed = !hasSource || !mayAnswer(view, packet) || !this.#limit.take(sourceHash(view, packet), nowMs())
-    this.sink?.step({
-      kind: 'icmp-answer',
-      id,
-      to: readAddress(view, packet.version, packet.addressesAt),
-      type,
-      code,
-      suppressed,
-    })
+    this.last.type = type
+    this.last.code = code
+    this.last.suppressed = suppressed
+    if (id !== 0) {
+      const to = readAddress(view, packet.version, packet.addressesAt)
+      this.sink?.step({ kind: 'icmp-answer', id, to, type, code, suppressed })
+    }
     if (suppressed) {
       counters.add(SUPPRESSED, 1)
       return

@@ -34,6 +34,7 @@ const MERGEABLE_FLAGS = tcp.FLAG_ACK | tcp.FLAG_PSH | tcp.FLAG_ECE
 
 /** Packets of one flow that will be written together. */
 class Run {
+  /** ID of the first packet that is traced, 0 without one. */
   id = 0
   /** The first packet, whose header becomes the super-packet's. */
   readonly head = new InnerPacket()
@@ -261,11 +262,11 @@ export class Coalescer {
     }
     this.#memory.setIovec(run.iovecs, 1, packet.at, packet.length)
     this.#remember(run, packet.at)
-    this.sink?.step({ kind: 'merge', id, into: id, index: 0 })
+    if (id !== 0) this.sink?.step({ kind: 'merge', id, into: id, index: 0 })
   }
 
   #append(run: Run, id: number, packet: InnerPacket, frameBytes: number): void {
-    this.sink?.step({ kind: 'merge', id, into: run.id, index: run.packets })
+    if (id !== 0) this.#traceAppend(run, id)
     const payload = packet.length - packet.headerBytes
     run.frameBytesOf[run.packets] = frameBytes
     run.packets += 1
@@ -277,6 +278,11 @@ export class Coalescer {
     const head = run.head.at + run.head.ipBytes
     const pushed = tcp.getFlags(this.#view, packet.at + packet.ipBytes) & tcp.FLAG_PSH
     tcp.setFlags(this.#view, head, tcp.getFlags(this.#view, head) | pushed)
+  }
+
+  #traceAppend(run: Run, id: number): void {
+    run.id ||= id
+    this.sink?.step({ kind: 'merge', id, into: run.id, index: run.packets })
   }
 
   /** Writes the run at `index` and closes it; the other runs keep their order. */
@@ -315,7 +321,7 @@ export class Coalescer {
       length = head.headerBytes + (index === 0 ? run.payloadBytes : this.#memory.iovecLength(run.iovecs, index + 1))
       member.read(this.#view, at, length)
       const partial = verifyTransport(this.#memory, member) === CHECKSUM_PARTIAL
-      const id = this.sink === null ? 0 : packetId(this.#view, at, length)
+      const id = run.id === 0 ? 0 : packetId(this.#view, at, length)
       if (this.#writeAlone(id, member, run.frameBytesOf[index]!, partial) >= 0) anyPassed = true
     }
     if (anyPassed) this.#support.onRefused(gsoType, length < head.headerBytes + run.payloadBytes)

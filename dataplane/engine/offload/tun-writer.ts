@@ -7,6 +7,7 @@ import { IOVEC_BYTES, type PacketMemory } from '../../memory/packet-memory.ts'
 import type { StepSink } from '../../step.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
+import type { DropRecorder } from '../flight-recorder/drop-recorder.ts'
 import { MAX_PACKET_IOVECS, SoftwareOffload } from './software-offload.ts'
 import type { TunGsoSupport } from './tun-gso-support.ts'
 
@@ -23,6 +24,7 @@ const NO_ERRNO = 0
 
 export class TunWriter {
   sink: StepSink | null = null
+  drops: DropRecorder | null = null
   readonly #memory: PacketMemory
   readonly #device: PacketDevice
   readonly #counters: Counters
@@ -89,12 +91,12 @@ export class TunWriter {
     const gsoType = virtioNet.getGsoType(view, this.#header)
     const gsoSize = virtioNet.getGsoSize(view, this.#header)
     const hasShortTail = gsoSize > 0 && (length - virtioNet.getHeaderLength(view, this.#header)) % gsoSize !== 0
-    if (!this.#support.takes(gsoType, hasShortTail)) return this.#writeInSoftware(id, at, length, frameBytes, packets)
     this.#memory.setIovec(this.#single, 1, at, length)
+    if (!this.#support.takes(gsoType, hasShortTail)) return this.#writeInSoftware(id, at, length, frameBytes, packets)
     const result = this.#call(id, this.#single, 1, packets, length)
     // EIO may also mean that the device is down: the write of the first single packet shows it.
     if (result >= 0 || !(isRefusedShape(-result) || result === -EIO)) {
-      return this.#count(result, packets, length, frameBytes)
+      return this.#count(result, this.#single, packets, length, frameBytes)
     }
     this.#counters.add(gsoType === virtioNet.GSO_NONE ? PARTIAL_REFUSED : REFUSED, 1)
     const single = this.#writeInSoftware(id, at, length, frameBytes, packets)
@@ -113,7 +115,7 @@ export class TunWriter {
       this.#counters.add(REFUSED, 1)
       return result
     }
-    return this.#count(result, packets, length, frameBytes)
+    return this.#count(result, iovecs, packets, length, frameBytes)
   }
 
   /**
@@ -122,7 +124,7 @@ export class TunWriter {
    */
   #writeInSoftware(id: number, at: number, length: number, frameBytes: number, packets: number): number {
     const offload = this.#softwareOffload
-    if (!offload.begin(this.#header, at, length)) return this.#count(-EINVAL, packets, length, frameBytes)
+    if (!offload.begin(this.#header, at, length)) return this.#count(-EINVAL, this.#single, packets, length, frameBytes)
     this.#setPlain()
     let left = frameBytes
     let result = 0
@@ -132,22 +134,23 @@ export class TunWriter {
       const iovecCount = offload.gather(index, this.#single, 1)
       // A device that is down refuses the other packets as well.
       if (result !== -EIO) result = this.#call(id, this.#single, iovecCount, 1, offload.lengthOf(index))
-      if (this.#count(result, 1, offload.lengthOf(index), share) >= 0) passed = true
+      if (this.#count(result, this.#single, 1, offload.lengthOf(index), share) >= 0) passed = true
       left -= share
     }
     return passed ? 0 : result
   }
 
   #call(id: number, iovecs: number, iovecCount: number, packets: number, length: number): number {
-    this.sink?.beforeWrite?.()
+    const sink = id === 0 ? null : this.sink
+    sink?.beforeWrite?.()
     const result = this.#device.write(iovecs, 1 + iovecCount)
     this.#counters.add(WRITE_CALLS, 1)
-    if (this.sink !== null) this.#trace(this.sink, id, packets, length, Math.max(-result, 0))
+    if (sink !== null) this.#trace(sink, id, packets, length, Math.max(-result, 0))
     return result
   }
 
   /** Counts the result of a write of `length` bytes and a header; returns it. */
-  #count(result: number, packets: number, length: number, frameBytes: number): number {
+  #count(result: number, iovecs: number, packets: number, length: number, frameBytes: number): number {
     const counters = this.#counters
     counters.add(READ_PACKETS, packets)
     counters.add(READ_BYTES, frameBytes)
@@ -157,7 +160,9 @@ export class TunWriter {
       if (packets > 1) counters.add(SUPER_PACKETS, 1)
     } else {
       // The rest of a short write would be a separate packet: it is not tried again.
-      counters.drop('inbound', reasonForWriteErrno(result < 0 ? -result : NO_ERRNO), packets, frameBytes)
+      const reason = reasonForWriteErrno(result < 0 ? -result : NO_ERRNO)
+      counters.drop('inbound', reason, packets, frameBytes)
+      this.drops?.unwritten(reason, iovecs, length, packets)
     }
     return result
   }

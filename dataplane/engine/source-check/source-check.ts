@@ -54,9 +54,9 @@ export class SourceCheck {
 
   #reasonAgainst(id: number, view: DataView, packet: InnerPacket, outerSource: number): DropReason | null {
     if (!this.#own.containsDestination(view, packet)) return 'inner-destination-foreign'
-    if (this.sink === null && this.#isRemembered(view, packet, outerSource)) return null
+    if (id === 0 && this.#isRemembered(view, packet, outerSource)) return null
     const entry = lookupSource(this.#table, view, packet)
-    if (this.sink !== null) this.#trace(this.sink, id, view, packet, entry)
+    if (id !== 0 && this.sink !== null) this.#trace(this.sink, id, view, packet, entry)
     const holds = entry !== NO_ENTRY && this.#table.peer(entry) === outerSource
     if (!holds) {
       if (this.#table.peers.indexOf(outerSource) === NO_ENTRY) return 'unknown-peer'

@@ -272,7 +272,7 @@ export class UserspaceBackend implements TunnelBackend {
       rejectedSources: this.#rejections.list,
       tracer: {
         isStarted: this.#workers !== null && this.#generation > 0,
-        trace: (steps, onSteps) => this.#workers?.trace(steps, onSteps),
+        workers: () => this.#workers?.workers.map(({ traces }) => traces) ?? [],
       },
       counters: () => this.#readCounters(),
       traffic: () => this.#counters.traffic(),

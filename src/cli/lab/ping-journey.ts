@@ -9,10 +9,8 @@ import type { Lab } from '../../lab/lab.ts'
 import { hostFiles } from '../../lab/lab-state.ts'
 import { API_SOCKET } from '../../state/state-directory.ts'
 import { explainGap, explainStep, SENTENCE_COLUMN } from '../../trace/explain.ts'
-import { openTrace, type TraceClient } from '../../trace/trace-stream.ts'
+import { openTrace, type TraceStream } from '../../trace/trace-stream.ts'
 
-/** Enough for the echoes and their answers, and for other packets of the hosts during that time. */
-const STEPS = 600
 /** Number of echoes. The last one is shown: the first ones are slow, because Node still compiles code. */
 const PINGS = 10
 /** Longest delay until the daemons send their last steps, milliseconds. */
@@ -32,14 +30,16 @@ interface HostStep {
 /** Pings `to` from `from`, both on hosts with the userspace dataplane, and describes the steps of the last echo request. */
 export async function pingJourney(lab: Lab, from: string, to: string, terminal: Terminal): Promise<Journey> {
   const hosts = [hostOf(lab, from), hostOf(lab, to)]
-  const traces: TraceClient[] = []
+  const traces: TraceStream[] = []
   try {
     for (const host of hosts) {
-      traces.push(await openTrace(join(hostFiles(lab.name, host).stateDirectory, API_SOCKET), STEPS))
+      traces.push(await openTrace(join(hostFiles(lab.name, host).stateDirectory, API_SOCKET)))
     }
+    const recorded = Promise.all(traces.map((trace, index) => collect(trace, hosts[index]!)))
     const result = await lab.ping(from, to, { count: PINGS })
     await pause(SETTLE_MS)
-    const steps = traces.flatMap((trace, index) => trace.steps.map((recorded) => ({ host: hosts[index]!, recorded })))
+    for (const trace of traces) trace.close()
+    const steps = (await recorded).flat()
     const journey = requestSteps(steps, hosts[0]!)
     const kinds = journey.map((step) => step.recorded.step.kind)
     const complete = result.received === PINGS && kinds.includes('tun-read') && kinds.includes('tun-write')
@@ -47,6 +47,12 @@ export async function pingJourney(lab: Lab, from: string, to: string, terminal: 
   } finally {
     for (const trace of traces) trace.close()
   }
+}
+
+async function collect(trace: TraceStream, host: string): Promise<HostStep[]> {
+  const all: HostStep[] = []
+  for await (const { steps } of trace) all.push(...steps.map((recorded) => ({ host, recorded })))
+  return all
 }
 
 function hostOf(lab: Lab, pod: string): string {
@@ -99,7 +105,7 @@ function stepText(time: string, line: string, terminal: Terminal): string {
 function dissection(journey: readonly HostStep[], terminal: Terminal): string {
   const sent = journey.find(({ recorded }) => recorded.step.kind === 'receive')?.recorded
   if (sent === undefined) return ''
-  const bytes = Buffer.from(sent.snap, 'hex')
+  const { bytes } = sent
   const rows = describeLayers(bytes, 0, bytes.length, 'vxlan').map(
     ({ layer, name, value, about, problem }, index, all) => [
       layer === all[index - 1]?.layer ? '' : layer,

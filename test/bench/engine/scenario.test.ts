@@ -2,13 +2,16 @@
 import { expect, test } from 'vitest'
 import { runScenario, SCENARIOS, watchHeap } from '../../../bench/engine/scenario.ts'
 
-test.each(SCENARIOS)('$name: every packet of the benchmark crosses and is accounted for', async (scenario) => {
-  const figures = await runScenario(scenario, 5000)
-  expect(figures.packets).toBeGreaterThanOrEqual(5000)
-  expect(figures).toMatchObject({ dropped: 0, imbalance: 0 })
-  expect(figures.outbound.packetsPerSecond).toBeGreaterThan(0)
-  expect(figures.inbound.packetsPerSecond).toBeGreaterThan(0)
-})
+test.each(SCENARIOS.filter(({ isDropped }) => !isDropped))(
+  '$name: every packet of the benchmark crosses and is accounted for',
+  async (scenario) => {
+    const figures = await runScenario(scenario, 5000)
+    expect(figures.packets).toBeGreaterThanOrEqual(5000)
+    expect(figures).toMatchObject({ dropped: 0, imbalance: 0 })
+    expect(figures.outbound.packetsPerSecond).toBeGreaterThan(0)
+    expect(figures.inbound.packetsPerSecond).toBeGreaterThan(0)
+  },
+)
 
 test('work that leaves garbage is noticed', async () => {
   const kept: number[][] = []

@@ -2,9 +2,10 @@
 // reports, packets of unknown sources, and its end. Runs the built worker, because a thread cannot load sources.
 import { beforeEach, describe, expect, test } from 'vitest'
 import { EBADFD } from '../../../dataplane/driver/errno.ts'
-import type { RecordedStep } from '../../../dataplane/worker/messages.ts'
+import { decodeDrops } from '../../../dataplane/engine/flight-recorder/drop-steps.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes, icmpEcho } from '../../support/engine/packets.ts'
+import { byteIs, followSteps, WHOLE_PACKETS } from '../../support/engine/recordings.ts'
 import {
   FAR_POD,
   HERE,
@@ -75,19 +76,26 @@ describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver',
     expect(performance.now() - start).toBeLessThan(10_000)
   })
 
-  test('records as many steps as requested', async () => {
+  test('records steps for two readers with their filters and snap lengths, and keeps drops', async () => {
     const { group, worker, host, peer } = await runningWorker(driver)
     await group.replaceTable([entryFor(THERE)])
-    const steps: RecordedStep[] = []
-    worker.trace(5, (more) => void steps.push(...more))
-    await group.replaceTable([entryFor(THERE)]) // commands are executed in order
+    const sent = await followSteps(worker.traces, { ...WHOLE_PACKETS, filter: byteIs(18, outgoing[18]!) })
+    const received = await followSteps(worker.traces, {
+      snapBytes: 50,
+      sampleOneIn: 1,
+      filter: byteIs(14, outgoing[18]!),
+    })
+    const startNs = process.hrtime.bigint()
     await host.write(outgoing)
-    await host.write(outgoing)
-    expect(await peer.readMany(2)).toHaveLength(2)
-    await until(() => steps.length === 5)
-    // The fifth is the send, or the next packet when both were read in one turn.
-    expect(steps.slice(0, 4).map(({ step }) => step.kind)).toEqual(['tun-read', 'lookup', 'fit', 'encap'])
-    expect(steps[0]!.snap).toBe(Buffer.from(outgoing).toString('hex').slice(0, 384))
+    await peer.write(toPod(333))
+    await until(() => received().at(-1)?.step.kind === 'tun-write' && sent().length >= 5)
+    expect(sent().map(({ step }) => step.kind)).toEqual(['tun-read', 'lookup', 'fit', 'encap', 'send'])
+    expect([sent()[0]!.bytes, received()[0]!.bytes]).toEqual([outgoing, toPod(333).slice(0, 50)])
+    const times = [startNs, ...sent().map(({ timeNs }) => timeNs), process.hrtime.bigint()]
+    expect(times).toEqual(times.toSorted((a, b) => Number(a - b)))
+    await peer.write(countingBytes(5))
+    const dropped = () => decodeDrops(worker.traces.lastDrops(1).words, 0).map((steps) => steps.at(-1)!.step)
+    await expect.poll(dropped).toContainEqual(expect.objectContaining({ reason: 'vxlan-short', length: 5 }))
   })
 
   test('survives what an unknown host sends, and counts every datagram', async () => {

@@ -6,9 +6,10 @@ import * as libc from '../../../dataplane/io/linux/libc.ts'
 import { openUdpSocket } from '../../../dataplane/io/linux/udp-open.ts'
 import { UdpSocket } from '../../../dataplane/io/linux/udp-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
-import type { RecordedStep } from '../../../dataplane/worker/messages.ts'
+import type { RecordedStep } from '../../../dataplane/step.ts'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes, ip, udpPacket, viewOf } from '../../support/engine/packets.ts'
+import { followSteps } from '../../support/engine/recordings.ts'
 import { FAR_POD, HERE, POD, runningWorkers, THERE, UNDERLAY_PORT, until } from '../../support/engine/running-worker.ts'
 import { closeAtEnd, inNetwork, NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { ENCAP_BYTES, vxlanFrame } from '../../support/wire/vxlan-frame.ts'
@@ -85,7 +86,7 @@ const toFlow = (n: number, bytes: number) =>
 function flowsRead(steps: readonly RecordedStep[]): number[] {
   return steps
     .filter(({ step }) => step.kind === 'tun-read')
-    .map(({ snap }) => Uint8Array.from(Buffer.from(snap, 'hex')))
+    .map(({ bytes }) => bytes)
     .filter((packet) => packet[IPV4_PROTOCOL_AT] === UDP)
     .map(flowOf)
 }
@@ -93,11 +94,7 @@ function flowsRead(steps: readonly RecordedStep[]): number[] {
 describe('two workers', () => {
   test('both forward, and each flow has the same worker in both directions', async () => {
     const { group, pods, peers, sink } = await twoWorkers()
-    const steps: RecordedStep[][] = [[], []]
-    for (const [index, worker] of group.workers.entries()) {
-      worker.trace(10_000, (more) => void steps[index]!.push(...more))
-    }
-    await group.replaceTable([entryFor(THERE)]) // commands are executed in order
+    const steps = await Promise.all(group.workers.map(({ traces }) => followSteps(traces)))
     for (let round = 0; round < ROUNDS; round++) {
       for (const [n, peer] of peers.entries()) await peer.write(toFlow(n, 100 + round))
       for (const pod of pods) expect(await pod.readMany(1)).toEqual([countingBytes(100 + round)])
@@ -106,31 +103,18 @@ describe('two workers', () => {
       for (const pod of pods) await pod.write(countingBytes(50 + round))
       expect(await sink.senders(FLOWS)).toHaveLength(FLOWS)
     }
-    await until(() => steps.flatMap(flowsRead).length === FLOWS * ROUNDS)
+    await until(() => steps.flatMap((one) => flowsRead(one())).length === FLOWS * ROUNDS)
     await until(() => group.counters()['outbound.packets.passed'] === FLOWS * ROUNDS)
-    const [first, second] = steps.map((one) => new Set(flowsRead(one)))
+    const [first, second] = steps.map((one) => new Set(flowsRead(one())))
     expect(first!.size).toBeGreaterThan(0)
     expect(second!.size).toBeGreaterThan(0)
     expect([...first!].filter((flow) => second!.has(flow))).toEqual([])
     // The worker that reads a flow is the one that receives it.
     for (const [index, worker] of group.workers.entries()) {
-      const flows = new Set(flowsRead(steps[index]!)).size
+      const flows = new Set(flowsRead(steps[index]!())).size
       expect(worker.counters.get('inbound.packets.passed')).toBe(flows * ROUNDS)
       expect(worker.counters.imbalance()).toEqual({ packets: 0, bytes: 0 })
     }
-  })
-
-  test('record together no more steps than requested', async () => {
-    const { group, pods, sink } = await twoWorkers()
-    const counts: number[] = []
-    group.trace(20, (steps) => counts.push(steps.length))
-    await group.replaceTable([entryFor(THERE)])
-    for (const pod of pods) await pod.write(countingBytes(50))
-    expect(await sink.senders(FLOWS)).toHaveLength(FLOWS)
-    await until(() => counts.reduce((sum, count) => sum + count, 0) >= 20)
-    for (const pod of pods) await pod.write(countingBytes(50))
-    expect(await sink.senders(FLOWS)).toHaveLength(FLOWS)
-    expect(counts.reduce((sum, count) => sum + count)).toBe(20)
   })
 
   test('have common counters and tables', async () => {

@@ -4,20 +4,22 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { entryFor } from '../../support/engine/engine-pair.ts'
 import { countingBytes } from '../../support/engine/packets.ts'
+import { followSteps, WHOLE_PACKETS } from '../../support/engine/recordings.ts'
 import { outgoing, runningWorker, THERE, toPod, until } from '../../support/engine/running-worker.ts'
 import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 type Running = Awaited<ReturnType<typeof runningWorker>>
 
-/** Makes the thread die at the next packet, because it cannot count down from a bigint. */
+/** Makes the thread die at the next packet, because it cannot multiply by a bigint. */
 async function kill({ group, worker, host, deaths }: Running): Promise<void> {
   const before = deaths.length
   await group.replaceTable([entryFor(THERE)]) // a thread executes commands now
-  worker.trace(5n as unknown as number, null)
+  const fatal = worker.traces.recordSteps({ ...WHOLE_PACKETS, sampleOneIn: 5n as unknown as number })
   await group.replaceTable([entryFor(THERE)]) // commands are executed in order
   await host.write(outgoing)
   await until(() => deaths.length === before + 1)
+  fatal.close()
 }
 
 describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver that dies of an error', (driver) => {
@@ -25,17 +27,20 @@ describe.each(['offload', 'dgram', 'raw'] as const)('a worker of the %s driver t
     if (driver === 'raw') skipWithoutRawSocket(context)
   })
 
-  test('is restarted at once, and forwards by the same table', async () => {
+  test('is restarted at once, and forwards by the same table, with the same traces', async () => {
     const running = await runningWorker(driver)
     const { group, worker, host, pod, peer, deaths } = running
     await group.replaceTable([entryFor(THERE)])
     await host.write(outgoing)
     expect(await peer.readMany(1)).toHaveLength(1)
+    const steps = await followSteps(worker.traces)
     await kill(running)
+    await group.setStandby(false) // the fatal trace has ended: commands are executed in order
     await host.write(outgoing)
     expect(await peer.readMany(1)).toEqual([vxlanFrame(outgoing)])
     await peer.write(toPod(333))
     expect(await pod.readMany(1)).toEqual([countingBytes(333)])
+    await until(() => ['send', 'tun-write'].every((kind) => steps().some(({ step }) => step.kind === kind)))
     expect(deaths).toEqual([{ message: expect.stringMatching(/BigInt/), delayMs: 0 }])
     // The counters continue; the dead thread has lost one packet.
     await expect.poll(() => worker.counters.get('outbound.packets.passed')).toBe(2)

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { PeerTraffic } from '../../../dataplane/index.ts'
 import { enabledFeature, unsupportedFeature } from '../../../dataplane/io/feature.ts'
+import { WorkerTraces } from '../../../dataplane/worker/worker-traces.ts'
 import type { BackendReport } from '../../../src/backend/backend.ts'
 import { emptyReport, mergeReports } from '../../../src/backend/report.ts'
 import { condition } from '../../../src/status/conditions.ts'
@@ -60,14 +61,11 @@ test('a feature is off when it is off in either report', () => {
 })
 
 test('steps are recorded by both engines, where the first one can', () => {
-  const asked: string[] = []
-  const tracer = (name: string, isStarted: boolean) => ({
-    isStarted,
-    trace: (steps: number) => void asked.push(`${name} ${steps}`),
-  })
-  const merged = mergeReports(report({ tracer: tracer('first', true) }), report({ tracer: tracer('second', false) }))
-  merged.tracer?.trace(5, null)
-  expect([merged.tracer?.isStarted, asked]).toEqual([true, ['first 5', 'second 5']])
+  const workers = [0, 1].map(() => new WorkerTraces(async () => {}))
+  const tracer = (index: number, isStarted: boolean) => ({ isStarted, workers: () => [workers[index]!] })
+  const merged = mergeReports(report({ tracer: tracer(0, true) }), report({ tracer: tracer(1, false) }))
+  expect(merged.tracer?.isStarted).toBe(true)
+  expect(merged.tracer?.workers().map((one) => workers.indexOf(one))).toEqual([0, 1])
   expect(mergeReports(report({})).tracer).toBeNull()
 })
 

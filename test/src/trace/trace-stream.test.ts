@@ -1,94 +1,160 @@
-// From the engine's recorded steps, over the daemon's local socket, to a reader: nothing is lost or altered, and the
+// From the engine's recorded steps, over the daemon's local socket, to a reader: every loss is counted, and the
 // engine stops recording when the last reader hangs up.
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { statSync } from 'node:fs'
+import { createServer } from 'node:http'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import { Readable } from 'node:stream'
+import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import type { RecordedStep } from '../../../dataplane/index.ts'
+import { type BpfProgram, monotonicClock, type RecordedStep } from '../../../dataplane/index.ts'
+import { joinSinks, RingSink } from '../../../dataplane/trace/ring-sink.ts'
+import { WorkerTraces } from '../../../dataplane/worker/worker-traces.ts'
 import type { Tracer } from '../../../src/backend/backend.ts'
 import { ApiServer } from '../../../src/observe/api-server.ts'
 import { API_SOCKET } from '../../../src/state/state-directory.ts'
-import { openTrace, stepFromLine, stepToLine } from '../../../src/trace/trace-stream.ts'
-import { ip6 } from '../../support/engine/packets.ts'
+import { decodeChunks, encodeChunk } from '../../../src/trace/trace-protocol.ts'
+import { openTrace, readLastDrops, type TraceBatch } from '../../../src/trace/trace-stream.ts'
+import { enginePair } from '../../support/engine/engine-pair.ts'
+import { countingBytes, icmpEcho, udpPacket } from '../../support/engine/packets.ts'
+import { byteIs } from '../../support/engine/recordings.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-const recorded = (n: number): RecordedStep => ({
-  timeNs: 1_632_111_693_905_739_620n + BigInt(n),
-  snap: '4500',
-  step: { kind: 'send', message: n, address: 1, port: 8472, packets: 1, bytes: 106, segmentSize: 0, errno: 0 },
-})
-
-/** A dataplane that remembers what was asked of it, and lets the test say what its engine saw. */
-class FakeTracer implements Tracer {
-  readonly isStarted = true
-  readonly asked: number[] = []
-  emit: (steps: readonly RecordedStep[]) => void = () => {}
-
-  trace(steps: number, onSteps: ((steps: readonly RecordedStep[]) => void) | null): void {
-    this.asked.push(steps)
-    this.emit = onSteps ?? (() => {})
+/** A worker on the memory driver, in this thread. */
+function memoryWorker() {
+  const nowMs = monotonicClock()
+  let sinks: RingSink[] = []
+  const traces: WorkerTraces = new WorkerTraces(async (running) => {
+    sinks = running.map(({ ring, options }) => new RingSink(memory, ring, options, nowMs))
+    a.engine.setSink(joinSinks(sinks))
+  })
+  const { a, b, memory } = enginePair({ dropLog: traces.dropLog, nowMs })
+  /** Returns the number of packets that arrive. */
+  const send = (...packets: Uint8Array[]): number => {
+    a.send(...packets)
+    for (const sink of sinks) sink.publish()
+    return b.receive().length
   }
+  return { traces, send }
 }
 
-/** Starts a daemon's local API and returns the path of its socket. */
-async function serve(tracer: Tracer | null, path = join(temporaryDirectory(), API_SOCKET)): Promise<string> {
+/** Starts a daemon's local API. */
+async function serve(workers: { traces: WorkerTraces }[] | null, path = join(temporaryDirectory(), API_SOCKET)) {
+  const tracer: Tracer | null = workers && { isStarted: true, workers: () => workers.map(({ traces }) => traces) }
   const server = new ApiServer({ path, tracer: () => tracer, status: () => expect.unreachable() })
   await server.start()
   onTestFinished(() => server.stop())
-  return path
+  return { path, server }
 }
 
-describe('a step line', () => {
-  it('keeps nanoseconds to the last digit and every field of the step', () => {
-    fc.assert(
-      fc.property(fc.bigInt({ min: 0n, max: 2n ** 63n }), fc.integer({ min: 0, max: 2 ** 32 - 1 }), (timeNs, id) => {
-        const one: RecordedStep = { timeNs, snap: '', step: { kind: 'fit', id, length: 84, mtuBytes: 1450 } }
-        expect(stepFromLine(stepToLine(one))).toEqual(one)
-      }),
-    )
-    expect(stepFromLine(stepToLine(recorded(3)))).toEqual(recorded(3))
-  })
+/** Collects the first step of each packet until the stream ends. */
+function follow(stream: AsyncIterable<TraceBatch>) {
+  const seen = { reads: [] as RecordedStep[], lost: 0, hasEnded: false }
+  const read = async () => {
+    for await (const { steps, lost } of stream) {
+      seen.reads.push(...steps.filter(({ step }) => step.kind === 'tun-read'))
+      seen.lost += lost
+    }
+    seen.hasEnded = true
+  }
+  void read()
+  return seen
+}
 
-  it('has IPv6 addresses in text form, also those of a forwarding entry', () => {
-    const vtep = { underlayAddress: ip6('2001:db8::2'), port: 8472, mac: 2, vni: 1 }
-    const entry = { prefix: { address: ip6('fd00::'), length: 64 }, vtep }
-    const step = { kind: 'lookup', id: 1, destination: ip6('fd00::7'), generation: 1, entry } as const
-    const line = stepToLine({ ...recorded(0), step })
-    expect(line).toContain('"destination":"fd00::7"')
-    expect(stepFromLine(line).step).toEqual(step)
-  })
+it.each([1, 5, 12, 100])('chunks arrive whole in reads of %i bytes', async (size) => {
+  const chunks = [[1, -2, 3], [], [4], []].map((words, worker) => ({ worker, lost: 7, words: Int32Array.from(words) }))
+  const body = Buffer.concat(chunks.flatMap(encodeChunk))
+  const reads = Array.from({ length: Math.ceil(body.length / size) }, (_, n) => body.subarray(n * size, (n + 1) * size))
+  expect(await Readable.from(decodeChunks(Readable.from(reads))).toArray()).toEqual(chunks)
 })
 
 describe('the trace stream', () => {
-  it('brings the steps in order and ends at the number asked for', async () => {
-    const tracer = new FakeTracer()
-    const trace = await openTrace(await serve(tracer), 3)
-    expect(tracer.asked).toEqual([3])
-    tracer.emit([recorded(0), recorded(1)])
-    tracer.emit([recorded(2)])
-    await expect.poll(() => trace.steps).toEqual([recorded(0), recorded(1), recorded(2)])
-    trace.close()
-    expect(tracer.asked).toEqual([3])
+  it('brings the steps of all workers with the time of day, follows new workers, and ends with the daemon', async () => {
+    const workers = [memoryWorker(), memoryWorker()]
+    const { path, server } = await serve(workers)
+    const stream = await openTrace(path)
+    const seen = follow(stream)
+    const startMs = Date.now()
+    for (const { send } of workers) send(icmpEcho())
+    workers.splice(0, 2, memoryWorker())
+    await expect.poll(() => workers[0]!.traces.running).toHaveLength(1)
+    workers[0]!.send(icmpEcho())
+    await expect.poll(() => seen.reads).toMatchObject([0, 1, 2].map((worker) => ({ worker, bytes: icmpEcho() })))
+    const wallMs = Number((seen.reads[0]!.timeNs + stream.wallOffsetNs) / 1_000_000n)
+    expect(wallMs).toBeGreaterThanOrEqual(startMs - 2)
+    expect(wallMs).toBeLessThanOrEqual(Date.now())
+    server.stop()
+    await expect.poll(() => seen.hasEnded).toBe(true)
   })
 
-  it('stops the recording when the reader hangs up', async () => {
-    const tracer = new FakeTracer()
-    const trace = await openTrace(await serve(tracer), 100)
-    trace.close()
-    await expect.poll(() => tracer.asked).toEqual([100, 0])
+  it('of a stalled reader loses records and counts them; packets and another reader lose nothing', async () => {
+    const worker = memoryWorker()
+    const { path, server } = await serve([worker])
+    const stalled = await openTrace(path, { snapBytes: 2000 })
+    const other = follow(await openTrace(path, { snapBytes: 20 }))
+    const burst = Array(500).fill(icmpEcho({ payload: countingBytes(1400) }))
+    for (let round = 0; round < 10; round++) {
+      expect(worker.send(...burst)).toBe(500)
+      await pause(15)
+    }
+    await expect.poll(() => other.reads.length).toBe(5000)
+    const late = follow(stalled)
+    await expect.poll(() => late.reads.length + late.lost).toBe(5000)
+    expect(late.lost).toBeGreaterThan(0)
+    expect([other.lost, server.lostSteps]).toEqual([0, late.lost])
   })
 
-  it.each([0, -1, 1.5, 1e9])('refuses to record %s steps', async (steps) => {
-    const tracer = new FakeTracer()
-    await expect(openTrace(await serve(tracer), steps)).rejects.toThrow('cannot record steps (400)')
-    expect(tracer.asked).toEqual([])
+  it('carries the longest filter to the workers', async () => {
+    const worker = memoryWorker()
+    const filter: BpfProgram = [...Array(4092).fill([0, 255, 255, 0xffff_ffff]), ...byteIs(9, 17)]
+    const seen = follow(await openTrace((await serve([worker])).path, { filter }))
+    worker.send(icmpEcho(), udpPacket())
+    await expect.poll(() => seen.reads).toMatchObject([{ bytes: udpPacket() }])
   })
 
-  it('fails where there is nothing to trace, or no daemon', async () => {
-    await expect(openTrace(await serve(null), 5)).rejects.toThrow('cannot record steps (409)')
-    const noDaemon = join(temporaryDirectory(), API_SOCKET)
-    await expect(openTrace(noDaemon, 5)).rejects.toMatchObject({ code: 'daemon-unreachable', exitCode: 4 })
+  it('has eight readers at most; one that hangs up leaves its ring to the next', async () => {
+    const worker = memoryWorker()
+    const { path } = await serve([worker])
+    const streams = await Promise.all(Array.from({ length: 8 }, () => openTrace(path)))
+    const rings = new Set(worker.traces.running.map(({ ring }) => ring))
+    await expect(openTrace(path)).rejects.toThrow('8 traces run; end one of them')
+    for (const stream of streams) stream.close()
+    worker.send(icmpEcho())
+    await expect.poll(() => worker.traces.running.length).toBe(0)
+    const seen = follow(await openTrace(path))
+    expect(rings.has(worker.traces.running[0]!.ring)).toBe(true)
+    worker.send(udpPacket())
+    await expect.poll(() => seen.reads).toMatchObject([{ bytes: udpPacket() }])
+  })
+
+  it('of drops has the next ones and needs no sink; the last drops include earlier ones', async () => {
+    const worker = memoryWorker()
+    const { path } = await serve([worker])
+    const [earlier, later] = ['224.0.0.1', '10.244.9.9'].map((destination) => icmpEcho({ destination }))
+    worker.send(earlier!)
+    const seen = follow(await openTrace(path, { dropsOnly: true }))
+    worker.send(icmpEcho(), later!)
+    await expect.poll(() => seen).toMatchObject({ reads: [{ bytes: later }], lost: 0 })
+    expect(worker.traces.running).toEqual([])
+    expect((await readLastDrops(path)).drops.map(([read]) => read!.bytes)).toEqual([earlier, later])
+  })
+
+  it.each([{ snapBytes: 0 }, { snapBytes: 1.5 }, { sampleOneIn: 1e9 }, { filter: [] }])(
+    'refuses %j',
+    async (options) => {
+      await expect(openTrace((await serve([])).path, options)).rejects.toMatchObject({ code: 'usage' })
+    },
+  )
+
+  it('fails where there is nothing to trace, no daemon, or one of another version', async () => {
+    await expect(openTrace((await serve(null)).path)).rejects.toThrow('only the userspace dataplane has steps')
+    const path = join(temporaryDirectory(), API_SOCKET)
+    await expect(openTrace(path)).rejects.toMatchObject({ code: 'daemon-unreachable', exitCode: 4 })
+    const other = createServer((_, response) => response.end('{}')).listen(path)
+    onTestFinished(() => void other.close())
+    await once(other, 'listening')
+    await expect(openTrace(path)).rejects.toThrow('has another trace format')
   })
 
   it('takes over the socket of a daemon that died', async () => {
@@ -99,7 +165,7 @@ describe('the trace stream', () => {
       path,
     ])
     expect(statSync(path).isSocket()).toBe(true)
-    const trace = await openTrace(await serve(new FakeTracer(), path), 5)
+    const trace = await openTrace((await serve([], path)).path)
     trace.close()
   })
 })

@@ -7,6 +7,7 @@ import { UdpEncapsulation } from '../../../dataplane/encap/udp.ts'
 import { VxlanEncapsulation } from '../../../dataplane/encap/vxlan.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../../../dataplane/engine/engine.ts'
+import { dropLogMemory } from '../../../dataplane/engine/flight-recorder/drop-log.ts'
 import { encodeForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
 import type { ForwardingEntry } from '../../../dataplane/forwarding/remote-vtep.ts'
 import { gather, MemoryDevice } from '../../../dataplane/io/memory/memory-device.ts'
@@ -82,6 +83,7 @@ export interface NodeOptions {
   readonly queueLength?: number
   /** Wraps the socket of node A, or replaces it. */
   readonly wrapSocket?: (socket: UnderlaySocket, memory: PacketMemory) => UnderlaySocket
+  readonly dropLog?: SharedArrayBuffer
   readonly nowMs?: () => number
   /** Errno with which the TUN refuses a write, 0 to accept it. */
   readonly refuseWrite?: (written: Written) => number
@@ -92,6 +94,7 @@ export class MemoryNode {
   readonly device: MemoryDevice
   readonly socket: MemorySocket
   readonly counters = new Counters()
+  readonly dropLog: SharedArrayBuffer
   readonly engine: Engine
   readonly written: Written[] = []
   /** Errno that the next writes to the TUN return, 0 for success. */
@@ -110,12 +113,14 @@ export class MemoryNode {
     const isVxlan = encapsulation === 'vxlan'
     const port = PORTS[encapsulation]
     this.socket = underlay.open({ address: ip(facts.underlay), port, receivesMerged, queueLength })
+    this.dropLog = options.dropLog ?? dropLogMemory()
     this.engine = new Engine({
       memory,
       device: this.device,
       socket: options.wrapSocket?.(this.socket, memory) ?? this.socket,
       encapsulation: isVxlan ? new VxlanEncapsulation({ vni: VNI, mac: facts.mac }) : new UdpEncapsulation(),
       counters: this.counters,
+      dropLog: this.dropLog,
       settings: {
         ...DEFAULT_ENGINE_SETTINGS,
         overlayAddress: ip(facts.subnet),

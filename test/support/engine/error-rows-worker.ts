@@ -54,6 +54,7 @@ const setupOf = (driver: WorkerDriver) =>
     },
     descriptors: { tunFd: 3, socketFd: 4, senderFds: [], pathFds: null, wakeUpFd: 5 },
     counters: new Counters().buffer,
+    traces: [],
     table: { table: EMPTY_TABLE, activity: new WorkerTraffic().open(EMPTY_TABLE).activity },
   }) as unknown as WorkerSetup
 

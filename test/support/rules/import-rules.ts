@@ -15,19 +15,28 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   encap: ['forwarding', 'wire', 'drop-reason.ts'],
   'engine/inner': ['encap', 'wire', 'memory', 'drop-reason.ts'],
   'engine/accounting': ['driver', 'forwarding', 'drop-reason.ts', 'step.ts'],
-  'engine/offload': ['engine/inner', 'engine/accounting', 'driver', 'memory', 'wire', 'settings.ts', 'step.ts'],
+  'engine/flight-recorder': [
+    ...['engine/icmp', 'engine/inner', 'engine/source-check'],
+    ...['driver', 'forwarding', 'memory', 'wire', 'settings.ts', 'drop-reason.ts', 'step.ts'],
+  ],
+  'engine/offload': [
+    ...['engine/inner', 'engine/accounting', 'engine/flight-recorder'],
+    ...['driver', 'memory', 'wire', 'settings.ts', 'step.ts'],
+  ],
   'engine/source-check': ['engine/inner', 'driver', 'forwarding', 'wire', 'settings.ts', 'drop-reason.ts', 'step.ts'],
   'engine/icmp': ['engine/inner', 'engine/accounting', 'driver', 'memory', 'wire', 'settings.ts', 'step.ts'],
   'engine/paths': [
     ...['engine/accounting', 'engine/icmp', 'engine/inner', 'driver', 'forwarding', 'memory', 'wire', 'settings.ts'],
   ],
   engine: [
+    'engine/flight-recorder',
     ...['engine/accounting', 'engine/icmp', 'engine/inner', 'engine/offload', 'engine/paths', 'engine/source-check'],
     ...['driver', 'encap', 'forwarding', 'memory', 'wire', 'settings.ts', 'drop-reason.ts', 'step.ts'],
   ],
   io: ['driver', 'memory', 'wire', 'settings.ts'],
+  trace: ['engine/inner', 'encap', 'forwarding', 'memory', 'wire', 'drop-reason.ts', 'step.ts'],
   worker: [
-    ...['engine', 'engine/accounting', 'engine/offload', 'engine/source-check'],
+    ...['engine', 'engine/accounting', 'engine/flight-recorder', 'engine/offload', 'engine/source-check', 'trace'],
     ...['driver', 'encap', 'forwarding', 'io', 'memory', 'settings.ts', 'step.ts'],
   ],
   'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts'],

@@ -1,0 +1,137 @@
+// The sink of one reader in one worker: selects packets, stamps their steps and writes them into the reader's ring.
+// While the ring is nearly full it skips whole packets and counts each as one lost record.
+import type { PacketMemory } from '../memory/packet-memory.ts'
+import { type Selection, SKIP_FLOW, SKIP_PACKET, type Step, type StepSink, TRACE_PACKET } from '../step.ts'
+import type { BpfProgram } from '../wire/bpf.ts'
+import { PacketSelector } from './packet-selector.ts'
+import { NO_ROOM, RingWriter } from './record-ring.ts'
+import { MAX_STEP_WORDS, StepEncoder } from './step-record.ts'
+
+/** What a reader wants to be recorded. */
+export interface RecordingOptions {
+  /** Bytes kept of each packet, 1 or more. */
+  readonly snapBytes: number
+  /** One of so many flows is recorded, 1 to 65,536: both directions, and the same flows on every node. */
+  readonly sampleOneIn: number
+  /** Tests the inner IP packet (DLT_RAW); a super-packet is tested whole. */
+  readonly filter: BpfProgram | null
+}
+
+/** No frame is larger: the largest IP packet behind a tunnel header. */
+const MAX_FRAME_BYTES = 65 * 1024
+/** Size of the tables of messages and IDs, a power of two. Above the sends that can be pending. */
+const SLOTS = 1024
+/** Steps of a turn that each read the clock. Reading it costs as much as forwarding a packet. */
+const EXACT_STEPS = 256
+/** Later steps of a turn share a reading in groups of this size. */
+const STEPS_PER_READING = 16
+
+export class RingSink implements StepSink {
+  readonly #ring: RingWriter
+  readonly #encoder: StepEncoder
+  readonly #selector: PacketSelector
+  readonly #nowMs: () => number
+  readonly #recordWords: number
+  /** The engine also emits the steps of packets that only another reader has selected. */
+  #isSelected = false
+  /** Marks IDs of this turn whose write or ICMP answer may follow later. A collision records a superfluous step. */
+  readonly #ids = new Uint8Array(SLOTS)
+  /** Messages with a selected frame. */
+  readonly #messages = new Float64Array(SLOTS)
+  /** The start of the send of each of these messages. */
+  readonly #sendsMs = new Float64Array(SLOTS)
+  #timeMs = 0
+  #stepsOfTurn = 0
+
+  /** `nowMs` is CLOCK_MONOTONIC. @throws RangeError for an invalid filter */
+  constructor(memory: PacketMemory, ring: SharedArrayBuffer, options: RecordingOptions, nowMs: () => number) {
+    const snapBytes = Math.min(options.snapBytes, MAX_FRAME_BYTES)
+    this.#ring = new RingWriter(ring)
+    this.#encoder = new StepEncoder(memory, this.#ring.words, snapBytes)
+    this.#selector = new PacketSelector(memory.view, options.filter, options.sampleOneIn)
+    this.#nowMs = nowMs
+    this.#recordWords = MAX_STEP_WORDS + Math.ceil(snapBytes / 4)
+  }
+
+  select(at: number, length: number): Selection {
+    let selection = this.#selector.select(at, length)
+    if (selection === TRACE_PACKET && this.#ring.isNearlyFull) {
+      this.#ring.countLost()
+      selection = SKIP_PACKET
+    }
+    this.#isSelected = selection === TRACE_PACKET
+    return selection
+  }
+
+  step(step: Step): void {
+    const { kind } = step
+    if (kind === 'send') {
+      if (this.#awaitsSend(step.message)) this.#write(step, this.#sendsMs[slotOf(step.message)]!)
+    } else if (kind === 'tun-write') {
+      if (this.#ids[slotOf(step.id)] === 1) this.#write(step, this.#timeMs)
+    } else if (kind === 'icmp-answer') {
+      if (this.#ids[slotOf(step.id)] === 1) this.#write(step, this.#stamp())
+    } else if (this.#isSelected) {
+      if (kind === 'encap') this.#messages[slotOf(step.message)] = step.message
+      else if (kind === 'merge') this.#ids[slotOf(step.into)] = 1
+      else if (kind === 'tun-read' || kind === 'segment' || kind === 'decap') this.#ids[slotOf(step.id)] = 1
+      this.#write(step, this.#stamp())
+    }
+  }
+
+  beforeSend(message: number): void {
+    if (this.#awaitsSend(message)) this.#sendsMs[slotOf(message)] = this.#nowMs()
+  }
+
+  beforeWrite(): void {
+    this.#timeMs = this.#nowMs()
+  }
+
+  /** Ends a turn: the reader sees its steps from now on. Never called while a direction runs. */
+  publish(): void {
+    this.#ring.publish()
+    if (this.#stepsOfTurn > 0) this.#ids.fill(0)
+    this.#stepsOfTurn = 0
+  }
+
+  #awaitsSend(message: number): boolean {
+    return this.#messages[slotOf(message)] === message
+  }
+
+  #stamp(): number {
+    const count = this.#stepsOfTurn++
+    if (count < EXACT_STEPS || count % STEPS_PER_READING === 0) this.#timeMs = this.#nowMs()
+    return this.#timeMs
+  }
+
+  #write(step: Step, timeMs: number): void {
+    const start = this.#ring.reserve(this.#recordWords)
+    if (start === NO_ROOM) this.#ring.countLost()
+    else this.#ring.append(this.#encoder.encode(step, timeMs, start))
+  }
+}
+
+function slotOf(idOrMessage: number): number {
+  return idOrMessage & (SLOTS - 1)
+}
+
+/** One sink for the engine that serves all readers; `null` without a reader. */
+export function joinSinks(sinks: readonly RingSink[]): StepSink | null {
+  if (sinks.length <= 1) return sinks[0] ?? null
+  return {
+    select(at, length) {
+      let selection: Selection = SKIP_FLOW
+      for (const sink of sinks) selection = Math.max(selection, sink.select(at, length)) as Selection
+      return selection
+    },
+    step(step) {
+      for (const sink of sinks) sink.step(step)
+    },
+    beforeSend(message) {
+      for (const sink of sinks) sink.beforeSend(message)
+    },
+    beforeWrite() {
+      for (const sink of sinks) sink.beforeWrite()
+    },
+  }
+}

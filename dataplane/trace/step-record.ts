@@ -1,0 +1,280 @@
+// A step as a record of 32-bit words, in the byte order of the machine: written by a worker, read by the process that
+// shows it. A record holds its time (two words), the kind, the fields in the order of the reader below, the number of
+// packet bytes, and these bytes.
+import { DROP_REASON_NAMES } from '../drop-reason.ts'
+import { IPV6_WORDS, ipv6FromWords, wordsOfIpv6 } from '../forwarding/address-words.ts'
+import type { ForwardingEntry } from '../forwarding/remote-vtep.ts'
+import type { PacketMemory } from '../memory/packet-memory.ts'
+import { copyToWords, readTimeNs, TIME_WORDS, writeTime } from '../memory/record-words.ts'
+import type { RecordedStep, Step, StepKind } from '../step.ts'
+import type { Prefix } from '../wire/prefix.ts'
+
+/** Raised with each change of the layout, here or in engine/flight-recorder. */
+const LAYOUT_VERSION = 1
+/** Equal in two programs that can read each other's records, which name drop reasons by their index. */
+export const RECORD_FORMAT = `${LAYOUT_VERSION} ${DROP_REASON_NAMES.join()}`
+/** Most words of a record without its bytes. */
+export const MAX_STEP_WORDS = 32
+
+const VERDICTS = ['completed', 'verified', 'partial', 'unused', 'bad'] as const
+const DIRECTIONS = ['outbound', 'inbound'] as const
+
+type Fields<Kind> = Omit<Extract<Step, { kind: Kind }>, 'kind'>
+
+const READERS: { readonly [Kind in StepKind]: (from: Cursor) => Fields<Kind> } = {
+  'tun-read': (from) => ({
+    id: from.word(),
+    at: from.word(),
+    length: from.word() | 0, // negative for a read that ends inside its virtio-net header
+    gsoType: from.word(),
+    gsoSize: from.word(),
+    needsChecksum: from.word() === 1,
+  }),
+  lookup: (from) => ({ id: from.word(), generation: from.word(), destination: from.address(), entry: from.entry() }),
+  fit: (from) => ({ id: from.word(), length: from.word(), mtuBytes: from.word() }),
+  segment: (from) => ({
+    id: from.word(),
+    parent: from.word(),
+    index: from.word(),
+    at: from.word(),
+    headerLength: from.word(),
+    payloadAt: from.word(),
+    payloadLength: from.word(),
+  }),
+  checksum: (from) => ({ id: from.word(), verdict: VERDICTS[from.word()]! }),
+  encap: (from) => ({
+    id: from.word(),
+    at: from.word(),
+    length: from.word(),
+    headerLength: from.word(),
+    payloadAt: from.word(),
+    payloadLength: from.word(),
+    outerTos: from.word(),
+    message: from.word(),
+  }),
+  send: (from) => ({
+    message: from.word(),
+    port: from.word(),
+    packets: from.word(),
+    bytes: from.word(),
+    segmentSize: from.word(),
+    errno: from.word(),
+    address: from.address(),
+  }),
+  receive: (from) => ({
+    datagram: from.word(),
+    at: from.word(),
+    length: from.word(),
+    port: from.word(),
+    tos: from.word(),
+    segmentSize: from.word(),
+    address: from.address(),
+  }),
+  decap: (from) => ({ id: from.word(), datagram: from.word(), at: from.word(), length: from.word() }),
+  'source-check': (from) => ({ id: from.word(), generation: from.word(), source: from.address(), entry: from.entry() }),
+  ecn: (from) => ({ id: from.word(), innerBefore: from.word(), outer: from.word(), inner: from.word() }),
+  merge: (from) => ({ id: from.word(), into: from.word(), index: from.word() }),
+  'tun-write': (from) => ({
+    id: from.word(),
+    packets: from.word(),
+    bytes: from.word(),
+    gsoType: from.word(),
+    gsoSize: from.word(),
+    errno: from.word(),
+  }),
+  drop: (from) => ({
+    id: from.word(),
+    packets: from.word(),
+    at: from.word(),
+    length: from.word(),
+    direction: DIRECTIONS[from.word()]!,
+    reason: DROP_REASON_NAMES[from.word()]!,
+  }),
+  'icmp-answer': (from) => ({
+    id: from.word(),
+    type: from.word(),
+    code: from.word(),
+    suppressed: from.word() === 1,
+    to: from.address(),
+  }),
+}
+
+const KINDS = Object.keys(READERS) as StepKind[]
+const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<StepKind, number>
+
+/** Yields the steps of whole records; their bytes are views of `words`. */
+export function* decodeSteps(words: Int32Array, worker: number): Generator<RecordedStep> {
+  const from = new Cursor(words)
+  while (from.next < words.length) {
+    const timeNs = readTimeNs(words, from.next)
+    from.next += TIME_WORDS
+    const kind = KINDS[from.word()]!
+    const step = { kind, ...READERS[kind](from) } as Step
+    yield { timeNs, worker, step, bytes: from.bytes() }
+  }
+}
+
+/** Returns a copy of the packet or frame of a step, empty for a step without bytes. Call it from the sink. */
+export function stepBytes({ bytes }: PacketMemory, step: Step): Uint8Array {
+  if (!('at' in step)) return new Uint8Array(0)
+  if (!('payloadAt' in step)) return bytes.slice(step.at, step.at + step.length)
+  const front = step.kind === 'segment' ? step.headerLength : step.length - step.payloadLength
+  const whole = new Uint8Array(front + step.payloadLength)
+  whole.set(bytes.subarray(step.at, step.at + front))
+  whole.set(bytes.subarray(step.payloadAt, step.payloadAt + step.payloadLength), front)
+  return whole
+}
+
+class Cursor {
+  next = 0
+  readonly #words: Uint32Array
+  readonly #noBytes = new Uint8Array(0)
+
+  constructor(words: Int32Array) {
+    this.#words = new Uint32Array(words.buffer, words.byteOffset, words.length)
+  }
+
+  word(): number {
+    return this.#words[this.next++]!
+  }
+
+  address(): number | bigint {
+    if (this.word() === 4) return this.word()
+    this.next += IPV6_WORDS
+    return ipv6FromWords(this.#words, this.next - IPV6_WORDS)
+  }
+
+  entry(): ForwardingEntry | null {
+    if (this.word() === 0) return null
+    const prefix = { length: this.word(), address: this.address() } as Prefix
+    const mac = this.word() * 2 ** 32 + this.word()
+    return { prefix, vtep: { mac, port: this.word(), vni: this.word(), underlayAddress: this.address() } }
+  }
+
+  bytes(): Uint8Array {
+    const length = this.word()
+    if (length === 0) return this.#noBytes
+    const at = this.#words.byteOffset + this.next * 4
+    this.next += (length + 3) >> 2
+    return new Uint8Array(this.#words.buffer, at, length)
+  }
+}
+
+/** Writes records. Each kind has separate code: a loop over field names would take several times as long. */
+export class StepEncoder {
+  readonly #memory: PacketMemory
+  readonly #words: Int32Array
+  readonly #wordBytes: Uint8Array
+  readonly #snapBytes: number
+  #next = 0
+
+  constructor(memory: PacketMemory, words: Int32Array, snapBytes: number) {
+    this.#memory = memory
+    this.#words = words
+    this.#wordBytes = new Uint8Array(words.buffer, words.byteOffset, words.byteLength)
+    this.#snapBytes = snapBytes
+  }
+
+  /** Writes the record of a step at index `start`; returns its words. */
+  encode(step: Step, timeMs: number, start: number): number {
+    writeTime(this.#words, start, timeMs)
+    this.#next = start + TIME_WORDS
+    return this.#fields(step) - start
+  }
+
+  /** Returns the index behind the record. */
+  #fields(step: Step): number {
+    switch (step.kind) {
+      case 'tun-read':
+        this.#four(CODES['tun-read'], step.id, step.at, step.length)
+        return this.#three(step.gsoType, step.gsoSize, Number(step.needsChecksum)).#packet(step.at, step.length)
+      case 'lookup':
+        return this.#three(CODES.lookup, step.id, step.generation).#address(step.destination).#entry(step.entry).#end()
+      case 'fit':
+        return this.#four(CODES.fit, step.id, step.length, step.mtuBytes).#end()
+      case 'segment':
+        this.#four(CODES.segment, step.id, step.parent, step.index)
+        this.#four(step.at, step.headerLength, step.payloadAt, step.payloadLength)
+        return this.#packet(step.at, step.headerLength, step.payloadAt, step.payloadLength)
+      case 'checksum':
+        return this.#three(CODES.checksum, step.id, VERDICTS.indexOf(step.verdict)).#end()
+      case 'encap':
+        this.#four(CODES.encap, step.id, step.at, step.length).#one(step.headerLength)
+        this.#four(step.payloadAt, step.payloadLength, step.outerTos, step.message)
+        return this.#packet(step.at, step.length - step.payloadLength, step.payloadAt, step.payloadLength)
+      case 'send':
+        this.#four(CODES.send, step.message, step.port, step.packets)
+        return this.#three(step.bytes, step.segmentSize, step.errno).#address(step.address).#end()
+      case 'receive':
+        this.#four(CODES.receive, step.datagram, step.at, step.length)
+        return this.#three(step.port, step.tos, step.segmentSize).#address(step.address).#packet(step.at, step.length)
+      case 'decap':
+        return this.#one(CODES.decap).#four(step.id, step.datagram, step.at, step.length).#packet(step.at, step.length)
+      case 'source-check':
+        this.#three(CODES['source-check'], step.id, step.generation)
+        return this.#address(step.source).#entry(step.entry).#end()
+      case 'ecn':
+        return this.#one(CODES.ecn).#four(step.id, step.innerBefore, step.outer, step.inner).#end()
+      case 'merge':
+        return this.#four(CODES.merge, step.id, step.into, step.index).#end()
+      case 'tun-write':
+        this.#four(CODES['tun-write'], step.id, step.packets, step.bytes)
+        return this.#three(step.gsoType, step.gsoSize, step.errno).#end()
+      case 'drop':
+        this.#four(CODES.drop, step.id, step.packets, step.at)
+        this.#three(step.length, DIRECTIONS.indexOf(step.direction), DROP_REASON_NAMES.indexOf(step.reason))
+        return this.#packet(step.at, step.length)
+      case 'icmp-answer':
+        this.#four(CODES['icmp-answer'], step.id, step.type, step.code)
+        return this.#one(Number(step.suppressed)).#address(step.to).#end()
+    }
+  }
+
+  #one(word: number): this {
+    this.#words[this.#next++] = word
+    return this
+  }
+
+  #three(first: number, second: number, third: number): this {
+    const words = this.#words
+    const next = this.#next
+    words[next] = first
+    words[next + 1] = second
+    words[next + 2] = third
+    this.#next = next + 3
+    return this
+  }
+
+  #four(first: number, second: number, third: number, fourth: number): this {
+    return this.#three(first, second, third).#one(fourth)
+  }
+
+  #address(address: number | bigint): this {
+    if (typeof address === 'number') return this.#one(4).#one(address)
+    this.#one(6)
+    for (const word of wordsOfIpv6(address)) this.#one(word)
+    return this
+  }
+
+  #entry(entry: ForwardingEntry | null): this {
+    if (entry === null) return this.#one(0)
+    const { prefix, vtep } = entry
+    this.#one(1).#one(prefix.length).#address(prefix.address)
+    return this.#four((vtep.mac / 2 ** 32) | 0, vtep.mac | 0, vtep.port, vtep.vni).#address(vtep.underlayAddress)
+  }
+
+  /** Ends a record without bytes. */
+  #end(): number {
+    return this.#one(0).#next
+  }
+
+  /** Ends a record with the bytes of a packet; the payload of a segment does not follow its headers. */
+  #packet(at: number, length: number, payloadAt = 0, payloadLength = 0): number {
+    const front = Math.max(0, Math.min(length, this.#snapBytes))
+    const rest = Math.min(payloadLength, this.#snapBytes - front)
+    const start = this.#one(front + rest).#next
+    copyToWords(this.#memory, at, front, this.#words, start)
+    if (rest > 0) this.#wordBytes.set(this.#memory.bytes.subarray(payloadAt, payloadAt + rest), start * 4 + front)
+    return start + ((front + rest + 3) >> 2)
+  }
+}

@@ -1,0 +1,135 @@
+// Serves /trace and /drops of the local socket: moves records from the workers' shared memory to each reader's connection.
+// Nothing is taken for a reader whose connection is full, so that its ring fills and the worker counts the losses.
+import type { ServerResponse } from 'node:http'
+import type { Recording, WorkerTraces } from '../../dataplane/index.ts'
+import type { Tracer } from '../backend/backend.ts'
+import {
+  encodeChunk,
+  parseRecordingQuery,
+  type RecordChunk,
+  recordsContentType,
+  WALL_OFFSET_HEADER,
+} from '../trace/trace-protocol.ts'
+import { refuseRequest } from './http-server.ts'
+
+/** Each reader of steps has a ring of 4 MiB in each worker, and as much may wait for its connection. */
+const MAX_READERS = 8
+/** Interval at which records are taken, milliseconds. */
+const TAKE_MS = 10
+const LAST_DROPS_PER_REASON = 16
+
+export class TraceServer {
+  #readers = 0
+  #lostRecords = 0
+
+  /** Records that were lost because a reader was too slow. */
+  get lostRecords(): number {
+    return this.#lostRecords
+  }
+
+  async answer({ pathname, searchParams }: URL, tracer: Tracer | null, response: ServerResponse): Promise<void> {
+    if (tracer === null) return refuseRequest(response, 409, 'only the userspace dataplane has steps to trace')
+    if (!tracer.isStarted) return refuseRequest(response, 409, 'the node has not started to forward')
+    if (pathname === '/drops' && !searchParams.has('follow')) return sendLastDrops(tracer, response)
+    if (this.#readers === MAX_READERS) return refuseRequest(response, 429, `${MAX_READERS} traces run; end one of them`)
+    if (pathname === '/drops') return this.#stream(tracer, (worker) => worker.recordDrops(), response)
+    const options = parseRecordingQuery(searchParams)
+    if (typeof options === 'string') return refuseRequest(response, 400, options)
+    return this.#stream(tracer, (worker) => worker.recordSteps(options), response)
+  }
+
+  async #stream(tracer: Tracer, record: (worker: WorkerTraces) => Recording, response: ServerResponse): Promise<void> {
+    const recordings = new Recordings(tracer, record)
+    const take = (): RecordChunk[] => {
+      const chunks = recordings.take()
+      for (const { lost } of chunks) this.#lostRecords += lost
+      return chunks
+    }
+    const timer = setInterval(() => {
+      if (response.headersSent && !response.writableNeedDrain) sendChunks(take(), response)
+      recordings.followWorkers()
+    }, TAKE_MS)
+    this.#readers += 1
+    response.on('close', () => {
+      this.#readers -= 1
+      clearInterval(timer)
+      take()
+      recordings.close()
+    })
+    await recordings.started()
+    sendHeaders(response)
+  }
+}
+
+/** The recordings of one reader, one in each worker. */
+class Recordings {
+  readonly #tracer: Tracer
+  readonly #record: (worker: WorkerTraces) => Recording
+  readonly #open = new Map<WorkerTraces, { readonly worker: number; readonly recording: Recording }>()
+  #nextWorker = 0
+
+  constructor(tracer: Tracer, record: (worker: WorkerTraces) => Recording) {
+    this.#tracer = tracer
+    this.#record = record
+    this.followWorkers()
+  }
+
+  /** A backend replaces its workers when the underlay changes; the new ones get new numbers. */
+  followWorkers(): void {
+    for (const traces of this.#tracer.workers()) {
+      if (!this.#open.has(traces))
+        this.#open.set(traces, { worker: this.#nextWorker++, recording: this.#record(traces) })
+    }
+  }
+
+  async started(): Promise<void> {
+    await Promise.all([...this.#open.values()].map(({ recording }) => recording.started))
+  }
+
+  /** Also takes the last records of workers that have ended. */
+  take(): RecordChunk[] {
+    const chunks = [...this.#open.values()].map(({ worker, recording }) => ({ worker, ...recording.take() }))
+    const running = this.#tracer.workers()
+    for (const traces of this.#open.keys()) if (!running.includes(traces)) this.#open.delete(traces)
+    return chunks
+  }
+
+  close(): void {
+    for (const { recording } of this.#open.values()) recording.close()
+  }
+}
+
+function sendLastDrops(tracer: Tracer, response: ServerResponse): void {
+  const chunks = tracer.workers().map((traces, worker) => ({ worker, ...traces.lastDrops(LAST_DROPS_PER_REASON) }))
+  sendHeaders(response)
+  sendChunks(chunks, response)
+  response.end()
+}
+
+function sendHeaders(response: ServerResponse): void {
+  response.writeHead(200, { 'content-type': recordsContentType(), [WALL_OFFSET_HEADER]: `${wallOffsetNs()}` })
+  response.flushHeaders()
+}
+
+function sendChunks(chunks: readonly RecordChunk[], response: ServerResponse): void {
+  const filled = chunks.filter(({ words, lost }) => words.length > 0 || lost > 0)
+  for (const bytes of filled.flatMap(encodeChunk)) response.write(bytes)
+}
+
+/**
+ * CLOCK_REALTIME minus CLOCK_MONOTONIC, to a few microseconds. Date has whole milliseconds, so each reading gives a lower
+ * bound; the best one is at the start of a millisecond. Takes up to 1 ms, and up to 20 ms on a busy machine.
+ */
+function wallOffsetNs(): bigint {
+  const read = () => BigInt(Date.now()) * 1_000_000n - process.hrtime.bigint()
+  let best = read()
+  let before = best
+  // Ends at a step of the clock that lies between two readings at most 5 µs apart.
+  for (const endMs = performance.now() + 20; performance.now() < endMs; ) {
+    const offset = read()
+    if (offset > best) best = offset
+    if (offset - before > 995_000n) break
+    before = offset
+  }
+  return best
+}

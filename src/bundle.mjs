@@ -17,7 +17,8 @@ const keepModuleUrls = {
 await build({
   input: MAIN,
   platform: 'node',
-  external: /^[^./]/, // npm installs and updates the packages
+  // npm installs and updates the packages. Rolldown's own helpers, as for a template with a script tag, are bundled.
+  external: /^(?!@oxc-project\/runtime)[\w@]/,
   plugins: [keepModuleUrls],
   output: { dir: DIRECTORY, chunkFileNames: 'main-[name].js' },
 })

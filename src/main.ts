@@ -19,6 +19,7 @@ import { labCommand } from './cli/lab/lab.ts'
 import { pingNodeCommand } from './cli/ping-node.ts'
 import { runCommand } from './cli/run.ts'
 import { statusCommand } from './cli/status.ts'
+import { traceCommand } from './cli/trace/trace.ts'
 import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'
 import { manPagesCommand } from './cli/usage/man-pages.ts'
@@ -57,6 +58,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(configCommand(output.out, exit))
     .addCommand(dockerOptsCommand())
     .addCommand(pingNodeCommand(exit))
+    .addCommand(traceCommand(exit))
     .addCommand(doctorCommand(exit))
     .addCommand(cleanupCommand())
     .addCommand(versionCommand(output))

@@ -5,15 +5,22 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
 import { table } from '../../base/table.ts'
-import { paint, shown, type Terminal, terminalOf } from '../../base/terminal.ts'
+import { paint, type Terminal, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { Lab } from '../../lab/lab.ts'
 import { labFiles } from '../../lab/lab-state.ts'
+import { followJourneys } from '../../trace/journey/live.ts'
+import { summarizePacket } from '../../trace/packet-summary.ts'
+import { journeyTree } from '../../trace/view/journey-text.ts'
 import { interruption } from '../interruption.ts'
+import { labDaemons } from '../trace/traced-daemons.ts'
 import { CliCommand } from '../usage/command.ts'
 import { iperfText, labStatusText, pingMatrix, suggestions } from './output.ts'
-import { pingJourney } from './ping-journey.ts'
 import { type LabFlags, printResult } from './subcommand.ts'
+
+const TRACED_PINGS = 10
+/** Longest wait for their steps, milliseconds. */
+const TRACE_LIMIT_MS = 10_000
 
 /** Where the tour is printed. */
 interface Screen {
@@ -133,8 +140,19 @@ function showLeases(lab: Lab, { terminal, show }: Screen): boolean {
   return status.peers.length === lab.hosts.length - 1
 }
 
+/** Prints the last of several echo requests: the first ones are slow, because Node still compiles code. */
 async function followPing(lab: Lab, { terminal, show }: Screen): Promise<boolean> {
-  const journey = await pingJourney(lab, 'pod1.1', 'pod3.1', terminal)
-  show(shown(journey.text, terminal))
-  return journey.complete
+  const { daemons, names } = await labDaemons(lab.name)
+  const limit = new AbortController()
+  const source = await followJourneys(daemons, names, { maxDelayMs: TRACE_LIMIT_MS, signal: limit.signal })
+  const { received } = await lab.ping('pod1.1', 'pod3.1', { count: TRACED_PINGS })
+  setTimeout(() => limit.abort(), TRACE_LIMIT_MS).unref()
+  let requests = 0
+  for await (const journey of source.journeys) {
+    const [{ node, inner }] = journey.traces
+    if (node.name !== 'host1' || !summarizePacket(inner)?.echo || ++requests < TRACED_PINGS) continue
+    show(journeyTree(journey, { names, verbosity: 3 }, terminal))
+    return received === TRACED_PINGS && journey.verdict === 'delivered'
+  }
+  return false
 }

@@ -1,9 +1,9 @@
 // Words for steps: every kind has its sentence, with the values of the step in it.
 import { describe, expect, it } from 'vitest'
-import { type ForwardingEntry, STEPS, type Step, type StepKind } from '../../../dataplane/index.ts'
-import { explainGap, explainStep } from '../../../src/trace/explain.ts'
-import { enginePair, entryFor, NODE_B, recordSteps } from '../../support/engine/engine-pair.ts'
-import { icmpEcho, ip, udpPacket } from '../../support/engine/packets.ts'
+import { type ForwardingEntry, STEPS, type Step, type StepKind } from '../../../../dataplane/index.ts'
+import { explainGap, explainStep, stepSentence } from '../../../../src/trace/view/step-text.ts'
+import { enginePair, entryFor, NODE_B, recordSteps } from '../../../support/engine/engine-pair.ts'
+import { icmpEcho, ip, udpPacket } from '../../../support/engine/packets.ts'
 
 const entry: ForwardingEntry = entryFor(NODE_B)
 
@@ -40,7 +40,7 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
   ],
   send: [
     { kind: 'send', message: 1, ...node(2), packets: 3, bytes: 318, segmentSize: 106, errno: 101 },
-    '3 packets, 318 bytes to 192.0.2.2:8472: failed, errno 101',
+    '3 packets, 318 bytes to 192.0.2.2:8472: failed, errno 101 (ENETUNREACH)',
   ],
   receive: [
     { kind: 'receive', datagram: 1, at: 0, length: 318, ...node(1), tos: 0, segmentSize: 106 },
@@ -71,6 +71,7 @@ describe('a step in words', () => {
   it.each(Object.keys(STEPS) as StepKind[])('says what happened: %s', (kind) => {
     const [step, sentence] = EXAMPLES[kind]
     const { number } = STEPS[kind]
+    expect(stepSentence(step)).toBe(sentence)
     expect(explainStep(step)).toBe(`${number === 0 ? ' ' : number} ${kind.padEnd(12)} ${sentence}`)
   })
 

@@ -1,6 +1,9 @@
 // Renders steps as sentences. The engine emits data; no other file renders it as text.
+import { getSystemErrorName } from 'node:util'
 import {
   type Direction,
+  DROP_REASONS,
+  type DropReason,
   type ForwardingEntry,
   formatAddress,
   formatEntry,
@@ -8,14 +11,14 @@ import {
   gsoTypeName,
   STEPS,
   type Step,
-} from '../../dataplane/index.ts'
-import { pluralize } from '../base/text.ts'
+} from '../../../dataplane/index.ts'
+import { pluralize } from '../../base/text.ts'
 
 const ECN_NAMES = ['Not-ECT', 'ECT(1)', 'ECT(0)', 'CE'] as const
 
 /** `3 lookup   10.244.2.0/24 → 192.0.2.2 …`: number in its direction's flow, name, what happened. */
 export function explainStep(step: Step): string {
-  return line(STEPS[step.kind].number, step.kind, sentenceFor(step))
+  return line(STEPS[step.kind].number, step.kind, stepSentence(step))
 }
 
 /** What it means if a packet reaches a later step of its direction without a trace of this one. */
@@ -45,7 +48,13 @@ function line(number: number, name: string, sentence: string): string {
   return `${number === 0 ? ' ' : number} ${name} `.padEnd(SENTENCE_COLUMN) + sentence
 }
 
-function sentenceFor(step: Step): string {
+/** `no-route: no lease covers …`: the name of the counter, and the words that `status` prints for it. */
+export function dropSentence(reason: DropReason): string {
+  return `${reason}: ${DROP_REASONS[reason].about}`
+}
+
+/** What happened in a step, without its number and name. */
+export function stepSentence(step: Step): string {
   switch (step.kind) {
     case 'tun-read':
       return `${step.length} bytes from the TUN${gsoText(step.gsoType, step.gsoSize)}${step.needsChecksum ? ', checksum partial' : ''}`
@@ -87,7 +96,7 @@ function sentenceFor(step: Step): string {
 }
 
 function vtepText(entry: ForwardingEntry): string {
-  return `${formatEntry(entry)} (VTEP ${formatMac(entry.vtep.mac)})`
+  return entry.vtep.mac === 0 ? formatEntry(entry) : `${formatEntry(entry)} (VTEP ${formatMac(entry.vtep.mac)})`
 }
 
 function gsoText(gsoType: number, gsoSize: number): string {
@@ -99,7 +108,7 @@ function ecnText(tos: number): string {
 }
 
 function outcome(errno: number): string {
-  return errno === 0 ? '' : `: failed, errno ${errno}`
+  return errno === 0 ? '' : `: failed, errno ${errno} (${getSystemErrorName(-errno)})`
 }
 
 /** `192.168.56.12:8472`, `[fd00::12]:8472`. */

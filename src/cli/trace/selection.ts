@@ -1,0 +1,52 @@
+// Which journeys `trace` prints. A match on any node selects the packet with all its steps.
+import type { BpfProgram } from '../../../dataplane/index.ts'
+import { compileFilter, type FilterOptions } from '../../trace/filter/trace-filter.ts'
+import { subjectOfTrace } from '../../trace/filter/trace-subject.ts'
+import { hasFailed, type Journey } from '../../trace/journey/journey.ts'
+import type { AddressNames } from '../../trace/packet-trace.ts'
+
+export interface SelectionFlags extends Omit<FilterOptions, 'inner'> {
+  readonly drops?: boolean
+  readonly lastDrops?: boolean
+  readonly sample?: number
+}
+
+export interface JourneySelection {
+  /** The part that the workers evaluate. */
+  readonly program: BpfProgram | null
+  /** As `selection` of `Coverage`. */
+  readonly text: string | null
+  matches(journey: Journey): boolean
+}
+
+/** `expression` is for the inner packet. @throws FlanneletteError `usage` */
+export async function selectJourneys(
+  expression: string,
+  flags: SelectionFlags,
+  names: AddressNames,
+): Promise<JourneySelection> {
+  const { drops, lastDrops, sample, reason, verdict } = flags
+  const anyOf = (addresses: string[]) => (addresses.length === 1 ? addresses[0]! : `(${addresses.join(' or ')})`)
+  const inner = withAddresses(expression, names, anyOf)
+  const outer = flags.outer && withAddresses(flags.outer, names, anyOf)
+  const peer = flags.peer && withAddresses(flags.peer, names, (addresses) => addresses.join())
+  const byPacket = await compileFilter({ inner, outer, peer })
+  const byVerdict = await compileFilter({ verdict, reason })
+  const dependsOnNode = [drops, lastDrops, reason, verdict, outer, peer].some(Boolean)
+  return {
+    program: byPacket.innerProgram,
+    text: dependsOnNode ? null : `${inner}${sample === undefined ? '' : ` --sample ${sample}`}`.trim(),
+    matches: (journey) =>
+      (!drops || hasFailed(journey)) &&
+      byVerdict.matches({ ...journey, inner: [], outer: [], peer: null }) &&
+      (!(inner || outer || peer) || journey.traces.some((trace) => byPacket.matches(subjectOfTrace(trace)))),
+  }
+}
+
+/** Replaces the names of pods and hosts. */
+function withAddresses(text: string, names: AddressNames, join: (addresses: string[]) => string): string {
+  return text.replace(/[\w.:-]+/g, (word) => {
+    const addresses = [...names.keys()].filter((address) => names.get(address) === word)
+    return addresses.length === 0 ? word : join(addresses)
+  })
+}

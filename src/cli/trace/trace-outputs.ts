@@ -1,0 +1,61 @@
+// Where `trace` writes journeys. Trees, lines and JSON are written as they come; a diagram and a page at the end.
+import { once } from 'node:events'
+import { terminalOf } from '../../base/terminal.ts'
+import type { Journey, JourneySource } from '../../trace/journey/journey.ts'
+import { lastTraceLine, packetLine, startLine } from '../../trace/journey/json-lines.ts'
+import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../trace/view/diagram.ts'
+import { journeyLine, journeyTree } from '../../trace/view/journey-text.ts'
+import { writePage } from '../../trace/web/html.ts'
+import { type OutputForm, type ResultData, resultText } from '../usage/result.ts'
+import { tracePage } from './trace-page.ts'
+
+const DIAGRAM_FORMS = { text: diagramText, mermaid: diagramMermaid, svg: diagramSvg }
+
+export interface TraceOutput {
+  /** The next journey is read when it resolves. */
+  write(journey: Journey): void | Promise<void>
+  end(): void | Promise<void>
+}
+
+export interface OutputFlags {
+  readonly output: OutputForm | 'line'
+  readonly verbose?: number
+  readonly diagram?: keyof typeof DIAGRAM_FORMS
+  readonly html?: string
+}
+
+/** `selection` is as in `Coverage`. After `signal` no write waits for the reader of standard output. */
+export function standardOutput(
+  flags: OutputFlags,
+  source: JourneySource,
+  selection: string | null,
+  signal: AbortSignal,
+): TraceOutput {
+  const { output, diagram, verbose: verbosity = 0 } = flags
+  const { names } = source
+  const terminal = terminalOf(process.stdout)
+  const print = async (text: string) => {
+    // main.ts reports a failed write, and aborts the signal.
+    if (!process.stdout.write(text)) await once(process.stdout, 'drain', { signal }).catch(() => {})
+  }
+  if (diagram !== undefined) return collecting((all) => print(DIAGRAM_FORMS[diagram](diagramOf(all, names), terminal)))
+  if (output === 'line') return { write: (journey) => print(journeyLine(journey, names, terminal)), end() {} }
+  if (output === 'text')
+    return { write: (journey) => print(journeyTree(journey, { names, verbosity }, terminal)), end() {} }
+  const printData = (data: ResultData) =>
+    print(output === 'json' ? `${JSON.stringify(data)}\n` : resultText(output, data))
+  void printData(startLine(source, selection))
+  return { write: (journey) => printData(packetLine(journey)), end: () => printData(lastTraceLine(source)) }
+}
+
+/** Writes an empty page at once, so that a wrong path fails before the trace. @throws FlanneletteError */
+export function pageOutput(path: string, source: JourneySource, allSegments: boolean): TraceOutput {
+  const write = (journeys: readonly Journey[]) => writePage(path, tracePage(journeys, source, allSegments))
+  write([])
+  return collecting(write)
+}
+
+function collecting(end: (journeys: readonly Journey[]) => void | Promise<void>): TraceOutput {
+  const journeys: Journey[] = []
+  return { write: (journey) => void journeys.push(journey), end: () => end(journeys) }
+}

@@ -1,0 +1,104 @@
+// `flannelette trace [FILTER]`: its flags. run-trace.ts does the work, and is loaded only when the command runs.
+import { InvalidArgumentError, Option } from 'commander'
+import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
+import { JOURNEY_VERDICTS } from '../../trace/journey/journey.ts'
+import { parseDuration, wholeNumber } from '../option-values.ts'
+import { CliCommand } from '../usage/command.ts'
+import type { TraceFlags } from './run-trace.ts'
+
+const DAY_MS = 86_400_000
+const NOT_LIVE = ['read', 'lastDrops']
+
+/** `exit` receives the code. */
+export function traceCommand(exit: (code: number) => void): CliCommand {
+  const command = new CliCommand('trace')
+    .description('follow packets through this node or a lab: every step, the table entries used, and the verdict')
+    .argument('[filter...]', 'pcap-filter(7) expression for the inner packet; in a lab, pods have names')
+    .example('flannelette trace -c 2 icmp', 'the next ping and its reply, step by step')
+    .example('flannelette trace --last-drops', 'why the most recent packets were dropped')
+    .example('flannelette trace -o line --for 10s tcp port 80', 'one line for each packet')
+    .note(
+      'Without a flag that names a source it traces this node; on a machine that is not a node, all hosts of its lab. ' +
+        'The steps of a packet on several nodes are printed together. With -o json each packet is one line.',
+    )
+    .exitCodes({
+      ok: 'done, or ended by Ctrl-C',
+      failed: 'a file or the last drops do not hold the packet of --until',
+      timeout: '--for ended before --count or --until was reached',
+      unreachable: 'daemon not reachable, or it ended',
+    })
+  for (const option of [...selectionOptions(), ...sourceOptions(), ...viewOptions()]) command.addOption(option)
+  return command.outputForms('line').action(async (words: string[], flags: TraceFlags) => {
+    const { runTrace } = await import('./run-trace.ts')
+    exit(await runTrace(words.join(' '), flags))
+  })
+}
+
+function selectionOptions(): Option[] {
+  return [
+    new Option('--drops', 'only packets that are dropped, or lost between two traced nodes'),
+    new Option('--last-drops', 'print the recent drops that the daemon kept, and end'),
+    new Option('--verdict <verdict>', 'only packets with this verdict').choices(JOURNEY_VERDICTS),
+    new Option('--reason <reasons>', 'only packets dropped for these reasons, separated by commas'),
+    new Option('--peer <node>', 'only packets to or from these public addresses, separated by commas'),
+    new Option('--outer <filter>', 'pcap-filter(7) expression for the packet on the underlay'),
+    new Option('--sample <n>', 'only one of n flows, the same on every node')
+      .argParser(between(1, 1_000_000))
+      .conflicts(NOT_LIVE),
+    new Option('-c, --count <n>', 'end after n packets (default: 200 with --diagram or --html)').argParser(
+      between(1, 999_999_999),
+    ),
+    new Option('--for <duration>', 'end after this time, as 30s or 2m').argParser(parseSpan).conflicts(NOT_LIVE),
+    new Option('--until <verdict>', 'end after the first packet with this verdict').choices(JOURNEY_VERDICTS),
+  ]
+}
+
+function sourceOptions(): Option[] {
+  const collect = (path: string, paths: string[] = []) => [...paths, path]
+  return [
+    new Option('--lab <lab>', 'trace all hosts of this lab').conflicts(['stateDir', 'apiSocket']),
+    new Option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`),
+    new Option('--api-socket <path>', 'local socket of a daemon; repeat it for several nodes')
+      .argParser(collect)
+      .conflicts('stateDir'),
+    new Option('-r, --read <file>', 'read a file of trace -o json; repeat it for several nodes')
+      .argParser(collect)
+      .conflicts(['lab', 'stateDir', 'apiSocket', 'lastDrops']),
+    new Option('--max-delay <duration>', 'time after which a packet between two traced nodes counts as lost')
+      .argParser(parseSpan)
+      .default(1000, '1s'),
+    new Option('-s, --snap-length <bytes>', 'bytes kept of each packet (default: 192; whole packets with -vv)')
+      .argParser(between(64, 262_144))
+      .conflicts(NOT_LIVE),
+  ]
+}
+
+function viewOptions(): Option[] {
+  return [
+    new Option('-v, --verbose', 'show every segment; -vv adds the bytes, -vvv the meaning of each field').argParser(
+      (_, level: number = 0) => level + 1,
+    ),
+    new Option('--nat', 'show how the kernel translated addresses, according to conntrack').conflicts([
+      'read',
+      'apiSocket',
+    ]),
+    new Option('--diagram <form>', 'print a sequence diagram at the end')
+      .choices(['text', 'mermaid', 'svg'])
+      .conflicts(['output', 'json']),
+    new Option('--html <file>', 'also write the packets as one self-contained web page'),
+  ]
+}
+
+function between(least: number, most: number): (text: string) => number {
+  return (text) => {
+    const value = wholeNumber(text)
+    if (value >= least && value <= most) return value
+    throw new InvalidArgumentError(`It must be between ${least} and ${most}.`)
+  }
+}
+
+function parseSpan(text: string): number {
+  const ms = parseDuration(text)
+  if (ms > 0 && ms <= 7 * DAY_MS) return ms
+  throw new InvalidArgumentError('It must be above 0 and at most 168h.')
+}

@@ -1,0 +1,111 @@
+// Finds the daemons that `trace` reads: that of this node, those of a lab, or those behind given sockets.
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
+import { apiSocketOf } from '../../instances/daemon-arguments.ts'
+import { selectDaemon } from '../../instances/registry.ts'
+import { findStatus, type StatusLocation } from '../../instances/status-source.ts'
+import {
+  currentLabHost,
+  currentNamespace,
+  hostFiles,
+  type LabState,
+  labNames,
+  requireLabState,
+} from '../../lab/lab-state.ts'
+import { impliedLab } from '../../lab/lifecycle.ts'
+import type { TracedDaemon } from '../../trace/journey/live.ts'
+import type { AddressNames } from '../../trace/packet-trace.ts'
+
+export interface DaemonFlags {
+  readonly lab?: string
+  readonly stateDir?: string
+  readonly apiSocket?: readonly string[]
+}
+
+export interface FoundDaemons {
+  /** At least one. */
+  readonly daemons: readonly (TracedDaemon & { readonly pid: number })[]
+  readonly names: AddressNames
+  /** A line for each host of a lab that cannot be traced. */
+  readonly skipped: readonly string[]
+}
+
+/** Without flags: this node; on a machine that is not a node, its lab. @throws FlanneletteError */
+export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags): Promise<FoundDaemons> {
+  if (lab !== undefined) return labDaemons(lab)
+  if (apiSocket !== undefined) {
+    return daemonsAt(apiSocket.map((path) => ({ stateDirectory: DEFAULT_STATE_DIRECTORY, apiSocket: path })))
+  }
+  if (stateDir !== undefined) return daemonsAt([{ stateDirectory: stateDir }])
+  if (currentLabHost() !== null) return labDaemons(impliedLab(), currentNamespace())
+  try {
+    return await daemonsAt([{ stateDirectory: (await selectDaemon()).stateDirectory }])
+  } catch (error) {
+    const labs = labNames()
+    if ((error as FlanneletteError).code !== 'daemon-unreachable' || labs.length === 0) throw error
+    if (labs.length > 1) throw usageError(`there are several labs: ${labs.join(', ')}`, 'choose one with --lab')
+    return labDaemons(labs[0]!)
+  }
+}
+
+/** Returns all hosts of a lab that can be traced, or the one with that namespace. @throws FlanneletteError without any */
+export async function labDaemons(lab: string, namespace: string | null = null): Promise<FoundDaemons> {
+  const state = requireLabState(lab)
+  const hosts = state.hosts.filter((host) => namespace === null || host.namespace === namespace)
+  const results = await Promise.allSettled(hosts.map(({ name }) => daemonAt(hostFiles(lab, name), name)))
+  const daemons = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  const failures = results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error) : []))
+  if (daemons.length === 0) throw failures[0]
+  return { daemons, names: memberNames(state), skipped: failures.map(({ message }) => `not traced: ${message}`) }
+}
+
+async function daemonsAt(locations: readonly StatusLocation[]): Promise<FoundDaemons> {
+  const daemons = await Promise.all(locations.map((location) => daemonAt(location)))
+  if (new Set(daemons.map(({ node }) => node.name)).size < daemons.length) {
+    throw usageError('two sockets lead to the same node', 'give one socket for each node')
+  }
+  return { daemons, names: new Map(), skipped: [] }
+}
+
+async function daemonAt(location: StatusLocation, hostName?: string): Promise<FoundDaemons['daemons'][number]> {
+  const { isLive, status } = await findStatus(location)
+  const { pid, node, lease, dataplane } = status
+  const socketPath = location.apiSocket ?? apiSocketOf(pid, location.stateDirectory)
+  const remedy = 'check it with flannelette status'
+  if (!isLive) throw new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy })
+  if (node === null || lease === null) {
+    throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} does not forward packets yet`, {
+      remedy,
+    })
+  }
+  const name = hostName ?? lease.publicIp
+  const { device, mac, vni, port, underlayAddress, underlayInterface, ipv6Device } = node
+  if (dataplane !== 'userspace') {
+    throw usageError(
+      `the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`,
+      `capture them with tcpdump -ni ${underlayInterface}, or trace a peer with the userspace dataplane`,
+    )
+  }
+  // Leases of plain UDP have no backend type.
+  const encapsulation = lease.backendType === 'vxlan' ? 'vxlan' : 'udp'
+  const ipv6Tunnel = ipv6Device
+    ? { device: ipv6Device.device, mac: ipv6Device.mac, underlayAddress: ipv6Device.underlayAddress }
+    : null
+  return {
+    pid,
+    socketPath,
+    addresses: [...new Set([lease.publicIp, lease.publicIpv6 ?? lease.publicIp])],
+    node: { name, encapsulation, device, mac, vni, port, underlayAddress, underlayInterface, ipv6Tunnel },
+  }
+}
+
+function memberNames({ hosts, pods }: LabState): AddressNames {
+  const names = new Map<string, string>()
+  const add = (name: string, ...addresses: (string | null)[]) => {
+    // The first address of a host's subnet is that of its VTEP.
+    for (const address of addresses) if (address) names.set(address.split('/')[0]!, name)
+  }
+  for (const host of hosts) add(host.name, host.underlayAddress, host.underlayIpv6, host.subnet, host.ipv6Subnet)
+  for (const pod of pods) add(pod.name, pod.address, pod.ipv6Address)
+  return names
+}

@@ -1,0 +1,180 @@
+// Journeys from running daemons: as packets pass, or the last drops that the daemons kept.
+import { setTimeout as pause } from 'node:timers/promises'
+import type { AddressNames, PacketTrace } from '../packet-trace.ts'
+import { joinSteps, StepJoiner } from '../step-joiner.ts'
+import { openTrace, readLastDrops, type TraceBatch, type TraceOptions, type TraceStream } from '../trace-stream.ts'
+import { byStart, type Coverage, type Journey, type JourneySource, journeyOf } from './journey.ts'
+import { JourneyMatcher } from './matcher.ts'
+
+const TICK_MS = 100
+/** Ticks without a batch after which a daemon has no older records to send. */
+const QUIET_TICKS = 3
+const MOST_TICKS_AFTER_STOP = 10
+/** Daemons whose boot times differ by less than this share a monotonic clock. */
+const SAME_CLOCK_NS = 5_000_000n
+
+export interface TracedDaemon extends Pick<Coverage, 'node' | 'addresses'> {
+  readonly socketPath: string
+}
+
+export interface FollowOptions extends TraceOptions {
+  /** See {@link JourneyMatcher}. */
+  readonly maxDelayMs: number
+  /** Ends the journeys, after those that are under way. */
+  readonly signal: AbortSignal
+  /** Receives a line about a node whose records end early. */
+  readonly warn?: (line: string) => void
+}
+
+interface Feed {
+  readonly coverage: Coverage
+  readonly stream: TraceStream
+  readonly batches: AsyncIterator<TraceBatch>
+  readonly joiner: StepJoiner
+  /** Time up to which its records were read, nanoseconds since 1970. */
+  readNs: bigint
+  quietTicks: number
+}
+
+type Event = 'tick' | { readonly feed: Feed; readonly result: Promise<IteratorResult<TraceBatch>> }
+
+const wallNs = (): bigint => BigInt(Date.now()) * 1_000_000n
+
+/** Returns the drops that the daemons kept, oldest first. @throws FlanneletteError `daemon-unreachable` */
+export async function lastDropJourneys(daemons: readonly TracedDaemon[], names: AddressNames): Promise<JourneySource> {
+  const journeys: Journey[] = []
+  for (const { node, socketPath } of daemons) {
+    const { drops, wallOffsetNs } = await readLastDrops(socketPath)
+    journeys.push(...drops.flatMap((steps) => joinSteps(node, steps, wallOffsetNs)).map((trace) => journeyOf([trace])))
+  }
+  const span = { sinceNs: wallNs(), untilNs: wallNs(), selection: null }
+  const coverage = daemons.map(({ node, addresses }) => ({ node, addresses, ...span }))
+  return { coverage, names, journeys: journeys.sort(byStart), lostRecords: 0 }
+}
+
+/** Resolves when all daemons record. @throws FlanneletteError `daemon-unreachable` */
+export async function followJourneys(
+  daemons: readonly TracedDaemon[],
+  names: AddressNames,
+  options: FollowOptions,
+): Promise<JourneySource> {
+  const streams: TraceStream[] = []
+  try {
+    for (const { socketPath } of daemons) streams.push(await openTrace(socketPath, options))
+  } catch (error) {
+    for (const stream of streams) stream.close()
+    throw error
+  }
+  const sinceNs = wallNs()
+  const feeds = daemons.map(({ node, addresses }, index): Feed => {
+    const stream = streams[index]!
+    const coverage = { node, addresses, sinceNs, untilNs: null, selection: options.dropsOnly ? null : '' }
+    // Each daemon measures its offset with a small error, which would show as a delay between hosts of a lab.
+    const clock = streams.find(
+      ({ wallOffsetNs }) => Math.abs(Number(wallOffsetNs - stream.wallOffsetNs)) < SAME_CLOCK_NS,
+    )
+    const joiner = new StepJoiner(node, clock!.wallOffsetNs)
+    return { coverage, stream, batches: stream[Symbol.asyncIterator](), joiner, readNs: sinceNs, quietTicks: 0 }
+  })
+  return new LiveJourneys(feeds, names, options)
+}
+
+/** Reads a daemon's next batch only when the previous one is consumed: a slow reader makes the daemon discard records. */
+class LiveJourneys implements JourneySource {
+  readonly coverage: readonly Coverage[]
+  readonly names: AddressNames
+  readonly journeys = this.#journeys()
+  lostRecords = 0
+  readonly #feeds: Set<Feed>
+  readonly #options: FollowOptions
+  readonly #matcher: JourneyMatcher
+  readonly #events: Event[] = []
+  #stopNs: bigint | null = null
+  #ticksAfterStop = 0
+  #wake = (): void => {}
+
+  constructor(feeds: readonly Feed[], names: AddressNames, options: FollowOptions) {
+    this.coverage = feeds.map(({ coverage }) => coverage)
+    this.names = names
+    this.#feeds = new Set(feeds)
+    this.#options = options
+    this.#matcher = new JourneyMatcher(this.coverage, options.maxDelayMs, options.filter)
+  }
+
+  async *#journeys(): AsyncGenerator<Journey> {
+    try {
+      for (const feed of this.#feeds) this.#request(feed)
+      this.#events.push('tick')
+      while (this.#behind().length > 0 && this.#ticksAfterStop < MOST_TICKS_AFTER_STOP) {
+        if (this.#events.length === 0) await new Promise<void>((resolve) => (this.#wake = resolve))
+        const event = this.#events.shift()!
+        yield* event === 'tick' ? this.#onTick() : this.#onBatch(event.feed, await event.result)
+      }
+      for (const { coverage } of this.#behind()) {
+        this.#options.warn?.(`the last packets of ${coverage.node.name} are not shown, because the trace was too slow`)
+      }
+      yield* [...this.#feeds]
+        .flatMap((feed) => this.#close(feed))
+        .concat(this.#matcher.end())
+        .sort(byStart)
+    } finally {
+      for (const { stream, coverage, readNs } of this.#feeds) {
+        stream.close()
+        coverage.untilNs = readNs
+      }
+    }
+  }
+
+  /** Returns the feeds that may still have records from before the stop. */
+  #behind(): Feed[] {
+    return [...this.#feeds].filter(({ readNs }) => this.#stopNs === null || readNs < this.#stopNs)
+  }
+
+  #post(event: Event): void {
+    this.#events.push(event)
+    this.#wake()
+  }
+
+  #request(feed: Feed): void {
+    const result = feed.batches.next()
+    const post = () => this.#post({ feed, result })
+    result.then(post, post)
+  }
+
+  #onBatch(feed: Feed, { done, value: batch }: IteratorResult<TraceBatch, undefined>): Journey[] {
+    if (done) {
+      this.#options.warn?.(`the daemon of ${feed.coverage.node.name} ended the trace`)
+      return this.#close(feed)
+    }
+    this.#request(feed)
+    const last = batch.steps.at(-1)
+    if (last !== undefined) feed.readNs = last.timeNs + feed.stream.wallOffsetNs
+    if (batch.lost > 0) feed.coverage.sinceNs = wallNs()
+    feed.quietTicks = 0
+    this.lostRecords += batch.lost
+    return this.#match(feed.joiner.add(batch))
+  }
+
+  #onTick(): Journey[] {
+    void pause(TICK_MS).then(() => this.#post('tick'))
+    if (this.#options.signal.aborted && this.#ticksAfterStop++ === 0) this.#stopNs = wallNs()
+    const feeds = [...this.#feeds]
+    const settledNs = wallNs() - BigInt(QUIET_TICKS * TICK_MS * 1e6)
+    for (const feed of feeds) if (++feed.quietTicks > QUIET_TICKS) feed.readNs = settledNs
+    const journeys = this.#match(feeds.flatMap(({ joiner }) => joiner.tick()))
+    let readNs = settledNs
+    for (const feed of feeds) if (feed.readNs < readNs) readNs = feed.readNs
+    return [...journeys, ...this.#matcher.advance(readNs)].sort(byStart)
+  }
+
+  #close(feed: Feed): Journey[] {
+    this.#feeds.delete(feed)
+    feed.stream.close()
+    feed.coverage.untilNs = feed.readNs
+    return this.#match(feed.joiner.end())
+  }
+
+  #match(traces: readonly PacketTrace[]): Journey[] {
+    return traces.flatMap((trace) => this.#matcher.add(trace))
+  }
+}

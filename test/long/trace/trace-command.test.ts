@@ -1,0 +1,163 @@
+// `flannelette trace` in real labs: faults, sources, exit codes, NAT, load, and the other kinds of tunnel.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { API_SOCKET } from '../../../src/state/state-directory.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
+
+describe('in a dual-stack lab with a kernel host', () => {
+  const lab = labUnderTest({ name: 'journeys', hosts: 3, pods: 1, kernel: ['host3'], family: 'dual' })
+  const ping = () => lab().ping('pod1.1', 'pod2.1', { waitMs: 500 })
+  const inPod = (command: string) => () => lab().exec('pod1.1', ['bash', '-c', command])
+  const inLab = (words: string, send?: () => Promise<unknown>) => traceResult(`--lab journeys ${words}`, send)
+  afterEach(() => lab().heal())
+
+  test.each([4, 6] as const)(
+    'the entries of a kernel VTEP are those that the kernel host has, IPv%i',
+    async (family) => {
+      const { stdout, stderr } = await inLab('-c 1 src host pod1.1', () => lab().ping('pod1.1', 'pod2.1', { family }))
+      const tables = await outputOn(lab(), 'host3', 'sh', '-c', `ip -${family} route; ip neigh; bridge fdb`)
+      const rows = [...stdout.matchAll(/^ +(?:route|neighbour|FDB) +(.*)/gm)]
+      expect(rows).toHaveLength(3)
+      for (const [, row] of rows) expect(tables.replace(/ (metric|proto) \w+/g, '')).toContain(row)
+      expect(stdout).toContain(`= ${family === 4 ? 134 : 174} bytes`)
+      expect(stderr).toContain('not traced: the packets of host3')
+    },
+  )
+
+  test('packets to and from the kernel host have the steps of one node', async () => {
+    const result = await inLab('-c 2 -o json --peer host3', () => ping().then(() => lab().ping('pod1.1', 'pod3.1')))
+    expect(packetLines(result).map(({ verdict, traces }) => `${verdict} ${traces.length}`)).toEqual([
+      'sent 1',
+      'delivered 1',
+    ])
+    expect(await traceResult('icmp', undefined, lab().namespace('host3'))).toMatchObject({
+      exitCode: 2,
+      stderr: expect.stringContaining('tcpdump'),
+    })
+  })
+
+  test('inner and outer filter must both match', async () => {
+    const send = inPod('echo >/dev/udp/10.244.3.2/9; echo >/dev/udp/10.244.2.2/8; echo >/dev/udp/10.244.2.2/9')
+    const result = await inLab('-c 1 -o json --outer ip[19]=12 udp port 9', send)
+    expect(packetLines(result)).toMatchObject([
+      { destination: '10.244.2.2', destinationPort: 9, traces: { length: 2 } },
+    ])
+  })
+
+  test('--drops waits for a drop, ends with 3 without one, and --last-drops has it later', async () => {
+    const host = lab().namespace('host1')
+    expect(await traceResult('--drops -c 1 --for 1s icmp', ping, host)).toMatchObject({ exitCode: 3, stdout: '' })
+    await outputOn(lab(), 'host1', 'ip', 'route', 'add', '10.244.9.0/24', 'dev', 'flannel.1')
+    const live = await traceResult('--drops -c 1 --reason no-route', inPod('ping -c 1 -W 1 10.244.9.7'), host)
+    for (const { stdout, exitCode } of [live, await inLab('--last-drops --reason no-route')]) {
+      expect(stdout).toMatch(/1 tun-read.*no lease covers 10\.244\.9\.7.*icmp-answer.*dropped on host1: no-route/s)
+      expect(exitCode).toBe(0)
+    }
+  })
+
+  test('a firewall shows as a loss over sockets and over the files of both nodes', async () => {
+    const hosts = ['host1', 'host2']
+    const directory = temporaryDirectory()
+    const writers = await Promise.all(hosts.map((host) => startTrace('-o json icmp', lab().namespace(host))))
+    const sockets = hosts.map((host) => `--api-socket ${hostFiles('journeys', host).stateDirectory}/${API_SOCKET}`)
+    const live = await traceResult(`${sockets.join(' ')} -o json --until lost icmp`, async () => {
+      await lab().ping('pod1.1', 'pod2.1')
+      await lab().fault({ kind: 'firewall', host: 'host2' })
+      await ping()
+    })
+    await pause(500)
+    for (const [index, { child, ended }] of writers.entries()) {
+      child.kill('SIGINT')
+      expect((await ended).exitCode).toBe(0)
+      writeFileSync(`${directory}/${index}`, (await ended).stdout)
+    }
+    const merged = await traceResult(`-r ${directory}/0 -r ${directory}/1 -o json --html ${directory}/page`)
+    for (const result of [live, merged])
+      expect(packetLines(result).map(({ verdict }) => verdict)).toEqual(['delivered', 'delivered', 'lost'])
+    expect(readFileSync(`${directory}/page`, 'utf8')).toContain('lost between host1 and host2')
+  })
+
+  test('--nat names a service address and masquerading, for requests and replies', async () => {
+    const rules = {
+      host1: 'prerouting priority -110; ip daddr 10.96.0.10 dnat to 10.244.2.2',
+      host2: 'postrouting priority 90; ip daddr 10.244.2.2 masquerade',
+    }
+    for (const [host, rule] of Object.entries(rules)) {
+      await outputOn(lab(), host, 'nft', `table ip service { chain c { type nat hook ${rule}; }; }`)
+      onTestFinished(async () => void (await outputOn(lab(), host, 'nft', 'delete table ip service')))
+    }
+    const changes = async (words: string, command: string) =>
+      (await inLab(`--nat ${words}`, inPod(command))).stdout.match(/(?<=kernel changed the ).*/g)?.sort()
+    expect(await changes('-c 2 icmp', 'ping -c 1 10.96.0.10')).toEqual([
+      'destination from 10.244.2.1 to 10.244.1.2',
+      'destination from 10.96.0.10 to 10.244.2.2',
+      'source from 10.244.1.2 to 10.244.2.1',
+      'source from 10.244.2.2 to 10.96.0.10',
+    ])
+    expect(await changes('-c 1 udp', 'echo >/dev/udp/10.96.0.10/53')).toContain(
+      'destination from 10.96.0.10:53 to 10.244.2.2:53',
+    )
+    const plain = await inLab('--nat -c 2 -o json host pod1.1', () => lab().ping('pod1.1', 'pod2.1', { family: 6 }))
+    expect(packetLines(plain).flatMap(({ traces }) => traces.map(({ nat }) => nat))).toEqual(Array(4).fill(null))
+  })
+
+  test('a reader that stalls is told of missing records, and reports no packet as lost', async () => {
+    const { child, ended, output } = await startTrace('--lab journeys -o line -s 2000 icmp')
+    child.kill('SIGSTOP')
+    // Each ping is 44 fragments in each direction: 50 MB of records on each host.
+    expect((await inPod('ping -q -A -s 62000 -c 200 10.244.2.2')()).stdout).toContain(' 0% packet loss')
+    child.kill('SIGCONT')
+    await expect
+      .poll(async () => (await inPod('ping -c 1 -s 99 10.244.2.2')()) && output.stdout.includes('127 bytes'), {
+        timeout: 60_000,
+        interval: 500,
+      })
+      .toBe(true)
+    await pause(2000)
+    child.kill('SIGINT')
+    const { stderr } = await ended
+    expect(stderr).toMatch(/\d+ delivered.*\d+ records not kept/s)
+    expect(stderr).not.toMatch(/\d lost/)
+  })
+
+  test('a drop on the receiver has the steps of the sender, and both values', async () => {
+    await lab().fault({ kind: 'vni', host: 'host2' })
+    const { stdout } = await inLab('--drops -c 1 icmp', ping)
+    expect(stdout).toMatch(
+      /host1\n.*1 tun-read.*host2\n.*the frame has 1, this node has \d+\n✗ dropped on host2: vni-unknown/s,
+    )
+  })
+
+  test('ends with 4 when its daemon ends', async () => {
+    const result = await traceResult(
+      'icmp',
+      () => lab().fault({ kind: 'crash', host: 'host2' }),
+      lab().namespace('host2'),
+    )
+    expect(result).toMatchObject({
+      exitCode: 4,
+      stderr: expect.stringContaining('the daemon of host2 ended the trace'),
+    })
+  })
+})
+
+describe.each([
+  { name: 'traceudp', backend: 'udp', size: '84 + 8 UDP + 20 IPv4 = 112' },
+  { name: 'tracedgram', daemonArguments: ['--driver', 'dgram'], size: '= 134' },
+  { name: 'tracemany', daemonArguments: ['--workers', '2'], size: '= 134' },
+] as const)('in the lab $name', ({ size, ...options }) => {
+  const lab = labUnderTest({ hosts: 2, pods: 1, ...options })
+
+  test('pings are delivered', async () => {
+    const { stdout, stderr } = await traceResult(`--lab ${options.name} -vv -c 6 icmp`, () =>
+      lab().ping('pod1.1', 'pod2.1', { count: 3 }),
+    )
+    expect(stderr).toContain('6 packets: 6 delivered')
+    expect(stdout.match(/7 send|7 tun-write/g)).toHaveLength(12)
+    expect(stdout).toContain(size)
+  })
+})

@@ -1,0 +1,94 @@
+// The output shown in README.md, docs/tracing.md and docs/packet-walk.md is that of a real lab. This test fails if it
+// differs in more than times and random values; `npm run docs:trace` writes it again.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { describeLayers } from '../../../dataplane/index.ts'
+import { table } from '../../../src/base/table.ts'
+import { annotatedHexdump } from '../../../src/trace/view/hexdump.ts'
+import { Capture } from '../../support/lab/capture.ts'
+import { labUnderTest, linesOn, statusOf } from '../../support/lab/lab-under-test.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
+import { traceResult } from '../../support/trace/running-trace.ts'
+import { PIPE } from '../../support/trace/traced-pair.ts'
+
+const lab = labUnderTest({ name: 'pages', hosts: 3, pods: 1, kernel: ['host3'], underlay: 'wire' })
+const ping = (from = 'pod1.1') => lab().ping(from, 'pod2.1', { waitMs: 1000 })
+
+const BLOCK = /(<!-- output: ([\w-]+) -->\n```\n).*?(?=^```)/gms
+const VOLATILE = [
+  /(?:[0-9a-f]{2}:){5}[0-9a-f]{2}/g,
+  /[\dT:.-]{15,}Z|[\d.]+ [µm]s|(?:packet|generation) \d+|(?<=\.1[13]:)\d{4,5}|\d{5}(?= → 8472)/g,
+  /^.*\b(?:checksum|identification|identifier|sourcePort) +(?:0x)?[\da-f]+\b.*|(?: +[0-9a-f]{2}\b){6,}(?: +\|.*)?/gm,
+]
+
+function stable(text: string): string {
+  return VOLATILE.reduce((rest, pattern) => rest.replace(pattern, '*'), text).replace(/ +/g, ' ')
+}
+
+async function traced(words: string, send?: () => Promise<unknown>): Promise<string> {
+  const { stdout, exitCode } = await traceResult(`--lab pages ${words}`, send)
+  expect(exitCode).toBe(0)
+  return `$ flannelette trace ${words}\n${stdout}`
+}
+
+/** Returns the routes, neighbours and FDB entries of a host for the pods of host2. */
+async function kernelTables(host: string): Promise<string> {
+  const { mac } = statusOf(lab(), 'host2').node!
+  const commands = ['ip route | grep flannel.1', 'ip neigh | grep 10.244.2.0', `bridge fdb | grep ${mac}`]
+  const lines: string[] = []
+  for (const command of commands)
+    lines.push(`${host}$ ${command}`, ...(await linesOn(lab(), host, 'sh', '-c', `${command}; true`)))
+  return lines.join('\n')
+}
+
+/** Captures an echo request from the pod of a host to pod2.1 on each device that it passes. */
+async function capturePoints(number: number) {
+  const sender = [`pod${number}.1 eth0`, ...['cni0', 'flannel.1', 'eth0'].map((device) => `host${number} ${device}`)]
+  const points = [...sender, 'host2 eth0', 'host2 flannel.1', 'host2 cni0', 'pod2.1 eth0']
+  const filter = 'icmp[0] = 8 or (udp dst port 8472 and dst host 192.168.56.12 and greater 148)'
+  const captures = await Promise.all(
+    points.map((point) => {
+      const [member = '', device = ''] = point.split(' ')
+      return Capture.start({ namespace: lab().namespace(member), device, direction: 'inout', filter })
+    }),
+  )
+  await ping(`pod${number}.1`)
+  const frames = await Promise.all(captures.map(async (capture) => (await capture.stop(1))[0]!))
+  const rows = frames.map((bytes, index) => {
+    const notes = describeLayers(bytes, 0, bytes.length, /host[12] flannel/.test(points[index]!) ? 'ipv4' : 'ethernet')
+    const layers = notes
+      .map(({ layer }) => layer)
+      .filter((layer, at, all) => layer !== all[at - 1] && layer !== 'payload')
+    return [points[index]!, `${bytes.length}`, notes.findLast(({ name }) => name === 'ttl')!.value, layers.join(', ')]
+  })
+  return { text: table(['DEVICE', 'BYTES', 'INNER TTL', 'HEADERS'], rows, PIPE), wire: frames[sender.length]! }
+}
+
+test('the pages show what the commands print', async () => {
+  const userspace = await capturePoints(1)
+  const outputs: Record<string, string> = {
+    points: userspace.text,
+    frame: annotatedHexdump({ bytes: userspace.wire, first: 'ethernet' }, PIPE),
+    tables: await kernelTables('host1'),
+    'kernel-points': (await capturePoints(3)).text,
+    'kernel-tables': await kernelTables('host3'),
+    line: await traced('-o line -c 2 icmp', ping),
+    tree: await traced('-c 1 icmp', ping),
+    diagram: await traced('--diagram text --until lost icmp', async () => {
+      await ping()
+      await lab().fault({ kind: 'firewall', host: 'host2' })
+      await ping()
+    }),
+  }
+  await lab().heal()
+  await lab().fault({ kind: 'vni', host: 'host2' })
+  await ping()
+  outputs.drop = await traced('--last-drops icmp')
+  for (const page of ['README.md', 'docs/tracing.md', 'docs/packet-walk.md']) {
+    const text = readFileSync(join(ROOT, page), 'utf8')
+    expect(text).toMatch(new RegExp(BLOCK))
+    const fresh = text.replace(BLOCK, (_, start, name) => `${start}${outputs[name]!.trimEnd()}\n`)
+    await expect(stable(fresh) === stable(text) ? text : fresh).toMatchFileSnapshot(join(ROOT, page))
+  }
+})

@@ -1,0 +1,45 @@
+// A ping between two pods, traced on both hosts. test/long/trace/ has the faults, the other sources and the other forms.
+import { expect, test } from 'vitest'
+import { labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
+import { packetLines, startTrace } from '../../support/trace/running-trace.ts'
+
+const lab = labUnderTest({ name: 'traced', hosts: 2, pods: 1 })
+
+test('two readers get every numbered step of a ping, in order and with the values of the hosts', async () => {
+  const words = '--lab traced --max-delay 30s icmp'
+  const [tree, json] = await Promise.all([
+    startTrace(`-c 1 ${words} and src host pod1.1`),
+    startTrace(`-c 2 -o json ${words}`),
+  ])
+  await lab().ping('pod1.1', 'pod2.1')
+  const { stdout, exitCode } = await tree.ended
+  const { node, generation } = statusOf(lab(), 'host1')
+  const { mac } = statusOf(lab(), 'host2').node!
+  expect(stdout.match(/(?<=^ .{9} {2})\d [a-z-]+ .*|^host\d$/gm)).toEqual([
+    'host1',
+    '1 tun-read     84 bytes from the TUN',
+    '2 check        passed: version and lengths are valid',
+    `3 lookup       10.244.2.2 is behind 10.244.2.0/24 → 192.168.56.12 (VTEP ${mac}) (table generation ${generation})`,
+    '4 fit          84 bytes, the tunnel MTU is 1450',
+    '5 segment      skipped: one packet, its checksum is complete',
+    '6 encap        22 bytes of tunnel header in front, outer ECN Not-ECT',
+    '7 send         1 packet, 106 bytes to 192.168.56.12:8472',
+    'host2',
+    expect.stringMatching(/^1 receive +106 bytes from 192\.168\.56\.11:\d+$/),
+    '2 decap        tunnel header accepted: 84 bytes inside',
+    `3 source-check inner source 10.244.1.2 lies in 10.244.1.0/24 → 192.168.56.11 (VTEP ${node!.mac})`,
+    '4 ecn          outer Not-ECT, inner Not-ECT → Not-ECT',
+    '5 checksum     skipped: not a whole TCP or UDP packet',
+    '6 merge        skipped: the packet cannot be coalesced',
+    '7 tun-write    1 packet, 84 bytes into the TUN',
+  ])
+  expect(exitCode).toBe(0)
+  const packets = packetLines(await json.ended)
+  expect(packets).toMatchObject([
+    { source: '10.244.1.2', verdict: 'delivered', traces: [{ node: 'host1' }, { node: 'host2' }] },
+    { source: '10.244.2.2', verdict: 'delivered', traces: [{ node: 'host2' }, { node: 'host1' }] },
+  ])
+  expect(stdout).toContain(`packet ${packets[0]!.id} `)
+  const times = packets.flatMap(({ traces }) => traces.flatMap(({ steps }) => steps.map(({ timeNs }) => timeNs)))
+  expect(times).toEqual(times.toSorted())
+})

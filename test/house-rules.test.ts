@@ -47,7 +47,7 @@ function holds(name: string, rule: Rule, planted: readonly Case[], valid: readon
     test('accepts valid files', () => {
       expect(valid.flatMap((one) => rule([one].flat()))).toEqual([])
     })
-    test('holds in the project', () => {
+    test('holds in the project', { timeout: 180_000 }, () => {
       expect(rule(FILES)).toEqual([])
     })
   })

@@ -1,4 +1,4 @@
-// Provokes every drop reason once: counter, status, trace, last drops and `explain` name it in the same words.
+// Provokes every drop reason once: counter, status, trace and last drops name it in the same words.
 import { describe, expect, it } from 'vitest'
 import { DropLogReader } from '../../dataplane/engine/flight-recorder/drop-log.ts'
 import { DROP_REASONS, decodeDrops } from '../../dataplane/index.ts'

@@ -38,6 +38,8 @@ export interface LinkInfo {
   readonly master?: string
   readonly flags: readonly string[]
   readonly mtu: number
+  /** Present if an XDP program is attached. */
+  readonly xdp?: object
   readonly txqlen?: number
   /** MAC as text; absent for devices without one (TUN). */
   readonly address?: string
@@ -47,6 +49,7 @@ export interface LinkInfo {
   readonly linkinfo?: {
     readonly info_kind?: string
     readonly info_slave_kind?: string
+    readonly info_slave_data?: { readonly state?: string; readonly isolated?: boolean }
     readonly info_data?: Readonly<Record<string, unknown>>
   }
   readonly addr_info?: readonly AddressInfo[]
@@ -70,6 +73,8 @@ export interface RouteInfo {
   readonly protocol?: string
   readonly prefsrc?: string
   readonly metric?: number
+  /** Set by the operator, or learnt by path MTU discovery. */
+  readonly metrics?: readonly { readonly mtu?: number }[]
   /** Seconds until an IPv6 route expires. */
   readonly expires?: number
   readonly flags?: readonly string[]
@@ -93,6 +98,10 @@ export interface NeighborInfo {
 export interface FdbInfo {
   readonly mac: string
   readonly dst?: string
+  /** Present if it differs from the port of the device. */
+  readonly port?: number
+  /** Present if it differs from the VNI of the device. */
+  readonly vni?: number
   readonly state?: string
   readonly flags?: readonly string[]
 }

@@ -1,6 +1,7 @@
 // The rules of the routing policy database (ip-rule(8)). The kernel says which table it has used for a packet, but not
 // which rule has led there: the rules are read only to name that one.
 import { containsPrefix } from '../../../dataplane/index.ts'
+import type { InNamespace } from '../command.ts'
 import { ipFamilies, showJson } from '../ip.ts'
 import type { DescribedPacket, IpFamily } from '../packet.ts'
 import { parseDestination } from './network-overlap.ts'
@@ -39,9 +40,9 @@ export interface RouteQuery {
 }
 
 /** Returns the rules of both families, each in the kernel's order. @throws FlanneletteError `host-command` */
-export async function readPolicyRules(): Promise<PolicyRule[]> {
+export async function readPolicyRules(where: InNamespace = {}): Promise<PolicyRule[]> {
   const lists = ipFamilies().map(async (option) => {
-    const rules = await showJson<PolicyRule>('ip', [option, 'rule', 'show']).catch((error: Error) => {
+    const rules = await showJson<PolicyRule>('ip', [option, 'rule', 'show'], where).catch((error: Error) => {
       if (/not supported/.test(String(error))) return [] // a kernel with a single table
       throw error
     })

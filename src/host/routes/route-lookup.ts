@@ -1,7 +1,7 @@
 // The route of a described packet as the kernel decides it (`ip route get`): with policy rules, all tables, source, mark,
 // ports, the device of arrival, the reverse-path filter, and every next hop of a multipath route.
-import { attempt, commandFailure } from '../command.ts'
-import { explainFailures, type RouteInfo, showJson } from '../ip.ts'
+import { attempt, commandFailure, type InNamespace } from '../command.ts'
+import { explainFailures, type RouteInfo, showJson, toolCommand } from '../ip.ts'
 import { parseDestination } from './network-overlap.ts'
 import { covers, describePolicyRule, isOrdinary, type PolicyRule, type RouteQuery, rulesFor } from './policy-rules.ts'
 import { describeRoute } from './route-entry.ts'
@@ -31,12 +31,14 @@ export interface RouteDecision {
 export async function lookUpRoutes(
   queries: readonly RouteQuery[],
   rules: readonly PolicyRule[],
+  where: InNamespace = {},
 ): Promise<RouteDecision[]> {
   const commands = queries.map(queryWords).flatMap((words) => [`route get ${words}`, `route get fibmatch ${words}`])
-  const answers = await askKernel(commands)
+  const answers = await askKernel(commands, where)
   const refused = queries.filter((_, index) => answers[2 * index] === undefined)
   const discarding = await discardingRoutes(
     new Set(refused.map(({ packet }) => (packet.family === 'IPv4' ? '-4' : '-6'))),
+    where,
   )
   return queries.map((query, index) => {
     const [used, entry = used] = answers.slice(2 * index, 2 * index + 2)
@@ -74,9 +76,9 @@ export function queryWords({ packet, mark, boundDevice }: RouteQuery): string {
 }
 
 /** Returns the route for each command; `undefined` where the kernel answers with an error. */
-async function askKernel(commands: readonly string[]): Promise<(RouteInfo | undefined)[]> {
+async function askKernel(commands: readonly string[], where: InNamespace): Promise<(RouteInfo | undefined)[]> {
   if (commands.length === 0) return []
-  const argv = ['ip', '-json', '-details', '-force', '-batch', '-']
+  const argv = toolCommand('ip', ['-json', '-details', '-force', '-batch', '-'], where)
   const result = await attempt(argv, { input: `${commands.join('\n')}\n` })
   const failed = new Set(explainFailures(result.stderr).map(({ index }) => index))
   const lines = result.stdout.split('\n').filter((line) => line.startsWith('[{'))
@@ -85,10 +87,10 @@ async function askKernel(commands: readonly string[]): Promise<(RouteInfo | unde
 }
 
 /** The most specific ones first. A default route has its family in its text. */
-async function discardingRoutes(families: ReadonlySet<'-4' | '-6'>): Promise<RouteInfo[]> {
+async function discardingRoutes(families: ReadonlySet<'-4' | '-6'>, where: InNamespace): Promise<RouteInfo[]> {
   const lists = [...families].flatMap((option) =>
     ['blackhole', 'unreachable', 'prohibit'].map(async (type) => {
-      const routes = await showJson<RouteInfo>('ip', [option, 'route', 'show', 'table', 'all', 'type', type])
+      const routes = await showJson<RouteInfo>('ip', [option, 'route', 'show', 'table', 'all', 'type', type], where)
       const everything = option === '-4' ? '0.0.0.0/0' : '::/0'
       return routes.map((route) => ({ ...route, type, dst: route.dst === 'default' ? everything : route.dst }))
     }),

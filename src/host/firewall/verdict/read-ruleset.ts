@@ -1,7 +1,7 @@
 // Reads all firewall rules of a host: nf_tables and the legacy tables of both families, which the kernel applies side by
 // side whichever variant `iptables` is. Reading creates no table.
 import { existsSync, readFileSync } from 'node:fs'
-import { attempt, commandFailure, run } from '../../command.ts'
+import { attempt, commandFailure, type InNamespace, run } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
 import type { IpFamily } from '../../packet.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
@@ -12,8 +12,8 @@ import type { BaseChain, HostRuleset } from './ruleset.ts'
 const FAMILIES = ['IPv4', 'IPv6'] as const
 const PREFIXES = { IPv4: 'ip', IPv6: 'ip6' } as const
 
-/** Reads the network namespace of this thread. Never rejects: what cannot be read is listed in `unread`. */
-export async function readRuleset(): Promise<HostRuleset> {
+/** Never rejects: what cannot be read is listed in `unread`. */
+export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset> {
   const unread: HostRuleset['unread'][number][] = []
   const failed = (error: Error, families: readonly IpFamily[] = FAMILIES) => {
     unread.push(...families.map((family) => ({ family, why: error.message })))
@@ -21,21 +21,23 @@ export async function readRuleset(): Promise<HostRuleset> {
   }
   const lists = await Promise.all([
     // Without nft, iptables-save still lists the part of nf_tables that iptables wrote.
-    readNfTables().catch(async (error) => [
+    readNfTables(where).catch(async (error) => [
       ...failed(error),
-      ...(await saveNfTables(FAMILIES)).flatMap(iptablesChains),
+      ...(await saveNfTables(FAMILIES, where)).flatMap(iptablesChains),
     ]),
-    ...FAMILIES.map((family) => readLegacy(family).catch((error) => failed(error, [family]))),
+    ...FAMILIES.map((family) => readLegacy(family, where).catch((error) => failed(error, [family]))),
   ])
   const chains = lists.flat()
   const filtersBridges = chains.some(({ hook }) => hook.startsWith('bridge-'))
-  const bridges = filtersBridges ? await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'bridge']).catch(failed) : []
+  const bridges = filtersBridges
+    ? await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'bridge'], where).catch(failed)
+    : []
   return { chains, bridges: bridges.map(({ ifname }) => ifname), unread }
 }
 
-async function readNfTables(): Promise<BaseChain[]> {
+async function readNfTables(where: InNamespace): Promise<BaseChain[]> {
   const argv = ['nft', '--handle', '--stateless', '--terse', 'list', 'ruleset']
-  const result = await attempt(argv)
+  const result = await attempt(argv, where)
   if (/Protocol not supported/.test(result.stderr)) return [] // a kernel without nf_tables
   if (result.exitCode !== 0) throw commandFailure(argv, result)
   const text = result.stdout
@@ -43,25 +45,27 @@ async function readNfTables(): Promise<BaseChain[]> {
   const hasIptables = (family: IpFamily) =>
     new RegExp(`^table ${PREFIXES[family]} (filter|nat|mangle|raw|security) `, 'm').test(text)
   const [json, saved] = await Promise.all([
-    run(['nft', '--json', 'list', 'ruleset']),
-    saveNfTables(FAMILIES.filter(hasIptables)),
+    run(['nft', '--json', 'list', 'ruleset'], where),
+    saveNfTables(FAMILIES.filter(hasIptables), where),
   ])
   return nftChains({ json, text }, saved.flat())
 }
 
 /** Without iptables-save, nft still lists these rules, and their extensions are unknown matches. */
-function saveNfTables(families: readonly IpFamily[]): Promise<SavedChain[][]> {
-  return Promise.all(families.map((family) => save(family, 'nft').catch(() => [])))
+function saveNfTables(families: readonly IpFamily[], where: InNamespace): Promise<SavedChain[][]> {
+  return Promise.all(families.map((family) => save(family, 'nft', where).catch(() => [])))
 }
 
-async function readLegacy(family: IpFamily): Promise<BaseChain[]> {
+async function readLegacy(family: IpFamily, where: InNamespace): Promise<BaseChain[]> {
   const names = `/proc/thread-self/net/${PREFIXES[family]}_tables_names`
-  return existsSync(names) && readFileSync(names, 'latin1') !== '' ? iptablesChains(await save(family, 'legacy')) : []
+  if (!existsSync(names)) return []
+  const tables = where.namespace === undefined ? readFileSync(names, 'latin1') : await run(['cat', names], where)
+  return tables === '' ? [] : iptablesChains(await save(family, 'legacy', where))
 }
 
 /** Runs `iptables-save` if that is the wanted variant, else `iptables-nft-save` or `iptables-legacy-save`. */
-async function save(family: IpFamily, variant: IptablesVersion['variant']): Promise<SavedChain[]> {
+async function save(family: IpFamily, variant: IptablesVersion['variant'], where: InNamespace): Promise<SavedChain[]> {
   const plain = new Iptables(PREFIXES[family], {})
   const program = (await plain.variant().catch(() => null)) === variant ? plain.program : `${plain.program}-${variant}`
-  return parseIptablesSave(await run([`${program}-save`]), program, family)
+  return parseIptablesSave(await run([`${program}-save`], where), program, family)
 }

@@ -30,6 +30,7 @@ export { PeerIds } from './forwarding/peer-ids.ts'
 export type { ForwardingEntry, RemoteVtep, UnderlayAddress } from './forwarding/remote-vtep.ts'
 export { gather, MemoryDevice, type WriteListener } from './io/memory/memory-device.ts'
 export { type MemorySocket, type MemorySocketOptions, MemoryUnderlay } from './io/memory/memory-socket.ts'
+export { samplePacket } from './io/memory/sample-packet.ts'
 export { type AddressOf, PacketMemory } from './memory/packet-memory.ts'
 export {
   type DataplaneSettings,

@@ -267,6 +267,13 @@ export class Lab {
     await waitReady(this.name, this.host(name), faults.some(affectsStore) ? null : hosts.length - 1)
   }
 
+  /** Replaces a host's running daemon by one with that dataplane; lease and VTEP MAC stay. */
+  setDataplane(name: string, dataplane: LabHost['dataplane']): Promise<void> {
+    const hosts = this.#state.hosts.map((host) => (host.name === name ? { ...host, dataplane } : host))
+    this.#save({ ...this.#state, hosts })
+    return this.#replaceDaemon(name)
+  }
+
   /** Runs `change` on the latest state, while no other command changes faults. */
   async #exclusively(change: () => Promise<void>): Promise<void> {
     const release = await holdFileLock(`${labFiles(this.name).directory}/lock`, LOCK_LIMIT_MS)

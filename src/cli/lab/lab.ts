@@ -19,6 +19,7 @@ import { delayLineCommand, faultCommand, healCommand } from './faults.ts'
 import { execCommand, logsCommand, shellCommand } from './members.ts'
 import { iperfText, labListText, labStatusText, lostText, pingMatrix, pingText, suggestions } from './output.ts'
 import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
+import { twinCommand } from './twin.ts'
 
 export function labCommand(): CliCommand {
   return new CliCommand('lab')
@@ -43,6 +44,7 @@ export function labCommand(): CliCommand {
     .addCommand(healCommand())
     .addCommand(downCommand())
     .addCommand(demoCommand())
+    .addCommand(twinCommand())
     .addCommand(delayLineCommand(), { hidden: true })
 }
 

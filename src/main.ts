@@ -19,7 +19,9 @@ import { labCommand } from './cli/lab/lab.ts'
 import { pingNodeCommand } from './cli/ping-node.ts'
 import { runCommand } from './cli/run.ts'
 import { statusCommand } from './cli/status.ts'
+import { historyCommand } from './cli/trace/history.ts'
 import { traceCommand } from './cli/trace/trace.ts'
+import { whyCommand } from './cli/trace/why.ts'
 import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'
 import { manPagesCommand } from './cli/usage/man-pages.ts'
@@ -60,6 +62,8 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(pingNodeCommand(exit))
     .addCommand(traceCommand(exit))
     .addCommand(doctorCommand(exit))
+    .addCommand(whyCommand(output, exit))
+    .addCommand(historyCommand(output))
     .addCommand(cleanupCommand())
     .addCommand(versionCommand(output))
     .addCommand(completionCommand(output))

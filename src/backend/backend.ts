@@ -13,6 +13,7 @@ import type { Lease } from '../lease/lease.ts'
 import type { Condition } from '../status/conditions.ts'
 import type { DataplaneName } from '../status/daemon-status.ts'
 import type { PeerPaths } from '../status/peer-paths.ts'
+import type { EngineState } from '../trace/simulate.ts'
 import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 
 /** Records steps of the engine. */
@@ -60,6 +61,8 @@ export interface BackendReport {
   readonly traffic: (() => ReadonlyMap<UnderlayAddress, PeerTraffic>) | null
   /** By underlay address of the peer: the largest inner packet that its path takes, in bytes, where that is limited. */
   readonly pathLimits: () => ReadonlyMap<UnderlayAddress, number>
+  /** Settings and table of each tunnel whose workers run. */
+  readonly engines: () => readonly EngineState[]
 }
 
 export interface Backend<Plan = NodePlan, Node = LocalNode> {

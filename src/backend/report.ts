@@ -23,6 +23,7 @@ export function emptyReport(dataplane: DataplaneName): BackendReport {
     counters: () => ({}),
     traffic: null,
     pathLimits: () => new Map(),
+    engines: () => [],
   }
 }
 
@@ -47,6 +48,7 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
     // Underlay addresses of different tunnels are never equal.
     traffic: first.traffic === null ? null : () => new Map(traffic.flatMap((read) => [...read()])),
     pathLimits: () => new Map(all.flatMap(({ pathLimits }) => [...(pathLimits?.() ?? [])])),
+    engines: () => all.flatMap(({ engines }) => engines?.() ?? []),
   }
 }
 

@@ -9,7 +9,9 @@ import { FlanneletteError } from '../base/errors.ts'
 import { readFileEnd, readOwnFile } from '../base/own-file.ts'
 import { maskSecrets, maskWords } from '../base/secrets.ts'
 import { attempt, run } from '../host/command.ts'
-import { wordsOf } from '../instances/daemon-arguments.ts'
+import { apiSocketOf, wordsOf } from '../instances/daemon-arguments.ts'
+import { askHistory } from '../trace/daemon-tables.ts'
+import { historyText } from '../trace/history.ts'
 import type { Facts } from './facts.ts'
 import { lastDropsText } from './last-drops.ts'
 
@@ -85,6 +87,7 @@ async function contents({ facts, report, logFile, cniDirectory }: BundleOptions)
     ['subnet.env', fileText(subnetFilePath, readOwnFile)],
     ['daemon-process.txt', daemonProcess(facts)],
     ['os-release.txt', fileText('/etc/os-release')],
+    ['history.txt', await tableHistory(facts)],
     ...settings.map((path): Entry => [path.slice(1).replaceAll('/', '-'), fileText(path)]),
     ...(engineOptions === null ? [] : [['engine-options.env', engineOptions.text] as const]),
     ...(cniConfigs ?? []).map(({ file }): Entry => [`cni-${file}`, fileText(join(cniDirectory, file))]),
@@ -144,6 +147,12 @@ function fileText(path: string, read = (file: string) => readFileEnd(file, LOG_B
   } catch (error) {
     return `${(error as Error).message}\n`
   }
+}
+
+function tableHistory({ view }: Facts): Promise<string> {
+  return askHistory(apiSocketOf(view.status?.pid ?? null, view.stateDirectory))
+    .then((history) => historyText(history, { colour: false, unicode: false }))
+    .catch((error: Error) => `${error.message}\n`)
 }
 
 /** Variables that the daemon reads; the rest of its environment is not packed. */

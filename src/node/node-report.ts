@@ -7,6 +7,7 @@ import type { LeaseReport } from '../lease/lease-manager.ts'
 import type { LeaseConflict, LeftOutPeer } from '../lease/peer-selection.ts'
 import { type Condition, condition } from '../status/conditions.ts'
 import type { NodeStage } from '../status/node-state.ts'
+import type { History } from '../trace/history.ts'
 
 export interface NodeReport {
   readonly stage: NodeStage
@@ -41,6 +42,7 @@ export interface PeersReport {
   readonly generation: number
   /** Wall-clock time since which the table is in force, `null` before the first. */
   readonly changedWallMs: number | null
+  readonly history: History
   readonly leftOut: readonly LeftOutPeer[]
   readonly conflicts: readonly LeaseConflict[]
 }

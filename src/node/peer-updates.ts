@@ -17,6 +17,7 @@ import {
   type SelectionConfig,
   selectPeers,
 } from '../lease/peer-selection.ts'
+import { TableHistory } from '../lease/table-history.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition, messageOf } from '../status/conditions.ts'
 import { countPending, countPendingHere, type PeerPaths } from '../status/peer-paths.ts'
@@ -50,6 +51,7 @@ export class PeerUpdates {
   #wasComplete = false
   readonly #conditionLog: ConditionLog
   #changedWallMs: number | null = null
+  readonly #history = new TableHistory()
   readonly #loop: Reconciler
 
   constructor(options: PeerUpdatesOptions) {
@@ -72,6 +74,7 @@ export class PeerUpdates {
       pendingCount: this.#countPending(peers, paths),
       generation: this.#generation,
       changedWallMs: this.#changedWallMs,
+      history: this.#history.current,
       leftOut: this.#leftOut,
       conflicts: this.#conflicts,
     }
@@ -128,8 +131,10 @@ export class PeerUpdates {
     const cause = describeCause(why, diff)
     try {
       this.#generation = await setPeers(peers, cause)
-      this.#peers = peers
       this.#changedWallMs = clock.wallMs()
+      const table = { generation: this.#generation, wallMs: this.#changedWallMs, cause: why }
+      this.#history.add({ ...table, before: this.#peers ?? [], diff, leftOut: this.#leftOut })
+      this.#peers = peers
       this.#setFailure(null)
       const fields = { generation: this.#generation, peers: peers.length, cause }
       log.info('peers-replaced', `forwarding to ${pluralize(peers.length, 'peer')}`, fields)

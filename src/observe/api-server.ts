@@ -2,6 +2,8 @@
 // docs/operations.md describes it.
 //
 //   GET /status             the status of the node, as in status.json
+//   GET /engines            settings and forwarding table of each userspace tunnel
+//   GET /history            the last generations of the table, with their causes
 //   GET /counters           counters by name
 //   GET /health             checks and whether they passed
 //   GET /trace              the engine's steps, until the reader disconnects (src/trace/trace-protocol.ts)
@@ -25,6 +27,7 @@ import { TraceServer } from './trace-server.ts'
 const LIMITS = { ...HTTP_LIMITS, silenceMs: 0, headerBytes: 256 * 1024 }
 /** Longest path of a socket (unix(7)), without the final zero byte. */
 const MAX_PATH_BYTES = 107
+const PATHS = '/status, /engines, /history, /counters, /health, /trace and /drops'
 const NO_UPGRADE = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nuse HTTP/1.1 without an Upgrade header\n'
 
 export interface ApiOptions {
@@ -32,6 +35,8 @@ export interface ApiOptions {
   /** `null` for a backend whose packets do not pass through this process. Called for each request. */
   readonly tracer: () => Tracer | null
   readonly status: () => DaemonStatus
+  /** Further documents by their path, as JSON text. Default: none. */
+  readonly documents?: Readonly<Record<string, () => string>>
   /** Receives the connection of a successor. Default: the connection is closed. */
   readonly onTakeover?: (stream: UnixStream) => void
 }
@@ -86,12 +91,14 @@ export class ApiServer {
   }
 
   async #answer(url: URL, response: ServerResponse): Promise<void> {
-    const { status, tracer } = this.#options
-    if (url.pathname === '/status') sendJson(response, status())
+    const { status, tracer, documents } = this.#options
+    const document = documents?.[url.pathname]
+    if (document !== undefined) response.writeHead(200, { 'content-type': 'application/json' }).end(`${document()}\n`)
+    else if (url.pathname === '/status') sendJson(response, status())
     else if (url.pathname === '/counters') sendJson(response, status().counters)
     else if (url.pathname === '/health') sendJson(response, status().health)
     else if (['/trace', '/drops'].includes(url.pathname)) await this.#traces.answer(url, tracer(), response)
-    else refuseRequest(response, 404, 'not found; the paths are /status, /counters, /health, /trace and /drops')
+    else refuseRequest(response, 404, `not found; the paths are ${PATHS}`)
   }
 }
 

@@ -13,6 +13,7 @@ import type { DaemonStatus } from '../status/daemon-status.ts'
 import { PeerWatch } from '../status/peer-watch.ts'
 import { statusLine } from '../status/status-line.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
+import { enginesToJson } from '../trace/daemon-tables.ts'
 import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
 import { startKeepalive } from './keepalive.ts'
@@ -75,6 +76,10 @@ export class Operations {
       onTakeover: options.onTakeover,
       tracer: () => report().backend.tracer,
       status: () => this.#status(),
+      documents: {
+        '/engines': () => enginesToJson(report().backend.engines()),
+        '/history': () => JSON.stringify(report().peers.history),
+      },
     })
     const health: ListenAddress | null = run.healthzPort === 0 ? null : { host: run.healthzIp, port: run.healthzPort }
     this.#probes = new ProbeServer({

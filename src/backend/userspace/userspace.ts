@@ -17,6 +17,7 @@ import type { Lease } from '../../lease/lease.ts'
 import { forwardingEntries } from '../../lease/peer-vtep.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
+import type { EngineState } from '../../trace/simulate.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { underlayGone } from '../host-conditions.ts'
 import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
@@ -277,6 +278,17 @@ export class UserspaceBackend implements TunnelBackend {
       counters: () => this.#readCounters(),
       traffic: () => this.#counters.traffic(),
       pathLimits: () => this.#counters.pathLimits(),
+      engines: () => (node === null || this.#workers === null ? [] : [this.#engineState(node)]),
+    }
+  }
+
+  #engineState(node: LocalVtep): EngineState {
+    return {
+      settings: { ...this.#settings, ...nodeSettings(node, this.#counters.features()) },
+      port: node.port,
+      entries: forwardingEntries(this.#peers, node),
+      generation: this.#generation,
+      pathLimits: [...this.#counters.pathLimits()],
     }
   }
 

@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
 import { loadRuleset, replaceTable } from '../../../src/host/firewall/nftables.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
+import { runMain } from '../../support/commands/command-line.ts'
 import { askDoctor, askInHost, askPing, findingsIn } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, killDaemon, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
@@ -18,6 +19,23 @@ async function dropLarger(bytes: number): Promise<void> {
   const rule = `chain hole {\ntype filter hook forward priority 0;\nip length > ${bytes} drop\n}`
   await loadRuleset(replaceTable('bridge', 'hole', rule), where)
 }
+
+describe('why', () => {
+  test('follows a packet through both dataplanes', async () => {
+    const { out, code } = await runMain('why', 'pod1.1', 'pod2.1', '--name', 'doctor')
+    expect(out).toMatch(/host1 +lookup .*host2 +decap .*host2 +fdb .*host1 +source-check .*YES/s)
+    expect(code).toBe(0)
+  })
+
+  test('names the nearest peer of an address without a lease, on a node', async () => {
+    const obstacle = {
+      reason: 'no-route',
+      notes: expect.arrayContaining(['nearest peers: 10.244.3.0/24 at 192.168.56.13']),
+    }
+    const answer = await askInHost(lab(), 'host1', 'why', '10.244.1.2', '10.244.9.7')
+    expect(answer).toMatchObject({ exitCode: 1, json: { verdict: 'no', obstacle } })
+  })
+})
 
 describe('ping', () => {
   test('passes every step to a node whose kernel is the VTEP', async () => {

@@ -17,9 +17,9 @@ const report = (more: Partial<BackendReport>): BackendReport => ({ ...emptyRepor
 
 test('one report is itself', () => {
   const one = report({ driver: 'offload', entropy: '16 source ports' })
-  const { counters, pathLimits, ...rest } = mergeReports(one)
-  expect(rest).toEqual({ ...one, counters: undefined, pathLimits: undefined })
-  expect([counters(), pathLimits()]).toEqual([{}, new Map()])
+  const { counters, pathLimits, engines, ...rest } = mergeReports(one)
+  expect(rest).toEqual({ ...one, counters: undefined, pathLimits: undefined, engines: undefined })
+  expect([counters(), pathLimits(), engines()]).toEqual([{}, new Map(), []])
 })
 
 test('traffic and limits are by the addresses of both families', () => {

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import type { Lease } from '../../../src/lease/lease.ts'
 import { PeerUpdates } from '../../../src/node/peer-updates.ts'
 import { NO_PATHS } from '../../../src/status/peer-paths.ts'
+import { historyText } from '../../../src/trace/history.ts'
 import { closeGate, running } from '../../support/host/agent-host.ts'
 import { FakeBackend } from '../../support/host/fake-backend.ts'
 import { alteredLease, hostLease, POD_NETWORKS, peerLease, withSubnets } from '../../support/host/peer-lease.ts'
@@ -154,4 +155,29 @@ test('after close nothing is handed over any more, not even a retry', async () =
   await offer([OWN, C])
   await clock.advance(60_000)
   expect([backend.tables, clock.timers]).toEqual([[], 0])
+})
+
+test('the history says what changed, and why a peer is gone', async () => {
+  const { clock, offer, report } = make()
+  await offer([OWN, B, { ...C, expiresAtMs: clock.wallMs() }, hostLease(4), hostLease(5)], 'first leases')
+  const unusable = alteredLease(hostLease(5), { backendType: 'host-gw' })
+  await offer([OWN, peerLease('10.244.2.0/24', '192.0.2.2', '0a:00:00:00:00:99'), unusable])
+  const lines = historyText(report().history, { colour: false, unicode: false }).split('\n')
+  expect(lines.slice(5, -1)).toEqual([
+    `${new Date(clock.wallMs()).toISOString()}  generation 2, 1 peer: lease change`,
+    '  - 10.244.3.0/24 at 192.0.2.3: its lease expired',
+    '  - 10.244.4.0/24 at 192.0.2.4: its lease was deleted or ended early',
+    `  - 10.244.5.0/24 at 192.0.2.5: its lease is left out (${report().leftOut[0]!.reason})`,
+    '  ~ 10.244.2.0/24 at 192.0.2.2: VTEP MAC 0a:00:00:00:00:02 -> 0a:00:00:00:00:99',
+  ])
+})
+
+test('the history is bounded, and counts what it leaves out', async () => {
+  const { offer, report } = make()
+  const numbers = Array.from({ length: 40 }, (_, index) => 10 + index)
+  const many = numbers.map((n) => peerLease(`10.244.${n}.0/24`, `192.0.2.${n}`, `0a:00:00:00:00:${n}`))
+  for (let count = 0; count < 260; count++) await offer(count % 2 === 0 ? [OWN] : [OWN, ...many])
+  const { generations, forgotten } = report().history
+  expect([generations.length, forgotten]).toEqual([256, 4])
+  expect(generations.at(-1)).toMatchObject({ generation: 260, peers: 40, changes: { length: 32 }, moreChanges: 8 })
 })

@@ -131,6 +131,7 @@ export function metricSources({
     pendingCount: 0,
     generation: 0,
     changedWallMs: null,
+    history: { generations: [], forgotten: 0 },
     leftOut: [],
     conflicts: [],
   }

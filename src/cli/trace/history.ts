@@ -1,0 +1,43 @@
+// `flannelette history`: the last generations of the node's forwarding table, with their causes.
+import { InvalidArgumentError } from 'commander'
+import { parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
+import { askNodeView } from '../../doctor/node-view.ts'
+import { apiSocketOf } from '../../instances/daemon-arguments.ts'
+import { selectDaemon } from '../../instances/registry.ts'
+import { currentLabHost } from '../../lab/lab-state.ts'
+import { askHistory } from '../../trace/daemon-tables.ts'
+import { historyOfAddress, historyText } from '../../trace/history.ts'
+import { CliCommand } from '../usage/command.ts'
+import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+
+interface Flags {
+  readonly stateDir?: string
+  readonly output: OutputForm
+}
+
+export function historyCommand({ out }: Writers): CliCommand {
+  return new CliCommand('history')
+    .description('list the last changes of the forwarding table, with their causes')
+    .example('flannelette history', 'list the peers that were added, changed and removed')
+    .example('flannelette history 10.244.9.7', 'list the changes of the subnet of one pod')
+    .example('flannelette lab exec host1 -- flannelette history', 'ask a host of a lab')
+    .exitCodes({ unreachable: 'no daemon answers', notPermitted: 'not permitted' })
+    .argument('[address]', 'list only the subnets that contain this address', parseAddress)
+    .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
+    .outputForms()
+    .action(async (address: number | bigint | undefined, flags: Flags) => {
+      const directory = flags.stateDir ?? (currentLabHost() ?? (await selectDaemon())).stateDirectory
+      const { status } = await askNodeView(directory)
+      const all = await askHistory(apiSocketOf(status?.pid ?? null, directory))
+      const history = address === undefined ? all : historyOfAddress(all, address)
+      out(resultText(flags.output, history, historyText(history, terminalOf(process.stdout))))
+    })
+}
+
+function parseAddress(text: string): number | bigint {
+  const address = parseIpv4(text) ?? parseIpv6(text)
+  if (address === null) throw new InvalidArgumentError('It must be an address, such as 10.244.9.7.')
+  return address
+}

@@ -1,0 +1,84 @@
+// An imagined packet, and the decisions that it meets in one direction.
+import { parseIpv4, parseIpv6, samplePacket } from '../../../dataplane/index.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+
+export interface ImaginedPacket
+  extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'sourcePort' | 'destinationPort'> {
+  /** In the text form of `ip`. */
+  readonly source: string
+  readonly destination: string
+  /** Length of the IP packet; after fragmentation, that of the largest fragment. */
+  readonly sizeBytes: number
+  /** IPv4: DF is clear. IPv6: the sender fragments. */
+  readonly mayFragment: boolean
+}
+
+export interface Decision {
+  /** A host, a pod, or the `link` between two of them. */
+  readonly where: string
+  /** `route`, `firewall`, `neighbour`, …, or a step of the engine. */
+  readonly step: string
+  /** `unknown`: the packet may be lost here. `out-of-sight`: it comes from or goes to a place that cannot be read. */
+  readonly result: 'passed' | 'stopped' | 'unknown' | 'out-of-sight'
+  readonly text: string
+  /** The drop reason, where the engine drops the packet. */
+  readonly reason?: string
+  readonly notes?: readonly string[]
+  readonly remedy?: string
+}
+
+type Details = Pick<Decision, 'reason' | 'notes' | 'remedy'>
+
+/** Ignores decisions after its end, so that a caller may make several checks before it tests `hasEnded`. */
+export class Course {
+  readonly decisions: Decision[] = []
+  /** The UDP payload of the first tunnel. */
+  frame: { readonly bytes: Uint8Array; readonly encapsulation: 'vxlan' | 'udp' } | null = null
+  hasEnded = false
+
+  /** Returns the recorders for one step at one place. Those that end the course return `null`. */
+  at(where: string, step: string) {
+    const recorder = (result: Decision['result'], ends: boolean) => (text: string, details?: Details) => {
+      if (!this.hasEnded) this.decisions.push({ where, step, result, text, ...details })
+      this.hasEnded ||= ends
+      return null
+    }
+    return {
+      pass: recorder('passed', false),
+      doubt: recorder('unknown', false),
+      outOfSight: recorder('out-of-sight', false),
+      stop: recorder('stopped', true),
+      loseTrack: recorder('unknown', true),
+    }
+  }
+}
+
+/** Returns the number of a valid address in text form. */
+export function addressValue(text: string): number | bigint {
+  return (parseIpv4(text) ?? parseIpv6(text))!
+}
+
+export function imaginedBytes(packet: ImaginedPacket): Uint8Array {
+  const addresses = { source: addressValue(packet.source), destination: addressValue(packet.destination) }
+  return samplePacket({ ...packet, ...addresses, isReply: packet.state === 'established' })
+}
+
+export const IP_HEADER_BYTES = { IPv4: 20, IPv6: 40 } as const
+
+/** Returns the bytes of the IP and the transport header. */
+export function leastSize({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {
+  return IP_HEADER_BYTES[family] + (protocol === 'tcp' ? 20 : 8)
+}
+
+/** Returns a reply of the same size. Linux lets echo replies be fragmented, whatever the request says. */
+export function replyTo(packet: ImaginedPacket): ImaginedPacket {
+  return {
+    ...packet,
+    state: 'established',
+    source: packet.destination,
+    destination: packet.source,
+    sourcePort: packet.destinationPort,
+    destinationPort: packet.sourcePort,
+    mayFragment: packet.mayFragment || packet.protocol === 'icmp',
+  }
+}

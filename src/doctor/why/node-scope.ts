@@ -1,0 +1,62 @@
+// One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
+import { describeDecision } from '../../host/routes/route-lookup.ts'
+import { isSilent } from '../../status/peer-watch.ts'
+import type { Course, ImaginedPacket } from './course.ts'
+import { checkDevice, type Departure, type Position, passKernel, routeBack } from './kernel.ts'
+import { missingLease, peerHolding } from './leases.ts'
+import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
+import { isOverlayDevice, leaveTunnel, sentByPeer } from './tunnel.ts'
+import type { Scope } from './walk.ts'
+
+export function nodeScope(stack: Stack): Scope {
+  return { start: (course, packet) => arrive(course, stack, packet), cross: async (course, to) => leave(course, to) }
+}
+
+/** A packet is taken to arrive on the device that leads to its source. */
+async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOuter = false): Promise<Position | null> {
+  const { source } = packet
+  if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
+  const back = await routeBack(stack, packet)
+  const [hop] = back.hops
+  if (hop === undefined) {
+    const text = `a reply to ${source} ${describeDecision(back)}`
+    return course.at(stack.name, 'route').stop(text, missingLease(stack, source))
+  }
+  const link = linkNamed(stack, hop.device)!
+  if (isOuter || !isOverlayDevice(stack, link)) {
+    course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}`)
+    checkDevice(course, stack, link)
+    return { stack, packet, inputDevice: hop.device }
+  }
+  const sent = await sentByPeer(course, { stack, packet, link, nextHop: hop.gateway ?? source })
+  const outer = sent && (await arrive(course, stack, sent.outer, true))
+  if (sent === null || outer === null) return null
+  if ((await passKernel(course, outer)) === 'local') return leaveTunnel(course, stack, sent)
+  return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
+}
+
+function leave(course: Course, { stack, packet, link, nextHop }: Departure): null {
+  const { destination } = packet
+  const record = course.at(stack.name, 'leave')
+  if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
+    const text = `${nextHop} did not answer the last ${packet.family === 'IPv4' ? 'ARP request' : 'solicitation'}`
+    course.at(stack.name, 'neighbour').doubt(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
+  }
+  const holder = peerHolding(stack, destination)
+  if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
+    const text = `${destination} belongs to ${holder.publicIp}, but leaves for ${nextHop} without a tunnel`
+    record.doubt(text, { remedy: 'look for a conflicting route with flannelette doctor' })
+  }
+  const peer = holder ?? stack.view?.peers.find((one) => [one.publicIp, one.publicIpv6].includes(destination))
+  if (peer !== undefined && isSilent(peer)) {
+    record.doubt(`the peer ${peer.publicIp} has the state ${peer.state}`, {
+      remedy: `flannelette ping ${peer.publicIp}`,
+    })
+  }
+  // Peers accept this node's packets by its lease.
+  const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
+  for (const { message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
+    course.at(stack.name, 'lease').doubt(message, remedy === null ? {} : { remedy })
+  }
+  return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}`)
+}

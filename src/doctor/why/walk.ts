@@ -1,0 +1,69 @@
+// Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
+import { Course, type Decision, type ImaginedPacket, replyTo } from './course.ts'
+import { checkDevice, checkReceiver, type Departure, type Position, passKernel } from './kernel.ts'
+import { enterTunnel, isOverlayDevice, leaveTunnel } from './tunnel.ts'
+
+/** The part of the network that can be read: one node, or a whole lab. Both methods record why they return `null`. */
+export interface Scope {
+  /** Returns where the packet is first seen. */
+  start(course: Course, packet: ImaginedPacket): Promise<Position | null>
+  /** Returns the packet at the other end of a link. */
+  cross(course: Course, departure: Departure): Promise<Position | null>
+}
+
+export interface WhyAnswer {
+  /** `not-here`: nothing that can be read stops the packets, but a part of their path cannot be read. */
+  readonly verdict: 'yes' | 'no' | 'unknown' | 'not-here'
+  /** The decision that stops a packet, else the first one that may. */
+  readonly obstacle: Decision | null
+  /** The reply is followed only if the request may arrive. */
+  readonly legs: readonly WhyLeg[]
+}
+
+export interface WhyLeg extends Pick<Course, 'decisions' | 'frame'> {
+  readonly name: 'request' | 'reply'
+  readonly packet: ImaginedPacket
+}
+
+/** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
+export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
+  const legs: WhyLeg[] = []
+  for (const name of ['request', 'reply'] as const) {
+    const packet = name === 'request' ? request : replyTo(request)
+    const course = new Course()
+    const arrival = await follow(course, scope, await scope.start(course, packet), [])
+    if (arrival !== null) await checkReceiver(course, arrival)
+    legs.push({ name, packet, decisions: course.decisions, frame: course.frame })
+    if (course.hasEnded) break
+  }
+  const first = (wanted: Decision['result']) =>
+    legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === wanted)
+  const obstacle = first('stopped') ?? first('unknown') ?? null
+  if (obstacle !== null) return { verdict: obstacle.result === 'stopped' ? 'no' : 'unknown', obstacle, legs }
+  return { verdict: first('out-of-sight') === undefined ? 'yes' : 'not-here', obstacle, legs }
+}
+
+/** Returns the packet in the stack that has its destination address. `visited` holds its earlier positions. */
+async function follow(
+  course: Course,
+  scope: Scope,
+  position: Position | null,
+  visited: readonly string[],
+): Promise<Position | null> {
+  if (position === null || course.hasEnded) return null
+  const { stack, packet, inputDevice } = position
+  const key = `${stack.name} ${inputDevice} ${packet.destination}`
+  if (visited.includes(key)) {
+    const remedy = 'correct one of the routes on its path'
+    return course.at(stack.name, 'route').stop(`the packet to ${packet.destination} is in a routing loop`, { remedy })
+  }
+  const onward = (next: Position | null) => follow(course, scope, next, [...visited, key])
+  const departure = await passKernel(course, position)
+  if (departure === null) return null
+  if (departure === 'local') return position
+  checkDevice(course, stack, departure.link)
+  if (!isOverlayDevice(stack, departure.link)) return onward(await scope.cross(course, departure))
+  const sent = await enterTunnel(course, departure)
+  const arrival = sent && (await onward({ stack, packet: sent.outer, boundDevice: sent.boundDevice }))
+  return onward(sent && arrival && leaveTunnel(course, arrival.stack, sent))
+}

@@ -1,0 +1,118 @@
+// The simulation behind `why` against a running daemon: 40 random tables and 10,000 random packets. Packets with the same
+// prediction are sent together, and must all appear in the predicted counter, and for the predicted peer.
+import { rmSync } from 'node:fs'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { formatAddress, samplePacket } from '../../../dataplane/index.ts'
+import { writeFileAtomically } from '../../../src/base/atomic-file.ts'
+import { apiSocketOf } from '../../../src/instances/daemon-arguments.ts'
+import { askStatus } from '../../../src/instances/status-source.ts'
+import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
+import { formatLeaseFile } from '../../../src/lease/lease-file.ts'
+import { askEngines } from '../../../src/trace/daemon-tables.ts'
+import { type EngineState, type SimulatedPacket, simulate } from '../../../src/trace/simulate.ts'
+import { ip } from '../../support/engine/packets.ts'
+import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
+import { peerLease } from '../../support/host/peer-lease.ts'
+import { eventually, ipOn, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { seededRandom } from '../../support/wire/seeded-random.ts'
+import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
+
+const LAB = 'simulation'
+const SOCKET = apiSocketOf(null, hostFiles(LAB, 'host1').stateDirectory)
+/** Peer `n` has 192.168.56.n, and the subnets are 10.244.n.0/24. */
+const PEERS = [20, 21, 22, 23]
+const random = seededRandom(12)
+const below = (bound: number) => Math.floor(random() * bound)
+const pick = <T>(values: readonly T[]) => values[below(values.length)]!
+
+/** Gives most subnets to a peer; resolves when the daemon forwards by them. */
+async function randomTable(): Promise<EngineState> {
+  const shift = below(PEERS.length)
+  const macs = PEERS.flatMap((number, index) => {
+    const path = `${labFiles(LAB).store}/subnets/10.244.${number}.0-24`
+    rmSync(path, { force: true })
+    if (below(4) === 0) return []
+    const mac = `0a:00:00:${10 + below(90)}:${10 + below(90)}:${number}`
+    const lease = peerLease(`10.244.${number}.0/24`, `192.168.56.${PEERS.at(index - shift)}`, mac)
+    writeFileAtomically(path, formatLeaseFile(lease), { mode: 0o644, durable: false })
+    return mac
+  })
+  await eventually(async () => expect((await askStatus(SOCKET)).peers.slice(1).map((one) => one.vtepMac)).toEqual(macs))
+  return (await askEngines(SOCKET))[0]!
+}
+
+function randomPacket({ settings, port }: EngineState): SimulatedPacket {
+  const podOf = (subnet: number) => ip(`10.244.${subnet}.${below(256)}`)
+  const near = podOf(pick([1, 1, 1, 9]))
+  const far = podOf(pick([...PEERS, 99]))
+  const sample = {
+    protocol: pick(['tcp', 'udp', 'icmp'] as const),
+    sourcePort: below(65536),
+    isReply: below(2) === 0,
+    sizeBytes: pick([40 + below(1400), 1450]),
+    mayFragment: below(2) === 0,
+  }
+  if (below(3) === 0)
+    return { direction: 'outbound', bytes: samplePacket({ ...sample, source: near, destination: far }) }
+  const bytes = vxlanFrame(samplePacket({ ...sample, source: far, destination: near }), {
+    destinationMac: settings.mac,
+  })
+  if (below(3) === 0) bytes[below(42)] = below(256)
+  const length = below(10) === 0 ? 1 + below(60) : bytes.length
+  return {
+    direction: 'inbound',
+    bytes: bytes.subarray(0, length),
+    address: ip(`192.168.56.${pick(PEERS)}`),
+    port,
+    tos: 0,
+  }
+}
+
+function predictedCounter(state: EngineState, packet: SimulatedPacket): string {
+  const { dropped, sent } = simulate(state, packet)
+  if (dropped !== null) return `${packet.direction}.dropped.${dropped}`
+  return sent === null ? 'inbound.packets.passed' : formatAddress(sent.address)
+}
+
+/** A counter by its name, or the packets sent to a peer by its address. */
+async function readCounter(name: string): Promise<number> {
+  const { counters, peers } = await askStatus(SOCKET)
+  return counters[name] ?? peers.find(({ publicIp }) => publicIp === name)?.traffic?.sentPackets ?? 0
+}
+
+describe.each(['--source-check=strict', '--source-check=peer', '--source-check=off', '--source-allow=10.244.99.0/25'])(
+  '%s',
+  (flag) => {
+    const lab = labUnderTest({ name: LAB, hosts: 2, pods: 0, daemonArguments: [flag] })
+
+    test('2,500 packets meet their predicted fate', async () => {
+      const mute = 'table inet t { chain c { type filter hook prerouting priority -500; iifname "flannel.1" drop; }; }'
+      await outputOn(lab(), 'host1', 'nft', mute)
+      const toTun = NamespaceSocket.ipv4(lab().namespace('host1'), '10.244.99.1')
+      const peers = new Map<number | bigint, NamespaceSocket>()
+      onTestFinished(() => [toTun, ...peers.values()].forEach((socket) => void socket.close()))
+      for (const address of PEERS.map((number) => `192.168.56.${number}`)) {
+        ipOn(lab(), 'host2', 'address', 'add', `${address}/24`, 'dev', 'eth0')
+        const ends = { from: [address, 5000], to: ['192.168.56.11', 8472] } as const
+        peers.set(ip(address), NamespaceSocket.udp(lab().namespace('host2'), ends))
+      }
+      const seen = new Set<string>()
+      for (let table = 0; table < 10; table++) {
+        const state = await randomTable()
+        const packets = Array.from({ length: 250 }, () => randomPacket(state))
+        const names = packets.map((packet) => predictedCounter(state, packet))
+        for (const name of new Set(names)) {
+          const group = packets.filter((_, index) => names[index] === name)
+          const expected = (await readCounter(name)) + group.length
+          for (const one of group) (one.direction === 'outbound' ? toTun : peers.get(one.address)!).writeNow(one.bytes)
+          await vi.waitFor(async () => expect(await readCounter(name), name).toBe(expected), {
+            timeout: 10_000,
+            interval: 5,
+          })
+          seen.add(name)
+        }
+      }
+      expect(seen.size).toBeGreaterThanOrEqual(14)
+    })
+  },
+)

@@ -1,0 +1,180 @@
+// `why` against real pings: under the faults of a lab, and after changes by hand that the lab does not know of.
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import type { WhyAnswer } from '../../../src/doctor/why/walk.ts'
+import type { Lab } from '../../../src/lab/lab.ts'
+import { labFiles } from '../../../src/lab/lab-state.ts'
+import type { LabOptions } from '../../../src/lab/plan.ts'
+import { runMain } from '../../support/commands/command-line.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { eventually, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { faultOf } from '../../support/scenarios/lab-faults.ts'
+
+/** Returns `no host2 firewall`: verdict, place, and drop reason or step. */
+function summary(json: string): string {
+  const { verdict, obstacle } = JSON.parse(json) as WhyAnswer
+  return obstacle === null ? verdict : `${verdict} ${obstacle.where} ${obstacle.reason ?? obstacle.step}`
+}
+
+async function why(lab: Lab, ...words: string[]): Promise<string> {
+  const { out, err } = await runMain('why', ...words, '--name', lab.name, '--json')
+  return err || summary(out)
+}
+
+async function whyOn(lab: Lab, host: string, from = 'pod1.1', to = 'pod2.1'): Promise<string> {
+  const addresses = [from, to].map((name) => lab.endpoint(name).address)
+  const { stdout, stderr } = await lab.exec(host, flannelette('why', ...addresses, '--json'))
+  return stderr || summary(stdout)
+}
+
+/** The answer is the expected one, and a real ping is answered only after `yes`. */
+async function expectAnswer(
+  lab: Lab,
+  expected: string,
+  { from = 'pod1.1', to = 'pod2.1', size = 100, df = true } = {},
+) {
+  const sizeBytes = size - (lab.endpoint(to).address.includes(':') ? 48 : 28)
+  const ping = ['ping', '-c1', '-W', expected === 'yes' ? '3' : '0.3', '-M', df ? 'do' : 'dont', '-s', `${sizeBytes}`]
+  await eventually(async () => {
+    expect(await why(lab, from, to, '--size', `${size}`, ...(df ? [] : ['--may-fragment']))).toBe(expected)
+    const { exitCode } = await lab.exec(from, [...ping, lab.endpoint(to).address])
+    expect(exitCode === 0, 'the ping is answered').toBe(expected === 'yes')
+  }, 30_000)
+}
+
+function healedLab(options: Partial<LabOptions>): () => Lab {
+  const lab = labUnderTest({ name: 'why', hosts: 2, pods: 1, ...options })
+  afterEach(async () => {
+    await lab().heal()
+    await expectAnswer(lab(), 'yes')
+  })
+  return lab
+}
+
+describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
+  const isKernel = dataplane === 'kernel'
+  const lab = healedLab({ kernel: isKernel ? ['host2'] : [] })
+
+  test.each([
+    ['loss 100', 'no link fault'],
+    ['cut host2', 'no link fault'],
+    ['delay 5ms', 'yes'],
+    ['store-away', 'yes'],
+    ['firewall host2', 'no host2 firewall'],
+    ['firewall host1', 'no host1 firewall'],
+    ['rp-filter host2', 'no host2 route'],
+    ['spoof host2', 'unknown host2 firewall'],
+    ['crash host2', isKernel ? 'yes' : 'no host2 daemon'],
+    ['vni host2', isKernel ? 'no host2 decap' : 'no host2 vni-unknown'],
+    ['mac host2', isKernel ? 'no host2 decap' : 'no host2 inner-destination-mac'],
+    ['lease-expired host2', 'no host1 no-route'],
+    ['lease-expired host1', isKernel ? 'no host2 route' : 'no host2 unknown-peer'],
+    ['lease-duplicate host2', 'no host1 neighbour'],
+  ])('fault %s: %s', async (line, expected) => {
+    await lab().fault(faultOf(line))
+    await expectAnswer(lab(), expected)
+  })
+
+  test('sizes are exact', async () => {
+    await expectAnswer(lab(), 'yes', { size: 1450 })
+    await expectAnswer(lab(), 'no pod1.1 size', { size: 1451 })
+    await expectAnswer(lab(), 'yes', { size: 4000, df: false })
+    await lab().fault(faultOf('mtu 1300 host2'))
+    await expectAnswer(lab(), 'yes', { size: 1250 })
+    await expectAnswer(lab(), 'no link fault', { size: 1251 })
+    await expectAnswer(lab(), 'no link fault', { size: 4000, df: false })
+  })
+
+  test('a node names its own obstacles, and never says yes for another node', async () => {
+    expect(await whyOn(lab(), 'host2')).toBe('not-here')
+    await lab().fault(faultOf('firewall host2'))
+    expect([await whyOn(lab(), 'host1'), await whyOn(lab(), 'host2')]).toEqual(['not-here', 'no this node firewall'])
+    await lab().heal()
+    await lab().fault(faultOf('lease-expired host1'))
+    await expect.poll(() => whyOn(lab(), 'host2')).toMatch(/^no this node/)
+    await expect.poll(() => whyOn(lab(), 'host1')).toBe('unknown this node lease')
+    const history = await outputOn(lab(), 'host2', ...flannelette('history', '10.244.1.2'))
+    expect(history).toMatch(/- 10.244.1.0\/24 at 192.168.56.11: its lease .*\n$/)
+  })
+})
+
+describe('changes by hand', () => {
+  const lab = labUnderTest({ name: 'why', hosts: 2, pods: 2, kernel: ['host2'] })
+  const dropIn = (family: string, hook: string) =>
+    [
+      `nft 'table ${family} t { chain c { type filter hook ${hook} priority 0; policy drop; }; }'`,
+      `nft delete table ${family} t`,
+    ] as const
+  const entry = (add: string) => [add, add.replace(/ (add|replace) /, ' delete ')] as const
+
+  test.each([
+    ['host1', 'sysctl net.ipv4.ip_forward=0', 'sysctl net.ipv4.ip_forward=1', 'no host1 route'],
+    ['host1', ...entry('ip route add blackhole 10.244.2.2'), 'no host1 route'],
+    ['host1', ...entry('ip rule add to 192.168.56.12 prohibit'), 'no host1 route'],
+    ['host1', ...entry('ip neighbour replace 192.168.56.12 lladdr 2:0:0:0:0:9 dev eth0'), 'no host1 neighbour'],
+    ['host1', 'iptables-legacy -I FORWARD -j DROP', 'iptables-legacy -D FORWARD 1', 'no host1 firewall'],
+    ['host1', 'ip link set pod1.1 nomaster', 'ip link set pod1.1 master cni0', 'no host1 bridge'],
+    ['host1', ...entry('tc qdisc add dev eth0 root pfifo limit 0'), 'unknown host1 device'],
+    ['host2', 'ip link set pod2.1 down', 'ip link set pod2.1 up', 'no host2 device'],
+    ['host2', 'ip link set pod2.1 mtu 90', 'ip link set pod2.1 mtu 1450', 'no host2 size'],
+    ['switch', 'ip link set switch down', 'ip link set switch up', 'no switch bridge'],
+    ['switch', ...dropIn('netdev', 'ingress device host2'), 'unknown switch bridge'],
+    ['pod2.1', ...dropIn('inet', 'output'), 'no pod2.1 firewall'],
+    ['pod2.1', 'ip route delete default', 'ip route add default via 10.244.2.1', 'no pod2.1 route'],
+    ['pod2.1', 'sysctl net.ipv4.icmp_echo_ignore_all=1', 'sysctl net.ipv4.icmp_echo_ignore_all=0', 'no pod2.1 deliver'],
+  ])('%s: %s', async (member, change, undo, expected) => {
+    await expectAnswer(lab(), 'yes')
+    await outputOn(lab(), member, 'sh', '-c', change)
+    onTestFinished(async () => void (await outputOn(lab(), member, 'sh', '-c', undo)))
+    await expectAnswer(lab(), expected)
+  })
+
+  test('hosts, and pods of one host, are ends too', async () => {
+    for (const to of ['pod1.1', 'pod1.2', 'host1']) await expectAnswer(lab(), 'yes', { to })
+    for (const to of ['pod2.1', 'host2']) await expectAnswer(lab(), 'yes', { from: 'host1', to })
+  })
+
+  test('a port needs a socket, an address needs a pod', async () => {
+    expect(await why(lab(), 'pod1.1', 'pod2.1', '--tcp', '80')).toBe('no pod2.1 deliver')
+    await outputOn(lab(), 'pod2.1', 'iperf3', '--server', '--daemon', '--port', '80')
+    await expect.poll(() => why(lab(), 'pod1.1', 'pod2.1', '--tcp', '80')).toBe('yes')
+    expect(await why(lab(), 'pod1.1', 'pod2.1', '--udp', '80')).toBe('no pod2.1 deliver')
+    expect(await why(lab(), 'pod1.1', '10.244.2.77')).toBe('no host2 neighbour')
+  })
+
+  test("doctor's bundle has the history", async () => {
+    const archive = `${labFiles('why').directory}/bundle.tar.gz`
+    await lab().exec('host1', flannelette('doctor', '--bundle', archive), { timeoutMs: 120_000 })
+    expect(await outputOn(lab(), 'host1', 'tar', '-xOzf', archive, 'bundle/history.txt')).toContain('+ 10.244.2.0/24')
+  })
+
+  test('the entries of a kernel VTEP decide', async () => {
+    await lab().fault(faultOf('crash host2'))
+    const { mac } = lab().host('host1').status!.node!
+    await outputOn(lab(), 'host2', 'bridge', 'fdb', 'delete', mac, 'dev', 'flannel.1')
+    await expectAnswer(lab(), 'no host2 fdb')
+    await outputOn(lab(), 'host2', 'ip', 'neighbour', 'delete', '10.244.1.0', 'dev', 'flannel.1')
+    await expectAnswer(lab(), 'no host2 neighbour')
+  })
+})
+
+describe.each<[string, Partial<LabOptions>]>([
+  ['a direct link over IPv6', { direct: true, family: 'ipv6' }],
+  ['dual stack', { family: 'dual', kernel: ['host2'] }],
+  ['IPv6 over IPv4 and masquerading', { ipv6: true, daemonArguments: ['--ip-masq'] }],
+  ['a router and the udp backend', { routed: ['host2'], backend: 'udp' }],
+  ['host-gw', { backend: 'host-gw', family: 'dual' }],
+  ['direct routing', { directRouting: true, nftables: true }],
+])('a lab with %s', (_, options) => {
+  const lab = healedLab(options)
+
+  test.each([
+    ['firewall host2', 'no host2 firewall'],
+    ['cut host1 host2', 'no link fault'],
+  ])('fault %s: %s', async (line, expected) => {
+    const to = lab().pods[1]!.ipv6Address ?? 'pod2.1'
+    await expectAnswer(lab(), 'yes', { to })
+    expect(await whyOn(lab(), 'host1', lab().pods[0]!.ipv6Address ?? 'pod1.1', to)).toBe('not-here')
+    await lab().fault(faultOf(line))
+    await expectAnswer(lab(), expected, { to })
+  })
+})

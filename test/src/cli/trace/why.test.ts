@@ -1,0 +1,18 @@
+// Wrong input to `why` and `history`. test/long/trace/ compares their answers with real packets.
+import { expect, test } from 'vitest'
+import { runMain } from '../../../support/commands/command-line.ts'
+
+test.each([
+  ['why web 10.244.2.2', 2, '"web" is not an address'],
+  ['why 10.244.1.2 fd00::2', 2, 'different families'],
+  ['why 10.244.1.2 224.0.0.1', 2, 'not a routed unicast address'],
+  ['why 10.244.1.2 10.244.2.2 --tcp 0', 2, 'use 1 to 65535'],
+  ['why 10.244.1.2 10.244.2.2 --tcp 80 --size 39', 2, 'use 40 to 65535'],
+  ['why 10.244.1.2 10.244.2.2 --tcp 80 --udp 53', 2, 'cannot be used with'],
+  ['why 10.244.1.2 10.244.2.2', 4, 'no status of a started node'],
+  ['history host1', 2, 'must be an address'],
+  ['history', 4, 'no daemon answers'],
+])('%s ends with code %i: %s', async (line, code, message) => {
+  const result = await runMain(...line.split(' '), '--state-dir', '/nonexistent')
+  expect(result).toEqual({ code, out: '', err: expect.stringContaining(message) })
+})

@@ -1,8 +1,9 @@
-// The answer of `flannelette why` for terminals and for programs.
+// The answer of `flannelette why` for terminals, programs and browsers.
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { WhyAnswer, WhyLeg } from '../../doctor/why/walk.ts'
 import { describePacket } from '../../host/packet.ts'
+import type { Block, Page } from '../../trace/web/page.ts'
 
 const VERDICTS = { yes: 'YES', no: 'NO', unknown: 'UNKNOWN', 'not-here': 'NOT HERE' } as const
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
@@ -24,6 +25,23 @@ export function whyText(answer: WhyAnswer, terminal: Terminal): string {
   })
   const verdict = `${paint('bold', VERDICTS[answer.verdict], terminal)}  `
   return legs.join('') + paragraph(conclusionOf(answer).join('\n'), terminal, verdict)
+}
+
+/** `ends` names both ends as the operator did. */
+export function whyPage(answer: WhyAnswer, ends: string): Page {
+  const verdict = { good: answer.obstacle === null, text: VERDICTS[answer.verdict] }
+  const blocks = conclusionOf(answer).map((text): Block => ({ kind: 'text', text }))
+  const legs = answer.legs.map((leg) => ({ heading: headingOf(leg), blocks: blocksOf(leg) }))
+  const about = `An imagined packet, followed by flannelette why at ${new Date().toISOString()}. Nothing was sent.`
+  return { title: `From ${ends}`, about, sections: [{ heading: 'answer', verdict, blocks }, ...legs] }
+}
+
+function blocksOf({ decisions, frame, packet }: WhyLeg): Block[] {
+  const rows = decisions.map(({ where, step, result, text }) => [where, step, result, text])
+  const path: Block = { kind: 'table', caption: 'Decisions', columns: ['Where', 'Step', 'Result', 'Detail'], rows }
+  if (frame === null) return [path]
+  const first = frame.encapsulation === 'vxlan' ? 'vxlan' : packet.family === 'IPv4' ? 'ipv4' : 'ipv6'
+  return [path, { kind: 'bytes', caption: 'The UDP payload in the tunnel', frame: { bytes: frame.bytes, first } }]
 }
 
 function headingOf({ name, packet }: WhyLeg): string {

@@ -20,10 +20,11 @@ import { Lab } from '../../lab/lab.ts'
 import { currentLabHost, labNames } from '../../lab/lab-state.ts'
 import { impliedLab } from '../../lab/lifecycle.ts'
 import { checkCount } from '../../lab/plan.ts'
+import { writePage } from '../../trace/web/html.ts'
 import { wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
-import { whyData, whyText } from './why-output.ts'
+import { whyData, whyPage, whyText } from './why-output.ts'
 
 interface Flags {
   readonly 6?: boolean
@@ -31,6 +32,7 @@ interface Flags {
   readonly udp?: number
   readonly size?: number
   readonly mayFragment?: boolean
+  readonly html?: string
   readonly name?: string
   readonly stateDir?: string
   readonly output: OutputForm
@@ -57,6 +59,7 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
     .option('-6', 'use the IPv6 addresses of pods and hosts of a lab')
     .addOption(new Option('--name <lab>', 'name of the lab; needed only if several are up').conflicts('stateDir'))
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
+    .option('--html <file>', 'also write the answer as a self-contained web page')
     .outputForms()
     .action(async (from: string, to: string, flags: Flags) => {
       const name = [from, to].find((word) => addressIn(word) === null)
@@ -65,6 +68,7 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
       }
       const answer = await ((name ?? flags.name) === undefined ? askNode : askLab)(from, to, flags)
       out(resultText(flags.output, whyData(answer), whyText(answer, terminalOf(process.stdout))))
+      if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
       exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
     })
 }

@@ -22,7 +22,9 @@ async function dropLarger(bytes: number): Promise<void> {
 
 describe('why', () => {
   test('follows a packet through both dataplanes', async () => {
-    const { out, code } = await runMain('why', 'pod1.1', 'pod2.1', '--name', 'doctor')
+    const page = `${hostFiles('doctor', 'host1').directory}/why.html`
+    const { out, code } = await runMain('why', 'pod1.1', 'pod2.1', '--name', 'doctor', '--html', page)
+    expect(readFileSync(page, 'utf8')).toMatch(/YES.*lookup.*VXLAN.*fdb/s)
     expect(out).toMatch(/host1 +lookup .*host2 +decap .*host2 +fdb .*host1 +source-check .*YES/s)
     expect(code).toBe(0)
   })

@@ -41,6 +41,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   'iptables-restore': 'iptables',
   'ip6tables-restore': 'iptables',
   ethtool: 'ethtool',
+  tcpdump: 'tcpdump',
   conntrack: 'conntrack',
   iperf3: 'iperf3',
   ping: 'iputils-ping',

@@ -55,10 +55,12 @@ export class LabScope implements Scope {
       return record.stop(`no neighbour on ${link.ifname} has the address ${nextHop}`, { notes, remedy })
     }
     const input = linkWithAddress(next, nextHop)!
-    const mac = neighbourEntry(stack, link.ifname, nextHop)?.lladdr ?? input.address
+    const { lladdr: mac = input.address, state } = neighbourEntry(stack, link.ifname, nextHop) ?? {}
     if (mac !== input.address) {
       const remedy = `ip neighbour delete ${nextHop} dev ${link.ifname}`
-      return record.stop(`the entry for ${nextHop} has ${mac}, but ${next.name} has ${input.address}`, { remedy })
+      // The kernel corrects a dynamic entry after some lost packets.
+      const report = state?.includes('PERMANENT') ? record.stop : record.doubt
+      report(`the entry for ${nextHop} has ${mac}, but ${next.name} has ${input.address}`, { remedy })
     }
     if (bridgeOwner !== null) await crossBridge(course, await this.stack(bridgeOwner), [stack.name, next.name], packet)
     if (bridgeOwner === null || bridgeOwner === SWITCH) this.#checkFaults(course, departure, next)

@@ -116,8 +116,9 @@ export const SCENARIOS: readonly Scenario[] = [
     isDropped: true,
   },
   {
-    name: 'spoofed, dropped by the receiver',
-    packet: () => fromTun(udpPacket({ source: '10.244.7.7', payload: new Uint8Array(64) })),
+    name: 'last hop, dropped by the receiver',
+    encapsulation: 'udp',
+    packet: () => fromTun(udpPacket({ ttl: 2, payload: new Uint8Array(64) })),
     readsPerTurn: 1024,
     isDropped: true,
   },

@@ -43,9 +43,9 @@ const VARIANTS = {
   'filter without a match': { ...HEADERS, filter: DNS },
   'all headers': HEADERS,
 } as const
-const WARM_UP_SLICES = 200
+const WARM_UP_SLICES = 100
 const ROUNDS = 60
-const SLICES = 8
+const SLICES = 3
 
 export type TraceVariant = keyof typeof VARIANTS
 

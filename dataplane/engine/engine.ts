@@ -73,11 +73,13 @@ export class Engine {
 
   /** TUN → underlay; see {@link Outbound.run}. */
   outbound(): number {
+    this.#drops.isTimeStale = true
     return this.#outbound.run()
   }
 
   /** Underlay → TUN; see {@link Inbound.run}. */
   inbound(): number {
+    this.#drops.isTimeStale = true
     return this.#inbound.run()
   }
 }

@@ -32,7 +32,7 @@ export class PacketSelector {
     const watched = this.#watched
     watched.at = at
     watched.readFlowOnly = true
-    if (this.#matches(watched as unknown as DataView, 0, length, length)) return TRACE_PACKET
+    if (this.#matches(watched, 0, length, length)) return TRACE_PACKET
     return watched.readFlowOnly ? SKIP_FLOW : SKIP_PACKET
   }
 

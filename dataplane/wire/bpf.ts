@@ -12,7 +12,12 @@ export type BpfProgram = readonly BpfInstruction[]
  * Tests the packet of `wireLength` bytes whose first `length` bytes lie at `at`. As in libpcap, a packet does not match if
  * the program reads beyond `length`. Allocates nothing.
  */
-export type BpfMatcher = (view: DataView, at: number, length: number, wireLength: number) => boolean
+export type BpfMatcher = (
+  view: Pick<DataView, 'getUint8' | 'getUint16' | 'getUint32'>,
+  at: number,
+  length: number,
+  wireLength: number,
+) => boolean
 
 /** BPF_MAXINSNS. */
 const MAX_INSTRUCTIONS = 4096

@@ -1,12 +1,12 @@
 // Writes the facts about each dropped packet into the drop log, from which drop-steps.ts restores its steps. It runs only
-// after a drop, so that a packet that passes costs nothing, and it allocates nothing.
+// after a drop, so that a packet that passes costs nothing, and it allocates nothing per packet.
 import { EINPROGRESS, reasonForSendErrno } from '../../driver/errno.ts'
 import type { ReceiveSlots } from '../../driver/receive-slots.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import { DROP_REASON_NAMES, type DropReason } from '../../drop-reason.ts'
 import { type ForwardingTable, NO_ENTRY } from '../../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
-import { copyToWords, writeTime } from '../../memory/record-words.ts'
+import { copyToWords, TIME_WORDS, writeTime } from '../../memory/record-words.ts'
 import type { EngineSettings } from '../../settings.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import type { LastAnswer } from '../icmp/icmp-answer.ts'
@@ -29,6 +29,9 @@ interface DropRecorderOptions {
 
 export class DropRecorder {
   table: ForwardingTable
+  /** Set before each run. The drops of a run share a reading of the clock, which allocates. */
+  isTimeStale = true
+  readonly #time = new Int32Array(TIME_WORDS)
   readonly #options: DropRecorderOptions
   readonly #memory: PacketMemory
   readonly #words: Int32Array
@@ -93,6 +96,7 @@ export class DropRecorder {
 
   /** A send of `frameBytes` that failed after its call had returned: the packet is no longer in memory. */
   unsentLater(errno: number, frameBytes: number): void {
+    this.isTimeStale = true
     this.#begin(reasonForSendErrno(errno), STAGE.read, frameBytes - this.#encapBytes, 1)
     this.#publish()
   }
@@ -129,7 +133,9 @@ export class DropRecorder {
     const index = REASON_INDEX.get(reason)!
     this.#slot = slotIndex(index, this.#words[index]!)
     for (let fact = 0; fact < FACT.entry; fact++) this.#set(fact, 0)
-    writeTime(this.#words, this.#slot + FACT.time, this.#options.nowMs())
+    if (this.isTimeStale) writeTime(this.#time, 0, this.#options.nowMs())
+    this.isTimeStale = false
+    for (let word = 0; word < TIME_WORDS; word++) this.#set(FACT.time + word, this.#time[word]!)
     this.#set(FACT.reason, index)
     this.#set(FACT.stage, stage)
     this.#set(FACT.length, length)

@@ -1,4 +1,4 @@
-// Restores the steps of dropped packets from slots of the drop log. All steps of a packet have the time of its drop, and
+// Restores the steps of dropped packets from slots of the drop log. All steps of a packet have the same time, and
 // their offsets count from the start of the packet or frame.
 import { DROP_REASON_NAMES } from '../../drop-reason.ts'
 import { copiedEntry } from '../../forwarding/forwarding-table.ts'

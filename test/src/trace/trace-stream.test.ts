@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { statSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -12,12 +12,13 @@ import { type BpfProgram, monotonicClock, type RecordedStep } from '../../../dat
 import { joinSinks, RingSink } from '../../../dataplane/trace/ring-sink.ts'
 import { WorkerTraces } from '../../../dataplane/worker/worker-traces.ts'
 import type { Tracer } from '../../../src/backend/backend.ts'
+import { lastDropsText } from '../../../src/doctor/last-drops.ts'
 import { ApiServer } from '../../../src/observe/api-server.ts'
 import { API_SOCKET } from '../../../src/state/state-directory.ts'
 import { decodeChunks, encodeChunk } from '../../../src/trace/trace-protocol.ts'
 import { openTrace, readLastDrops, type TraceBatch } from '../../../src/trace/trace-stream.ts'
 import { enginePair } from '../../support/engine/engine-pair.ts'
-import { countingBytes, icmpEcho, udpPacket } from '../../support/engine/packets.ts'
+import { countingBytes, IPV6, icmpEcho, udpPacket } from '../../support/engine/packets.ts'
 import { byteIs } from '../../support/engine/recordings.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
@@ -67,6 +68,16 @@ it.each([1, 5, 12, 100])('chunks arrive whole in reads of %i bytes', async (size
   const body = Buffer.concat(chunks.flatMap(encodeChunk))
   const reads = Array.from({ length: Math.ceil(body.length / size) }, (_, n) => body.subarray(n * size, (n + 1) * size))
   expect(await Readable.from(decodeChunks(Readable.from(reads))).toArray()).toEqual(chunks)
+})
+
+it('the bundle of doctor has the flow and the steps of a drop', async () => {
+  const worker = memoryWorker()
+  const { path } = await serve([worker])
+  worker.send(udpPacket({ ...IPV6, payload: countingBytes(1500) }))
+  const { flow, steps } = JSON.parse(await lastDropsText({ status: null, stateDirectory: dirname(path) }))
+  expect(flow).toContain(`source=${IPV6.source} destination=${IPV6.destination} sourcePort=4000`)
+  expect(steps[1].entry.vtep).toMatchObject({ underlayAddress: '192.0.2.2', mac: '0a:00:00:00:00:02' })
+  expect(steps[3].reason).toBe('too-big')
 })
 
 describe('the trace stream', () => {

@@ -35,6 +35,8 @@ export interface TraceBatch {
 export interface TraceStream extends AsyncIterable<TraceBatch> {
   /** Added to `timeNs`, gives nanoseconds since 1970. */
   readonly wallOffsetNs: bigint
+  /** Grows while a large batch is still arriving. */
+  receivedBytes(): number
   close(): void
 }
 
@@ -54,6 +56,7 @@ export async function openTrace(socketPath: string, options: TraceOptions = {}):
   let isClosed = false
   return {
     wallOffsetNs: wallOffsetOf(response),
+    receivedBytes: () => response.socket?.bytesRead ?? 0,
     close() {
       isClosed = true
       response.destroy()

@@ -7,8 +7,10 @@ import { byStart, type Coverage, type Journey, type JourneySource, journeyOf } f
 import { JourneyMatcher } from './matcher.ts'
 
 const TICK_MS = 100
-/** Ticks without a batch after which a daemon has no older records to send. */
-const QUIET_TICKS = 3
+/** Ticks that a record usually takes to arrive, at most. */
+const SETTLE_TICKS = 3
+/** Ticks without a byte after which a daemon, even on a busy machine, has no older records to send. */
+const QUIET_TICKS = 10
 const MOST_TICKS_AFTER_STOP = 10
 /** Daemons whose boot times differ by less than this share a monotonic clock. */
 const SAME_CLOCK_NS = 5_000_000n
@@ -34,6 +36,8 @@ interface Feed {
   /** Time up to which its records were read, nanoseconds since 1970. */
   readNs: bigint
   quietTicks: number
+  /** Bytes received until the last tick. */
+  bytes: number
 }
 
 type Event = 'tick' | { readonly feed: Feed; readonly result: Promise<IteratorResult<TraceBatch>> }
@@ -74,7 +78,15 @@ export async function followJourneys(
       ({ wallOffsetNs }) => Math.abs(Number(wallOffsetNs - stream.wallOffsetNs)) < SAME_CLOCK_NS,
     )
     const joiner = new StepJoiner(node, clock!.wallOffsetNs)
-    return { coverage, stream, batches: stream[Symbol.asyncIterator](), joiner, readNs: sinceNs, quietTicks: 0 }
+    return {
+      coverage,
+      stream,
+      batches: stream[Symbol.asyncIterator](),
+      joiner,
+      readNs: sinceNs,
+      quietTicks: 0,
+      bytes: 0,
+    }
   })
   return new LiveJourneys(feeds, names, options)
 }
@@ -159,8 +171,13 @@ class LiveJourneys implements JourneySource {
     void pause(TICK_MS).then(() => this.#post('tick'))
     if (this.#options.signal.aborted && this.#ticksAfterStop++ === 0) this.#stopNs = wallNs()
     const feeds = [...this.#feeds]
-    const settledNs = wallNs() - BigInt(QUIET_TICKS * TICK_MS * 1e6)
-    for (const feed of feeds) if (++feed.quietTicks > QUIET_TICKS) feed.readNs = settledNs
+    const settledNs = wallNs() - BigInt(SETTLE_TICKS * TICK_MS * 1e6)
+    for (const feed of feeds) {
+      const bytes = feed.stream.receivedBytes()
+      feed.quietTicks = bytes === feed.bytes ? feed.quietTicks + 1 : 0
+      feed.bytes = bytes
+      if (feed.quietTicks > (this.#stopNs === null ? QUIET_TICKS : SETTLE_TICKS)) feed.readNs = settledNs
+    }
     const journeys = this.#match(feeds.flatMap(({ joiner }) => joiner.tick()))
     let readNs = settledNs
     for (const feed of feeds) if (feed.readNs < readNs) readNs = feed.readNs

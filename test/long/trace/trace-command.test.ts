@@ -106,10 +106,11 @@ describe('in a dual-stack lab with a kernel host', () => {
   })
 
   test('a reader that stalls is told of missing records, and reports no packet as lost', async () => {
-    const { child, ended, output } = await startTrace('--lab journeys -o line -s 2000 icmp')
+    const { child, ended, output } = await startTrace('--lab journeys -o line -s 2000 --max-delay 5s icmp')
     child.kill('SIGSTOP')
     // Each ping is 44 fragments in each direction: 50 MB of records on each host.
     expect((await inPod('ping -q -A -s 62000 -c 200 10.244.2.2')()).stdout).toContain(' 0% packet loss')
+    await pause(5000) // every packet is now older than the longest delay
     child.kill('SIGCONT')
     await expect
       .poll(async () => (await inPod('ping -c 1 -s 99 10.244.2.2')()) && output.stdout.includes('127 bytes'), {

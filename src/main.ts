@@ -19,6 +19,7 @@ import { labCommand } from './cli/lab/lab.ts'
 import { pingNodeCommand } from './cli/ping-node.ts'
 import { runCommand } from './cli/run.ts'
 import { statusCommand } from './cli/status.ts'
+import { explainCommand } from './cli/trace/explain.ts'
 import { historyCommand } from './cli/trace/history.ts'
 import { traceCommand } from './cli/trace/trace.ts'
 import { whyCommand } from './cli/trace/why.ts'
@@ -64,6 +65,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(doctorCommand(exit))
     .addCommand(whyCommand(output, exit))
     .addCommand(historyCommand(output))
+    .addCommand(explainCommand(output, exit))
     .addCommand(cleanupCommand())
     .addCommand(versionCommand(output))
     .addCommand(completionCommand(output))

@@ -174,10 +174,11 @@ export function describeFields<const F extends readonly Field[]>(
   return fields.map((field) => {
     const first = at + Math.floor(field.bit / 8)
     const length = bytesOf(field)
-    const place = { layer, name: field.name, at: first, length, about: field.about }
-    if (first + length > limit) return { ...place, value: '', problem: 'truncated' }
-    const value = formatValue(field, readAny(buf, at, field))
-    const problem = problems[field.name as NameOf<F>]
-    return problem === undefined ? { ...place, value } : { ...place, value, problem }
+    const isWhole = first + length <= limit
+    const value = isWhole ? formatValue(field, readAny(buf, at, field)) : ''
+    const problem = isWhole ? problems[field.name as NameOf<F>] : 'truncated'
+    const note = { layer, name: field.name, at: first, length, about: field.about, value }
+    // Not a spread, which is slow in Node 20: a capture has millions of fields.
+    return problem === undefined ? note : Object.assign(note, { problem })
   })
 }

@@ -17,7 +17,7 @@ interface Group {
 }
 
 /** RFC 7348 §5. */
-const IANA_VXLAN_PORT = 4789
+export const IANA_VXLAN_PORT = 4789
 
 /** Returns the headers from the outermost to the innermost; each byte lies in exactly one. Accepts any bytes. */
 export function dissectFrame(frame: Frame): Header[] {

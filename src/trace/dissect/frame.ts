@@ -59,6 +59,13 @@ export function hasValid({ fields }: Fields, ...names: string[]): boolean {
   return names.every((name) => fields.some((field) => field.name === name && field.problem === undefined))
 }
 
+/** Returns the bytes of a packet according to its IP header. */
+export function announcedLength(ip: Header): number {
+  return ip.layer === 'IPv4'
+    ? Number(fieldValue(ip, 'totalLength'))
+    : ip.length + Number(fieldValue(ip, 'payloadLength'))
+}
+
 /** Returns whether the header marks its packet as one of several fragments. */
 export function marksFragment(header: Header): boolean {
   const more = header.layer === 'IPv4' ? fieldValue(header, 'flags') : fieldValue(header, 'moreFragments')

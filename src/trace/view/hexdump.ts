@@ -20,6 +20,7 @@ export function annotatedHexdump(
   terminal: Terminal,
   { indent = '', meanings = false }: { readonly indent?: string; readonly meanings?: boolean } = {},
 ): string {
+  const valueColumns = (terminal.columns ?? Infinity) >= 120 ? 'ff:ff:ff:ff:ff:ff'.length : '0xffff'.length
   const fieldText = (header: Header, field: FieldNote) => {
     const end = Math.min(field.at + field.length, header.at + header.length)
     const bytesAt = (at: number) => {
@@ -28,7 +29,7 @@ export function annotatedHexdump(
     }
     const meaning = meanings ? `  ${paint('dim', fieldMeaning(header, field), terminal)}` : ''
     const problem = field.problem === undefined ? '' : `\n${mark(false, terminal)} ${field.problem}`
-    const value = (field.value.replace(/[\da-f]{32}(?=.)/g, '$& ').padEnd(6) + meaning + problem).trim()
+    const value = (field.value.replace(/[\da-f]{32}(?=.)/g, '$& ').padEnd(valueColumns) + meaning + problem).trim()
     let text = paragraph(value, terminal, `${bytesAt(field.at)}${field.name.padEnd(15)} `)
     for (let at = field.at + FIELD_BYTES_PER_LINE; at < end; at += FIELD_BYTES_PER_LINE) {
       text += `${bytesAt(at).trimEnd()}\n`

@@ -16,6 +16,7 @@ h3 { margin: 1.2rem 0 0.4rem; font-size: 1em }
 p { margin: 0.5rem 0 }
 header p, footer, th, .bytes pre { color: var(--dim) }
 main > details, footer { padding: 0.7rem 0; border-top: 1px solid var(--line) }
+h2 + b { display: inline-block }
 summary { cursor: pointer }
 :focus-visible { outline: 2px solid var(--good); outline-offset: 1px }
 .good { color: var(--good) }
@@ -34,7 +35,7 @@ td { border-top: 1px solid var(--line) }
 .frame th:nth-child(2), .frame th:nth-child(3) { width: 20% }
 .frame td:nth-child(odd) { font-family: var(--mono) }
 .frame tr.on { background: var(--panel); box-shadow: inset 3px 0 var(--text) }
-.bytes pre { line-height: 1.7 }
+.bytes pre { font-size: min(0.85rem, 2.6vw); line-height: 1.7 }
 .bytes p { font-size: 0.85rem }
 .pointed { min-height: 3em; white-space: pre-line }
 .legend span { display: inline-block; margin-bottom: 3px; padding: 0 0.4rem; border-radius: 4px }

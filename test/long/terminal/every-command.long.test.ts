@@ -20,6 +20,7 @@ const QUERIES = [
   `config check ${labFiles('forms').store}/config`,
   'config show --origin',
   'docker-opts',
+  'explain --simulate 450000544e2240004001d39f0af401000af40200',
   'cleanup -n --state-dir /nowhere --subnet-file /nowhere/subnet.env',
   'version',
   'completion bash',

@@ -1,0 +1,75 @@
+// The engines that `explain` simulates: those of the running daemon, or those that the leases in a state directory imply.
+import { DEFAULT_ENGINE_SETTINGS } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { silentLog } from '../../base/log.ts'
+import { decodeBackend } from '../../config/backend-config.ts'
+import { overheadBytes } from '../../config/mtu.ts'
+import { parseNetworkConfig } from '../../config/network-config.ts'
+import { askNodeView, type NodeView } from '../../doctor/node-view.ts'
+import { apiSocketOf } from '../../instances/daemon-arguments.ts'
+import { selectDaemon } from '../../instances/registry.ts'
+import { currentLabHost } from '../../lab/lab-state.ts'
+import type { Tunnel } from '../../lease/lease.ts'
+import { selectPeers } from '../../lease/peer-selection.ts'
+import { forwardingEntries } from '../../lease/peer-vtep.ts'
+import { podNetworks } from '../../node/node-plan.ts'
+import { StateDirectory } from '../../state/state-directory.ts'
+import { askEngines } from '../../trace/daemon-tables.ts'
+import type { EngineState } from '../../trace/simulate.ts'
+
+const ASSUMED_UNDERLAY_MTU_BYTES = 1500
+
+/** Returns at least one engine; `notify` receives what had to be assumed. @throws FlanneletteError */
+export async function loadNodeEngines(
+  stateDir: string | undefined,
+  notify: (text: string) => void,
+): Promise<EngineState[]> {
+  const directory = stateDir ?? currentLabHost()?.stateDirectory ?? (await selectDaemon()).stateDirectory
+  const view = await askNodeView(directory)
+  const live = view.answers === true ? await askEngines(apiSocketOf(view.status?.pid ?? null, directory)) : []
+  if (live.length > 0) return live
+  const engines = enginesFromLeases(view)
+  if (engines[0] === undefined)
+    throw usageError(`the node of ${directory} has no tunnel`, 'omit --simulate and --state-dir')
+  notify(
+    `no userspace dataplane answers; simulating one with the leases in ${directory}, MTU ${engines[0].settings.mtuBytes} and the strict source check`,
+  )
+  return engines
+}
+
+function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] {
+  const state = new StateDirectory(stateDirectory, silentLog)
+  const own = state.readLease()
+  if (own === null) {
+    throw usageError(
+      `${stateDirectory} has no readable lease.json`,
+      "name a node's state directory, or a copy of it, with --state-dir",
+    )
+  }
+  const config = parseNetworkConfig(own.config)
+  const { encapsulation, underlay, vni, port, mtuBytes } = decodeBackend(config)
+  if (encapsulation === 'none') return []
+  const { peers } = selectPeers(state.readLeases(), own.lease, { ...podNetworks(config), hasNetworkRoute: true })
+  return own.lease.tunnels.flatMap((tunnel, index) => {
+    const { family, publicAddress: underlayAddress, vtepMac } = tunnel
+    if (underlayAddress === null || (underlay !== 'dual' && underlay !== family)) return []
+    const networks: readonly Tunnel[] = underlay === 'dual' ? [tunnel] : own.lease.tunnels
+    const subnet = networks.find((network) => network.family === 'ipv4')?.subnet ?? null
+    const ipv6Subnet = networks.find((network) => network.family === 'ipv6')?.subnet ?? null
+    const device = index === 0 ? status?.node : status?.node?.ipv6Device
+    const settings = {
+      ...DEFAULT_ENGINE_SETTINGS,
+      encapsulation,
+      vni,
+      mac: vtepMac ?? 0,
+      underlayAddress,
+      subnet,
+      ipv6Subnet,
+      overlayAddress: subnet?.address ?? null,
+      overlayIpv6: ipv6Subnet?.address ?? null,
+      mtuBytes:
+        device?.mtu ?? (mtuBytes ?? ASSUMED_UNDERLAY_MTU_BYTES) - overheadBytes(encapsulation, family === 'ipv6'),
+    }
+    return [{ settings, port, generation: 1, entries: forwardingEntries(peers, { ...settings, networks, port }) }]
+  })
+}

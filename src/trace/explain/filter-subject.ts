@@ -1,0 +1,21 @@
+// An explained packet as the filters of `trace` see it.
+import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
+import { type Header, isIpHeader } from '../dissect/frame.ts'
+import type { FilterSubject } from '../filter/trace-filter.ts'
+import type { Explanation } from './explanation.ts'
+
+/** A packet without a tunnel counts as inner and as outer: a capture does not say on which side it was taken. */
+export function subjectOfExplanation({ frame, headers, prediction, captured }: Explanation): FilterSubject {
+  const { bytes, wireLength = bytes.length } = frame
+  const packets = (side: Header['side']) =>
+    headers
+      .filter((header) => isIpHeader(header) && (header.side ?? side) === side)
+      .map(({ at }) => ({ bytes: bytes.subarray(at), length: wireLength - at }))
+  // `trace --pcapng` writes `key=value` words into the first comment.
+  const recorded = new URLSearchParams(captured?.comments[0]?.replaceAll(' ', '&'))
+  const { verdict, reason } = prediction ?? {
+    verdict: recorded.get('verdict'),
+    reason: DROP_REASON_NAMES.find((name) => name === recorded.get('reason')) ?? null,
+  }
+  return { inner: packets('inner'), outer: packets('outer'), verdict, reason, peer: null }
+}

@@ -1,0 +1,94 @@
+// Yields the packets of any input of `explain`: a capture as a stream, pasted text, or the raw bytes of one packet.
+import type { Layer } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { stripLinkLayer } from '../capture/link-layer.ts'
+import { type CapturedPacket, isCapture, readCapture } from '../capture/read-capture.ts'
+import type { Frame } from '../dissect/frame.ts'
+import { type FirstHeader, guessFirstHeader } from './first-header.ts'
+import { readPasted } from './pasted.ts'
+
+export interface InputPacket {
+  /** Position in the input, from 1. */
+  readonly number: number
+  /** `capture`, `raw bytes`, or the form of pasted text. */
+  readonly form: string
+  readonly frame: Frame
+  readonly start: FirstHeader
+  readonly captured: CapturedPacket | null
+}
+
+const MAGIC_BYTES = 4
+/** Input other than a capture is read as a whole. */
+const MAX_PASTED_BYTES = 1 << 20
+const GZIP_MAGIC = '1f8b08'
+const LAYER_OF_LINK_TYPE: Readonly<Record<number, Layer>> = { 1: 'ethernet', 113: 'sll', 276: 'sll2' }
+const ETHERTYPE_IPV6 = 0x86dd
+
+/**
+ * @param name what error messages call the input
+ * @param first the header at byte 0, in place of the link type or the guess
+ * @throws FlanneletteError `usage`; `capture-invalid` after the packets before the damage
+ */
+export async function* readPackets(
+  source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  name: string,
+  first?: Layer,
+): AsyncGenerator<InputPacket> {
+  const chunks = chain([], source)
+  try {
+    const head = await readAtLeast(chunks, MAGIC_BYTES)
+    if (isCapture(head)) {
+      for await (const captured of readCapture(chain([head], chunks), name)) yield fromCapture(captured, first)
+      return
+    }
+    if (head.toString('hex', 0, 3) === GZIP_MAGIC) {
+      throw usageError(`${name} is compressed`, 'unpack it: zcat FILE | flannelette explain')
+    }
+    const whole = await readAtLeast(chain([head], chunks), MAX_PASTED_BYTES + 1)
+    if (whole.length > MAX_PASTED_BYTES) {
+      throw usageError(
+        `${name} is larger than 1 MiB, and neither pcap nor pcapng`,
+        'convert it with editcap or text2pcap',
+      )
+    }
+    const { form, packets } = whole.includes(0) ? { form: 'raw bytes', packets: [whole] } : readPasted(whole.toString())
+    for (const [index, bytes] of packets.entries()) {
+      const start = startOf(bytes, first)
+      yield { number: index + 1, form, frame: { bytes, first: start.layer }, start, captured: null }
+    }
+  } finally {
+    await chunks.return()
+  }
+}
+
+async function* chain(
+  head: Uint8Array[],
+  rest: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void> {
+  yield* head
+  yield* rest
+}
+
+/** Returns fewer bytes only at the end of the input. */
+async function readAtLeast(chunks: AsyncIterator<Uint8Array>, count: number): Promise<Buffer> {
+  const read: Uint8Array[] = []
+  for (let length = 0; length < count; ) {
+    const { done, value } = await chunks.next()
+    if (done) break
+    read.push(value)
+    length += value.length
+  }
+  return Buffer.concat(read)
+}
+
+function fromCapture(captured: CapturedPacket, first = LAYER_OF_LINK_TYPE[captured.linkType]): InputPacket {
+  const ip = first === undefined ? stripLinkLayer(captured) : null
+  const { bytes } = ip ?? captured
+  const start = startOf(bytes, ip === null ? first : ip.etherType === ETHERTYPE_IPV6 ? 'ipv6' : 'ipv4')
+  const frame = { bytes, first: start.layer, wireLength: captured.wireLength - (ip?.headerBytes ?? 0) }
+  return { number: captured.number, form: 'capture', frame, start, captured }
+}
+
+function startOf(bytes: Uint8Array, layer: Layer | undefined): FirstHeader {
+  return layer === undefined ? guessFirstHeader(bytes) : { layer, certainty: 'given', evidence: [] }
+}

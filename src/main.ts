@@ -20,6 +20,7 @@ import { pingNodeCommand } from './cli/ping-node.ts'
 import { runCommand } from './cli/run.ts'
 import { statusCommand } from './cli/status.ts'
 import { explainCommand } from './cli/trace/explain.ts'
+import { extcapCommand } from './cli/trace/extcap.ts'
 import { historyCommand } from './cli/trace/history.ts'
 import { traceCommand } from './cli/trace/trace.ts'
 import { whyCommand } from './cli/trace/why.ts'
@@ -70,6 +71,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(versionCommand(output))
     .addCommand(completionCommand(output))
     .addCommand(candidatesCommand(output), { hidden: true })
+    .addCommand(extcapCommand(output, exit), { hidden: true })
     .addCommand(manPagesCommand(), { hidden: true })
   for (const command of withSubcommands(root)) {
     command

@@ -34,6 +34,7 @@ export type ErrorCode =
   | 'takeover-failed'
   | 'lab-state'
   | 'capture-invalid'
+  | 'capture-unwritable'
   | 'interrupted'
 
 const EXIT_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {

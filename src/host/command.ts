@@ -35,6 +35,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   tc: 'iproute2',
   ss: 'iproute2',
   nstat: 'iproute2',
+  wireshark: 'wireshark',
   nft: 'nftables',
   iptables: 'iptables',
   ip6tables: 'iptables',

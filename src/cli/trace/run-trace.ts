@@ -7,16 +7,18 @@ import { readJourneys } from '../../trace/journey/files.ts'
 import type { JourneySource, JourneyVerdict } from '../../trace/journey/journey.ts'
 import { followJourneys, lastDropJourneys } from '../../trace/journey/live.ts'
 import { interruption } from '../interruption.ts'
+import { type CaptureFlags, captureOutput } from './capture-output.ts'
 import { NatLookup } from './nat.ts'
 import { type JourneySelection, type SelectionFlags, selectJourneys } from './selection.ts'
 import { type OutputFlags, pageOutput, standardOutput, type TraceOutput } from './trace-outputs.ts'
 import { type DaemonFlags, daemonsToTrace } from './traced-daemons.ts'
+import { installWiresharkProfile } from './wireshark.ts'
 
 /** Default count for outputs that hold all packets in memory. */
 const COLLECTED_PACKETS = 200
 const WHOLE_PACKET_BYTES = 262_144
 
-export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags {
+export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags, CaptureFlags {
   readonly read?: readonly string[]
   readonly count?: number
   /** Milliseconds. */
@@ -26,6 +28,7 @@ export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags {
   readonly maxDelay: number
   readonly snapLength?: number
   readonly nat?: boolean
+  readonly installWiresharkProfile?: boolean
 }
 
 interface Input {
@@ -36,12 +39,17 @@ interface Input {
 
 /** Resolves with the exit code. @throws FlanneletteError */
 export async function runTrace(expression: string, flags: TraceFlags): Promise<number> {
+  if (flags.installWiresharkProfile) {
+    process.stdout.write(installWiresharkProfile())
+    return EXIT.ok
+  }
   const interrupted = interruption()
   const stop = new AbortController()
   interrupted.addEventListener('abort', () => stop.abort())
   const input = await openInput(expression, flags, stop.signal)
   const { source, selection } = input
-  const outputs = [standardOutput(flags, source, selection.text, interrupted)]
+  const capture = captureOutput(flags, source, interrupted, () => stop.abort())
+  const outputs = [capture ?? standardOutput(flags, source, selection.text, interrupted)]
   if (flags.html !== undefined) outputs.push(pageOutput(flags.html, source, flags.verbose !== undefined))
   const isLive = flags.read === undefined && !flags.lastDrops
   if (isLive) inform(`tracing ${source.coverage.map(({ node }) => node.name).join(', ')}; Ctrl-C ends it`)
@@ -64,7 +72,8 @@ async function openInput(expression: string, flags: TraceFlags, signal: AbortSig
   const nat = flags.nat ? new NatLookup(daemons) : null
   for (const line of skipped) inform(line)
   if (flags.lastDrops) return { source: await lastDropJourneys(daemons, names), selection, nat }
-  const snapBytes = flags.snapLength ?? ((flags.verbose ?? 0) > 1 ? WHOLE_PACKET_BYTES : undefined)
+  const showsBytes = (flags.verbose ?? 0) > 1 || flags.pcapng !== undefined || flags.wireshark
+  const snapBytes = flags.snapLength ?? (showsBytes ? WHOLE_PACKET_BYTES : undefined)
   const recording = {
     ...(snapBytes === undefined ? {} : { snapBytes }),
     ...(flags.sample === undefined ? {} : { sampleOneIn: flags.sample }),

@@ -27,7 +27,8 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
       timeout: '--for ended before --count or --until was reached',
       unreachable: 'daemon not reachable, or it ended',
     })
-  for (const option of [...selectionOptions(), ...sourceOptions(), ...viewOptions()]) command.addOption(option)
+  for (const option of [...selectionOptions(), ...sourceOptions(), ...viewOptions(), ...captureOptions()])
+    command.addOption(option)
   return command.outputForms('line').action(async (words: string[], flags: TraceFlags) => {
     const { runTrace } = await import('./run-trace.ts')
     exit(await runTrace(words.join(' '), flags))
@@ -67,7 +68,10 @@ function sourceOptions(): Option[] {
     new Option('--max-delay <duration>', 'time after which a packet between two traced nodes counts as lost')
       .argParser(parseSpan)
       .default(1000, '1s'),
-    new Option('-s, --snap-length <bytes>', 'bytes kept of each packet (default: 192; whole packets with -vv)')
+    new Option(
+      '-s, --snap-length <bytes>',
+      'bytes kept of each packet (default: 192; whole packets with -vv and in captures)',
+    )
       .argParser(between(64, 262_144))
       .conflicts(NOT_LIVE),
   ]
@@ -86,6 +90,19 @@ function viewOptions(): Option[] {
       .choices(['text', 'mermaid', 'svg'])
       .conflicts(['output', 'json']),
     new Option('--html <file>', 'also write the packets as one self-contained web page'),
+  ]
+}
+
+function captureOptions(): Option[] {
+  const text = ['output', 'json', 'diagram']
+  return [
+    new Option('-w, --pcapng <file>', 'write a capture file in place of text; - is standard output').conflicts(text),
+    new Option('--wireshark', 'show the packets in Wireshark').conflicts([...text, 'pcapng']),
+    new Option('--install-wireshark-profile', "set up this user's Wireshark for traces, and end").conflicts([
+      ...text,
+      'pcapng',
+      'wireshark',
+    ]),
   ]
 }
 

@@ -1,7 +1,7 @@
 // The link types of capture files (tcpdump.org/linktypes.html): where the IP packet begins in each.
 import type { CapturedPacket } from './captured-packet.ts'
 
-const LINKTYPE_ETHERNET = 1
+export const LINKTYPE_ETHERNET = 1
 
 interface LinkType {
   readonly name: string
@@ -23,7 +23,7 @@ const LINK_TYPES: Readonly<Record<number, LinkType>> = {
 }
 
 /** By the version field of the IP header. */
-const IP_ETHERTYPES: Readonly<Record<number, number>> = { 4: 0x0800, 6: 0x86dd }
+export const IP_ETHERTYPES: Readonly<Record<number, number>> = { 4: 0x0800, 6: 0x86dd }
 /** IEEE 802.1Q and 802.1ad. */
 const VLAN_ETHERTYPES = [0x8100, 0x88a8]
 const VLAN_TAG_BYTES = 4

@@ -1,0 +1,94 @@
+// `trace --pcapng` and `trace --wireshark`: journeys as a pcapng stream to a file, standard output or Wireshark.
+import { once } from 'node:events'
+import { createWriteStream, openSync } from 'node:fs'
+import type { Writable } from 'node:stream'
+import { finished } from 'node:stream/promises'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { shellWord } from '../../base/text.ts'
+import { PcapngWriter } from '../../trace/capture/pcapng-writer.ts'
+import { decodeHint } from '../../trace/capture/wireshark-profile.ts'
+import type { JourneySource } from '../../trace/journey/journey.ts'
+import type { TraceOutput } from './trace-outputs.ts'
+import { startWireshark } from './wireshark.ts'
+
+const TICK_MS = 100
+/** Milliseconds by which one journey may follow a later one, without the wait for another node. */
+const REORDER_MS = 600
+
+export interface CaptureFlags {
+  readonly pcapng?: string
+  readonly wireshark?: boolean
+  /** Milliseconds. */
+  readonly maxDelay: number
+}
+
+interface Destination {
+  readonly stream: Writable
+  /** @throws FlanneletteError if the capture did not arrive */
+  close(): Promise<void>
+}
+
+/**
+ * Returns null if no flag asks for a capture. After `interrupted`, no write waits for the reader.
+ * @param stop ends the trace; called when the destination takes no more
+ * @throws FlanneletteError
+ */
+export function captureOutput(
+  flags: CaptureFlags,
+  source: JourneySource,
+  interrupted: AbortSignal,
+  stop: () => void,
+): TraceOutput | null {
+  const { pcapng, wireshark, maxDelay } = flags
+  if (pcapng === undefined && !wireshark) return null
+  const nodes = source.coverage.map(({ node }) => node)
+  const { stream, close }: Destination =
+    pcapng === undefined ? startWireshark(nodes, interrupted) : openDestination(pcapng)
+  if (pcapng !== undefined) process.stderr.write(`${decodeHint(nodes, shellWord(pcapng))}\n`)
+  const closed = new AbortController()
+  const signal = AbortSignal.any([interrupted, closed.signal])
+  // `close` reports a failure; a window that was closed is not one.
+  stream.on('error', () => {})
+  stream.on('close', () => {
+    closed.abort()
+    stop()
+  })
+  const send = (blocks: Uint8Array) => void (blocks.length > 0 && stream.write(blocks))
+  const writer = new PcapngWriter(nodes, source.names)
+  const holdTicks = (REORDER_MS + (nodes.length > 1 ? maxDelay : 0)) / TICK_MS
+  const timer = setInterval(() => stream.writableNeedDrain || send(writer.tick(holdTicks)), TICK_MS).unref()
+  send(writer.start())
+  return {
+    async write(journey) {
+      send(writer.add(journey))
+      if (stream.writableNeedDrain) await once(stream, 'drain', { signal }).catch(() => {})
+    },
+    end() {
+      clearInterval(timer)
+      send(writer.end(source.lostRecords))
+      return close()
+    },
+  }
+}
+
+function openDestination(path: string): Destination {
+  if (path === '-') {
+    if (process.stdout.isTTY)
+      throw usageError('pcapng is binary, and standard output is a terminal', 'name a file, or use a pipe')
+    // main.ts flushes standard output and reports its failures.
+    return { stream: process.stdout, close: async () => {} }
+  }
+  const fail = (cause: unknown): never => {
+    const remedy = 'check the directory and its free space, or name another file'
+    throw new FlanneletteError('capture-unwritable', `cannot write ${path}: ${(cause as Error).message}`, {
+      remedy,
+      cause,
+    })
+  }
+  try {
+    const stream = createWriteStream(path, { fd: openSync(path, 'w') })
+    return { stream, close: () => finished(stream.end()).catch(fail) }
+  } catch (error) {
+    return fail(error)
+  }
+}

@@ -1,0 +1,99 @@
+// Starts Wireshark on a trace, and installs its profile and the extcap program for the current user.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chownSync, existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { homedir, tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import type { Writable } from 'node:stream'
+import { finished } from 'node:stream/promises'
+import { FlanneletteError } from '../../base/errors.ts'
+import { shellWord } from '../../base/text.ts'
+import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { withOwnProgram } from '../../lab/daemon-process.ts'
+import { profileFiles } from '../../trace/capture/wireshark-profile.ts'
+import type { TracedNode } from '../../trace/packet-trace.ts'
+
+/** The window may outlive this process, so a shell removes the temporary profile. */
+const RUN_WIRESHARK = `trap 'rm -rf "$WIRESHARK_CONFIG_DIR"' EXIT; wireshark -k -i -`
+
+/**
+ * Starts Wireshark with a temporary profile; under sudo as the calling user, so that no dissector runs as root.
+ * `close` ends the capture and waits until the window is closed, or until `interrupted`.
+ * @throws MissingProgramError
+ */
+export function startWireshark(
+  nodes: readonly TracedNode[],
+  interrupted: AbortSignal,
+): { stream: Writable; close(): Promise<void> } {
+  if (!isInstalled('wireshark')) throw new MissingProgramError('wireshark')
+  const caller = sudoCaller()
+  if (caller !== null && !isInstalled('runuser')) throw new MissingProgramError('runuser')
+  const directory = mkdtempSync(join(tmpdir(), 'flannelette-wireshark-'))
+  const files = writeProfile(directory, nodes)
+  if (caller !== null) for (const path of [...files, directory]) chownSync(path, caller.uid, -1)
+  const argv = [...(caller === null ? [] : ['runuser', '-u', caller.name, '--']), '/bin/sh', '-c', RUN_WIRESHARK]
+  const child = spawn(argv[0]!, argv.slice(1), {
+    detached: true, // Ctrl-C ends the trace and leaves the window open
+    stdio: ['pipe', 'inherit', 'inherit'],
+    env: { ...process.env, WIRESHARK_CONFIG_DIR: directory },
+  })
+  const exited = once(child, 'exit', { signal: interrupted }).catch(() => {})
+  const close = async () => {
+    await finished(child.stdin.end(), { readable: false }).catch(() => {}) // the window may be closed already
+    await exited
+    if (!child.exitCode) return
+    const remedy = 'without a display, write a file with --pcapng and open it elsewhere'
+    throw new FlanneletteError('host-command', `wireshark ended with exit code ${child.exitCode}`, { remedy })
+  }
+  return { stream: child.stdin, close }
+}
+
+/** Replaces the files of an earlier installation. Returns the text for the operator. @throws FlanneletteError */
+export function installWiresharkProfile(): string {
+  const configuration = configurationDirectory()
+  const script = `#!/bin/sh\nexec ${withOwnProgram(['flannelette', 'extcap']).map(shellWord).join(' ')} "$@"\n`
+  // Wireshark 4.2 moved the personal extcap directory.
+  const extcaps = [configuration, join(homedir(), '.local/lib/wireshark')].map((base) =>
+    join(base, 'extcap/flannelette'),
+  )
+  const paths = [
+    ...writeProfile(join(configuration, 'profiles/flannelette'), []),
+    ...extcaps.map((path) => writeFile(path, script, 0o755)),
+  ]
+  const next =
+    sudoCaller() === null
+      ? 'start Wireshark with: wireshark -C flannelette'
+      : 'these files belong to root; run this command without sudo for your own'
+  return `${paths.map((path) => `wrote ${path}\n`).join('')}${next}\n`
+}
+
+/** Follows the section FILES of wireshark(1). */
+function configurationDirectory(): string {
+  const { WIRESHARK_CONFIG_DIR, XDG_CONFIG_HOME } = process.env
+  const usual = join(XDG_CONFIG_HOME || join(homedir(), '.config'), 'wireshark')
+  return WIRESHARK_CONFIG_DIR || ([usual, join(homedir(), '.wireshark')].find(existsSync) ?? usual)
+}
+
+function sudoCaller(): { name: string; uid: number } | null {
+  const { SUDO_USER: name, SUDO_UID } = process.env
+  const uid = Number(SUDO_UID)
+  return process.getuid?.() === 0 && name !== undefined && uid > 0 ? { name, uid } : null
+}
+
+function writeProfile(directory: string, nodes: readonly TracedNode[]): string[] {
+  return Object.entries(profileFiles(nodes)).map(([name, text]) => writeFile(join(directory, name), text, 0o644))
+}
+
+function writeFile(path: string, text: string, mode: number): string {
+  try {
+    mkdirSync(dirname(path), { recursive: true })
+    writeFileSync(path, text, { mode })
+    return path
+  } catch (cause) {
+    const remedy = 'check the owner of the directory and its free space'
+    throw new FlanneletteError('capture-unwritable', `cannot write ${path}: ${(cause as Error).message}`, {
+      remedy,
+      cause,
+    })
+  }
+}

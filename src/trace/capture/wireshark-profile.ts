@@ -1,0 +1,76 @@
+// What Wireshark needs to show a trace well: the tunnel's ports, the names in the file, columns and colours.
+import type { TracedNode } from '../packet-trace.ts'
+
+type TunnelPort = Pick<TracedNode, 'encapsulation' | 'port'>
+
+/** IANA's port for VXLAN, and flannel's defaults. */
+const USUAL_PORTS: readonly TunnelPort[] = [
+  { encapsulation: 'vxlan', port: 4789 },
+  { encapsulation: 'vxlan', port: 8472 },
+  { encapsulation: 'udp', port: 8285 },
+]
+const DISSECTORS = { vxlan: { name: 'vxlan', title: 'VXLAN' }, udp: { name: 'ip', title: 'IPv4' } } as const
+/** IANA assigned Linux's VXLAN port to OTV. */
+const OTV_PORT = 8472
+
+/** Title, format, and width in pixels. */
+const COLUMNS = [
+  ['No.', '%m', 60],
+  ['Time', '%t', 110],
+  ['Interface', '%Cus:frame.interface_name:0:R', 190],
+  ['Source', '%s', 120],
+  ['Destination', '%d', 120],
+  ['Protocol', '%p', 65],
+  ['Length', '%L', 55],
+  ['VNI', '%Cus:vxlan.vni:0:R', 40],
+  ['Packet ID', '%Cus:frame.packet_id:0:R', 95],
+  ['Verdict', '%Cus:frame.comment:1:R', 420],
+  ['Info', '%i', 600],
+] as const
+
+/** Name, text in the comment, and background as RGB, under black text. The first match applies. */
+const COLOURS = [
+  ['Dropped', 'verdict=dropped', [255, 170, 150]],
+  ['Lost on the underlay', 'verdict=lost', [255, 220, 120]],
+  ['Trace incomplete', 'verdict=incomplete', [220, 220, 220]],
+  ['Overlay', 'step=tun-', [255, 255, 255]],
+  ['Underlay', 'step=', [215, 235, 255]],
+] as const
+
+/** Returns the text of each file of a profile, by its name. The usual ports are decoded beside those of `tunnels`. */
+export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, string> {
+  const byPort = new Map([...USUAL_PORTS, ...tunnels].map(({ port, encapsulation }) => [port, encapsulation]))
+  const ports = [...byPort].map(([port, kind]) => `decode_as_entry: udp.port,${port},(none),${DISSECTORS[kind].title}`)
+  const widths = COLUMNS.map(([, format, pixels]) => `"${format}", ${pixels}`)
+  const columns = COLUMNS.map(([title, format]) => `"${title}", "${format}"`)
+  const preferences = [
+    '# Names come from the file, never from DNS.',
+    'nameres.network_name: TRUE',
+    'nameres.use_external_name_resolver: FALSE',
+    '# A segment appears at each capture point, which would count as a retransmission.',
+    'tcp.analyze_sequence_numbers: FALSE',
+    'tcp.desegment_tcp_streams: FALSE',
+    `gui.column.format: ${columns.join(', ')}`,
+  ]
+  const colours = COLOURS.map(
+    ([name, text, rgb]) =>
+      `@${name}@frame.comment contains "${text}"@[${rgb.map((byte) => byte * 0x101).join()}][0,0,0]`,
+  )
+  const text = (lines: readonly string[]) => `${lines.join('\n')}\n`
+  return {
+    preferences: text(preferences),
+    decode_as_entries: text(ports),
+    colorfilters: text(colours),
+    recent: text([`column.width: ${widths.join(', ')}`]),
+  }
+}
+
+/** Returns one or two lines on how to read the file without the profile. `file` is a word for a shell. */
+export function decodeHint(tunnels: readonly TunnelPort[], file: string): string {
+  const rules = new Set(
+    tunnels.map(({ port, encapsulation }) => `-d udp.port==${port},${DISSECTORS[encapsulation].name}`),
+  )
+  const command = `decode the tunnel with: tshark ${[...rules].join(' ')} -r ${file}`
+  const isOtv = tunnels.some(({ port }) => port === OTV_PORT)
+  return isOtv ? `${command}\ntcpdump may print VXLAN on port ${OTV_PORT} as OTV, and the VNI as its instance` : command
+}

@@ -12,8 +12,8 @@ const AT_LEAST: Record<TraceVariant, number> = {
   'filter without a match': 0.9,
   'all headers': 0.06,
 }
-/** The compiler's choices differ by some per cent from one process to the next. */
-const TRIES = 5
+/** The compiler's choices differ by some per cent from one process to the next: one rerun. */
+const TRIES = 2
 
 function measure(): TraceCost[] {
   const main = join(ROOT, 'dist/bench/engine/main.js')

@@ -77,7 +77,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 test('it contains the program and its pages, and nothing that only development needs', () => {
   const ours =
-    /^(dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg)|docs\/status\.schema\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|package\.json)$/
+    /^(docs\/trace\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg)|docs\/status\.schema\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|package\.json)$/
   expect(packed.filter((path) => !ours.test(path))).toEqual([])
   expect(packed).toContain('dist/src/launcher.cjs')
   expect(packed).toContain('dist/dataplane/memory/kernels.generated.js')

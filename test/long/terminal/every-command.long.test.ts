@@ -20,6 +20,8 @@ const QUERIES = [
   `config check ${labFiles('forms').store}/config`,
   'config show --origin',
   'docker-opts',
+  'why 10.244.1.2 10.244.2.2',
+  'history',
   'explain --simulate 450000544e2240004001d39f0af401000af40200',
   'cleanup -n --state-dir /nowhere --subnet-file /nowhere/subnet.env',
   'version',
@@ -31,7 +33,7 @@ const QUERIES = [
   'lab iperf pod1.1 pod2.1 -u -t 1s --name forms',
 ]
 /** They run in this order, with a second lab. All faults share one action. */
-const CHANGES = ['lab up --hosts 1', 'lab fault crash host1', 'lab heal', 'lab down']
+const CHANGES = ['lab up --hosts 1', 'lab fault crash host1', 'lab heal', 'lab down', 'lab twin']
 
 afterAll(() => Lab.down('changes'))
 
@@ -41,7 +43,8 @@ test('no command is missing here', () => {
   const names = commandTree()
     .filter(({ options, parent }) => options.some(({ short }) => short === '-o') && parent?.name() !== 'fault')
     .map(({ path }) => path.slice(1).join(' '))
-  const lines = [...QUERIES, ...CHANGES, 'lab demo']
+  // A trace is a stream: test/long/trace/trace-command.test.ts has its forms and a stalled reader.
+  const lines = [...QUERIES, ...CHANGES, 'lab demo', 'trace']
   expect(names.filter((name) => !lines.some((line) => line.startsWith(name)))).toEqual([])
 })
 

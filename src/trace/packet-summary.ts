@@ -49,6 +49,11 @@ export function icmpTitle(protocol: string, type: number | null, code: number | 
   return `${protocol} ${name ?? `type ${type ?? '?'} code ${code ?? '?'}`}`
 }
 
+/** The names of the bits that are set in the flags field of a TCP header. */
+export function tcpFlagNames(bits: number): string[] {
+  return TCP_FLAGS.filter((_, bit) => (bits >> bit) & 1)
+}
+
 /** Returns the layer that the version field names; `null` for another version. */
 export function ipLayerByVersion(bytes: Uint8Array): 'ipv4' | 'ipv6' | null {
   const version = (bytes[0] ?? 0) >> 4
@@ -79,8 +84,7 @@ export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
     return { ...summary, text: `${ip} ${what}` }
   }
   if (protocol === 'TCP') {
-    const bits = field('flags') ?? 0
-    const flags = TCP_FLAGS.filter((_, bit) => (bits >> bit) & 1)
+    const flags = tcpFlagNames(field('flags') ?? 0)
     const hasData = packet.length > transport.at + 4 * (field('headerWords') ?? 0)
     const sequence = hasData || flags.includes('SYN') || flags.includes('FIN') ? field('sequence') : null
     return { ...summary, sequence, text: `TCP ${flags.join(',')}`.trimEnd() }

@@ -1,10 +1,8 @@
 // Headers and fields in words, for the terminal and for pages.
 import type { FieldNote } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
+import { tcpFlagNames } from '../packet-summary.ts'
 import { fieldValue, fieldWriter, type Header, isIpHeader, marksFragment } from './frame.ts'
-
-/** From the least significant bit. */
-const TCP_FLAGS = ['FIN', 'SYN', 'RST', 'PSH', 'ACK', 'URG', 'ECE', 'CWR']
 
 /** By layer and type, or by layer, type and code. */
 const ICMP_MESSAGES: Readonly<Record<string, string>> = {
@@ -47,7 +45,7 @@ export function headerSummary(header: Header): string {
     case 'UDP':
       return ports()
     case 'TCP':
-      return `${ports()} [${TCP_FLAGS.filter((_, bit) => (Number(value('flags')) >> bit) & 1).join(' ')}]`
+      return `${ports()} [${tcpFlagNames(Number(value('flags'))).join(' ')}]`
     case 'VXLAN':
       return `VNI ${value('vni')}`
     case 'VLAN':

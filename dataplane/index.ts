@@ -59,7 +59,16 @@ export {
 export type { TakenRecords } from './trace/record-ring.ts'
 export type { RecordingOptions } from './trace/ring-sink.ts'
 export { decodeSteps, RECORD_FORMAT, stepBytes } from './trace/step-record.ts'
-export { formatAddress, formatIpv4, formatIpv6, formatMac, parseIpv4, parseIpv6, parseMac } from './wire/address.ts'
+export {
+  formatAddress,
+  formatIpv4,
+  formatIpv6,
+  formatMac,
+  parseIpAddress,
+  parseIpv4,
+  parseIpv6,
+  parseMac,
+} from './wire/address.ts'
 export { type BpfInstruction, type BpfMatcher, type BpfProgram, bpfMatcher, isBpfProgram } from './wire/bpf.ts'
 export { type FieldNote, hexOf } from './wire/field.ts'
 export { isPartialChecksum } from './wire/internet-checksum.ts'

@@ -97,3 +97,8 @@ export function parseMac(text: string): number | null {
 export function formatMac(mac: number): string {
   return (mac.toString(16).padStart(12, '0').match(/../g) ?? []).join(':')
 }
+
+/** An address of either family: a number for IPv4, a bigint for IPv6; `null` for any other text. */
+export function parseIpAddress(text: string): number | bigint | null {
+  return parseIpv4(text) ?? parseIpv6(text)
+}

@@ -1,5 +1,5 @@
 // The address families as data, for checks that are the same for both.
-import { type Prefix, parseIpv4, parseIpv6, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { type Prefix, parseIpAddress, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../host/packet.ts'
 import type { NodeView } from './node-view.ts'
 import { leaseSubnets } from './path.ts'
@@ -52,7 +52,7 @@ function carried(
   subnets: readonly Prefix[],
   { device, underlayAddress: text }: { readonly device: string; readonly underlayAddress: string },
 ): CarriedNetwork[] {
-  const underlayAddress = parseIpv4(text) ?? parseIpv6(text)
+  const underlayAddress = parseIpAddress(text)
   const subnet = subnets.find(({ address }) => typeof address === typeof network?.address)
   return network === null || underlayAddress === null ? [] : [{ family, network, subnet, device, underlayAddress }]
 }

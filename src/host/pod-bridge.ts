@@ -1,5 +1,5 @@
 // The bridge of this node's pods, found by its address: CNI configs and container engines choose its name freely.
-import { containsAddress, type Prefix, parseIpv4, parseIpv6 } from '../../dataplane/index.ts'
+import { containsAddress, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
 import type { LinkInfo } from './ip.ts'
 
 export function isBridge({ linkinfo }: LinkInfo): boolean {
@@ -9,7 +9,7 @@ export function isBridge({ linkinfo }: LinkInfo): boolean {
 /** Returns the bridges that have an address in one of the prefixes. */
 export function bridgesIn(prefixes: readonly Prefix[], links: readonly LinkInfo[]): LinkInfo[] {
   return links.filter(isBridge).filter(({ addr_info = [] }) => {
-    const addresses = addr_info.flatMap(({ local }) => parseIpv4(local) ?? parseIpv6(local) ?? [])
+    const addresses = addr_info.flatMap(({ local }) => parseIpAddress(local) ?? [])
     return addresses.some((address) => prefixes.some((prefix) => containsAddress(prefix, address)))
   })
 }

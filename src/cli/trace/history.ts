@@ -1,6 +1,6 @@
 // `flannelette history`: the last generations of the node's forwarding table, with their causes.
 import { InvalidArgumentError } from 'commander'
-import { parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import { parseIpAddress } from '../../../dataplane/index.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { askNodeView } from '../../doctor/node-view.ts'
@@ -37,7 +37,7 @@ export function historyCommand({ out }: Writers): CliCommand {
 }
 
 function parseAddress(text: string): number | bigint {
-  const address = parseIpv4(text) ?? parseIpv6(text)
+  const address = parseIpAddress(text)
   if (address === null) throw new InvalidArgumentError('It must be an address, such as 10.244.9.7.')
   return address
 }

@@ -1,6 +1,6 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
 import { Option } from 'commander'
-import { formatAddress, parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { EXIT, FlanneletteError, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
@@ -75,7 +75,7 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
 
 /** Returns the address as `ip` prints it; `null` for other text. */
 function addressIn(word: string): string | null {
-  const address = parseIpv4(word) ?? parseIpv6(word)
+  const address = parseIpAddress(word)
   return address === null ? null : formatAddress(address)
 }
 

@@ -1,6 +1,6 @@
 // Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
 // name of a lab's host.
-import { containsAddress, formatPrefix, parseIpv4, parseIpv6, samePrefix } from '../../../dataplane/index.ts'
+import { containsAddress, formatPrefix, parseIpAddress, samePrefix } from '../../../dataplane/index.ts'
 import type { LeaseStatus } from '../../status/lease-status.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
 import { leaseSubnets, type Subnets, subnetOf } from '../path.ts'
@@ -19,7 +19,7 @@ export type Target =
 /** @returns `null` when the word is neither a name nor an address nor a subnet */
 export function findTarget(word: string, view: NodeView, names: NodeNames = new Map()): Target | null {
   const text = names.get(word) ?? word
-  const address = parseIpv4(text) ?? parseIpv6(text)
+  const address = parseIpAddress(text)
   const subnet = subnetOf(text)
   const matches = (one: Subnets & { readonly publicIp: string; readonly publicIpv6?: string | null }): boolean => {
     if (one.publicIp === text || one.publicIpv6 === text) return true

@@ -1,5 +1,5 @@
 // An imagined packet, and the decisions that it meets in one direction.
-import { parseIpv4, parseIpv6, samplePacket } from '../../../dataplane/index.ts'
+import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 
 export interface ImaginedPacket
@@ -55,7 +55,7 @@ export class Course {
 
 /** Returns the number of a valid address in text form. */
 export function addressValue(text: string): number | bigint {
-  return (parseIpv4(text) ?? parseIpv6(text))!
+  return parseIpAddress(text)!
 }
 
 export function imaginedBytes(packet: ImaginedPacket): Uint8Array {

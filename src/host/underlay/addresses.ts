@@ -1,5 +1,5 @@
 // The addresses of an interface: those to which peers can send, and the order in which a node prefers them.
-import { formatAddress, parseIpv4, parseIpv6, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { formatAddress, parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { isPort } from './topology.ts'
 
@@ -59,7 +59,7 @@ export function looksVirtual(info: AddressInfo): boolean {
 
 /** The address as an unsigned number, one of IPv6 as a bigint. */
 export function addressOf({ local }: AddressInfo): UnderlayAddress {
-  return parseIpv4(local) ?? parseIpv6(local) ?? 0
+  return parseIpAddress(local) ?? 0
 }
 
 /** Returns why peers cannot send to an address, as a phrase; `null` if they can. */

@@ -1,6 +1,6 @@
 // Encodes the blocks of pcapng, little-endian. All interfaces are Ethernet with one snap length, because libpcap, and
 // so tcpdump and Zeek, refuse a file in which they differ.
-import { type Direction, parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import { type Direction, parseIpAddress } from '../../../dataplane/index.ts'
 import { LINKTYPE_ETHERNET } from './link-layer.ts'
 import {
   BLOCK_FRAME_BYTES,
@@ -59,7 +59,7 @@ export function interfaceBlock(name: string, description: string): Buffer {
 /** Takes names by IP address as text. The records of this block have the layout of options. */
 export function namesBlock(names: ReadonlyMap<string, string>): Buffer {
   const records = [...names].flatMap(([text, name]): BlockOption[] => {
-    const address = parseIpv4(text) ?? parseIpv6(text)
+    const address = parseIpAddress(text)
     if (address === null) return []
     const isIpv4 = typeof address === 'number'
     const bytes = Buffer.from(address.toString(16).padStart(isIpv4 ? 8 : 32, '0'), 'hex')

@@ -4,8 +4,7 @@ import {
   bpfMatcher,
   DROP_REASON_NAMES,
   type DropReason,
-  parseIpv4,
-  parseIpv6,
+  parseIpAddress,
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
@@ -82,7 +81,7 @@ function parseReason(text: string): DropReason {
 }
 
 function parsePeer(text: string): UnderlayAddress {
-  const address = parseIpv4(text) ?? parseIpv6(text)
+  const address = parseIpAddress(text)
   if (address !== null) return address
   throw usageError(`peer "${sanitize(text)}" is not an IP address`, 'use its public IP, as flannelette status lists it')
 }

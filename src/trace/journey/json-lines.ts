@@ -6,8 +6,7 @@ import {
   formatAddress,
   formatMac,
   formatPrefix,
-  parseIpv4,
-  parseIpv6,
+  parseIpAddress,
   parseIpv6Prefix,
   parseMac,
   parsePrefix,
@@ -111,7 +110,7 @@ function stepFromFields({ timeNs, hex = '', ...fields }: Record<string, unknown>
 }
 
 function addressIn(text: string): number | bigint {
-  return parseIpv4(text) ?? parseIpv6(text) ?? invalid('address')
+  return parseIpAddress(text) ?? invalid('address')
 }
 
 function invalid(field: string): never {

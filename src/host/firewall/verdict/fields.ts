@@ -1,6 +1,6 @@
 // What rules can read of a packet, as the numbers that the kernel compares, and logic with a third value: `undefined`
 // stands for "not known" everywhere in this folder.
-import { parseIpv4, parseIpv6 } from '../../../../dataplane/index.ts'
+import { parseIpAddress } from '../../../../dataplane/index.ts'
 import type { DescribedPacket } from '../../packet.ts'
 
 export type Truth = boolean | undefined
@@ -101,7 +101,7 @@ export function untrack(fields: PacketFields): Partial<PacketFields> {
 /** Parses a decimal or hexadecimal number, an address, or one of the symbols. */
 export function numberOf(text: string, symbols: Symbols = {}): bigint | undefined {
   if (/^(\d+|0x[\da-f]+)$/i.test(text)) return BigInt(text)
-  const address = parseIpv4(text) ?? parseIpv6(text)
+  const address = parseIpAddress(text)
   if (address !== null) return BigInt(address)
   return Object.hasOwn(symbols, text.toLowerCase()) ? symbols[text.toLowerCase()] : undefined
 }

@@ -43,7 +43,7 @@ test('no command is missing here', () => {
   const names = commandTree()
     .filter(({ options, parent }) => options.some(({ short }) => short === '-o') && parent?.name() !== 'fault')
     .map(({ path }) => path.slice(1).join(' '))
-  // A trace is a stream: test/long/trace/trace-command.test.ts has its forms and a stalled reader.
+  // A trace is a stream: test/long/trace/trace-command.long.test.ts has its forms and a stalled reader.
   const lines = [...QUERIES, ...CHANGES, 'lab demo', 'trace']
   expect(names.filter((name) => !lines.some((line) => line.startsWith(name)))).toEqual([])
 })

@@ -1,6 +1,7 @@
 // Options of several commands.
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { durationMs } from '../base/duration.ts'
+import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost, type LabContext } from '../lab/lab-state.ts'
 
 /** Returns an option whose default is the first of its choices. */
@@ -28,4 +29,9 @@ export function wholeNumber(text: string): number {
 export function nodeFile(command: Command, flag: string, inLab: (context: LabContext) => string): string {
   const context = command.getOptionValueSource(flag) === 'default' ? currentLabHost() : null
   return context === null ? (command.getOptionValue(flag) as string) : inLab(context)
+}
+
+/** Returns `--state-dir`, else the directory of the current lab host, else that of this machine's daemon. @throws FlanneletteError */
+export async function chooseStateDirectory(stateDir: string | undefined): Promise<string> {
+  return stateDir ?? (currentLabHost() ?? (await selectDaemon())).stateDirectory
 }

@@ -11,10 +11,9 @@ import type { StepName, StepResult } from '../doctor/ping/outcome.ts'
 import { networkProbes, readPathOrigin } from '../doctor/ping/probes.ts'
 import { findTarget } from '../doctor/ping/target.ts'
 import { sharesNetwork } from '../host/process.ts'
-import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { checkCount } from '../lab/plan.ts'
-import { parseDuration, wholeNumber } from './option-values.ts'
+import { chooseStateDirectory, parseDuration, wholeNumber } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
 
@@ -56,7 +55,7 @@ function parseLimit(text: string): number {
 async function pingNode(word: string, flags: Flags): Promise<number> {
   checkCount('--count', flags.count, 1, 1000)
   const labHost = currentLabHost()
-  const view = await askNodeView(flags.stateDir ?? labHost?.stateDirectory ?? (await selectDaemon()).stateDirectory)
+  const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
   const pid = view.alive ? view.status?.pid : undefined
   if (pid !== undefined && !sharesNetwork(pid)) throw otherNamespace(word, pid, view.stateDirectory)
   const target = findTarget(word, view, labHost?.names)

@@ -9,11 +9,12 @@ import { FlanneletteError } from '../base/errors.ts'
 import { readFileEnd, readOwnFile } from '../base/own-file.ts'
 import { maskSecrets, maskWords } from '../base/secrets.ts'
 import { attempt, run } from '../host/command.ts'
-import { apiSocketOf, wordsOf } from '../instances/daemon-arguments.ts'
+import { wordsOf } from '../instances/daemon-arguments.ts'
 import { askHistory } from '../trace/daemon-tables.ts'
 import { historyText } from '../trace/history.ts'
 import type { Facts } from './facts.ts'
 import { lastDropsText } from './last-drops.ts'
+import { socketOfView } from './node-view.ts'
 
 interface BundleOptions {
   /** Path of the archive; mode 0600. Only a regular file is replaced. */
@@ -150,7 +151,7 @@ function fileText(path: string, read = (file: string) => readFileEnd(file, LOG_B
 }
 
 function tableHistory({ view }: Facts): Promise<string> {
-  return askHistory(apiSocketOf(view.status?.pid ?? null, view.stateDirectory))
+  return askHistory(socketOfView(view))
     .then((history) => historyText(history, { colour: false, unicode: false }))
     .catch((error: Error) => `${error.message}\n`)
 }

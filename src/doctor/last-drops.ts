@@ -1,19 +1,15 @@
 // The last drops of the daemon for the bundle: addresses, ports and steps, without the bytes of the packets.
 import { describeLayers, formatAddress, formatMac, type RecordedStep } from '../../dataplane/index.ts'
-import { apiSocketOf } from '../instances/daemon-arguments.ts'
 import { readLastDrops } from '../trace/trace-stream.ts'
-import type { NodeView } from './node-view.ts'
+import { type NodeView, socketOfView } from './node-view.ts'
 
 const ADDRESS_FIELDS = ['address', 'underlayAddress', 'source', 'destination', 'to']
 const FLOW_FIELDS = /^(source|destination)(Port)?$|^(protocol|nextHeader)$/
 
 /** Returns a line of JSON for each drop, or the reason for which they cannot be read. */
-export async function lastDropsText({
-  status,
-  stateDirectory,
-}: Pick<NodeView, 'status' | 'stateDirectory'>): Promise<string> {
+export async function lastDropsText(view: Pick<NodeView, 'status' | 'stateDirectory'>): Promise<string> {
   try {
-    const { drops, wallOffsetNs } = await readLastDrops(apiSocketOf(status?.pid ?? null, stateDirectory))
+    const { drops, wallOffsetNs } = await readLastDrops(socketOfView(view))
     const lines = drops.map((recorded) => {
       const time = new Date(Number(recorded[0]!.timeNs + wallOffsetNs) / 1e6)
       const steps = recorded.map(({ step }) => step)

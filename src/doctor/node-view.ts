@@ -2,7 +2,7 @@
 // else its status.json, else the leases that a previous daemon persisted. `flannelette doctor` and `flannelette ping`
 // start with it.
 import { readFileSync } from 'node:fs'
-import { request } from 'node:http'
+import { getFromSocket, isSocketDenied } from '../base/local-socket.ts'
 import { silentLog } from '../base/log.ts'
 import { apiSocketOf } from '../instances/daemon-arguments.ts'
 import { askStatus, readStatusFile, StatusProblem } from '../instances/status-source.ts'
@@ -35,13 +35,11 @@ export async function askNodeView(stateDirectory: string): Promise<NodeView> {
   const view = readNodeView(stateDirectory)
   if (view.status !== null && !view.alive) return view
   try {
-    const socket = apiSocketOf(view.status?.pid ?? null, stateDirectory)
-    const status = await askStatus(socket, ANSWER_LIMIT_MS)
+    const status = await askStatus(socketOfView(view), ANSWER_LIMIT_MS)
     return { stateDirectory, status, statusProblem: null, alive: true, answers: true, peers: status.peers }
   } catch (error) {
     if (error instanceof StatusProblem) return view // a daemon of another version: its file has that version, too
-    const mayAsk = !['EACCES', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '')
-    return view.alive && mayAsk ? { ...view, answers: false } : view
+    return view.alive && !isSocketDenied(error) ? { ...view, answers: false } : view
   }
 }
 
@@ -73,17 +71,18 @@ function isDaemon(pid: number): boolean {
  * Returns whether a daemon answers on its local socket, with any answer.
  * @throws Error when doctor may not open it (not root)
  */
-export function socketAnswers(socketPath: string): Promise<boolean> {
-  return new Promise((resolve, reject) => {
-    const call = request({ socketPath, path: '/' }, (response) => {
-      response.resume()
-      resolve(true)
-    })
-    call.setTimeout(ANSWER_LIMIT_MS, () => call.destroy(new Error('no answer')))
-    call.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EACCES') reject(error)
-      else resolve(false)
-    })
-    call.end()
-  })
+export async function socketAnswers(socketPath: string): Promise<boolean> {
+  try {
+    const response = await getFromSocket(socketPath, '/', ANSWER_LIMIT_MS)
+    response.resume()
+    return true
+  } catch (error) {
+    if (isSocketDenied(error)) throw error
+    return false
+  }
+}
+
+/** Returns the path of the daemon's local socket. */
+export function socketOfView({ status, stateDirectory }: Pick<NodeView, 'status' | 'stateDirectory'>): string {
+  return apiSocketOf(status?.pid ?? null, stateDirectory)
 }

@@ -1,8 +1,8 @@
 // Reads the status of a node for commands: from the local socket of its daemon, else from the last status file.
-import { get, type IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { FlanneletteError } from '../base/errors.ts'
+import { getFromSocket, isSocketDenied, localSocketError } from '../base/local-socket.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { sanitize } from '../base/text.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
@@ -25,12 +25,7 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
   try {
     return { isLive: true, status: await askStatus(socket) }
   } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    if (code === 'EACCES' || code === 'EPERM') {
-      throw new FlanneletteError('not-permitted', `permission denied for the socket ${socket}`, {
-        remedy: 'run the command as root',
-      })
-    }
+    if (isSocketDenied(error)) throw localSocketError(socket, error)
     if (error instanceof StatusProblem) {
       const remedy = 'use the version of flannelette that the daemon has'
       throw new FlanneletteError('daemon-unreachable', `the answer of ${socket} ${error.message}`, { remedy })
@@ -47,11 +42,7 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
  * @throws Error without an answer, StatusProblem when it is not a status
  */
 export async function askStatus(socketPath: string, limitMs = ANSWER_LIMIT_MS): Promise<DaemonStatus> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const call = get({ socketPath, path: '/status', timeout: limitMs }, resolve)
-    call.on('timeout', () => call.destroy(new Error('no answer in time')))
-    call.on('error', reject)
-  })
+  const response = await getFromSocket(socketPath, '/status', limitMs)
   const body = await text(response)
   if (response.statusCode !== 200) throw new Error(body.trim())
   return statusIn(JSON.parse(body))

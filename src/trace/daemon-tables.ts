@@ -1,9 +1,9 @@
 // The forwarding tables of a daemon on its local socket: those in force with the settings of their engines (GET /engines),
 // and the changes that led to them (GET /history).
-import { get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { formatIpv6, parseIpv6 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { getFromSocket, localSocketError } from '../base/local-socket.ts'
 import type { History } from './history.ts'
 import type { EngineState } from './simulate.ts'
 
@@ -19,31 +19,22 @@ export function enginesToJson(engines: readonly EngineState[]): string {
  * @throws FlanneletteError `daemon-unreachable`, `not-permitted`
  */
 export async function askEngines(socketPath: string): Promise<EngineState[]> {
-  const json = await ask(socketPath, '/engines')
+  const json = await askJson(socketPath, '/engines')
   return JSON.parse(json, (_, value) => (typeof value === 'string' ? (parseIpv6(value) ?? value) : value))
 }
 
 /** @throws FlanneletteError `daemon-unreachable`, `not-permitted` */
 export async function askHistory(socketPath: string): Promise<History> {
-  return JSON.parse(await ask(socketPath, '/history'))
+  return JSON.parse(await askJson(socketPath, '/history'))
 }
 
-async function ask(socketPath: string, path: string): Promise<string> {
+async function askJson(socketPath: string, path: string): Promise<string> {
   try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const call = get({ socketPath, path, timeout: ANSWER_LIMIT_MS }, resolve)
-      call.on('timeout', () => call.destroy(new Error('no answer in time')))
-      call.on('error', reject)
-    })
+    const response = await getFromSocket(socketPath, path, ANSWER_LIMIT_MS)
     const body = await text(response)
     if (response.statusCode === 200) return body
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code === 'EACCES') {
-      const remedy = 'run the command as root'
-      throw new FlanneletteError('not-permitted', `permission denied for the socket ${socketPath}`, { remedy })
-    }
-    const remedy = 'check it with flannelette status'
-    throw new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy, cause })
+    throw localSocketError(socketPath, cause)
   }
   const remedy = 'restart it with this version of flannelette'
   throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} does not serve ${path}`, { remedy })

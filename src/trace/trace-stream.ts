@@ -1,9 +1,10 @@
 // Reads recorded steps and the last drops from a daemon's local socket. Several readers may do so at once. A reader that
 // falls behind loses records and is told how many; the daemon never waits for it.
-import { get, type IncomingMessage } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { type BpfProgram, decodeDrops, decodeSteps, type RecordedStep } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { getFromSocket, localSocketError } from '../base/local-socket.ts'
 import { sanitize } from '../base/text.ts'
 import { decodeChunks, recordingQuery, recordsContentType, WALL_OFFSET_HEADER } from './trace-protocol.ts'
 
@@ -80,7 +81,7 @@ export async function readLastDrops(socketPath: string): Promise<LastDrops> {
   const drops: RecordedStep[][] = []
   for await (const { worker, words } of decodeChunks(untilDisconnected(response)))
     drops.push(...decodeDrops(words, worker))
-  if (!response.complete) throw unreachable(socketPath, response.errored)
+  if (!response.complete) throw localSocketError(socketPath, response.errored)
   return { wallOffsetNs: wallOffsetOf(response), drops: drops.sort((a, b) => Number(a[0]!.timeNs - b[0]!.timeNs)) }
 }
 
@@ -103,10 +104,8 @@ function wallOffsetOf({ headers }: IncomingMessage): bigint {
 }
 
 async function ask(socketPath: string, path: string): Promise<IncomingMessage> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const call = get({ socketPath, path, agent: false, timeout: ANSWER_LIMIT_MS }, resolve)
-    call.on('timeout', () => call.destroy(new Error('no answer in time')))
-    call.on('error', (cause) => reject(unreachable(socketPath, cause)))
+  const response = await getFromSocket(socketPath, path, ANSWER_LIMIT_MS).catch((cause) => {
+    throw localSocketError(socketPath, cause)
   })
   if (response.headers['content-type'] === recordsContentType()) return response
   if (response.statusCode === 200 || response.statusCode === 404) {
@@ -117,13 +116,4 @@ async function ask(socketPath: string, path: string): Promise<IncomingMessage> {
   const answer = sanitize((await text(untilDisconnected(response))).trim())
   const code = response.statusCode === 400 ? 'usage' : 'daemon-unreachable'
   throw new FlanneletteError(code, `the daemon at ${socketPath} cannot trace: ${answer}`)
-}
-
-function unreachable(socketPath: string, cause: NodeJS.ErrnoException | null): FlanneletteError {
-  if (cause?.code === 'EACCES' || cause?.code === 'EPERM') {
-    const remedy = 'run the command as root'
-    return new FlanneletteError('not-permitted', `permission denied for the socket ${socketPath}`, { remedy })
-  }
-  const remedy = 'check that it is running'
-  return new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy, cause })
 }

@@ -3,12 +3,10 @@ import { InvalidArgumentError } from 'commander'
 import { parseIpAddress } from '../../../dataplane/index.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { askNodeView } from '../../doctor/node-view.ts'
-import { apiSocketOf } from '../../instances/daemon-arguments.ts'
-import { selectDaemon } from '../../instances/registry.ts'
-import { currentLabHost } from '../../lab/lab-state.ts'
+import { askNodeView, socketOfView } from '../../doctor/node-view.ts'
 import { askHistory } from '../../trace/daemon-tables.ts'
 import { historyOfAddress, historyText } from '../../trace/history.ts'
+import { chooseStateDirectory } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 
@@ -28,9 +26,8 @@ export function historyCommand({ out }: Writers): CliCommand {
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .outputForms()
     .action(async (address: number | bigint | undefined, flags: Flags) => {
-      const directory = flags.stateDir ?? (currentLabHost() ?? (await selectDaemon())).stateDirectory
-      const { status } = await askNodeView(directory)
-      const all = await askHistory(apiSocketOf(status?.pid ?? null, directory))
+      const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
+      const all = await askHistory(socketOfView(view))
       const history = address === undefined ? all : historyOfAddress(all, address)
       out(resultText(flags.output, history, historyText(history, terminalOf(process.stdout))))
     })

@@ -5,10 +5,7 @@ import { silentLog } from '../../base/log.ts'
 import { decodeBackend } from '../../config/backend-config.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
-import { askNodeView, type NodeView } from '../../doctor/node-view.ts'
-import { apiSocketOf } from '../../instances/daemon-arguments.ts'
-import { selectDaemon } from '../../instances/registry.ts'
-import { currentLabHost } from '../../lab/lab-state.ts'
+import { askNodeView, type NodeView, socketOfView } from '../../doctor/node-view.ts'
 import type { Tunnel } from '../../lease/lease.ts'
 import { selectPeers } from '../../lease/peer-selection.ts'
 import { forwardingEntries } from '../../lease/peer-vtep.ts'
@@ -16,6 +13,7 @@ import { podNetworks } from '../../node/node-plan.ts'
 import { StateDirectory } from '../../state/state-directory.ts'
 import { askEngines } from '../../trace/daemon-tables.ts'
 import type { EngineState } from '../../trace/simulate.ts'
+import { chooseStateDirectory } from '../option-values.ts'
 
 const ASSUMED_UNDERLAY_MTU_BYTES = 1500
 
@@ -24,9 +22,9 @@ export async function loadNodeEngines(
   stateDir: string | undefined,
   notify: (text: string) => void,
 ): Promise<EngineState[]> {
-  const directory = stateDir ?? currentLabHost()?.stateDirectory ?? (await selectDaemon()).stateDirectory
+  const directory = await chooseStateDirectory(stateDir)
   const view = await askNodeView(directory)
-  const live = view.answers === true ? await askEngines(apiSocketOf(view.status?.pid ?? null, directory)) : []
+  const live = view.answers === true ? await askEngines(socketOfView(view)) : []
   if (live.length > 0) return live
   const engines = enginesFromLeases(view)
   if (engines[0] === undefined)

@@ -1,5 +1,6 @@
 // Finds the daemons that `trace` reads: that of this node, those of a lab, or those behind given sockets.
 import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { localSocketError } from '../../base/local-socket.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { apiSocketOf } from '../../instances/daemon-arguments.ts'
 import { selectDaemon } from '../../instances/registry.ts'
@@ -71,11 +72,10 @@ async function daemonAt(location: StatusLocation, hostName?: string): Promise<Fo
   const { isLive, status } = await findStatus(location)
   const { pid, node, lease, dataplane } = status
   const socketPath = location.apiSocket ?? apiSocketOf(pid, location.stateDirectory)
-  const remedy = 'check it with flannelette status'
-  if (!isLive) throw new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy })
+  if (!isLive) throw localSocketError(socketPath)
   if (node === null || lease === null) {
     throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} does not forward packets yet`, {
-      remedy,
+      remedy: 'check it with flannelette status',
     })
   }
   const name = hostName ?? lease.publicIp

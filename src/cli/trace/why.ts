@@ -15,13 +15,12 @@ import { answerWhy, type WhyAnswer } from '../../doctor/why/walk.ts'
 import { familyOf } from '../../host/packet.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { selectDaemon } from '../../instances/registry.ts'
 import { Lab } from '../../lab/lab.ts'
-import { currentLabHost, labNames } from '../../lab/lab-state.ts'
+import { labNames } from '../../lab/lab-state.ts'
 import { impliedLab } from '../../lab/lifecycle.ts'
 import { checkCount } from '../../lab/plan.ts'
 import { writePage } from '../../trace/web/html.ts'
-import { wholeNumber } from '../option-values.ts'
+import { chooseStateDirectory, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { whyData, whyPage, whyText } from './why-output.ts'
@@ -116,7 +115,7 @@ async function askLab(from: string, to: string, flags: Flags): Promise<WhyAnswer
 
 async function askNode(from: string, to: string, flags: Flags): Promise<WhyAnswer> {
   const packet = packetOf(addressIn(from)!, addressIn(to)!, flags)
-  const view = await askNodeView(flags.stateDir ?? (currentLabHost() ?? (await selectDaemon())).stateDirectory)
+  const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
   const { status, stateDirectory } = view
   if (status?.node == null) {
     const remedy = 'check it with flannelette status; for a lab, give names or --name'

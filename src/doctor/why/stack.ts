@@ -4,11 +4,10 @@ import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type LinkInfo, type NeighborInfo, showJson } from '../../host/ip.ts'
 import { type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
-import { apiSocketOf } from '../../instances/daemon-arguments.ts'
 import { askEngines, askHistory } from '../../trace/daemon-tables.ts'
 import type { History } from '../../trace/history.ts'
 import type { EngineState } from '../../trace/simulate.ts'
-import type { NodeView } from '../node-view.ts'
+import { type NodeView, socketOfView } from '../node-view.ts'
 
 export interface Stack {
   readonly name: string
@@ -30,7 +29,7 @@ export interface Stack {
 /** @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` for a daemon of an older version */
 export async function readStack(name: string, namespace: string | undefined, view: NodeView | null): Promise<Stack> {
   const where = { namespace }
-  const socket = view?.alive && view.answers !== false ? apiSocketOf(view.status!.pid, view.stateDirectory) : null
+  const socket = view?.alive && view.answers !== false ? socketOfView(view) : null
   const [links, neighbours, qdiscs, rules, ruleset, engines, history] = await Promise.all([
     showJson<LinkInfo>('ip', ['address', 'show'], where),
     showJson<Stack['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'all'], where),

@@ -1,0 +1,32 @@
+// The client side of a daemon's local socket: HTTP over a Unix socket.
+import { get, type IncomingMessage } from 'node:http'
+import { FlanneletteError } from './errors.ts'
+
+/**
+ * Sends a GET request on a new connection, and resolves with the response of any status.
+ * @param silenceMs longest time without a byte, also within the body
+ * @throws Error of the socket; {@link localSocketError} converts it for the operator
+ */
+export function getFromSocket(socketPath: string, path: string, silenceMs: number): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const call = get({ socketPath, path, agent: false, timeout: silenceMs }, resolve)
+    call.on('timeout', () => call.destroy(new Error('no answer in time')))
+    call.on('error', reject)
+  })
+}
+
+/** Returns whether a request failed because this user may not open the socket. */
+export function isSocketDenied(cause: unknown): boolean {
+  const code = (cause as NodeJS.ErrnoException | null)?.code
+  return code === 'EACCES' || code === 'EPERM'
+}
+
+/** Returns the error `not-permitted` or `daemon-unreachable` for a failed request. */
+export function localSocketError(socketPath: string, cause?: unknown): FlanneletteError {
+  if (isSocketDenied(cause)) {
+    const remedy = 'run the command as root'
+    return new FlanneletteError('not-permitted', `permission denied for the socket ${socketPath}`, { remedy })
+  }
+  const remedy = 'check it with flannelette status'
+  return new FlanneletteError('daemon-unreachable', `no daemon answers at ${socketPath}`, { remedy, cause })
+}

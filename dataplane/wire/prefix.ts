@@ -134,3 +134,8 @@ export function parseIpv6Prefix(text: string): Ipv6Prefix | null {
   const length = Number(match?.[2] ?? 129)
   return address === null || length > 128 ? null : prefixAround(address, length)
 }
+
+/** Parses a prefix of either family, host bits cleared; `null` for other text. */
+export function parseIpPrefix(text: string): Prefix | null {
+  return parsePrefix(text) ?? parseIpv6Prefix(text)
+}

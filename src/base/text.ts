@@ -103,3 +103,9 @@ export function sanitize(text: string, most = 80): string {
 export function shellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
+
+/** `10.244.1.2:80`, `[fd00::2]:80`, or the address alone. */
+export function withPort(address: string, port: number | string | null): string {
+  if (port === null) return address
+  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
+}

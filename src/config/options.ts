@@ -6,10 +6,9 @@ import {
   NON_UNICAST_IPV6_PREFIXES,
   type OperatorSettings,
   type Prefix,
+  parseIpPrefix,
   parseIpv4,
   parseIpv6,
-  parseIpv6Prefix,
-  parsePrefix,
   type UnderlayAddress,
   type WorkerDriver,
 } from '../../dataplane/index.ts'
@@ -284,7 +283,7 @@ function parseExclusion(value: GivenValue): Prefix {
 }
 
 function parseCidr({ text, asWritten }: GivenValue): Prefix {
-  const prefix = parsePrefix(text) ?? parseIpv6Prefix(text)
+  const prefix = parseIpPrefix(text)
   if (prefix !== null) return prefix
   throw usageError(`${asWritten} is not a CIDR`, 'give one as 10.8.0.0/16 or fd00:8::/64')
 }

@@ -1,7 +1,7 @@
 // The paths from pods of this node to pods of a peer, as data: one for each address family that both nodes carry,
 // through a tunnel or along a direct route. A path contains the steps that check it (ping/steps.ts) and all values that
 // differ between families and kinds.
-import { formatAddress, type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix } from '../../dataplane/index.ts'
 import { overheadBytes, smallestOverlayBytes } from '../config/mtu.ts'
 import { familyOf, type IpFamily } from '../host/packet.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
@@ -68,7 +68,7 @@ const ROUTE_STEPS = ['underlay', 'route', 'sizes', 'pod-side'] as const
 
 /** Parses a subnet of either family; `null` for text that is not a subnet. */
 export function subnetOf(text: string | null): Prefix | null {
-  return parsePrefix(text ?? '') ?? parseIpv6Prefix(text ?? '')
+  return parseIpPrefix(text ?? '')
 }
 
 /** The subnets of a lease in text form; a lease with IPv6 alone has the same in both fields. */

@@ -4,12 +4,13 @@
 import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { formatPrefix, overlaps } from '../../dataplane/index.ts'
+import { formatPrefix, overlaps, parseIpPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { openLocked } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { ForeignFileError, isForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
+import { withPort } from '../base/text.ts'
 import { networkNamespaceOf } from '../host/process.ts'
 import {
   CHECK_TIMEOUT_MS,
@@ -20,7 +21,6 @@ import {
   listInstances,
   type NetworkResources,
   numberOfRecord,
-  parseNetwork,
   RECORD_MODE,
   REGISTRY_DIRECTORY,
   readRecords,
@@ -236,9 +236,9 @@ function refuseSharedResource({ devices, networks, tunnel }: NetworkResources, o
     throw busy('port-busy', what, other, 'give each network its own Backend.Port')
   }
   for (const text of networks) {
-    const network = parseNetwork(text)
+    const network = parseIpPrefix(text)
     const hit = resources.networks
-      .map(parseNetwork)
+      .map(parseIpPrefix)
       .find((one) => one !== null && network !== null && overlaps(one, network))
     if (hit == null) continue
     const isSameNetwork = formatPrefix(hit) === text
@@ -255,8 +255,7 @@ function sharedAddress(one: NetworkResources['tunnel'], other: NetworkResources[
   if (one === null || other === null || one.port !== other.port) return null
   if (one.dataplane === 'kernel' && other.dataplane === 'kernel') return null
   const address = one.addresses.find((text) => other.addresses.includes(text))
-  if (address === undefined) return null
-  return address.includes(':') ? `[${address}]:${one.port}` : `${address}:${one.port}`
+  return address === undefined ? null : withPort(address, one.port)
 }
 
 function busy(code: 'device-busy' | 'port-busy' | 'network-overlap', what: string, other: Instance, remedy: string) {

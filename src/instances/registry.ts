@@ -3,7 +3,7 @@
 // resources, so that no other daemon uses them; the lock shows if the daemon still runs, even after it was killed.
 // Claims are made under one more lock, the guard; src/instances/own-instance.ts makes them.
 import { closeSync, existsSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
-import { type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { parseIpPrefix } from '../../dataplane/index.ts'
 import { isDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock, openLockedWithDirectory } from '../base/file-lock.ts'
@@ -197,12 +197,8 @@ export function inUseBy(instances: readonly Instance[]): InUse | null {
   return {
     instances: new Set(instances.map(({ number }) => number)),
     devices: new Set(known.flatMap(({ devices }) => devices)),
-    networks: known.flatMap(({ networks }) => networks.flatMap((text) => parseNetwork(text) ?? [])),
+    networks: known.flatMap(({ networks }) => networks.flatMap((text) => parseIpPrefix(text) ?? [])),
   }
-}
-
-export function parseNetwork(text: string): Prefix | null {
-  return parsePrefix(text) ?? parseIpv6Prefix(text)
 }
 
 export interface SelectedDaemon {

@@ -1,5 +1,5 @@
 // The last generations of a node's forwarding table with their causes, as data and as text.
-import { containsAddress, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { containsAddress, parseIpPrefix } from '../../dataplane/index.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
@@ -34,7 +34,7 @@ export interface PeerChange {
 
 /** Keeps the changes of subnets that contain the address, and the generations whose unlisted changes may do so. */
 export function historyOfAddress(history: History, address: number | bigint): History {
-  const contains = (text: string) => containsAddress((parsePrefix(text) ?? parseIpv6Prefix(text))!, address)
+  const contains = (text: string) => containsAddress(parseIpPrefix(text)!, address)
   const generations = history.generations
     .map((one) => ({ ...one, changes: one.changes.filter(({ subnets }) => subnets.some(contains)) }))
     .filter(({ changes, moreChanges }) => changes.length + moreChanges > 0)

@@ -97,12 +97,6 @@ export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   return { ...summary, echo: { identifier }, text: `${text} seq ${field('sequence') ?? '?'}` }
 }
 
-/** `10.244.1.2:80`, `[fd00::2]:80`, or the address alone. */
-export function withPort(address: string, port: number | string | null): string {
-  if (port === null) return address
-  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
-}
-
 /** Returns the first value of a field; `null` if it is missing or truncated. */
 export function firstValue(notes: readonly FieldNote[], layer: string, name: string): string | null {
   return notes.find((note) => note.layer === layer && note.name === name)?.value || null

@@ -1,8 +1,10 @@
 // `trace --nat`: asks conntrack(8) how the kernel of a node translated a packet before or behind the TUN.
+
+import { withPort } from '../../base/text.ts'
 import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import type { Journey } from '../../trace/journey/journey.ts'
-import { type PacketSummary, summarizePacket, withPort } from '../../trace/packet-summary.ts'
+import { type PacketSummary, summarizePacket } from '../../trace/packet-summary.ts'
 import type { Endpoints, PacketTrace, Translation } from '../../trace/packet-trace.ts'
 import type { FoundDaemons } from './traced-daemons.ts'
 

@@ -6,6 +6,7 @@ import {
   formatAddress,
   formatPrefix,
   type Prefix,
+  parseIpPrefix,
   parseIpv6Prefix,
   parsePrefix,
   samePrefix,
@@ -54,7 +55,7 @@ function isConnected({ protocol = '', gateway }: RouteInfo): boolean {
 
 /** `10.244.1.0/24`, or an address without a length for a single host; `null` for `default` and the like. */
 export function parseDestination(dst: string): Prefix | null {
-  if (dst.includes('/')) return parsePrefix(dst) ?? parseIpv6Prefix(dst)
+  if (dst.includes('/')) return parseIpPrefix(dst)
   return parsePrefix(`${dst}/32`) ?? parseIpv6Prefix(`${dst}/128`)
 }
 

@@ -7,9 +7,8 @@ import {
   formatMac,
   formatPrefix,
   parseIpAddress,
-  parseIpv6Prefix,
+  parseIpPrefix,
   parseMac,
-  parsePrefix,
   type RecordedStep,
   STEPS,
   type Step,
@@ -104,7 +103,7 @@ function stepFromFields({ timeNs, hex = '', ...fields }: Record<string, unknown>
   if (fields.entry) {
     const { subnet, address, port, mac, vni } = fields.entry as ReturnType<typeof entryFields>
     const vtep = { underlayAddress: addressIn(address), port, mac: parseMac(mac) ?? invalid('mac'), vni }
-    fields.entry = { prefix: parsePrefix(subnet) ?? parseIpv6Prefix(subnet) ?? invalid('subnet'), vtep }
+    fields.entry = { prefix: parseIpPrefix(subnet) ?? invalid('subnet'), vtep }
   }
   return { timeNs: BigInt(`${timeNs}`), worker, step: fields as Step, bytes: Buffer.from(`${hex}`, 'hex') }
 }

@@ -11,8 +11,8 @@ import {
   STEPS,
   type Step,
 } from '../../../dataplane/index.ts'
-import { pluralize } from '../../base/text.ts'
-import { firstValue, withPort } from '../packet-summary.ts'
+import { pluralize, withPort } from '../../base/text.ts'
+import { firstValue } from '../packet-summary.ts'
 import { type PacketTrace, type TracedNode, type Translation, tunnelTowards } from '../packet-trace.ts'
 import { dropSentence, explainGap, explainStep, SENTENCE_COLUMN } from './step-text.ts'
 

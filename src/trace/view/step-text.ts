@@ -12,7 +12,7 @@ import {
   STEPS,
   type Step,
 } from '../../../dataplane/index.ts'
-import { pluralize } from '../../base/text.ts'
+import { pluralize, withPort } from '../../base/text.ts'
 
 const ECN_NAMES = ['Not-ECT', 'ECT(1)', 'ECT(0)', 'CE'] as const
 
@@ -113,6 +113,5 @@ function outcome(errno: number): string {
 
 /** `192.168.56.12:8472`, `[fd00::12]:8472`. */
 function endpoint({ address, port }: { readonly address: number | bigint; readonly port: number }): string {
-  const text = formatAddress(address)
-  return typeof address === 'number' ? `${text}:${port}` : `[${text}]:${port}`
+  return withPort(formatAddress(address), port)
 }

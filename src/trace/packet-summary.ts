@@ -19,7 +19,8 @@ export interface PacketSummary {
   readonly text: string
 }
 
-const TRANSPORTS = ['TCP', 'UDP', 'ICMP', 'ICMPv6']
+/** The layers that carry the payload of a program. */
+export const TRANSPORTS = ['TCP', 'UDP', 'ICMP', 'ICMPv6']
 /** From the least significant bit on (RFC 9293 §3.1). */
 const TCP_FLAGS = ['FIN', 'SYN', 'RST', 'PSH', 'ACK', 'URG', 'ECE', 'CWR']
 
@@ -31,6 +32,7 @@ const ICMP_NAMES: Readonly<Record<string, string>> = {
   'ICMP 3 1': 'host unreachable',
   'ICMP 3 3': 'port unreachable',
   'ICMP 3 4': 'fragmentation needed',
+  'ICMP 5': 'redirect',
   'ICMP 8': 'echo request',
   'ICMP 11': 'time exceeded',
   'ICMPv6 1': 'destination unreachable',
@@ -40,13 +42,23 @@ const ICMP_NAMES: Readonly<Record<string, string>> = {
   'ICMPv6 128': 'echo request',
   'ICMPv6 129': 'echo reply',
   'ICMPv6 133': 'router solicitation',
+  'ICMPv6 134': 'router advertisement',
+  'ICMPv6 135': 'neighbour solicitation',
+  'ICMPv6 136': 'neighbour advertisement',
   'ICMPv6 143': 'multicast listener report',
 }
 
-/** `ICMP fragmentation needed`; `protocol` is `ICMP` or `ICMPv6`. */
+/** The types of echo request and echo reply. */
+const ECHO_TYPES: Readonly<Record<string, readonly number[]>> = { ICMP: [8, 0], ICMPv6: [128, 129] }
+
+/** `fragmentation needed`, `type 13 code 0`; `protocol` is `ICMP` or `ICMPv6`. */
+export function icmpName(protocol: string, type: number | string, code: number | string): string {
+  return ICMP_NAMES[`${protocol} ${type} ${code}`] ?? ICMP_NAMES[`${protocol} ${type}`] ?? `type ${type} code ${code}`
+}
+
+/** `ICMP fragmentation needed`; `null` stands for a truncated field. */
 export function icmpTitle(protocol: string, type: number | null, code: number | null): string {
-  const name = ICMP_NAMES[`${protocol} ${type} ${code}`] ?? ICMP_NAMES[`${protocol} ${type}`]
-  return `${protocol} ${name ?? `type ${type ?? '?'} code ${code ?? '?'}`}`
+  return `${protocol} ${icmpName(protocol, type ?? '?', code ?? '?')}`
 }
 
 /** The names of the bits that are set in the flags field of a TCP header. */
@@ -79,7 +91,7 @@ export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   const summary = { source, destination, protocol, ...ports, echo: null, sequence: null, text: protocol }
   if (protocol === 'UDP') return summary
   if (protocol === ip) {
-    const offsetBytes = 8 * (field('fragmentOffset') ?? 0)
+    const offsetBytes = 8 * Number(firstValue(notes, ip === 'IPv6' ? 'IPv6 fragment' : ip, 'fragmentOffset'))
     const what = offsetBytes > 0 ? `fragment at ${offsetBytes}` : `protocol ${field('protocol') ?? field('nextHeader')}`
     return { ...summary, text: `${ip} ${what}` }
   }
@@ -92,7 +104,7 @@ export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   const type = field('type')
   const text = icmpTitle(protocol, type, field('code'))
   // An ICMP error can quote an echo request, whose fields have the same layer.
-  const identifier = text.includes('echo') ? field('identifier') : null
+  const identifier = type !== null && ECHO_TYPES[protocol]?.includes(type) ? field('identifier') : null
   if (identifier === null) return { ...summary, text }
   return { ...summary, echo: { identifier }, text: `${text} seq ${field('sequence') ?? '?'}` }
 }

@@ -1,5 +1,6 @@
 // Groups the fields of a frame into headers, finds the tunnel on any port, and names the writer of each header.
 import { describeLayers, type FieldNote, isPartialChecksum, type Layer, VXLAN_PORT } from '../../../dataplane/index.ts'
+import { TRANSPORTS } from '../packet-summary.ts'
 import {
   type ByteWriter,
   type DissectedField,
@@ -81,6 +82,6 @@ function writerOf(layer: string, side: Header['side'], previous = ''): ByteWrite
   if (layer === 'virtio-net') return 'tun'
   if (layer === 'VXLAN') return 'vtep'
   if (layer === 'Ethernet' || layer === 'VLAN' || layer === 'padding') return side === 'inner' ? 'vtep' : 'link'
-  if (layer === 'payload') return ['TCP', 'UDP', 'ICMP', 'ICMPv6'].includes(previous) ? 'application' : 'unknown'
+  if (layer === 'payload') return TRANSPORTS.includes(previous) ? 'application' : 'unknown'
   return side === 'outer' ? 'node' : 'sender'
 }

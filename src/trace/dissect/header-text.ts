@@ -1,31 +1,8 @@
 // Headers and fields in words, for the terminal and for pages.
 import type { FieldNote } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
-import { tcpFlagNames } from '../packet-summary.ts'
+import { icmpName, tcpFlagNames } from '../packet-summary.ts'
 import { fieldValue, fieldWriter, type Header, isIpHeader, marksFragment } from './frame.ts'
-
-/** By layer and type, or by layer, type and code. */
-const ICMP_MESSAGES: Readonly<Record<string, string>> = {
-  'ICMP 0': 'echo reply',
-  'ICMP 3': 'destination unreachable',
-  'ICMP 3 0': 'net unreachable',
-  'ICMP 3 1': 'host unreachable',
-  'ICMP 3 3': 'port unreachable',
-  'ICMP 3 4': 'fragmentation needed',
-  'ICMP 5': 'redirect',
-  'ICMP 8': 'echo request',
-  'ICMP 11': 'time exceeded',
-  'ICMPv6 1': 'destination unreachable',
-  'ICMPv6 1 4': 'port unreachable',
-  'ICMPv6 2': 'packet too big',
-  'ICMPv6 3': 'time exceeded',
-  'ICMPv6 128': 'echo request',
-  'ICMPv6 129': 'echo reply',
-  'ICMPv6 133': 'router solicitation',
-  'ICMPv6 134': 'router advertisement',
-  'ICMPv6 135': 'neighbour solicitation',
-  'ICMPv6 136': 'neighbour advertisement',
-}
 
 /** `outer IPv4`, `VXLAN`. */
 export function headerTitle({ side, layer }: Header): string {
@@ -53,10 +30,8 @@ export function headerSummary(header: Header): string {
     case 'ARP':
       return `${value('operation') === '2' ? 'reply' : 'request'} ${value('senderAddress')} → ${value('targetAddress')}`
     case 'ICMP':
-    case 'ICMPv6': {
-      const type = `${layer} ${value('type')}`
-      return ICMP_MESSAGES[`${type} ${value('code')}`] ?? ICMP_MESSAGES[type] ?? `type ${value('type')}`
-    }
+    case 'ICMPv6':
+      return icmpName(layer, value('type'), value('code'))
     default:
       return pluralize(length, 'byte')
   }

@@ -6,7 +6,15 @@ import { byStart } from '../../../../src/trace/journey/journey.ts'
 import { summarizePacket } from '../../../../src/trace/packet-summary.ts'
 import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../../../src/trace/view/diagram.ts'
 import { journeyLine, journeyTree } from '../../../../src/trace/view/journey-text.ts'
-import { countingBytes, IPV6, icmpEcho, superFromTun, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
+import {
+  countingBytes,
+  fragmentHeader,
+  IPV6,
+  icmpEcho,
+  superFromTun,
+  tcpPacket,
+  udpPacket,
+} from '../../../support/engine/packets.ts'
 import { NAMES, PIPE, tracedPair } from '../../../support/trace/traced-pair.ts'
 
 const { a, b, onA, journeys } = tracedPair()
@@ -127,4 +135,9 @@ test.each([
   for (let length = 0; length < bytes.length; length++) {
     expect(summarizePacket({ bytes: bytes.subarray(0, length), length })?.text ?? '').not.toMatch(/null|NaN|undefined/)
   }
+})
+
+test('a later IPv6 fragment is named by its offset', () => {
+  const bytes = icmpEcho({ ...IPV6, extensions: [fragmentHeader(1232, 0)] })
+  expect(summarizePacket({ bytes, length: bytes.length })?.text).toBe('IPv6 fragment at 1232')
 })

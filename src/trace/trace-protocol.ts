@@ -7,8 +7,8 @@ import { isBpfProgram, RECORD_FORMAT, type RecordingOptions, type TakenRecords }
 /** All headers, and the start of the payload. */
 const DEFAULT_SNAP_BYTES = 192
 /** As in tcpdump. */
-const MAX_SNAP_BYTES = 262_144
-const MAX_SAMPLE_ONE_IN = 65_536
+export const MAX_SNAP_BYTES = 262_144
+export const MAX_SAMPLE_ONE_IN = 65_536
 const CHUNK_HEADER_BYTES = 12
 
 /** Header of an answer: nanoseconds to add to the times of its records for the time since 1970. */

@@ -6,6 +6,7 @@ import { paragraph } from '../../base/wrap.ts'
 import { readJourneys } from '../../trace/journey/files.ts'
 import type { JourneySource, JourneyVerdict } from '../../trace/journey/journey.ts'
 import { followJourneys, lastDropJourneys } from '../../trace/journey/live.ts'
+import { MAX_SNAP_BYTES } from '../../trace/trace-protocol.ts'
 import { interruption } from '../interruption.ts'
 import { type CaptureFlags, captureOutput } from './capture-output.ts'
 import { NatLookup } from './nat.ts'
@@ -16,7 +17,6 @@ import { installWiresharkProfile } from './wireshark.ts'
 
 /** Default count for outputs that hold all packets in memory. */
 const COLLECTED_PACKETS = 200
-const WHOLE_PACKET_BYTES = 262_144
 
 export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags, CaptureFlags {
   readonly read?: readonly string[]
@@ -73,7 +73,7 @@ async function openInput(expression: string, flags: TraceFlags, signal: AbortSig
   for (const line of skipped) inform(line)
   if (flags.lastDrops) return { source: await lastDropJourneys(daemons, names), selection, nat }
   const showsBytes = (flags.verbose ?? 0) > 1 || flags.pcapng !== undefined || flags.wireshark
-  const snapBytes = flags.snapLength ?? (showsBytes ? WHOLE_PACKET_BYTES : undefined)
+  const snapBytes = flags.snapLength ?? (showsBytes ? MAX_SNAP_BYTES : undefined)
   const recording = {
     ...(snapBytes === undefined ? {} : { snapBytes }),
     ...(flags.sample === undefined ? {} : { sampleOneIn: flags.sample }),

@@ -2,6 +2,7 @@
 import { InvalidArgumentError, Option } from 'commander'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { JOURNEY_VERDICTS } from '../../trace/journey/journey.ts'
+import { MAX_SAMPLE_ONE_IN, MAX_SNAP_BYTES } from '../../trace/trace-protocol.ts'
 import { parseDuration, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import type { TraceFlags } from './run-trace.ts'
@@ -44,7 +45,7 @@ function selectionOptions(): Option[] {
     new Option('--peer <node>', 'only packets to or from these public addresses, separated by commas'),
     new Option('--outer <filter>', 'pcap-filter(7) expression for the packet on the underlay'),
     new Option('--sample <n>', 'only one of n flows, the same on every node')
-      .argParser(between(1, 1_000_000))
+      .argParser(between(1, MAX_SAMPLE_ONE_IN))
       .conflicts(NOT_LIVE),
     new Option('-c, --count <n>', 'end after n packets (default: 200 with --diagram or --html)').argParser(
       between(1, 999_999_999),
@@ -72,7 +73,7 @@ function sourceOptions(): Option[] {
       '-s, --snap-length <bytes>',
       'bytes kept of each packet (default: 192; whole packets with -vv and in captures)',
     )
-      .argParser(between(64, 262_144))
+      .argParser(between(64, MAX_SNAP_BYTES))
       .conflicts(NOT_LIVE),
   ]
 }

@@ -1,4 +1,4 @@
-// Wrong input to `why` and `history`. test/long/trace/ compares their answers with real packets.
+// Wrong input to `why`, `trace` and `history`. test/long/trace/ compares their answers with real packets.
 import { expect, test } from 'vitest'
 import { runMain } from '../../../support/commands/command-line.ts'
 
@@ -10,6 +10,7 @@ test.each([
   ['why 10.244.1.2 10.244.2.2 --tcp 80 --size 39', 2, 'use 40 to 65535'],
   ['why 10.244.1.2 10.244.2.2 --tcp 80 --udp 53', 2, 'cannot be used with'],
   ['why 10.244.1.2 10.244.2.2', 4, 'no status of a started node'],
+  ['trace --sample 65537', 2, 'between 1 and 65536'],
   ['history host1', 2, 'must be an address'],
   ['history', 4, 'no daemon answers'],
 ])('%s ends with code %i: %s', async (line, code, message) => {

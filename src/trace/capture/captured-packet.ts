@@ -5,7 +5,7 @@ export interface CapturedPacket {
   readonly number: number
   /** Nanoseconds since the epoch; null where the file records no time. */
   readonly timeNs: bigint | null
-  /** The LINKTYPE_ value that says how `bytes` begin; `stripLinkLayer` in link-layer.ts interprets it. */
+  /** The LINKTYPE_ value that says how `bytes` begin; `linkStart` in link-layer.ts interprets it. */
   readonly linkType: number
   /** The captured bytes. They stay valid after the next packet is read. */
   readonly bytes: Uint8Array

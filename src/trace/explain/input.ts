@@ -1,7 +1,7 @@
 // Yields the packets of any input of `explain`: a capture as a stream, pasted text, or the raw bytes of one packet.
 import type { Layer } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
-import { stripLinkLayer } from '../capture/link-layer.ts'
+import { linkStart } from '../capture/link-layer.ts'
 import { type CapturedPacket, isCapture, readCapture } from '../capture/read-capture.ts'
 import type { Frame } from '../dissect/frame.ts'
 import { type FirstHeader, guessFirstHeader } from './first-header.ts'
@@ -21,8 +21,6 @@ const MAGIC_BYTES = 4
 /** Input other than a capture is read as a whole. */
 const MAX_PASTED_BYTES = 1 << 20
 const GZIP_MAGIC = '1f8b08'
-const LAYER_OF_LINK_TYPE: Readonly<Record<number, Layer>> = { 1: 'ethernet', 113: 'sll', 276: 'sll2' }
-const ETHERTYPE_IPV6 = 0x86dd
 
 /**
  * @param name what error messages call the input
@@ -81,11 +79,12 @@ async function readAtLeast(chunks: AsyncIterator<Uint8Array>, count: number): Pr
   return Buffer.concat(read)
 }
 
-function fromCapture(captured: CapturedPacket, first = LAYER_OF_LINK_TYPE[captured.linkType]): InputPacket {
-  const ip = first === undefined ? stripLinkLayer(captured) : null
-  const { bytes } = ip ?? captured
-  const start = startOf(bytes, ip === null ? first : ip.etherType === ETHERTYPE_IPV6 ? 'ipv6' : 'ipv4')
-  const frame = { bytes, first: start.layer, wireLength: captured.wireLength - (ip?.headerBytes ?? 0) }
+function fromCapture(captured: CapturedPacket, first: Layer | undefined): InputPacket {
+  const link = first === undefined ? linkStart(captured) : null
+  const at = link?.at ?? 0
+  const bytes = captured.bytes.subarray(at)
+  const start = startOf(bytes, first ?? link?.layer)
+  const frame = { bytes, first: start.layer, wireLength: captured.wireLength - at }
   return { number: captured.number, form: 'capture', frame, start, captured }
 }
 

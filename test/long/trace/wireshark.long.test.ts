@@ -3,11 +3,17 @@ import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { attempt, type CommandResult, inNamespace } from '../../../src/host/command.ts'
-import { stripLinkLayer } from '../../../src/trace/capture/link-layer.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
-import { captureFile, needCaptureTools, readAll, toolLines, tsharkFields } from '../../support/trace/capture-tools.ts'
+import {
+  captureFile,
+  ipPacketsIn,
+  needCaptureTools,
+  readAll,
+  toolLines,
+  tsharkFields,
+} from '../../support/trace/capture-tools.ts'
 import { packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
 
 beforeEach(needCaptureTools)
@@ -126,10 +132,7 @@ describe('in a dual-stack lab', () => {
       const file = captureFile()
       await whilePinging(inNamespace(lab().namespace('host1'), [...command.split(' '), 'icmp', '-c', '1', '-w', file]))
       const [packet] = await readAll([readFileSync(file)])
-      expect(stripLinkLayer(packet!)).toMatchObject({
-        etherType: 0x0800,
-        bytes: expect.objectContaining({ length: 84 }),
-      })
+      expect((await ipPacketsIn(readFileSync(file)))[0]).toHaveLength(84)
       expect(Math.abs(Number(packet!.timeNs) / 1e6 - Date.now())).toBeLessThan(300_000)
     },
   )

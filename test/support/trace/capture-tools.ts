@@ -5,6 +5,9 @@ import { join } from 'node:path'
 import type { TestContext } from 'vitest'
 import { isInstalled } from '../../../src/host/command.ts'
 import { type CapturedPacket, readCapture } from '../../../src/trace/capture/read-capture.ts'
+import { dissectFrame } from '../../../src/trace/dissect/dissect.ts'
+import { isIpHeader } from '../../../src/trace/dissect/frame.ts'
+import { readPackets } from '../../../src/trace/explain/input.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 
 export function needCaptureTools(context: TestContext): void {
@@ -36,5 +39,15 @@ export function tsharkFields(
 /** Adds the packets to `packets`, where they remain after an error. */
 export async function readAll(chunks: Iterable<Uint8Array>, packets: CapturedPacket[] = []): Promise<CapturedPacket[]> {
   for await (const packet of readCapture(chunks, 'the file')) packets.push(packet)
+  return packets
+}
+
+/** Returns each packet of a capture from the IP header on that `explain` finds; `null` where it finds none. */
+export async function ipPacketsIn(capture: Uint8Array): Promise<(Uint8Array | null)[]> {
+  const packets: (Uint8Array | null)[] = []
+  for await (const { frame } of readPackets([capture], 'the capture')) {
+    const ip = dissectFrame(frame).find(isIpHeader)
+    packets.push(ip === undefined ? null : frame.bytes.subarray(ip.at))
+  }
   return packets
 }

@@ -1,11 +1,11 @@
 // The reader of capture files, against tshark and on damaged files.
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { stripLinkLayer } from '../../../../src/trace/capture/link-layer.ts'
 import { type CapturedPacket, isCapture } from '../../../../src/trace/capture/read-capture.ts'
 import { IPV6, icmpEcho } from '../../../support/engine/packets.ts'
 import {
   captureFile,
+  ipPacketsIn,
   needCaptureTools,
   readAll,
   toolLines,
@@ -156,10 +156,11 @@ test.for([
   [113, '0000 0001 0006 0200000000010000 86dd'],
   [229, ''],
   [276, '86dd 0000 00000001 0001 00 06 0200000000010000'],
-] as const)('finds the IP packet of link type %i where tcpdump does', ([linkType, header], context) => {
+] as const)('finds the IP packet of link type %i where tcpdump does', async ([linkType, header], context) => {
   needCaptureTools(context)
   const bytes = Uint8Array.of(...hex(header), ...icmpEcho(IPV6))
   expect(toolLines(['tcpdump', '-nr', captureFile(pcapOf([bytes], linkType))])[0]).toContain('ICMP6, echo request')
-  expect(stripLinkLayer({ linkType, bytes })).toMatchObject({ etherType: 0x86dd, bytes: icmpEcho(IPV6) })
-  for (const end of bytes.keys()) expect(stripLinkLayer({ linkType, bytes: bytes.slice(0, end) })).not.toBeNull()
+  expect(await ipPacketsIn(pcapOf([bytes], linkType))).toEqual([icmpEcho(IPV6)])
+  const truncated = [...bytes.keys()].map((end) => bytes.slice(0, end))
+  expect(await ipPacketsIn(pcapOf(truncated, linkType))).toHaveLength(truncated.length)
 })

@@ -74,7 +74,8 @@ export function isoMicroseconds(timeNs: bigint): string {
 /** Fields of steps that hold an IP address. */
 const ADDRESS_FIELDS = ['address', 'source', 'destination', 'to']
 
-function stepFields({ timeNs, step, bytes }: RecordedStep): Record<string, unknown> {
+/** Returns a step as JSON data: addresses as text, and its bytes, if any, in `hex`. */
+export function stepFields({ timeNs, step, bytes }: RecordedStep): Record<string, unknown> {
   const { at: _at, payloadAt: _payloadAt, ...fields }: Record<string, unknown> = step
   for (const name of ADDRESS_FIELDS) if (name in fields) fields[name] = formatAddress(fields[name] as number | bigint)
   if ('entry' in step) fields.entry = step.entry && entryFields(step.entry)

@@ -76,8 +76,9 @@ it('the bundle of doctor has the flow and the steps of a drop', async () => {
   worker.send(udpPacket({ ...IPV6, payload: countingBytes(1500) }))
   const { flow, steps } = JSON.parse(await lastDropsText({ status: null, stateDirectory: dirname(path) }))
   expect(flow).toContain(`source=${IPV6.source} destination=${IPV6.destination} sourcePort=4000`)
-  expect(steps[1].entry.vtep).toMatchObject({ underlayAddress: '192.0.2.2', mac: '0a:00:00:00:00:02' })
+  expect(steps[1].entry).toMatchObject({ address: '192.0.2.2', mac: '0a:00:00:00:00:02' })
   expect(steps[3].reason).toBe('too-big')
+  for (const step of steps) expect(step).not.toHaveProperty('hex')
 })
 
 describe('the trace stream', () => {

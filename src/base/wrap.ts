@@ -7,7 +7,7 @@ const COMMAND_STARTS = [
   'ip (?:link|address|route|rule|netns) ',
   "nft '?(?:add|insert|delete|list|monitor) ",
   '(?:etcdctl|systemctl|modprobe|apt-get) ',
-  'flannelette (?:run|status|ping|doctor|why|history|cleanup|config|lab)\\b',
+  'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|lab)\\b',
 ]
 const QUOTED = `'[^']*'|"[^"]*"`
 

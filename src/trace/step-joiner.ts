@@ -1,11 +1,14 @@
 // Joins the steps of a node into one trace for each packet. A worker emits the steps of a packet one after the other,
 // except for the last: a send or a write comes later, and is shared by all packets that it carries.
-import { isRefusedShape, type RecordedStep, type Step } from '../../dataplane/index.ts'
+import { isRefusedShape, type RecordedStep, type Step, type StepKind } from '../../dataplane/index.ts'
 import { type PacketTrace, packetTraceOf, type TracedNode } from './packet-trace.ts'
 import type { TraceBatch } from './trace-stream.ts'
 
 /** Packets of one worker that may wait for a send or a write; more than any batch of the engine holds. */
 const MOST_OPEN = 20_000
+const DROP_STEPS = new Set<StepKind | undefined>(['drop', 'icmp-answer'])
+/** The steps with which a packet can end. */
+const LAST_STEPS = new Set<StepKind | undefined>(['send', 'tun-write', ...DROP_STEPS])
 
 interface OpenPacket {
   /** `null` until a step with an ID follows `receive`. */
@@ -79,7 +82,7 @@ class WorkerPackets {
   }
 
   tick(): PacketTrace[] {
-    const isAtLastStep = /^(send|tun-write|drop|icmp-answer)$/.test(this.#lastKind)
+    const isAtLastStep = LAST_STEPS.has(this.#lastKind)
     if (!this.#isActive && isAtLastStep) {
       this.#current = null
       this.#refused = null
@@ -104,8 +107,8 @@ class WorkerPackets {
     return traces
   }
 
-  get #lastKind(): string {
-    return this.#current?.steps.at(-1)?.step.kind ?? ''
+  get #lastKind(): StepKind | undefined {
+    return this.#current?.steps.at(-1)?.step.kind
   }
 
   #take(isFinished: (packet: OpenPacket) => boolean): PacketTrace[] {
@@ -123,7 +126,7 @@ class WorkerPackets {
     if (step.kind === 'icmp-answer') return this.#current?.id === step.id ? [this.#current] : []
     // This step occurs in both directions, so it cannot begin a trace.
     if (step.kind === 'checksum' && this.#current === null) return []
-    const isAfterDrop = /^(drop|icmp-answer)$/.test(this.#lastKind)
+    const isAfterDrop = DROP_STEPS.has(this.#lastKind)
     if (step.kind === 'tun-read' || step.kind === 'receive' || isAfterDrop || this.#current === null) {
       this.#current = { id: null, steps: [], awaited: 0 }
       this.#refused = null

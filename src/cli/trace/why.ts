@@ -5,7 +5,7 @@ import { EXIT, FlanneletteError, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { askNodeView } from '../../doctor/node-view.ts'
-import { type ImaginedPacket, leastSize } from '../../doctor/why/course.ts'
+import { headerBytesOf, type ImaginedPacket } from '../../doctor/why/course.ts'
 import { routeDetails } from '../../doctor/why/kernel.ts'
 import { LabScope } from '../../doctor/why/lab-scope.ts'
 import { isInOwnSubnet } from '../../doctor/why/leases.ts'
@@ -65,7 +65,8 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
       if (name !== undefined && (flags.stateDir !== undefined || labNames().length === 0)) {
         throw usageError(`"${name}" is not an address`, 'give two addresses; names are known only in a lab')
       }
-      const answer = await ((name ?? flags.name) === undefined ? askNode : askLab)(from, to, flags)
+      const isLab = name !== undefined || flags.name !== undefined
+      const answer = isLab ? await askLab(from, to, flags) : await askNode(from, to, flags)
       out(resultText(flags.output, whyData(answer), whyText(answer, terminalOf(process.stdout))))
       if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
       exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
@@ -93,7 +94,7 @@ function packetOf(source: string, destination: string, flags: Flags): ImaginedPa
   const destinationPort = flags.tcp ?? flags.udp
   const protocol = destinationPort === undefined ? 'icmp' : flags.tcp === undefined ? 'udp' : 'tcp'
   if (destinationPort !== undefined) checkCount(`--${protocol}`, destinationPort, 1, 65535)
-  const least = leastSize({ family, protocol })
+  const least = headerBytesOf({ family, protocol })
   const { size: sizeBytes = protocol === 'tcp' ? least : least + PING_PAYLOAD_BYTES, mayFragment = false } = flags
   checkCount('--size', sizeBytes, least, 65535)
   const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }

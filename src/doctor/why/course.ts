@@ -36,7 +36,7 @@ export class Course {
   frame: { readonly bytes: Uint8Array; readonly encapsulation: 'vxlan' | 'udp' } | null = null
   hasEnded = false
 
-  /** Returns the recorders for one step at one place. Those that end the course return `null`. */
+  /** Returns the recorders for one step at one place. All return `null`; `stop` and `cannotFollow` end the course. */
   at(where: string, step: string) {
     const recorder = (result: Decision['result'], ends: boolean) => (text: string, details?: Details) => {
       if (!this.hasEnded) this.decisions.push({ where, step, result, text, ...details })
@@ -45,10 +45,10 @@ export class Course {
     }
     return {
       pass: recorder('passed', false),
-      doubt: recorder('unknown', false),
+      mayStop: recorder('unknown', false),
       outOfSight: recorder('out-of-sight', false),
       stop: recorder('stopped', true),
-      loseTrack: recorder('unknown', true),
+      cannotFollow: recorder('unknown', true),
     }
   }
 }
@@ -66,7 +66,7 @@ export function imaginedBytes(packet: ImaginedPacket): Uint8Array {
 export const IP_HEADER_BYTES = { IPv4: 20, IPv6: 40 } as const
 
 /** Returns the bytes of the IP and the transport header. */
-export function leastSize({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {
+export function headerBytesOf({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {
   return IP_HEADER_BYTES[family] + (protocol === 'tcp' ? 20 : 8)
 }
 

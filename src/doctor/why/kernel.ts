@@ -56,7 +56,7 @@ export async function passKernel(course: Course, position: Position): Promise<De
   const missing = missingLease(stack, packet.destination)
   const link = linkNamed(stack, hop.device)!
   if (missing !== undefined && link.linkinfo?.info_kind !== 'tun' && !isLocal) {
-    course.at(stack.name, 'lease').doubt(`no lease covers ${packet.destination}`, missing)
+    course.at(stack.name, 'lease').mayStop(`no lease covers ${packet.destination}`, missing)
   }
   passFirewall(course, stack, routed)
   if (isLocal && direction === 'output') {
@@ -103,14 +103,14 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const expected = { device: 'lo', gateway: null }
     const { cause, remedy } = misroutingOf({ kind: 'pods', packet, expected, routing: { ...routing, isMarkUnknown } })!
-    return isMarkUnknown ? record.loseTrack(cause, { remedy }) : record.stop(cause, { remedy })
+    return isMarkUnknown ? record.cannotFollow(cause, { remedy }) : record.stop(cause, { remedy })
   }
   if (hops.length === 0) {
     const missing = missingLease(stack, packet.destination)
     if (missing !== undefined) return record.stop(`${text}: no lease covers it`, missing)
     return record.stop(text, { remedy: `correct the route; check it with: ip route get ${queryWords(query)}` })
   }
-  if (hops.length > 1) record.doubt(`${text}; only the first of these paths is followed`)
+  if (hops.length > 1) record.mayStop(`${text}; only the first of these paths is followed`)
   else if (packet.direction !== 'input') record.pass(text)
   return hops[0]!
 }
@@ -120,18 +120,18 @@ export function passFirewall(course: Course, stack: Stack, packet: DescribedPack
   const verdict = firewallVerdict(stack.ruleset, packet)
   const what = describePacket(packet)
   const remedy = 'send a real packet, and watch it with flannelette trace'
-  if (verdict.kind === 'unread') return record.doubt(`cannot read the rules: ${verdict.why}`)
+  if (verdict.kind === 'unread') return record.mayStop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
     const { source, rule } = verdict
     if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
     const verb = source.kind === 'translated' ? 'gets' : 'may get'
     const text = `${what} ${verb} another source from ${describeRule(source.rule)}, and is not followed`
-    return record.loseTrack(text, { remedy })
+    return record.cannotFollow(text, { remedy })
   }
   const rule = describeRule(verdict.rule)
-  if (verdict.kind === 'unknown') return record.doubt(`cannot decide what ${rule} does to ${what}`, { remedy })
+  if (verdict.kind === 'unknown') return record.mayStop(`cannot decide what ${rule} does to ${what}`, { remedy })
   if (verdict.kind === 'redirected') {
-    return record.loseTrack(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
+    return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
   }
   return record.stop(`${what} is dropped by ${rule}`, { remedy: firewallRemedy(stack, packet, verdict.rule) })
 }
@@ -168,14 +168,14 @@ export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, 
   if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
     record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
   }
-  if (xdp !== undefined) record.doubt(`an XDP program on ${ifname} may drop the packet`)
+  if (xdp !== undefined) record.mayStop(`an XDP program on ${ifname} may drop the packet`)
   for (const { kind, options = {} } of stack.qdiscs.filter(({ dev }) => dev === ifname)) {
     const loses = Object.entries(options).some(
       ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
     )
     if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
     const remedy = `read its counters: tc -s qdisc show dev ${ifname}`
-    record.doubt(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
+    record.mayStop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
   }
 }
 

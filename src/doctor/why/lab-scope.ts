@@ -59,7 +59,7 @@ export class LabScope implements Scope {
     if (mac !== input.address) {
       const remedy = `ip neighbour delete ${nextHop} dev ${link.ifname}`
       // The kernel corrects a dynamic entry after some lost packets.
-      const report = state?.includes('PERMANENT') ? record.stop : record.doubt
+      const report = state?.includes('PERMANENT') ? record.stop : record.mayStop
       report(`the entry for ${nextHop} has ${mac}, but ${next.name} has ${input.address}`, { remedy })
     }
     if (bridgeOwner !== null) await crossBridge(course, await this.stack(bridgeOwner), [stack.name, next.name], packet)
@@ -112,7 +112,7 @@ export class LabScope implements Scope {
       const details = { remedy: `flannelette lab heal ${fault.kind} --name ${this.#lab.name}` }
       if (fault.kind === 'cut') record.stop(`${link} is cut`, details)
       if (fault.kind === 'loss') {
-        record[fault.percent === 100 ? 'stop' : 'doubt'](`${link} loses ${fault.percent} % of its packets`, details)
+        record[fault.percent === 100 ? 'stop' : 'mayStop'](`${link} loses ${fault.percent} % of its packets`, details)
       }
       if (fault.kind === 'mtu' && packet.sizeBytes > fault.bytes) {
         record.stop(`${link} passes ${fault.bytes} bytes, and drops these ${packet.sizeBytes} silently`, details)
@@ -150,7 +150,7 @@ async function crossBridge(
   const mayDrop = ({ hook, devices }: BaseChain) =>
     devices?.some((device) => names.includes(device)) || (isBridged && hook.startsWith('bridge-'))
   const chain = owner.ruleset.chains.find(mayDrop)?.name
-  if (chain !== undefined) record.doubt(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`)
+  if (chain !== undefined) record.mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`)
   if (!isBridged) return null
   if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return record.stop('both ports are isolated')
   const setting = `net/bridge/bridge-nf-call-${packet.family === 'IPv4' ? 'iptables' : 'ip6tables'}`

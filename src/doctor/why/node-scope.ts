@@ -40,23 +40,25 @@ function leave(course: Course, { stack, packet, link, nextHop }: Departure): nul
   const record = course.at(stack.name, 'leave')
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
     const text = `${nextHop} did not answer the last ${packet.family === 'IPv4' ? 'ARP request' : 'solicitation'}`
-    course.at(stack.name, 'neighbour').doubt(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
+    course
+      .at(stack.name, 'neighbour')
+      .mayStop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
   }
   const holder = peerHolding(stack, destination)
   if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
     const text = `${destination} belongs to ${holder.publicIp}, but leaves for ${nextHop} without a tunnel`
-    record.doubt(text, { remedy: 'look for a conflicting route with flannelette doctor' })
+    record.mayStop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
   }
   const peer = holder ?? stack.view?.peers.find((one) => [one.publicIp, one.publicIpv6].includes(destination))
   if (peer !== undefined && isSilent(peer)) {
-    record.doubt(`the peer ${peer.publicIp} has the state ${peer.state}`, {
+    record.mayStop(`the peer ${peer.publicIp} has the state ${peer.state}`, {
       remedy: `flannelette ping ${peer.publicIp}`,
     })
   }
   // Peers accept this node's packets by its lease.
   const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
   for (const { message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
-    course.at(stack.name, 'lease').doubt(message, remedy === null ? {} : { remedy })
+    course.at(stack.name, 'lease').mayStop(message, remedy === null ? {} : { remedy })
   }
   return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}`)
 }

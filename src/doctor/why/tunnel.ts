@@ -15,7 +15,7 @@ import { familyOf } from '../../host/packet.ts'
 import { commandsOf } from '../../status/launch.ts'
 import { type EngineState, type Simulation, simulate } from '../../trace/simulate.ts'
 import { stepSentence } from '../../trace/view/step-text.ts'
-import { addressValue, Course, type ImaginedPacket, imaginedBytes, leastSize, replyTo } from './course.ts'
+import { addressValue, Course, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './course.ts'
 import { checkDevice, type Departure, type Position } from './kernel.ts'
 import { lastChange, missingLease } from './leases.ts'
 import { neighbourEntry, type Stack } from './stack.ts'
@@ -71,7 +71,7 @@ function tunnelled(
   const { underlayAddress, encapsulation } = engine.settings
   const source = formatAddress(underlayAddress)
   const udp = { family: familyOf(source), protocol: 'udp', state: 'new', source, destinationPort: sent.port } as const
-  const sizeBytes = leastSize(udp) + sent.bytes.length
+  const sizeBytes = headerBytesOf(udp) + sent.bytes.length
   const outer = { ...udp, destination: formatAddress(sent.address), sizeBytes, mayFragment: true }
   course.frame ??= { bytes: sent.bytes, encapsulation }
   return { inner, outer, bytes: sent.bytes, vtep: steps.find((step) => step.kind === 'lookup')!.entry!.vtep }
@@ -118,7 +118,7 @@ export async function sentByPeer(course: Course, arrival: Departure): Promise<Tu
   if (engine === undefined) return withoutEngine(course, stack)
   const back = await enterTunnel(new Course(), {
     ...arrival,
-    packet: { ...replyTo(packet), sizeBytes: leastSize(packet) },
+    packet: { ...replyTo(packet), sizeBytes: headerBytesOf(packet) },
   })
   if (back === null) {
     const text = `${link.ifname} has no peer for the source ${packet.source}`
@@ -129,7 +129,7 @@ export async function sentByPeer(course: Course, arrival: Departure): Promise<Tu
   const peer = withOnlyPeer({ ...engine, settings }, { underlayAddress, mac, vni, port: engine.port })
   const inner = packet.mayFragment ? { ...packet, sizeBytes: Math.min(packet.sizeBytes, mtuBytes) } : packet
   const tooBig = `a peer with this node's MTU of ${mtuBytes} does not send ${packet.sizeBytes} bytes`
-  return tunnelled(course, peer, inner, send(peer, inner)) ?? course.at(stack.name, 'size').loseTrack(tooBig)
+  return tunnelled(course, peer, inner, send(peer, inner)) ?? course.at(stack.name, 'size').cannotFollow(tooBig)
 }
 
 /** Hands a datagram that a stack has accepted to its VTEP. Returns `null` if the course has ended. */
@@ -155,7 +155,7 @@ function withoutEngine(course: Course, { name, view }: Stack): null {
   const { start, restart } = commandsOf(view?.status?.launch)
   const notes = ["the kernel's VTEP would forward without a daemon"]
   if (!view?.alive) return record.stop('the daemon does not run', { notes, remedy: start })
-  if (view.answers === false) return record.loseTrack('the daemon does not answer', { remedy: restart })
+  if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
   return record.stop('the engine does not run', { remedy: 'read the reason in flannelette status' })
 }
 

@@ -62,6 +62,8 @@ export type Step =
       readonly message: number
       readonly address: UnderlayAddress
       readonly port: number
+      /** 0 if the socket does not report it. */
+      readonly sourcePort: number
       readonly packets: number
       readonly bytes: number
       readonly segmentSize: number
@@ -129,6 +131,9 @@ export type Step =
       readonly type: number
       readonly code: number
       readonly suppressed: boolean
+      readonly at: number
+      /** Bytes of the ICMP error with its IP header; 0 if it was suppressed, and in the flight recorder. */
+      readonly length: number
     }
 
 export type StepKind = Step['kind']

@@ -9,6 +9,7 @@ export interface CompletedSend {
   /** Peer ID of the receiver, as in the batch. */
   readonly peer: number
   readonly port: number
+  readonly sourcePort: number
   readonly bytes: number
   /** 0 when it was sent. */
   readonly errno: number
@@ -39,6 +40,8 @@ export interface UnderlaySocket {
    * 10 ms for room. The caller owns the bytes again when the call returns.
    */
   send(batch: SendBatch): void
+  /** Returns the UDP source port of a message of the batch that was just sent, for traces; 0 if it is unknown. */
+  sourcePortOf?(batch: SendBatch, message: number): number
   /**
    * Enables again the offloads that the kernel has refused in use, because the underlay has changed. Absent if refusals
    * are not remembered.

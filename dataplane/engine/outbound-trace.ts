@@ -28,17 +28,24 @@ export function traceRead(sink: StepSink, view: DataView, at: number, length: nu
 export function sendTraced(sink: StepSink, socket: UnderlaySocket, batch: SendBatch, peers: PeerAddresses): void {
   for (let message = 0; message < batch.count; message++) sink.beforeSend?.(batch.firstSerial + message)
   socket.send(batch)
-  for (let message = 0; message < batch.count; message++) traceSend(sink, batch, message, peers)
+  for (let message = 0; message < batch.count; message++) traceSend(sink, socket, batch, message, peers)
 }
 
 /** A pending send is traced when it completes. */
-function traceSend(sink: StepSink, batch: SendBatch, message: number, peerAddresses: PeerAddresses): void {
+function traceSend(
+  sink: StepSink,
+  socket: UnderlaySocket,
+  batch: SendBatch,
+  message: number,
+  peerAddresses: PeerAddresses,
+): void {
   if (batch.errno[message] === EINPROGRESS) return
   sink.step({
     kind: 'send',
     message: batch.firstSerial + message,
     address: peerAddresses.addressOf(batch.peer[message]!),
     port: batch.port[message]!,
+    sourcePort: socket.sourcePortOf?.(batch, message) ?? 0,
     packets: batch.packets[message]!,
     bytes: batch.bytes[message]!,
     segmentSize: batch.segmentSize(message),

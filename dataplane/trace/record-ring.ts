@@ -4,6 +4,8 @@
 /** Cells in front of the records; the reader's cell has a separate cache line. */
 const HEAD = 0
 const LOST = 1
+/** Two cells. */
+const HEARTBEAT = 2
 const TAIL = 16
 const CELLS = 32
 /** A record is written contiguously, into spare words behind the ring if necessary. The largest has 64 KiB of packet. */
@@ -97,4 +99,9 @@ export function takeRecords(memory: SharedArrayBuffer): TakenRecords {
   words.set(ring.subarray(0, words.length - front.length), front.length)
   Atomics.store(cells, TAIL, head)
   return { words, lost }
+}
+
+/** Returns the cell with the time (CLOCK_MONOTONIC, nanoseconds) up to which the writer has run and published. */
+export function heartbeatCell(memory: SharedArrayBuffer): BigInt64Array {
+  return new BigInt64Array(memory, HEARTBEAT * 4, 1)
 }

@@ -10,7 +10,7 @@ import type { RecordedStep, Step, StepKind } from '../step.ts'
 import type { Prefix } from '../wire/prefix.ts'
 
 /** Raised with each change of the layout, here or in engine/flight-recorder. */
-const LAYOUT_VERSION = 1
+const LAYOUT_VERSION = 2
 /** Equal in two programs that can read each other's records, which name drop reasons by their index. */
 export const RECORD_FORMAT = `${LAYOUT_VERSION} ${DROP_REASON_NAMES.join()}`
 /** Most words of a record without its bytes. */
@@ -59,6 +59,7 @@ const READERS: { readonly [Kind in StepKind]: (from: Cursor) => Fields<Kind> } =
     bytes: from.word(),
     segmentSize: from.word(),
     errno: from.word(),
+    sourcePort: from.word(),
     address: from.address(),
   }),
   receive: (from) => ({
@@ -95,6 +96,8 @@ const READERS: { readonly [Kind in StepKind]: (from: Cursor) => Fields<Kind> } =
     type: from.word(),
     code: from.word(),
     suppressed: from.word() === 1,
+    at: from.word(),
+    length: from.word(),
     to: from.address(),
   }),
 }
@@ -204,7 +207,7 @@ export class StepEncoder {
         return this.#packet(step.at, step.length - step.payloadLength, step.payloadAt, step.payloadLength)
       case 'send':
         this.#four(CODES.send, step.message, step.port, step.packets)
-        return this.#three(step.bytes, step.segmentSize, step.errno).#address(step.address).#end()
+        return this.#four(step.bytes, step.segmentSize, step.errno, step.sourcePort).#address(step.address).#end()
       case 'receive':
         this.#four(CODES.receive, step.datagram, step.at, step.length)
         return this.#three(step.port, step.tos, step.segmentSize).#address(step.address).#packet(step.at, step.length)
@@ -226,7 +229,9 @@ export class StepEncoder {
         return this.#packet(step.at, step.length)
       case 'icmp-answer':
         this.#four(CODES['icmp-answer'], step.id, step.type, step.code)
-        return this.#one(Number(step.suppressed)).#address(step.to).#end()
+        return this.#three(Number(step.suppressed), step.at, step.length)
+          .#address(step.to)
+          .#packet(step.at, step.length)
     }
   }
 

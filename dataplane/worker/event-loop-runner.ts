@@ -4,9 +4,6 @@ import * as libc from '../io/linux/libc.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { PacketLoop } from './packet-loop.ts'
 
-/** Longest sleep, milliseconds: a sleep on a pool thread cannot be cancelled. */
-const SLEEP_MS = 1000
-
 interface RunnerChannel {
   nextCommand(): WorkerCommand | undefined
   report(what: WorkerReport): void
@@ -47,7 +44,7 @@ export class EventLoopRunner {
   #sleep(): void {
     this.#loop.reportPending()
     this.#loop.holdBack()
-    this.#loop.waits.waitAside(SLEEP_MS, (ready) => this.#guarded(() => this.#turn(ready)))
+    this.#loop.waits.waitAside(this.#loop.sleepMs, (ready) => this.#guarded(() => this.#turn(ready)))
   }
 
   #turn(ready: number): void {

@@ -12,12 +12,17 @@ import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
 import * as libc from '../io/linux/libc.ts'
 import { PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
+import { heartbeatCell } from '../trace/record-ring.ts'
 import { joinSinks, RingSink } from '../trace/ring-sink.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup, WorkerTable, WorkerTrace } from './messages.ts'
 import { monotonicClock } from './monotonic-clock.ts'
 import { StallDetector } from './stall-detector.ts'
 
+/** Longest sleep, milliseconds. A poll(2) in a foreign call cannot be cancelled, so it must be short. */
+const SLEEP_MS = 1000
+/** Interval of heartbeats while a trace runs, milliseconds. They let its reader tell an idle worker from a stalled one. */
+const HEARTBEAT_MS = 50
 /** How long a failed socket is not polled, milliseconds. */
 const SOCKET_REST_MS = 1000
 /** Shortest time between two reports of rejected sources, milliseconds. */
@@ -51,6 +56,8 @@ export class PacketLoop {
   readonly #nowMs = monotonicClock()
   /** By the serial of their trace. */
   #sinks = new Map<number, RingSink>()
+  #heartbeats: BigInt64Array[] = []
+  #heartbeatDueMs = 0
   /** An MTU that is not in force yet. */
   #nextMtu: number | null = null
   #isStandby = false
@@ -85,6 +92,11 @@ export class PacketLoop {
     this.#replaceTable(setup.table)
   }
 
+  /** Longest wait before the next {@link turn}, milliseconds. */
+  get sleepMs(): number {
+    return this.#heartbeats.length > 0 ? HEARTBEAT_MS : SLEEP_MS
+  }
+
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
   turn(ready: number): boolean {
     this.#checkForStall()
@@ -94,6 +106,7 @@ export class PacketLoop {
     this.#engine.recheckPaths()
     if (!this.#isStandby) this.#move()
     this.reportPending()
+    if (this.#heartbeats.length > 0) this.#writeHeartbeat()
     return running
   }
 
@@ -231,7 +244,15 @@ export class PacketLoop {
     const sinkOf = ({ serial, ring, options }: WorkerTrace) =>
       this.#sinks.get(serial) ?? new RingSink(this.#memory, ring, options, this.#nowMs)
     this.#sinks = new Map(traces.map((trace) => [trace.serial, sinkOf(trace)]))
+    this.#heartbeats = traces.map(({ ring }) => heartbeatCell(ring))
     this.#engine.setSink(joinSinks([...this.#sinks.values()]))
+  }
+
+  #writeHeartbeat(): void {
+    const nowMs = performance.now()
+    if (nowMs < this.#heartbeatDueMs) return
+    this.#heartbeatDueMs = nowMs + HEARTBEAT_MS
+    for (const cell of this.#heartbeats) Atomics.store(cell, 0, process.hrtime.bigint())
   }
 
   #reportRejectedSources(): void {

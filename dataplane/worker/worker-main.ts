@@ -7,9 +7,6 @@ import { EventLoopRunner } from './event-loop-runner.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { PacketLoop } from './packet-loop.ts'
 
-/** Longest sleep, milliseconds. A thread inside a foreign call cannot be stopped, so the call must be short. */
-const SLEEP_MS = 1000
-
 const port = parentPort!
 const setup = workerData as WorkerSetup
 const report = (what: WorkerReport): void => port.postMessage(what)
@@ -27,7 +24,7 @@ if (setup.settings.driver === 'dgram') {
 } else {
   const loop = new PacketLoop(setup, { nextCommand, report, onReceivable: () => undefined, onRoom: () => undefined })
   for (let running = true; running; ) {
-    const ready = loop.waits.wait(SLEEP_MS)
+    const ready = loop.waits.wait(loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)
     running = loop.turn(ready)
   }

@@ -1,6 +1,6 @@
 // The main thread's side of the traces and the drop log of one worker. Their memory outlives a thread that dies.
 import { DropLogReader, dropLogMemory } from '../engine/flight-recorder/drop-log.ts'
-import { ringMemory, type TakenRecords, takeRecords } from '../trace/record-ring.ts'
+import { heartbeatCell, ringMemory, type TakenRecords, takeRecords } from '../trace/record-ring.ts'
 import type { RecordingOptions } from '../trace/ring-sink.ts'
 import type { WorkerTrace } from './messages.ts'
 
@@ -9,6 +9,8 @@ export interface Recording {
   /** Resolves once the worker records, or has ended. */
   readonly started: Promise<void>
   take(): TakenRecords
+  /** Returns the time (CLOCK_MONOTONIC) up to which the next {@link take} has all records; 0 if it is unknown. */
+  heartbeatNs(): bigint
   /** Ends the recording; {@link take} must not be called afterwards. */
   close(): void
 }
@@ -35,14 +37,19 @@ export class WorkerTraces {
     const ring = this.#spareRings.pop() ?? ringMemory()
     const trace = { serial: ++this.#serial, ring, options }
     this.#running.add(trace)
-    return { started: this.#apply(this.running), take: () => takeRecords(ring), close: () => void this.#end(trace) }
+    return {
+      started: this.#apply(this.running),
+      take: () => takeRecords(ring),
+      heartbeatNs: () => Atomics.load(heartbeatCell(ring), 0),
+      close: () => void this.#end(trace),
+    }
   }
 
   /** Follows the drop log from now on, for decodeDrops. */
   recordDrops(): Recording {
     const reader = new DropLogReader(this.dropLog)
     reader.take(0)
-    return { started: Promise.resolve(), take: () => reader.take(), close: () => {} }
+    return { started: Promise.resolve(), take: () => reader.take(), heartbeatNs: () => 0n, close: () => {} }
   }
 
   /** The latest `most` drops of each reason, for decodeDrops. */

@@ -41,7 +41,7 @@ function* outboundSteps(slot: Slot): Generator<Step> {
     code: slot.get('icmpCode'),
     suppressed: slot.get('icmpSuppressed') === 1,
   }
-  yield { kind: 'icmp-answer', id, to: slot.innerAddress('SOURCE_OFFSET'), ...answer }
+  yield { kind: 'icmp-answer', id, at: 0, length: 0, to: slot.innerAddress('SOURCE_OFFSET'), ...answer }
 }
 
 function* inboundSteps(slot: Slot): Generator<Step> {

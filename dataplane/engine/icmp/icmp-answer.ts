@@ -105,18 +105,21 @@ export class IcmpAnswer {
     this.last.type = type
     this.last.code = code
     this.last.suppressed = suppressed
+    const at = this.#scratch + virtioNet.HEADER_LEN
+    let length = 0
+    if (!suppressed) {
+      length =
+        packet.version === 4 ? this.#ipv4(at, packet, type, code, rest) : this.#ipv6(at, packet, type, code, rest)
+    }
     if (id !== 0) {
       const to = readAddress(view, packet.version, packet.addressesAt)
-      this.sink?.step({ kind: 'icmp-answer', id, to, type, code, suppressed })
+      this.sink?.step({ kind: 'icmp-answer', id, to, type, code, suppressed, at, length })
     }
     if (suppressed) {
       counters.add(SUPPRESSED, 1)
       return
     }
-    const at = this.#scratch + virtioNet.HEADER_LEN
     virtioNet.write(view, this.#scratch, 0, 0, 0, 0, 0, 0)
-    const length =
-      packet.version === 4 ? this.#ipv4(at, packet, type, code, rest) : this.#ipv6(at, packet, type, code, rest)
     this.#memory.setIovec(this.#iovec, 0, this.#scratch, virtioNet.HEADER_LEN + length)
     counters.add(device.write(this.#iovec, 1) < 0 ? FAILED : SENT, 1)
   }

@@ -60,6 +60,8 @@ export class UdpSocket implements UnderlaySocket {
   #segments = true
   #refusals = 0
   readonly #singles: SingleSends
+  /** Local ports by descriptor, read when a trace first needs them. */
+  readonly #ports: number[] = []
 
   constructor(memory: PacketMemory, options: UdpSocketOptions) {
     this.maxSegments = options.maxSegments
@@ -129,6 +131,12 @@ export class UdpSocket implements UnderlaySocket {
       headers.setSendControl(place, batch.segmentSize(message), batch.tos[message]!)
     }
     for (let place = 0; place < batch.count; ) place = this.#sendNext(batch, order, place)
+  }
+
+  sourcePortOf(batch: SendBatch, message: number): number {
+    const fd = this.#fdFor(batch, message)
+    this.#ports[fd] ||= localPort(fd)
+    return this.#ports[fd]
   }
 
   /** Older kernels refuse segments larger than the interface's MTU with EINVAL too. */
@@ -238,4 +246,10 @@ export class UdpSocket implements UnderlaySocket {
     if (errno === ECONNREFUSED) return retries === 0
     return errno === ENOBUFS && retries < NOBUFS_RETRIES
   }
+}
+
+/** Returns 0 on failure. In both families the port follows the two bytes of the family (ip(7), ipv6(7)). */
+function localPort(fd: number): number {
+  const name = Buffer.alloc(4)
+  return libc.getsockname(fd, name) < 0 ? 0 : name.readUInt16BE(2)
 }

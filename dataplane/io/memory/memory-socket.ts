@@ -111,8 +111,12 @@ export class MemorySocket implements UnderlaySocket {
       if (batch.bytes[message]! > MAX_DATAGRAM_BYTES) batch.errno[message] = EMSGSIZE
       else if (peer === undefined) batch.errno[message] = EHOSTUNREACH
       else if (!peer.#hasRoomFor(batch, message)) batch.errno[message] = EAGAIN
-      else peer.#take(batch, message, this.#address, this.#port + batch.sender[message]!)
+      else peer.#take(batch, message, this.#address, this.sourcePortOf(batch, message))
     }
+  }
+
+  sourcePortOf(batch: SendBatch, message: number): number {
+    return this.#port + batch.sender[message]!
   }
 
   /**

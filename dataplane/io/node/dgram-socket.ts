@@ -44,6 +44,7 @@ export class DgramSocket implements UnderlaySocket {
   readonly #options: DgramSocketOptions
   readonly #receiver: Socket
   readonly #sendersOf: readonly Socket[]
+  readonly #sourcePorts: readonly number[]
   #waiting: Waiting[] = []
   #isAnnounced = false
   /** Datagrams dropped because too many were waiting. */
@@ -69,6 +70,7 @@ export class DgramSocket implements UnderlaySocket {
     for (const socket of sending) socket.on('error', () => undefined)
     this.#sendersOf = sending.length > 0 ? sending : [this.#receiver]
     this.senders = this.#sendersOf.length
+    this.#sourcePorts = this.#sendersOf.map((socket) => socket.address().port)
   }
 
   /** True if so many sends are pending that the device must not be read. */
@@ -111,6 +113,10 @@ export class DgramSocket implements UnderlaySocket {
     }
   }
 
+  sourcePortOf(batch: SendBatch, message: number): number {
+    return this.#sourcePorts[batch.sender[message]! % this.senders]!
+  }
+
   onSendCompleted(listener: (completed: CompletedSend) => void): void {
     this.#onCompleted = listener
   }
@@ -127,6 +133,7 @@ export class DgramSocket implements UnderlaySocket {
     const serial = batch.firstSerial + message
     const peer = batch.peer[message]!
     const port = batch.port[message]!
+    const sourcePort = this.sourcePortOf(batch, message)
     // A copy: the engine reuses the bytes at once, and Node may keep them.
     const frame = Buffer.allocUnsafe(batch.bytes[message]!)
     batch.copy(message, frame, 0)
@@ -134,7 +141,7 @@ export class DgramSocket implements UnderlaySocket {
     const socket = this.#sendersOf[batch.sender[message]! % this.senders]!
     socket.send(frame, port, this.#translation.textOf(peer), (error: NodeJS.ErrnoException | null) => {
       this.#pending -= 1
-      this.#onCompleted({ serial, peer, port, bytes: frame.length, errno: errnoOf(error) })
+      this.#onCompleted({ serial, peer, port, sourcePort, bytes: frame.length, errno: errnoOf(error) })
       if (!this.#wasFull || this.#pending > FEW_PENDING_SENDS) return
       this.#wasFull = false
       this.#options.onRoom()

@@ -73,6 +73,8 @@ export class RawSocket implements UnderlaySocket {
   readonly #buffer: Buffer
   readonly #header: OuterHeader
   readonly #headerBytes: number
+  /** The source port of each message of the last batch. */
+  readonly #sourcePorts: number[] = []
   #errno = 0
   #pausesLeft = MAX_PAUSES
   readonly #done = (error: Error | null): void => {
@@ -109,18 +111,23 @@ export class RawSocket implements UnderlaySocket {
     for (let message = 0; message < batch.count; message++) batch.errno[message] = this.#sendOne(batch, message)
   }
 
+  sourcePortOf(_batch: SendBatch, message: number): number {
+    return this.#sourcePorts[message]!
+  }
+
   close(): void {
     this.#options.sender.close()
   }
 
   #sendOne(batch: SendBatch, message: number): number {
     const length = batch.bytes[message]!
+    const { firstPort, ports } = this.#options
+    this.#sourcePorts[message] = firstPort + (batch.sender[message]! % ports)
     if (length > MAX_DATAGRAM_BYTES) return EMSGSIZE
     const to = batch.peer[message]!
     batch.copy(message, this.#memory.bytes, this.#at + this.#headerBytes)
     this.#header.write(udp.HEADER_LEN + length, to, batch.tos[message]!)
-    const { firstPort, ports } = this.#options
-    this.#writeUdp(udp.HEADER_LEN + length, firstPort + (batch.sender[message]! % ports), batch.port[message]!)
+    this.#writeUdp(udp.HEADER_LEN + length, this.#sourcePorts[message], batch.port[message]!)
     const errno = this.#sendPacket(this.#headerBytes + length, this.#header.textOf(to))
     return errno === EMSGSIZE ? this.#sendFragmented(batch, message) : errno
   }
@@ -161,6 +168,7 @@ export class RawSocket implements UnderlaySocket {
     one.frame(batch.peer[message]!, batch.port[message]!, batch.tos[message]!, length, true)
     one.add(this.#at + this.#headerBytes, length)
     this.#options.udpSocket.send(one)
+    this.#sourcePorts[message] = this.#options.udpSocket.sourcePortOf?.(one, 0) ?? 0
     return one.errno[0]!
   }
 }

@@ -20,8 +20,8 @@ import { seededRandom } from '../../support/wire/seeded-random.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
 const dropsOf = (node: MemoryNode) => decodeDrops(new DropLogReader(node.dropLog).take().words, 0)
-/** Offsets and serials are not kept. */
-const comparable = (step: Step) => ({ ...step, at: 0, datagram: 0 })
+/** Offsets, serials and the bytes of ICMP errors are not kept. */
+const comparable = (step: Step) => ({ ...step, at: 0, datagram: 0, ...(step.kind === 'icmp-answer' && { length: 0 }) })
 
 test.each(['vxlan', 'udp'] as const)(
   'over %s, restored steps equal traced steps, the ECN step aside',

@@ -22,7 +22,7 @@ class SlowSocket implements UnderlaySocket {
   send(batch: SendBatch): void {
     for (let message = 0; message < batch.count; message++) {
       const facts = { peer: batch.peer[message]!, port: batch.port[message]!, bytes: batch.bytes[message]! }
-      this.pending.push({ serial: batch.firstSerial + message, ...facts, errno: 0 })
+      this.pending.push({ serial: batch.firstSerial + message, ...facts, sourcePort: 0, errno: 0 })
       batch.errno[message] = EINPROGRESS
     }
   }

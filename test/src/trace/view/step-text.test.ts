@@ -39,7 +39,7 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
     '22 bytes of tunnel header in front, outer ECN ECT(0)',
   ],
   send: [
-    { kind: 'send', message: 1, ...node(2), packets: 3, bytes: 318, segmentSize: 106, errno: 101 },
+    { kind: 'send', message: 1, ...node(2), sourcePort: 41461, packets: 3, bytes: 318, segmentSize: 106, errno: 101 },
     '3 packets, 318 bytes to 192.0.2.2:8472: failed, errno 101 (ENETUNREACH)',
   ],
   receive: [
@@ -62,7 +62,7 @@ const EXAMPLES: { readonly [K in StepKind]: readonly [Extract<Step, { kind: K }>
     '3 packets dropped: no-route',
   ],
   'icmp-answer': [
-    { kind: 'icmp-answer', id: 1, to: ip('10.244.1.2'), type: 3, code: 4, suppressed: false },
+    { kind: 'icmp-answer', id: 1, to: ip('10.244.1.2'), type: 3, code: 4, suppressed: false, at: 0, length: 56 },
     'ICMP type 3 code 4 to 10.244.1.2',
   ],
 }

@@ -21,6 +21,7 @@ import { subjectOfExplanation } from '../../trace/explain/filter-subject.ts'
 import { FIRST_HEADERS } from '../../trace/explain/first-header.ts'
 import { readPackets } from '../../trace/explain/input.ts'
 import { compileFilter, type FilterOptions } from '../../trace/filter/trace-filter.ts'
+import { JOURNEY_VERDICTS } from '../../trace/journey/journey.ts'
 import { writePage } from '../../trace/web/html.ts'
 import { wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
@@ -61,11 +62,9 @@ export function explainCommand(output: Writers, exit: (code: number) => void): C
     .option('--inner <expression>', 'pcap-filter(7) for the inner packet, or for a packet without a tunnel')
     .option('--outer <expression>', 'pcap-filter(7) for the outer packet')
     .addOption(
-      new Option('--verdict <verdict>', 'verdict of the simulation, or else of the trace that wrote the file').choices([
-        'sent',
-        'delivered',
-        'dropped',
-      ]),
+      new Option('--verdict <verdict>', 'verdict of the simulation, or else of the trace that wrote the file').choices(
+        JOURNEY_VERDICTS,
+      ),
     )
     .option('--reason <names>', 'drop reasons, separated by commas')
     .addOption(new Option('--layer <name>', 'the first header, in place of the guess').choices(FIRST_HEADERS))
@@ -128,16 +127,22 @@ async function* selected(
   const engines = flags.simulate || flags.stateDir !== undefined ? await loadNodeEngines(flags.stateDir, notify) : []
   let read = 0
   let matched = 0
+  let hasVerdicts = false
   for await (const packet of readPackets(chunks, name, flags.layer)) {
     if (++read < (flags.packet ?? 0)) continue
     const explanation = explainPacket(packet, engines)
-    if (filter.matches(subjectOfExplanation(explanation))) {
+    const subject = subjectOfExplanation(explanation)
+    hasVerdicts ||= subject.verdict !== null
+    if (filter.matches(subject)) {
       matched++
       yield explanation
     }
     if (matched === flags.count || read === flags.packet) break
   }
   if (matched === 0) notify(`read ${pluralize(read, 'packet')} of ${name}; none matches`)
+  if ((flags.verdict ?? flags.reason) !== undefined && !hasVerdicts) {
+    notify('these packets have no recorded verdict; add --simulate to select by what a node would do')
+  }
 }
 
 function inputOf(words: readonly string[], notify: (text: string) => void): Input {

@@ -20,3 +20,8 @@ export interface CapturedPacket {
   /** `opt_comment` of pcapng. Text of the file: escape it before printing. */
   readonly comments: readonly string[]
 }
+
+/** Returns the `key=value` words that `trace --pcapng` writes into the first comment, such as `verdict`. */
+export function recordedFields(captured: CapturedPacket | null): URLSearchParams {
+  return new URLSearchParams(captured?.comments[0]?.replaceAll(' ', '&'))
+}

@@ -3,6 +3,7 @@ import { hexOf } from '../../../dataplane/index.ts'
 import { mark, markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { recordedFields } from '../capture/captured-packet.ts'
 import { dissectFrame } from '../dissect/dissect.ts'
 import { fieldWriter, type Header } from '../dissect/frame.ts'
 import { frameSummary, headerTitle } from '../dissect/header-text.ts'
@@ -23,6 +24,9 @@ export interface Explanation extends InputPacket {
 }
 
 const NO_PROBLEM = 'no problem found'
+const UNDERLAY_STEPS = ['encap', 'send', 'receive']
+const REBUILT =
+  'The trace rebuilt the outer headers: their MACs, TTL, IP ID, DF, flow label and checksums are placeholders.'
 const MAX_COMMENT_LENGTH = 400
 
 /** Accepts any bytes. Without `engines` there is no prediction. */
@@ -34,13 +38,18 @@ export function explainPacket(packet: InputPacket, engines: readonly EngineState
       .map(({ name, problem }) => `${headerTitle(header)} ${name}: ${problem}`),
   )
   if (packet.start.certainty === 'guess') problems.unshift('no header was recognised; name the first one with --layer')
+  const recorded = recordedFields(packet.captured)
+  const verdict = recorded.get('verdict')
+  if (verdict === 'dropped' || verdict === 'lost') problems.push(`${verdict} according to the trace`)
+  const hints = hintsFor(packet.frame, headers)
+  if (UNDERLAY_STEPS.includes(recorded.get('step') ?? '')) hints.unshift(REBUILT)
   const prediction = engines.length === 0 ? null : predict(packet.frame, headers, engines)
   return {
     ...packet,
     headers,
     summary: frameSummary(headers),
     problems,
-    hints: hintsFor(packet.frame, headers),
+    hints,
     prediction,
   }
 }

@@ -1,5 +1,6 @@
 // An explained packet as the filters of `trace` see it.
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
+import { recordedFields } from '../capture/captured-packet.ts'
 import { type Header, isIpHeader } from '../dissect/frame.ts'
 import type { FilterSubject } from '../filter/trace-filter.ts'
 import type { Explanation } from './explanation.ts'
@@ -11,8 +12,7 @@ export function subjectOfExplanation({ frame, headers, prediction, captured }: E
     headers
       .filter((header) => isIpHeader(header) && (header.side ?? side) === side)
       .map(({ at }) => ({ bytes: bytes.subarray(at), length: wireLength - at }))
-  // `trace --pcapng` writes `key=value` words into the first comment.
-  const recorded = new URLSearchParams(captured?.comments[0]?.replaceAll(' ', '&'))
+  const recorded = recordedFields(captured)
   const { verdict, reason } = prediction ?? {
     verdict: recorded.get('verdict'),
     reason: DROP_REASON_NAMES.find((name) => name === recorded.get('reason')) ?? null,

@@ -4,6 +4,7 @@ import { usageError } from '../../base/errors.ts'
 import { linkStart } from '../capture/link-layer.ts'
 import { type CapturedPacket, isCapture, readCapture } from '../capture/read-capture.ts'
 import type { Frame } from '../dissect/frame.ts'
+import { ipLayerByVersion } from '../packet-summary.ts'
 import { type FirstHeader, guessFirstHeader } from './first-header.ts'
 import { readPasted } from './pasted.ts'
 
@@ -20,7 +21,21 @@ export interface InputPacket {
 const MAGIC_BYTES = 4
 /** Input other than a capture is read as a whole. */
 const MAX_PASTED_BYTES = 1 << 20
-const GZIP_MAGIC = '1f8b08'
+const CONVERT = 'convert it: editcap FILE - | flannelette explain'
+/** Files that would otherwise be read as the raw bytes of one packet, by their first bytes in hex. */
+const OTHER_FORMATS = [
+  ['1f8b08', 'compressed', 'unpack it: zcat FILE | flannelette explain'],
+  ['fd377a58', 'compressed', 'unpack it: xzcat FILE | flannelette explain'],
+  ['28b52ffd', 'compressed', 'unpack it: zstdcat FILE | flannelette explain'],
+  ['04224d18', 'compressed', 'unpack it: lz4cat FILE | flannelette explain'],
+  ['504b0304', 'compressed', 'unpack it with unzip'],
+  ['34cdb2a1', 'a modified pcap', CONVERT],
+  ['a1b2cd34', 'a modified pcap', CONVERT],
+  ['736e6f6f', 'a capture of snoop', CONVERT],
+  ['474d4255', 'a capture of Network Monitor', CONVERT],
+] as const
+/** Windows PowerShell writes redirected text as UTF-16, with this byte order mark. */
+const UTF16_MARK = 'fffe'
 
 /**
  * @param name what error messages call the input
@@ -39,8 +54,8 @@ export async function* readPackets(
       for await (const captured of readCapture(chain([head], chunks), name)) yield fromCapture(captured, first)
       return
     }
-    if (head.toString('hex', 0, 3) === GZIP_MAGIC) {
-      throw usageError(`${name} is compressed`, 'unpack it: zcat FILE | flannelette explain')
+    for (const [magic, format, remedy] of OTHER_FORMATS) {
+      if (head.toString('hex', 0, MAGIC_BYTES).startsWith(magic)) throw usageError(`${name} is ${format}`, remedy)
     }
     const whole = await readAtLeast(chain([head], chunks), MAX_PASTED_BYTES + 1)
     if (whole.length > MAX_PASTED_BYTES) {
@@ -49,7 +64,8 @@ export async function* readPackets(
         'convert it with editcap or text2pcap',
       )
     }
-    const { form, packets } = whole.includes(0) ? { form: 'raw bytes', packets: [whole] } : readPasted(whole.toString())
+    const text = whole.toString(whole.toString('hex', 0, 2) === UTF16_MARK ? 'utf16le' : 'utf8')
+    const { form, packets } = text.includes('\0') ? { form: 'raw bytes', packets: [whole] } : readPasted(text)
     for (const [index, bytes] of packets.entries()) {
       const start = startOf(bytes, first)
       yield { number: index + 1, form, frame: { bytes, first: start.layer }, start, captured: null }
@@ -83,9 +99,17 @@ function fromCapture(captured: CapturedPacket, first: Layer | undefined): InputP
   const link = first === undefined ? linkStart(captured) : null
   const at = link?.at ?? 0
   const bytes = captured.bytes.subarray(at)
-  const start = startOf(bytes, first ?? link?.layer)
+  const start = (link?.layer === 'ethernet' ? bareIpStart(bytes) : null) ?? startOf(bytes, first ?? link?.layer)
   const frame = { bytes, first: start.layer, wireLength: captured.wireLength - at }
   return { number: captured.number, form: 'capture', frame, start, captured }
+}
+
+/** Recognises an IP packet without a link header in a capture that labels every packet as Ethernet. */
+function bareIpStart(bytes: Uint8Array): FirstHeader | null {
+  const ip = ipLayerByVersion(bytes)
+  if (ip === null) return null
+  const start = guessFirstHeader(bytes)
+  return start.layer === ip && start.certainty === 'sure' ? start : null
 }
 
 function startOf(bytes: Uint8Array, layer: Layer | undefined): FirstHeader {

@@ -3,10 +3,13 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { hexOf } from '../../../../dataplane/index.ts'
+import { PcapngWriter } from '../../../../src/trace/capture/pcapng-writer.ts'
 import { runMain } from '../../../support/commands/command-line.ts'
+import { IPV6, icmpEcho } from '../../../support/engine/packets.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { ROOT } from '../../../support/rules/source-tree.ts'
 import { goldenStateDirectory } from '../../../support/trace/golden-node.ts'
+import { NAMES, tracedPair } from '../../../support/trace/traced-pair.ts'
 import { goldenFrame } from '../../../support/wire/golden-frames.ts'
 import { patched } from '../../../support/wire/hex-bytes.ts'
 import { pcapOf } from '../../../support/wire/tshark.ts'
@@ -94,6 +97,53 @@ test('a truncated capture yields its whole packets in every form, then the error
   expect(await documentOf(path)).toMatchObject({ complete: false, packets: [{ hex: hexOf(PING) }, { number: 2 }] })
 })
 
+/** Returns the capture of three pings: delivered, dropped and lost. */
+function fileOfTrace(): string {
+  const { a, b, onA, onB, journeys } = tracedPair()
+  a.send(icmpEcho())
+  b.receive()
+  for (const destination of ['10.244.9.9', '10.244.2.9']) a.send(icmpEcho({ destination }))
+  const writer = new PcapngWriter([onA.node, onB.node], NAMES)
+  return fileOf(Buffer.concat([writer.start(), ...journeys().map((journey) => writer.add(journey)), writer.end(0)]))
+}
+
+test.each([
+  ['--verdict=sent', 'a:eth0', []],
+  ['--verdict=delivered', 'b:flannel.1', []],
+  ['--verdict=lost', 'a:eth0', ['lost according to the trace']],
+  ['--verdict=dropped', 'a:flannel.1', ['dropped according to the trace']],
+  ['--reason=too-big,no-route', 'a:flannel.1', ['dropped according to the trace']],
+])('%s selects by what a trace recorded', async (flag, name, problems) => {
+  const { packets } = await documentOf(fileOfTrace(), flag)
+  expect(packets).toMatchObject([{ interface: name, problems }])
+  expect(packets[0].hints.join().includes('placeholders')).toBe(name === 'a:eth0')
+})
+
+test('a capture without verdicts is not mistaken for one without drops', async () => {
+  expect((await runMain('explain', fileOf(CAPTURE), '--verdict=dropped')).err).toContain('add --simulate')
+  expect((await runMain('explain', fileOfTrace(), '--reason=too-big')).err).toMatch(/none matches\n$/)
+})
+
+test('reads a big-endian capture in nanoseconds', async () => {
+  const headers = 'a1b23c4d 00020004 00000000 00000000 0000ffff 00000001 00000001 075bcd15 00000094 00000094'
+  const file = fileOf(Buffer.from(headers.replaceAll(' ', '') + hexOf(PING), 'hex'))
+  expect((await documentOf(file)).packets).toMatchObject([{ time: '1970-01-01T00:00:01.123456789Z', hex: hexOf(PING) }])
+})
+
+test.each([
+  ['ipv4', icmpEcho()],
+  ['ipv6', icmpEcho(IPV6)],
+  ['ethernet', patched(PING, 0, '45000094')],
+  ['ethernet', patched(PING, 0, '62000000000102000000000288cc')],
+])('a packet that is labelled as Ethernet starts at %s', async (layer, bytes) => {
+  expect((await documentOf(fileOf(pcapOf([bytes])))).packets[0].start.layer).toBe(layer)
+})
+
+test('reads text in UTF-16', async () => {
+  const file = fileOf(Buffer.from(`\ufeff${hexOf(PING)}\r\n`, 'utf16le'))
+  expect((await documentOf(file)).packets).toMatchObject([{ hex: hexOf(PING) }])
+})
+
 test('a document says that it reached its limit', async () => {
   const { out, err } = await runMain('explain', '--json', fileOf(pcapOf(Array(501).fill(PING.subarray(0, 6)))))
   expect(JSON.parse(out).complete).toBe(false)
@@ -104,6 +154,8 @@ test.each([
   ['cannot read missing.pcap: ENOENT', () => ['missing.pcap']],
   ['EISDIR', () => [temporaryDirectory()]],
   ['is compressed; unpack it', () => [fileOf(gzipSync(CAPTURE))]],
+  ['unpack it: zstdcat', () => [fileOf(patched(PING, 0, '28b52ffd'))]],
+  ['a capture of snoop; convert it', () => [fileOf(Buffer.from('snoop\0\0\0'))]],
   ['larger than 1 MiB', () => ['/dev/zero']],
   ['give a filter with --inner', () => [fileOf(CAPTURE), 'icmp']],
   ['has no readable lease.json', () => [hexOf(PING), '--state-dir', temporaryDirectory()]],

@@ -31,7 +31,14 @@ export function nodeFile(command: Command, flag: string, inLab: (context: LabCon
   return context === null ? (command.getOptionValue(flag) as string) : inLab(context)
 }
 
-/** Returns `--state-dir`, else the directory of the current lab host, else that of this machine's daemon. @throws FlanneletteError */
+/**
+ * Returns `--state-dir`, else the directory of the current lab host, else that of this machine's daemon; a line on
+ * standard error then lists the other daemons. @throws FlanneletteError
+ */
 export async function chooseStateDirectory(stateDir: string | undefined): Promise<string> {
-  return stateDir ?? (currentLabHost() ?? (await selectDaemon())).stateDirectory
+  const given = stateDir ?? currentLabHost()?.stateDirectory
+  if (given !== undefined) return given
+  const { stateDirectory, notice } = await selectDaemon()
+  if (notice !== '') process.stderr.write(`${notice}\n`)
+  return stateDirectory
 }

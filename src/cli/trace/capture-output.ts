@@ -1,6 +1,6 @@
 // `trace --pcapng` and `trace --wireshark`: journeys as a pcapng stream to a file, standard output or Wireshark.
-import { once } from 'node:events'
-import { createWriteStream, openSync } from 'node:fs'
+import { addAbortListener, once } from 'node:events'
+import { createWriteStream, openSync, statSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
@@ -14,6 +14,8 @@ import { startWireshark } from './wireshark.ts'
 const TICK_MS = 100
 /** Milliseconds by which one journey may follow a later one, without the wait for another node. */
 const REORDER_MS = 600
+/** Milliseconds after Ctrl-C at which a reader that has not taken the capture is reported. */
+const STALLED_MS = 3000
 
 export interface CaptureFlags {
   readonly pcapng?: string
@@ -26,6 +28,20 @@ interface Destination {
   readonly stream: Writable
   /** @throws FlanneletteError if the capture did not arrive */
   close(): Promise<void>
+}
+
+/**
+ * Blocks until a named pipe has a reader; returns at once for any other path. Call it before signals have handlers,
+ * which cannot run while open(2) blocks. The descriptor stays open, or the reader would see the end of the file.
+ */
+export function waitForPipeReader(path: string): void {
+  try {
+    if (!statSync(path).isFIFO()) return
+    process.stderr.write(`waiting for a reader of ${path}\n`)
+    openSync(path, 'w')
+  } catch {
+    // `captureOutput` creates the file, or reports why it cannot.
+  }
 }
 
 /**
@@ -53,6 +69,10 @@ export function captureOutput(
     closed.abort()
     stop()
   })
+  const reportStall = () =>
+    stream.writableLength > 0 &&
+    process.stderr.write('waiting for the reader to take the rest of the capture; a second Ctrl-C discards it\n')
+  addAbortListener(interrupted, () => setTimeout(reportStall, STALLED_MS).unref())
   const send = (blocks: Uint8Array) => void (blocks.length > 0 && stream.write(blocks))
   const writer = new PcapngWriter(nodes, source.names)
   const holdTicks = (REORDER_MS + (nodes.length > 1 ? maxDelay : 0)) / TICK_MS

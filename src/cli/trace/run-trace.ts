@@ -8,7 +8,7 @@ import type { JourneySource, JourneyVerdict } from '../../trace/journey/journey.
 import { followJourneys, lastDropJourneys } from '../../trace/journey/live.ts'
 import { MAX_SNAP_BYTES } from '../../trace/trace-protocol.ts'
 import { interruption } from '../interruption.ts'
-import { type CaptureFlags, captureOutput } from './capture-output.ts'
+import { type CaptureFlags, captureOutput, waitForPipeReader } from './capture-output.ts'
 import { NatLookup } from './nat.ts'
 import { type JourneySelection, type SelectionFlags, selectJourneys } from './selection.ts'
 import { type OutputFlags, pageOutput, standardOutput, type TraceOutput } from './trace-outputs.ts'
@@ -43,6 +43,7 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
     process.stdout.write(installWiresharkProfile())
     return EXIT.ok
   }
+  if (flags.pcapng !== undefined) waitForPipeReader(flags.pcapng)
   const interrupted = interruption()
   const stop = new AbortController()
   interrupted.addEventListener('abort', () => stop.abort())

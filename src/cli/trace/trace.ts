@@ -1,5 +1,6 @@
 // `flannelette trace [FILTER]`: its flags. run-trace.ts does the work, and is loaded only when the command runs.
 import { InvalidArgumentError, Option } from 'commander'
+import { usageError } from '../../base/errors.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { JOURNEY_VERDICTS } from '../../trace/journey/journey.ts'
 import { MAX_SAMPLE_ONE_IN, MAX_SNAP_BYTES } from '../../trace/trace-protocol.ts'
@@ -30,10 +31,14 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
     })
   for (const option of [...selectionOptions(), ...sourceOptions(), ...viewOptions(), ...captureOptions()])
     command.addOption(option)
-  return command.outputForms('line').action(async (words: string[], flags: TraceFlags) => {
-    const { runTrace } = await import('./run-trace.ts')
-    exit(await runTrace(words.join(' '), flags))
-  })
+  return command
+    .outputForms('line')
+    .action(async (words: string[], flags: TraceFlags & { readonly inner?: string }) => {
+      if (flags.inner !== undefined && words.length > 0)
+        throw usageError('there are two filters for the inner packet', 'put the whole filter of --inner in quotes')
+      const { runTrace } = await import('./run-trace.ts')
+      exit(await runTrace(flags.inner ?? words.join(' '), flags))
+    })
 }
 
 function selectionOptions(): Option[] {
@@ -43,6 +48,7 @@ function selectionOptions(): Option[] {
     new Option('--verdict <verdict>', 'only packets with this verdict').choices(JOURNEY_VERDICTS),
     new Option('--reason <reasons>', 'only packets dropped for these reasons, separated by commas'),
     new Option('--peer <node>', 'only packets to or from these public addresses, separated by commas'),
+    new Option('--inner <filter>', 'the filter for the inner packet as a flag, as for explain'),
     new Option('--outer <filter>', 'pcap-filter(7) expression for the packet on the underlay'),
     new Option('--sample <n>', 'only one of n flows, the same on every node')
       .argParser(between(1, MAX_SAMPLE_ONE_IN))

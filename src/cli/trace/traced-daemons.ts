@@ -27,7 +27,7 @@ export interface FoundDaemons {
   /** At least one. */
   readonly daemons: readonly (TracedDaemon & { readonly pid: number })[]
   readonly names: AddressNames
-  /** A line for each host of a lab that cannot be traced. */
+  /** A line for each host of a lab that cannot be traced, or about the other daemons of this host. */
   readonly skipped: readonly string[]
 }
 
@@ -40,7 +40,8 @@ export async function daemonsToTrace({ lab, stateDir, apiSocket }: DaemonFlags):
   if (stateDir !== undefined) return daemonsAt([{ stateDirectory: stateDir }])
   if (currentLabHost() !== null) return labDaemons(impliedLab(), currentNamespace())
   try {
-    return await daemonsAt([{ stateDirectory: (await selectDaemon()).stateDirectory }])
+    const { stateDirectory, notice } = await selectDaemon()
+    return { ...(await daemonsAt([{ stateDirectory }])), skipped: notice === '' ? [] : [notice] }
   } catch (error) {
     const labs = labNames()
     if ((error as FlanneletteError).code !== 'daemon-unreachable' || labs.length === 0) throw error

@@ -5,8 +5,9 @@ import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { API_SOCKET } from '../../../src/state/state-directory.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
-import { packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
+import { largePings, packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
 
 describe('in a dual-stack lab with a kernel host', () => {
   const lab = labUnderTest({ name: 'journeys', hosts: 3, pods: 1, kernel: ['host3'], family: 'dual' })
@@ -42,7 +43,8 @@ describe('in a dual-stack lab with a kernel host', () => {
 
   test('inner and outer filter must both match', async () => {
     const send = inPod('echo >/dev/udp/10.244.3.2/9; echo >/dev/udp/10.244.2.2/8; echo >/dev/udp/10.244.2.2/9')
-    const result = await inLab('-c 1 -o json --outer ip[19]=12 udp port 9', send)
+    const result = await inLab('-c 1 -o json --outer ip[19]=12 --inner udp[2:2]=9', send)
+    expect(await inLab('--inner udp port 9')).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('quotes') })
     expect(packetLines(result)).toMatchObject([
       { destination: '10.244.2.2', destinationPort: 9, traces: { length: 2 } },
     ])
@@ -108,8 +110,9 @@ describe('in a dual-stack lab with a kernel host', () => {
   test('a reader that stalls is told of missing records, and reports no packet as lost', async () => {
     const { child, ended, output } = await startTrace('--lab journeys -o line -s 2000 --max-delay 5s icmp')
     child.kill('SIGSTOP')
-    // Each ping is 44 fragments in each direction: 50 MB of records on each host.
-    expect((await inPod('ping -q -A -s 62000 -c 200 10.244.2.2')()).stdout).toContain(' 0% packet loss')
+    expect(
+      (await lab().exec('pod1.1', ['bash', '-c', largePings('10.244.2.2')], { timeoutMs: 120_000 })).exitCode,
+    ).toBe(0)
     await pause(5000) // every packet is now older than the longest delay
     child.kill('SIGCONT')
     await expect
@@ -133,6 +136,19 @@ describe('in a dual-stack lab with a kernel host', () => {
     )
   })
 
+  test("a drop on the IPv6 underlay is kept for --last-drops and for doctor's bundle", async () => {
+    await lab().fault({ kind: 'vni', host: 'host2' })
+    const words = '-c 1 --reason vni-unknown --peer host1 --outer ip6 src host pod1.1'
+    const live = await inLab(words, () => lab().ping('pod1.1', 'pod2.1', { family: 6, waitMs: 500 }))
+    for (const { stdout } of [live, await inLab(`--last-drops ${words}`)])
+      expect(stdout).toMatch(/126 bytes from \[fd00:192:168:56::11\].*dropped on host2: vni-unknown/s)
+    const archive = `${temporaryDirectory()}/bundle.tar.gz`
+    await lab().exec('host2', flannelette('doctor', '--bundle', archive), { timeoutMs: 120_000 })
+    expect(await outputOn(lab(), 'host2', 'tar', '-xOzf', archive, 'bundle/last-drops.txt')).toMatch(
+      /vni=1 .*source=fd00:10:244:1::2 .*"fd00:192:168:56::11".*vni-unknown/,
+    )
+  })
+
   test('ends with 4 when its daemon ends', async () => {
     const result = await traceResult(
       'icmp',
@@ -148,6 +164,7 @@ describe('in a dual-stack lab with a kernel host', () => {
 
 describe.each([
   { name: 'traceudp', backend: 'udp', size: '84 + 8 UDP + 20 IPv4 = 112' },
+  { name: 'traceplain', backend: 'udp', daemonArguments: ['--driver', 'plain'], size: '= 112' },
   { name: 'tracedgram', daemonArguments: ['--driver', 'dgram'], size: '= 134' },
   { name: 'tracemany', daemonArguments: ['--workers', '2'], size: '= 134' },
 ] as const)('in the lab $name', ({ size, ...options }) => {

@@ -1,6 +1,7 @@
 // The answer of `flannelette why` for terminals, programs and browsers.
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
+import type { Decision } from '../../doctor/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../doctor/why/walk.ts'
 import { describePacket } from '../../host/packet.ts'
 import type { Block, Page } from '../../trace/web/page.ts'
@@ -56,6 +57,15 @@ function conclusionOf({ verdict, obstacle, legs }: WhyAnswer): string[] {
       '→ ask the other node too, and test the underlay with flannelette ping NODE',
     ]
   }
+  const lines = obstacleLines(obstacle, legs)
+  if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver')
+    lines.push('the path of the reply was not checked')
+  const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')
+  if (doubt === undefined || doubt === obstacle) return lines
+  return [...lines, 'an earlier step may also stop it:', ...obstacleLines(doubt, legs)]
+}
+
+function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[]): string[] {
   const { where, text, notes = [], remedy } = obstacle
   const leg = legs.find(({ decisions }) => decisions.includes(obstacle))!
   return [`${leg.name}, ${where}: ${text}`, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]

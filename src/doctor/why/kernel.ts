@@ -119,7 +119,8 @@ export function passFirewall(course: Course, stack: Stack, packet: DescribedPack
   const record = course.at(stack.name, 'firewall')
   const verdict = firewallVerdict(stack.ruleset, packet)
   const what = describePacket(packet)
-  const remedy = 'send a real packet, and watch it with flannelette trace'
+  const remedy =
+    'send a real packet, and watch the receiving node: flannelette trace if it has the userspace dataplane, else tcpdump'
   if (verdict.kind === 'unread') return record.mayStop(`cannot read the rules: ${verdict.why}`)
   if (verdict.kind === 'accepted') {
     const { source, rule } = verdict
@@ -195,7 +196,7 @@ export async function checkReceiver(course: Course, { stack, packet }: Position)
     family === 'IPv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((one) => accepting.includes(one.replace(/(%.*)?:\d+$/, '')))
   if (socket !== undefined) return record.pass(`a socket listens on ${socket}`)
-  return record.stop(`the packet arrives, but no socket listens on ${protocol.toUpperCase()} port ${port}`, {
+  return record.stop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {
     notes: bound.map((one) => `a socket listens on ${one} only`),
     remedy: `start the server, and let it listen on ${destination}`,
   })

@@ -1,6 +1,7 @@
 // A whole lab: pods, hosts, and the bridges between them are read from their namespaces. Only the faults of links are
 // taken from the lab's state, because their rules depend on chance and on lengths.
-import type { BaseChain } from '../../host/firewall/verdict/ruleset.ts'
+import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
+import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { Lab } from '../../lab/lab.ts'
@@ -146,12 +147,19 @@ async function crossBridge(
     const state = port.linkinfo?.info_slave_data?.state
     if (state !== 'forwarding') return record.stop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)
   }
-  const isBridged = ports.length === 2
-  const mayDrop = ({ hook, devices }: BaseChain) =>
-    devices?.some((device) => names.includes(device)) || (isBridged && hook.startsWith('bridge-'))
-  const chain = owner.ruleset.chains.find(mayDrop)?.name
-  if (chain !== undefined) record.mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`)
-  if (!isBridged) return null
+  const listing = ({ table }: ChainName) => ({
+    remedy: `read the rules: flannelette lab exec ${owner.name} -- nft list table ${table}`,
+  })
+  const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name
+  if (chain !== undefined)
+    record.mayStop(`${chain.program} ${chain.table} ${chain.chain} may drop the frame`, listing(chain))
+  if (ports.length < 2) return null
+  const verdict = bridgeVerdict(owner.ruleset, { ...packet, direction: 'forward' })
+  if (verdict.kind !== 'accepted' && verdict.kind !== 'unread') {
+    const rule = describeRule(verdict.rule)
+    if (verdict.kind === 'dropped') return record.stop(`${rule} drops the frame`, listing(verdict.rule))
+    record.mayStop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
+  }
   if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return record.stop('both ports are isolated')
   const setting = `net/bridge/bridge-nf-call-${packet.family === 'IPv4' ? 'iptables' : 'ip6tables'}`
   if ((await sysctlOf(owner, setting)) === 0) return null

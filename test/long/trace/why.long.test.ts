@@ -118,6 +118,7 @@ describe('changes by hand', () => {
     ['host2', 'ip link set pod2.1 mtu 90', 'ip link set pod2.1 mtu 1450', 'no host2 size'],
     ['switch', 'ip link set switch down', 'ip link set switch up', 'no switch bridge'],
     ['switch', ...dropIn('netdev', 'ingress device host2'), 'unknown switch bridge'],
+    ['switch', ...dropIn('bridge', 'forward'), 'no switch bridge'],
     ['pod2.1', ...dropIn('inet', 'output'), 'no pod2.1 firewall'],
     ['pod2.1', 'ip route delete default', 'ip route add default via 10.244.2.1', 'no pod2.1 route'],
     ['pod2.1', 'sysctl net.ipv4.icmp_echo_ignore_all=1', 'sysctl net.ipv4.icmp_echo_ignore_all=0', 'no pod2.1 deliver'],
@@ -126,6 +127,20 @@ describe('changes by hand', () => {
     await outputOn(lab(), member, 'sh', '-c', change)
     onTestFinished(async () => void (await outputOn(lab(), member, 'sh', '-c', undo)))
     await expectAnswer(lab(), expected)
+  })
+
+  test('an undecided bridge rule is named only for its addresses, also before a later obstacle', async () => {
+    const rule = 'ip saddr 192.168.56.12 ip length > 1280 drop'
+    const table = `table bridge t { chain c { type filter hook forward priority 0; ${rule}; }; }`
+    await outputOn(lab(), 'switch', 'nft', table)
+    onTestFinished(async () => void (await outputOn(lab(), 'switch', 'nft', 'delete table bridge t')))
+    await expectAnswer(lab(), 'unknown switch bridge', { size: 1450 })
+    const text = async (...ends: string[]) =>
+      (await runMain('why', ...ends, '--tcp', '81', '--name', lab().name)).out.replace(/\s+/g, ' ')
+    expect(await text('pod2.1', 'pod1.1')).toMatch(
+      /NO .*no socket.*earlier step.*length > 1280.*nft list table bridge t/,
+    )
+    expect(await text('pod1.1', 'pod2.1')).toMatch(/NO .*no socket.*reply was not checked $/)
   })
 
   test('hosts, and pods of one host, are ends too', async () => {

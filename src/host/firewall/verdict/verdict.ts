@@ -21,7 +21,21 @@ type SourceVerdict = { readonly kind: 'kept' } | { readonly kind: 'translated' |
 
 /** A pure function: it sends no packet. */
 export function firewallVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
-  const branches = runHooks(HOOKS[packet.direction], ruleset, packet)
+  return verdictOf(runHooks(HOOKS[packet.direction], ruleset, packet), ruleset, packet)
+}
+
+/**
+ * Returns the verdict of the bridge family on a frame between two ports. The frame is judged with and without connection
+ * tracking, and with an unknown mark: both depend on br_netfilter.
+ */
+export function bridgeVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
+  const branches = [CT_STATES.invalid, CT_STATES[packet.state]].flatMap((ctState) =>
+    runHooks(BRIDGING, ruleset, packet, { ...fieldsOf(packet), ctState, mark: undefined }),
+  )
+  return verdictOf(branches, ruleset, packet)
+}
+
+function verdictOf(branches: readonly Branch[], ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
   const doubt = undecidedRule(branches, ({ at }) => at)
   if (doubt !== null) return { kind: 'unknown', rule: doubt }
   const { at, decidedBy: rule } = branches[0]!
@@ -63,14 +77,19 @@ function undecidedRule(branches: readonly Branch[], resultOf: (branch: Branch) =
 
 const ARRIVAL = ['bridge-prerouting', 'bridge-input', 'ingress', 'prerouting']
 const DEPARTURE = ['postrouting', 'egress', 'bridge-output', 'bridge-postrouting']
+const BRIDGING = ['bridge-prerouting', 'bridge-forward', 'bridge-postrouting']
 const HOOKS = {
   input: [...ARRIVAL, 'input'],
   forward: [...ARRIVAL, 'forward', ...DEPARTURE],
   output: ['output', ...DEPARTURE],
 } as const
 
-function runHooks(hooks: readonly string[], ruleset: HostRuleset, packet: DescribedPacket): readonly Branch[] {
-  const fields = fieldsOf(packet)
+function runHooks(
+  hooks: readonly string[],
+  ruleset: HostRuleset,
+  packet: DescribedPacket,
+  fields = fieldsOf(packet),
+): readonly Branch[] {
   let branches: readonly Branch[] = [{ at: 'next', fields, decidedBy: null, translatedBy: null, choices: [] }]
   for (const hook of hooks) {
     const isRouted = !HOOKS.input.includes(hook)

@@ -20,7 +20,10 @@ export const DROP_REASONS = {
   // inbound: underlay → TUN
   'rx-truncated': { where: 'inbound', about: 'the datagram was larger than its buffer (MSG_TRUNC)' },
   'rx-queue-full': { where: 'inbound', about: "the socket's receive queue overflowed (SO_RXQ_OVFL)" },
-  'vxlan-short': { where: 'inbound', about: 'too short for a VXLAN and an Ethernet header' },
+  'vxlan-short': {
+    where: 'inbound',
+    about: 'too short for a VXLAN and an Ethernet header; doctor and ping send harmless probes of 0 bytes',
+  },
   'vxlan-no-vni': { where: 'inbound', about: 'the I flag is clear: the VNI is not valid' },
   'vxlan-reserved-bits': { where: 'inbound', about: 'reserved bits (or GBP bits without GBP) are set' },
   'vni-unknown': { where: 'inbound', about: 'the VNI is of another network' },

@@ -1,6 +1,7 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 import type { DropReason } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
 import type { ConditionStatus } from '../../status/condition-status.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
@@ -231,7 +232,7 @@ function peers({ view }: Facts): Finding[] {
 
 function rejectedSources({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
-  const { offenders: list, dataplane } = view.status
+  const { offenders: list, dataplane, peers } = view.status
   if (dataplane === 'kernel') {
     const message = 'the kernel dataplane checks no source: any host that reaches its UDP port can send packets to pods'
     return [note(message, 'let only nodes reach the port, or run with --dataplane userspace')]
@@ -241,10 +242,23 @@ function rejectedSources({ view }: Facts): Finding[] {
     const message = `${packets} packets from ${outerSource} (inner source ${innerSource}) were rejected: ${reason}, last ${lastSeen}`
     const remedy =
       reason === 'unknown-peer'
-        ? `if ${outerSource} is a node, start it with this address as --public-ip; otherwise block it`
+        ? unknownSourceAdvice(outerSource, innerSource, peers)
         : `if ${outerSource} forwards packets of other hosts: --source-allow ${innerSource}/32 (or their CIDR)`
     return warning(message, remedy)
   })
+}
+
+function unknownSourceAdvice(outerSource: string, innerSource: string, peers: DaemonStatus['peers']): string {
+  const owner = peers.find(({ subnet, ipv6Subnet }) =>
+    [subnet, ipv6Subnet].some((one) => one && covers(one, innerSource)),
+  )
+  if (owner === undefined)
+    return `if ${outerSource} is a node, start it with this address as --public-ip; otherwise block it`
+  return [
+    `${innerSource} belongs to peer ${owner.publicIp}: ${outerSource} may be its address after NAT, or its second address`,
+    `check there with flannelette why ${innerSource} POD_IP`,
+    'correct the NAT rule or route, or start the peer with this address as --public-ip',
+  ].join('; ')
 }
 
 function duplicateIdentity(facts: Facts): Finding[] {

@@ -3,7 +3,7 @@ import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, warning } from '../finding.ts'
 import type { PathOrigin, TunnelDevice } from '../path.ts'
 import type { MatrixRow, TunnelRow } from '../ping/peer-matrix.ts'
-import { holeAdvice, sizeRange } from '../ping/sizes.ts'
+import { DIRECTION_ADVICE, holeAdvice, sizeRange } from '../ping/sizes.ts'
 
 export const PEER_CHECKS: readonly Check[] = [{ id: 'peer-matrix', judge: peerMatrix }]
 
@@ -49,15 +49,13 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, po
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {
-    return [
-      warning(`${name} does not receive fragmented packets`, 'check that no firewall on the path drops fragments'),
-    ]
+    return [warning(`${name} does not answer fragmented packets`, 'check that no firewall on the path drops fragments')]
   }
   if (row.underlayMs === null) return [note(`${name} does not answer ICMP on the underlay; the tunnel works`)]
   return []
 }
 
-/** Packets of the overlay's MTU do not reach a peer: a router reports a smaller limit, or they are lost silently. */
+/** Packets of the overlay's MTU get no answer: a router reports a smaller limit, or they are lost silently. */
 function judgeSmallPath(
   { sizes, publicIp }: TunnelRow,
   name: string,
@@ -67,15 +65,15 @@ function judgeSmallPath(
   const { largestBytes: largest, namedBytes } = sizes ?? { largestBytes: null, namedBytes: null }
   const full = tunnel.mtuBytes
   const ping = `flannelette ping ${publicIp}`
-  if (largest === null) return error(`${name} receives small packets only: there is an MTU black hole`, ping)
+  if (largest === null) return error(`${name} answers small packets only: there is an MTU black hole`, ping)
   if (local.outerDf === 'set' && largest === namedBytes) {
     return note(
       `${name} receives packets of pods up to ${largest} of ${full} bytes; pods learn the limit by ICMP`,
       ping,
     )
   }
-  const message = `${name} receives packets of pods up to ${largest} bytes, those of ${sizeRange(largest + 1, full)} are lost: there is an MTU black hole`
-  return error(message, `${holeAdvice(tunnel, local, largest)}; ${ping}`)
+  const message = `${name} answers packets of pods up to ${largest} bytes, those of ${sizeRange(largest + 1, full)} are lost: there is an MTU black hole in one direction or both`
+  return error(message, `${DIRECTION_ADVICE}; ${holeAdvice(tunnel, local, largest)}; ${ping}`)
 }
 
 /** The usual reasons for a tunnel without an answer, and how to distinguish them. */
@@ -84,6 +82,7 @@ export function silenceAdvice(port: number, peer: string): string {
     `firewall: on ${peer} tcpdump -ni any udp port ${port} shows nothing (a firewall on the path), or flannelette doctor there shows the rule (the peer's own)`,
     `hypervisor that uses UDP ${port} for its own VXLAN: plain bytes (echo x | nc -u ${peer} ${port}) arrive there, VXLAN does not; choose another Backend.Port`,
     `another port or VNI there: flannelette doctor on ${peer}`,
+    `NAT that changes the tunnel's addresses: flannelette why POD_IP PEER_POD_IP on both nodes shows their own rules`,
     `MTU: flannelette ping ${peer}`,
   ].join('; ')
 }

@@ -9,7 +9,7 @@ import { type Check, type Facts, type PortSocket, tunnelPort } from '../facts.ts
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { overheadOf } from '../path.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
-import { icmpAdvice } from '../ping/sizes.ts'
+import { DIRECTION_ADVICE, icmpAdvice } from '../ping/sizes.ts'
 import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 
@@ -112,10 +112,11 @@ function largePackets({ view, largePackets: probes }: Facts): Finding[] {
   }
   const outerDf = view.status?.outerDf ?? 'clear'
   const lost = holes.map(({ publicIp, subnet, bytes }) => {
-    const message = `large packets to ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
+    const message = `large packets to or from ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
     const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
     const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf })
-    return error(message, `set Backend.MTU on all nodes to the size that the underlay passes${icmp}; ${measure}`)
+    const repair = 'repair the path, or else set Backend.MTU on all nodes to the size that the underlay passes'
+    return error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`)
   })
   return [...lost, ...silent]
 }

@@ -142,11 +142,15 @@ export function judgeLinkSizes(
   return outcome(largest < pods ? 'bad' : 'warning', text, next)
 }
 
+/** A probe and its reply have the same size, so a missing reply does not show which of them was lost. */
+export const DIRECTION_ADVICE =
+  'find the direction: repeat this while flannelette trace runs on both nodes (tcpdump with the kernel dataplane)'
+
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
 export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
   const passes = largest + tunnel.overheadBytes
-  const set = passes < leastUnderlayBytes(local) ? '' : `set Backend.MTU to ${passes} on all nodes, or `
-  return `the underlay seems to pass ${passes}: ${set}find what drops larger UDP${icmpAdvice(tunnel, local)}`
+  const set = passes < leastUnderlayBytes(local) ? '' : `, or else set Backend.MTU to ${passes} on all nodes`
+  return `the underlay seems to pass ${passes}: find what drops larger UDP${set}${icmpAdvice(tunnel, local)}`
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */

@@ -49,7 +49,7 @@ test('an MTU black hole of the IPv6 path is measured by ping, and reported by do
   expect(await peerFindings()).toMatchObject([
     {
       severity: 'error',
-      message: expect.stringContaining(`${PEER[6]} (fd00:10:244:2::/64) receives packets of pods up to 1330 bytes`),
+      message: expect.stringContaining(`${PEER[6]} (fd00:10:244:2::/64) answers packets of pods up to 1330 bytes`),
       remedy: expect.stringMatching(/set Backend\.MTU to 1400 .* let ICMPv6 "packet too big"/),
     },
   ])

@@ -201,11 +201,19 @@ test('whether a daemon of an earlier version can read its host is not known', ()
   expect(findingsOf('host-view', withStatus(OF_EARLIER_VERSION))).toEqual([])
 })
 
-test('each cause of silence comes with a way to tell it apart (firewall, hypervisor, port, MTU)', () => {
+test('each cause of silence comes with a way to tell it apart (firewall, hypervisor, port, NAT, MTU)', () => {
   const [finding] = findingsOf('silence', withStatus({ counters: passed(200, 0) }))
   expect(finding?.remedy).toMatch(
-    /firewall: .*tcpdump.*; hypervisor .*nc -u 192\.0\.2\.2 8472.*; another port.*; MTU: flannelette ping/,
+    /firewall: .*tcpdump.*; hypervisor .*nc -u 192\.0\.2\.2 8472.*; another port.*; NAT .*flannelette why .*; MTU: flannelette ping/,
   )
+})
+
+test.each([
+  ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2: .* NAT.*--public-ip$/],
+  ['10.9.0.1', /block it$/],
+])('an unknown source that carries packets of %s: %s', (innerSource, remedy) => {
+  const offenders = [{ outerSource: '192.0.2.99', innerSource, reason: 'unknown-peer', packets: 5, lastSeen: 'now' }]
+  expect(findingsOf('offenders', withStatus({ offenders, peers: [peer(2)] }))[0]?.remedy).toMatch(remedy)
 })
 
 test('each reason of drops leads to its row in the docs, those with a cause outside the daemon also to what to do', () => {

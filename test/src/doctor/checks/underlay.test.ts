@@ -91,7 +91,7 @@ testCheck('large-packets', [
     'some vanish',
     probed(hole, largeProbe(3)),
     'error',
-    /^large packets to 192\.0\.2\.2 \(10\.244\.2\.0\/24\) are lost: .* those of 1450 bytes are not/,
+    /^large packets to or from 192\.0\.2\.2 \(10\.244\.2\.0\/24\) are lost: .* those of 1450 bytes are not/,
   ],
   ['a reported limit', probed({ ...hole, limitBytes: 1350 }), 'ok', /no large packets/],
   [
@@ -106,7 +106,7 @@ testCheck('large-packets', [
 test('a hole over IPv6 is measured by the same commands, and not repaired by fragments', () => {
   const overIpv6 = { ...hole, publicIp: '2001:db8::2', subnet: 'fd00:10:244:2::/64', bytes: 1430 }
   const [finding] = findingsOf('large-packets', withIpv6(probed(overIpv6)))
-  expect(finding?.message).toMatch(/^large packets to 2001:db8::2 .* those of 1430 bytes are not/)
+  expect(finding?.message).toMatch(/^large packets to or from 2001:db8::2 .* those of 1430 bytes are not/)
   expect(finding?.remedy).toMatch(/let ICMPv6 "packet too big" .*; flannelette ping 2001:db8::2 measures it/)
   expect(finding?.remedy).not.toMatch(/outer-df/)
 })

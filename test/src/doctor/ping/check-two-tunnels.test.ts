@@ -133,7 +133,7 @@ describe('ping', () => {
       { limits: small, ...without(IPV6.host) },
       'bad',
       'over IPv6: 1330 passes, 1331 to 1430 are lost; expected 1430 (1500 − 70)',
-      `pass 1400: set Backend.MTU to 1400 on all nodes, or find what drops larger UDP; or ${allowIcmp}`,
+      `pass 1400: find what drops larger UDP, or else set Backend.MTU to 1400 on all nodes; or ${allowIcmp}`,
     ],
     [
       'a path that is too small for IPv6 of pods',
@@ -202,8 +202,8 @@ describe('the peer matrix', () => {
       { answers: ALL, limits: { ...WHOLE, [IPV6.vtep]: 1330 } },
       TWO_TUNNELS,
       'error',
-      /^2001:db8::2 \(fd00:10:244:2::\/64\) receives packets of pods up to 1330 bytes, those of 1331 to 1430 are lost/,
-      /seems to pass 1400: set Backend\.MTU to 1400 .*; or let ICMPv6 .*; flannelette ping 2001:db8::2$/,
+      /^2001:db8::2 \(fd00:10:244:2::\/64\) answers packets of pods up to 1330 bytes, those of 1331 to 1430 are lost/,
+      /^find the direction: .*flannelette trace .* or else set Backend\.MTU to 1400 .*; or let ICMPv6 .*; flannelette ping 2001:db8::2$/,
     ],
     [
       'a small path, reported',

@@ -130,15 +130,15 @@ describe('changes by hand', () => {
   })
 
   test('an undecided bridge rule is named only for its addresses, also before a later obstacle', async () => {
-    const rule = 'ip saddr 192.168.56.12 ip length > 1280 drop'
+    const rule = 'ip saddr 192.168.56.12 ip length > 140 drop'
     const table = `table bridge t { chain c { type filter hook forward priority 0; ${rule}; }; }`
     await outputOn(lab(), 'switch', 'nft', table)
     onTestFinished(async () => void (await outputOn(lab(), 'switch', 'nft', 'delete table bridge t')))
-    await expectAnswer(lab(), 'unknown switch bridge', { size: 1450 })
+    await expectAnswer(lab(), 'unknown switch bridge')
     const text = async (...ends: string[]) =>
       (await runMain('why', ...ends, '--tcp', '81', '--name', lab().name)).out.replace(/\s+/g, ' ')
     expect(await text('pod2.1', 'pod1.1')).toMatch(
-      /NO .*no socket.*earlier step.*length > 1280.*nft list table bridge t/,
+      /NO .*no socket.*earlier step.*length > 140.*nft list table bridge t/,
     )
     expect(await text('pod1.1', 'pod2.1')).toMatch(/NO .*no socket.*reply was not checked $/)
   })

@@ -212,8 +212,8 @@ test.each([
   ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2: .* NAT.*--public-ip$/],
   ['10.9.0.1', /block it$/],
 ])('an unknown source that carries packets of %s: %s', (innerSource, remedy) => {
-  const offenders = [{ outerSource: '192.0.2.99', innerSource, reason: 'unknown-peer', packets: 5, lastSeen: 'now' }]
-  expect(findingsOf('offenders', withStatus({ offenders, peers: [peer(2)] }))[0]?.remedy).toMatch(remedy)
+  const source = { outerSource: '192.0.2.99', innerSource, reason: 'unknown-peer', packets: 5, lastSeen: 'now' }
+  expect(findingsOf('offenders', withStatus({ offenders: [source], peers: [peer(2)] }))[0]?.remedy).toMatch(remedy)
 })
 
 test('each reason of drops leads to its row in the docs, those with a cause outside the daemon also to what to do', () => {

@@ -54,6 +54,7 @@ export {
   type Step,
   type StepKind,
   type StepSink,
+  TRACE_FLOW,
   TRACE_PACKET,
 } from './step.ts'
 export type { TakenRecords } from './trace/record-ring.ts'

@@ -174,9 +174,20 @@ export interface RecordedStep {
  */
 export const SKIP_FLOW = 0
 export const SKIP_PACKET = 1
-export const TRACE_PACKET = 2
-/** Of the answers of several sinks, the largest holds. */
-export type Selection = typeof SKIP_FLOW | typeof SKIP_PACKET | typeof TRACE_PACKET
+/** Traces this packet, and permits the engine to report such following ones to the `repeat` methods of the sink. */
+export const TRACE_FLOW = 2
+export const TRACE_PACKET = 3
+/** The answers of several sinks are combined by bitwise or. */
+export type Selection = typeof SKIP_FLOW | typeof SKIP_PACKET | typeof TRACE_FLOW | typeof TRACE_PACKET
+
+export function isTraced(selection: Selection): boolean {
+  return selection >= TRACE_FLOW
+}
+
+/** Returns whether the following packets of the flow may use the flow cache. */
+export function holdsForFlow(selection: Selection): boolean {
+  return selection === SKIP_FLOW || selection === TRACE_FLOW
+}
 
 /** Called on the worker's thread, in the order of the steps; must not throw. */
 export interface StepSink {
@@ -186,6 +197,17 @@ export interface StepSink {
    */
   select?(at: number, length: number): Selection
   step(step: Step): void
+  /**
+   * Replaces the steps up to `encap` of a read of `length` bytes at `at`: they repeat those of the last selected packet,
+   * which was read in the same turn. The 16 bits at `checksumOffset` in the packet were `checksumAsRead` before step 5.
+   * Consecutive repeats in a message lie at equal distances, and stay in memory until {@link beforeSend}.
+   */
+  repeatOutbound?(at: number, length: number, message: number, checksumOffset: number, checksumAsRead: number): void
+  /**
+   * Replaces the steps up to `merge` of the `count` frames that follow the last selected one in its GRO batch. Their
+   * inner packets, `length` bytes with padding, lie every `stride` bytes from `at` on.
+   */
+  repeatInbound?(at: number, length: number, stride: number, count: number): void
   /**
    * Marks the time of the `send` step of that message. The step follows the call, because it holds the result; the peer
    * may have received the message before the call returns.

@@ -10,7 +10,7 @@ import { type Figures, runScenario, SCENARIOS, type Way } from './scenario.ts'
 import { measureTraceCost } from './trace-cost.ts'
 
 const DEFAULT_PACKETS = 5_000_000
-const TRACED = ['64-byte UDP', 'TCP super-packets', '64-byte UDP of 32 flows in turns']
+const TRACED = ['64-byte UDP', 'TCP super-packets', '64-byte UDPv6', '64-byte UDP of 32 flows in turns']
 
 const packets = Number(process.argv[2] ?? DEFAULT_PACKETS)
 const chosen = process.argv[3] === undefined ? null : SCENARIOS[Number(process.argv[3])]

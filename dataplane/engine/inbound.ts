@@ -18,7 +18,7 @@ import type { DropReason } from '../drop-reason.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
-import { SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
+import { holdsForFlow, isTraced, type StepSink, TRACE_PACKET } from '../step.ts'
 import * as ipv4 from '../wire/ipv4.ts'
 import * as ipv6 from '../wire/ipv6.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
@@ -83,7 +83,7 @@ export class Inbound {
   #datagramSerial = 0
   #mtu: number
   #sink: StepSink | null = null
-  /** True if frames may pass without a separate check of each: their flow is not traced, and no TTL is decremented. */
+  /** True if frames may pass without a separate check of each: the sink treats their flow as one, and no TTL is decremented. */
   #mayExtend: boolean
 
   constructor(options: DirectionOptions) {
@@ -255,6 +255,7 @@ export class Inbound {
     const after = decapsulateEcn(before, outer)
     if (after === ECN_ILLEGAL) return 'ecn-illegal'
     if (after !== before) {
+      if (this.#sink !== null) this.#mayExtend = false // the sink has selected by the header as it was
       packet.tos = (packet.tos & ~ECN_MASK) | after
       if (packet.version === 4) {
         ipv4.setTos(this.#view, packet.at, packet.tos)
@@ -341,8 +342,8 @@ export class Inbound {
     const inner = at + this.#encapBytes
     const innerLength = Math.max(0, length - this.#encapBytes)
     const selection = sink.select?.(inner, innerLength) ?? TRACE_PACKET
-    this.#mayExtend = selection === SKIP_FLOW && !this.#encapsulation.countsHop
-    if (selection !== TRACE_PACKET) return 0
+    this.#mayExtend = holdsForFlow(selection) && !this.#encapsulation.countsHop
+    if (!isTraced(selection)) return 0
     this.#traceReceive(sink, slot, at, length)
     return packetId(this.#view, inner, innerLength)
   }

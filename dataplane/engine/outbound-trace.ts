@@ -24,6 +24,13 @@ export function traceRead(sink: StepSink, view: DataView, at: number, length: nu
   return id
 }
 
+/** Offset, in the packet at `at`, of the checksum that step 5 completes; 0 without one. */
+export function partialChecksumOffset(view: DataView, at: number): number {
+  const vnet = vnetOf(at)
+  if ((virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) === 0) return 0
+  return virtioNet.getChecksumStart(view, vnet) + virtioNet.getChecksumOffset(view, vnet)
+}
+
 /** Sends a batch and traces each of its messages. */
 export function sendTraced(sink: StepSink, socket: UnderlaySocket, batch: SendBatch, peers: PeerAddresses): void {
   for (let message = 0; message < batch.count; message++) sink.beforeSend?.(batch.firstSerial + message)

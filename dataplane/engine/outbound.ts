@@ -25,7 +25,7 @@ import type { DropReason } from '../drop-reason.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import { type ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
-import { SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
+import { holdsForFlow, isTraced, SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
 import * as udp from '../wire/udp.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
@@ -45,7 +45,7 @@ import { decrementTtl } from './inner/ttl.ts'
 import { Segmenter } from './offload/segment.ts'
 import type { DirectionOptions } from './options.ts'
 import { checkOutbound, destinationOf, gsoSizeOf, vnetOf } from './outbound-check.ts'
-import { sendTraced, traceRead } from './outbound-trace.ts'
+import { partialChecksumOffset, sendTraced, traceRead } from './outbound-trace.ts'
 import { PathLimits } from './paths/path-limits.ts'
 import { PathRefusals } from './paths/path-refusals.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
@@ -94,6 +94,7 @@ export class Outbound {
   readonly #packet = new InnerPacket()
   readonly #lastFlow = new FlowCache()
   #lastFlowEntry = NO_ENTRY
+  #isLastFlowTraced = false
   readonly #own: OwnSubnets
   readonly #activity: PeerActivity
   readonly #peerAddresses: PeerAddresses
@@ -164,6 +165,7 @@ export class Outbound {
     let reads = 0
     let error = 0
     this.#segments = 0
+    if (this.#isLastFlowTraced) this.#lastFlow.clear() // a repeat never refers to the steps of an earlier turn
     while (reads < BURST && this.#segments < BURST_SEGMENTS) {
       if (this.#cursor > this.#area + AREA_BYTES - this.#headroom - READ_BYTES) this.#flush()
       if (this.#batch.count === 0) this.#cursor = this.#area
@@ -175,8 +177,9 @@ export class Outbound {
       }
       if (reads++ === 0) this.#activity.readClock()
       const length = read - virtioNet.HEADER_LEN
-      if (this.#lastFlow.matches(this.#view, at, length)) this.#repeat(at)
-      else this.#take(at, length)
+      if (!this.#lastFlow.matches(this.#view, at, length)) this.#take(at, length)
+      else if (this.#sink !== null && this.#isLastFlowTraced) this.#repeatTraced(this.#sink, at, length)
+      else this.#repeat(at)
     }
     this.#counters.add(READ_CALLS, reads)
     this.#flush()
@@ -194,13 +197,20 @@ export class Outbound {
     else this.#add(0, this.#lastFlowEntry, false)
   }
 
+  #repeatTraced(sink: StepSink, at: number, length: number): void {
+    const checksumOffset = partialChecksumOffset(this.#view, at)
+    const checksumAsRead = this.#view.getUint16(at + checksumOffset)
+    this.#repeat(at)
+    sink.repeatOutbound?.(at, length, this.#traceMessage(), checksumOffset, checksumAsRead)
+  }
+
   /** One packet of `length` bytes at `at`, its virtio-net header in front of it. */
   #take(at: number, length: number): void {
     const sink = this.#sink
     const packet = this.#packet
     this.#lastFlow.clear()
     const selection = sink === null ? SKIP_FLOW : (sink.select?.(at, length) ?? TRACE_PACKET)
-    const id = sink !== null && selection === TRACE_PACKET ? traceRead(sink, this.#view, at, length) : 0
+    const id = sink !== null && isTraced(selection) ? traceRead(sink, this.#view, at, length) : 0
     const reason = checkOutbound(this.#view, packet, at, length)
     if (reason !== null) {
       const bytes = Math.max(length, 0)
@@ -233,8 +243,11 @@ export class Outbound {
       this.#superPacket(id, gsoSize, entry, !fits)
       return
     }
-    if (selection === SKIP_FLOW && fits && isOwn && !this.#encapsulation.countsHop) {
+    // The next frame overwrites bytes behind the packet's own length before a sink has copied them.
+    const mayRepeat = holdsForFlow(selection) && (id === 0 || length === packet.length)
+    if (mayRepeat && fits && isOwn && !this.#encapsulation.countsHop) {
       this.#lastFlow.remember(this.#view, at, length)
+      this.#isLastFlowTraced = id !== 0
     }
     this.#lastFlowEntry = entry
     this.#prepare(id, entry)
@@ -361,8 +374,7 @@ export class Outbound {
   /** Traces the frame just added: `bytes` of inner packet at `at`, and for a segment its payload. */
   #traceEncap(id: number, at: number, bytes: number, payloadAt: number, payloadLength: number): void {
     const headerLength = this.#encapBytes
-    const message = this.#messageSerial + this.#batch.current + 1
-    this.#lastTracedMessage = Math.max(this.#lastTracedMessage, message)
+    const message = this.#traceMessage()
     this.#sink?.step({
       kind: 'encap',
       id,
@@ -374,6 +386,13 @@ export class Outbound {
       outerTos: encapsulateEcn(this.#packet.tos),
       message,
     })
+  }
+
+  /** Marks the message of the frame just added for a `send` step, and returns its serial. */
+  #traceMessage(): number {
+    const message = this.#messageSerial + this.#batch.current + 1
+    this.#lastTracedMessage = Math.max(this.#lastTracedMessage, message)
+    return message
   }
 
   /** All that is left of the batch lies in the present area: the other one is free. */

@@ -1,7 +1,7 @@
 // Decides from the inner packet whether a reader wants it: by a BPF program, and by a sample of flows.
 import { choiceOf, flowHash, hasPorts } from '../encap/flow-hash.ts'
 import { InnerPacket } from '../engine/inner/inner-packet.ts'
-import { type Selection, SKIP_FLOW, SKIP_PACKET, TRACE_PACKET } from '../step.ts'
+import { type Selection, SKIP_FLOW, SKIP_PACKET, TRACE_FLOW, TRACE_PACKET } from '../step.ts'
 import { type BpfMatcher, type BpfProgram, bpfMatcher } from '../wire/bpf.ts'
 import * as ipv4 from '../wire/ipv4.ts'
 import * as ipv6 from '../wire/ipv6.ts'
@@ -28,11 +28,11 @@ export class PacketSelector {
   /** See StepSink.select. Allocates nothing. */
   select(at: number, length: number): Selection {
     if (this.#sampleOneIn > 1 && !this.#isSampled(at, length)) return SKIP_FLOW
-    if (this.#matches === null) return TRACE_PACKET
+    if (this.#matches === null) return TRACE_FLOW
     const watched = this.#watched
     watched.at = at
     watched.readFlowOnly = true
-    if (this.#matches(watched, 0, length, length)) return TRACE_PACKET
+    if (this.#matches(watched, 0, length, length)) return watched.readFlowOnly ? TRACE_FLOW : TRACE_PACKET
     return watched.readFlowOnly ? SKIP_FLOW : SKIP_PACKET
   }
 

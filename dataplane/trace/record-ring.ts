@@ -63,8 +63,8 @@ export class RingWriter {
     this.#head = (this.#head + count) | 0
   }
 
-  countLost(): void {
-    this.#lost += 1
+  countLost(records = 1): void {
+    this.#lost += records
   }
 
   /** Makes records and losses visible to the reader. */

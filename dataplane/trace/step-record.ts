@@ -1,6 +1,6 @@
 // A step as a record of 32-bit words, in the byte order of the machine: written by a worker, read by the process that
 // shows it. A record holds its time (two words), the kind, the fields in the order of the reader below, the number of
-// packet bytes, and these bytes.
+// packet bytes, and these bytes. The record of repeats (repeated-steps.ts) has the same form.
 import { DROP_REASON_NAMES } from '../drop-reason.ts'
 import { IPV6_WORDS, ipv6FromWords, wordsOfIpv6 } from '../forwarding/address-words.ts'
 import type { ForwardingEntry } from '../forwarding/remote-vtep.ts'
@@ -8,12 +8,13 @@ import type { PacketMemory } from '../memory/packet-memory.ts'
 import { copyToWords, readTimeNs, TIME_WORDS, writeTime } from '../memory/record-words.ts'
 import type { RecordedStep, Step, StepKind } from '../step.ts'
 import type { Prefix } from '../wire/prefix.ts'
+import { ID_BYTES, RepeatedSteps, type Repeats } from './repeated-steps.ts'
 
 /** Raised with each change of the layout, here or in engine/flight-recorder. */
-const LAYOUT_VERSION = 2
+const LAYOUT_VERSION = 3
 /** Equal in two programs that can read each other's records, which name drop reasons by their index. */
 export const RECORD_FORMAT = `${LAYOUT_VERSION} ${DROP_REASON_NAMES.join()}`
-/** Most words of a record without its bytes. */
+/** Most words of a record beyond the snap length. */
 export const MAX_STEP_WORDS = 32
 
 const VERDICTS = ['completed', 'verified', 'partial', 'unused', 'bad'] as const
@@ -104,16 +105,39 @@ const READERS: { readonly [Kind in StepKind]: (from: Cursor) => Fields<Kind> } =
 
 const KINDS = Object.keys(READERS) as StepKind[]
 const CODES = Object.fromEntries(KINDS.map((kind, code) => [kind, code])) as Record<StepKind, number>
+const REPEATS_CODE = KINDS.length
 
-/** Yields the steps of whole records; their bytes are views of `words`. */
+/** Yields the steps of the records of whole turns; their bytes may be views of `words`. */
 export function* decodeSteps(words: Int32Array, worker: number): Generator<RecordedStep> {
   const from = new Cursor(words)
+  const repeated = new RepeatedSteps()
   while (from.next < words.length) {
     const timeNs = readTimeNs(words, from.next)
     from.next += TIME_WORDS
-    const kind = KINDS[from.word()]!
-    const step = { kind, ...READERS[kind](from) } as Step
-    yield { timeNs, worker, step, bytes: from.bytes() }
+    const code = from.word()
+    if (code === REPEATS_CODE) {
+      const repeats = readRepeats(from)
+      const leadBytes = from.word()
+      yield* repeated.expand(repeats, from.bytes().subarray(leadBytes), timeNs)
+    } else {
+      const kind = KINDS[code]!
+      const step = { kind, ...READERS[kind](from) } as Step
+      const recorded = { timeNs, worker, step, bytes: from.bytes() }
+      repeated.remember(recorded)
+      yield recorded
+    }
+  }
+}
+
+function readRepeats(from: Cursor): Repeats {
+  return {
+    at: from.word(),
+    length: from.word(),
+    stride: from.word(),
+    count: from.word(),
+    message: from.word(),
+    checksumOffset: from.word(),
+    checksumAsRead: from.word(),
   }
 }
 
@@ -183,6 +207,23 @@ export class StepEncoder {
     writeTime(this.#words, start, timeMs)
     this.#next = start + TIME_WORDS
     return this.#fields(step) - start
+  }
+
+  /** Writes the record of repeats with one copy, in which only the last is cut to the snap length; returns its words. */
+  encodeRepeats(repeats: Repeats, timeMs: number, start: number): number {
+    const { at, length, stride, count } = repeats
+    writeTime(this.#words, start, timeMs)
+    this.#next = start + TIME_WORDS
+    this.#four(REPEATS_CODE, at, length, stride)
+    this.#four(count, repeats.message, repeats.checksumOffset, repeats.checksumAsRead)
+    const lastBytes = Math.min(length, Math.max(this.#snapBytes, ID_BYTES))
+    const target = (this.#next + 2) * 4
+    // V8 copies shared memory byte by byte unless source and target are equal modulo 8.
+    const leadBytes = (at - target) & 7
+    const bytes = this.#memory.bytes.subarray(at - leadBytes, at + (count - 1) * stride + lastBytes)
+    this.#one(leadBytes).#one(bytes.length)
+    this.#wordBytes.set(bytes, target)
+    return this.#next + ((bytes.length + 3) >> 2) - start
   }
 
   /** Returns the index behind the record. */

@@ -10,7 +10,7 @@ const AT_LEAST: Record<TraceVariant, number> = {
   'no tracing code': 1,
   'no trace': 0.97,
   'filter without a match': 0.9,
-  'all headers': 0.06,
+  'all headers': 0.5,
 }
 /** The compiler's choices differ by some per cent from one process to the next: one rerun. */
 const TRIES = 2

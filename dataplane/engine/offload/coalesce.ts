@@ -125,6 +125,7 @@ export class Coalescer {
       headerBytes,
       length,
     )
+    if (run.id !== 0) this.sink?.repeatInbound?.(at + stride, stride - encapBytes, stride, count)
     for (let index = 1; index <= count; index++) {
       run.frameBytesOf[run.packets] = stride
       run.packets += 1

@@ -1,6 +1,6 @@
 // From the engine through a ring to a reader: steps, bytes and times, selection of packets, and losses.
 import { describe, expect, it } from 'vitest'
-import { type RecordedStep, SKIP_FLOW, SKIP_PACKET, STEPS, type Step } from '../../../dataplane/step.ts'
+import { type RecordedStep, SKIP_FLOW, SKIP_PACKET, STEPS, type Step, TRACE_PACKET } from '../../../dataplane/step.ts'
 import { PacketSelector } from '../../../dataplane/trace/packet-selector.ts'
 import { ringMemory, takeRecords } from '../../../dataplane/trace/record-ring.ts'
 import { joinSinks, type RecordingOptions, RingSink } from '../../../dataplane/trace/ring-sink.ts'
@@ -56,7 +56,8 @@ describe('a record', () => {
       emitted.push({ step: one, bytes: stepBytes(memory, one) })
       sink.step(one)
     }
-    for (const { engine } of [a, b]) engine.setSink({ step, select: (at, length) => sink.select(at, length) })
+    const select = (at: number, length: number) => sink.select(at, length) && TRACE_PACKET
+    for (const { engine } of [a, b]) engine.setSink({ step, select })
     const mutator = new Mutator(seededRandom(1))
     const seen = new Set<string>()
     for (let round = 0; round < 100; round++) {
@@ -177,7 +178,7 @@ describe('a full ring', () => {
     const { take } = reader(pair, { ringBytes: 16 * 1024, snapBytes: 64 })
     pair.a.send(...Array.from({ length: 500 }, () => icmpEcho()))
     const { steps, kinds, lost } = take()
-    expect(lost).toBeGreaterThan(400)
+    expect(lost).toBeGreaterThan(300)
     for (const kind of ['tun-read', 'encap']) expect(bytesOf(steps, kind)).toHaveLength(500 - lost)
     expect(kinds.at(-1)).toBe('send')
     pair.a.send(icmpEcho())

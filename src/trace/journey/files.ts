@@ -47,10 +47,13 @@ async function survey(path: string, warn: (line: string) => void): Promise<Trace
     if ((line.type === 'start') !== (lastType === '')) throw new Error('a trace has one start line, at its beginning')
     if (line.type === 'start') {
       file.names = Object.entries(line.names)
+      if (file.names.some(([, name]) => typeof name !== 'string')) throw new Error('invalid names')
       for (const { addresses, ...node } of line.nodes) {
+        if (!['vxlan', 'udp'].includes(node.encapsulation)) throw new Error('invalid encapsulation')
         file.coverage.push({ node, addresses: [...addresses], sinceNs: 0n, untilNs: 0n, selection: line.selection })
       }
     } else if (line.type === 'end') {
+      if (!Number.isSafeInteger(line.lostRecords)) throw new Error('invalid lostRecords')
       file.lostRecords = line.lostRecords
       for (const [index, traced] of file.coverage.entries()) {
         traced.sinceNs = BigInt(line.spans[index]!.sinceNs)

@@ -91,6 +91,7 @@ function entryFields({ prefix, vtep: { underlayAddress, port, mac, vni } }: Forw
 export function tracesInLine(line: PacketLine, nodes: readonly TracedNode[]): PacketTrace[] {
   return line.traces.map(({ node: name, worker, steps, lostBefore, nat }) => {
     const node = nodes.find((candidate) => candidate.name === name) ?? invalid('node')
+    checkIntegers({ worker, lostBefore })
     const recorded = steps.map((fields) => stepFromFields(fields, worker))
     return { ...packetTraceOf(node, recorded, lostBefore), ...(nat ? { nat } : {}) }
   })
@@ -99,6 +100,7 @@ export function tracesInLine(line: PacketLine, nodes: readonly TracedNode[]): Pa
 function stepFromFields({ timeNs, hex = '', ...fields }: Record<string, unknown>, worker: number): RecordedStep {
   if (!/^\d{1,19}$/.test(`${timeNs}`)) invalid('timeNs')
   if (!Object.hasOwn(STEPS, `${fields.kind}`)) invalid('kind')
+  checkIntegers({ id: fields.id, errno: fields.errno })
   if (fields.kind === 'drop' && !Object.hasOwn(DROP_REASONS, `${fields.reason}`)) invalid('reason')
   for (const name of ADDRESS_FIELDS) if (name in fields) fields[name] = addressIn(`${fields[name]}`)
   if (fields.entry) {
@@ -107,6 +109,11 @@ function stepFromFields({ timeNs, hex = '', ...fields }: Record<string, unknown>
     fields.entry = { prefix: parseIpPrefix(subnet) ?? invalid('subnet'), vtep }
   }
   return { timeNs: BigInt(`${timeNs}`), worker, step: fields as Step, bytes: Buffer.from(`${hex}`, 'hex') }
+}
+
+/** @throws Error for a field that is present and is not an unsigned integer of 32 bits */
+function checkIntegers(fields: Record<string, unknown>): void {
+  for (const [name, value = 0] of Object.entries(fields)) if (value !== Number(value) >>> 0) invalid(name)
 }
 
 function addressIn(text: string): number | bigint {

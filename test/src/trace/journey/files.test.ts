@@ -63,6 +63,11 @@ test.each([
   [/version is not 1/, ['null\n']],
   [/one start line/, [fileOf(onA) + fileOf(onB)]],
   [/line 2 .* invalid kind/, [fileOf(onA).replace('"lookup"', '"constructor"')]],
+  [/invalid errno/, [fileOf(onA).replace('"errno":0', '"errno":-1')]],
+  [/invalid worker/, [fileOf(onA).replace('"worker":0', '"worker":null')]],
+  [/invalid names/, [fileOf(onA).replace('"names":{', '"names":{"::1":1,')]],
+  [/invalid encapsulation/, [fileOf(onA).replace('"vxlan"', '"geneve"')]],
+  [/invalid lostRecords/, [fileOf(onA).replace('"lostRecords":0', '"lostRecords":"x"')]],
   [/node a is in several files/, [fileOf(onA), fileOf(onA)]],
 ])('refuses other content: %s', async (message, texts) => {
   await expect(read(...texts)).rejects.toMatchObject({ code: 'usage', message: expect.stringMatching(message) })

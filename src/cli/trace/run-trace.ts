@@ -19,7 +19,6 @@ import { installWiresharkProfile } from './wireshark.ts'
 const COLLECTED_PACKETS = 200
 
 export interface TraceFlags extends DaemonFlags, SelectionFlags, OutputFlags, CaptureFlags {
-  readonly read?: readonly string[]
   readonly count?: number
   /** Milliseconds. */
   readonly for?: number

@@ -1,5 +1,6 @@
 // Which journeys `trace` prints. A match on any node selects the packet with all its steps.
 import type { BpfProgram } from '../../../dataplane/index.ts'
+import { compileExpression } from '../../trace/filter/expression.ts'
 import { compileFilter, type FilterOptions } from '../../trace/filter/trace-filter.ts'
 import { subjectOfTrace } from '../../trace/filter/trace-subject.ts'
 import { hasFailed, type Journey } from '../../trace/journey/journey.ts'
@@ -8,6 +9,7 @@ import type { AddressNames } from '../../trace/packet-trace.ts'
 export interface SelectionFlags extends Omit<FilterOptions, 'inner'> {
   readonly drops?: boolean
   readonly lastDrops?: boolean
+  readonly read?: readonly string[]
   readonly sample?: number
 }
 
@@ -30,11 +32,14 @@ export async function selectJourneys(
   const inner = withAddresses(expression, names, anyOf)
   const outer = flags.outer && withAddresses(flags.outer, names, anyOf)
   const peer = flags.peer && withAddresses(flags.peer, names, (addresses) => addresses.join())
-  const byPacket = await compileFilter({ inner, outer, peer })
+  // Workers test the whole packet. A second test here would fail for bytes behind the snap length.
+  const isLive = flags.read === undefined && !lastDrops
+  const program = isLive ? await compileExpression(inner) : null
+  const byPacket = await compileFilter({ inner: isLive ? '' : inner, outer, peer })
   const byVerdict = await compileFilter({ verdict, reason })
   const dependsOnNode = [drops, lastDrops, reason, verdict, outer, peer].some(Boolean)
   return {
-    program: byPacket.innerProgram,
+    program,
     text: dependsOnNode ? null : `${inner}${sample === undefined ? '' : ` --sample ${sample}`}`.trim(),
     matches: (journey) =>
       (!drops || hasFailed(journey)) &&

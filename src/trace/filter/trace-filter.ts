@@ -42,8 +42,6 @@ export interface FilterSubject {
 }
 
 export interface TraceFilter {
-  /** The inner expression, for the workers; null without one. */
-  readonly innerProgram: BpfProgram | null
   matches(subject: FilterSubject): boolean
 }
 
@@ -56,7 +54,6 @@ export async function compileFilter(options: FilterOptions): Promise<TraceFilter
   const outerProgram = await compileExpression(options.outer ?? '')
   const matchesOuter = outerProgram && anyMatcher(outerProgram)
   return {
-    innerProgram,
     matches: (subject) =>
       (options.verdict === undefined || options.verdict === subject.verdict) &&
       (reasons?.some((reason) => reason === subject.reason) ?? true) &&

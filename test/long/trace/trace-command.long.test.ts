@@ -50,6 +50,12 @@ describe('in a dual-stack lab with a kernel host', () => {
     ])
   })
 
+  test('the inner filter sees the bytes behind the snap length', async () => {
+    const send = inPod('ping -c 1 -s 400 -p 41 10.244.2.2; ping -c 1 -s 500 -p 42 10.244.2.2')
+    const result = await inLab('-c 1 --for 15s -o json icmp[300]=0x42', send)
+    expect(packetLines(result)).toMatchObject([{ length: 528, verdict: 'delivered' }])
+  })
+
   test('--drops waits for a drop, ends with 3 without one, and --last-drops has it later', async () => {
     const host = lab().namespace('host1')
     expect(await traceResult('--drops -c 1 --for 1s icmp', ping, host)).toMatchObject({ exitCode: 3, stdout: '' })

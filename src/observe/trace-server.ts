@@ -5,6 +5,7 @@ import type { Recording, WorkerTraces } from '../../dataplane/index.ts'
 import type { Tracer } from '../backend/backend.ts'
 import {
   encodeChunk,
+  HEARTBEAT,
   parseRecordingQuery,
   type RecordChunk,
   recordsContentType,
@@ -67,6 +68,7 @@ class Recordings {
   readonly #record: (worker: WorkerTraces) => Recording
   readonly #open = new Map<WorkerTraces, { readonly worker: number; readonly recording: Recording }>()
   #nextWorker = 0
+  #heartbeatNs = 0n
 
   constructor(tracer: Tracer, record: (worker: WorkerTraces) => Recording) {
     this.#tracer = tracer
@@ -88,10 +90,19 @@ class Recordings {
 
   /** Also takes the last records of workers that have ended. */
   take(): RecordChunk[] {
+    const heartbeat = this.#nextHeartbeat() // read before the records that it covers
     const chunks = [...this.#open.values()].map(({ worker, recording }) => ({ worker, ...recording.take() }))
     const running = this.#tracer.workers()
     for (const traces of this.#open.keys()) if (!running.includes(traces)) this.#open.delete(traces)
-    return chunks
+    return [...chunks, ...heartbeat]
+  }
+
+  /** Returns the heartbeat of the slowest worker, if it is new. */
+  #nextHeartbeat(): RecordChunk[] {
+    const [oldestNs = 0n] = BigInt64Array.from(this.#open.values(), ({ recording }) => recording.heartbeatNs()).sort()
+    if (oldestNs <= this.#heartbeatNs) return []
+    this.#heartbeatNs = oldestNs
+    return [{ worker: HEARTBEAT, lost: 0, words: new Int32Array(BigInt64Array.of(oldestNs).buffer) }]
   }
 
   close(): void {

@@ -55,6 +55,11 @@ export class StepJoiner {
     return [...this.#workers.values()].flatMap((packets) => packets.tick())
   }
 
+  /** Releases the last packet of each worker; the caller knows that no step of its turn follows. */
+  endTurn(): PacketTrace[] {
+    return [...this.tick(), ...this.tick()]
+  }
+
   end(): PacketTrace[] {
     return [...this.#workers.values()].flatMap((packets) => packets.takeAll(0))
   }

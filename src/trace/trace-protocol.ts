@@ -14,6 +14,9 @@ const CHUNK_HEADER_BYTES = 12
 /** Header of an answer: nanoseconds to add to the times of its records for the time since 1970. */
 export const WALL_OFFSET_HEADER = 'wall-offset-ns'
 
+/** The worker of a chunk that holds a time (CLOCK_MONOTONIC, 64 bits) up to which all workers' records were sent. */
+export const HEARTBEAT = 0xffff_ffff
+
 export interface RecordChunk extends TakenRecords {
   readonly worker: number
 }

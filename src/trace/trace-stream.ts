@@ -6,7 +6,7 @@ import { type BpfProgram, decodeDrops, decodeSteps, type RecordedStep } from '..
 import { FlanneletteError } from '../base/errors.ts'
 import { getFromSocket, localSocketError } from '../base/local-socket.ts'
 import { sanitize } from '../base/text.ts'
-import { decodeChunks, recordingQuery, recordsContentType, WALL_OFFSET_HEADER } from './trace-protocol.ts'
+import { decodeChunks, HEARTBEAT, recordingQuery, recordsContentType, WALL_OFFSET_HEADER } from './trace-protocol.ts'
 
 /** Most steps in a batch. */
 const BATCH_STEPS = 1024
@@ -30,6 +30,8 @@ export interface TraceBatch {
   readonly steps: readonly RecordedStep[]
   /** Records of that worker that were lost directly before these steps; a packet that was skipped counts as one. */
   readonly lost: number
+  /** Of a batch without steps: all workers ran at this time, and no older step follows. Never set with `dropsOnly`. */
+  readonly heartbeatNs?: bigint
 }
 
 /** Ends after `close`, or when the daemon ends. */
@@ -64,6 +66,10 @@ export async function openTrace(socketPath: string, options: TraceOptions = {}):
     },
     async *[Symbol.asyncIterator]() {
       for await (const { worker, words, lost } of decodeChunks(untilDisconnected(response))) {
+        if (worker === HEARTBEAT) {
+          yield { worker, steps: [], lost, heartbeatNs: new BigInt64Array(words.buffer)[0]! }
+          continue
+        }
         const batches = options.dropsOnly ? decodeDrops(words, worker) : inBatches(decodeSteps(words, worker))
         for (const steps of batches) {
           if (isClosed) break

@@ -50,7 +50,14 @@ async function survey(path: string, warn: (line: string) => void): Promise<Trace
       if (file.names.some(([, name]) => typeof name !== 'string')) throw new Error('invalid names')
       for (const { addresses, ...node } of line.nodes) {
         if (!['vxlan', 'udp'].includes(node.encapsulation)) throw new Error('invalid encapsulation')
-        file.coverage.push({ node, addresses: [...addresses], sinceNs: 0n, untilNs: 0n, selection: line.selection })
+        file.coverage.push({
+          node,
+          addresses: [...addresses],
+          sinceNs: 0n,
+          untilNs: 0n,
+          stalls: [],
+          selection: line.selection,
+        })
       }
     } else if (line.type === 'end') {
       if (!Number.isSafeInteger(line.lostRecords)) throw new Error('invalid lostRecords')
@@ -58,6 +65,9 @@ async function survey(path: string, warn: (line: string) => void): Promise<Trace
       for (const [index, traced] of file.coverage.entries()) {
         traced.sinceNs = BigInt(line.spans[index]!.sinceNs)
         traced.untilNs = BigInt(line.spans[index]!.untilNs)
+        for (const { sinceNs, untilNs } of line.spans[index]!.stalls ?? []) {
+          traced.stalls.push({ sinceNs: BigInt(sinceNs), untilNs: BigInt(untilNs) })
+        }
       }
     }
     return [line.type]

@@ -24,6 +24,8 @@ export interface Coverage {
   sinceNs: bigint
   /** Nanoseconds since 1970 at which recording ended; `null` while it runs. */
   untilNs: bigint | null
+  /** Times without a heartbeat of the daemon, nanoseconds since 1970, oldest first. Packets and records were delayed. */
+  readonly stalls: { readonly sinceNs: bigint; untilNs: bigint }[]
   /** Nodes with equal text record the same packets; empty for all packets; `null` if it depends on the node. */
   readonly selection: string | null
 }

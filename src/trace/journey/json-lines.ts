@@ -28,8 +28,9 @@ export function startLine({ coverage, names }: JourneySource, selection: string 
 }
 
 export function lastTraceLine({ coverage, lostRecords }: JourneySource) {
-  const spans = coverage.map(({ node, sinceNs, untilNs }) => {
-    return { node: node.name, sinceNs: `${sinceNs}`, untilNs: `${untilNs ?? sinceNs}` }
+  const spans = coverage.map(({ node, sinceNs, untilNs, stalls }) => {
+    const times = stalls.map((stall) => ({ sinceNs: `${stall.sinceNs}`, untilNs: `${stall.untilNs}` }))
+    return { node: node.name, sinceNs: `${sinceNs}`, untilNs: `${untilNs ?? sinceNs}`, stalls: times }
   })
   return { version: 1, type: 'end' as const, lostRecords, spans }
 }

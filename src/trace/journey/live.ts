@@ -9,9 +9,12 @@ import { JourneyMatcher } from './matcher.ts'
 const TICK_MS = 100
 /** Ticks that a record usually takes to arrive, at most. */
 const SETTLE_TICKS = 3
-/** Ticks without a byte after which a daemon, even on a busy machine, has no older records to send. */
+/** Ticks without a byte after which packets between other nodes no longer wait for a daemon. */
 const QUIET_TICKS = 10
 const MOST_TICKS_AFTER_STOP = 10
+/** A longer time without a heartbeat is a stall. Workers write one every 50 to 100 ms. */
+const STALL_NS = 250_000_000n
+const MOST_STALLS = 1000
 /** Daemons whose boot times differ by less than this share a monotonic clock. */
 const SAME_CLOCK_NS = 5_000_000n
 
@@ -35,6 +38,8 @@ interface Feed {
   readonly joiner: StepJoiner
   /** Time up to which its records were read, nanoseconds since 1970. */
   readNs: bigint
+  /** Time of its last heartbeat, nanoseconds since 1970; `null` for a stream of drops, which has none. */
+  heartbeatNs: bigint | null
   quietTicks: number
   /** Bytes received until the last tick. */
   bytes: number
@@ -52,7 +57,7 @@ export async function lastDropJourneys(daemons: readonly TracedDaemon[], names: 
     journeys.push(...drops.flatMap((steps) => joinSteps(node, steps, wallOffsetNs)).map((trace) => journeyOf([trace])))
   }
   const span = { sinceNs: wallNs(), untilNs: wallNs(), selection: null }
-  const coverage = daemons.map(({ node, addresses }) => ({ node, addresses, ...span }))
+  const coverage = daemons.map(({ node, addresses }) => ({ node, addresses, stalls: [], ...span }))
   return { coverage, names, journeys: journeys.sort(byStart), lostRecords: 0 }
 }
 
@@ -72,7 +77,7 @@ export async function followJourneys(
   const sinceNs = wallNs()
   const feeds = daemons.map(({ node, addresses }, index): Feed => {
     const stream = streams[index]!
-    const coverage = { node, addresses, sinceNs, untilNs: null, selection: options.dropsOnly ? null : '' }
+    const coverage = { node, addresses, sinceNs, untilNs: null, stalls: [], selection: options.dropsOnly ? null : '' }
     // Each daemon measures its offset with a small error, which would show as a delay between hosts of a lab.
     const clock = streams.find(
       ({ wallOffsetNs }) => Math.abs(Number(wallOffsetNs - stream.wallOffsetNs)) < SAME_CLOCK_NS,
@@ -84,11 +89,34 @@ export async function followJourneys(
       batches: stream[Symbol.asyncIterator](),
       joiner,
       readNs: sinceNs,
+      heartbeatNs: options.dropsOnly ? null : sinceNs,
       quietTicks: 0,
       bytes: 0,
     }
   })
   return new LiveJourneys(feeds, names, options)
+}
+
+function isStalled({ readNs, heartbeatNs }: Feed): boolean {
+  return heartbeatNs !== null && readNs - heartbeatNs > STALL_NS
+}
+
+/** Returns the time up to which the feed's records are complete, or a stall is noted. */
+function watermarkNs(feed: Feed): bigint {
+  return feed.heartbeatNs === null || isStalled(feed) ? feed.readNs : feed.heartbeatNs
+}
+
+/** Advances `readNs`, and notes a stall if the last heartbeat is too old for that time. */
+function advanceFeed(feed: Feed, timeNs: bigint): void {
+  if (timeNs > feed.readNs) feed.readNs = timeNs
+  if (!isStalled(feed)) return
+  const { coverage, heartbeatNs, readNs } = feed
+  const last = coverage.stalls.at(-1)
+  if (last !== undefined && last.untilNs > heartbeatNs!) last.untilNs = readNs
+  else coverage.stalls.push({ sinceNs: heartbeatNs!, untilNs: readNs })
+  if (coverage.stalls.length <= MOST_STALLS) return
+  const { untilNs } = coverage.stalls.shift()!
+  if (untilNs > coverage.sinceNs) coverage.sinceNs = untilNs
 }
 
 /** Reads a daemon's next batch only when the previous one is consumed: a slow reader makes the daemon discard records. */
@@ -130,10 +158,7 @@ class LiveJourneys implements JourneySource {
         .concat(this.#matcher.end())
         .sort(byStart)
     } finally {
-      for (const { stream, coverage, readNs } of this.#feeds) {
-        stream.close()
-        coverage.untilNs = readNs
-      }
+      for (const feed of this.#feeds) this.#close(feed)
     }
   }
 
@@ -159,10 +184,16 @@ class LiveJourneys implements JourneySource {
       return this.#close(feed)
     }
     this.#request(feed)
-    const last = batch.steps.at(-1)
-    if (last !== undefined) feed.readNs = last.timeNs + feed.stream.wallOffsetNs
-    if (batch.lost > 0) feed.coverage.sinceNs = wallNs()
     feed.quietTicks = 0
+    if (batch.heartbeatNs !== undefined) {
+      const timeNs = batch.heartbeatNs + feed.stream.wallOffsetNs
+      advanceFeed(feed, timeNs)
+      if (timeNs > feed.heartbeatNs!) feed.heartbeatNs = timeNs
+      return this.#match(feed.joiner.endTurn())
+    }
+    const last = batch.steps.at(-1)
+    if (last !== undefined) advanceFeed(feed, last.timeNs + feed.stream.wallOffsetNs)
+    if (batch.lost > 0) feed.coverage.sinceNs = wallNs()
     this.lostRecords += batch.lost
     return this.#match(feed.joiner.add(batch))
   }
@@ -176,18 +207,23 @@ class LiveJourneys implements JourneySource {
       const bytes = feed.stream.receivedBytes()
       feed.quietTicks = bytes === feed.bytes ? feed.quietTicks + 1 : 0
       feed.bytes = bytes
-      if (feed.quietTicks > (this.#stopNs === null ? QUIET_TICKS : SETTLE_TICKS)) feed.readNs = settledNs
+      if (feed.quietTicks > (this.#stopNs === null ? QUIET_TICKS : SETTLE_TICKS)) advanceFeed(feed, settledNs)
+      if (feed.quietTicks === QUIET_TICKS + 1 && isStalled(feed)) {
+        this.#options.warn?.(
+          `the daemon of ${feed.coverage.node.name} is stalled; its packets are shown when it continues`,
+        )
+      }
     }
     const journeys = this.#match(feeds.flatMap(({ joiner }) => joiner.tick()))
     let readNs = settledNs
-    for (const feed of feeds) if (feed.readNs < readNs) readNs = feed.readNs
+    for (const feed of feeds) if (watermarkNs(feed) < readNs) readNs = watermarkNs(feed)
     return [...journeys, ...this.#matcher.advance(readNs)].sort(byStart)
   }
 
   #close(feed: Feed): Journey[] {
     this.#feeds.delete(feed)
     feed.stream.close()
-    feed.coverage.untilNs = feed.readNs
+    feed.coverage.untilNs = watermarkNs(feed)
     return this.#match(feed.joiner.end())
   }
 

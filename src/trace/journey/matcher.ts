@@ -10,6 +10,8 @@ const MOST_WAITING = 20_000
 interface Waiting {
   readonly trace: PacketTrace
   readonly receiver: Coverage
+  /** The nodes that may have a trace of the packet. */
+  readonly ends: readonly Coverage[]
   readonly arrivals: PacketTrace[]
   readonly frames: WaitingFrame[]
 }
@@ -44,7 +46,7 @@ export class JourneyMatcher {
   add(trace: PacketTrace): Journey[] {
     const receiver = this.#receiverOf(trace)
     if (receiver === undefined) return [journeyOf([trace])]
-    const own: Waiting = { trace, receiver, arrivals: [], frames: [] }
+    const own: Waiting = { trace, receiver, ends: this.#endsOf(trace), arrivals: [], frames: [] }
     this.#waiting.add(own)
     this.#frameCount += trace.frames.length
     const journeys = trace.frames.flatMap((frame) => this.#match({ owner: own, frame }))
@@ -61,6 +63,7 @@ export class JourneyMatcher {
     const journeys: Journey[] = []
     for (const waiting of this.#waiting) {
       if (waiting.trace.timeNs + this.#maxDelayNs > nowNs) break
+      if (this.#deadlineNs(waiting.trace.timeNs, waiting.ends) > nowNs) continue
       journeys.push(this.#release(waiting, this.#isCovered(waiting)))
     }
     return journeys
@@ -82,11 +85,27 @@ export class JourneyMatcher {
     return tracedPeer === undefined && isConfirmed ? undefined : this.#coverage.find((traced) => traced.node === node)
   }
 
+  #endsOf({ node, peer }: PacketTrace): readonly Coverage[] {
+    const address = formatAddress(peer!.address)
+    const ends = this.#coverage.filter((traced) => traced.node === node || traced.addresses.includes(address))
+    return ends.length > 1 ? ends : this.#coverage
+  }
+
+  /** Returns the latest time of the counterpart of a frame. After a stall within the delay, the delay starts again. */
+  #deadlineNs(timeNs: bigint, ends: readonly Coverage[]): bigint {
+    let startNs = timeNs
+    for (const { stalls } of ends) {
+      const stall = stalls.findLast(({ sinceNs }) => sinceNs < timeNs + this.#maxDelayNs)
+      if (stall !== undefined && stall.untilNs > startNs) startNs = stall.untilNs
+    }
+    return startNs + this.#maxDelayNs
+  }
+
   #match(entry: WaitingFrame): Journey[] {
     const { owner, frame } = entry
     const isOutbound = owner.trace.direction === 'outbound'
     for (const other of this.#frames[isOutbound ? 'inbound' : 'outbound'].get(frame.id) ?? []) {
-      if (other.owner.receiver !== owner.receiver || !this.#isSame(frame, other.frame)) continue
+      if (other.owner.receiver !== owner.receiver || !this.#isSame(frame, other.frame, owner.ends)) continue
       const sender = isOutbound ? owner : other.owner
       const arrival = isOutbound ? other.owner : owner
       this.#forget(other)
@@ -100,14 +119,14 @@ export class JourneyMatcher {
     return []
   }
 
-  #isSame(a: TunnelFrame, b: TunnelFrame): boolean {
-    const delayNs = a.timeNs > b.timeNs ? a.timeNs - b.timeNs : b.timeNs - a.timeNs
-    if (a.length !== b.length || delayNs > this.#maxDelayNs) return false
+  #isSame(a: TunnelFrame, b: TunnelFrame, ends: readonly Coverage[]): boolean {
+    const [earlier, later] = a.timeNs < b.timeNs ? [a, b] : [b, a]
+    if (a.length !== b.length || later.timeNs > this.#deadlineNs(earlier.timeNs, ends)) return false
     return Buffer.compare(a.bytes.subarray(0, b.bytes.length), b.bytes.subarray(0, a.bytes.length)) === 0
   }
 
   /** Returns whether the receiver would have recorded the packet. */
-  #isCovered({ trace, receiver }: Waiting): boolean {
+  #isCovered({ trace, receiver, ends }: Waiting): boolean {
     const { selection, sinceNs, untilNs } = receiver
     const sender = this.#coverage.find(({ node }) => node === trace.node)
     // A filter on lengths or flags can match a super-packet and not its segments.
@@ -119,7 +138,7 @@ export class JourneyMatcher {
         if (inner === null || this.#filter === undefined) return true
         return this.#filter(new DataView(inner.bytes.buffer), inner.bytes.byteOffset, inner.bytes.length, inner.length)
       })
-    const hasLasted = untilNs === null || trace.timeNs + this.#maxDelayNs <= untilNs
+    const hasLasted = untilNs === null || this.#deadlineNs(trace.timeNs, ends) <= untilNs
     return isSelected && hasLasted && trace.timeNs >= sinceNs && trace.timeNs > this.#evictedNs
   }
 

@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { readStatusFile } from '../../../src/instances/status-source.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { API_SOCKET } from '../../../src/state/state-directory.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -15,6 +16,12 @@ describe('in a dual-stack lab with a kernel host', () => {
   const inPod = (command: string) => () => lab().exec('pod1.1', ['bash', '-c', command])
   const inLab = (words: string, send?: () => Promise<unknown>) => traceResult(`--lab journeys ${words}`, send)
   afterEach(() => lab().heal())
+
+  async function whileStopped(host: string, action: () => Promise<unknown>): Promise<void> {
+    const { pid } = readStatusFile(hostFiles('journeys', host).stateDirectory)
+    process.kill(pid, 'SIGSTOP')
+    await action().finally(() => process.kill(pid, 'SIGCONT'))
+  }
 
   test.each([4, 6] as const)(
     'the entries of a kernel VTEP are those that the kernel host has, IPv%i',
@@ -87,6 +94,23 @@ describe('in a dual-stack lab with a kernel host', () => {
     for (const result of [live, merged])
       expect(packetLines(result).map(({ verdict }) => verdict)).toEqual(['delivered', 'delivered', 'lost'])
     expect(readFileSync(`${directory}/page`, 'utf8')).toContain('lost between host1 and host2')
+  })
+
+  test('a packet that waits for a stalled receiver is delivered, live and in files', async () => {
+    const directory = temporaryDirectory()
+    const writers = await Promise.all(
+      ['host1', 'host2'].map((host) => startTrace('-o json udp port 9', lab().namespace(host))),
+    )
+    const send = () => inPod('echo >/dev/udp/10.244.2.2/9')().then(() => pause(4000))
+    const live = await inLab('-c 1 -o json udp port 9', () => whileStopped('host2', send))
+    expect(live.stderr).toContain('the daemon of host2 is stalled')
+    for (const [index, { child, ended, output }] of writers.entries()) {
+      await expect.poll(() => output.stdout, { timeout: 30_000 }).toContain('"packet"')
+      child.kill('SIGINT')
+      writeFileSync(`${directory}/${index}`, (await ended).stdout)
+    }
+    for (const result of [live, await traceResult(`-r ${directory}/0 -r ${directory}/1 -o json`)])
+      expect(packetLines(result)).toMatchObject([{ verdict: 'delivered', traces: { length: 2 } }])
   })
 
   test('--nat names a service address and masquerading, for requests and replies', async () => {

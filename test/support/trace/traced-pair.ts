@@ -43,6 +43,7 @@ export function tracedPair(pair: EnginePair = enginePair(), encapsulation: Encap
       addresses: [underlay],
       sinceNs: START_NS,
       untilNs: START_NS + 60n * SECOND_NS,
+      stalls: [],
       selection: '',
     }
     return { node, coverage, steps, traces: () => joinSteps(node, steps) }

@@ -46,6 +46,8 @@ test.each([
   ['is not traced', { addresses: [] }, 'sent'],
   ['began later or lost records', { sinceNs: START_NS + 1n }, 'sent'],
   ['ended too soon', { untilNs: START_NS + SECOND_NS - 1n }, 'sent'],
+  ['was stalled until the end', { stalls: [{ sinceNs: START_NS, untilNs: START_NS + 60n * SECOND_NS }] }, 'sent'],
+  ['continued after a stall', { stalls: [{ sinceNs: START_NS, untilNs: START_NS + 9n * SECOND_NS }] }, 'lost'],
   ['has another filter', { selection: 'tcp' }, 'sent'],
   ['kept only drops', { selection: null }, 'sent'],
 ])('the verdict of a missing packet whose receiver %s', (_, receiver, verdict) => {
@@ -68,6 +70,18 @@ test.each([
   ])
   expect([...matcher.add(onA.traces()[0]!), ...matcher.advance(START_NS + SECOND_NS - 1n)]).toEqual([])
   expect(matcher.advance(START_NS + SECOND_NS)).toMatchObject([{ verdict }])
+})
+
+test.each(['onA', 'onB'] as const)('a packet waits for the records of a stalled daemon: %s', (stalled) => {
+  const pair = tracedPair()
+  pair.a.send(icmpEcho())
+  pair.b.receive()
+  const matcher = new JourneyMatcher([pair.onA.coverage, pair.onB.coverage], 1000)
+  const untilNs = START_NS + 9n * SECOND_NS
+  pair[stalled].coverage.stalls.push({ sinceNs: START_NS, untilNs })
+  matcher.add(pair[stalled === 'onA' ? 'onB' : 'onA'].traces()[0]!)
+  expect(matcher.advance(untilNs)).toEqual([])
+  expect(matcher.add(pair[stalled].traces()[0]!)).toMatchObject([{ verdict: 'delivered' }])
 })
 
 test('holds a bounded number of packets, and claims no loss for those that it releases early', () => {

@@ -24,7 +24,7 @@ const OVERLAY =
   'IP packets of the TUN, with the inner Ethernet header that they have or will have; zero MACs without a peer'
 const UNDERLAY =
   'Datagrams of the UDP socket, with rebuilt outer headers: MACs, TTL, IP ID, DF, flow label and checksums are ' +
-  'placeholders, and the source port of sent packets is the listening port'
+  'placeholders; addresses, ports, TOS and lengths are real'
 const MAC_BYTES = 6
 const VXLAN_HEADER_BYTES = 8
 const ETHERNET_HEADER_BYTES = 14
@@ -39,6 +39,8 @@ interface Sighting {
   readonly macs: Uint8Array
   readonly packet: CapturedBytes
   readonly step: string
+  /** Default: that of the trace. */
+  readonly direction?: PacketTrace['direction']
   /** The step that the second comment describes, unless the packet was dropped. */
   readonly described: RecordedStep | undefined
   readonly verdict: JourneyVerdict | null
@@ -66,12 +68,12 @@ export class CapturePoints {
   recordsOf(journey: Journey): PacketRecord[] {
     return journey.traces.flatMap((trace) => {
       const sightings = trace.direction === 'outbound' ? outboundSightings(trace, journey) : inboundSightings(trace)
-      return sightings.map((sighting, index) => ({
+      return [...sightings, ...icmpSightings(trace)].map((sighting, index) => ({
         interfaceIndex: this.#indexes.get(`${trace.node.name}:${sighting.device}`)!,
         timeNs: sighting.packet.timeNs,
         bytes: ethernetFrame(sighting),
         wireLength: ETHERNET_HEADER_BYTES + sighting.packet.length,
-        direction: trace.direction,
+        direction: sighting.direction ?? trace.direction,
         packetId: sighting.packet.id,
         queue: trace.worker,
         dropCount: index === 0 ? trace.lostBefore : 0,
@@ -148,6 +150,19 @@ function inboundSightings(trace: PacketTrace): Sighting[] {
       : NO_MACS
   const packet = { ...inner, timeNs: write.timeNs }
   return [...received, { device, macs, packet, step: 'tun-write', described: write, ...outcome(trace, true) }]
+}
+
+/** An ICMP error of the daemon has the ID of the packet that it answers. */
+function icmpSightings({ node, steps }: PacketTrace): Sighting[] {
+  return steps.flatMap((described): Sighting[] => {
+    const { step, timeNs, bytes } = described
+    if (step.kind !== 'icmp-answer' || bytes.length === 0) return []
+    const packet = { id: step.id, timeNs, bytes, length: step.length }
+    const { device } = tunnelOf(node, packet)
+    return [
+      { device, macs: NO_MACS, packet, step: step.kind, direction: 'inbound', described, verdict: null, reason: null },
+    ]
+  })
 }
 
 /** Only the last capture point of a packet on a node has its verdict, so that counting verdicts counts packets. */

@@ -7,8 +7,8 @@ import { PcapngWriter } from '../../../../src/trace/capture/pcapng-writer.ts'
 import { profileFiles } from '../../../../src/trace/capture/wireshark-profile.ts'
 import type { Journey } from '../../../../src/trace/journey/journey.ts'
 import { dropSentence } from '../../../../src/trace/view/step-text.ts'
-import { NODE_A, NODE_B } from '../../../support/engine/engine-pair.ts'
-import { countingBytes, icmpEcho, ip, superFromTun, tcpPacket } from '../../../support/engine/packets.ts'
+import { enginePair, NODE_A, NODE_B } from '../../../support/engine/engine-pair.ts'
+import { countingBytes, IPV6, icmpEcho, ip, superFromTun, tcpPacket } from '../../../support/engine/packets.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import {
   captureFile,
@@ -23,6 +23,8 @@ import { vxlanFrame } from '../../../support/wire/vxlan-frame.ts'
 
 type Pair = ReturnType<typeof tracedPair>
 
+const withoutIcmpErrors = () => enginePair({ settings: { overlayAddress: null } })
+
 function captureOf(pair: Pair, journeys: readonly Journey[] = pair.journeys()): Uint8Array {
   const writer = new PcapngWriter([pair.onA.node, pair.onB.node], NAMES)
   return Buffer.concat([writer.start(), ...journeys.map((journey) => writer.add(journey)), writer.end(0)])
@@ -35,7 +37,7 @@ async function verdictsIn(capture: Uint8Array): Promise<string[]> {
 
 test('tshark with the profile, and tcpdump, show a ping at four capture points and a drop at one', (context) => {
   needCaptureTools(context)
-  const pair = tracedPair()
+  const pair = tracedPair(withoutIcmpErrors())
   const { a, b, onA, onB } = pair
   a.send(icmpEcho())
   b.receive()
@@ -119,8 +121,22 @@ test('a drop is on the last capture point that the packet reached', async () => 
   expect((await readAll([captureOf(pair)]))[0]!.comments[1]).toBe(dropSentence('vni-unknown'))
 })
 
+test.each([{ destination: '10.244.9.9' }, { ...IPV6, destination: 'fd00:10:244:9::9' }])(
+  'the ICMP error for $destination follows the drop, as it was written',
+  async (addresses) => {
+    const pair = tracedPair()
+    pair.a.send(icmpEcho(addresses))
+    expect(await verdictsIn(captureOf(pair))).toEqual([
+      'step=tun-read verdict=dropped reason=no-route',
+      'step=icmp-answer',
+    ])
+    const { bytes, direction } = (await readAll([captureOf(pair)]))[1]!
+    expect([direction, ...bytes.subarray(14)]).toEqual(['inbound', ...pair.a.takeWritten()[0]!.packet])
+  },
+)
+
 test('time never goes backwards: records are sorted while they are held, and a later one is marked', async () => {
-  const { a, onA, journeys } = tracedPair()
+  const { a, onA, journeys } = tracedPair(withoutIcmpErrors())
   for (const host of [1, 2, 3]) a.send(icmpEcho({ destination: `10.244.9.${host}` }))
   const [first, second, third] = journeys()
   const writer = new PcapngWriter([onA.node], NAMES)

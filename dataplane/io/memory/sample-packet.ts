@@ -20,6 +20,8 @@ interface Sample {
   readonly destinationPort?: number | undefined
   /** Length of the IP packet: from that of its headers to 65,535. */
   readonly sizeBytes: number
+  /** Routers that have forwarded the packet, 0 to 63; each lowers the TTL or hop limit from 64. Default: 0. */
+  readonly hops?: number
   /** Clears DF of IPv4. */
   readonly mayFragment: boolean
 }
@@ -30,6 +32,7 @@ const options = new Uint8Array(0)
 /** Returns an IP packet with correct checksums and a payload of zeros. */
 export function samplePacket(sample: Sample): Uint8Array {
   const { source, destination, sizeBytes } = sample
+  const ttl = TTL - (sample.hops ?? 0)
   const buf = new Uint8Array(sizeBytes)
   const view = new DataView(buf.buffer)
   const at = typeof source === 'number' ? ipv4.HEADER_LEN : ipv6.HEADER_LEN
@@ -39,12 +42,12 @@ export function samplePacket(sample: Sample): Uint8Array {
   const sum = sumWords(buf, at, sizeBytes, protocol === ipv4.PROTOCOL_ICMP ? 0 : pseudo)
   view.setUint16(at + checksumAt, finish(sum) || 0xffff)
   if (typeof source === 'bigint') {
-    const fixed = { version: 6, dscp: 0, ecn: 0, flowLabel: 0, hopLimit: TTL }
+    const fixed = { version: 6, dscp: 0, ecn: 0, flowLabel: 0, hopLimit: ttl }
     const addresses = { source, destination: BigInt(destination) }
     ipv6.emit({ ...fixed, ...addresses, payloadLength: sizeBytes - at, nextHeader: protocol }, buf, 0)
     return buf
   }
-  const fixed = { version: 4, headerWords: 5, dscp: 0, ecn: 0, identification: 0, fragmentOffset: 0, ttl: TTL, options }
+  const fixed = { version: 4, headerWords: 5, dscp: 0, ecn: 0, identification: 0, fragmentOffset: 0, ttl, options }
   const addresses = { source, destination: Number(destination) }
   const flags = sample.mayFragment ? 0 : ipv4.DONT_FRAGMENT / (ipv4.OFFSET_MASK + 1)
   ipv4.emit({ ...fixed, ...addresses, totalLength: sizeBytes, flags, protocol, checksum: 0 }, buf, 0)

@@ -11,6 +11,8 @@ export interface ImaginedPacket
   readonly sizeBytes: number
   /** IPv4: DF is clear. IPv6: the sender fragments. */
   readonly mayFragment: boolean
+  /** Kernels that have forwarded the packet so far. Default: 0. */
+  readonly hops?: number
 }
 
 export interface Decision {
@@ -61,6 +63,10 @@ export function addressValue(text: string): number | bigint {
 export function imaginedBytes(packet: ImaginedPacket): Uint8Array {
   const addresses = { source: addressValue(packet.source), destination: addressValue(packet.destination) }
   return samplePacket({ ...packet, ...addresses, isReply: packet.state === 'established' })
+}
+
+export function forwarded(packet: ImaginedPacket): ImaginedPacket {
+  return { ...packet, hops: (packet.hops ?? 0) + 1 }
 }
 
 export const IP_HEADER_BYTES = { IPv4: 20, IPv6: 40 } as const

@@ -14,7 +14,7 @@ import {
   queryWords,
   type RouteDecision,
 } from '../../host/routes/route-lookup.ts'
-import { type Course, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './course.ts'
+import { type Course, forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './course.ts'
 import { missingLease } from './leases.ts'
 import { linkNamed, linkWithAddress, type Stack, sysctlOf } from './stack.ts'
 
@@ -65,7 +65,8 @@ export async function passKernel(course: Course, position: Position): Promise<De
   if (isLocal) return course.hasEnded ? null : 'local'
   const routeMtu = (await routeDetails(stack, query))?.metrics?.[0]?.mtu
   const fitted = fitMtu(course, position, link, routeMtu ?? link.mtu)
-  return course.hasEnded ? null : { stack, packet: fitted, link, nextHop: hop.gateway ?? packet.destination }
+  const leaving = direction === 'forward' ? forwarded(fitted) : fitted
+  return course.hasEnded ? null : { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
 }
 
 /** Returns the route from this stack to the source of a packet. */

@@ -1,7 +1,7 @@
 // One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { isSilent } from '../../status/peer-watch.ts'
-import type { Course, ImaginedPacket } from './course.ts'
+import { type Course, forwarded, type ImaginedPacket } from './course.ts'
 import { checkDevice, type Departure, type Position, passKernel, routeBack } from './kernel.ts'
 import { missingLease, peerHolding } from './leases.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
@@ -28,7 +28,8 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
     checkDevice(course, stack, link)
     return { stack, packet, inputDevice: hop.device }
   }
-  const sent = await sentByPeer(course, { stack, packet, link, nextHop: hop.gateway ?? source })
+  // The source is taken to be a pod, whose node has forwarded the packet.
+  const sent = await sentByPeer(course, { stack, packet: forwarded(packet), link, nextHop: hop.gateway ?? source })
   const outer = sent && (await arrive(course, stack, sent.outer, true))
   if (sent === null || outer === null) return null
   if ((await passKernel(course, outer)) === 'local') return leaveTunnel(course, stack, sent)

@@ -1,10 +1,12 @@
 // `why` against real pings: under the faults of a lab, and after changes by hand that the lab does not know of.
+import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import type { WhyAnswer } from '../../../src/doctor/why/walk.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { labFiles } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import { runMain } from '../../support/commands/command-line.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
 import { faultOf } from '../../support/scenarios/lab-faults.ts'
@@ -53,6 +55,18 @@ function healedLab(options: Partial<LabOptions>): () => Lab {
 describe.each(['userspace', 'kernel'])('towards a %s host', (dataplane) => {
   const isKernel = dataplane === 'kernel'
   const lab = healedLab({ kernel: isKernel ? ['host2'] : [] })
+
+  test('the page has the TTL in the tunnel: a host forwards the packet of a pod, and sends its own', async () => {
+    const path = `${temporaryDirectory()}/page`
+    const ttls = () =>
+      readFileSync(path, 'utf8')
+        .replace(/(<[^>]*>|\s)+/g, ' ')
+        .match(/(?<= ttl )\d+/g)
+    await why(lab(), 'pod1.1', 'pod2.1', '--html', path)
+    expect(ttls()).toEqual(['63', '63'])
+    await lab().exec('host1', flannelette('why', '10.244.1.0', '10.244.2.2', '--html', path))
+    expect(ttls()).toEqual(['64', '63'])
+  })
 
   test.each([
     ['loss 100', 'no link fault'],

@@ -1,15 +1,30 @@
-// Provokes every drop reason once: counter, status, trace and last drops name it in the same words.
+// Provokes every drop reason once: counter, status, trace, last drops and explain name it in the same words.
 import { describe, expect, it } from 'vitest'
 import { DropLogReader } from '../../dataplane/engine/flight-recorder/drop-log.ts'
-import { DROP_REASONS, decodeDrops } from '../../dataplane/index.ts'
+import { DEFAULT_ENGINE_SETTINGS, DROP_REASONS, decodeDrops, prefixAround } from '../../dataplane/index.ts'
 import { dropCounts } from '../../src/status/drop-counts.ts'
+import { PcapngWriter } from '../../src/trace/capture/pcapng-writer.ts'
+import { explainPacket, explanationText } from '../../src/trace/explain/explanation.ts'
+import { readPackets } from '../../src/trace/explain/input.ts'
 import { journeyOf } from '../../src/trace/journey/journey.ts'
 import { packetLine } from '../../src/trace/journey/json-lines.ts'
+import type { EngineState } from '../../src/trace/simulate.ts'
 import { joinSteps } from '../../src/trace/step-joiner.ts'
 import { journeyTree } from '../../src/trace/view/journey-text.ts'
+import { type EncapsulationName, entriesFor, MTU, NODE_A, NODE_B, PORTS, VNI } from '../support/engine/engine-pair.ts'
+import { ip } from '../support/engine/packets.ts'
 import { tappedPair } from '../support/engine/underlay-tap.ts'
 import { PROVOKED_DROPS } from '../support/trace/provoked-drops.ts'
 import { expectValidLine, NAMES, PIPE, tracedPair } from '../support/trace/traced-pair.ts'
+
+/** These depend on the result of a system call or on the virtio-net header, which the bytes of a packet do not show. */
+const NOT_IN_BYTES = /^(tx-|tun-|rx-|vnet-|headers-too-long)/
+
+function stateOfA(encapsulation: EncapsulationName): EngineState {
+  const own = { mac: NODE_A.mac, underlayAddress: ip(NODE_A.underlay), subnet: prefixAround(ip(NODE_A.subnet), 24) }
+  const settings = { ...DEFAULT_ENGINE_SETTINGS, ...own, encapsulation, vni: VNI, mtuBytes: MTU }
+  return { settings, port: PORTS[encapsulation], entries: entriesFor(NODE_B, encapsulation), generation: 1 }
+}
 
 describe.each(PROVOKED_DROPS)('$reason, $direction', ({ reason, direction, provoke, encapsulation }) => {
   const { about, where } = DROP_REASONS[reason]
@@ -32,5 +47,23 @@ describe.each(PROVOKED_DROPS)('$reason, $direction', ({ reason, direction, provo
       expect(packetLine(journey)).toMatchObject({ verdict: 'dropped', reason, about })
       expectValidLine(packetLine(journey))
     }
+  })
+
+  it('is explained from the capture of the trace, and predicted where the bytes decide', async () => {
+    const pair = tappedPair({ encapsulation })
+    const { onA, journeys } = tracedPair(pair, encapsulation)
+    provoke(pair)
+    const writer = new PcapngWriter([onA.node], NAMES)
+    const packets = []
+    for await (const packet of readPackets([writer.start(), writer.add(journeys()[0]!), writer.end(0)], 'capture'))
+      packets.push(packet)
+    const named = packets.filter((packet) =>
+      explanationText(explainPacket(packet, []), PIPE).includes(`${reason}: ${about}\n`),
+    )
+    expect(named).toHaveLength(1)
+    const { prediction } = explainPacket(named[0]!, [stateOfA(encapsulation)])
+    // The direction of a prediction follows from the addresses.
+    if (reason === 'not-ip' && direction === 'outbound') expect(prediction!.verdict).toBe('not-simulated')
+    else if (!NOT_IN_BYTES.test(reason)) expect(prediction!.text).toBe(`dropped: ${reason}: ${about}`)
   })
 })

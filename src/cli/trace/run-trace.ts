@@ -10,6 +10,7 @@ import { MAX_SNAP_BYTES } from '../../trace/trace-protocol.ts'
 import { interruption } from '../interruption.ts'
 import { type CaptureFlags, captureOutput, waitForPipeReader } from './capture-output.ts'
 import { NatLookup } from './nat.ts'
+import { watchQueueDrops } from './queue-drops.ts'
 import { type JourneySelection, type SelectionFlags, selectJourneys } from './selection.ts'
 import { type OutputFlags, pageOutput, standardOutput, type TraceOutput } from './trace-outputs.ts'
 import { type DaemonFlags, daemonsToTrace } from './traced-daemons.ts'
@@ -34,6 +35,7 @@ interface Input {
   readonly source: JourneySource
   readonly selection: JourneySelection
   readonly nat: NatLookup | null
+  readonly endQueueDrops?: () => Promise<void>
 }
 
 /** Resolves with the exit code. @throws FlanneletteError */
@@ -55,6 +57,7 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
   if (isLive) inform(`tracing ${source.coverage.map(({ node }) => node.name).join(', ')}; Ctrl-C ends it`)
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
   const isReached = await copy(input, outputs, flags, () => !isLive && interrupted.aborted)
+  await input.endQueueDrops?.()
   if (isReached || interrupted.aborted) return EXIT.ok
   if (!isLive) return flags.until === undefined ? EXIT.ok : EXIT.failed
   if (!stop.signal.aborted) return EXIT.unreachable
@@ -71,7 +74,8 @@ async function openInput(expression: string, flags: TraceFlags, signal: AbortSig
   const selection = await selectJourneys(expression, flags, names)
   const nat = flags.nat ? new NatLookup(daemons) : null
   for (const line of skipped) inform(line)
-  if (flags.lastDrops) return { source: await lastDropJourneys(daemons, names), selection, nat }
+  const endQueueDrops = await watchQueueDrops(daemons, flags, inform)
+  if (flags.lastDrops) return { source: await lastDropJourneys(daemons, names), selection, nat, endQueueDrops }
   const showsBytes = (flags.verbose ?? 0) > 1 || flags.pcapng !== undefined || flags.wireshark
   const snapBytes = flags.snapLength ?? (showsBytes ? MAX_SNAP_BYTES : undefined)
   const recording = {
@@ -88,7 +92,7 @@ async function openInput(expression: string, flags: TraceFlags, signal: AbortSig
     signal,
     warn: inform,
   })
-  return { source, selection, nat }
+  return { source, selection, nat, endQueueDrops }
 }
 
 /** Resolves with true if the count or the verdict of `--until` was reached. */

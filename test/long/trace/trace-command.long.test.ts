@@ -2,12 +2,14 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import { readStatusFile } from '../../../src/instances/status-source.ts'
+import { DROP_REASONS } from '../../../dataplane/index.ts'
+import { askStatus, readStatusFile } from '../../../src/instances/status-source.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { API_SOCKET } from '../../../src/state/state-directory.ts'
+import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { eventually, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
 import { readAll } from '../../support/trace/capture-tools.ts'
 import { largePings, packetLines, startTrace, traceResult } from '../../support/trace/running-trace.ts'
 
@@ -157,6 +159,33 @@ describe('in a dual-stack lab with a kernel host', () => {
     const { stderr } = await ended
     expect(stderr).toMatch(/\d+ delivered.*\d+ records not kept/s)
     expect(stderr).not.toMatch(/\d lost/)
+  })
+
+  test.each([
+    ['tun-queue-full', 'outbound', 'pod1.1', '10.244.3.2'],
+    ['rx-queue-full', 'inbound', 'pod3.1', '10.244.1.2'],
+  ] as const)('%s is reported with the number and the words of its counter', async (reason, direction, from, to) => {
+    const host = lab().namespace('host1')
+    const api = `${hostFiles('journeys', 'host1').stateDirectory}/${API_SOCKET}`
+    const counter = async () => (await askStatus(api)).counters[`${direction}.lost.${reason}`]!
+    const words = ` of unknown flows dropped on host1: ${reason}: ${DROP_REASONS[reason].about}`
+    const reported = (text: string) =>
+      text
+        .split('\n')
+        .filter((line) => line.endsWith(words))
+        .reduce((sum, line) => sum + Number.parseInt(line, 10), 0)
+    const before = await counter()
+    const { output } = await startTrace('--drops', host)
+    const socket = NamespaceSocket.udp(lab().namespace(from), { to: [to, 9] })
+    await whileStopped('host1', async () => {
+      for (let count = 0; count < 40_000; count++) socket.writeNow(new Uint8Array(1400))
+    })
+    await eventually(async () => {
+      await ping()
+      expect(reported(output.stderr)).toBeGreaterThan(0)
+      expect(reported(output.stderr)).toBe((await counter()) - before)
+      expect(reported((await traceResult('--last-drops', undefined, host)).stderr)).toBe(await counter())
+    }, 30_000)
   })
 
   test('a drop on the receiver has the steps of the sender, and both values', async () => {

@@ -123,7 +123,7 @@ const PROVOKED: Record<Exclude<DropReason, LostInKernel>, Provoked> = {
     inbound: arrives(toA(icmpEcho(fromB).slice(0, 50))),
   },
   'bad-header-length': {
-    outbound: read(fromTun(damaged(0, 0x04))),
+    outbound: read(fromTun(icmpEcho().with(0, 0x41))),
     inbound: arrives(toA(damaged(0, 0x04))),
   },
 }

@@ -66,6 +66,7 @@ export function explainCommand(output: Writers, exit: (code: number) => void): C
         JOURNEY_VERDICTS,
       ),
     )
+    .option('--peer <addresses>', 'only packets to or from these public addresses, separated by commas')
     .option('--reason <names>', 'drop reasons, separated by commas')
     .addOption(new Option('--layer <name>', 'the first header, in place of the guess').choices(FIRST_HEADERS))
     .option('--simulate', 'show what this node would do with each packet; sends nothing')

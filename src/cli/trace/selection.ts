@@ -43,7 +43,7 @@ export async function selectJourneys(
     text: dependsOnNode ? null : `${inner}${sample === undefined ? '' : ` --sample ${sample}`}`.trim(),
     matches: (journey) =>
       (!drops || hasFailed(journey)) &&
-      byVerdict.matches({ ...journey, inner: [], outer: [], peer: null }) &&
+      byVerdict.matches({ ...journey, inner: [], outer: [], peers: [] }) &&
       (!(inner || outer || peer) || journey.traces.some((trace) => byPacket.matches(subjectOfTrace(trace)))),
   }
 }

@@ -19,6 +19,8 @@ export interface CapturedPacket {
   readonly packetId: bigint | null
   /** `opt_comment` of pcapng. Text of the file: escape it before printing. */
   readonly comments: readonly string[]
+  /** Addresses with their names, from the last name resolution block of pcapng; absent without one. */
+  readonly names?: ReadonlyMap<number | bigint, string> | undefined
 }
 
 /** Returns the `key=value` words that `trace --pcapng` writes into the first comment, such as `verdict`. */

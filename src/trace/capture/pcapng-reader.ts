@@ -31,6 +31,7 @@ const UTF8 = new TextDecoder()
 export class PcapngReader implements CaptureFormat {
   #littleEndian = true
   #interfaces: DescribedInterface[] = []
+  #names: CapturedPacket['names']
 
   /** Returns a reader if the first four bytes begin a section. */
   static forMagic(start: Uint8Array): PcapngReader | null {
@@ -59,6 +60,9 @@ export class PcapngReader implements CaptureFormat {
       case BLOCK_TYPE.interfaceDescription:
         this.#addInterface(body)
         return null
+      case BLOCK_TYPE.nameResolution:
+        this.#names = namesIn(this.#options(body))
+        return null
       case BLOCK_TYPE.enhancedPacket:
         return this.#packet(this.#interface(body.uint32()), body, number)
       case BLOCK_TYPE.obsoletePacket:
@@ -75,6 +79,7 @@ export class PcapngReader implements CaptureFormat {
     const version = body.uint16()
     if (version !== PCAPNG_MAJOR_VERSION) throw new DamagedRecord(`a section of version ${version}`)
     this.#interfaces = []
+    this.#names = undefined
   }
 
   #addInterface(body: FieldReader): void {
@@ -113,6 +118,7 @@ export class PcapngReader implements CaptureFormat {
       direction: FLAG_DIRECTIONS[(sized(options, OPTION_CODE.epbFlags, 4)?.uint32() ?? 0) & 3] ?? null,
       packetId: sized(options, OPTION_CODE.epbPacketId, 8)?.uint64() ?? null,
       comments: texts(options, OPTION_CODE.comment),
+      names: this.#names,
     }
   }
 
@@ -146,12 +152,25 @@ function simplePacket(source: DescribedInterface, body: FieldReader, number: num
   }
 }
 
+/** The records of a name resolution block have the form of options: an address, then names that end with a zero. */
+function namesIn(records: BlockOptions): CapturedPacket['names'] {
+  const entries = (code: number, addressBytes: number, parse: (hex: string) => number | bigint) =>
+    (records.get(code) ?? [])
+      .filter(({ bytesLeft }) => bytesLeft > addressBytes)
+      .map((record) => [parse(`0x${Buffer.from(record.bytes(addressBytes)).toString('hex')}`), textIn(record)] as const)
+  return new Map([...entries(OPTION_CODE.nrbRecordIpv4, 4, Number), ...entries(OPTION_CODE.nrbRecordIpv6, 16, BigInt)])
+}
+
 /** Ignores an option of another size, so that it does not cost the packet. */
 function sized(options: BlockOptions, code: number, bytes: number): FieldReader | undefined {
   return options.get(code)?.find((value) => value.bytesLeft === bytes)
 }
 
-/** Some programs count a terminating zero as part of the text. */
 function texts(options: BlockOptions, code: number): string[] {
-  return (options.get(code) ?? []).map((value) => UTF8.decode(value.bytes(value.bytesLeft)).split('\0', 1).join(''))
+  return (options.get(code) ?? []).map(textIn)
+}
+
+/** Some programs count a terminating zero as part of the text. */
+function textIn(value: FieldReader): string {
+  return UTF8.decode(value.bytes(value.bytesLeft)).split('\0', 1).join('')
 }

@@ -1,7 +1,8 @@
 // An explained packet as the filters of `trace` see it.
-import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
+
+import { DROP_REASON_NAMES, parseIpAddress } from '../../../dataplane/index.ts'
 import { recordedFields } from '../capture/captured-packet.ts'
-import { type Header, isIpHeader } from '../dissect/frame.ts'
+import { fieldValue, type Header, isIpHeader } from '../dissect/frame.ts'
 import type { FilterSubject } from '../filter/trace-filter.ts'
 import type { Explanation } from './explanation.ts'
 
@@ -17,5 +18,13 @@ export function subjectOfExplanation({ frame, headers, prediction, captured }: E
     verdict: recorded.get('verdict'),
     reason: DROP_REASON_NAMES.find((name) => name === recorded.get('reason')) ?? null,
   }
-  return { inner: packets('inner'), outer: packets('outer'), verdict, reason, peer: null }
+  const peer = recorded.get('peer')
+  const outerAddresses = headers
+    .filter((header) => isIpHeader(header) && header.side === 'outer')
+    .flatMap((header) => [fieldValue(header, 'source'), fieldValue(header, 'destination')])
+  const named = [...(peer === null ? [] : (captured?.names ?? []))]
+    .filter(([, name]) => name === peer)
+    .map(([address]) => address)
+  const peers = (peer === null ? outerAddresses : [peer]).flatMap((text) => parseIpAddress(text) ?? named)
+  return { inner: packets('inner'), outer: packets('outer'), verdict, reason, peers }
 }

@@ -38,7 +38,8 @@ export interface FilterSubject {
   readonly outer: readonly IpBytes[]
   readonly verdict: string | null
   readonly reason: DropReason | null
-  readonly peer: UnderlayAddress | null
+  /** The addresses that the peer may have. One match suffices. */
+  readonly peers: readonly UnderlayAddress[]
 }
 
 export interface TraceFilter {
@@ -57,7 +58,7 @@ export async function compileFilter(options: FilterOptions): Promise<TraceFilter
     matches: (subject) =>
       (options.verdict === undefined || options.verdict === subject.verdict) &&
       (reasons?.some((reason) => reason === subject.reason) ?? true) &&
-      (peers?.some((peer) => peer === subject.peer) ?? true) &&
+      (peers?.some((peer) => subject.peers.includes(peer)) ?? true) &&
       (matchesInner?.(subject.inner) ?? true) &&
       (matchesOuter?.(subject.outer) ?? true),
   }

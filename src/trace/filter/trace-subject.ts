@@ -11,7 +11,7 @@ export function subjectOfTrace(trace: PacketTrace): FilterSubject {
     },
     verdict: trace.verdict,
     reason: trace.reason,
-    peer: trace.peer?.address ?? null,
+    peers: trace.peer === null ? [] : [trace.peer.address],
   }
 }
 

@@ -48,6 +48,11 @@ test.each([
   ],
   [['--outer', 'src host 192.168.56.12'], [2]],
   [['--inner', 'icmp', '--outer', 'src host 192.168.56.12'], []],
+  [
+    ['--peer', '192.168.56.11'],
+    [1, 2, 3],
+  ],
+  [['--peer', '192.168.56.13,10.244.1.2'], []],
   [['--verdict', 'sent'], [2]],
   [['--reason', 'vni-unknown'], [3]],
   [['--packet', '4'], []],
@@ -87,6 +92,15 @@ test.each([
   ['the inner packet is not available', hexOf(patched(PING, 20, '00b9'))],
   ['illegal over IPv6 unless the tunnel allows it', `6000000000721140${'fd'.repeat(32)}${hexOf(PING.subarray(34))}`],
 ])('hints "%s"', async (text, hex) => expect((await documentOf(hex)).packets[0].hints.join()).toContain(text))
+
+test.each([NAMES, new Map()])('--peer selects both capture points of a trace with $size names', async (names) => {
+  const { a, b, onA, onB, journeys } = tracedPair()
+  a.send(icmpEcho())
+  b.receive()
+  const writer = new PcapngWriter([onA.node, onB.node], names)
+  const path = fileOf(Buffer.concat([writer.start(), writer.add(journeys()[0]!), writer.end(0)]))
+  expect(numbersIn((await runMain('explain', path, '--peer', '192.0.2.1')).out)).toEqual([3, 4])
+})
 
 test('a truncated capture yields its whole packets in every form, then the error', async () => {
   const path = fileOf(CAPTURE.subarray(0, -1))

@@ -109,10 +109,10 @@ test('a packet must meet every part of a filter, at any of its capture points', 
     outer: [whole(udpPacket())],
     verdict: 'dropped',
     reason: 'too-big',
-    peer: ip('192.0.2.2'),
+    peers: [ip('192.0.2.2')],
   }
   expect(matches(subject)).toBe(true)
-  for (const change of [{ inner: [] }, { outer: inner }, { verdict: 'sent' }, { reason: null }, { peer: 1 }]) {
+  for (const change of [{ inner: [] }, { outer: inner }, { verdict: 'sent' }, { reason: null }, { peers: [1] }]) {
     expect(matches({ ...subject, ...change })).toBe(false)
     expect((await compileFilter({ inner: ' ' })).matches({ ...subject, ...change })).toBe(true)
   }

@@ -9,27 +9,30 @@ import { Lab } from './lab.ts'
 import type { UpContext } from './lifecycle.ts'
 import { UNDERLAY_INTERFACE } from './plan.ts'
 
-/** Outer IPv4 packets. */
+/** Outer IP packets of one family. */
 export interface TwinFrames {
   readonly kernel: Uint8Array
   readonly userspace: Uint8Array
 }
 
 /** Uses a temporary lab of that name. @throws FlanneletteError `host-command` without vxlan or tcpdump, and as `Lab.up` */
-export async function captureTwins(name: string, context: UpContext): Promise<TwinFrames> {
+export async function captureTwins(name: string, family: 4 | 6, context: UpContext): Promise<TwinFrames> {
   const obstacle = await vxlanObstacle()
   if (obstacle !== null) throw new FlanneletteError('host-command', obstacle, { remedy: 'modprobe vxlan' })
   await run(['tcpdump', '--version'])
   // On a `wire` the sender completes its checksums.
-  const lab = await Lab.up({ name, hosts: 2, pods: 1, underlay: 'wire' }, { ...context, owned: true })
+  const lab = await Lab.up(
+    { name, hosts: 2, pods: 1, underlay: 'wire', family: `ipv${family}` },
+    { ...context, owned: true },
+  )
   try {
-    // The pod's kernel would give each datagram another identification.
-    const chain = 'chain out { type filter hook output priority 0; ip id set 1; }'
+    // The pod's kernel would give each datagram another identification, and each socket another flow label.
+    const chain = 'chain out { type filter hook output priority 0; ip id set 1; ip6 flowlabel set 1; }'
     await loadRuleset(replaceTable('inet', 'twin', chain), { namespace: lab.namespace('pod1.1') })
-    const userspace = await captureFrame(lab, context.signal)
+    const userspace = await captureFrame(lab, family, context.signal)
     context.progress?.('restarting host1 with the kernel dataplane')
     await lab.setDataplane('host1', 'kernel')
-    return { userspace, kernel: await captureFrame(lab, context.signal) }
+    return { userspace, kernel: await captureFrame(lab, family, context.signal) }
   } catch (error) {
     context.signal?.throwIfAborted()
     throw error
@@ -39,13 +42,13 @@ export async function captureTwins(name: string, context: UpContext): Promise<Tw
 }
 
 /** Repeats one datagram for at most twenty seconds, because tcpdump takes an unknown time to start. */
-const SENDER = `const socket = require('node:dgram').createSocket('udp4').bind(40000)
+const SENDER = `const socket = require('node:dgram').createSocket(process.argv[2]).bind(40000)
 setInterval(() => socket.send('one packet, two VTEPs', 9, process.argv[1]), 50)
 setTimeout(process.exit, 20000)`
 
-async function captureFrame(lab: Lab, signal: AbortSignal | undefined): Promise<Uint8Array> {
+async function captureFrame(lab: Lab, family: 4 | 6, signal: AbortSignal | undefined): Promise<Uint8Array> {
   const captured = new AbortController()
-  const sender = [process.execPath, '-e', SENDER, lab.endpoint('pod2.1').address]
+  const sender = [process.execPath, '-e', SENDER, lab.endpoint('pod2.1').address, `udp${family}`]
   const sending = lab.exec('pod1.1', sender, { signal: captured.signal }).catch(() => {})
   try {
     const tcpdump = ['tcpdump', '-qnx', '--immediate-mode', '-c', '1', '-i', UNDERLAY_INTERFACE]
@@ -70,18 +73,20 @@ export interface TwinDifference {
   readonly meaning: string
 }
 
-const OUTER_BYTES = 28
+const OUTER_BYTES = { ipv4: 28, ipv6: 48 } as const
 
 const EXPECTED: Readonly<Record<string, Pick<TwinDifference, 'kind' | 'meaning'>>> = {
   'outer IPv4 identification': { kind: 'allowed', meaning: 'the sender numbers its datagrams freely (RFC 6864)' },
   'outer IPv4 checksum': { kind: 'derived', meaning: 'covers the identification; both are correct' },
+  'outer IPv6 flowLabel': { kind: 'allowed', meaning: 'the sender may label each flow, or write 0 (RFC 6437)' },
   'outer UDP sourcePort': { kind: 'allowed', meaning: 'each VTEP has its own hash of the inner flow (RFC 7348)' },
   'outer UDP checksum': { kind: 'derived', meaning: 'covers the source port; both are correct' },
 }
 
 /** Returns each field that differs. Every differing byte is in one of them. */
 export function compareTwins({ kernel, userspace }: TwinFrames): TwinDifference[] {
-  const fieldsOf = (frame: Uint8Array) => describeLayers(frame, 0, frame.length, 'ipv4')
+  const family = kernel[0]! >> 4 === 6 ? 'ipv6' : 'ipv4'
+  const fieldsOf = (frame: Uint8Array) => describeLayers(frame, 0, frame.length, family)
   const fields = [...fieldsOf(kernel), ...fieldsOf(userspace)]
   const end = Math.max(kernel.length, userspace.length)
   const differences: TwinDifference[] = []
@@ -92,7 +97,7 @@ export function compareTwins({ kernel, userspace }: TwinFrames): TwinDifference[
     const differs = (one: FieldNote) => here.some(({ name, value }) => name === one.name && value !== one.value)
     const rest = { layer: 'trailing', name: 'bytes', at: offset, length: end - offset }
     const { layer, name, at, length } = here.find(differs) ?? here[0] ?? rest
-    const field = `${at < OUTER_BYTES ? 'outer ' : ''}${layer} ${name}`
+    const field = `${at < OUTER_BYTES[family] ? 'outer ' : ''}${layer} ${name}`
     const problem = here.find((one) => one.problem !== undefined)?.problem
     const unexpected = { kind: 'unexpected', meaning: problem ?? 'both should send the same bytes' } as const
     const hex = (frame: Uint8Array) => Buffer.from(frame.subarray(at, at + length)).toString('hex')

@@ -11,14 +11,15 @@ export function twinCommand(): CliCommand {
   return new CliCommand('twin')
     .description("send one packet through the kernel's VTEP and through the userspace one, and compare the bytes")
     .option('--name <name>', 'name of the temporary lab', 'twin')
+    .option('-6', 'use IPv6 for pods and underlay')
     .example('flannelette lab twin', 'print both frames, and explain each difference')
     .example('flannelette lab twin -o json | jq -r .kernel', "print the kernel's frame as hex")
     .note('Needs tcpdump and a kernel with vxlan.')
     .exitCodes({ failed: 'failed, or the frames have an unexpected difference' })
     .outputForms()
-    .action(async (flags: LabFlags) => {
+    .action(async (flags: LabFlags & { readonly 6?: true }) => {
       const progress = (line: string) => void process.stderr.write(`${line}\n`)
-      const frames = await captureTwins(flags.name, { progress, signal: interruption() })
+      const frames = await captureTwins(flags.name, flags[6] ? 6 : 4, { progress, signal: interruption() })
       const differences = compareTwins(frames)
       const hex = (frame: Uint8Array) => Buffer.from(frame).toString('hex')
       const data = { kernel: hex(frames.kernel), userspace: hex(frames.userspace), differences }

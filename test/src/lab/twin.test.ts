@@ -20,3 +20,11 @@ test('a change of any other byte, or of the length, is unexpected', () => {
     expect(compared(other).join()).toContain('unexpected')
   }
 })
+
+test('over IPv6 the flow label may differ, but not the traffic class in the same byte', () => {
+  const frame = samplePacket({ ...UDP, source: 1n, destination: 2n, sourcePort: 1, destinationPort: 9 })
+  const kinds = (byte: number) =>
+    compareTwins({ kernel: frame, userspace: frame.with(1, byte) }).map(({ kind }) => kind)
+  expect(kinds(0x01)).toEqual(['allowed'])
+  expect(kinds(0x11)).toContain('unexpected')
+})

@@ -105,9 +105,11 @@ export class NamespaceSocket {
     namespace: string,
     { from, to, segmentBytes }: { from?: SocketName; to?: SocketName; segmentBytes?: number },
   ): NamespaceSocket {
-    const fd = makeSocket(namespace, AF_INET, SOCK_DGRAM, 0)
-    if (from !== undefined) checked(libc.bind(fd, socketAddress(address(from[0]), from[1])), 'bind')
-    if (to !== undefined) connect(fd, socketAddress(address(to[0]), to[1]))
+    const isIpv6 = (from ?? to)?.[0].includes(':')
+    const parse = isIpv6 ? ip6 : address
+    const fd = makeSocket(namespace, isIpv6 ? AF_INET6 : AF_INET, SOCK_DGRAM, 0)
+    if (from !== undefined) checked(libc.bind(fd, socketAddress(parse(from[0]), from[1])), 'bind')
+    if (to !== undefined) connect(fd, socketAddress(parse(to[0]), to[1]))
     if (segmentBytes !== undefined) checked(libc.setsockopt(fd, SOL_UDP, UDP_SEGMENT, segmentBytes), 'UDP_SEGMENT')
     return new NamespaceSocket(fd)
   }

@@ -56,9 +56,10 @@ export async function runTrace(expression: string, flags: TraceFlags): Promise<n
   const isLive = flags.read === undefined && !flags.lastDrops
   if (isLive) inform(`tracing ${source.coverage.map(({ node }) => node.name).join(', ')}; Ctrl-C ends it`)
   if (flags.for !== undefined) setTimeout(() => stop.abort(), flags.for).unref()
-  const isReached = await copy(input, outputs, flags, () => !isLive && interrupted.aborted)
+  const limit = await copy(input, outputs, flags, () => !isLive && interrupted.aborted)
   await input.endQueueDrops?.()
-  if (isReached || interrupted.aborted) return EXIT.ok
+  if (limit === 'full' && flags.until !== undefined) return EXIT.failed
+  if (limit !== null || interrupted.aborted) return EXIT.ok
   if (!isLive) return flags.until === undefined ? EXIT.ok : EXIT.failed
   if (!stop.signal.aborted) return EXIT.unreachable
   return flags.count === undefined && flags.until === undefined ? EXIT.ok : EXIT.timeout
@@ -95,17 +96,20 @@ async function openInput(expression: string, flags: TraceFlags, signal: AbortSig
   return { source, selection, nat, endQueueDrops }
 }
 
-/** Resolves with true if the count or the verdict of `--until` was reached. */
+/** `requested`: the count, or the verdict of `--until`. `full`: the default count of a diagram or a page. */
+type Limit = 'requested' | 'full'
+
+/** Resolves with the limit that ended the trace; `null` if the source ended first. */
 async function copy(
   { source, selection, nat }: Input,
   outputs: readonly TraceOutput[],
   flags: TraceFlags,
   isCancelled: () => boolean,
-): Promise<boolean> {
+): Promise<Limit | null> {
   const most = flags.count ?? (flags.diagram === undefined && flags.html === undefined ? Infinity : COLLECTED_PACKETS)
   const verdicts = new Map<string, number>()
   let count = 0
-  let isReached = false
+  let limit: Limit | null = null
   try {
     for await (const found of source.journeys) {
       if (isCancelled()) break
@@ -114,20 +118,21 @@ async function copy(
       for (const output of outputs) await output.write(journey)
       const verdict = journey.reason === null ? journey.verdict : `dropped (${journey.reason})`
       verdicts.set(verdict, (verdicts.get(verdict) ?? 0) + 1)
-      isReached = ++count === most || journey.verdict === flags.until
-      if (isReached) break
+      if (++count === flags.count || journey.verdict === flags.until) limit = 'requested'
+      else if (count === most) limit = 'full'
+      if (limit !== null) break
     }
   } finally {
     for (const output of outputs) await output.end()
   }
   const shares = [...verdicts].map(([verdict, packets]) => `${packets} ${verdict}`)
   inform(`${pluralize(count, 'packet')}${count > 0 ? ': ' : ''}${shares.join(', ')}`)
-  if (count === most && flags.count === undefined) inform('the diagram or page is full; --count allows more packets')
+  if (limit === 'full') inform('the diagram or page is full; --count allows more packets')
   if (source.lostRecords > 0) {
     const remedy = 'no packet was dropped for that; use a filter or --sample'
     inform(`${pluralize(source.lostRecords, 'record')} not kept, because the trace was too slow; ${remedy}`)
   }
-  return isReached
+  return limit
 }
 
 function inform(line: string): void {

@@ -25,7 +25,7 @@ export function traceCommand(exit: (code: number) => void): CliCommand {
     )
     .exitCodes({
       ok: 'done, or ended by Ctrl-C',
-      failed: 'a file or the last drops do not hold the packet of --until',
+      failed: 'the packet of --until is not in the file, last drops or full diagram',
       timeout: '--for ended before --count or --until was reached',
       unreachable: 'daemon not reachable, or it ended',
     })

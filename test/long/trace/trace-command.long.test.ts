@@ -51,6 +51,11 @@ describe('in a dual-stack lab with a kernel host', () => {
     })
   })
 
+  test('a diagram that is full before the verdict of --until is a failure', async () => {
+    const result = await inLab('--diagram text --until dropped icmp', inPod('ping -q -c 110 -i 0.005 10.244.2.2'))
+    expect(result).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('is full') })
+  })
+
   test('inner and outer filter must both match', async () => {
     const send = inPod('echo >/dev/udp/10.244.3.2/9; echo >/dev/udp/10.244.2.2/8; echo >/dev/udp/10.244.2.2/9')
     const result = await inLab('-c 1 -o json --outer ip[19]=12 --inner udp[2:2]=9', send)

@@ -199,7 +199,11 @@ async function dgramDriver() {
   const sockets: EventEmitter[] = []
   vi.doMock('node:dgram', () => ({
     createSocket: () => {
-      const socket = Object.assign(new EventEmitter(), { bind: () => undefined, close: () => undefined })
+      const socket = Object.assign(new EventEmitter(), {
+        bind: () => undefined,
+        address: () => ({ port: 8472 }),
+        close: () => undefined,
+      })
       sockets.push(socket)
       return socket
     },

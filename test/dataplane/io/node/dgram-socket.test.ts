@@ -23,6 +23,10 @@ const { FakeSocket } = await vi.hoisted(async () => {
 
     bind(): void {}
 
+    address() {
+      return { port: 8472 }
+    }
+
     send(_bytes: Uint8Array, _port: number, _address: string, done: (error: Error | null) => void): void {
       this.callbacks.push(done)
     }
@@ -106,7 +110,7 @@ describe('datagrams', () => {
     socket.send(batch)
     expect([batch.errno[0], completed]).toEqual([EINPROGRESS, []])
     receiver.callbacks[0]!(error)
-    expect(completed).toEqual([{ serial: 5, peer: ip('198.51.100.7'), port: 8472, bytes: 64, errno }])
+    expect(completed).toEqual([{ serial: 5, peer: ip('198.51.100.7'), port: 8472, sourcePort: 8472, bytes: 64, errno }])
   })
 })
 

@@ -18,7 +18,7 @@ const FOR_TESTS: Readonly<Record<string, string>> = {
 const IS_EXEMPT = /^dataplane\/(wire\/|index\.ts|linux\.ts)|\.as\.ts$/
 
 export const exportsHaveImporters: Rule = (files) => {
-  const parsed = files.filter(({ path }) => /^(src|dataplane|bench)\/.*(?<!\.as)\.ts$/.test(path))
+  const parsed = files.filter(({ path }) => /^(src|dataplane|bench)\/.*(?<!\.as)\.tsx?$/.test(path))
   const imported = new Set(parsed.flatMap(importedNames))
   return parsed
     .filter(({ path }) => path.startsWith('dataplane/') && !IS_EXEMPT.test(path))

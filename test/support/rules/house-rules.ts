@@ -7,7 +7,7 @@ export type Rule = (files: readonly SourceFile[]) => string[]
 const MAX_FILE_LINES = 399
 const MAX_FUNCTION_LINES = 59
 
-const isCode = ({ path }: SourceFile): boolean => /\.(ts|mjs|cjs)$/.test(path)
+const isCode = ({ path }: SourceFile): boolean => /\.(tsx?|mjs|cjs)$/.test(path)
 export const isParsed = (file: SourceFile): boolean => isCode(file) && !file.path.endsWith('.as.ts')
 const isTest = ({ path }: SourceFile): boolean => path.startsWith('test/')
 

@@ -55,6 +55,8 @@ const LAYERS: readonly string[] = [
   'launcher.cts',
   'main.ts',
   'cli',
+  'web',
+  'simulation',
   'doctor',
   'lab',
   'daemon.ts',
@@ -76,7 +78,7 @@ const DATAPLANE_PACKAGES = /^(node:|koffi$)/
 
 export const importsPointOneWay: Rule = (files) =>
   files
-    .filter((file) => /^(src|dataplane|bench)\/.*(?<!\.as)\.ts$/.test(file.path)) // .mjs: a step of the build
+    .filter((file) => /^(src|dataplane|bench)\/.*(?<!\.as)\.tsx?$/.test(file.path)) // .mjs: a step of the build
     .flatMap((file) =>
       importsOf(file)
         .map((target) => [target, importComplaint(file.path, target)] as const)

@@ -1,0 +1,73 @@
+// What the web page shows of a cluster: a lab, the surroundings of one daemon, or a simulation. Plain JSON; addresses are text.
+import type { DropReason } from '../../dataplane/index.ts'
+import type { History } from './history.ts'
+
+export interface ClusterSnapshot {
+  readonly kind: 'lab' | 'node' | 'simulation'
+  readonly name: string
+  /** Milliseconds since 1970; virtual in a simulation. */
+  readonly timeMs: number
+  readonly hosts: readonly HostSnapshot[]
+  readonly leases: readonly LeaseRow[]
+  /** Faults that were caused on purpose. That of a running exercise is not listed. */
+  readonly faults: readonly FaultRow[]
+}
+
+export interface HostSnapshot {
+  readonly name: string
+  /** `userspace`, `kernel`, …; empty for a host of which only the lease is known. */
+  readonly dataplane: string
+  readonly state: 'ready' | 'not-ready' | 'stopped' | 'unknown'
+  /** One sentence for each condition. */
+  readonly conditions: readonly string[]
+  readonly addresses: readonly string[]
+  readonly subnets: readonly string[]
+  readonly pods: readonly { readonly name: string; readonly addresses: readonly string[] }[]
+  /** Of the VTEP, by label: `MAC`, `VNI`, `port`, `MTU`, `source check`. */
+  readonly settings: Readonly<Record<string, string>>
+  /** `null` where they cannot be read. */
+  readonly traffic: TrafficTotals | null
+}
+
+/** Totals since the start of the dataplane, of inner packets. */
+export interface TrafficTotals {
+  readonly sentPackets: number
+  readonly sentBytes: number
+  readonly receivedPackets: number
+  readonly receivedBytes: number
+  readonly drops: Readonly<Partial<Record<DropReason, number>>>
+}
+
+export interface LeaseRow {
+  readonly host: string
+  readonly subnet: string
+  readonly publicIp: string
+  /** Empty for a backend without VTEPs. */
+  readonly mac: string
+  /** ISO 8601; `null` if the lease does not expire, or if that is not known. */
+  readonly expires: string | null
+}
+
+export interface FaultRow {
+  /** Empty for a fault of the whole underlay or of the store. */
+  readonly hosts: readonly string[]
+  readonly text: string
+}
+
+export interface HostTables {
+  /** `kernel`: read from the kernel. `engine`: the forwarding table, written as a kernel VTEP would hold it. */
+  readonly origin: 'kernel' | 'engine'
+  readonly routes: readonly { readonly subnet: string; readonly via: string; readonly device: string }[]
+  readonly neighbours: readonly { readonly address: string; readonly mac: string }[]
+  readonly fdb: readonly { readonly mac: string; readonly destination: string }[]
+  readonly history: History
+}
+
+export interface WhyQuestion {
+  /** The name of a pod or a host, or an address. */
+  readonly from: string
+  readonly to: string
+  readonly protocol: 'icmp' | 'tcp' | 'udp'
+  /** Length of the IP packet. */
+  readonly sizeBytes: number
+}

@@ -1,0 +1,27 @@
+// The interface between the views of the page and what they show. live/ implements it over HTTP, playground/ over a simulation.
+import type { WhyAnswer } from '../doctor/why/walk.ts'
+import type { ClusterSnapshot, HostTables, WhyQuestion } from '../trace/cluster.ts'
+import type { Journey } from '../trace/journey/journey.ts'
+
+/** Each `watch…` returns the function that ends it. Promises reject with an Error whose message is shown. */
+export interface ClusterSource {
+  /** Tells the present state soon, and then each later one. Time runs backwards where a simulation is rewound. */
+  watchCluster(watcher: Watcher<ClusterSnapshot>): () => void
+  /** Daemons trace only while this lasts. `filter` is an expression as for `flannelette trace`; empty for all packets. */
+  watchJourneys(filter: string, watcher: Watcher<RecentJourneys>): () => void
+  tables(host: string): Promise<HostTables>
+  why(question: WhyQuestion): Promise<WhyAnswer>
+}
+
+export interface Watcher<T> {
+  onValue(value: T): void
+  /** A sentence for the user, which holds until the next value. */
+  onProblem(text: string): void
+}
+
+export interface RecentJourneys {
+  /** The whole list, the oldest first; at most 200. A journey that has not changed stays the same object. */
+  readonly journeys: readonly Journey[]
+  /** Packets that are not listed: older ones, and those that came too fast. */
+  readonly omitted: number
+}

@@ -1,7 +1,7 @@
 // The public interface of the dataplane as a library: all parts that need no privilege. linux.ts opens devices and
 // sockets of Linux. Loading this file loads no native code. README.md shows how to use it.
 
-export { isRefusedShape, reasonForSendErrno, reasonForWriteErrno } from './driver/errno.ts'
+export { EMSGSIZE, isRefusedShape, packetErrnoName, reasonForSendErrno, reasonForWriteErrno } from './driver/errno.ts'
 export type { PacketDevice } from './driver/packet-device.ts'
 export type { ReceiveSlots } from './driver/receive-slots.ts'
 export type { SendBatch } from './driver/send-batch.ts'

@@ -23,6 +23,14 @@ export const ECONNREFUSED = 111
 export const EHOSTUNREACH = 113
 export const EINPROGRESS = 115
 
+/** What send(2) on a UDP socket and write(2) on a TUN report. */
+const PACKET_ERRNOS = { EPERM, EINTR, EIO, EBADF, EAGAIN, ENOMEM: 12, EACCES, EFAULT: 14, ENODEV: 19, EINVAL, EBADFD, EMSGSIZE, EAFNOSUPPORT: 97, EADDRNOTAVAIL, ENETDOWN, ENETUNREACH, ENOBUFS, ECONNREFUSED, EHOSTDOWN: 112, EHOSTUNREACH }
+
+/** Returns the name of the errno of a failed send or TUN write, such as `EMSGSIZE`; `null` for another number. */
+export function packetErrnoName(errno: number): string | null {
+  return Object.entries(PACKET_ERRNOS).find(([, value]) => value === errno)?.[0] ?? null
+}
+
 const SEND_REASONS = new Map<number, DropReason>([
   [EAGAIN, 'tx-queue-full'],
   [ENOBUFS, 'tx-nobufs'],

@@ -4,6 +4,7 @@
 //
 // Lookups are binary searches over ranges (address-ranges.ts), one list per family. Entries hold peer IDs (peer-ids.ts);
 // over IPv6 the table also holds the addresses behind them.
+import { sharedMemory } from '../memory/shared-memory.ts'
 import { formatAddress } from '../wire/address.ts'
 import { formatPrefix, type Ipv4Prefix, type Ipv6Prefix, type Prefix } from '../wire/prefix.ts'
 import { ipv4Ranges, ipv6Ranges, NO_OWNER, type OwnedPrefix } from './address-ranges.ts'
@@ -50,7 +51,7 @@ export function encodeForwardingTable(
   const peers = encodePeers(new Set(entries.map((entry) => entry.vtep.underlayAddress)), peerIds)
   const rangeWords = ranges.length * 2 + ipv6RangeList.length * (IPV6_WORDS + 1)
   const words = HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + peers.length
-  const buffer = new SharedArrayBuffer(words * 4)
+  const buffer = sharedMemory(words * 4)
   const table = new Uint32Array(buffer)
   table.set([MAGIC, generation, entries.length, ranges.length, ipv6RangeList.length], 0)
   let at = HEADER_WORDS

@@ -15,16 +15,16 @@ async function changedAt(path) {
   return found === null ? 0 : found.mtimeMs
 }
 
-const newest = Math.max(...(await Promise.all([...sources, fileURLToPath(import.meta.url)].map(changedAt))))
-if ((await changedAt(target)) < newest) {
+/** Returns the module as base64. A module imports either shared or unshared memory, so there is one for each. */
+async function compile(...memoryFlags) {
   const { default: asc } = await import('assemblyscript/asc')
   const folder = await mkdtemp(join(tmpdir(), 'flannelette-wasm-'))
   const output = join(folder, 'kernels.wasm')
   const { error, stderr } = await asc.main([
     ...sources,
     ...['--outFile', output, '-O3', '--runtime', 'stub', '--noAssert', '--use', 'abort='],
-    ...['--enable', 'simd', '--enable', 'threads'],
-    ...['--importMemory', '--sharedMemory', '--initialMemory', '1', '--maximumMemory', '65536'],
+    ...['--enable', 'simd', ...memoryFlags],
+    ...['--importMemory', '--initialMemory', '1', '--maximumMemory', '65536'],
   ])
   if (error !== null) {
     process.stderr.write(`${stderr.toString()}\n${error.message}\n`)
@@ -32,6 +32,12 @@ if ((await changedAt(target)) < newest) {
   }
   const module = (await readFile(output)).toString('base64')
   await rm(folder, { recursive: true })
-  const text = `// Made by build-wasm.mjs from the kernels beside it.\nexport const KERNELS_WASM_BASE64 =\n  '${module}'\n`
+  return module
+}
+
+const newest = Math.max(...(await Promise.all([...sources, fileURLToPath(import.meta.url)].map(changedAt))))
+if ((await changedAt(target)) < newest) {
+  const modules = { shared: await compile('--enable', 'threads', '--sharedMemory'), unshared: await compile() }
+  const text = `// Made by build-wasm.mjs from the kernels beside it.\nexport const KERNELS_WASM_BASE64 = ${JSON.stringify(modules)}\n`
   await writeFile(target, text)
 }

@@ -1,5 +1,6 @@
 // The memory that holds packets: one fixed, shared WebAssembly memory per worker. The kernel reads and writes it through
 // the addresses in iovecs, WebAssembly functions (*.as.ts) work on it in place, and nothing on the hot path allocates.
+import { CAN_SHARE_MEMORY } from './shared-memory.ts'
 import { KERNELS_WASM_BASE64 } from './kernels.generated.ts'
 
 const PAGE_BYTES = 65536
@@ -28,7 +29,7 @@ function allocate(sizeBytes: number, addressOf: AddressOf) {
   const pages = Math.ceil(sizeBytes / PAGE_BYTES)
   const rejected: WebAssembly.Memory[] = []
   while (rejected.length < 8) {
-    const memory = new WebAssembly.Memory({ initial: pages, maximum: pages, shared: true })
+    const memory = new WebAssembly.Memory({ initial: pages, maximum: pages, shared: CAN_SHARE_MEMORY })
     const bytes = new Uint8Array(memory.buffer)
     const base = addressOf(bytes)
     if ((base >>> 0) + bytes.length <= 2 ** 32) return { memory, bytes, base }
@@ -59,7 +60,8 @@ export class PacketMemory {
     this.words = new Uint32Array(memory.buffer)
     this.baseHigh = Math.floor(base / 2 ** 32)
     this.baseLow = base >>> 0
-    const module = new WebAssembly.Module(Buffer.from(KERNELS_WASM_BASE64, 'base64'))
+    const code = atob(KERNELS_WASM_BASE64[CAN_SHARE_MEMORY ? 'shared' : 'unshared'])
+    const module = new WebAssembly.Module(Uint8Array.from(code, (character) => character.charCodeAt(0)))
     const kernels = new WebAssembly.Instance(module, { env: { memory } }).exports
     this.sum = kernels.sum as PacketMemory['sum']
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders

@@ -1,5 +1,6 @@
 // A bounded queue of records in shared memory, from one worker to one reader. The writer never waits: a record without
 // room is counted as lost. Positions count 32-bit words and wrap at 2^32.
+import { sharedMemory } from '../memory/shared-memory.ts'
 
 /** Cells in front of the records; the reader's cell has a separate cache line. */
 const HEAD = 0
@@ -25,7 +26,7 @@ export interface TakenRecords {
 
 /** Memory for a ring that holds `bytes`, a power of two. */
 export function ringMemory(bytes = DEFAULT_BYTES): SharedArrayBuffer {
-  return new SharedArrayBuffer((CELLS + SPARE_WORDS) * 4 + bytes)
+  return sharedMemory((CELLS + SPARE_WORDS) * 4 + bytes)
 }
 
 /** Continues behind the records that a previous writer has published. */

@@ -1,10 +1,11 @@
 // Runs one packet through the real engine in memory: what would a node with these settings and this table do with it?
 // No packet is sent and no privilege is needed.
-import { constants } from 'node:os'
+import { bytesOfHex, concatBytes } from './bytes.ts'
 import {
   Counters,
   type DataplaneSettings,
   type DropReason,
+  EMSGSIZE,
   ENGINE_MEMORY_BYTES,
   Engine,
   type EngineSettings,
@@ -120,7 +121,7 @@ class Simulator implements UnderlaySocket {
     this.#sent = null
     this.#written = null
     if (packet.direction === 'outbound') {
-      this.#device.queue(Buffer.concat([new Uint8Array(VIRTIO_NET_BYTES), bytes]))
+      this.#device.queue(concatBytes([new Uint8Array(VIRTIO_NET_BYTES), bytes]))
       this.#engine.outbound()
     } else {
       this.#arriving = { ...packet, bytes }
@@ -148,7 +149,7 @@ class Simulator implements UnderlaySocket {
     const peer = batch.peer[0]!
     const bytes = gather(this.#memory, batch.iovecAt(0), batch.iovecCount[0]!)
     const limit = batch.sender[0] === FRAGMENTING_SENDER ? this.#largestPayload : this.#payloadTo(peer)
-    if (bytes.length > limit) batch.errno[0] = constants.errno.EMSGSIZE
+    if (bytes.length > limit) batch.errno[0] = EMSGSIZE
     else this.#sent = { bytes, address: this.#addressOf(peer), port: batch.port[0]!, tos: batch.tos[0]! }
   }
 
@@ -172,7 +173,7 @@ class Simulator implements UnderlaySocket {
 
   #peerIdOf(address: UnderlayAddress): number {
     if (this.#ipv6 === null) return Number(address)
-    const { buffer, byteOffset } = Buffer.from(address.toString(16).padStart(32, '0'), 'hex')
+    const { buffer, byteOffset } = bytesOfHex(address.toString(16).padStart(32, '0'))
     return this.#ipv6.peerIdAt(new DataView(buffer), byteOffset)
   }
 }

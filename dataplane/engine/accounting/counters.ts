@@ -1,5 +1,6 @@
 // Counters: always on, one writer per cell, readable by any thread. Cells are 64-bit floats in shared memory: exact up to
 // 2^53, and never torn on 64-bit machines. The names are those of metrics and docs.
+import { sharedMemory } from '../../memory/shared-memory.ts'
 import { DROP_REASON_NAMES, type DropReason } from '../../drop-reason.ts'
 import type { Direction } from '../../step.ts'
 
@@ -97,7 +98,7 @@ export class Counters {
   readonly cells: Float64Array
 
   /** Uses new shared memory, or that of another thread. */
-  constructor(buffer: SharedArrayBuffer = new SharedArrayBuffer(CELLS * 8)) {
+  constructor(buffer: SharedArrayBuffer = sharedMemory(CELLS * 8)) {
     this.buffer = buffer
     this.cells = new Float64Array(buffer)
   }

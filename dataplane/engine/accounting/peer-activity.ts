@@ -1,6 +1,7 @@
 // Traffic of each peer and the time of its last packet: cells in shared memory, for the peers of one forwarding table.
 // One writer (the engine that forwards by that table), readable by any thread. Written once a message or GRO batch, not
 // once a packet. Cells are 64-bit floats, as counters are.
+import { sharedMemory } from '../../memory/shared-memory.ts'
 import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
 import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'
 
@@ -28,7 +29,7 @@ export interface PeerTraffic {
 
 /** Memory for the cells of a table's peers. */
 export function activityMemory(peers: number): SharedArrayBuffer {
-  return new SharedArrayBuffer(peers * CELLS * 8)
+  return sharedMemory(peers * CELLS * 8)
 }
 
 /** Counts for one engine. */

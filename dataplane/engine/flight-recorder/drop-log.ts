@@ -3,6 +3,7 @@
 // slots and discard those that were overwritten meanwhile.
 //
 // Layout in 32-bit words: the number of drops of each reason, modulo 2^32; then the slots of each reason.
+import { sharedMemory } from '../../memory/shared-memory.ts'
 import { DROP_REASON_NAMES } from '../../drop-reason.ts'
 
 /** Index of each fact in a slot. A fact that does not apply is 0. */
@@ -54,7 +55,7 @@ const REASONS = DROP_REASON_NAMES.length
 
 /** About 0.8 MiB; only the pages of reasons that occur become resident. */
 export function dropLogMemory(): SharedArrayBuffer {
-  return new SharedArrayBuffer(slotIndex(REASONS, 0) * 4)
+  return sharedMemory(slotIndex(REASONS, 0) * 4)
 }
 
 /** Index of the first word of the slot for drop number `serial` of a reason. */

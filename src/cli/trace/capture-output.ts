@@ -1,10 +1,12 @@
 // `trace --pcapng` and `trace --wireshark`: journeys as a pcapng stream to a file, standard output or Wireshark.
+import { packageVersion } from '../../base/version.ts'
 import { addAbortListener, once } from 'node:events'
 import { createWriteStream, openSync, statSync } from 'node:fs'
 import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { shellWord } from '../../base/text.ts'
+import { release, type } from 'node:os'
 import { PcapngWriter } from '../../trace/capture/pcapng-writer.ts'
 import { decodeHint } from '../../trace/capture/wireshark-profile.ts'
 import type { JourneySource } from '../../trace/journey/journey.ts'
@@ -77,7 +79,7 @@ export function captureOutput(
   const writer = new PcapngWriter(nodes, source.names)
   const holdTicks = (REORDER_MS + (nodes.length > 1 ? maxDelay : 0)) / TICK_MS
   const timer = setInterval(() => stream.writableNeedDrain || send(writer.tick(holdTicks)), TICK_MS).unref()
-  send(writer.start())
+  send(writer.start(`flannelette ${packageVersion()}`, `${type()} ${release()}`))
   return {
     async write(journey) {
       send(writer.add(journey))

@@ -1,4 +1,5 @@
 // Each node has two capture points, its TUN and its UDP socket. This file says what a journey shows at each of them.
+import { bytesOfHex, viewOf, zeroBytes } from '../bytes.ts'
 import {
   type DropReason,
   formatAddress,
@@ -100,11 +101,14 @@ function outboundSightings(trace: PacketTrace, journey: Journey): Sighting[] {
   if (inner === null) return sent
   const { device, mac } = tunnelOf(node, inner)
   const peerMac = stepsOfKind(steps, 'lookup')[0]?.entry?.vtep.mac
-  const macs = Buffer.from(NO_MACS)
-  if (peerMac) macs.writeUIntBE(parseMac(mac) ?? 0, macs.writeUIntBE(peerMac, 0, MAC_BYTES), MAC_BYTES)
+  const macs = peerMac ? macBytes(peerMac, parseMac(mac) ?? 0) : NO_MACS
   const endsHere = !sent.some(({ reason }) => reason === trace.reason)
   const described = steps.find(({ step }) => step.kind === 'lookup') ?? steps[0]
   return [{ device, macs, packet: inner, step: 'tun-read', described, ...outcome(trace, endsHere) }, ...sent]
+}
+
+function macBytes(...macs: number[]): Uint8Array {
+  return bytesOfHex(macs.map((mac) => mac.toString(16).padStart(2 * MAC_BYTES, '0')).join(''))
 }
 
 /** Each segment of a super-packet has a separate verdict. */
@@ -191,11 +195,9 @@ function tunnelOf(node: TracedNode, inner: CapturedBytes): TracedTunnel {
 }
 
 function ethernetFrame({ macs, packet }: Sighting): Uint8Array {
-  const frame = Buffer.allocUnsafe(ETHERNET_HEADER_BYTES + packet.bytes.length).fill(0, 0, NO_MACS.length)
+  const frame = zeroBytes(ETHERNET_HEADER_BYTES + packet.bytes.length)
   frame.set(macs)
-  frame.set(
-    packet.bytes,
-    frame.writeUInt16BE(IP_ETHERTYPES[ipVersionOf(packet)] ?? ETHERTYPE_EXPERIMENTAL, NO_MACS.length),
-  )
+  viewOf(frame).setUint16(NO_MACS.length, IP_ETHERTYPES[ipVersionOf(packet)] ?? ETHERTYPE_EXPERIMENTAL)
+  frame.set(packet.bytes, ETHERNET_HEADER_BYTES)
   return frame
 }

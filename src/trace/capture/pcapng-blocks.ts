@@ -1,5 +1,6 @@
 // Encodes the blocks of pcapng, little-endian. All interfaces are Ethernet with one snap length, because libpcap, and
 // so tcpdump and Zeek, refuse a file in which they differ.
+import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../bytes.ts'
 import { type Direction, parseIpAddress } from '../../../dataplane/index.ts'
 import { LINKTYPE_ETHERNET } from './link-layer.ts'
 import {
@@ -17,6 +18,7 @@ const SNAP_BYTES = 262_144
 const NANOSECONDS = 9
 const UNKNOWN_SECTION_LENGTH = [0xffff_ffff, 0xffff_ffff]
 const OPTION_HEADER_BYTES = 4
+const UTF8 = new TextEncoder()
 const NO_DATA = new Uint8Array(0)
 
 /** A number takes 32 bits, a bigint 64, and text is UTF-8. A value has fewer than 65,536 bytes. */
@@ -38,7 +40,7 @@ export interface PacketRecord {
   readonly comments: readonly string[]
 }
 
-export function sectionBlock(application: string, os: string, comment: string): Buffer {
+export function sectionBlock(application: string, os: string, comment: string): Uint8Array {
   const words = [BYTE_ORDER_MAGIC, PCAPNG_MAJOR_VERSION, ...UNKNOWN_SECTION_LENGTH]
   return block(BLOCK_TYPE.sectionHeader, words, [
     [OPTION_CODE.comment, comment],
@@ -47,7 +49,7 @@ export function sectionBlock(application: string, os: string, comment: string): 
   ])
 }
 
-export function interfaceBlock(name: string, description: string): Buffer {
+export function interfaceBlock(name: string, description: string): Uint8Array {
   const words = [LINKTYPE_ETHERNET, SNAP_BYTES]
   return block(BLOCK_TYPE.interfaceDescription, words, [
     [OPTION_CODE.ifName, name],
@@ -57,19 +59,19 @@ export function interfaceBlock(name: string, description: string): Buffer {
 }
 
 /** Takes names by IP address as text. The records of this block have the layout of options. */
-export function namesBlock(names: ReadonlyMap<string, string>): Buffer {
+export function namesBlock(names: ReadonlyMap<string, string>): Uint8Array {
   const records = [...names].flatMap(([text, name]): BlockOption[] => {
     const address = parseIpAddress(text)
     if (address === null) return []
     const isIpv4 = typeof address === 'number'
-    const bytes = Buffer.from(address.toString(16).padStart(isIpv4 ? 8 : 32, '0'), 'hex')
+    const bytes = bytesOfHex(address.toString(16).padStart(isIpv4 ? 8 : 32, '0'))
     const code = isIpv4 ? OPTION_CODE.nrbRecordIpv4 : OPTION_CODE.nrbRecordIpv6
-    return [[code, Buffer.concat([bytes, Buffer.from(`${name}\0`)])]]
+    return [[code, concatBytes([bytes, UTF8.encode(`${name}\0`)])]]
   })
   return block(BLOCK_TYPE.nameResolution, [], records)
 }
 
-export function packetBlock(record: PacketRecord): Buffer {
+export function packetBlock(record: PacketRecord): Uint8Array {
   const bytes = record.bytes.subarray(0, SNAP_BYTES)
   const words = [record.interfaceIndex, ...timeWords(record.timeNs), bytes.length, record.wireLength]
   const options: BlockOption[] = [
@@ -83,7 +85,7 @@ export function packetBlock(record: PacketRecord): Buffer {
 }
 
 /** `lost` counts what the capture missed, not what the network dropped. */
-export function statisticsBlock(interfaceIndex: number, timeNs: bigint, received: number, lost: number): Buffer {
+export function statisticsBlock(interfaceIndex: number, timeNs: bigint, received: number, lost: number): Uint8Array {
   const words = [interfaceIndex, ...timeWords(timeNs)]
   return block(BLOCK_TYPE.interfaceStatistics, words, [
     [OPTION_CODE.isbIfRecv, BigInt(received)],
@@ -101,31 +103,40 @@ function block(
   words: readonly number[],
   options: readonly BlockOption[],
   data: Uint8Array = NO_DATA,
-): Buffer {
-  const optionBytes = options.reduce((sum, [, value]) => sum + OPTION_HEADER_BYTES + padded(sizeOf(value)), 0)
-  const length = BLOCK_FRAME_BYTES + 4 * words.length + padded(data.length) + optionBytes + OPTION_HEADER_BYTES
-  // The zeros are the padding and the end of the options. Buffer.alloc would bypass Node's pool.
-  const bytes = Buffer.allocUnsafe(length).fill(0)
+): Uint8Array {
+  const optionBytes = options.reduce((sum, [, value]) => sum + OPTION_HEADER_BYTES + padded(mostBytesOf(value)), 0)
+  // The zeros are the padding and the end of the options.
+  const bytes = zeroBytes(BLOCK_FRAME_BYTES + 4 * words.length + padded(data.length) + optionBytes + OPTION_HEADER_BYTES)
+  const view = viewOf(bytes)
   let at = 0
-  for (const word of [type, length, ...words]) at = bytes.writeUInt32LE(word, at)
+  for (const word of [type, 0, ...words]) {
+    view.setUint32(at, word, true)
+    at += 4
+  }
   bytes.set(data, at)
   at += padded(data.length)
   for (const [code, value] of options) {
-    const size = sizeOf(value)
-    at = bytes.writeUInt16LE(size, bytes.writeUInt16LE(code, at))
-    if (typeof value === 'number') bytes.writeUInt32LE(value, at)
-    else if (typeof value === 'bigint') bytes.writeBigUInt64LE(value, at)
-    else if (typeof value === 'string') bytes.write(value, at)
-    else bytes.set(value, at)
-    at += padded(size)
+    const valueAt = at + OPTION_HEADER_BYTES
+    let size = mostBytesOf(value)
+    if (typeof value === 'number') view.setUint32(valueAt, value, true)
+    else if (typeof value === 'bigint') view.setBigUint64(valueAt, value, true)
+    else if (typeof value === 'string') size = UTF8.encodeInto(value, bytes.subarray(valueAt)).written
+    else bytes.set(value, valueAt)
+    view.setUint16(at, code, true)
+    view.setUint16(at + 2, size, true)
+    at = valueAt + padded(size)
   }
-  bytes.writeUInt32LE(length, at + OPTION_HEADER_BYTES)
-  return bytes
+  const length = at + OPTION_HEADER_BYTES + 4
+  view.setUint32(4, length, true)
+  view.setUint32(length - 4, length, true)
+  return bytes.subarray(0, length)
 }
 
-function sizeOf(value: BlockOption[1]): number {
+/** Exact but for text, where a UTF-16 code unit takes up to 3 bytes. */
+function mostBytesOf(value: BlockOption[1]): number {
   if (typeof value === 'number') return 4
-  return typeof value === 'bigint' ? 8 : Buffer.byteLength(value)
+  if (typeof value === 'bigint') return 8
+  return typeof value === 'string' ? 3 * value.length : value.length
 }
 
 function padded(length: number): number {

@@ -1,7 +1,6 @@
 // Makes a pcapng stream of journeys. Journeys end in another order than they begin, so records are held and sorted:
 // time never goes backwards in the file. The memory for that is bounded.
-import { release, type } from 'node:os'
-import { packageVersion } from '../../base/version.ts'
+import { concatBytes } from '../bytes.ts'
 import type { Journey } from '../journey/journey.ts'
 import type { AddressNames, TracedNode } from '../packet-trace.ts'
 import { CapturePoints } from './capture-points.ts'
@@ -41,9 +40,10 @@ export class PcapngWriter {
     this.#counts = this.#points.interfaces.map(() => ({ received: 0, lost: 0 }))
   }
 
-  start(): Uint8Array {
-    return Buffer.concat([
-      sectionBlock(`flannelette ${packageVersion()}`, `${type()} ${release()}`, decodeHint(this.#nodes, 'FILE')),
+  /** The arguments name the writer in the section header. */
+  start(application = 'flannelette', os = 'unknown'): Uint8Array {
+    return concatBytes([
+      sectionBlock(application, os, decodeHint(this.#nodes, 'FILE')),
       ...this.#points.interfaces.map(({ name, description }) => interfaceBlock(name, description)),
       this.#names.size > 0 ? namesBlock(this.#names) : NOTHING,
     ])
@@ -77,7 +77,7 @@ export class PcapngWriter {
     const statistics = this.#counts.map(({ received, lost }, index) =>
       statisticsBlock(index, this.#writtenNs, received, index === 0 ? lost + unreported : lost),
     )
-    return Buffer.concat([packets, ...statistics])
+    return concatBytes([packets, ...statistics])
   }
 
   #releaseWhile(isDue: (record: PacketRecord) => boolean): Uint8Array {
@@ -91,7 +91,7 @@ export class PcapngWriter {
       blocks.push(packetBlock(this.#inOrder(record)))
     }
     this.#held.splice(0, blocks.length)
-    return Buffer.concat(blocks)
+    return concatBytes(blocks)
   }
 
   /** A record that came too late for its place gets the time of its predecessor, and its true time as a comment. */

@@ -1,5 +1,6 @@
 // The lines of `trace -o json`, and their reader: one `start`, a `packet` for each journey, one `end`.
 // docs/trace.schema.json describes them. Fields are added, never renamed.
+import { bytesOfHex } from '../bytes.ts'
 import {
   DROP_REASONS,
   type ForwardingEntry,
@@ -109,7 +110,7 @@ function stepFromFields({ timeNs, hex = '', ...fields }: Record<string, unknown>
     const vtep = { underlayAddress: addressIn(address), port, mac: parseMac(mac) ?? invalid('mac'), vni }
     fields.entry = { prefix: parseIpPrefix(subnet) ?? invalid('subnet'), vtep }
   }
-  return { timeNs: BigInt(`${timeNs}`), worker, step: fields as Step, bytes: Buffer.from(`${hex}`, 'hex') }
+  return { timeNs: BigInt(`${timeNs}`), worker, step: fields as Step, bytes: bytesOfHex(`${hex}`) }
 }
 
 /** @throws Error for a field that is present and is not an unsigned integer of 32 bits */

@@ -1,5 +1,6 @@
 // Matches the frames that one node sent with those that another received, by their bytes: the underlay does not change
 // a UDP payload. Traces may come in any order. docs/decisions/0051-journeys.md says when a packet counts as lost.
+import { equalBytes } from '../bytes.ts'
 import { type BpfMatcher, type BpfProgram, bpfMatcher, formatAddress } from '../../../dataplane/index.ts'
 import { behindTunnelHeader, type PacketTrace, stepsOfKind, type TunnelFrame } from '../packet-trace.ts'
 import { type Coverage, type Journey, journeyOf } from './journey.ts'
@@ -122,7 +123,7 @@ export class JourneyMatcher {
   #isSame(a: TunnelFrame, b: TunnelFrame, ends: readonly Coverage[]): boolean {
     const [earlier, later] = a.timeNs < b.timeNs ? [a, b] : [b, a]
     if (a.length !== b.length || later.timeNs > this.#deadlineNs(earlier.timeNs, ends)) return false
-    return Buffer.compare(a.bytes.subarray(0, b.bytes.length), b.bytes.subarray(0, a.bytes.length)) === 0
+    return equalBytes(a.bytes.subarray(0, b.bytes.length), b.bytes.subarray(0, a.bytes.length))
   }
 
   /** Returns whether the receiver would have recorded the packet. */

@@ -1,5 +1,4 @@
 // Renders steps as sentences. The engine emits data; no other file renders it as text.
-import { getSystemErrorName } from 'node:util'
 import {
   type Direction,
   DROP_REASONS,
@@ -9,6 +8,7 @@ import {
   formatEntry,
   formatMac,
   gsoTypeName,
+  packetErrnoName,
   STEPS,
   type Step,
 } from '../../../dataplane/index.ts'
@@ -108,7 +108,7 @@ function ecnText(tos: number): string {
 }
 
 function outcome(errno: number): string {
-  return errno === 0 ? '' : `: failed, errno ${errno} (${getSystemErrorName(-errno)})`
+  return errno === 0 ? '' : `: failed, errno ${errno} (${packetErrnoName(errno) ?? 'see man errno'})`
 }
 
 /** `192.168.56.12:8472`, `[fd00::12]:8472`. */

@@ -1,0 +1,64 @@
+// Small elements that several views use.
+import type { ComponentChildren } from 'preact'
+import { useId } from 'preact/hooks'
+
+export function Problem({ text }: { text: string | undefined }) {
+  return text ? <p class="problem" role="alert">{text}</p> : null
+}
+
+export function Card({ title, about, children }: { title: string; about?: ComponentChildren; children: ComponentChildren }) {
+  return (
+    <section class="card">
+      <h3>{title}</h3>
+      {about && <p class="dim">{about}</p>}
+      {children}
+    </section>
+  )
+}
+
+interface ChoiceProps {
+  readonly label: string
+  readonly value: string
+  readonly options: readonly (readonly [value: string, text: string])[]
+  onChange(value: string): void
+}
+
+/** A drop-down under its label. */
+export function Choice({ label, value, options, onChange }: ChoiceProps) {
+  const id = useId()
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <select id={id} value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+        {options.map(([option, text]) => <option key={option} value={option}>{text}</option>)}
+      </select>
+    </div>
+  )
+}
+
+interface TableProps {
+  readonly name: string
+  readonly columns: readonly string[]
+  readonly rows: readonly (readonly ComponentChildren[])[]
+  /** Shown in place of a table without rows. */
+  readonly empty: string
+  /** Index of the highlighted row. */
+  readonly marked?: number
+}
+
+export function Table({ name, columns, rows, empty, marked }: TableProps) {
+  if (rows.length === 0) return <p>{empty}</p>
+  return (
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it
+    <section class="data-table" aria-label={name} tabIndex={0}>
+      <table>
+        <thead><tr>{columns.map((column) => <th key={column} scope="col">{column}</th>)}</tr></thead>
+        <tbody>
+          {rows.map((cells, row) => (
+            <tr key={row} aria-current={row === marked}>{cells.map((cell, index) => <td key={columns[index]}>{cell}</td>)}</tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  )
+}

@@ -1,0 +1,64 @@
+// State that the views share with the browser: the URL hash, single keys, and answers that arrive later.
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+
+const hashParameters = () => new URLSearchParams(location.hash.slice(1))
+
+/** Sets keys of the URL hash and keeps the other ones. Adds no entry to the browser's history. */
+export function setHash(values: Readonly<Record<string, string>>): void {
+  const parameters = hashParameters()
+  for (const [key, value] of Object.entries(values)) parameters.set(key, value)
+  history.replaceState(null, '', `#${parameters}`)
+  dispatchEvent(new Event('hashset'))
+}
+
+/** Returns the URL hash, and renders again when it changes. Its values come from links: check them. */
+export function useHash(): URLSearchParams {
+  const [, setText] = useState(location.hash)
+  useLayoutEffect(() => {
+    const listening = new AbortController()
+    for (const name of ['hashchange', 'hashset']) {
+      addEventListener(name, () => setText(location.hash), { signal: listening.signal })
+    }
+    return () => listening.abort()
+  }, [])
+  return hashParameters()
+}
+
+/** Binds actions to values of `KeyboardEvent.key`. Keys typed into a form field or with a modifier are left alone. */
+export function useKeys(actions: Readonly<Record<string, () => void>>): void {
+  useLayoutEffect(() => {
+    const onKey = (event: KeyboardEvent) => {
+      const action = actions[event.key]
+      if (action === undefined || event.defaultPrevented || event.ctrlKey || event.altKey || event.metaKey) return
+      if ((event.target as Element).closest('input:not([type=range], [type=checkbox]), select, textarea')) return
+      event.preventDefault()
+      action()
+    }
+    addEventListener('keydown', onKey)
+    return () => removeEventListener('keydown', onKey)
+  }, [actions])
+}
+
+/**
+ * Calls `ask` whenever `question` or `revision` changes, with one call under way at most. An answer stays while a later
+ * revision loads, but is never returned for another question.
+ */
+export function useAnswer<T>(ask: () => Promise<T>, question: string, revision: unknown) {
+  const [last, setLast] = useState<{ question: string; revision: unknown; value?: T; problem?: string }>()
+  const isLoading = last?.question !== question || last.revision !== revision
+  const [call] = useState({ isPending: false })
+  useEffect(() => {
+    if (!isLoading || call.isPending) return
+    call.isPending = true
+    const settle = (outcome: { value: T } | { problem: string }) => {
+      call.isPending = false
+      setLast({ question, revision, ...outcome })
+    }
+    ask().then(
+      (value) => settle({ value }),
+      (error: Error) => settle({ problem: error.message }),
+    )
+  })
+  const answer = last?.question === question ? last : undefined
+  return { value: answer?.value, problem: answer?.problem, isLoading }
+}

@@ -1,0 +1,52 @@
+// Opens the web page or the playground in Debian's Chromium, and checks what every view promises.
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
+
+const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
+
+export const PLAYGROUND_URL = new URL('../../../dist/web/playground/index.html', import.meta.url).href
+
+/**
+ * Runs one browser around the tests of a file, and returns the function that opens a page for one test. That test fails
+ * on a console message (CSP violations among them), an uncaught error, or a request outside the folder of `url`.
+ */
+export function browserUnderTest(): (url: string, options?: BrowserContextOptions) => Promise<Page> {
+  let browser: Browser
+  beforeAll(async () => {
+    browser = await chromium.launch({ executablePath: '/usr/bin/chromium' })
+  })
+  afterAll(() => browser.close())
+  return async (url, options) => {
+    const page = await browser.newPage({ viewport: { width: 1280, height: 720 }, ...options })
+    const allowed = [new URL('.', url).href, 'blob:', 'data:']
+    const complaints: string[] = []
+    page.on('request', (request) => {
+      if (!allowed.some((prefix) => request.url().startsWith(prefix))) complaints.push(request.url())
+    })
+    page.on('console', (message) => complaints.push(message.text()))
+    page.on('pageerror', (error) => complaints.push(error.message))
+    onTestFinished(async () => {
+      await page.close()
+      expect(complaints).toEqual([])
+    })
+    await page.goto(url)
+    return page
+  }
+}
+
+export async function showView(page: Page, name: string): Promise<void> {
+  await page.getByRole('tab', { name }).click()
+  await page.getByRole('tabpanel', { name }).waitFor()
+}
+
+/** Fails on any finding of axe, and on content wider than the window. */
+export async function expectAccessible(page: Page): Promise<void> {
+  expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0)
+  if (await page.evaluate('!window.axe')) await page.evaluate(readFileSync(AXE, 'utf8'))
+  // Preloading would fetch the style sheet, which a file URL forbids.
+  const run = `axe.run({ preload: false, resultTypes: ['violations'] })`
+  const findings = `${run}.then(({ violations }) => violations.map(({ id, nodes }) => id + ': ' + nodes[0].html))`
+  expect(await page.evaluate(findings)).toEqual([])
+}

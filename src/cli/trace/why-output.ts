@@ -1,12 +1,10 @@
 // The answer of `flannelette why` for terminals, programs and browsers.
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
-import type { Decision } from '../../doctor/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../doctor/why/walk.ts'
-import { describePacket } from '../../host/packet.ts'
+import { conclusionOf, headingOf, VERDICTS } from '../../doctor/why/wording.ts'
 import type { Block, Page } from '../../trace/web/page.ts'
 
-const VERDICTS = { yes: 'YES', no: 'NO', unknown: 'UNKNOWN', 'not-here': 'NOT HERE' } as const
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
 
 export function whyData({ legs, ...answer }: WhyAnswer) {
@@ -43,30 +41,4 @@ function blocksOf({ decisions, frame, packet }: WhyLeg): Block[] {
   if (frame === null) return [path]
   const first = frame.encapsulation === 'vxlan' ? 'vxlan' : packet.family === 'IPv4' ? 'ipv4' : 'ipv6'
   return [path, { kind: 'bytes', caption: 'The UDP payload in the tunnel', frame: { bytes: frame.bytes, first } }]
-}
-
-function headingOf({ name, packet }: WhyLeg): string {
-  return `${name}: ${describePacket({ ...packet, state: 'new', direction: 'output' })}, ${packet.sizeBytes} bytes`
-}
-
-function conclusionOf({ verdict, obstacle, legs }: WhyAnswer): string[] {
-  if (verdict === 'yes') return ['the request arrives, and so does a reply']
-  if (obstacle === null) {
-    return [
-      'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
-      '→ ask the other node too, and test the underlay with flannelette ping NODE',
-    ]
-  }
-  const lines = obstacleLines(obstacle, legs)
-  if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver')
-    lines.push('the path of the reply was not checked')
-  const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')
-  if (doubt === undefined || doubt === obstacle) return lines
-  return [...lines, 'an earlier step may also stop it:', ...obstacleLines(doubt, legs)]
-}
-
-function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[]): string[] {
-  const { where, text, notes = [], remedy } = obstacle
-  const leg = legs.find(({ decisions }) => decisions.includes(obstacle))!
-  return [`${leg.name}, ${where}: ${text}`, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]
 }

@@ -1,5 +1,6 @@
 // The frame of the page: it follows the cluster, and shows one view of it under a row of tabs.
 import './page.css'
+import './views.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
@@ -77,7 +78,7 @@ function Tabs({ selected }: { selected: number }) {
     setHash({ view: id })
     document.getElementById(`tab-${id}`)!.focus()
   }
-  // A click does not focus the tab, so that the arrow keys go to the view afterwards.
+  // A click leaves no focus on the tab, so that the arrow keys go to the view afterwards.
   return (
     <div class="app-tabs" role="tablist" aria-label="Views" onKeyDown={onKeyDown}>
       {VIEWS.map(({ id, title }, index) => (

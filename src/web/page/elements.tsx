@@ -1,6 +1,6 @@
 // Small elements that several views use.
 import type { ComponentChildren } from 'preact'
-import { useId } from 'preact/hooks'
+import { useId, useState } from 'preact/hooks'
 
 export function Problem({ text }: { text: string | undefined }) {
   return text ? <p class="problem" role="alert">{text}</p> : null
@@ -60,5 +60,22 @@ export function Table({ name, columns, rows, empty, marked }: TableProps) {
         </tbody>
       </table>
     </section>
+  )
+}
+
+/** Reports its text on Enter or when it is left. A render in between keeps what was typed. */
+export function TextField(props: { label: string; size: number; value: string; onChange(value: string): void }) {
+  const [draft, setDraft] = useState<string | null>(null)
+  return (
+    <label class="field">
+      {props.label}
+      <input size={props.size} value={draft ?? props.value} spellcheck={false}
+        onInput={(event) => setDraft(event.currentTarget.value)}
+        onBlur={() => setDraft(null)}
+        onChange={(event) => {
+          setDraft(null)
+          props.onChange(event.currentTarget.value.trim())
+        }} />
+    </label>
   )
 }

@@ -1,5 +1,6 @@
 // State that the views share with the browser: the URL hash, single keys, and answers that arrive later.
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
+import type { ClusterSnapshot } from '../../trace/cluster.ts'
 
 const hashParameters = () => new URLSearchParams(location.hash.slice(1))
 
@@ -61,4 +62,14 @@ export function useAnswer<T>(ask: () => Promise<T>, question: string, revision: 
   })
   const answer = last?.question === question ? last : undefined
   return { value: answer?.value, problem: answer?.problem, isLoading }
+}
+
+/**
+ * Returns a revision for {@link useAnswer}. A simulation is asked at every snapshot. A real cluster runs programs to
+ * answer, so it is asked only when `round`, a lease, a fault or the state of a host changes.
+ */
+export function revisionOf(cluster: ClusterSnapshot, round: number): unknown {
+  if (cluster.kind === 'simulation') return cluster
+  const leases = cluster.leases.map(({ subnet, publicIp, mac }) => [subnet, publicIp, mac])
+  return JSON.stringify([round, leases, cluster.faults, cluster.hosts.map(({ state, settings }) => [state, settings])])
 }

@@ -1,0 +1,105 @@
+// A line chart by uPlot, with its latest values above it and all values in a table below it.
+import 'uplot/dist/uPlot.min.css'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import uPlot from 'uplot'
+import { Card, Table } from './elements.tsx'
+
+/** Okabe-Ito colours that show on both backgrounds. The dashes tell lines apart without colour. */
+const PENS = [
+  { stroke: '#0072b2', dash: [] },
+  { stroke: '#d55e00', dash: [9, 6] },
+  { stroke: '#009e73', dash: [3, 4] },
+  { stroke: '#cc79a7', dash: [12, 4, 3, 4] },
+]
+const penOf = (index: number) => PENS[index % PENS.length]!
+
+const COMPACT = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 })
+
+/** `1.25 M`, `84 `: ready for a unit. */
+function withPrefix(value: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, value)) / 3))
+  return `${COMPACT.format(value / 1000 ** power)} ${['', 'k', 'M', 'G', 'T'][power]}`
+}
+
+interface ChartProps {
+  readonly title: string
+  readonly unit: string
+  /** Seconds from the latest sample: ascending, and 0 at the end. */
+  readonly seconds: number[]
+  /** One value for each of `seconds`; `null` leaves a gap. */
+  readonly series: readonly { readonly label: string; readonly values: (number | null)[] }[]
+}
+
+export function Chart({ title, unit, seconds, series }: ChartProps) {
+  const [isOpen, setOpen] = useState(false)
+  const text = (value?: number | null) => (typeof value === 'number' ? withPrefix(value).trim() : '–')
+  const rows = () => seconds.map((time, row) => [COMPACT.format(Math.abs(time)), ...series.map(({ values }) => text(values[row]))])
+  return (
+    <Card title={`${title}, in ${unit}`}>
+      <ul class="chart-legend">
+        {series.map(({ label, values }, index) => (
+          <li key={label}>
+            <svg viewBox="0 0 30 10" aria-hidden="true">
+              <path d="M0 5h30" stroke-width="4" stroke={penOf(index).stroke} stroke-dasharray={penOf(index).dash.join(' ')} />
+            </svg>
+            {label} <b>{text(values.at(-1))}</b>
+          </li>
+        ))}
+      </ul>
+      <Plot key={series.length} label={`Chart: ${title}`} data={[seconds, ...series.map(({ values }) => values)]} />
+      <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>{title} as a table</summary>
+        {isOpen && <Table name={title} columns={['Seconds ago', ...series.map(({ label }) => label)]} rows={rows().reverse()} empty="No samples yet." />}
+      </details>
+    </Card>
+  )
+}
+
+/** A canvas does not follow CSS, so the plot is made again when its size or the theme changes. */
+function Plot({ label, data }: { label: string; data: uPlot.AlignedData }) {
+  const frame = useRef<HTMLDivElement>(null)
+  const [state] = useState<{ data: uPlot.AlignedData; plot?: uPlot }>({ data })
+  useLayoutEffect(() => {
+    state.data = data
+    state.plot?.setData(data)
+  }, [state, data])
+  useLayoutEffect(() => {
+    const element = frame.current!
+    const draw = () => {
+      state.plot?.destroy()
+      state.plot = new uPlot(plotOptions(element, state.data.length - 1), state.data, element)
+    }
+    const size = new ResizeObserver(draw)
+    size.observe(element)
+    const theme = new MutationObserver(draw)
+    theme.observe(document.documentElement, { attributes: true })
+    return () => {
+      size.disconnect()
+      theme.disconnect()
+      state.plot?.destroy()
+    }
+  }, [state])
+  return <div ref={frame} class="chart-plot" role="img" aria-label={label} />
+}
+
+function plotOptions(element: HTMLElement, lines: number): uPlot.Options {
+  const { color, fontSize, fontFamily } = getComputedStyle(element)
+  const em = Math.round(Number.parseFloat(fontSize))
+  const axis = { stroke: color, font: `${em}px ${fontFamily}`, grid: { stroke: '#8884', width: 1 }, ticks: { show: false } }
+  return {
+    width: element.clientWidth,
+    height: element.clientHeight,
+    padding: [em, 1.5 * em, 0, 0],
+    legend: { show: false },
+    cursor: { show: false },
+    scales: {
+      x: { time: false, range: (plot) => [plot.data[0][0] || -1, 0] },
+      y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.1)] },
+    },
+    axes: [
+      { ...axis, size: 2 * em, space: 6 * em, values: (_, ticks) => ticks.map((tick) => (tick === 0 ? 'now' : `${tick} s`)) },
+      { ...axis, size: 4 * em, space: 2 * em, values: (_, ticks) => ticks.map(withPrefix) },
+    ],
+    series: [{}, ...Array.from({ length: lines }, (_, index) => ({ ...penOf(index), width: em / 5 }))],
+  }
+}

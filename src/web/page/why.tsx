@@ -1,0 +1,116 @@
+// The Why view: the path of an imagined packet and of its reply, with every decision on it.
+import { useState } from 'preact/hooks'
+import type { Decision } from '../../doctor/why/course.ts'
+import type { WhyAnswer, WhyLeg } from '../../doctor/why/walk.ts'
+import { conclusionOf, headingOf, VERDICTS } from '../../doctor/why/wording.ts'
+import type { ClusterSnapshot, WhyQuestion } from '../../trace/cluster.ts'
+import type { ClusterSource } from '../source.ts'
+import { Card, Choice, Problem, TextField } from './elements.tsx'
+import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
+
+const PROTOCOLS = ['icmp', 'tcp', 'udp'] as const
+const PING_BYTES = 84
+const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '–' } as const
+const WORST_FIRST = ['stopped', 'unknown', 'out-of-sight', 'passed'] as const
+const RESULTS = { yes: 'passed', no: 'stopped', unknown: 'unknown', 'not-here': 'out-of-sight' } as const
+
+export function WhyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
+  const question = questionOf(useHash(), cluster)
+  const { from, to, protocol, sizeBytes } = question
+  const [repeats, setRepeats] = useState(0)
+  const ask = async () => (from === '' || to === '' ? null : source.why(question))
+  const { value, problem, isLoading } = useAnswer(ask, JSON.stringify(question), revisionOf(cluster, repeats))
+  return (
+    <div class="stack">
+      <div class="controls">
+        <Endpoint label="From" value={from} cluster={cluster} onChange={(from) => setHash({ from })} />
+        <button type="button" aria-label="Swap" title="Swap" onClick={() => setHash({ from: to, to: from })}>⇄</button>
+        <Endpoint label="To" value={to} cluster={cluster} onChange={(to) => setHash({ to })} />
+        <Choice label="Protocol" value={protocol} options={PROTOCOLS.map((name) => [name, name.toUpperCase()])} onChange={(protocol) => setHash({ protocol })} />
+        <TextField label="IP bytes" size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
+        {cluster.kind !== 'simulation' && <button type="button" onClick={() => setRepeats(repeats + 1)}>Ask again</button>}
+        <p class="dim">{isLoading ? 'Reading the path…' : 'No packet is sent.'}</p>
+      </div>
+      <Problem text={problem} />
+      <div role="status" aria-busy={isLoading}>
+        {value === null ? 'Type an address and press Enter.' : value && <Verdict answer={value} />}
+      </div>
+      {value?.legs.map((leg) => <Leg key={leg.name} leg={leg} />)}
+    </div>
+  )
+}
+
+/** Without a question in the link, asks for a ping between the first two hosts' pods. */
+function questionOf(hash: URLSearchParams, { hosts }: ClusterSnapshot): WhyQuestion {
+  const [first = '', second = ''] = hosts.map(({ name, pods }) => pods[0]?.name ?? name)
+  return {
+    from: hash.get('from') ?? first,
+    to: hash.get('to') ?? second,
+    protocol: PROTOCOLS.find((name) => name === hash.get('protocol')) ?? 'icmp',
+    sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
+  }
+}
+
+function Endpoint(props: { label: string; value: string; cluster: ClusterSnapshot; onChange(value: string): void }) {
+  const { label, value, cluster, onChange } = props
+  const names = [...cluster.hosts.flatMap(({ pods }) => pods), ...cluster.hosts].map(({ name }) => name)
+  const isMember = names.includes(value)
+  return (
+    <>
+      <Choice label={label} value={isMember ? value : ''} options={[...names.map((name) => [name, name] as const), ['', 'an address…']]} onChange={onChange} />
+      {!isMember && <TextField label={`${label} address`} size={15} value={value} onChange={onChange} />}
+    </>
+  )
+}
+
+function Verdict({ answer }: { answer: WhyAnswer }) {
+  const [conclusion, ...notes] = conclusionOf(answer)
+  return (
+    <div class="why-verdict" data-result={RESULTS[answer.verdict]}>
+      <strong>{VERDICTS[answer.verdict]}</strong>
+      <div>
+        <b>{conclusion}</b>
+        {notes.map((note, index) => <div key={index}>{note}</div>)}
+      </div>
+    </div>
+  )
+}
+
+function Leg({ leg }: { leg: WhyLeg }) {
+  return (
+    <Card title={headingOf(leg)}>
+      <ol class="why-path">
+        {placesOf(leg.decisions).map((decisions, index) => {
+          const worst = WORST_FIRST.find((wanted) => decisions.some(({ result }) => result === wanted))!
+          return (
+            <li key={index}>
+              <b class="why-place" data-result={worst}><Sign result={worst} /> {decisions[0]!.where}</b>
+              <dl>
+                {decisions.map(({ step, result, text }, row) => (
+                  <div key={row} class={result === 'stopped' || result === 'unknown' ? 'bad' : ''}>
+                    <dt><Sign result={result} /> {step}</dt>
+                    <dd>{text}</dd>
+                  </div>
+                ))}
+              </dl>
+            </li>
+          )
+        })}
+      </ol>
+    </Card>
+  )
+}
+
+function Sign({ result }: { result: Decision['result'] }) {
+  return <span role="img" aria-label={result}>{SIGNS[result]}</span>
+}
+
+/** Groups consecutive decisions at the same place. */
+function placesOf(decisions: readonly Decision[]): Decision[][] {
+  const places: Decision[][] = []
+  for (const decision of decisions) {
+    if (places.at(-1)?.[0]?.where !== decision.where) places.push([])
+    places.at(-1)!.push(decision)
+  }
+  return places
+}

@@ -8,6 +8,7 @@ import {
   formatPrefix,
   IPV4_OVERHEAD_BYTES,
   IPV6_OVERHEAD_BYTES,
+  type RecordedStep,
   STEPS,
   type Step,
 } from '../../../dataplane/index.ts'
@@ -22,6 +23,7 @@ export interface StepRow {
   /** `3 lookup`; a label without a number begins with blanks. */
   readonly label: string
   readonly text: string
+  readonly recorded?: RecordedStep
 }
 
 const UDP_HEADER_BYTES = 8
@@ -38,10 +40,11 @@ export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boole
   let before = trace.steps[0]!.step
   if (STEPS[before.kind].number !== 1) rows.push(detail('…', 'earlier steps not kept'))
   let frames = 0
-  for (const { step, timeNs } of trace.steps) {
+  for (const recorded of trace.steps) {
+    const { step, timeNs } = recorded
     if (!allSegments && frames > 0 && (step.kind === 'segment' || step.kind === 'encap')) continue
     rows.push(...explainGap(trace.direction, before, step).map((line) => rowOf('', line)))
-    rows.push(rowOf(`${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`, explainStep(step)))
+    rows.push({ ...rowOf(`${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`, explainStep(step)), recorded })
     if (step.kind === 'lookup' && step.entry !== null) rows.push(...kernelRows(trace.node, step.entry))
     if (step.kind === 'encap' && frames++ === 0) {
       rows.push(...headerRows(trace, step))

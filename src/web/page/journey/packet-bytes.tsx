@@ -1,0 +1,92 @@
+// The bytes of a packet at one step: a line for each header, a box for each field, a mark on what the step wrote.
+import { useMemo, useState } from 'preact/hooks'
+import { hexOf } from '../../../../dataplane/index.ts'
+import { pluralize } from '../../../base/text.ts'
+import { dissectFrame } from '../../../trace/dissect/dissect.ts'
+import { type DissectedField, type Header, WRITERS } from '../../../trace/dissect/frame.ts'
+import { fieldMeaning, headerSummary, headerTitle } from '../../../trace/dissect/header-text.ts'
+import { byteChange, type Stage, type StagePacket } from '../../../trace/view/stages.ts'
+
+/** The payload of a default ping fits. */
+const SHOWN_BYTES_PER_HEADER = 64
+/** Outer fields that a UDP socket does not report. */
+const UNSEEN_FIELDS = ['identification', 'flags', 'fragmentOffset', 'ttl', 'hopLimit', 'flowLabel', 'checksum']
+const UNSEEN = 'written by the kernel, not seen by the daemon'
+
+/** Consecutive bytes with the fields that share them. */
+interface Box {
+  readonly key: string
+  readonly header: Header
+  readonly fields: readonly DissectedField[]
+  readonly offsets: number[]
+  readonly isUnseen: boolean
+}
+
+export function PacketBytes({ stage }: { stage: Stage }) {
+  const { packet, before } = stage
+  const [pointed, setPointed] = useState('')
+  const lines = useMemo(() => (packet ? dissectFrame(packet).map((header) => ({ header, boxes: boxesOf(header, packet) })) : []), [packet])
+  if (packet === null) return <p>The bytes of this packet were not kept.</p>
+  const growth = packet.innerAt - (before ?? packet).innerAt
+  const explained = lines.flatMap(({ boxes }) => boxes).find(({ key }) => key === pointed)
+  return (
+    <section class="journey-bytes" aria-label="Bytes">
+      <h4>
+        {pluralize(packet.wireLength, 'byte')}
+        {growth !== 0 && `, ${Math.abs(growth)} ${growth > 0 ? 'added' : 'removed'} in front`}{' '}
+        <span class="dim">
+          as recorded at {packet.recorded.step.kind}
+          {packet.bytes.length < packet.wireLength && `; the first ${packet.bytes.length} were kept`}
+        </span>
+      </h4>
+      {lines.map(({ header, boxes }) => (
+        <div class="journey-header" data-writer={header.writer} key={header.at}>
+          <b>{headerTitle(header)}</b>
+          <div>
+            {boxes.map((box) => <FieldBox key={box.key} box={box} stage={stage} onPoint={() => setPointed(box.key)} />)}
+            <span class="dim">{header.length > SHOWN_BYTES_PER_HEADER && '… '}{headerSummary(header)}</span>
+          </div>
+        </div>
+      ))}
+      <p class="dim">
+        <ins>added</ins> or <mark>changed</mark> in this step{packet.outerBytes > 0 && `; ·· ${UNSEEN}`}
+      </p>
+      <p class="journey-meaning">{explained ? boxText(explained) : 'Point at a field to see what it means.'}</p>
+    </section>
+  )
+}
+
+function boxesOf(header: Header, { outerBytes }: StagePacket): Box[] {
+  const boxes: Box[] = []
+  for (let at = header.at; at < header.at + Math.min(header.length, SHOWN_BYTES_PER_HEADER); at++) {
+    const fields = header.fields.filter((field) => field.at <= at && at < field.at + field.length)
+    const last = boxes.at(-1)
+    if (last !== undefined && fields.every((field) => last.fields.includes(field))) last.offsets.push(at)
+    else {
+      const isUnseen = at < outerBytes && fields.some(({ name, value }) => UNSEEN_FIELDS.includes(name) || (name === 'sourcePort' && value === '0'))
+      boxes.push({ key: `${headerTitle(header)} ${at - header.at}`, header, fields, offsets: [at], isUnseen })
+    }
+  }
+  return boxes
+}
+
+function boxText({ header, fields, isUnseen }: Box): string {
+  const lines = fields.map((field) => {
+    const problem = field.problem === undefined || isUnseen ? '' : ` ✗ ${field.problem}`
+    return `${field.name} ${isUnseen ? '(not seen)' : `= ${field.value}`}: ${fieldMeaning(header, field)}${problem}`
+  })
+  return [`${headerTitle(header)}, written by ${WRITERS[header.writer]}`, ...lines].join('\n')
+}
+
+function FieldBox({ box, stage, onPoint }: { box: Box; stage: Stage; onPoint(): void }) {
+  const isWrong = !box.isUnseen && box.fields.some(({ problem }) => problem !== undefined)
+  return (
+    <button type="button" class={isWrong ? 'is-wrong' : ''} title={boxText(box)} onFocus={onPoint} onPointerEnter={onPoint}>
+      {box.offsets.map((at) => {
+        const change = byteChange(stage, at)
+        const Byte = change === 'added' ? 'ins' : change === 'changed' && !box.isUnseen ? 'mark' : 'span'
+        return <Byte key={at}>{box.isUnseen ? '··' : hexOf(stage.packet!.bytes.subarray(at, at + 1))}</Byte>
+      })}
+    </button>
+  )
+}

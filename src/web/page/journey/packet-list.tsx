@@ -1,0 +1,44 @@
+// The recent packets, the newest first. They are radio buttons, so the list is one tab stop and arrow keys move in it.
+import { useMemo } from 'preact/hooks'
+import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
+import { isoMicroseconds } from '../../../trace/journey/json-lines.ts'
+import type { AddressNames } from '../../../trace/packet-trace.ts'
+import { journeyTitle, journeyVerdictText } from '../../../trace/view/journey-text.ts'
+
+interface ListProps {
+  readonly names: AddressNames
+  readonly shown: Journey
+  onChoose(journey: Journey): void
+}
+
+/** Stays the same while a journey gains traces. */
+export function journeyKey({ traces: [{ node, direction, id, timeNs }] }: Journey): string {
+  return `${node.name} ${direction} ${id} ${timeNs}`
+}
+
+export function PacketList({ journeys, ...list }: ListProps & { journeys: readonly Journey[] }) {
+  return (
+    <div class="journey-list" role="radiogroup" aria-label="Recent packets, the newest first">
+      {journeys.toReversed().map((journey) => <PacketRow key={journeyKey(journey)} journey={journey} {...list} />)}
+    </div>
+  )
+}
+
+function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: Journey }) {
+  // A title takes a dissection, and the list is rendered for every new packet.
+  const title = useMemo(() => journeyTitle(journey, names), [journey, names.size])
+  const time = isoMicroseconds(journey.traces[0].timeNs)
+  return (
+    <label>
+      <input type="radio" name="packet" checked={journey === shown} onClick={() => onChoose(journey)} />
+      <time class="dim">{time.slice(11, 23)}Z</time>
+      <span>{title}</span>
+      <Verdict journey={journey} names={names} />
+    </label>
+  )
+}
+
+export function Verdict({ journey, names }: { journey: Journey; names: AddressNames }) {
+  const sign = { delivered: '✓', sent: '→', dropped: '✗', lost: '✗', incomplete: '?' }[journey.verdict]
+  return <b class={hasFailed(journey) ? 'bad' : 'good'}>{sign} {journeyVerdictText(journey, names)}</b>
+}

@@ -38,6 +38,9 @@ function allocate(sizeBytes: number, addressOf: AddressOf) {
   throw new Error('no packet memory below a 4 GiB boundary')
 }
 
+/** Offset 0 is never reserved, so that a zero offset in a structure is a visible mistake. */
+const FIRST_OFFSET = PAGE_BYTES / 16
+
 export class PacketMemory {
   readonly bytes: Uint8Array
   readonly view: DataView
@@ -51,7 +54,7 @@ export class PacketMemory {
   readonly sum: (at: number, length: number) => number
   /** Counts the frames behind the one at `at` with identical headers. */
   readonly countIdenticalHeaders: CountIdenticalHeaders
-  #reserved = PAGE_BYTES / 16 // offset 0 is never reserved, so that a zero offset in a structure is a visible mistake
+  #reserved = FIRST_OFFSET
 
   constructor(sizeBytes: number, addressOf: AddressOf = () => 0) {
     const { memory, bytes, base } = allocate(sizeBytes, addressOf)
@@ -67,12 +70,18 @@ export class PacketMemory {
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
   }
 
-  /** Reserves a region for the life of the memory, aligned to 64 bytes. @throws Error when the memory is too small */
+  /** Reserves a region until {@link reset}, aligned to 64 bytes. @throws Error when the memory is too small */
   reserve(bytes: number): number {
     const at = this.#reserved
     this.#reserved = at + Math.ceil(bytes / 64) * 64
     if (this.#reserved > this.bytes.length) throw new Error(`packet memory of ${this.bytes.length} bytes is too small`)
     return at
+  }
+
+  /** Zeroes and frees all regions, for a new engine. Their previous owners must not run again. */
+  reset(): void {
+    this.bytes.fill(0, FIRST_OFFSET, this.#reserved)
+    this.#reserved = FIRST_OFFSET
   }
 
   /** Process address of an offset; exact as a number, because user addresses stay below 2^48. */

@@ -1,6 +1,5 @@
 // Lists of leases in address order: search, update, and the differences between two lists.
 
-import { isDeepStrictEqual } from 'node:util'
 import { overlaps, type Prefix } from '../../dataplane/index.ts'
 import { hasKey, type Lease, type LeaseAttributes, type LeaseKey, leaseKey } from './lease.ts'
 
@@ -41,9 +40,17 @@ export function sameAttributes(a: LeaseAttributes, b: LeaseAttributes): boolean 
     a.publicIp === b.publicIp &&
     a.publicIpv6 === b.publicIpv6 &&
     a.backendType === b.backendType &&
-    isDeepStrictEqual(a.backendData, b.backendData) &&
-    isDeepStrictEqual(a.backendV6Data, b.backendV6Data)
+    sameJson(a.backendData, b.backendData) &&
+    sameJson(a.backendV6Data, b.backendV6Data)
   )
+}
+
+/** Replaces Node's isDeepStrictEqual, because this file also runs in a browser. */
+function sameJson(a: unknown, b: unknown): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return Object.is(a, b)
+  const keys = Object.keys(a)
+  if (Array.isArray(a) !== Array.isArray(b) || keys.length !== Object.keys(b).length) return false
+  return keys.every((key) => Object.hasOwn(b, key) && sameJson(Reflect.get(a, key), Reflect.get(b, key)))
 }
 
 /** Returns whether the lease overlaps these subnets: two such leases exclude each other. */

@@ -3,7 +3,6 @@
 import {
   DEFAULT_ENGINE_SETTINGS,
   DROP_REASONS,
-  type DropReason,
   formatAddress,
   formatMac,
   parseMac,
@@ -16,6 +15,7 @@ import { commandsOf } from '../../status/launch.ts'
 import { type EngineState, type Simulation, simulate } from '../../trace/simulate.ts'
 import { stepSentence } from '../../trace/view/step-text.ts'
 import { addressValue, Course, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './course.ts'
+import { DECIDED_BY, recordSteps } from './engine-steps.ts'
 import { checkDevice, type Departure, type Position } from './kernel.ts'
 import { lastChange, missingLease } from './leases.ts'
 import { neighbourEntry, type Stack } from './stack.ts'
@@ -88,7 +88,7 @@ export async function enterTunnel(course: Course, departure: Departure): Promise
     engine = withOnlyPeer(engine, vtep)
   }
   const simulation = send(engine, packet)
-  if (!isKernelVtep(link)) recordSteps(course, stack, simulation)
+  if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
   if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner: packet })
   const sent = tunnelled(course, engine, packet, simulation)!
   const mayFragment = stack.view?.status?.outerDf !== 'set' || (packet.mayFragment && packet.family === 'IPv4')
@@ -139,7 +139,7 @@ export function leaveTunnel(course: Course, stack: Stack, { inner, outer, bytes,
     if (engine?.port !== vtep.port || engine.settings.underlayAddress !== vtep.underlayAddress) continue
     const datagram = { bytes, address: addressValue(outer.source), port: vtep.port, tos: 0 }
     const simulation = simulate(engine, { direction: 'inbound', ...datagram })
-    if (!isKernelVtep(link)) recordSteps(course, stack, simulation)
+    if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
     if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner, vtep })
     if (isKernelVtep(link)) course.at(stack.name, 'decap').pass(`${link.ifname} accepts the VNI and the VTEP MAC`)
     checkDevice(course, stack, link)
@@ -157,25 +157,6 @@ function withoutEngine(course: Course, { name, view }: Stack): null {
   if (!view?.alive) return record.stop('the daemon does not run', { notes, remedy: start })
   if (view.answers === false) return record.cannotFollow('the daemon does not answer', { remedy: restart })
   return record.stop('the engine does not run', { remedy: 'read the reason in flannelette status' })
-}
-
-/** The steps that depend on the node; the others are the same for every well-formed packet. */
-const DECIDING = ['lookup', 'fit', 'encap', 'decap', 'source-check']
-
-/** Drops that follow from the step before them. */
-const DECIDED_BY: Partial<Record<DropReason, string>> = {
-  'no-route': 'lookup',
-  'too-big': 'fit',
-  'unknown-peer': 'source-check',
-  'inner-source-spoofed': 'source-check',
-  'inner-destination-foreign': 'source-check',
-}
-
-function recordSteps(course: Course, { name }: Stack, { steps, dropped }: Simulation): void {
-  const failed = dropped && DECIDED_BY[dropped]
-  for (const step of steps.filter(({ kind }) => DECIDING.includes(kind) && kind !== failed)) {
-    course.at(name, step.kind).pass(stepSentence(step))
-  }
 }
 
 interface Drop {

@@ -8,7 +8,7 @@ export interface Scenario {
   readonly actions: readonly Action[]
 }
 
-/** Hosts are named `host-a`, `host-b`, …; each has two pods, `pod-a1` and `pod-a2`. IPv4 only. */
+/** Hosts are named as in the lab: `host1` has the pods `pod1.1` and `pod1.2`. IPv4 only. */
 export interface Setup {
   readonly hosts: number
   readonly encapsulation: 'vxlan' | 'udp'
@@ -16,7 +16,7 @@ export interface Setup {
   readonly exercise?: string
 }
 
-/** Each action runs until no packet is on its way. Absent fields of a change keep their values. */
+/** Each action runs until no packet is in flight. Absent fields of a change keep their values. */
 export type Action =
   | Send
   /** Restarts the engine of a host with other settings. A new MAC is not published until `renew-lease`. */
@@ -37,7 +37,7 @@ export interface Send {
   readonly protocol: 'icmp' | 'tcp' | 'udp'
   /** The name of a pod or a host. */
   readonly from: string
-  /** The name of a pod or a host, or an address. */
+  /** The name of a pod or a host, or an address. A host stands for its underlay address, which needs no tunnel. */
   readonly to: string
   /** Length of the IP packet. For `tcp`: of one data segment behind the handshake; none up to 40. */
   readonly sizeBytes: number
@@ -69,6 +69,7 @@ export interface LinkSettings {
   readonly reorderPercent: number
   /** Share of datagrams in which one bit is flipped; the outer UDP checksum is taken to be absent. */
   readonly corruptPercent: number
+  /** True if a firewall drops the UDP port of the tunnel. */
   readonly isBlocked: boolean
   /** Longer outer IP packets vanish without an ICMP error. */
   readonly mtuBytes: number

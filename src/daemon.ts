@@ -31,7 +31,7 @@ import { awaitHealth, awaitTrial, type InheritedNode } from './node/inherited-no
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
 import { ResumeCheck } from './node/resume.ts'
-import { Operations } from './observe/operations.ts'
+import { Operations, type ServePage } from './observe/operations.ts'
 import { takeServiceVariables } from './observe/systemd.ts'
 import { StateDirectory } from './state/state-directory.ts'
 import { FileStore } from './store/file/file-store.ts'
@@ -78,7 +78,7 @@ interface Daemon extends Context {
  * Runs a node until a signal, a takeover or the loss of its lease. Resolves with the exit code.
  * @throws FlanneletteError at start
  */
-export async function runDaemon(options: RunOptions): Promise<number> {
+export async function runDaemon(options: RunOptions, servePage: ServePage): Promise<number> {
   if (options.detach && !isDetached()) return startDetached().then(() => EXIT.ok)
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
   const clock = systemClock()
@@ -103,6 +103,7 @@ export async function runDaemon(options: RunOptions): Promise<number> {
     ...context,
     run: options,
     service,
+    servePage,
     report: () => agent.report(),
     onTakeover: (stream) => void handover.accept(stream),
   })

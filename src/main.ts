@@ -31,9 +31,13 @@ import type { Writers } from './cli/usage/result.ts'
 import { versionCommand } from './cli/version.ts'
 import { fromGoFlags } from './config/flag-values.ts'
 import { runDaemon } from './daemon.ts'
+import type { ServePage } from './observe/operations.ts'
 
 /** Milliseconds for which a daemon, or an interrupted command, waits for a reader that has stalled. */
 const DRAIN_LIMIT_MS = 1000
+
+/** Only a daemon with `--web-listen` loads the server. */
+const servePage: ServePage = async (...given) => (await import('./web/server/node-page.ts')).serveNodePage(...given)
 
 export interface Output extends Writers {
   /** Format of the line about a failure; default: for operators. */
@@ -56,7 +60,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
       notPermitted: 'not permitted',
       interrupted: 'interrupted',
     })
-    .addCommand(runCommand(runDaemon, exit).version(packageVersion(), '--version', 'print the version'))
+    .addCommand(runCommand((options) => runDaemon(options, servePage), exit).version(packageVersion(), '--version', 'print the version'))
     .addCommand(statusCommand(output, exit))
     .addCommand(labCommand())
     .addCommand(configCommand(output.out, exit))

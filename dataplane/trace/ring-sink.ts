@@ -16,6 +16,8 @@ export interface RecordingOptions {
   readonly sampleOneIn: number
   /** Tests the inner IP packet (DLT_RAW); a super-packet is tested whole. */
   readonly filter: BpfProgram | null
+  /** An idle worker does not wake for heartbeats, so they may be a second apart. Default: false. */
+  readonly isLazy?: boolean
 }
 
 /** No frame is larger: the largest IP packet behind a tunnel header. */

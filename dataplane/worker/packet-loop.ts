@@ -58,6 +58,7 @@ export class PacketLoop {
   #sinks = new Map<number, RingSink>()
   #heartbeats: BigInt64Array[] = []
   #heartbeatDueMs = 0
+  #sleepMs = SLEEP_MS
   /** An MTU that is not in force yet. */
   #nextMtu: number | null = null
   #isStandby = false
@@ -94,7 +95,7 @@ export class PacketLoop {
 
   /** Longest wait before the next {@link turn}, milliseconds. */
   get sleepMs(): number {
-    return this.#heartbeats.length > 0 ? HEARTBEAT_MS : SLEEP_MS
+    return this.#sleepMs
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
@@ -245,6 +246,7 @@ export class PacketLoop {
       this.#sinks.get(serial) ?? new RingSink(this.#memory, ring, options, this.#nowMs)
     this.#sinks = new Map(traces.map((trace) => [trace.serial, sinkOf(trace)]))
     this.#heartbeats = traces.map(({ ring }) => heartbeatCell(ring))
+    this.#sleepMs = traces.every(({ options }) => options.isLazy) ? SLEEP_MS : HEARTBEAT_MS
     this.#engine.setSink(joinSinks([...this.#sinks.values()]))
   }
 

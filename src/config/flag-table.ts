@@ -159,10 +159,16 @@ const PROBES = [
     'IP address and TCP port of /metrics, /healthz and /readyz; :PORT is on loopback (default: not served)',
   ),
   own.choice('metrics-peers', 'mode', ['on', 'off'], 'metrics for each peer'),
+  own.text(
+    'web-listen',
+    'address:port',
+    '',
+    'IP address and TCP port of the web page, whose URL is in web-url in the state directory; :PORT is on loopback (default: not served)',
+  ),
   own.list(
     'http-allow-host',
     'name',
-    'DNS name under which probes and metrics are served, besides localhost and the host name (repeatable)',
+    'DNS name under which probes, metrics and the web page are served, besides localhost and the host name (repeatable)',
   ),
   own.integer(
     'peer-keepalive',

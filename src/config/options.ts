@@ -64,6 +64,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly healthzPort: number
   /** Address of the metrics and health server; absent: it is disabled. */
   readonly metricsAddress?: ListenAddress
+  /** Absent: the web page is not served. */
+  readonly webListen?: ListenAddress
   /** True if each peer has metrics. */
   readonly metricsPeers: boolean
   /** DNS names under which probes and metrics are served; lower case, without a final dot. */
@@ -97,6 +99,8 @@ export function runOptions(values: FlagValues): RunOptions {
     throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
   }
   const etcd = etcdOptions(values)
+  const metrics = values.last('metrics-address')
+  const web = values.last('web-listen')
   return {
     store: values.text('store'),
     etcd,
@@ -113,7 +117,8 @@ export function runOptions(values: FlagValues): RunOptions {
     blackholeRoute: values.boolean('ip-blackhole-route'),
     healthzIp: addressText(values.last('healthz-ip')),
     healthzPort: values.integer('healthz-port'),
-    ...metricsAddress(values.last('metrics-address')),
+    ...(metrics === null ? {} : { metricsAddress: parseListenAddress(metrics) }),
+    ...(web === null ? {} : { webListen: parseListenAddress(web) }),
     metricsPeers: values.text('metrics-peers') === 'on',
     httpAllowHosts: values.list('http-allow-host').map(parseHostName),
     peerKeepaliveSeconds: values.integer('peer-keepalive'),
@@ -232,13 +237,12 @@ function addressText(value: GivenValue | null): string {
   throw usageError(`${value.asWritten} is not an IP address`, 'give one, such as 127.0.0.1')
 }
 
-/** Parses `--metrics-address`; `:9401` is on loopback. @throws FlanneletteError `usage` */
-function metricsAddress(value: GivenValue | null): { metricsAddress?: ListenAddress } {
-  if (value === null) return {}
+/** Parses an address and a TCP port; `:9401` is on loopback. @throws FlanneletteError `usage` */
+export function parseListenAddress(value: GivenValue): ListenAddress {
   const [, bracketed, plain, portText = ''] = /^(?:\[(.*)\]|([^:]*)):(\d{1,5})$/.exec(value.text) ?? []
   const host = (bracketed ?? plain ?? '') || '127.0.0.1'
   const port = Number(portText)
-  if (port > 0 && port < 65_536 && isIP(host) !== 0) return { metricsAddress: { host, port } }
+  if (port > 0 && port < 65_536 && isIP(host) !== 0) return { host, port }
   const remedy = 'give :PORT for loopback, or ADDRESS:PORT'
   throw usageError(`${value.asWritten} is not an address to listen on`, remedy)
 }

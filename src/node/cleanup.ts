@@ -24,7 +24,7 @@ import {
   sweepRegistry,
 } from '../instances/registry.ts'
 import { publishedFiles } from '../state/published-subnet.ts'
-import { API_SOCKET, STATUS_FILE, StateDirectory } from '../state/state-directory.ts'
+import { API_SOCKET, STATUS_FILE, StateDirectory, WEB_URL_FILE } from '../state/state-directory.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 
 export interface CleanupOptions {
@@ -51,7 +51,7 @@ export interface CleanupPlan {
 }
 
 /** Files of a state directory that only a running daemon needs. */
-const RUNTIME_FILES = [STATUS_FILE, API_SOCKET, 'lock']
+const RUNTIME_FILES = [WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
 const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
 
 /**

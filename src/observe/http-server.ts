@@ -1,4 +1,4 @@
-// Common part of the daemon's two HTTP servers (probes, local socket): no request, and no client that stops reading, may
+// Common part of the HTTP servers (probes, local socket, web page): no request, and no client that stops reading, may
 // end the daemon, fill its memory, or lock out other clients.
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -27,7 +27,7 @@ export const HTTP_LIMITS: HttpLimits = { requestMs: 10_000, silenceMs: 10_000, c
 /** Answers a request by its URL, for any method. An exception is answered with status 500. */
 export type Answer = (url: URL, response: ServerResponse) => void | Promise<void>
 
-/** A server that does not listen yet. */
+/** A server that does not listen yet. It emits `invalidPath` for a request that does not reach `answer`. */
 export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMITS): Server {
   const connectionsCheckingInterval = Math.min(CHECK_MS, limits.requestMs)
   const server = createServer(
@@ -36,6 +36,7 @@ export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMIT
       request.resume()
       const url = urlOf(request.url)
       if (url === null) {
+        server.emit('invalidPath')
         response.writeHead(400, PLAIN_TEXT).end('invalid path\n')
         return
       }

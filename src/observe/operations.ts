@@ -2,13 +2,15 @@
 // the same status and the same conditions; none changes the node.
 
 import { join } from 'node:path'
+import { writeFileAtomically } from '../base/atomic-file.ts'
+import { fileProblem, removeOwnFile } from '../base/own-file.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import { Reconciler, type Watch } from '../base/reconciler.ts'
 import type { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../config/options.ts'
 import type { NodeReport } from '../node/node-report.ts'
-import { API_SOCKET } from '../state/state-directory.ts'
+import { API_SOCKET, WEB_URL_FILE } from '../state/state-directory.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { PeerWatch } from '../status/peer-watch.ts'
 import { statusLine } from '../status/status-line.ts'
@@ -26,7 +28,23 @@ import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
 /** Interval at which systemd receives the status line, milliseconds. */
 const STATUS_LINE_MS = 1000
 
+/** The server of `--web-listen`. It belongs to a higher layer, so main.ts provides it. */
+export interface PageServer {
+  /** With the token. */
+  readonly url: string
+  close(): Promise<void>
+}
+
+/** What the server of the page reads of its daemon. */
+export interface PageSources extends Pick<OperationsOptions, 'run' | 'descriptors'> {
+  /** The latest status of any output: with many peers it is expensive to compute. */
+  readonly status: () => DaemonStatus
+}
+
+export type ServePage = (address: ListenAddress, sources: PageSources) => Promise<PageServer>
+
 export interface OperationsOptions {
+  readonly servePage?: ServePage
   readonly report: () => NodeReport
   readonly store: MeteredStore
   readonly clock: Clock
@@ -41,6 +59,7 @@ export interface OperationsOptions {
     | 'healthzIp'
     | 'healthzPort'
     | 'metricsAddress'
+    | 'webListen'
     | 'metricsPeers'
     | 'httpAllowHosts'
     | 'peerKeepaliveSeconds'
@@ -61,6 +80,8 @@ export class Operations {
   readonly #api: ApiServer
   readonly #probes: ProbeServer
   #metricsPage: typeof metricsPage | null = null
+  #lastStatus: DaemonStatus | null = null
+  #page: PageServer | null = null
   #systemd: SystemdNotifier | null = null
   #keepalive: Watch | null = null
   #statusLine: Reconciler | null = null
@@ -92,12 +113,14 @@ export class Operations {
 
   /** Serves probes and metrics, and sends keepalives. @throws FlanneletteError `port-busy`, `not-permitted` */
   async listen(): Promise<void> {
-    const { run, clock, descriptors } = this.#options
+    const { run, clock, descriptors, servePage } = this.#options
     this.#lag.start()
     // Loaded now: at the first scrape the daemon may be out of file descriptors, or its package may have been upgraded.
     if (run.metricsAddress !== undefined) this.#metricsPage = (await import('./metrics.ts')).metricsPage
     if (run.peerKeepaliveSeconds > 0) this.#keepalive = await startKeepalive(this.#watch, clock)
     await this.#probes.start(descriptors)
+    if (run.webListen === undefined || servePage === undefined) return
+    this.#page = await servePage(run.webListen, { run, descriptors, status: () => this.#lastStatus ?? this.#status() })
   }
 
   /** Starts the outputs that only one daemon of a node may have. @throws FlanneletteError `usage` */
@@ -106,6 +129,7 @@ export class Operations {
     await this.#api.start(descriptors)
     this.#systemd = await SystemdNotifier.open(service, log)
     await this.#file.start()
+    this.#publishUrl(this.#page)
     this.#sendStatusLine()
     if (this.#systemd === null) return
     const check = async () => this.#sendStatusLine()
@@ -130,7 +154,7 @@ export class Operations {
     if (successorPid !== undefined) this.#systemd?.handOver(successorPid)
     this.#stopSending()
     this.#file.release()
-    await Promise.all([this.#probes.drain(), this.#api.drain()])
+    await Promise.all([this.#probes.drain(), this.#api.drain(), this.#page?.close()])
   }
 
   stop(): void {
@@ -139,6 +163,23 @@ export class Operations {
     this.#probes.stop()
     this.#api.stop()
     this.#file.stop()
+    void this.#page?.close()
+    this.#publishUrl(null)
+  }
+
+  /** The log has more readers than the local socket, so it only names the file. A full disk must not stop the node. */
+  #publishUrl(page: PageServer | null): void {
+    const { run, log } = this.#options
+    const path = join(run.stateDirectory, WEB_URL_FILE)
+    try {
+      if (page === null) removeOwnFile(path)
+      else {
+        writeFileAtomically(path, `${page.url}\n`, { mode: 0o600, durable: false })
+        log.info('web-listening', `serving the web page; its URL is in ${path}`)
+      }
+    } catch (error) {
+      log.warn('web-url-not-written', `cannot update ${path}: ${fileProblem(error)}`)
+    }
   }
 
   #stopSending(): void {
@@ -149,10 +190,11 @@ export class Operations {
   }
 
   #status(report = this.#health.report()): DaemonStatus {
-    return {
+    this.#lastStatus = {
       ...statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health }),
       launch: this.#launch,
     }
+    return this.#lastStatus
   }
 
   #metricSources(): MetricSources {

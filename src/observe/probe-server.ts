@@ -92,7 +92,7 @@ export class ProbeServer {
  * Prevents DNS rebinding: a web page whose name resolves to this host sends that name. An IP address cannot be rebound,
  * and a client without the header, such as a load balancer with HTTP/1.0, is not a browser.
  */
-function isAllowedHost(header: string | undefined, allowed: readonly string[]): boolean {
+export function isAllowedHost(header: string | undefined, allowed: readonly string[]): boolean {
   if (header === undefined || header === '') return true
   const [, bracketed, plain] = /^(?:\[(.+)\]|([^:]+?)\.?)(?::\d*)?$/.exec(header.toLowerCase()) ?? []
   const name = bracketed ?? plain ?? ''

@@ -17,6 +17,7 @@ import { refuseRequest } from './http-server.ts'
 const MAX_READERS = 8
 /** Interval at which records are taken, milliseconds. */
 const TAKE_MS = 10
+const LAZY_TAKE_MS = 1000
 const LAST_DROPS_PER_REASON = 16
 
 export class TraceServer {
@@ -36,20 +37,21 @@ export class TraceServer {
     if (pathname === '/drops') return this.#stream(tracer, (worker) => worker.recordDrops(), response)
     const options = parseRecordingQuery(searchParams)
     if (typeof options === 'string') return refuseRequest(response, 400, options)
-    return this.#stream(tracer, (worker) => worker.recordSteps(options), response)
+    return this.#stream(tracer, (worker) => worker.recordSteps(options), response, options.isLazy)
   }
 
-  async #stream(tracer: Tracer, record: (worker: WorkerTraces) => Recording, response: ServerResponse): Promise<void> {
+  async #stream(tracer: Tracer, record: (worker: WorkerTraces) => Recording, response: ServerResponse, isLazy = false): Promise<void> {
     const recordings = new Recordings(tracer, record)
     const take = (): RecordChunk[] => {
       const chunks = recordings.take()
       for (const { lost } of chunks) this.#lostRecords += lost
       return chunks
     }
+    const takeMs = isLazy ? LAZY_TAKE_MS : TAKE_MS
     const timer = setInterval(() => {
       if (response.headersSent && !response.writableNeedDrain) sendChunks(take(), response)
       recordings.followWorkers()
-    }, TAKE_MS)
+    }, takeMs)
     this.#readers += 1
     response.on('close', () => {
       this.#readers -= 1

@@ -18,6 +18,8 @@ import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 
 /** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
 export const API_SOCKET = 'api.sock'
+/** Holds the URL of the web page, with its token. */
+export const WEB_URL_FILE = 'web-url'
 export const STATUS_FILE = 'status.json'
 /** Longest wait for a daemon that is stopping, milliseconds. */
 const CLAIM_TIMEOUT_MS = 2000

@@ -27,8 +27,8 @@ export function recordsContentType(): string {
   return `application/x-flannelette-records; format=${format}`
 }
 
-export function recordingQuery({ snapBytes, sampleOneIn, filter }: Partial<RecordingOptions>): URLSearchParams {
-  const given = Object.entries({ snap: snapBytes, sample: sampleOneIn, filter }).filter(([, one]) => one !== undefined)
+export function recordingQuery({ snapBytes, sampleOneIn, filter, isLazy }: Partial<RecordingOptions>): URLSearchParams {
+  const given = Object.entries({ snap: snapBytes, sample: sampleOneIn, filter, lazy: isLazy }).filter(([, one]) => one !== undefined)
   return new URLSearchParams(Object.fromEntries(given.map(([name, value]) => [name, JSON.stringify(value)])))
 }
 
@@ -37,13 +37,13 @@ export function parseRecordingQuery(query: URLSearchParams): RecordingOptions | 
   const snapBytes = Number(query.get('snap') ?? DEFAULT_SNAP_BYTES)
   const sampleOneIn = Number(query.get('sample') ?? 1)
   const filter = parseJson(query.get('filter') ?? 'null')
-  if ([...query.keys()].some((name) => !['snap', 'sample', 'filter'].includes(name))) {
-    return 'the parameters are snap, sample and filter; for steps as JSON run flannelette trace'
+  if ([...query.keys()].some((name) => !['snap', 'sample', 'filter', 'lazy'].includes(name))) {
+    return 'the parameters are snap, sample, filter and lazy; for steps as JSON run flannelette trace'
   }
   if (!isCount(snapBytes, MAX_SNAP_BYTES)) return `the snap length must be an integer from 1 to ${MAX_SNAP_BYTES}`
   if (!isCount(sampleOneIn, MAX_SAMPLE_ONE_IN)) return `the sample must be an integer from 1 to ${MAX_SAMPLE_ONE_IN}`
   if (filter !== null && !isBpfProgram(filter)) return 'the filter is not a valid classic BPF program'
-  return { snapBytes, sampleOneIn, filter }
+  return { snapBytes, sampleOneIn, filter, ...(query.get('lazy') === 'true' ? { isLazy: true } : {}) }
 }
 
 function isCount(value: number, most: number): boolean {

@@ -1,8 +1,7 @@
 // `flannelette lab demo`: brings a lab up, pings every pair of pods, measures throughput, prints leases and the steps
-// of one ping, suggests the next commands, and runs until Ctrl-C.
+// of one ping, suggests the next commands, and serves the web page until Ctrl-C.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../base/errors.ts'
 import { table } from '../../base/table.ts'
 import { paint, type Terminal, terminalOf } from '../../base/terminal.ts'
@@ -13,10 +12,11 @@ import { followJourneys } from '../../trace/journey/live.ts'
 import { summarizePacket } from '../../trace/packet-summary.ts'
 import { journeyTree } from '../../trace/view/journey-text.ts'
 import { interruption } from '../interruption.ts'
-import { labDaemons } from '../trace/traced-daemons.ts'
+import { labDaemons } from '../../lab/traced-daemons.ts'
 import { CliCommand } from '../usage/command.ts'
 import { iperfText, labStatusText, pingMatrix, suggestions } from './output.ts'
 import { type LabFlags, printResult } from './subcommand.ts'
+import { serveUntil } from './web.ts'
 
 const TRACED_PINGS = 10
 /** Longest wait for their steps, milliseconds. */
@@ -63,9 +63,9 @@ async function runDemo(flags: DemoFlags): Promise<number> {
     toured = !signal.aborted
     if (toured) printResult(flags, { name: lab.name, worked }, '')
     if (flags.once !== true && toured) {
-      process.stderr.write(`\n${suggestions(lab.report())}\nthe lab stays up until Ctrl-C\n`)
-      // A timer keeps the process alive; the abort ends the loop by throwing.
-      for (;;) await pause(1 << 30, undefined, { signal })
+      await serveUntil(signal, lab, {}, (url) =>
+        progress(`\n${suggestions(lab.report())}\nopen in a browser: ${url}\nthe lab stays up until Ctrl-C`),
+      )
     }
   } catch (error) {
     // Ctrl-C ends the programs of the lab as well; their errors are not shown.

@@ -20,6 +20,7 @@ import { execCommand, logsCommand, shellCommand } from './members.ts'
 import { iperfText, labListText, labStatusText, lostText, pingMatrix, pingText, suggestions } from './output.ts'
 import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
 import { twinCommand } from './twin.ts'
+import { webCommand } from './web.ts'
 
 export function labCommand(): CliCommand {
   return new CliCommand('lab')
@@ -35,6 +36,7 @@ export function labCommand(): CliCommand {
     .addCommand(upCommand())
     .addCommand(listCommand())
     .addCommand(statusCommand())
+    .addCommand(webCommand())
     .addCommand(logsCommand())
     .addCommand(shellCommand())
     .addCommand(execCommand())

@@ -168,7 +168,7 @@ export function suggestions(report: LabReport, command = invocation()): string {
   if (first !== undefined && last !== undefined && first !== last) {
     words.push(`iperf ${first.name} ${last.name}`, `exec ${first.name} -- ping -c 3 ${last.address}`)
   }
-  words.push('fault loss 1', 'heal', 'down')
+  words.push('web', 'fault loss 1', 'heal', 'down')
   const lines = words.map(
     (text) => `  ${command} lab ${text.includes(' -- ') ? text.replace(' -- ', `${name} -- `) : text + name}`,
   )

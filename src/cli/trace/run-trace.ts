@@ -11,9 +11,9 @@ import { interruption } from '../interruption.ts'
 import { type CaptureFlags, captureOutput, waitForPipeReader } from './capture-output.ts'
 import { NatLookup } from './nat.ts'
 import { watchQueueDrops } from './queue-drops.ts'
-import { type JourneySelection, type SelectionFlags, selectJourneys } from './selection.ts'
+import { type JourneySelection, type SelectionFlags, selectJourneys } from '../../trace/journey/selection.ts'
 import { type OutputFlags, pageOutput, standardOutput, type TraceOutput } from './trace-outputs.ts'
-import { type DaemonFlags, daemonsToTrace } from './traced-daemons.ts'
+import { type DaemonFlags, daemonsToTrace } from '../../lab/traced-daemons.ts'
 import { installWiresharkProfile } from './wireshark.ts'
 
 /** Default count for outputs that hold all packets in memory. */

@@ -1,36 +1,19 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
 import { Option } from 'commander'
-import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
-import { EXIT, FlanneletteError, usageError } from '../../base/errors.ts'
+import { EXIT, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { askNodeView } from '../../doctor/node-view.ts'
-import { headerBytesOf, type ImaginedPacket } from '../../doctor/why/course.ts'
-import { routeDetails } from '../../doctor/why/kernel.ts'
-import { LabScope } from '../../doctor/why/lab-scope.ts'
-import { isInOwnSubnet } from '../../doctor/why/leases.ts'
-import { nodeScope } from '../../doctor/why/node-scope.ts'
-import { linkWithAddress, readStack } from '../../doctor/why/stack.ts'
-import { answerWhy, type WhyAnswer } from '../../doctor/why/walk.ts'
-import { familyOf } from '../../host/packet.ts'
-import { sharesNetwork } from '../../host/process.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
+import { addressIn, askLab, askNode, type PacketOptions } from '../../doctor/why/question.ts'
 import { Lab } from '../../lab/lab.ts'
 import { labNames } from '../../lab/lab-state.ts'
 import { impliedLab } from '../../lab/lifecycle.ts'
-import { checkCount } from '../../lab/plan.ts'
 import { writePage } from '../../trace/web/html.ts'
 import { chooseStateDirectory, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
 import { whyData, whyPage, whyText } from './why-output.ts'
 
-interface Flags {
-  readonly 6?: boolean
-  readonly tcp?: number
-  readonly udp?: number
-  readonly size?: number
-  readonly mayFragment?: boolean
+interface Flags extends PacketOptions {
   readonly html?: string
   readonly name?: string
   readonly stateDir?: string
@@ -66,70 +49,9 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
         throw usageError(`"${name}" is not an address`, 'give two addresses; names are known only in a lab')
       }
       const isLab = name !== undefined || flags.name !== undefined
-      const answer = isLab ? await askLab(from, to, flags) : await askNode(from, to, flags)
+      const answer = isLab ? await askLab(Lab.enter(flags.name ?? impliedLab()), from, to, flags) : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)
       out(resultText(flags.output, whyData(answer), whyText(answer, terminalOf(process.stdout))))
       if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
       exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
     })
-}
-
-/** Returns the address as `ip` prints it; `null` for other text. */
-function addressIn(word: string): string | null {
-  const address = parseIpAddress(word)
-  return address === null ? null : formatAddress(address)
-}
-
-/** The first port of the kernel's default ip_local_port_range. */
-const SOURCE_PORT = 32768
-const PING_PAYLOAD_BYTES = 56
-const NOT_ROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8']
-
-function packetOf(source: string, destination: string, flags: Flags): ImaginedPacket {
-  const family = familyOf(source)
-  if (family !== familyOf(destination)) {
-    throw usageError(`${source} and ${destination} are of different families`, 'give two IPv4 or two IPv6 addresses')
-  }
-  const special = [source, destination].find((address) => NOT_ROUTED.some((prefix) => covers(prefix, address)))
-  if (special) throw usageError(`${special} is not a routed unicast address`, 'give the address of a pod or a host')
-  const destinationPort = flags.tcp ?? flags.udp
-  const protocol = destinationPort === undefined ? 'icmp' : flags.tcp === undefined ? 'udp' : 'tcp'
-  if (destinationPort !== undefined) checkCount(`--${protocol}`, destinationPort, 1, 65535)
-  const least = headerBytesOf({ family, protocol })
-  const { size: sizeBytes = protocol === 'tcp' ? least : least + PING_PAYLOAD_BYTES, mayFragment = false } = flags
-  checkCount('--size', sizeBytes, least, 65535)
-  const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }
-  return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
-}
-
-async function askLab(from: string, to: string, flags: Flags): Promise<WhyAnswer> {
-  const lab = Lab.enter(flags.name ?? impliedLab())
-  const family = flags[6] || [from, to].some((word) => familyOf(word) === 'IPv6') ? 6 : 4
-  const sender = lab.endpoint(addressIn(from) ?? from, family)
-  const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
-  const scope = new LabScope(lab)
-  const stack = await scope.stack(sender.name)
-  if (addressIn(from) !== null) return answerWhy(scope, packet)
-  // A host has several addresses, of which its route selects one.
-  const route = await routeDetails(stack, { packet: { ...packet, source: undefined, direction: 'output' } })
-  return answerWhy(scope, { ...packet, source: route?.prefsrc ?? packet.source })
-}
-
-async function askNode(from: string, to: string, flags: Flags): Promise<WhyAnswer> {
-  const packet = packetOf(addressIn(from)!, addressIn(to)!, flags)
-  const view = await askNodeView(await chooseStateDirectory(flags.stateDir))
-  const { status, stateDirectory } = view
-  if (status?.node == null) {
-    const remedy = 'check it with flannelette status; for a lab, give names or --name'
-    throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
-  }
-  if (view.alive && !sharesNetwork(status.pid)) {
-    const remedy = `run the command there: nsenter -t ${status.pid} -n flannelette why …`
-    throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
-  }
-  const stack = await readStack('this node', undefined, view)
-  if (![packet.source, packet.destination].some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
-    const remedy = `run the command on the node of one of them; this node has ${status.lease?.subnet}`
-    throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
-  }
-  return answerWhy(nodeScope(stack), packet)
 }

@@ -1,6 +1,7 @@
-// Starts the page.
+// Starts the page that a lab or a daemon serves.
 import { render } from 'preact'
-import { STEPS } from '../../../dataplane/index.ts'
+import { App } from '../page/app.tsx'
 import '../page/page.css'
+import { liveSource } from './live-source.ts'
 
-render(<p>{Object.keys(STEPS).join(' ')}</p>, document.body)
+render(<App source={liveSource} />, document.body)

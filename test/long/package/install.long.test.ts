@@ -89,6 +89,7 @@ test.for([
 
   await machine.run(step('Install', block))
   await machine.run(`cd ${prefix}/share; ls man/man1/flannelette-run.1.gz {bash-completion,zsh,fish}/*/*flannelette*`)
+  await machine.run(`ls ${prefix}/lib/flannelette/dist/web/{live,playground}/{index.html,app.js,app.css}`)
   expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
   expect(await machine.attempt('flannelette doctor --preflight')).toMatchObject({
     exitCode: 1,

@@ -77,8 +77,9 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 test('it contains the program and its pages, and nothing that only development needs', () => {
   const ours =
-    /^(docs\/trace\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg)|docs\/status\.schema\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|package\.json)$/
+    /^(dist\/web\/(live|playground)\/(index\.html|app\.js|app\.css)|docs\/trace\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg|png|cast)|docs\/status\.schema\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|package\.json)$/
   expect(packed.filter((path) => !ours.test(path))).toEqual([])
+  expect(packed).toContain('dist/web/playground/app.js')
   expect(packed).toContain('dist/src/launcher.cjs')
   expect(packed).toContain('dist/dataplane/memory/kernels.generated.js')
 })
@@ -138,7 +139,9 @@ describe('a lab of the installed package', () => {
   afterAll(() => void lab('down'))
 
   test('comes up, carries packets between all pods, and goes down', () => {
-    for (const words of [['up', '--hosts', '2', '--pods', '1'], ['ping', 'all'], ['down']]) {
+    // A daemon with this flag does not start without the files of the page.
+    const up = ['up', '--hosts', '2', '--pods', '1', '--daemon-arg=--web-listen=:9402']
+    for (const words of [up, ['ping', 'all'], ['down']]) {
       expect(lab(...words)).toEqual({
         status: 0,
         stdout: expect.any(String),

@@ -19,6 +19,7 @@ test.each([
   ['http-allow-host', 'Node1.example.org.', { httpAllowHosts: ['node1.example.org'] }],
   ['peer-keepalive', '2m', { peerKeepaliveSeconds: 120, tunnelFlags: ['--peer-keepalive'] }],
   ['healthz-ip', '::1', { healthzIp: '::1' }],
+  ['web-listen', ':9402', { webListen: { host: '127.0.0.1', port: 9402 } }],
   ['metrics-address', ':9401', { metricsAddress: { host: '127.0.0.1', port: 9401 } }],
   ['metrics-address', '[::1]:9401', { metricsAddress: { host: '::1', port: 9401 } }],
   ['metrics-address', '0.0.0.0:80', { metricsAddress: { host: '0.0.0.0', port: 80 } }],
@@ -35,6 +36,7 @@ describe.each([
   ['public-ipv6', ['::', '::1', 'fe80::1', 'ff02::1', '::ffff:192.0.2.1', '192.0.2.1', 'fd00::1%eth0', 'host']],
   ['subnet-lease-renew-margin', ['0', '1440', '-1', '1.5', 'x', '']],
   ['http-allow-host', ['node1:9401', 'http://node1', '*']],
+  ['web-listen', ['9402', 'localhost:9402']],
   ['healthz-ip', ['localhost']],
   ['metrics-address', ['9401', ':0', ':65536', 'localhost:9401', '::1:9401']],
 ])('--%s', (flag, texts) => {

@@ -1,10 +1,10 @@
 // Which journeys `trace` prints. A match on any node selects the packet with all its steps.
 import type { BpfProgram } from '../../../dataplane/index.ts'
-import { compileExpression } from '../../trace/filter/expression.ts'
-import { compileFilter, type FilterOptions } from '../../trace/filter/trace-filter.ts'
-import { subjectOfTrace } from '../../trace/filter/trace-subject.ts'
-import { hasFailed, type Journey } from '../../trace/journey/journey.ts'
-import type { AddressNames } from '../../trace/packet-trace.ts'
+import { compileExpression } from '../filter/expression.ts'
+import { compileFilter, type FilterOptions } from '../filter/trace-filter.ts'
+import { subjectOfTrace } from '../filter/trace-subject.ts'
+import { hasFailed, type Journey } from './journey.ts'
+import type { AddressNames } from '../packet-trace.ts'
 
 export interface SelectionFlags extends Omit<FilterOptions, 'inner'> {
   readonly drops?: boolean

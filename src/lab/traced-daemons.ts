@@ -1,10 +1,10 @@
 // Finds the daemons that `trace` reads: that of this node, those of a lab, or those behind given sockets.
-import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { localSocketError } from '../../base/local-socket.ts'
-import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { apiSocketOf } from '../../instances/daemon-arguments.ts'
-import { selectDaemon } from '../../instances/registry.ts'
-import { findStatus, type StatusLocation } from '../../instances/status-source.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
+import { localSocketError } from '../base/local-socket.ts'
+import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
+import { apiSocketOf } from '../instances/daemon-arguments.ts'
+import { selectDaemon } from '../instances/registry.ts'
+import { findStatus, type StatusLocation } from '../instances/status-source.ts'
 import {
   currentLabHost,
   currentNamespace,
@@ -12,10 +12,10 @@ import {
   type LabState,
   labNames,
   requireLabState,
-} from '../../lab/lab-state.ts'
-import { impliedLab } from '../../lab/lifecycle.ts'
-import type { TracedDaemon } from '../../trace/journey/live.ts'
-import type { AddressNames } from '../../trace/packet-trace.ts'
+} from './lab-state.ts'
+import { impliedLab } from './lifecycle.ts'
+import type { TracedDaemon } from '../trace/journey/live.ts'
+import type { AddressNames } from '../trace/packet-trace.ts'
 
 export interface DaemonFlags {
   readonly lab?: string
@@ -69,7 +69,8 @@ async function daemonsAt(locations: readonly StatusLocation[]): Promise<FoundDae
   return { daemons, names: new Map(), skipped: [] }
 }
 
-async function daemonAt(location: StatusLocation, hostName?: string): Promise<FoundDaemons['daemons'][number]> {
+/** @throws FlanneletteError if the daemon cannot be traced */
+export async function daemonAt(location: StatusLocation, hostName?: string): Promise<FoundDaemons['daemons'][number]> {
   const { isLive, status } = await findStatus(location)
   const { pid, node, lease, dataplane } = status
   const socketPath = location.apiSocket ?? apiSocketOf(pid, location.stateDirectory)

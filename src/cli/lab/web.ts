@@ -1,0 +1,40 @@
+// `flannelette lab web`: serves the web page of a lab until Ctrl-C.
+import { once } from 'node:events'
+import { parseListenAddress } from '../../config/options.ts'
+import { Lab } from '../../lab/lab.ts'
+import { interruption } from '../interruption.ts'
+import type { CliCommand } from '../usage/command.ts'
+import { type LabFlags, labSubcommand } from './subcommand.ts'
+
+interface WebFlags {
+  readonly listen?: string
+}
+
+export function webCommand(): CliCommand {
+  return labSubcommand('web', 'serve a web page with packets, tables and traffic, and print its URL')
+    .option('--listen <address:port>', 'IP address and TCP port; :PORT is on loopback (default: a free port there)')
+    .example('flannelette lab web', 'serve the page to this machine')
+    .example('flannelette lab web --listen 192.0.2.1:9402', 'serve it to a classroom')
+    .note('The URL contains a token. It lets its holder read the packets of the lab, and change nothing.')
+    .action((flags: LabFlags & WebFlags) =>
+      serveUntil(interruption(), Lab.enter(flags.name), flags, (url) => {
+        process.stdout.write(`${url}\n`)
+        process.stderr.write('open this URL in a browser; Ctrl-C ends the server\n')
+      }),
+    )
+}
+
+/** Serves the page until the signal aborts. @throws FlanneletteError `usage`, `port-busy` */
+export async function serveUntil(
+  signal: AbortSignal,
+  lab: Lab,
+  { listen }: WebFlags,
+  announce: (url: string) => void,
+): Promise<void> {
+  const address = listen === undefined ? undefined : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
+  const { serveLabPage } = await import('../../web/server/lab-page.ts')
+  const server = await serveLabPage(lab.name, address)
+  announce(server.url)
+  if (!signal.aborted) await once(signal, 'abort')
+  await server.close()
+}

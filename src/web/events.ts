@@ -1,0 +1,34 @@
+// The server-sent events from server/ to live/. Their data is JSON, extended by the bigints and bytes that journeys hold.
+
+/** A `problem` holds until the next value; one that comes with a value is about that value. */
+export interface PageEvent<T> {
+  readonly value?: T
+  readonly problem?: string
+}
+
+export function encodeEvent(event: PageEvent<unknown>): string {
+  const json = JSON.stringify(event, function (this: Record<string, unknown>, key, value) {
+    // `value` has passed toJSON, which the byte arrays of Node have.
+    const raw = this[key]
+    if (raw instanceof Uint8Array) return { $bytes: btoa(raw.reduce((text, byte) => text + String.fromCharCode(byte), '')) }
+    return typeof raw === 'bigint' ? { $bigint: String(raw) } : value
+  })
+  return `data: ${json}\n\n`
+}
+
+/** Yields the events that each chunk of the body completes. @throws Error if the connection breaks */
+export async function* decodeEvents<T>(body: ReadableStream<Uint8Array>): AsyncGenerator<PageEvent<T>[]> {
+  const reader = body.getReader()
+  const decoder = new TextDecoder()
+  let rest = ''
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    const texts = (rest + decoder.decode(chunk.value, { stream: true })).split('\n\n')
+    rest = texts.pop()!
+    if (texts.length > 0) yield texts.map((text) => JSON.parse(text.slice('data: '.length), revive))
+  }
+}
+
+function revive(_: string, value: { $bytes?: string; $bigint?: string } | null): unknown {
+  if (value?.$bytes !== undefined) return Uint8Array.from(atob(value.$bytes), (letter) => letter.charCodeAt(0))
+  return value?.$bigint === undefined ? value : BigInt(value.$bigint)
+}

@@ -1,0 +1,86 @@
+// Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
+import { decodeEvents } from '../events.ts'
+import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
+
+const MOST_JOURNEYS = 200
+const RETRY_MS = 1000
+/** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */
+const HIDDEN_TRACE_MS = 600_000
+
+export const liveSource: ClusterSource = {
+  watchCluster(watcher) {
+    const onValue = (snapshots: ClusterSnapshot[]) => watcher.onValue(snapshots.at(-1)!)
+    return whileVisible(0, (signal) => follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal))
+  },
+  watchJourneys(filter, watcher) {
+    let recent: RecentJourneys = { journeys: [], omitted: 0 }
+    const onValue = (added: RecentJourneys['journeys'][]) => {
+      const all = recent.journeys.concat(...added)
+      const journeys = all.slice(-MOST_JOURNEYS)
+      recent = { journeys, omitted: recent.omitted + all.length - journeys.length }
+      watcher.onValue(recent)
+    }
+    const path = `journeys?${new URLSearchParams({ filter })}`
+    return whileVisible(HIDDEN_TRACE_MS, (signal) => follow(path, { onValue, onProblem: (text) => watcher.onProblem(text) }, signal))
+  },
+  tables: (host) => ask('tables', { host }),
+  why: (question) => ask('why', { ...question, sizeBytes: String(question.sizeBytes) }),
+}
+
+async function ask<T>(path: string, query: Record<string, string>): Promise<T> {
+  const response = await get(`${path}?${new URLSearchParams(query)}`)
+  for await (const [event] of decodeEvents<T>(response.body!)) {
+    if (event?.value === undefined) throw new Error(event?.problem)
+    return event.value
+  }
+  throw new Error('the answer of the server is incomplete; try again')
+}
+
+async function get(path: string, signal: AbortSignal | null = null): Promise<Response> {
+  const response = await fetch(path, { signal }).catch(() => null)
+  if (response === null) throw new Error('the server does not answer; check that flannelette still runs')
+  if (!response.ok) throw new Error((await response.text()).trim())
+  return response
+}
+
+/** Reconnects until the signal aborts. Unlike EventSource, fetch can read the reason of a refusal. */
+async function follow<T>(path: string, watcher: Watcher<T[]>, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      for await (const events of decodeEvents<T>((await get(path, signal)).body!)) {
+        const values = events.flatMap(({ value }) => (value === undefined ? [] : [value]))
+        const { problem } = events.at(-1)!
+        if (values.length > 0) watcher.onValue(values)
+        if (problem !== undefined) watcher.onProblem(problem)
+      }
+    } catch (error) {
+      if (!signal.aborted) watcher.onProblem((error as Error).message)
+    }
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
+  }
+}
+
+/** Aborts `run` when the tab has been hidden for `graceMs`, and starts it again with the tab. Returns what ends both. */
+function whileVisible(graceMs: number, run: (signal: AbortSignal) => Promise<void>): () => void {
+  let running: AbortController | null = null
+  let timer = 0
+  const stop = () => {
+    running?.abort()
+    running = null
+  }
+  const update = () => {
+    clearTimeout(timer)
+    if (document.hidden) timer = window.setTimeout(stop, graceMs)
+    else if (running === null) {
+      running = new AbortController()
+      void run(running.signal)
+    }
+  }
+  document.addEventListener('visibilitychange', update)
+  update()
+  return () => {
+    document.removeEventListener('visibilitychange', update)
+    stop()
+  }
+}

@@ -1,0 +1,110 @@
+// Converts the status and the tables of one daemon to the rows of the page.
+import { DROP_REASON_NAMES, type DropReason, formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import type { InNamespace } from '../../host/command.ts'
+import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { DaemonStatus } from '../../status/daemon-status.ts'
+import type { LeaseStatus } from '../../status/lease-status.ts'
+import type { HostSnapshot, HostTables, LeaseRow, TrafficTotals } from '../../trace/cluster.ts'
+import { askEngines, askHistory } from '../../trace/daemon-tables.ts'
+import type { EngineState } from '../../trace/simulate.ts'
+
+type Node = NonNullable<DaemonStatus['node']>
+type Rows = Omit<HostTables, 'history'>
+
+/** The counters of each reason. */
+const DROP_COUNTERS = DROP_REASON_NAMES.flatMap((reason) =>
+  ['outbound.dropped', 'outbound.lost', 'inbound.dropped', 'inbound.lost'].map((kind) => ({ reason, name: `${kind}.${reason}` })),
+)
+
+/** Returns each text once, without the empty ones. */
+export function distinct(...texts: (string | null | undefined)[]): string[] {
+  return [...new Set(texts.flatMap((text) => text || []))]
+}
+
+/** A host of which at most the lease is known. */
+export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapshot {
+  const addresses = distinct(lease?.publicIp, lease?.publicIpv6)
+  const subnets = distinct(lease?.subnet, lease?.ipv6Subnet)
+  return { name, dataplane: '', state: 'unknown', conditions: [], addresses, subnets, pods: [], settings: {}, traffic: null }
+}
+
+export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
+  const { lease, node, dataplane, health, state, conditions = [] } = status
+  const vtep = node && lease?.backendType === 'vxlan' ? { MAC: node.mac, VNI: `${node.vni}` } : {}
+  return {
+    ...hostOfLease(name, lease),
+    dataplane,
+    state: (health?.ready ?? state === 'ready') ? 'ready' : 'not-ready',
+    conditions: conditions.map(({ message }) => message),
+    settings: node === null ? {} : { ...vtep, ...(node.port > 0 ? { port: `${node.port}` } : {}), MTU: `${node.mtu}` },
+    traffic: trafficOf(status),
+  }
+}
+
+function trafficOf({ counters }: DaemonStatus): TrafficTotals | null {
+  const sentPackets = counters['outbound.packets.passed']
+  if (sentPackets === undefined) return null
+  const drops: Partial<Record<DropReason, number>> = {}
+  for (const { reason, name } of DROP_COUNTERS) if (counters[name]) drops[reason] = (drops[reason] ?? 0) + counters[name]
+  return {
+    sentPackets,
+    sentBytes: counters['outbound.bytes.passed'] ?? 0,
+    receivedPackets: counters['inbound.packets.passed'] ?? 0,
+    receivedBytes: counters['inbound.bytes.passed'] ?? 0,
+    drops,
+  }
+}
+
+export function leaseRow(host: string, { subnet, publicIp, vtepMac, expiresAt }: LeaseStatus): LeaseRow {
+  return { host, subnet, publicIp, mac: vtepMac ?? '', expires: expiresAt }
+}
+
+/** @throws FlanneletteError `daemon-unreachable`, `host-command` */
+export async function readTables(socketPath: string, status: DaemonStatus | null, where: InNamespace = {}): Promise<HostTables> {
+  const history = await askHistory(socketPath)
+  if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
+  const { node, dataplane } = status
+  if (dataplane === 'userspace') return { ...engineRows(node, await askEngines(socketPath)), history }
+  const vteps = dataplane === 'kernel' ? distinct(node.device, node.ipv6Device?.device) : []
+  return { ...(await kernelRows(node, vteps, where)), history }
+}
+
+/** Plain UDP has no MACs: its routes lead straight to the underlay address. */
+function engineRows(node: Node, engines: readonly EngineState[]): Rows {
+  const rows = engines.flatMap(({ entries, settings }, index) =>
+    entries.map(({ prefix, vtep }) => ({
+      subnet: formatPrefix(prefix),
+      address: formatAddress(prefix.address),
+      device: (index > 0 && node.ipv6Device?.device) || node.device,
+      mac: settings.encapsulation === 'vxlan' ? formatMac(vtep.mac) : '',
+      destination: formatAddress(vtep.underlayAddress),
+    })),
+  )
+  const withMac = rows.filter(({ mac }) => mac !== '')
+  return {
+    origin: 'engine',
+    routes: rows.map(({ subnet, mac, address, destination, device }) => ({ subnet, via: mac ? address : destination, device })),
+    neighbours: withMac.map(({ address, mac }) => ({ address, mac })),
+    fdb: [...new Map(withMac.map(({ mac, destination }) => [mac + destination, { mac, destination }])).values()],
+  }
+}
+
+async function kernelRows(node: Node, vteps: readonly string[], where: InNamespace): Promise<Rows> {
+  const neighbours: NeighborInfo[] = []
+  const fdb: FdbInfo[] = []
+  for (const device of vteps) {
+    neighbours.push(...(await showJson<NeighborInfo>('ip', ['neigh', 'show', 'dev', device], where)))
+    fdb.push(...(await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where)))
+  }
+  const networks = distinct(node.network, node.ipv6Network)
+  const routes = (await showFamilies<RouteInfo>(['route', 'show'], where)).filter(
+    ({ dst }) => dst !== 'default' && networks.some((network) => covers(network, dst.split('/')[0]!)),
+  )
+  return {
+    origin: 'kernel',
+    routes: routes.flatMap(({ dst, gateway, dev = '' }) => (gateway ? { subnet: dst, via: gateway, device: dev } : [])),
+    neighbours: neighbours.flatMap(({ dst, lladdr }) => (lladdr ? { address: dst, mac: lladdr } : [])),
+    fdb: fdb.flatMap(({ mac, dst }) => (dst ? { mac, destination: dst } : [])),
+  }
+}

@@ -1,0 +1,110 @@
+// The page of a lab. The lab is opened for each reading, because other commands change its faults and daemons.
+import type { ListenAddress } from '../../config/options.ts'
+import { socketOfView } from '../../doctor/node-view.ts'
+import { askLab } from '../../doctor/why/question.ts'
+import { askStatus } from '../../instances/status-source.ts'
+import { hostsOf } from '../../lab/faults/fault.ts'
+import { describeFault } from '../../lab/faults/table.ts'
+import { type HostReport, Lab } from '../../lab/lab.ts'
+import { hostFiles } from '../../lab/lab-state.ts'
+import { labDaemons } from '../../lab/traced-daemons.ts'
+import type { ClusterSnapshot, HostSnapshot, LeaseRow } from '../../trace/cluster.ts'
+import type { Journey } from '../../trace/journey/journey.ts'
+import { followJourneys } from '../../trace/journey/live.ts'
+import { selectJourneys } from '../../trace/journey/selection.ts'
+import type { ClusterReader } from './cluster-reader.ts'
+import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
+import { WebServer } from './web-server.ts'
+
+/** Holds a whole frame of the lab's links. */
+const SNAP_BYTES = 1536
+const MAX_DELAY_MS = 1000
+const STATUS_LIMIT_MS = 2000
+/** Interval at which a trace checks for daemons that have started or ended, milliseconds. */
+const DAEMON_CHECK_MS = 1000
+
+/** @throws FlanneletteError `port-busy`, `usage` */
+export function serveLabPage(name: string, address: ListenAddress = { host: '127.0.0.1', port: 0 }): Promise<WebServer> {
+  const reader: ClusterReader = {
+    snapshot: async () => snapshotOf(Lab.open(name)),
+    trace: (filter, signal) => traceLab(name, filter, signal),
+    why: async (...question) => askLab(Lab.open(name), ...question),
+    async tables(hostName) {
+      const host = Lab.open(name).host(hostName)
+      return readTables(socketOf(name, host), host.status, { namespace: host.namespace })
+    },
+  }
+  return new WebServer(reader).listen(address, '--listen')
+}
+
+function socketOf(lab: string, { name, status }: HostReport): string {
+  return socketOfView({ status, stateDirectory: hostFiles(lab, name).stateDirectory })
+}
+
+async function snapshotOf(lab: Lab): Promise<ClusterSnapshot> {
+  const { name, hosts, faults } = lab.report()
+  return {
+    kind: 'lab',
+    name,
+    timeMs: Date.now(),
+    hosts: await Promise.all(hosts.map((host) => hostSnapshot(lab, host))),
+    leases: leasesOf(hosts),
+    faults: faults.map((fault) => ({ hosts: hostsOf(fault), text: describeFault(fault) })),
+  }
+}
+
+/** Asks the daemon: the counters in its status file are up to a second old, which would distort rates. */
+async function hostSnapshot(lab: Lab, host: HostReport): Promise<HostSnapshot> {
+  const status = await askStatus(socketOf(lab.name, host), STATUS_LIMIT_MS).catch(() => null)
+  const silent = { dataplane: host.dataplane, state: host.alive ? 'unknown' : 'stopped' } as const
+  const pods = lab.pods.filter((pod) => pod.host === host.name)
+  return {
+    ...(status === null ? { ...hostOfLease(host.name, null), ...silent } : hostOfStatus(host.name, status)),
+    addresses: distinct(host.underlayAddress, host.underlayIpv6),
+    subnets: distinct(host.subnet, host.ipv6Subnet),
+    pods: pods.map(({ name, address, ipv6Address }) => ({ name, addresses: distinct(address, ipv6Address) })),
+  }
+}
+
+/** Returns the leases as peers use them: a host without its store keeps reporting a lease that is gone or changed. */
+function leasesOf(hosts: readonly HostReport[]): LeaseRow[] {
+  const statuses = hosts.flatMap(({ status }) => status ?? [])
+  const informed = statuses.filter(({ store }) => store.reachable)
+  const witnesses = informed.length > 0 ? informed : statuses
+  const leases = witnesses.flatMap(({ lease, peers }) => (lease && witnesses.length === 1 ? [lease, ...peers] : peers))
+  const nameOf = (address: string) => hosts.find(({ underlayAddress }) => underlayAddress === address)?.name ?? address
+  return [...new Map(leases.map((lease) => [lease.subnet, lease])).values()]
+    .map((lease) => leaseRow(nameOf(lease.publicIp), lease))
+    .sort((a, b) => a.host.localeCompare(b.host, 'en', { numeric: true }))
+}
+
+async function traceLab(name: string, filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey>> {
+  const before = startedDaemons(name)
+  const { daemons, names } = await labDaemons(name)
+  const { program } = await selectJourneys(filter, {}, names)
+  const stop = new AbortController()
+  const options = { snapBytes: SNAP_BYTES, maxDelayMs: MAX_DELAY_MS, signal: stop.signal }
+  const source = await followJourneys(daemons, names, program === null ? options : { ...options, filter: program })
+  async function* untilChange(): AsyncGenerator<Journey> {
+    const abort = () => stop.abort()
+    const timer = setInterval(() => (signal.aborted || startedDaemons(name) !== before) && abort(), DAEMON_CHECK_MS)
+    signal.addEventListener('abort', abort)
+    try {
+      yield* source.journeys
+    } finally {
+      clearInterval(timer)
+      signal.removeEventListener('abort', abort)
+    }
+  }
+  return untilChange()
+}
+
+/** Returns their pids as text; empty if the lab is down. */
+function startedDaemons(name: string): string {
+  try {
+    const { hosts } = Lab.open(name).report()
+    return hosts.flatMap(({ status }) => (status === null || status.state === 'starting' ? [] : status.pid)).join()
+  } catch {
+    return ''
+  }
+}

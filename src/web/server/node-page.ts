@@ -1,0 +1,104 @@
+// The page of one node, served by its daemon. Of peers it knows the leases; hosts are named by their public addresses.
+import { addAbortListener } from 'node:events'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { usageError } from '../../base/errors.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { addressIn, askNode } from '../../doctor/why/question.ts'
+import { daemonAt } from '../../lab/traced-daemons.ts'
+import { apiSocketPath, type PageSources, type ServePage } from '../../observe/operations.ts'
+import { WEB_URL_FILE } from '../../state/state-directory.ts'
+import type { DaemonStatus } from '../../status/daemon-status.ts'
+import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import { BASIC_SYNTAX, compileBasicExpression } from '../../trace/filter/basic-expression.ts'
+import { type Journey, journeyOf } from '../../trace/journey/journey.ts'
+import type { TracedNode } from '../../trace/packet-trace.ts'
+import { StepJoiner } from '../../trace/step-joiner.ts'
+import { openTrace, type TraceStream } from '../../trace/trace-stream.ts'
+import type { ClusterReader } from './cluster-reader.ts'
+import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
+import { WebServer } from './web-server.ts'
+
+/** Most peers in a snapshot, which is sent each second. */
+const MOST_PEERS = 250
+
+/**
+ * The token lasts as long as the listener. While no daemon holds the port, another user may bind it and receive the token
+ * from an open page.
+ * @throws FlanneletteError `port-busy`, `usage`
+ */
+export const serveNodePage: ServePage = async (address, sources) => {
+  const { run, descriptors } = sources
+  const name = `web ${address.host} ${address.port}`
+  const [fd] = descriptors.take(name)
+  const token = fd === undefined ? undefined : publishedToken(run.stateDirectory)
+  const server = new WebServer(nodeReader(sources), { token, allowedHosts: run.httpAllowHosts })
+  await server.listen(address, '--web-listen', fd)
+  descriptors.offer(name, () => [server.descriptor])
+  return server
+}
+
+function publishedToken(stateDirectory: string): string | undefined {
+  try {
+    return /\/([\da-f]{32})\//.exec(readOwnFile(join(stateDirectory, WEB_URL_FILE)))?.[1]
+  } catch {
+    return undefined
+  }
+}
+
+function nodeReader({ run, status }: PageSources): ClusterReader {
+  const apiSocket = apiSocketPath(run)
+  const { stateDirectory } = run
+  return {
+    snapshot: async () => snapshotOf(status()),
+    async trace(expression, signal) {
+      // libpcap resolves names in a blocking call, which would stall the daemon.
+      const filter = expression === '' ? undefined : compileBasicExpression(expression)
+      if (filter === null) throw usageError('a daemon cannot use this filter', `use only ${BASIC_SYNTAX}`)
+      const { node } = await daemonAt({ stateDirectory, apiSocket })
+      return journeysOf(node, await openTrace(apiSocket, { isLazy: true, ...(filter && { filter }) }), signal)
+    },
+    async tables(host) {
+      const now = status()
+      if (host !== nameOf(now)) throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
+      return readTables(apiSocket, now)
+    },
+    async why(from, to, packet) {
+      if (addressIn(from) === null || addressIn(to) === null) throw usageError('a node knows no names', 'give two addresses')
+      return askNode(stateDirectory, from, to, packet)
+    },
+  }
+}
+
+function nameOf({ lease }: DaemonStatus): string {
+  return lease?.publicIp ?? 'this node'
+}
+
+function snapshotOf(status: DaemonStatus): ClusterSnapshot {
+  const peers = status.peers.slice(0, MOST_PEERS)
+  const own = hostOfStatus(nameOf(status), status)
+  const notes = status.peers.length > MOST_PEERS ? [`the page lists ${MOST_PEERS} of ${status.peers.length} peers`] : []
+  return {
+    kind: 'node',
+    name: hostname(),
+    timeMs: Date.parse(status.since),
+    hosts: [{ ...own, conditions: [...own.conditions, ...notes] }, ...peers.map((peer) => hostOfLease(peer.publicIp, peer))],
+    leases: [status.lease, ...peers].flatMap((lease) => (lease === null ? [] : leaseRow(lease.publicIp, lease))),
+    faults: [],
+  }
+}
+
+/** One node has no frames to match, and so needs no timer. */
+async function* journeysOf(node: TracedNode, stream: TraceStream, signal: AbortSignal): AsyncGenerator<Journey> {
+  const joiner = new StepJoiner(node, stream.wallOffsetNs)
+  const listener = addAbortListener(signal, stream.close)
+  try {
+    for await (const batch of stream) {
+      const traces = batch.heartbeatNs === undefined ? joiner.add(batch) : joiner.endTurn()
+      for (const trace of traces) yield journeyOf([trace])
+    }
+  } finally {
+    listener[Symbol.dispose]()
+    stream.close()
+  }
+}

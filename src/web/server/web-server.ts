@@ -1,0 +1,220 @@
+// The HTTP server of the page. Every path begins with a token, also on loopback, where other users of the host can
+// connect. No request changes anything. docs/web.md lists the limits.
+//
+//   GET /TOKEN/, app.js, app.css                        the page
+//   GET /TOKEN/cluster                                  events: a snapshot each second
+//   GET /TOKEN/journeys?filter                          events: lists of new journeys
+//   GET /TOKEN/tables?host, why?from&to&protocol&sizeBytes   one event
+//   GET /TOKEN/refusals                                 JSON: refused requests by reason
+import { randomBytes, timingSafeEqual } from 'node:crypto'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { setTimeout as pause } from 'node:timers/promises'
+import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { ListenAddress } from '../../config/options.ts'
+import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, refuseRequest } from '../../observe/http-server.ts'
+import { isAllowedHost } from '../../observe/probe-server.ts'
+import { encodeEvent } from '../events.ts'
+import type { ClusterReader } from './cluster-reader.ts'
+import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
+
+/** Half of the traces that a daemon allows. */
+const MOST_TRACES = 4
+const MOST_FILTER_LENGTH = 256
+const MOST_WAITING_QUESTIONS = 64
+const QUESTION_PAUSE_MS = 50
+/** TCP keepalives find a viewer that has vanished while no packet is sent to it, milliseconds. */
+const KEEPALIVE_MS = 30_000
+/** Destination ports of the packets that Why imagines. */
+const WHY_PACKETS = new Map([['icmp', {}], ['tcp', { tcp: 80 }], ['udp', { udp: 53 }]])
+
+const REFUSALS = {
+  malformed: [400, 'the request is not valid HTTP/1.1'],
+  pipelined: [400, 'wait for an answer before the next request'],
+  host: [403, 'the name in the Host header is not allowed; use an IP address or localhost'],
+  token: [403, 'the token is missing or out of date; open the URL that the lab printed, or that in the file web-url'],
+  path: [404, 'not found'],
+  method: [405, 'the page is read-only; use GET without a body'],
+  'slow-request': [408, 'the request did not arrive in time'],
+  'long-filter': [414, `the filter is longer than ${MOST_FILTER_LENGTH} characters`],
+  traces: [429, `${MOST_TRACES} other filters are in use; use one of them, or close a page`],
+  questions: [429, 'too many questions are waiting; try again'],
+  'large-headers': [431, 'the path and the headers are too long'],
+} as const
+type Refusal = keyof typeof REFUSALS
+const PARSER_REFUSALS: Readonly<Record<string, Refusal>> = {
+  HPE_HEADER_OVERFLOW: 'large-headers',
+  ERR_HTTP_REQUEST_TIMEOUT: 'slow-request',
+}
+
+const SECURITY_HEADERS = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+  'cache-control': 'no-store',
+}
+const EVENTS = { 'content-type': 'text/event-stream', connection: 'close' }
+const FILE_TYPES = { 'index.html': 'text/html', 'app.js': 'text/javascript', 'app.css': 'text/css' }
+
+interface WebOptions {
+  /** Default: 128 random bits. */
+  readonly token?: string | undefined
+  /** As for the probes. */
+  readonly allowedHosts?: readonly string[]
+  /** Longest time in which a request must be received, milliseconds. */
+  readonly requestMs?: number
+}
+
+export class WebServer {
+  readonly #reader: ClusterReader
+  readonly #token: Buffer
+  readonly #allowedHosts: readonly string[]
+  readonly #server: Server
+  readonly #files = readPageFiles()
+  /** By filter; `null` is the key of the snapshots. */
+  readonly #feeds = new Map<string | null, Feed>()
+  readonly #questions = new SerialQueue()
+  readonly #refusals: Partial<Record<Refusal | 'slow-reader', number>> = {}
+  #waitingQuestions = 0
+
+  /** @throws FlanneletteError `usage` if the page is not built */
+  constructor(reader: ClusterReader, { token, allowedHosts = [], requestMs = 5000 }: WebOptions = {}) {
+    this.#reader = reader
+    this.#token = Buffer.from(token ?? randomBytes(16).toString('hex'))
+    this.#allowedHosts = allowedHosts
+    const limits = { ...HTTP_LIMITS, requestMs }
+    this.#server = createHttpServer((url, response) => this.#answer(url, response), limits)
+    this.#server.on('invalidPath', () => this.#count('path'))
+    this.#server.on('connect', (_, socket) => this.#refuseConnection(socket, 'method'))
+    this.#server.on('clientError', ({ code = '' }: NodeJS.ErrnoException, socket) => {
+      const refusal = PARSER_REFUSALS[code] ?? (code.startsWith('HPE_') ? 'malformed' : null)
+      if (refusal === null) socket.destroy()
+      else this.#refuseConnection(socket, refusal)
+    })
+  }
+
+  /** `flag` sets the address; `fd` is an inherited listener. @throws FlanneletteError `port-busy` */
+  async listen({ host, port }: ListenAddress, flag: string, fd?: number): Promise<this> {
+    await once(this.#server.listen(fd === undefined ? { host, port } : { fd }), 'listening').catch((cause: Error) => {
+      const remedy = `choose another address with ${flag}`
+      throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause.message}`, { remedy, cause })
+    })
+    return this
+  }
+
+  /** With the token. A server on all addresses names loopback. */
+  get url(): string {
+    const { address, port } = this.#server.address() as AddressInfo
+    const host = ['0.0.0.0', '::'].includes(address) ? '127.0.0.1' : address
+    return `http://${host.includes(':') ? `[${host}]` : host}:${port}/${this.#token}/`
+  }
+
+  get descriptor(): number {
+    return descriptorOf(this.#server)
+  }
+
+  close(): Promise<void> {
+    for (const feed of this.#feeds.values()) feed.end()
+    return drainServer(this.#server)
+  }
+
+  #answer({ pathname, searchParams }: URL, response: ServerResponse): void {
+    for (const [name, value] of Object.entries(SECURITY_HEADERS)) response.setHeader(name, value)
+    const [, token = '', ...rest] = pathname.split('/')
+    const refusal = this.#check(response.req, Buffer.from(token)) ?? this.#route(rest, searchParams, response)
+    if (refusal === null) return
+    this.#count(refusal)
+    const [status, why] = REFUSALS[refusal]
+    refuseRequest(response.setHeader('connection', 'close'), status, why)
+  }
+
+  #check({ headers, method }: IncomingMessage, token: Buffer): Refusal | null {
+    if (!isAllowedHost(headers.host, this.#allowedHosts)) return 'host'
+    if (token.length !== this.#token.length || !timingSafeEqual(token, this.#token)) return 'token'
+    const hasBody = Number(headers['content-length']) > 0 || 'transfer-encoding' in headers
+    return method !== 'GET' || hasBody ? 'method' : null
+  }
+
+  #route(segments: readonly string[], query: URLSearchParams, response: ServerResponse): Refusal | null {
+    // A response that waits behind another one does not learn that its client has left.
+    if (response.socket === null) return 'pipelined'
+    const path = segments.join('/') || 'index.html'
+    const text = (name: string) => query.get(name) ?? ''
+    if (path === 'cluster') return this.#stream(null, snapshots(this.#reader), response)
+    if (path === 'journeys') return this.#trace(text('filter').trim(), response)
+    if (path === 'tables') return this.#ask(() => this.#reader.tables(text('host')), response)
+    if (path === 'why') return this.#ask(() => this.#why(text), response)
+    const file = path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
+    if (file === undefined) return 'path'
+    if (segments.length === 0) response.writeHead(308, { location: `${this.#token}/` }).end()
+    else response.writeHead(200, { 'content-type': `${file.type}; charset=utf-8` }).end(file.body)
+    return null
+  }
+
+  #trace(filter: string, response: ServerResponse): Refusal | null {
+    if (filter.length > MOST_FILTER_LENGTH) return 'long-filter'
+    const others = [...this.#feeds.keys()].filter((key) => key !== null && key !== filter)
+    return others.length >= MOST_TRACES ? 'traces' : this.#stream(filter, journeys(this.#reader, filter), response)
+  }
+
+  #stream(key: string | null, produce: Producer, response: ServerResponse): null {
+    response.socket?.setTimeout(0).setKeepAlive(true, KEEPALIVE_MS)
+    response.writeHead(200, EVENTS).flushHeaders()
+    const running = this.#feeds.get(key)
+    const feed = running ?? new Feed(() => this.#count('slow-reader'))
+    this.#feeds.set(key, feed)
+    feed.add(response)
+    if (running === undefined) void feed.run(produce).then(() => this.#feeds.delete(key))
+    return null
+  }
+
+  async #why(text: (name: string) => string): Promise<unknown> {
+    const packet = WHY_PACKETS.get(text('protocol'))
+    if (packet === undefined) throw usageError('the protocol is not known', 'use icmp, tcp or udp')
+    return this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
+  }
+
+  /** Questions run programs, so they are answered one at a time. */
+  #ask(question: () => Promise<unknown>, response: ServerResponse): Refusal | null {
+    if (this.#waitingQuestions >= MOST_WAITING_QUESTIONS) return 'questions'
+    this.#waitingQuestions += 1
+    response.setTimeout(0)
+    void this.#questions.run(async () => {
+      this.#waitingQuestions -= 1
+      if (response.destroyed) return
+      const event = await question().then((value) => ({ value }), (error) => ({ problem: inOneLine(error) }))
+      response.setTimeout(HTTP_LIMITS.silenceMs).writeHead(200, EVENTS).end(encodeEvent(event))
+      await pause(QUESTION_PAUSE_MS)
+    })
+    return null
+  }
+
+  #refuseConnection(socket: Duplex, refusal: Refusal): void {
+    const [status, why] = REFUSALS[refusal]
+    this.#count(refusal)
+    socket.on('error', () => {}).write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n${why}\n`)
+    socket.destroy()
+  }
+
+  #count(reason: Refusal | 'slow-reader'): void {
+    this.#refusals[reason] = (this.#refusals[reason] ?? 0) + 1
+  }
+}
+
+/** Reads the files once: no request reaches the file system, and an upgrade cannot mix two versions. */
+function readPageFiles(): Map<string, { readonly type: string; readonly body: Buffer }> {
+  const folder = import.meta.url.endsWith('.ts') ? '../../../dist/web/live/' : '../../../web/live/'
+  const read = (name: string) => readFileSync(new URL(folder + name, import.meta.url))
+  try {
+    return new Map(Object.entries(FILE_TYPES).map(([name, type]) => [name, { type, body: read(name) }]))
+  } catch (error) {
+    throw usageError(`cannot read the web page: ${(error as Error).message}`, 'build it first: npm run build')
+  }
+}

@@ -1,6 +1,16 @@
-// Starts the page.
+// Starts the playground: the views of the web page over a simulated cluster, with controls beside them.
 import { render } from 'preact'
-import { STEPS } from '../../../dataplane/index.ts'
-import '../page/page.css'
+import { App } from '../page/app.tsx'
+import { Problem } from '../page/elements.tsx'
+import { followAddressBar } from './link.ts'
+import { Session } from './session.ts'
+import { Sidebar } from './sidebar.tsx'
+import './playground.css'
 
-render(<p>{Object.keys(STEPS).join(' ')}</p>, document.body)
+try {
+  const session = new Session()
+  followAddressBar(session)
+  render(<App source={session} sidebar={<Sidebar session={session} />} />, document.body)
+} catch (error) {
+  render(<Problem text={`The playground cannot start: ${error}. It needs a browser with WebAssembly SIMD enabled.`} />, document.body)
+}

@@ -1,0 +1,117 @@
+// The parts of which the controls are made: a panel that folds, and a form that is described by a table of fields.
+import type { ComponentChildren } from 'preact'
+import { useId, useState } from 'preact/hooks'
+import { Problem } from '../page/elements.tsx'
+
+type Value = string | number | boolean
+
+/** A drop-down with `options`, an integer with `range`, else text. */
+interface Field {
+  readonly label: string
+  readonly options?: readonly (readonly [value: Value, text: string])[]
+  readonly range?: readonly [least: number, greatest: number]
+  readonly isWide?: boolean
+}
+
+export type Fields<T> = { readonly [Name in keyof T]?: Field }
+
+export function optionsOf(names: readonly string[]): [string, string][] {
+  return names.map((name) => [name, name])
+}
+
+/** Opening a panel closes the other ones. */
+export function Panel({ title, about, children }: { title: string; about: string; children: ComponentChildren }) {
+  return (
+    <details class="play-panel" name="controls" aria-label={title}>
+      <summary>{title}</summary>
+      <p class="dim">{about}</p>
+      {children}
+    </details>
+  )
+}
+
+/** `attempt` runs a change; `problem` is the message of the last one if that was refused. */
+export function useAttempt() {
+  const [problem, setProblem] = useState<string>()
+  const attempt = (change: () => void) => {
+    try {
+      change()
+      setProblem(undefined)
+    } catch (error) {
+      setProblem((error as Error).message)
+    }
+  }
+  return { problem, attempt }
+}
+
+interface FormProps<T> {
+  readonly fields: Fields<T>
+  /** Shown where the user has entered nothing. A field without a value may stay empty. */
+  readonly values: Partial<T>
+  readonly submit: string
+  /** Further buttons by label. */
+  readonly buttons?: Readonly<Record<string, () => void>>
+  /** Controls in front of the fields. */
+  readonly children?: ComponentChildren
+  /** Gets the fields that the user has edited. The message of an Error that it throws is shown. */
+  onSubmit(edits: Partial<T>): void
+}
+
+export function Form<T>({ fields, values, submit, buttons = {}, children, onSubmit }: FormProps<T>) {
+  const [texts, setTexts] = useState<Readonly<Record<string, string>>>({})
+  const { problem, attempt } = useAttempt()
+  const entries = Object.entries(fields) as [keyof T & string, Field][]
+  const run = (change: () => void) =>
+    attempt(() => {
+      change()
+      setTexts({})
+    })
+  const submitEdits = (event: Event) => {
+    event.preventDefault()
+    const edits = entries.flatMap(([name, field]) => (texts[name] ? [[name, parseField(field, texts[name])]] : []))
+    run(() => onSubmit(Object.fromEntries(edits)))
+  }
+  return (
+    <form class="play-grid" onSubmit={submitEdits}>
+      {children}
+      {entries.map(([name, field]) => (
+        <Input key={name} field={field} text={texts[name] ?? String(values[name] ?? '')} isRequired={values[name] !== undefined}
+          onInput={(text) => setTexts((before) => ({ ...before, [name]: text }))} />
+      ))}
+      <div class="play-buttons play-wide">
+        <button type="submit" class="primary">{submit}</button>
+        {Object.entries(buttons).map(([label, change]) => <button key={label} type="button" onClick={() => run(change)}>{label}</button>)}
+      </div>
+      <Problem text={problem} />
+    </form>
+  )
+}
+
+function parseField({ options, range }: Field, text: string): Value {
+  if (options !== undefined) return options.find(([value]) => String(value) === text)![0]
+  return range === undefined ? text.trim() : Number(text)
+}
+
+function Input(props: { field: Field; text: string; isRequired: boolean; onInput(text: string): void }) {
+  const { label, options, range, isWide } = props.field
+  const id = useId()
+  const control = {
+    id,
+    value: props.text,
+    required: props.isRequired,
+    onInput: (event: { currentTarget: { value: string } }) => props.onInput(event.currentTarget.value),
+  }
+  return (
+    <div class={isWide ? 'field play-wide' : 'field'}>
+      <label for={id}>{label}</label>
+      {options && (
+        <select {...control}>
+          {!props.isRequired && <option value="">varies</option>}
+          {options.map(([value, text]) => <option key={text} value={String(value)}>{text}</option>)}
+        </select>
+      )}
+      {range && <input {...control} type="number" min={range[0]} max={range[1]} placeholder={props.isRequired ? '' : 'varies'} />}
+      {!options && !range && <input {...control} type="text" spellcheck={false} autocomplete="off" />}
+    </div>
+  )
+}

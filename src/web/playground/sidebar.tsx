@@ -1,0 +1,92 @@
+// The controls beside the views: the timeline of actions, the forms that add one, and the ways to pass a result on.
+import { Fragment } from 'preact'
+import { useLayoutEffect, useState } from 'preact/hooks'
+import { pluralize } from '../../base/text.ts'
+import { actionText } from '../../simulation/action-text.ts'
+import { concatBytes } from '../../trace/bytes.ts'
+import { PcapngWriter } from '../../trace/capture/pcapng-writer.ts'
+import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import { useKeys } from '../page/hooks.ts'
+import { ClusterPanel, HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
+import { ExerciseCard, ExercisePanel } from './exercise.tsx'
+import { writeLink } from './link.ts'
+import { SendForm } from './send.tsx'
+import type { Session } from './session.ts'
+
+export function Sidebar({ session }: { session: Session }) {
+  const [, setCluster] = useState(session.cluster)
+  useLayoutEffect(() => session.subscribe(() => setCluster(session.cluster)), [session])
+  // The keys reset the forms for a new cluster, which may lack the hosts that they have selected.
+  return (
+    <div class="play">
+      <Fragment key={session.generation}>
+        <ExerciseCard session={session} />
+        <SendForm session={session} />
+      </Fragment>
+      <Timeline session={session} />
+      <div>
+        <Fragment key={session.generation}>
+          <HostPanel session={session} />
+          <LeasePanel session={session} />
+          <PodPanel session={session} />
+          <UnderlayPanel session={session} />
+          <ExercisePanel session={session} />
+        </Fragment>
+        <ClusterPanel session={session} />
+      </div>
+      <Share session={session} />
+    </div>
+  )
+}
+
+function Timeline({ session }: { session: Session }) {
+  const { position, outcome, scenario } = session.simulation
+  const action = scenario.actions[position - 1]
+  const back = () => session.seek(session.simulation.position - 1)
+  const forward = () => session.seek(session.simulation.position + 1)
+  useKeys({ b: back, f: forward })
+  // A disabled button would lose the focus; `seek` stops at both ends.
+  return (
+    <section class="play-card" aria-label="Timeline">
+      <div class="play-buttons">
+        <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>Back <kbd aria-hidden="true">B</kbd></button>
+        <button type="button" aria-disabled={position === scenario.actions.length} aria-keyshortcuts="f" onClick={forward}>Forward <kbd aria-hidden="true">F</kbd></button>
+      </div>
+      <div role="status">
+        <p><strong>Action {position} of {scenario.actions.length}:</strong> {action ? actionText(action) : 'the cluster has started'}</p>
+        {outcome && action?.kind === 'send' && <p class={outcome.succeeded ? 'good' : 'bad'}>{outcome.succeeded ? '✓' : '✗'} {outcome.text}</p>}
+        {action?.kind !== 'send' && <p class="dim">Send a packet to see what happens.</p>}
+      </div>
+    </section>
+  )
+}
+
+function Share({ session }: { session: Session }) {
+  const [notice, setNotice] = useState<{ cluster: ClusterSnapshot; text: string }>()
+  const { cluster, simulation } = session
+  const copyLink = async () => {
+    const link = writeLink(session)
+    try {
+      await navigator.clipboard.writeText(link)
+      const advice = location.protocol === 'file:' ? ' On another computer, append its part from # on to the address of the playground.' : ''
+      setNotice({ cluster, text: `Link copied.${advice}` })
+    } catch {
+      setNotice({ cluster, text: 'The browser refuses access to the clipboard; copy the link from the address bar.' })
+    }
+  }
+  const exportCapture = () => {
+    const { journeys, omitted } = simulation.journeys()
+    const writer = new PcapngWriter(simulation.nodes, simulation.names)
+    download('playground.pcapng', concatBytes([writer.start('flannelette playground'), ...journeys.map((journey) => writer.add(journey)), writer.end(0)]))
+    setNotice({ cluster, text: `Exported ${omitted > 0 ? 'the last ' : ''}${pluralize(journeys.length, 'packet')}.` })
+  }
+  return (
+    <section aria-label="Share">
+      <div class="play-buttons">
+        <button type="button" onClick={copyLink}>Copy link</button>
+        <button type="button" onClick={exportCapture}>Export pcapng</button>
+      </div>
+      <p role="status">{notice?.cluster === cluster && notice.text}</p>
+    </section>
+  )
+}

@@ -1,10 +1,7 @@
-// The controls beside the views: the timeline of actions, the forms that add one, and the ways to pass a result on.
+// The controls beside the views: the timeline of actions, the forms that add one, and the link to the result.
 import { Fragment } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { pluralize } from '../../base/text.ts'
 import { actionText } from '../../simulation/action-text.ts'
-import { concatBytes } from '../../trace/bytes.ts'
-import { PcapngWriter } from '../../trace/capture/pcapng-writer.ts'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
 import { useKeys } from '../page/hooks.ts'
 import { ClusterPanel, HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
@@ -63,7 +60,7 @@ function Timeline({ session }: { session: Session }) {
 
 function Share({ session }: { session: Session }) {
   const [notice, setNotice] = useState<{ cluster: ClusterSnapshot; text: string }>()
-  const { cluster, simulation } = session
+  const { cluster } = session
   const copyLink = async () => {
     const link = writeLink(session)
     try {
@@ -74,17 +71,10 @@ function Share({ session }: { session: Session }) {
       setNotice({ cluster, text: 'The browser refuses access to the clipboard; copy the link from the address bar.' })
     }
   }
-  const exportCapture = () => {
-    const { journeys, omitted } = simulation.journeys()
-    const writer = new PcapngWriter(simulation.nodes, simulation.names)
-    download('playground.pcapng', concatBytes([writer.start('flannelette playground'), ...journeys.map((journey) => writer.add(journey)), writer.end(0)]))
-    setNotice({ cluster, text: `Exported ${omitted > 0 ? 'the last ' : ''}${pluralize(journeys.length, 'packet')}.` })
-  }
   return (
     <section aria-label="Share">
       <div class="play-buttons">
         <button type="button" onClick={copyLink}>Copy link</button>
-        <button type="button" onClick={exportCapture}>Export pcapng</button>
       </div>
       <p role="status">{notice?.cluster === cluster && notice.text}</p>
     </section>

@@ -1,0 +1,162 @@
+// The controls of the playground in Chromium: actions, the timeline, links, the capture, exercises, and memory.
+import type { Page } from 'playwright-core'
+import { expect, test } from 'vitest'
+import { EXERCISES } from '../../../src/lab/exercises/catalog.ts'
+import { exerciseSolution, SIMULATED_EXERCISES } from '../../../src/simulation/exercises.ts'
+import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/simulation/scenario.ts'
+import { tsharkFields } from '../../support/trace/capture-tools.ts'
+import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../support/web/browser.ts'
+import { openPanel, perform, press } from '../../support/web/playground-controls.ts'
+
+const open = browserUnderTest()
+const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod-a1', to: 'pod-b1', sizeBytes: 84 }
+
+function linkTo(scenario: unknown, position = 0, version = 1): string {
+  return `${PLAYGROUND_URL}#scenario=${Buffer.from(JSON.stringify({ version, scenario, position })).toString('base64url')}`
+}
+
+async function sharedScenario(page: Page): Promise<Scenario> {
+  await press(page, 'Copy link')
+  const text = new URLSearchParams(await page.evaluate<string>('location.hash.slice(1)')).get('scenario')!
+  return JSON.parse(Buffer.from(text, 'base64url').toString()).scenario
+}
+
+const expectIn = (page: Page, label: string) => expect.poll(() => page.locator(`[aria-label="${label}"]`).first().textContent())
+
+test('each control adds the action that it names', async () => {
+  const page = await open(PLAYGROUND_URL)
+  const actions: Action[] = [
+    { kind: 'send', protocol: 'udp', from: 'pod-c2', to: 'host-a', sizeBytes: 3000, count: 2, mayFragment: true },
+    { kind: 'configure', host: 'host-c', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off', mac: '02:00:00:00:00:07' },
+    { kind: 'edit-lease', host: 'host-a', subnet: '10.244.77.0/24', publicIp: '192.0.2.77', mac: '02:00:00:00:00:08' },
+    { kind: 'expire-lease', host: 'host-b' },
+    { kind: 'renew-lease', host: 'host-b' },
+    { kind: 'pod-source', pod: 'pod-b2', address: '10.9.9.9' },
+    { kind: 'link', from: 'host-c', to: '*', lossPercent: 1, duplicatePercent: 2, reorderPercent: 3, corruptPercent: 4, mtuBytes: 1400, isBlocked: true },
+  ]
+  for (const action of actions) await perform(page, action)
+  await perform(page, { kind: 'configure', host: 'host-a', mac: 'nonsense' })
+  expect(await page.getByRole('alert').textContent()).toMatch(/MAC/i)
+  expect((await sharedScenario(page)).actions).toEqual([PING, ...actions])
+  await expectAccessible(page)
+
+  const cluster = await openPanel(page, 'New cluster')
+  await cluster.getByLabel('Hosts').fill('2')
+  await cluster.getByLabel('Encapsulation').selectOption('udp')
+  await press(cluster, 'Create')
+  expect(await sharedScenario(page)).toMatchObject({ setup: { hosts: 2, encapsulation: 'udp' }, actions: [PING] })
+  await perform(page, { ...PING, to: 'an address…' })
+  await expectIn(page, 'Packets').toContain('no-route')
+})
+
+test('back undoes an action, and a copied link restores actions and position', async () => {
+  const page = await open(PLAYGROUND_URL, { permissions: ['clipboard-read', 'clipboard-write'] })
+  await perform(page, { kind: 'expire-lease', host: 'host-b' })
+  await perform(page, PING)
+  await expectIn(page, 'Timeline').toMatch(/Action 3 of 3.*✗/)
+  await expectIn(page, 'Packets').toContain('no-route')
+  const packets = await page.getByRole('region', { name: 'Packets', exact: true }).textContent()
+  await press(page.locator('aside'), 'Back')
+  await page.keyboard.press('b')
+  await expectIn(page, 'Timeline').toMatch(/Action 1 of 3.*✓/)
+  await expectIn(page, 'Packets').not.toContain('no-route')
+  await press(page, 'Copy link')
+  await expectIn(page, 'Share').toContain('Link copied')
+
+  const copy = await open(await page.evaluate<string>('navigator.clipboard.readText()'))
+  await expectIn(copy, 'Timeline').toContain('Action 1 of 3')
+  await press(copy.locator('aside'), 'Forward')
+  await copy.keyboard.press('f')
+  await expectIn(copy, 'Packets').toBe(packets)
+})
+
+test('a broken link gets a message, and leaves a working cluster', async () => {
+  const page = await open(linkTo(DEFAULT_SCENARIO).slice(0, -9))
+  const expectAlert = () => expect.poll(() => page.getByRole('alert').allTextContents().then(String))
+  await expectAlert().toMatch(/^Cannot open this link: it is incomplete or damaged\. Ask for a new link/)
+  for (const [link, cause] of [
+    [linkTo(DEFAULT_SCENARIO, 0, 2), /another version/],
+    [linkTo(DEFAULT_SCENARIO, 0.5), /position/],
+    [linkTo({ ...DEFAULT_SCENARIO, setup: { hosts: 99, encapsulation: 'vxlan' } }), /hosts.*2.*8/],
+    [linkTo({ ...DEFAULT_SCENARIO, actions: [{ ...PING, from: 'pod-z9' }] }), /pod-z9/],
+  ] as const) {
+    await page.goto(link)
+    await expectAlert().toMatch(cause)
+  }
+  await press(page, 'Send')
+  await expectIn(page, 'Timeline').toMatch(/Action 2 of 2.*✓/)
+  await expectAlert().toBe('')
+})
+
+test('tshark finds the handshake in the capture, with valid checksums and without filtered packets', async () => {
+  const page = await open(PLAYGROUND_URL)
+  await perform(page, { ...PING, protocol: 'tcp', sizeBytes: 40 })
+  await page.getByLabel('Filter').fill('tcp')
+  await page.keyboard.press('Enter')
+  await expectIn(page, 'Packets').toContain('3 packets')
+  const [download] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'pcapng' }).click()])
+  const words = ['-r', await download.path(), '-d', 'udp.port==8472,vxlan', '-o', 'tcp.check_checksum:TRUE']
+  expect(tsharkFields(words, ['vxlan.vni', 'tcp.flags', 'tcp.checksum.status'])).toEqual(
+    ['0x0002', '0x0012', '0x0010'].flatMap((flags) => ['', '1', '1', ''].map((vni) => [vni, flags, '1'])),
+  )
+})
+
+test('the content security policy forbids connections and inline scripts', async () => {
+  // A separate page, whose console may report the violations.
+  const page = await (await open(PLAYGROUND_URL)).context().browser()!.newPage()
+  await page.goto(PLAYGROUND_URL)
+  await expect(page.evaluate(`fetch('data:,')`)).rejects.toThrow(/Failed to fetch/)
+  await page.evaluate(`document.head.append(Object.assign(document.createElement('script'), { text: 'hasRun = 1' }))`)
+  expect(await page.evaluate('typeof hasRun')).toBe('undefined')
+  await page.close()
+})
+
+test.each(SIMULATED_EXERCISES)('exercise %s is solved through the controls', async (name) => {
+  const { title, prediction } = EXERCISES[name]
+  const page = await open(PLAYGROUND_URL)
+  await press(await openPanel(page, 'Exercises'), title)
+  await press(page, prediction.choices[prediction.answer]!)
+  await press(page, 'Check')
+  await expectIn(page, 'Exercise').toContain('Not yet')
+  for (const repair of exerciseSolution(await sharedScenario(page))) await perform(page, repair)
+  await press(page, 'Check')
+  await expectIn(page, 'Exercise').toMatch(/Solved.*Your prediction was right/)
+})
+
+test('hints come one by one, and Solve also undoes a wrong repair', async () => {
+  const { title, prediction, hints, explanation } = EXERCISES.port
+  const page = await open(PLAYGROUND_URL, { colorScheme: 'dark' })
+  await press(await openPanel(page, 'Exercises'), title)
+  await press(page, prediction.choices[0]!)
+  for (const hint of hints) {
+    await expectIn(page, 'Exercise').not.toContain(hint)
+    await press(page, 'Hint')
+    await expectIn(page, 'Exercise').toContain(hint)
+  }
+  await perform(page, { kind: 'configure', host: 'host-a', vni: 99 })
+  await press(page, 'Solve')
+  await expectIn(page, 'Exercise').toContain(explanation)
+  await expectIn(page, 'Exercise').toContain(`You predicted: ${prediction.choices[0]}`)
+  await expectAccessible(page)
+})
+
+test('stepping through 10,000 packets leaks neither memory nor elements', async () => {
+  const actions = Array.from({ length: 60 }, () => ({ ...PING, sizeBytes: 1000, count: 100 }))
+  const page = await open(linkTo({ ...DEFAULT_SCENARIO, actions }))
+  const devtools = await page.context().newCDPSession(page)
+  const stepAndMeasure = async (steps: number, totalPackets: number) => {
+    for (let step = 0; step < steps; step++) await page.keyboard.press('f')
+    await expectIn(page, 'Packets').toContain(`200 packets, ${totalPackets - 200} not listed`)
+    // Array buffers are freed after the collection that finds them unused.
+    for (let round = 0; round < 2; round++) await devtools.send('HeapProfiler.collectGarbage')
+    const { usedSize, backingStorageSize } = await devtools.send('Runtime.getHeapUsage')
+    return { bytes: usedSize + backingStorageSize, ...(await devtools.send('Memory.getDOMCounters')) }
+  }
+  const before = await stepAndMeasure(10, 2000)
+  const after = await stepAndMeasure(50, 12_000)
+  console.log('before and after 10,000 packets:', before, after)
+  // The bytes of these packets alone are 10 MB.
+  expect(after.bytes - before.bytes).toBeLessThan(1_500_000)
+  expect(after.nodes).toBeLessThan(before.nodes * 1.1)
+  expect(after.jsEventListeners).toBeLessThan(before.jsEventListeners * 1.1)
+})

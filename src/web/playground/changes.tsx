@@ -8,7 +8,7 @@ import { FIRST_PING, type Session } from './session.ts'
 const UDP_HOST_FIELDS: Fields<HostSettings> = {
   mtuBytes: { label: 'Tunnel MTU', range: RANGES.mtuBytes },
   port: { label: 'UDP port', range: RANGES.port },
-  sourceCheck: { label: 'Source check', options: optionsOf(['strict', 'loose', 'off']) },
+  sourceCheck: { label: 'Source check', options: optionsOf(['strict', 'peer', 'off']) },
 }
 const MAC_FIELD = { label: 'VTEP MAC', isWide: true }
 const HOST_FIELDS = { udp: UDP_HOST_FIELDS, vxlan: { ...UDP_HOST_FIELDS, vni: { label: 'VNI', range: RANGES.vni }, mac: MAC_FIELD } }

@@ -8,7 +8,7 @@ import type { PacketTrace } from '../../trace/packet-trace.ts'
 import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
 
 /** Every new cluster begins with this ping, so that the views have a packet to show. */
-export const FIRST_PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod-a1', to: 'pod-b1', sizeBytes: 84 }
+export const FIRST_PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
 
 /** Methods that change the simulation throw an Error for bad input; its message can be shown. */
 export class Session implements ClusterSource {

@@ -1,7 +1,6 @@
 // The controls beside the views: the timeline of actions, the forms that add one, and the link to the result.
 import { Fragment } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { actionText } from '../../simulation/action-text.ts'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
 import { useKeys } from '../page/hooks.ts'
 import { ClusterPanel, HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
@@ -38,7 +37,7 @@ export function Sidebar({ session }: { session: Session }) {
 
 function Timeline({ session }: { session: Session }) {
   const { position, outcome, scenario } = session.simulation
-  const action = scenario.actions[position - 1]
+  const isSend = scenario.actions[position - 1]?.kind === 'send'
   const back = () => session.seek(session.simulation.position - 1)
   const forward = () => session.seek(session.simulation.position + 1)
   useKeys({ b: back, f: forward })
@@ -50,9 +49,11 @@ function Timeline({ session }: { session: Session }) {
         <button type="button" aria-disabled={position === scenario.actions.length} aria-keyshortcuts="f" onClick={forward}>Forward <kbd aria-hidden="true">F</kbd></button>
       </div>
       <div role="status">
-        <p><strong>Action {position} of {scenario.actions.length}:</strong> {action ? actionText(action) : 'the cluster has started'}</p>
-        {outcome && action?.kind === 'send' && <p class={outcome.succeeded ? 'good' : 'bad'}>{outcome.succeeded ? '✓' : '✗'} {outcome.text}</p>}
-        {action?.kind !== 'send' && <p class="dim">Send a packet to see what happens.</p>}
+        <p>
+          <strong>Action {position} of {scenario.actions.length}:</strong>{' '}
+          {outcome && isSend ? <span class={outcome.succeeded ? 'good' : 'bad'}>{outcome.succeeded ? '✓' : '✗'} {outcome.text}</span> : (outcome?.text ?? 'the cluster has started')}
+        </p>
+        {!isSend && <p class="dim">Send a packet to see what happens.</p>}
       </div>
     </section>
   )

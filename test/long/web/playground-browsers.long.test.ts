@@ -55,7 +55,7 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
     console.log(`${name}: first ping shown after ${Math.round(startMs)} ms`)
     expect(startMs).toBeLessThan(3 * START_DEADLINE_MS)
     expect(await page.evaluate('getComputedStyle(document.body).margin')).toBe('0px')
-    await perform(page, { kind: 'send', protocol: 'udp', from: 'pod-c1', to: 'pod-a2', sizeBytes: 333 })
+    await perform(page, { kind: 'send', protocol: 'udp', from: 'pod3.1', to: 'pod1.2', sizeBytes: 333 })
     await page.getByRole('main').getByText('333 bytes').first().waitFor()
     for (const view of ['Why', 'Tables', 'Traffic', 'Topology']) await showView(page, view)
     expect(complaints).toEqual([])

@@ -9,7 +9,7 @@ import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../suppor
 import { openPanel, perform, press } from '../../support/web/playground-controls.ts'
 
 const open = browserUnderTest()
-const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod-a1', to: 'pod-b1', sizeBytes: 84 }
+const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
 
 function linkTo(scenario: unknown, position = 0, version = 1): string {
   return `${PLAYGROUND_URL}#scenario=${Buffer.from(JSON.stringify({ version, scenario, position })).toString('base64url')}`
@@ -26,16 +26,16 @@ const expectIn = (page: Page, label: string) => expect.poll(() => page.locator(`
 test('each control adds the action that it names', async () => {
   const page = await open(PLAYGROUND_URL)
   const actions: Action[] = [
-    { kind: 'send', protocol: 'udp', from: 'pod-c2', to: 'host-a', sizeBytes: 3000, count: 2, mayFragment: true },
-    { kind: 'configure', host: 'host-c', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off', mac: '02:00:00:00:00:07' },
-    { kind: 'edit-lease', host: 'host-a', subnet: '10.244.77.0/24', publicIp: '192.0.2.77', mac: '02:00:00:00:00:08' },
-    { kind: 'expire-lease', host: 'host-b' },
-    { kind: 'renew-lease', host: 'host-b' },
-    { kind: 'pod-source', pod: 'pod-b2', address: '10.9.9.9' },
-    { kind: 'link', from: 'host-c', to: '*', lossPercent: 1, duplicatePercent: 2, reorderPercent: 3, corruptPercent: 4, mtuBytes: 1400, isBlocked: true },
+    { kind: 'send', protocol: 'udp', from: 'pod3.2', to: 'host1', sizeBytes: 3000, count: 2, mayFragment: true },
+    { kind: 'configure', host: 'host3', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off', mac: '02:00:00:00:00:07' },
+    { kind: 'edit-lease', host: 'host1', subnet: '10.244.77.0/24', publicIp: '192.0.2.77', mac: '02:00:00:00:00:08' },
+    { kind: 'expire-lease', host: 'host2' },
+    { kind: 'renew-lease', host: 'host2' },
+    { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
+    { kind: 'link', from: 'host3', to: '*', lossPercent: 1, duplicatePercent: 2, reorderPercent: 3, corruptPercent: 4, mtuBytes: 1400, isBlocked: true },
   ]
   for (const action of actions) await perform(page, action)
-  await perform(page, { kind: 'configure', host: 'host-a', mac: 'nonsense' })
+  await perform(page, { kind: 'configure', host: 'host1', mac: 'nonsense' })
   expect(await page.getByRole('alert').textContent()).toMatch(/MAC/i)
   expect((await sharedScenario(page)).actions).toEqual([PING, ...actions])
   await expectAccessible(page)
@@ -51,7 +51,7 @@ test('each control adds the action that it names', async () => {
 
 test('back undoes an action, and a copied link restores actions and position', async () => {
   const page = await open(PLAYGROUND_URL, { permissions: ['clipboard-read', 'clipboard-write'] })
-  await perform(page, { kind: 'expire-lease', host: 'host-b' })
+  await perform(page, { kind: 'expire-lease', host: 'host2' })
   await perform(page, PING)
   await expectIn(page, 'Timeline').toMatch(/Action 3 of 3.*✗/)
   await expectIn(page, 'Packets').toContain('no-route')
@@ -78,7 +78,7 @@ test('a broken link gets a message, and leaves a working cluster', async () => {
     [linkTo(DEFAULT_SCENARIO, 0, 2), /another version/],
     [linkTo(DEFAULT_SCENARIO, 0.5), /position/],
     [linkTo({ ...DEFAULT_SCENARIO, setup: { hosts: 99, encapsulation: 'vxlan' } }), /hosts.*2.*8/],
-    [linkTo({ ...DEFAULT_SCENARIO, actions: [{ ...PING, from: 'pod-z9' }] }), /pod-z9/],
+    [linkTo({ ...DEFAULT_SCENARIO, actions: [{ ...PING, from: 'pod9.9' }] }), /"from" of action 1/],
   ] as const) {
     await page.goto(link)
     await expectAlert().toMatch(cause)
@@ -133,7 +133,7 @@ test('hints come one by one, and Solve also undoes a wrong repair', async () => 
     await press(page, 'Hint')
     await expectIn(page, 'Exercise').toContain(hint)
   }
-  await perform(page, { kind: 'configure', host: 'host-a', vni: 99 })
+  await perform(page, { kind: 'configure', host: 'host1', vni: 99 })
   await press(page, 'Solve')
   await expectIn(page, 'Exercise').toContain(explanation)
   await expectIn(page, 'Exercise').toContain(`You predicted: ${prediction.choices[0]}`)

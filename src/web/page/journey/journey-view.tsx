@@ -37,7 +37,7 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
           <button type="button" onClick={() => setPaused(paused ? null : recent)}>{paused ? 'Resume' : 'Pause'}</button>
           <button type="button" disabled={!held} onClick={() => setChosen(null)}>Follow newest</button>
           <button type="button" disabled={!newest} onClick={() => downloadCapture(journeys, names, cluster.name)}>Download pcapng</button>
-          <span class="dim">{pluralize(journeys.length, 'packet')}{omitted > 0 && `, ${omitted} not listed`}</span>
+          <span class="dim">{pluralize(journeys.length, 'packet')}{omitted > 0 && `, ${omitted} not listed`}{paused && recent.journeys.at(-1) !== newest && '; newer ones wait'}</span>
         </div>
         <Problem text={problem} />
         <p class="visually-hidden" aria-live="polite">

@@ -1,6 +1,7 @@
 // One journey: a lane of steps for each host, a slider over all of them, and the packet and table row at the chosen step.
+import { useKeys } from '../hooks.ts'
 import { Fragment } from 'preact'
-import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import { formatAddress, formatMac, formatPrefix } from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
 import type { Journey } from '../../../trace/journey/journey.ts'
@@ -100,17 +101,7 @@ function stageClass(stage: Stage, isPast: boolean): string {
 }
 
 function Slider({ stages, index, moveTo }: Position) {
-  useLayoutEffect(() => {
-    const onKey = (event: KeyboardEvent) => {
-      const distance = { ArrowLeft: -1, ArrowRight: 1 }[event.key]
-      if (distance === undefined || event.defaultPrevented || event.altKey || event.ctrlKey || event.metaKey) return
-      if ((event.target as Element).closest('input:not([name=packet]), select, textarea')) return
-      event.preventDefault()
-      moveTo(index + distance)
-    }
-    addEventListener('keydown', onKey)
-    return () => removeEventListener('keydown', onKey)
-  })
+  useKeys({ ArrowLeft: () => moveTo(index - 1), ArrowRight: () => moveTo(index + 1) })
   const stage = stages[index]!
   return (
     <div class="journey-slider">

@@ -24,7 +24,28 @@ export const EHOSTUNREACH = 113
 export const EINPROGRESS = 115
 
 /** What send(2) on a UDP socket and write(2) on a TUN report. */
-const PACKET_ERRNOS = { EPERM, EINTR, EIO, EBADF, EAGAIN, ENOMEM: 12, EACCES, EFAULT: 14, ENODEV: 19, EINVAL, EBADFD, EMSGSIZE, EAFNOSUPPORT: 97, EADDRNOTAVAIL, ENETDOWN, ENETUNREACH, ENOBUFS, ECONNREFUSED, EHOSTDOWN: 112, EHOSTUNREACH }
+const PACKET_ERRNOS = {
+  EPERM,
+  EINTR,
+  EIO,
+  EBADF,
+  EAGAIN,
+  ENOMEM: 12,
+  EACCES,
+  EFAULT: 14,
+  ENODEV: 19,
+  EINVAL,
+  EBADFD,
+  EMSGSIZE,
+  EAFNOSUPPORT: 97,
+  EADDRNOTAVAIL,
+  ENETDOWN,
+  ENETUNREACH,
+  ENOBUFS,
+  ECONNREFUSED,
+  EHOSTDOWN: 112,
+  EHOSTUNREACH,
+}
 
 /** Returns the name of the errno of a failed send or TUN write, such as `EMSGSIZE`; `null` for another number. */
 export function packetErrnoName(errno: number): string | null {

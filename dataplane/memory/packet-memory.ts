@@ -1,7 +1,8 @@
 // The memory that holds packets: one fixed, shared WebAssembly memory per worker. The kernel reads and writes it through
 // the addresses in iovecs, WebAssembly functions (*.as.ts) work on it in place, and nothing on the hot path allocates.
-import { CAN_SHARE_MEMORY } from './shared-memory.ts'
+
 import { KERNELS_WASM_BASE64 } from './kernels.generated.ts'
+import { CAN_SHARE_MEMORY } from './shared-memory.ts'
 
 const PAGE_BYTES = 65536
 /** `struct iovec` on LP64 (readv(2)): base address and length, 8 bytes each. */

@@ -1,6 +1,6 @@
 // Runs one packet through the real engine in memory: what would a node with these settings and this table do with it?
 // No packet is sent and no privilege is needed.
-import { bytesOfHex, concatBytes } from './bytes.ts'
+
 import {
   Counters,
   type DataplaneSettings,
@@ -24,6 +24,7 @@ import {
   VxlanEncapsulation,
 } from '../../dataplane/index.ts'
 import { memoizeByObject } from '../base/memoize.ts'
+import { bytesOfHex, concatBytes } from './bytes.ts'
 
 /** All that determines the decisions of the engine of one tunnel. `askEngines` (daemon-tables.ts) reads those of a daemon. */
 export interface EngineState {

@@ -1,7 +1,8 @@
 // Counters: always on, one writer per cell, readable by any thread. Cells are 64-bit floats in shared memory: exact up to
 // 2^53, and never torn on 64-bit machines. The names are those of metrics and docs.
-import { sharedMemory } from '../../memory/shared-memory.ts'
+
 import { DROP_REASON_NAMES, type DropReason } from '../../drop-reason.ts'
+import { sharedMemory } from '../../memory/shared-memory.ts'
 import type { Direction } from '../../step.ts'
 
 const NAMES = [

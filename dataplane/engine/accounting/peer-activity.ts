@@ -1,9 +1,10 @@
 // Traffic of each peer and the time of its last packet: cells in shared memory, for the peers of one forwarding table.
 // One writer (the engine that forwards by that table), readable by any thread. Written once a message or GRO batch, not
 // once a packet. Cells are 64-bit floats, as counters are.
-import { sharedMemory } from '../../memory/shared-memory.ts'
+
 import type { ForwardingTable } from '../../forwarding/forwarding-table.ts'
 import type { UnderlayAddress } from '../../forwarding/remote-vtep.ts'
+import { sharedMemory } from '../../memory/shared-memory.ts'
 
 const SENT_PACKETS = 0
 const SENT_BYTES = 1

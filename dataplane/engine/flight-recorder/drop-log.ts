@@ -3,8 +3,9 @@
 // slots and discard those that were overwritten meanwhile.
 //
 // Layout in 32-bit words: the number of drops of each reason, modulo 2^32; then the slots of each reason.
-import { sharedMemory } from '../../memory/shared-memory.ts'
+
 import { DROP_REASON_NAMES } from '../../drop-reason.ts'
+import { sharedMemory } from '../../memory/shared-memory.ts'
 
 /** Index of each fact in a slot. A fact that does not apply is 0. */
 export const FACT = {

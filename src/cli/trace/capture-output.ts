@@ -1,12 +1,13 @@
 // `trace --pcapng` and `trace --wireshark`: journeys as a pcapng stream to a file, standard output or Wireshark.
-import { packageVersion } from '../../base/version.ts'
+
 import { addAbortListener, once } from 'node:events'
 import { createWriteStream, openSync, statSync } from 'node:fs'
+import { release, type } from 'node:os'
 import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { shellWord } from '../../base/text.ts'
-import { release, type } from 'node:os'
+import { packageVersion } from '../../base/version.ts'
 import { PcapngWriter } from '../../trace/capture/pcapng-writer.ts'
 import { decodeHint } from '../../trace/capture/wireshark-profile.ts'
 import type { JourneySource } from '../../trace/journey/journey.ts'

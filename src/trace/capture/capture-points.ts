@@ -1,5 +1,5 @@
 // Each node has two capture points, its TUN and its UDP socket. This file says what a journey shows at each of them.
-import { bytesOfHex, viewOf, zeroBytes } from '../bytes.ts'
+
 import {
   type DropReason,
   formatAddress,
@@ -7,6 +7,7 @@ import {
   type RecordedStep,
   reasonForSendErrno,
 } from '../../../dataplane/index.ts'
+import { bytesOfHex, viewOf, zeroBytes } from '../bytes.ts'
 import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey, JourneyVerdict } from '../journey/journey.ts'
 import {

@@ -1,7 +1,8 @@
 // Encodes the blocks of pcapng, little-endian. All interfaces are Ethernet with one snap length, because libpcap, and
 // so tcpdump and Zeek, refuse a file in which they differ.
-import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../bytes.ts'
+
 import { type Direction, parseIpAddress } from '../../../dataplane/index.ts'
+import { bytesOfHex, concatBytes, viewOf, zeroBytes } from '../bytes.ts'
 import { LINKTYPE_ETHERNET } from './link-layer.ts'
 import {
   BLOCK_FRAME_BYTES,
@@ -106,7 +107,9 @@ function block(
 ): Uint8Array {
   const optionBytes = options.reduce((sum, [, value]) => sum + OPTION_HEADER_BYTES + padded(mostBytesOf(value)), 0)
   // The zeros are the padding and the end of the options.
-  const bytes = zeroBytes(BLOCK_FRAME_BYTES + 4 * words.length + padded(data.length) + optionBytes + OPTION_HEADER_BYTES)
+  const bytes = zeroBytes(
+    BLOCK_FRAME_BYTES + 4 * words.length + padded(data.length) + optionBytes + OPTION_HEADER_BYTES,
+  )
   const view = viewOf(bytes)
   let at = 0
   for (const word of [type, 0, ...words]) {

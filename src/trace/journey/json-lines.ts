@@ -1,6 +1,6 @@
 // The lines of `trace -o json`, and their reader: one `start`, a `packet` for each journey, one `end`.
 // docs/trace.schema.json describes them. Fields are added, never renamed.
-import { bytesOfHex } from '../bytes.ts'
+
 import {
   DROP_REASONS,
   type ForwardingEntry,
@@ -14,6 +14,7 @@ import {
   STEPS,
   type Step,
 } from '../../../dataplane/index.ts'
+import { bytesOfHex } from '../bytes.ts'
 import { summarizePacket } from '../packet-summary.ts'
 import { type PacketTrace, packetTraceOf, type TracedNode } from '../packet-trace.ts'
 import type { Journey, JourneySource } from './journey.ts'

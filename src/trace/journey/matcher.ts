@@ -1,7 +1,8 @@
 // Matches the frames that one node sent with those that another received, by their bytes: the underlay does not change
 // a UDP payload. Traces may come in any order. docs/decisions/0051-journeys.md says when a packet counts as lost.
-import { equalBytes } from '../bytes.ts'
+
 import { type BpfMatcher, type BpfProgram, bpfMatcher, formatAddress } from '../../../dataplane/index.ts'
+import { equalBytes } from '../bytes.ts'
 import { behindTunnelHeader, type PacketTrace, stepsOfKind, type TunnelFrame } from '../packet-trace.ts'
 import { type Coverage, type Journey, journeyOf } from './journey.ts'
 

@@ -60,7 +60,11 @@ function groupedRows(rows: readonly StepRow[]): Pick<Stage, 'row' | 'details'>[]
 function packetAfter(trace: PacketTrace, recorded: RecordedStep, isFirst: boolean): StagePacket | null {
   const { step, bytes } = recorded
   const tunnelBytes = IPV4_OVERHEAD_BYTES[trace.node.encapsulation] - IPV4_OVERHEAD_BYTES.udp
-  const packet = (captured: Pick<CapturedBytes, 'bytes' | 'length'> | null, innerAt = 0, outerBytes = 0): StagePacket | null => {
+  const packet = (
+    captured: Pick<CapturedBytes, 'bytes' | 'length'> | null,
+    innerAt = 0,
+    outerBytes = 0,
+  ): StagePacket | null => {
     if (captured === null || captured.bytes.length === 0) return null
     const first = innerAt > 0 && outerBytes === 0 ? 'vxlan' : (ipLayerByVersion(captured.bytes) ?? 'ipv4')
     return { bytes: captured.bytes, wireLength: captured.length, first, innerAt, outerBytes, recorded }

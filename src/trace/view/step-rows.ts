@@ -44,7 +44,10 @@ export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boole
     const { step, timeNs } = recorded
     if (!allSegments && frames > 0 && (step.kind === 'segment' || step.kind === 'encap')) continue
     rows.push(...explainGap(trace.direction, before, step).map((line) => rowOf('', line)))
-    rows.push({ ...rowOf(`${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`, explainStep(step)), recorded })
+    rows.push({
+      ...rowOf(`${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`, explainStep(step)),
+      recorded,
+    })
     if (step.kind === 'lookup' && step.entry !== null) rows.push(...kernelRows(trace.node, step.entry))
     if (step.kind === 'encap' && frames++ === 0) {
       rows.push(...headerRows(trace, step))

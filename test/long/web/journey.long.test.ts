@@ -32,7 +32,9 @@ async function applyFilter(page: Page, expression: string): Promise<void> {
 async function tracingPage(): Promise<Page> {
   const page = await open((await servingCommand('lab', 'web', '--name', 'journey')).url)
   await applyFilter(page, 'icmp and src host 10.244.1.2')
-  await expect.poll(() => ping(60).then(() => page.getByRole('radio', { name: 'delivered' }).count()), SOON).toBeGreaterThan(0)
+  await expect
+    .poll(() => ping(60).then(() => page.getByRole('radio', { name: 'delivered' }).count()), SOON)
+    .toBeGreaterThan(0)
   return page
 }
 

@@ -9,7 +9,9 @@ const KEEP_FILE_MS = 60_000
 
 export function downloadCapture(journeys: readonly Journey[], names: AddressNames, clusterName: string): void {
   // A node whose VNI or port was changed appears once for each setting.
-  const nodes = new Map(journeys.flatMap(({ traces }) => traces.map(({ node }) => [JSON.stringify(node), node] as const)))
+  const nodes = new Map(
+    journeys.flatMap(({ traces }) => traces.map(({ node }) => [JSON.stringify(node), node] as const)),
+  )
   const writer = new PcapngWriter([...nodes.values()], names)
   const bytes = concatBytes([writer.start(), ...journeys.map((journey) => writer.add(journey)), writer.end(0)])
   const link = document.createElement('a')

@@ -34,10 +34,20 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
       <section class="journey-packets" aria-label="Packets">
         <div class="journey-tools">
           <FilterForm onApply={applyFilter} />
-          <button type="button" onClick={() => setPaused(paused ? null : recent)}>{paused ? 'Resume' : 'Pause'}</button>
-          <button type="button" disabled={!held} onClick={() => setChosen(null)}>Follow newest</button>
-          <button type="button" disabled={!newest} onClick={() => downloadCapture(journeys, names, cluster.name)}>Download pcapng</button>
-          <span class="dim">{pluralize(journeys.length, 'packet')}{omitted > 0 && `, ${omitted} not listed`}{paused && recent.journeys.at(-1) !== newest && '; newer ones wait'}</span>
+          <button type="button" onClick={() => setPaused(paused ? null : recent)}>
+            {paused ? 'Resume' : 'Pause'}
+          </button>
+          <button type="button" disabled={!held} onClick={() => setChosen(null)}>
+            Follow newest
+          </button>
+          <button type="button" disabled={!newest} onClick={() => downloadCapture(journeys, names, cluster.name)}>
+            Download pcapng
+          </button>
+          <span class="dim">
+            {pluralize(journeys.length, 'packet')}
+            {omitted > 0 && `, ${omitted} not listed`}
+            {paused && recent.journeys.at(-1) !== newest && '; newer ones wait'}
+          </span>
         </div>
         <Problem text={problem} />
         <p class="visually-hidden" aria-live="polite">
@@ -65,11 +75,15 @@ function useJourneys(source: ClusterSource, filter: string) {
 /** A real packet stays on the screen when newer ones push it from the list; a simulated one may have been undone. */
 function presentState(chosen: Journey, journeys: readonly Journey[], { kind }: ClusterSnapshot): Journey | null {
   if (journeys.includes(chosen)) return chosen
-  return journeys.find((journey) => journeyKey(journey) === journeyKey(chosen)) ?? (kind === 'simulation' ? null : chosen)
+  return (
+    journeys.find((journey) => journeyKey(journey) === journeyKey(chosen)) ?? (kind === 'simulation' ? null : chosen)
+  )
 }
 
 function namesOf({ hosts }: ClusterSnapshot): AddressNames {
-  const owners = hosts.flatMap((host) => [host, ...host.pods]).filter(({ name, addresses }) => !addresses.includes(name))
+  const owners = hosts
+    .flatMap((host) => [host, ...host.pods])
+    .filter(({ name, addresses }) => !addresses.includes(name))
   return new Map(owners.flatMap(({ name, addresses }) => addresses.map((address) => [address, name] as const)))
 }
 
@@ -81,7 +95,13 @@ function FilterForm({ onApply }: { onApply(expression: string): void }) {
         onApply(`${new FormData(event.currentTarget).get('filter')}`.trim())
       }}
     >
-      <input name="filter" aria-label="Filter" placeholder="Filter as in tcpdump: icmp" spellcheck={false} autocomplete="off" />
+      <input
+        name="filter"
+        aria-label="Filter"
+        placeholder="Filter as in tcpdump: icmp"
+        spellcheck={false}
+        autocomplete="off"
+      />
       <button type="submit">Apply</button>
     </form>
   )
@@ -91,7 +111,9 @@ function NoPackets({ filter }: { filter: string }) {
   return (
     <div class="journey-empty">
       <h3>{filter === '' ? 'No packets yet' : `No packet matches “${filter}” yet`}</h3>
-      <p>Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.</p>
+      <p>
+        Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.
+      </p>
     </div>
   )
 }

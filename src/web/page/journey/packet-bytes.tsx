@@ -25,7 +25,10 @@ interface Box {
 export function PacketBytes({ stage }: { stage: Stage }) {
   const { packet, before } = stage
   const [pointed, setPointed] = useState('')
-  const lines = useMemo(() => (packet ? dissectFrame(packet).map((header) => ({ header, boxes: boxesOf(header, packet) })) : []), [packet])
+  const lines = useMemo(
+    () => (packet ? dissectFrame(packet).map((header) => ({ header, boxes: boxesOf(header, packet) })) : []),
+    [packet],
+  )
   if (packet === null) return <p>The bytes of this packet were not kept.</p>
   const growth = packet.innerAt - (before ?? packet).innerAt
   const explained = lines.flatMap(({ boxes }) => boxes).find(({ key }) => key === pointed)
@@ -43,8 +46,13 @@ export function PacketBytes({ stage }: { stage: Stage }) {
         <div class="journey-header" data-writer={header.writer} key={header.at}>
           <b>{headerTitle(header)}</b>
           <div>
-            {boxes.map((box) => <FieldBox key={box.key} box={box} stage={stage} onPoint={() => setPointed(box.key)} />)}
-            <span class="dim">{header.length > SHOWN_BYTES_PER_HEADER && '… '}{headerSummary(header)}</span>
+            {boxes.map((box) => (
+              <FieldBox key={box.key} box={box} stage={stage} onPoint={() => setPointed(box.key)} />
+            ))}
+            <span class="dim">
+              {header.length > SHOWN_BYTES_PER_HEADER && '… '}
+              {headerSummary(header)}
+            </span>
           </div>
         </div>
       ))}
@@ -63,7 +71,9 @@ function boxesOf(header: Header, { outerBytes }: StagePacket): Box[] {
     const last = boxes.at(-1)
     if (last !== undefined && fields.every((field) => last.fields.includes(field))) last.offsets.push(at)
     else {
-      const isUnseen = at < outerBytes && fields.some(({ name, value }) => UNSEEN_FIELDS.includes(name) || (name === 'sourcePort' && value === '0'))
+      const isUnseen =
+        at < outerBytes &&
+        fields.some(({ name, value }) => UNSEEN_FIELDS.includes(name) || (name === 'sourcePort' && value === '0'))
       boxes.push({ key: `${headerTitle(header)} ${at - header.at}`, header, fields, offsets: [at], isUnseen })
     }
   }
@@ -81,7 +91,13 @@ function boxText({ header, fields, isUnseen }: Box): string {
 function FieldBox({ box, stage, onPoint }: { box: Box; stage: Stage; onPoint(): void }) {
   const isWrong = !box.isUnseen && box.fields.some(({ problem }) => problem !== undefined)
   return (
-    <button type="button" class={isWrong ? 'is-wrong' : ''} title={boxText(box)} onFocus={onPoint} onPointerEnter={onPoint}>
+    <button
+      type="button"
+      class={isWrong ? 'is-wrong' : ''}
+      title={boxText(box)}
+      onFocus={onPoint}
+      onPointerEnter={onPoint}
+    >
       {box.offsets.map((at) => {
         const change = byteChange(stage, at)
         const Byte = change === 'added' ? 'ins' : change === 'changed' && !box.isUnseen ? 'mark' : 'span'

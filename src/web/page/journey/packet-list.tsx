@@ -19,7 +19,9 @@ export function journeyKey({ traces: [{ node, direction, id, timeNs }] }: Journe
 export function PacketList({ journeys, ...list }: ListProps & { journeys: readonly Journey[] }) {
   return (
     <div class="journey-list" role="radiogroup" aria-label="Recent packets, the newest first">
-      {journeys.toReversed().map((journey) => <PacketRow key={journeyKey(journey)} journey={journey} {...list} />)}
+      {journeys.toReversed().map((journey) => (
+        <PacketRow key={journeyKey(journey)} journey={journey} {...list} />
+      ))}
     </div>
   )
 }
@@ -40,5 +42,9 @@ function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: J
 
 export function Verdict({ journey, names }: { journey: Journey; names: AddressNames }) {
   const sign = { delivered: '✓', sent: '→', dropped: '✗', lost: '✗', incomplete: '?' }[journey.verdict]
-  return <b class={hasFailed(journey) ? 'bad' : 'good'}>{sign} {journeyVerdictText(journey, names)}</b>
+  return (
+    <b class={hasFailed(journey) ? 'bad' : 'good'}>
+      {sign} {journeyVerdictText(journey, names)}
+    </b>
+  )
 }

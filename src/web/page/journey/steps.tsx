@@ -1,5 +1,5 @@
 // One journey: a lane of steps for each host, a slider over all of them, and the packet and table row at the chosen step.
-import { useKeys } from '../hooks.ts'
+
 import { Fragment } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { formatAddress, formatMac, formatPrefix } from '../../../../dataplane/index.ts'
@@ -9,6 +9,7 @@ import type { AddressNames } from '../../../trace/packet-trace.ts'
 import { journeyTitle, LOST_HINT, peerLabel } from '../../../trace/view/journey-text.ts'
 import { type Stage, stagesOf } from '../../../trace/view/stages.ts'
 import type { StepRow } from '../../../trace/view/step-rows.ts'
+import { useKeys } from '../hooks.ts'
 import { PacketBytes } from './packet-bytes.tsx'
 import { Verdict } from './packet-list.tsx'
 
@@ -46,11 +47,17 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
         <PacketBytes stage={stage} />
         <div class="journey-facts">
           <section class="journey-sentence" aria-label="This step">
-            <h4>{stageName(stage)} <span class="dim">{stage.row.time}</span></h4>
+            <h4>
+              {stageName(stage)} <span class="dim">{stage.row.time}</span>
+            </h4>
             <p>{stage.row.text}</p>
             {stage.row.recorded?.step.kind !== 'lookup' && <Rows rows={stage.details} />}
           </section>
-          {stages.filter(({ trace }) => trace === stage.trace).map((own) => <TableRow key={own} stage={own} names={names} />)}
+          {stages
+            .filter(({ trace }) => trace === stage.trace)
+            .map((own) => (
+              <TableRow key={own} stage={own} names={names} />
+            ))}
         </div>
       </div>
     </section>
@@ -63,20 +70,35 @@ function stageName({ trace, row }: Stage): string {
 
 function Lanes({ journey, names, stages, index, moveTo }: JourneyProps & Position) {
   const traces = [...new Set(stages.map(({ trace }) => trace))]
-  const absence = { lost: `✗ ${LOST_HINT}`, sent: 'no steps seen: the packet is on its way, or this host is not traced' }
+  const absence = {
+    lost: `✗ ${LOST_HINT}`,
+    sent: 'no steps seen: the packet is on its way, or this host is not traced',
+  }
   return (
     <div class="journey-lanes">
       {traces.map((trace, lane) => (
         <div class="journey-lane" key={lane}>
-          <b>{trace.node.name} <span class="dim">{trace.direction === 'outbound' ? 'sends' : 'receives'}</span></b>
+          <b>
+            {trace.node.name} <span class="dim">{trace.direction === 'outbound' ? 'sends' : 'receives'}</span>
+          </b>
           <ol>
-            {stages.map((stage, at) => stage.trace === trace && (
-              <li key={at}>
-                <button type="button" tabIndex={-1} class={stageClass(stage, at < index)} aria-current={at === index && 'step'} onClick={() => moveTo(at)}>
-                  {isFailure(stage) && '✗ '}{stage.row.label.trim()}
-                </button>
-              </li>
-            ))}
+            {stages.map(
+              (stage, at) =>
+                stage.trace === trace && (
+                  <li key={at}>
+                    <button
+                      type="button"
+                      tabIndex={-1}
+                      class={stageClass(stage, at < index)}
+                      aria-current={at === index && 'step'}
+                      onClick={() => moveTo(at)}
+                    >
+                      {isFailure(stage) && '✗ '}
+                      {stage.row.label.trim()}
+                    </button>
+                  </li>
+                ),
+            )}
           </ol>
         </div>
       ))}
@@ -105,8 +127,18 @@ function Slider({ stages, index, moveTo }: Position) {
   const stage = stages[index]!
   return (
     <div class="journey-slider">
-      <input type="range" aria-label="Step" aria-valuetext={`${stageName(stage)}: ${stage.row.text}`} min={0} max={stages.length - 1} value={index} onInput={(event) => moveTo(event.currentTarget.valueAsNumber)} />
-      <span class="dim">{index + 1} of {stages.length} <kbd>←</kbd> <kbd>→</kbd></span>
+      <input
+        type="range"
+        aria-label="Step"
+        aria-valuetext={`${stageName(stage)}: ${stage.row.text}`}
+        min={0}
+        max={stages.length - 1}
+        value={index}
+        onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
+      />
+      <span class="dim">
+        {index + 1} of {stages.length} <kbd>←</kbd> <kbd>→</kbd>
+      </span>
     </div>
   )
 }
@@ -117,14 +149,19 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
   if (step?.kind !== 'lookup' && step?.kind !== 'source-check') return null
   const { entry } = step
   const address = entry === null ? '' : formatAddress(entry.vtep.underlayAddress)
-  const cells = entry === null ? [{ label: '', text: row.text }] : [
-    { label: 'subnet', text: formatPrefix(entry.prefix) },
-    { label: 'peer', text: `${withPort(address, entry.vtep.port)} ${names.get(address) ?? ''}` },
-    ...(entry.vtep.mac === 0 ? [] : [{ label: 'VTEP', text: formatMac(entry.vtep.mac) }]),
-  ]
+  const cells =
+    entry === null
+      ? [{ label: '', text: row.text }]
+      : [
+          { label: 'subnet', text: formatPrefix(entry.prefix) },
+          { label: 'peer', text: `${withPort(address, entry.vtep.port)} ${names.get(address) ?? ''}` },
+          ...(entry.vtep.mac === 0 ? [] : [{ label: 'VTEP', text: formatMac(entry.vtep.mac) }]),
+        ]
   return (
     <section aria-label="Table row">
-      <h4>Table row of {trace.node.name} <span class="dim">for {row.label}</span></h4>
+      <h4>
+        Table row of {trace.node.name} <span class="dim">for {row.label}</span>
+      </h4>
       <Rows rows={step.kind === 'lookup' ? [...cells, ...details] : cells} />
     </section>
   )
@@ -133,9 +170,16 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
 function Rows({ rows }: { rows: readonly Pick<StepRow, 'label' | 'text'>[] }) {
   return (
     <div class="journey-rows">
-      {rows.map(({ label, text }) => label.trim() === '' ? <b key={text}>{text}</b> : (
-        <Fragment key={text}><span class="dim">{label}</span><span>{text}</span></Fragment>
-      ))}
+      {rows.map(({ label, text }) =>
+        label.trim() === '' ? (
+          <b key={text}>{text}</b>
+        ) : (
+          <Fragment key={text}>
+            <span class="dim">{label}</span>
+            <span>{text}</span>
+          </Fragment>
+        ),
+      )}
     </div>
   )
 }

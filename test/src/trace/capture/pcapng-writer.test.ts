@@ -27,7 +27,11 @@ const withoutIcmpErrors = () => enginePair({ settings: { overlayAddress: null } 
 
 function captureOf(pair: Pair, journeys: readonly Journey[] = pair.journeys()): Uint8Array {
   const writer = new PcapngWriter([pair.onA.node, pair.onB.node], NAMES)
-  return Buffer.concat([writer.start('flannelette 1.2.3'), ...journeys.map((journey) => writer.add(journey)), writer.end(0)])
+  return Buffer.concat([
+    writer.start('flannelette 1.2.3'),
+    ...journeys.map((journey) => writer.add(journey)),
+    writer.end(0),
+  ])
 }
 
 /** Returns the first comment of each packet, without peer and generation. */

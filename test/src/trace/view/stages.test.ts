@@ -5,10 +5,14 @@ import { enginePair } from '../../../support/engine/engine-pair.ts'
 import { countingBytes, icmpEcho, superFromTun, tcpPacket } from '../../../support/engine/packets.ts'
 import { tracedPair } from '../../../support/trace/traced-pair.ts'
 
-const marked = (stage: Stage, change: string) => [...stage.packet!.bytes.keys()].filter((at) => byteChange(stage, at) === change)
+const marked = (stage: Stage, change: string) =>
+  [...stage.packet!.bytes.keys()].filter((at) => byteChange(stage, at) === change)
 const stageOf = (stages: Stage[], kind: string) => stages.find(({ row }) => row.recorded?.step.kind === kind)!
 
-test.each([['vxlan', 22], ['udp', 0]] as const)('a ping gains and loses the headers of %s', (encapsulation, header) => {
+test.each([
+  ['vxlan', 22],
+  ['udp', 0],
+] as const)('a ping gains and loses the headers of %s', (encapsulation, header) => {
   const { a, b, journeys } = tracedPair(enginePair({ encapsulation }), encapsulation)
   a.send(icmpEcho())
   b.receive()
@@ -22,7 +26,9 @@ test.each([['vxlan', 22], ['udp', 0]] as const)('a ping gains and loses the head
 test('segmentation changes the length and the checksums', () => {
   const { a, journeys } = tracedPair()
   a.sendFromTun(superFromTun(tcpPacket({ payload: countingBytes(200), checksum: 'partial' }), 100))
-  const changed = stagesOf(journeys()[0]!).flatMap((stage) => marked(stage, 'changed').map((at) => at - stage.packet!.innerAt))
+  const changed = stagesOf(journeys()[0]!).flatMap((stage) =>
+    marked(stage, 'changed').map((at) => at - stage.packet!.innerAt),
+  )
   expect(changed).toEqual(expect.arrayContaining([3, 11, 36]))
   expect(changed.filter((at) => ![3, 10, 11, 33, 36, 37].includes(at))).toEqual([])
 })

@@ -31,11 +31,13 @@ export function ratesOf(samples: readonly Sample[], hosts: readonly string[], co
   return samples.map(({ timeMs, totals }, index) => {
     const previous = samples[index - 1]
     if (previous === undefined) return null
-    const rates = hosts.filter((host) => totals.has(host) && previous.totals.has(host)).map((host) => {
-      const now = counter(totals.get(host)!)
-      const before = counter(previous.totals.get(host)!)
-      return ((now < before ? now : now - before) * 1000) / (timeMs - previous.timeMs)
-    })
+    const rates = hosts
+      .filter((host) => totals.has(host) && previous.totals.has(host))
+      .map((host) => {
+        const now = counter(totals.get(host)!)
+        const before = counter(previous.totals.get(host)!)
+        return ((now < before ? now : now - before) * 1000) / (timeMs - previous.timeMs)
+      })
     return sum(rates)
   })
 }

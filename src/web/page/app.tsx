@@ -18,7 +18,12 @@ const VIEWS = [
   { id: 'journey', title: 'Journey', question: 'What happens to a packet, step by step?', View: JourneyView },
   { id: 'why', title: 'Why', question: 'Would a packet arrive, and if not, why?', View: WhyView },
   { id: 'tables', title: 'Tables', question: 'How does a host know where to send a packet?', View: TablesView },
-  { id: 'traffic', title: 'Traffic', question: 'How much crosses the overlay, and what is dropped?', View: TrafficView },
+  {
+    id: 'traffic',
+    title: 'Traffic',
+    question: 'How much crosses the overlay, and what is dropped?',
+    View: TrafficView,
+  },
   { id: 'topology', title: 'Topology', question: 'How are pods and hosts connected?', View: TopologyView },
 ] as const
 
@@ -26,19 +31,31 @@ const VIEWS = [
 export function App({ source, sidebar }: { source: ClusterSource; sidebar?: ComponentChildren }) {
   const { cluster, samples, problem } = useCluster(source)
   const hash = useHash()
-  const selected = Math.max(0, VIEWS.findIndex(({ id }) => id === hash.get('view')))
+  const selected = Math.max(
+    0,
+    VIEWS.findIndex(({ id }) => id === hash.get('view')),
+  )
   const { id, question, View } = VIEWS[selected]!
   return (
     <>
       <header class="app-header">
         <h1>
-          flannelette {cluster && <small>{cluster.kind !== 'simulation' && cluster.kind} {cluster.name}</small>}
+          flannelette{' '}
+          {cluster && (
+            <small>
+              {cluster.kind !== 'simulation' && cluster.kind} {cluster.name}
+            </small>
+          )}
         </h1>
         <Tabs selected={selected} />
         <DisplaySettings />
       </header>
       <div class="app-body">
-        {sidebar && <aside class="app-sidebar" aria-label="Controls">{sidebar}</aside>}
+        {sidebar && (
+          <aside class="app-sidebar" aria-label="Controls">
+            {sidebar}
+          </aside>
+        )}
         <main class="app-main">
           <Problem text={problem} />
           <div id="view" role="tabpanel" aria-labelledby={`tab-${id}`}>
@@ -54,7 +71,9 @@ export function App({ source, sidebar }: { source: ClusterSource; sidebar?: Comp
 
 /** Collects samples in every view, so that the charts have a past when they are opened. */
 function useCluster(source: ClusterSource) {
-  const [state, setState] = useState<{ cluster?: ClusterSnapshot; samples: readonly Sample[]; problem?: string }>({ samples: [] })
+  const [state, setState] = useState<{ cluster?: ClusterSnapshot; samples: readonly Sample[]; problem?: string }>({
+    samples: [],
+  })
   useEffect(
     () =>
       source.watchCluster({
@@ -82,12 +101,21 @@ function Tabs({ selected }: { selected: number }) {
   return (
     <div class="app-tabs" role="tablist" aria-label="Views" onKeyDown={onKeyDown}>
       {VIEWS.map(({ id, title }, index) => (
-        <button key={id} id={`tab-${id}`} class="app-tab" type="button" role="tab" aria-controls="view"
-          aria-selected={index === selected} aria-keyshortcuts={`${index + 1}`} tabIndex={index === selected ? 0 : -1}
+        <button
+          key={id}
+          id={`tab-${id}`}
+          class="app-tab"
+          type="button"
+          role="tab"
+          aria-controls="view"
+          aria-selected={index === selected}
+          aria-keyshortcuts={`${index + 1}`}
+          tabIndex={index === selected ? 0 : -1}
           onClick={(event) => {
             setHash({ view: id })
             if (event.detail > 0) event.currentTarget.blur()
-          }}>
+          }}
+        >
           {title} <kbd aria-hidden="true">{index + 1}</kbd>
         </button>
       ))}

@@ -33,14 +33,20 @@ interface ChartProps {
 export function Chart({ title, unit, seconds, series }: ChartProps) {
   const [isOpen, setOpen] = useState(false)
   const text = (value?: number | null) => (typeof value === 'number' ? withPrefix(value).trim() : '–')
-  const rows = () => seconds.map((time, row) => [COMPACT.format(Math.abs(time)), ...series.map(({ values }) => text(values[row]))])
+  const rows = () =>
+    seconds.map((time, row) => [COMPACT.format(Math.abs(time)), ...series.map(({ values }) => text(values[row]))])
   return (
     <Card title={`${title}, in ${unit}`}>
       <ul class="chart-legend">
         {series.map(({ label, values }, index) => (
           <li key={label}>
             <svg viewBox="0 0 30 10" aria-hidden="true">
-              <path d="M0 5h30" stroke-width="4" stroke={penOf(index).stroke} stroke-dasharray={penOf(index).dash.join(' ')} />
+              <path
+                d="M0 5h30"
+                stroke-width="4"
+                stroke={penOf(index).stroke}
+                stroke-dasharray={penOf(index).dash.join(' ')}
+              />
             </svg>
             {label} <b>{text(values.at(-1))}</b>
           </li>
@@ -49,7 +55,14 @@ export function Chart({ title, unit, seconds, series }: ChartProps) {
       <Plot key={series.length} label={`Chart: ${title}`} data={[seconds, ...series.map(({ values }) => values)]} />
       <details onToggle={(event) => setOpen(event.currentTarget.open)}>
         <summary>{title} as a table</summary>
-        {isOpen && <Table name={title} columns={['Seconds ago', ...series.map(({ label }) => label)]} rows={rows().reverse()} empty="No samples yet." />}
+        {isOpen && (
+          <Table
+            name={title}
+            columns={['Seconds ago', ...series.map(({ label }) => label)]}
+            rows={rows().reverse()}
+            empty="No samples yet."
+          />
+        )}
       </details>
     </Card>
   )
@@ -85,7 +98,12 @@ function Plot({ label, data }: { label: string; data: uPlot.AlignedData }) {
 function plotOptions(element: HTMLElement, lines: number): uPlot.Options {
   const { color, fontSize, fontFamily } = getComputedStyle(element)
   const em = Math.round(Number.parseFloat(fontSize))
-  const axis = { stroke: color, font: `${em}px ${fontFamily}`, grid: { stroke: '#8884', width: 1 }, ticks: { show: false } }
+  const axis = {
+    stroke: color,
+    font: `${em}px ${fontFamily}`,
+    grid: { stroke: '#8884', width: 1 },
+    ticks: { show: false },
+  }
   return {
     width: element.clientWidth,
     height: element.clientHeight,
@@ -97,7 +115,12 @@ function plotOptions(element: HTMLElement, lines: number): uPlot.Options {
       y: { range: (_plot, _min, max) => [0, Math.max(4, max * 1.1)] },
     },
     axes: [
-      { ...axis, size: 2 * em, space: 6 * em, values: (_, ticks) => ticks.map((tick) => (tick === 0 ? 'now' : `${tick} s`)) },
+      {
+        ...axis,
+        size: 2 * em,
+        space: 6 * em,
+        values: (_, ticks) => ticks.map((tick) => (tick === 0 ? 'now' : `${tick} s`)),
+      },
       { ...axis, size: 4 * em, space: 2 * em, values: (_, ticks) => ticks.map(withPrefix) },
     ],
     series: [{}, ...Array.from({ length: lines }, (_, index) => ({ ...penOf(index), width: em / 5 }))],

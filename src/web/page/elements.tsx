@@ -3,10 +3,22 @@ import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
 
 export function Problem({ text }: { text: string | undefined }) {
-  return text ? <p class="problem" role="alert">{text}</p> : null
+  return text ? (
+    <p class="problem" role="alert">
+      {text}
+    </p>
+  ) : null
 }
 
-export function Card({ title, about, children }: { title: string; about?: ComponentChildren; children: ComponentChildren }) {
+export function Card({
+  title,
+  about,
+  children,
+}: {
+  title: string
+  about?: ComponentChildren
+  children: ComponentChildren
+}) {
   return (
     <section class="card">
       <h3>{title}</h3>
@@ -30,7 +42,11 @@ export function Choice({ label, value, options, onChange }: ChoiceProps) {
     <div class="field">
       <label for={id}>{label}</label>
       <select id={id} value={value} onChange={(event) => onChange(event.currentTarget.value)}>
-        {options.map(([option, text]) => <option key={option} value={option}>{text}</option>)}
+        {options.map(([option, text]) => (
+          <option key={option} value={option}>
+            {text}
+          </option>
+        ))}
       </select>
     </div>
   )
@@ -52,10 +68,22 @@ export function Table({ name, columns, rows, empty, marked }: TableProps) {
     // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it
     <section class="data-table" aria-label={name} tabIndex={0}>
       <table>
-        <thead><tr>{columns.map((column) => <th key={column} scope="col">{column}</th>)}</tr></thead>
+        <thead>
+          <tr>
+            {columns.map((column) => (
+              <th key={column} scope="col">
+                {column}
+              </th>
+            ))}
+          </tr>
+        </thead>
         <tbody>
           {rows.map((cells, row) => (
-            <tr key={row} aria-current={row === marked}>{cells.map((cell, index) => <td key={columns[index]}>{cell}</td>)}</tr>
+            <tr key={row} aria-current={row === marked}>
+              {cells.map((cell, index) => (
+                <td key={columns[index]}>{cell}</td>
+              ))}
+            </tr>
           ))}
         </tbody>
       </table>
@@ -69,13 +97,17 @@ export function TextField(props: { label: string; size: number; value: string; o
   return (
     <label class="field">
       {props.label}
-      <input size={props.size} value={draft ?? props.value} spellcheck={false}
+      <input
+        size={props.size}
+        value={draft ?? props.value}
+        spellcheck={false}
         onInput={(event) => setDraft(event.currentTarget.value)}
         onBlur={() => setDraft(null)}
         onChange={(event) => {
           setDraft(null)
           props.onChange(event.currentTarget.value.trim())
-        }} />
+        }}
+      />
     </label>
   )
 }

@@ -31,7 +31,8 @@ export function useKeys(actions: Readonly<Record<string, () => void>>): void {
     const onKey = (event: KeyboardEvent) => {
       const action = actions[event.key]
       if (action === undefined || event.defaultPrevented || event.ctrlKey || event.altKey || event.metaKey) return
-      if ((event.target as Element).closest('input:not([type=range], [type=checkbox], [type=radio]), select, textarea')) return
+      if ((event.target as Element).closest('input:not([type=range], [type=checkbox], [type=radio]), select, textarea'))
+        return
       event.preventDefault()
       action()
     }

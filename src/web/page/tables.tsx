@@ -25,14 +25,36 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
   return (
     <div class="stack">
       <div class="controls">
-        <Choice label="Host" value={host} options={names.map((name) => [name, name])} onChange={(host) => setHash({ host })} />
-        {target && <Choice label="Mark the rows for" value={target.subnet} options={peers.map(({ subnet, host }) => [subnet, `${subnet} (${host})`])} onChange={(subnet) => setHash({ subnet })} />}
+        <Choice
+          label="Host"
+          value={host}
+          options={names.map((name) => [name, name])}
+          onChange={(host) => setHash({ host })}
+        />
+        {target && (
+          <Choice
+            label="Mark the rows for"
+            value={target.subnet}
+            options={peers.map(({ subnet, host }) => [subnet, `${subnet} (${host})`])}
+            onChange={(subnet) => setHash({ subnet })}
+          />
+        )}
         <p class="dim">{tables && ORIGINS[tables.origin]}</p>
       </div>
       <Card title="Leases: what each host announces in the store">
-        <Table name="Leases" columns={['Host', 'Pod subnet', 'VTEP MAC', 'Public address', 'Expires in']} empty="No host holds a lease."
+        <Table
+          name="Leases"
+          columns={['Host', 'Pod subnet', 'VTEP MAC', 'Public address', 'Expires in']}
+          empty="No host holds a lease."
           marked={target ? cluster.leases.indexOf(target) : -1}
-          rows={cluster.leases.map(({ host, subnet, mac, publicIp, expires }) => [host, subnet, mac || '–', publicIp, expires === null ? '–' : formatSpan(Date.parse(expires) - cluster.timeMs)])} />
+          rows={cluster.leases.map(({ host, subnet, mac, publicIp, expires }) => [
+            host,
+            subnet,
+            mac || '–',
+            publicIp,
+            expires === null ? '–' : formatSpan(Date.parse(expires) - cluster.timeMs),
+          ])}
+        />
       </Card>
       <Problem text={problem} />
       {tables && <Lookups tables={tables} subnet={target?.subnet} />}
@@ -48,19 +70,43 @@ function Lookups({ tables: { routes, neighbours, fdb }, subnet }: { tables: Host
   const neighbour = neighbours.findIndex((row) => row.address === via)
   const mac = neighbours[neighbour]?.mac
   const entry = fdb.findIndex((row) => row.mac === mac)
-  const missing = (key: string | undefined, index: number) => key && index < 0 && <p><b>No row for {key}.</b></p>
+  const missing = (key: string | undefined, index: number) =>
+    key &&
+    index < 0 && (
+      <p>
+        <b>No row for {key}.</b>
+      </p>
+    )
   return (
     <div class="tables-lookups">
       <Card title="1. Which next hop?" about={<code>ip route</code>}>
-        <Table name="Routes" columns={['Subnet', 'Next hop', 'Device']} rows={routes.map((row) => [row.subnet, row.via, row.device])} marked={route} empty="The table is empty." />
+        <Table
+          name="Routes"
+          columns={['Subnet', 'Next hop', 'Device']}
+          rows={routes.map((row) => [row.subnet, row.via, row.device])}
+          marked={route}
+          empty="The table is empty."
+        />
         {missing(subnet, route)}
       </Card>
       <Card title="2. Which MAC has it?" about={<code>ip neigh</code>}>
-        <Table name="Neighbours" columns={['Next hop', 'VTEP MAC']} rows={neighbours.map((row) => [row.address, row.mac])} marked={neighbour} empty="The table is empty." />
+        <Table
+          name="Neighbours"
+          columns={['Next hop', 'VTEP MAC']}
+          rows={neighbours.map((row) => [row.address, row.mac])}
+          marked={neighbour}
+          empty="The table is empty."
+        />
         {missing(via, neighbour)}
       </Card>
       <Card title="3. Where is that MAC?" about={<code>bridge fdb</code>}>
-        <Table name="FDB" columns={['VTEP MAC', 'Public address']} rows={fdb.map((row) => [row.mac, row.destination])} marked={entry} empty="The table is empty." />
+        <Table
+          name="FDB"
+          columns={['VTEP MAC', 'Public address']}
+          rows={fdb.map((row) => [row.mac, row.destination])}
+          marked={entry}
+          empty="The table is empty."
+        />
         {missing(mac, entry)}
       </Card>
     </div>
@@ -75,7 +121,8 @@ function Changes({ host, history: { generations, forgotten } }: { host: string; 
     <>
       {changes.map(({ kind, subnets, publicIp, detail }) => (
         <div key={`${kind} ${subnets}`}>
-          <b class={kind === 'removed' ? 'bad' : 'good'}>{kind}</b> {subnets.join(' and ')} at {publicIp}{detail && `: ${detail}`}
+          <b class={kind === 'removed' ? 'bad' : 'good'}>{kind}</b> {subnets.join(' and ')} at {publicIp}
+          {detail && `: ${detail}`}
         </div>
       ))}
       {moreChanges > 0 && `and ${pluralize(moreChanges, 'unlisted change')}`}
@@ -83,7 +130,12 @@ function Changes({ host, history: { generations, forgotten } }: { host: string; 
   ])
   return (
     <Card title={`Changes on ${host}, the latest first`}>
-      <Table name="Changes" columns={['Time', 'Generation', 'Cause', 'Peers']} rows={rows} empty="No change is recorded." />
+      <Table
+        name="Changes"
+        columns={['Time', 'Generation', 'Cause', 'Peers']}
+        rows={rows}
+        empty="No change is recorded."
+      />
       {forgotten > 0 && <p class="dim">No longer kept: {pluralize(forgotten, 'earlier generation')}.</p>}
     </Card>
   )

@@ -17,7 +17,8 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
   return (
     <>
       <p class="dim">
-        A host’s tunnel endpoint (VTEP) wraps the packets of its pods and sends them to the public address of another host.
+        A host’s tunnel endpoint (VTEP) wraps the packets of its pods and sends them to the public address of another
+        host.
       </p>
       <div class="topology">
         {hosts.slice(0, MAX_HOSTS).map((host) => (
@@ -28,7 +29,9 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
         <b>Underlay:</b> the network between the hosts
         <Faults faults={faults.filter((fault) => fault.hosts.length === 0)} />
       </section>
-      {hosts.length > MAX_HOSTS && <p>Not drawn: {pluralize(hosts.length - MAX_HOSTS, 'host')}. Tables lists every lease.</p>}
+      {hosts.length > MAX_HOSTS && (
+        <p>Not drawn: {pluralize(hosts.length - MAX_HOSTS, 'host')}. Tables lists every lease.</p>
+      )}
     </>
   )
 }
@@ -44,7 +47,12 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly FaultRow[
         </div>
         <ul class="topology-pods">
           {host.pods.map(({ name, addresses }) => (
-            <li key={name}><b>{name}</b>{addresses.map((address) => <div key={address}>{address}</div>)}</li>
+            <li key={name}>
+              <b>{name}</b>
+              {addresses.map((address) => (
+                <div key={address}>{address}</div>
+              ))}
+            </li>
           ))}
         </ul>
         <div class="topology-subnet">{host.subnets.join(', ') || 'no lease'}</div>
@@ -52,17 +60,34 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly FaultRow[
           <div class="topology-title">
             <b>{host.dataplane} VTEP</b>
             {host.dataplane !== '' && (
-              <button type="button" aria-label={`Tables of ${host.name}`} onClick={() => setHash({ view: 'tables', host: host.name })}>Tables</button>
+              <button
+                type="button"
+                aria-label={`Tables of ${host.name}`}
+                onClick={() => setHash({ view: 'tables', host: host.name })}
+              >
+                Tables
+              </button>
             )}
           </div>
           <dl>
-            {Object.entries(host.settings).map(([label, value]) => <div key={label}><dt class="dim">{label}</dt><dd>{value}</dd></div>)}
+            {Object.entries(host.settings).map(([label, value]) => (
+              <div key={label}>
+                <dt class="dim">{label}</dt>
+                <dd>{value}</dd>
+              </div>
+            ))}
           </dl>
         </div>
-        {host.conditions.map((condition) => <p key={condition} class="bad">{condition}</p>)}
+        {host.conditions.map((condition) => (
+          <p key={condition} class="bad">
+            {condition}
+          </p>
+        ))}
       </div>
       <div class="topology-link">
-        {host.addresses.map((address) => <b key={address}>{address}</b>)}
+        {host.addresses.map((address) => (
+          <b key={address}>{address}</b>
+        ))}
         <Faults faults={faults} />
       </div>
     </section>
@@ -70,5 +95,13 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly FaultRow[
 }
 
 function Faults({ faults }: { faults: readonly FaultRow[] }) {
-  return <>{faults.map(({ text }) => <p key={text} class="topology-fault">✗ Fault: {text}</p>)}</>
+  return (
+    <>
+      {faults.map(({ text }) => (
+        <p key={text} class="topology-fault">
+          ✗ Fault: {text}
+        </p>
+      ))}
+    </>
+  )
 }

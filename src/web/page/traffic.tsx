@@ -22,12 +22,19 @@ export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; sa
   return (
     <div class="stack">
       <div class="controls">
-        <Choice label="Host" value={host ?? ''} options={[['', 'all hosts'], ...names.map((name) => [name, name] as const)]} onChange={(traffic) => setHash({ traffic })} />
+        <Choice
+          label="Host"
+          value={host ?? ''}
+          options={[['', 'all hosts'], ...names.map((name) => [name, name] as const)]}
+          onChange={(traffic) => setHash({ traffic })}
+        />
         <button type="button" aria-pressed={paused !== null} aria-keyshortcuts="p" onClick={togglePause}>
           Pause <kbd aria-hidden="true">P</kbd>
         </button>
         <p class="dim">
-          {isRate ? 'Packets into and out of the tunnel, without outer headers.' : 'Running totals over simulated time, without outer headers.'}
+          {isRate
+            ? 'Packets into and out of the tunnel, without outer headers.'
+            : 'Running totals over simulated time, without outer headers.'}
           {unread.length > 0 && ` Not counted: ${unread.map(({ name }) => name).join(', ')}.`}
         </p>
       </div>
@@ -39,7 +46,10 @@ export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; sa
 function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts: readonly string[]; isRate: boolean }) {
   const latest = samples.at(-1)!
   const seconds = samples.map(({ timeMs }) => (timeMs - latest.timeMs) / 1000)
-  const line = (label: string, counter: Counter) => ({ label, values: (isRate ? ratesOf : totalsOf)(samples, hosts, counter) })
+  const line = (label: string, counter: Counter) => ({
+    label,
+    values: (isRate ? ratesOf : totalsOf)(samples, hosts, counter),
+  })
   const perByte = isRate ? 8 : 1
   const packets = isRate ? 'packets/s' : 'packets'
   const drops = DROP_REASON_NAMES.flatMap((reason) => {
@@ -50,16 +60,47 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
   return (
     <>
       <div class="columns">
-        <Chart title={isRate ? 'Throughput' : 'Volume'} unit={isRate ? 'bit/s' : 'bytes'} seconds={seconds}
-          series={[line('sent', (totals) => totals.sentBytes * perByte), line('received', (totals) => totals.receivedBytes * perByte)]} />
-        <Chart title={isRate ? 'Packet rate' : 'Count'} unit={packets} seconds={seconds}
-          series={[line('sent', (totals) => totals.sentPackets), line('received', (totals) => totals.receivedPackets)]} />
+        <Chart
+          title={isRate ? 'Throughput' : 'Volume'}
+          unit={isRate ? 'bit/s' : 'bytes'}
+          seconds={seconds}
+          series={[
+            line('sent', (totals) => totals.sentBytes * perByte),
+            line('received', (totals) => totals.receivedBytes * perByte),
+          ]}
+        />
+        <Chart
+          title={isRate ? 'Packet rate' : 'Count'}
+          unit={packets}
+          seconds={seconds}
+          series={[line('sent', (totals) => totals.sentPackets), line('received', (totals) => totals.receivedPackets)]}
+        />
       </div>
       <div class="columns">
-        {drops.length > 0 && <Chart title="Drops" unit={packets} seconds={seconds} series={drops.map(({ reason, counter }) => line(reason, counter))} />}
-        <Card title="Drops since the start" about="Counted by the engine. Losses in the underlay or in a kernel VTEP are not listed.">
-          <Table name="Drops by reason" columns={['Reason', 'Packets', 'Meaning']} empty="No packet was dropped."
-            rows={drops.map(({ reason, total }) => [<b key={reason} class="bad">{reason}</b>, total.toLocaleString('en'), DROP_REASONS[reason].about])} />
+        {drops.length > 0 && (
+          <Chart
+            title="Drops"
+            unit={packets}
+            seconds={seconds}
+            series={drops.map(({ reason, counter }) => line(reason, counter))}
+          />
+        )}
+        <Card
+          title="Drops since the start"
+          about="Counted by the engine. Losses in the underlay or in a kernel VTEP are not listed."
+        >
+          <Table
+            name="Drops by reason"
+            columns={['Reason', 'Packets', 'Meaning']}
+            empty="No packet was dropped."
+            rows={drops.map(({ reason, total }) => [
+              <b key={reason} class="bad">
+                {reason}
+              </b>,
+              total.toLocaleString('en'),
+              DROP_REASONS[reason].about,
+            ])}
+          />
         </Card>
       </div>
     </>

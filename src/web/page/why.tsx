@@ -1,9 +1,10 @@
 // The Why view: the path of an imagined packet and of its reply, with every decision on it.
 import { useState } from 'preact/hooks'
+import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import type { Decision } from '../../doctor/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../doctor/why/walk.ts'
 import { conclusionOf, headingOf, VERDICTS } from '../../doctor/why/wording.ts'
-import type { ClusterSnapshot, WhyQuestion } from '../../trace/cluster.ts'
+import type { ClusterSnapshot, HostSnapshot, WhyQuestion } from '../../trace/cluster.ts'
 import type { ClusterSource } from '../source.ts'
 import { Card, Choice, Problem, TextField } from './elements.tsx'
 import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
@@ -24,25 +25,38 @@ export function WhyView({ source, cluster }: { source: ClusterSource; cluster: C
     <div class="stack">
       <div class="controls">
         <Endpoint label="From" value={from} cluster={cluster} onChange={(from) => setHash({ from })} />
-        <button type="button" aria-label="Swap" title="Swap" onClick={() => setHash({ from: to, to: from })}>⇄</button>
+        <button type="button" aria-label="Swap" title="Swap" onClick={() => setHash({ from: to, to: from })}>
+          ⇄
+        </button>
         <Endpoint label="To" value={to} cluster={cluster} onChange={(to) => setHash({ to })} />
-        <Choice label="Protocol" value={protocol} options={PROTOCOLS.map((name) => [name, name.toUpperCase()])} onChange={(protocol) => setHash({ protocol })} />
+        <Choice
+          label="Protocol"
+          value={protocol}
+          options={PROTOCOLS.map((name) => [name, name.toUpperCase()])}
+          onChange={(protocol) => setHash({ protocol })}
+        />
         <TextField label="IP bytes" size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
-        {cluster.kind !== 'simulation' && <button type="button" onClick={() => setRepeats(repeats + 1)}>Ask again</button>}
+        {cluster.kind !== 'simulation' && (
+          <button type="button" onClick={() => setRepeats(repeats + 1)}>
+            Ask again
+          </button>
+        )}
         <p class="dim">{isLoading ? 'Reading the path…' : 'No packet is sent.'}</p>
       </div>
       <Problem text={problem} />
       <div role="status" aria-busy={isLoading}>
         {value === null ? 'Type an address and press Enter.' : value && <Verdict answer={value} />}
       </div>
-      {value?.legs.map((leg) => <Leg key={leg.name} leg={leg} />)}
+      {value?.legs.map((leg) => (
+        <Leg key={leg.name} leg={leg} />
+      ))}
     </div>
   )
 }
 
 /** Without a question in the link, asks for a ping between the first two hosts' pods. */
-function questionOf(hash: URLSearchParams, { hosts }: ClusterSnapshot): WhyQuestion {
-  const [first = '', second = ''] = hosts.map(({ name, pods }) => pods[0]?.name ?? name)
+function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): WhyQuestion {
+  const [first = '', second = ''] = cluster.hosts.flatMap((host) => endpointsOf(host, cluster).slice(0, 1))
   return {
     from: hash.get('from') ?? first,
     to: hash.get('to') ?? second,
@@ -51,13 +65,27 @@ function questionOf(hash: URLSearchParams, { hosts }: ClusterSnapshot): WhyQuest
   }
 }
 
+/** A daemon knows no pods, so it offers the address that the first pod of each subnet gets. */
+function endpointsOf(host: HostSnapshot, { kind }: ClusterSnapshot): string[] {
+  if (kind !== 'node') return [...host.pods, host].map(({ name }) => name)
+  return host.subnets.map((subnet) => {
+    const base = parseIpAddress(subnet.split('/')[0]!)!
+    return formatAddress(typeof base === 'bigint' ? base + 2n : base + 2)
+  })
+}
+
 function Endpoint(props: { label: string; value: string; cluster: ClusterSnapshot; onChange(value: string): void }) {
   const { label, value, cluster, onChange } = props
-  const names = [...cluster.hosts.flatMap(({ pods }) => pods), ...cluster.hosts].map(({ name }) => name)
+  const names = cluster.hosts.flatMap((host) => endpointsOf(host, cluster))
   const isMember = names.includes(value)
   return (
     <>
-      <Choice label={label} value={isMember ? value : ''} options={[...names.map((name) => [name, name] as const), ['', 'an address…']]} onChange={onChange} />
+      <Choice
+        label={label}
+        value={isMember ? value : ''}
+        options={[...names.map((name) => [name, name] as const), ['', 'an address…']]}
+        onChange={onChange}
+      />
       {!isMember && <TextField label={`${label} address`} size={15} value={value} onChange={onChange} />}
     </>
   )
@@ -70,7 +98,9 @@ function Verdict({ answer }: { answer: WhyAnswer }) {
       <strong>{VERDICTS[answer.verdict]}</strong>
       <div>
         <b>{conclusion}</b>
-        {notes.map((note, index) => <div key={index}>{note}</div>)}
+        {notes.map((note, index) => (
+          <div key={index}>{note}</div>
+        ))}
       </div>
     </div>
   )
@@ -84,11 +114,15 @@ function Leg({ leg }: { leg: WhyLeg }) {
           const worst = WORST_FIRST.find((wanted) => decisions.some(({ result }) => result === wanted))!
           return (
             <li key={index}>
-              <b class="why-place" data-result={worst}><Sign result={worst} /> {decisions[0]!.where}</b>
+              <b class="why-place" data-result={worst}>
+                <Sign result={worst} /> {decisions[0]!.where}
+              </b>
               <dl>
                 {decisions.map(({ step, result, text }, row) => (
                   <div key={row} class={result === 'stopped' || result === 'unknown' ? 'bad' : ''}>
-                    <dt><Sign result={result} /> {step}</dt>
+                    <dt>
+                      <Sign result={result} /> {step}
+                    </dt>
                     <dd>{text}</dd>
                   </div>
                 ))}
@@ -102,7 +136,11 @@ function Leg({ leg }: { leg: WhyLeg }) {
 }
 
 function Sign({ result }: { result: Decision['result'] }) {
-  return <span role="img" aria-label={result}>{SIGNS[result]}</span>
+  return (
+    <span role="img" aria-label={result}>
+      {SIGNS[result]}
+    </span>
+  )
 }
 
 /** Groups consecutive decisions at the same place. */

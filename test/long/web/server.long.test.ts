@@ -1,0 +1,78 @@
+// The servers of the page with real daemons: that of the demo, of `lab web`, and of `--web-listen`.
+import { existsSync, statSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { attempt } from '../../../src/host/command.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import type { ClusterSnapshot, HostTables } from '../../../src/trace/cluster.ts'
+import type { Journey } from '../../../src/trace/journey/journey.ts'
+import { readyDaemon, startDaemon } from '../../support/lab/daemon-under-test.ts'
+import { downAtEnd } from '../../support/lab/lab-under-test.ts'
+import { replace } from '../../support/scenarios/takeover.ts'
+import { nodeWithPage, WEB_FLAG } from '../../support/web/node-page.ts'
+import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
+
+const SOON = { timeout: 30_000 }
+
+test('the demo and lab web print URLs that show the lab, also after the crash of a daemon', async () => {
+  downAtEnd('webdemo')
+  const demo = await servingCommand('lab', 'demo', '--name', 'webdemo')
+  expect(await (await fetch(demo.url)).text()).toContain('app.js')
+  const { url, interrupt } = await servingCommand('lab', 'web', '--name', 'webdemo')
+  const lab = Lab.enter('webdemo')
+  const cluster = await watch<ClusterSnapshot>(`${url}cluster`)
+  await expect.poll(() => cluster.values.at(-1)?.hosts.filter(({ traffic }) => traffic?.sentBytes), SOON).toHaveLength(3)
+  const { subnet, mac, publicIp } = cluster.values.at(-1)!.leases[2]!
+  for (const host of ['host1', 'host2']) {
+    const { routes, neighbours, fdb } = (await answerOf(`${url}tables?host=${host}`)) as HostTables
+    expect(routes).toContainEqual({ subnet, via: '10.244.3.0', device: 'flannel.1' })
+    expect(neighbours).toContainEqual({ address: '10.244.3.0', mac })
+    expect(fdb).toContainEqual({ mac, destination: publicIp })
+  }
+  expect(await answerOf(`${url}tables?host=../x`)).toContain('it has: host1')
+  expect(await answerOf(`${url}why?from=pod1.1&to=pod3.1&protocol=icmp&sizeBytes=84`)).toMatchObject({ verdict: 'yes' })
+  expect(await answerOf(`${url}why?from=pod1.1&to=pod3.1&protocol=icmp&sizeBytes=x`)).toContain('65535')
+
+  const { values } = await watch<Journey[]>(`${url}journeys?filter=icmp and src host pod1.1`)
+  const pathsOfPing = async () => {
+    await lab.ping('pod1.1', 'pod3.1')
+    return values.flat().map(({ traces }) => traces.map(({ node }) => node.name).join())
+  }
+  await expect.poll(pathsOfPing, SOON).toContain('host1,host3')
+  await lab.fault({ kind: 'crash', host: 'host3' })
+  const crashed = { hosts: [{}, {}, { state: 'stopped' }], faults: [{ hosts: ['host3'] }] }
+  await expect.poll(() => cluster.values.at(-1), SOON).toMatchObject(crashed)
+  await lab.heal()
+  values.length = 0
+  await expect.poll(pathsOfPing, SOON).toContain('host1,host3')
+  expect([await interrupt(), await demo.interrupt()]).toEqual([0, 0])
+})
+
+test('a daemon shows its node to the holder of its URL, which survives a takeover but no restart', async () => {
+  const { host, daemon, peer, url, urlFile } = await nodeWithPage()
+  expect(statSync(urlFile).mode & 0o777).toBe(0o600)
+  expect(daemon.output).not.toContain(new URL(url).pathname)
+  expect((await fetch(new URL('/cluster', url))).status).toBe(403)
+  const cluster = await watch<ClusterSnapshot>(`${url}cluster`)
+  await expect.poll(() => cluster.values.at(-1)?.hosts.map(({ state }) => state), SOON).toEqual(['ready', 'unknown'])
+  const next = await replace(daemon, startDaemon(host, ['--take-over', WEB_FLAG]))
+  await cluster.ended
+  await next.ready(1)
+
+  expect(await answerOf(`${url}tables?host=192.0.2.1`)).toMatchObject({ fdb: [{ destination: '192.0.2.2' }] })
+  const question = `from=${next.overlayAddress}&to=${peer.overlayAddress}&protocol=icmp&sizeBytes=84`
+  expect(await answerOf(`${url}why?${question}`)).toMatchObject({ verdict: 'not-here' })
+  const named = await watch(`${url}journeys?filter=host example.org`)
+  await expect.poll(() => named.problems[0], SOON).toContain('cannot use this filter')
+  const { values, problems } = await watch<Journey[]>(`${url}journeys?filter=icmp`)
+  const ping = (...flags: string[]) => attempt(['ping', ...flags, peer.overlayAddress], { namespace: host.namespace, timeoutMs: 120_000 })
+  await expect.poll(() => values, SOON).toEqual([[]])
+  await ping('-c1')
+  await expect.poll(() => values.flat().map(({ verdict }) => verdict), SOON).toEqual(['sent', 'delivered'])
+  expect((await ping('-fqc5000', '-l20')).stdout).toContain('5000 received')
+  await expect.poll(() => problems[0], SOON).toContain('the list has gaps')
+
+  expect((await next.end('SIGTERM')).exitCode).toBe(0)
+  expect(existsSync(urlFile)).toBe(false)
+  await readyDaemon(host, 1, [WEB_FLAG])
+  expect((await fetch(url)).status).toBe(403)
+})

@@ -1,0 +1,39 @@
+// CPU time of an idle daemon whose page is open, and after the page is closed, beside a peer without --web-listen.
+import { readdirSync, readFileSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+import { nodeWithPage } from '../support/web/node-page.ts'
+import { watch } from '../support/web/served-page.ts'
+
+const WINDOW_MS = 4000
+const WINDOWS = 7
+
+function cpuMs(pid: number): number {
+  const ofThread = (id: string) => Number.parseInt(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8'), 10)
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, id) => sum + ofThread(id), 0) / 1e6
+}
+
+/** Percent of one core, as the median of several windows: V8 compacts its heaps some seconds after the start. */
+async function cpuPercent(pid: number): Promise<number> {
+  const shares: number[] = []
+  for (let count = 0; count < WINDOWS; count++) {
+    const before = cpuMs(pid)
+    await pause(WINDOW_MS)
+    shares.push((100 * (cpuMs(pid) - before)) / WINDOW_MS)
+  }
+  return shares.sort((a, b) => a - b)[WINDOWS >> 1]!
+}
+
+test('an idle daemon needs at most 0.5 % of a core with an open page, and nothing for a closed one', async () => {
+  const { daemon, peer, url } = await nodeWithPage()
+  const streams = [await watch(`${url}cluster`), await watch(`${url}journeys`)]
+  const open = await cpuPercent(daemon.pid)
+  for (const { values, problems, close } of streams) {
+    expect([values.length > 0, problems]).toEqual([true, []])
+    close()
+  }
+  const [closed, without] = await Promise.all([cpuPercent(daemon.pid), cpuPercent(peer.pid)])
+  console.log(`CPU: page open ${open.toFixed(2)} %, closed ${closed.toFixed(2)} %, no server ${without.toFixed(2)} %`)
+  expect(open).toBeLessThanOrEqual(0.5)
+  expect(closed - without).toBeLessThan(0.1)
+})

@@ -1,0 +1,144 @@
+// The server of the page over real connections, with a reader that records what it is asked.
+import { connect } from 'node:net'
+import { setTimeout as pause } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { once } from 'node:events'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { usageError } from '../../../src/base/errors.ts'
+import type { Journey } from '../../../src/trace/journey/journey.ts'
+import type { ClusterReader } from '../../../src/web/server/cluster-reader.ts'
+import { WebServer } from '../../../src/web/server/web-server.ts'
+import { answerOf, watch } from '../../support/web/served-page.ts'
+
+const JOURNEY = { timeNs: 2n ** 70n, bytes: Uint8Array.of(0, 10, 255), text: 'a\n\n→' } as unknown as Journey
+
+async function* oneJourney(signal: AbortSignal) {
+  yield JOURNEY
+  if (!signal.aborted) await once(signal, 'abort')
+}
+
+async function serve(requestMs = 20_000) {
+  const reader = {
+    snapshot: vi.fn().mockResolvedValue({ name: 'one' }),
+    trace: vi.fn<ClusterReader['trace']>(async (_, signal) => oneJourney(signal)),
+    tables: vi.fn().mockRejectedValue(usageError('no such host', 'name another')),
+    why: vi.fn().mockResolvedValue({ verdict: 'yes' }),
+  }
+  const server = new WebServer(reader, { token: 'secret', requestMs })
+  const { url } = await server.listen({ host: '127.0.0.1', port: 0 }, '--listen')
+  onTestFinished(() => server.close())
+  const open = (bytes: string) => {
+    const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {})
+    socket.write(bytes)
+    return socket
+  }
+  const send = (bytes: string) =>
+    new Promise<string>((resolve) => {
+      let answer = ''
+      open(bytes).on('data', (part) => (answer += part)).on('close', () => resolve(answer))
+    })
+  return { reader, url, open, send, refusals: async () => (await fetch(`${url}refusals`)).json() }
+}
+
+const request = (line: string, host = 'localhost', more = '') => `${line} HTTP/1.1\r\nHost: ${host}\r\n${more}\r\n`
+
+const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'why', 'refusals']
+const PREFIXES = ['/', '/secreT/', '/secret2/', '/secret/../', '/secret/%2e%2e/']
+const HOSTILE = [
+  ['token', /403.*token is missing/s, PREFIXES.flatMap((prefix) => PATHS.map((path) => request(`GET ${prefix}${path}`)))],
+  ['host', /403.*Host header/s, ['evil.example', '127.0.0.1.evil.example'].map((host) => request('GET /secret/', host))],
+  ['path', /404.*not found/s, ['..%2f..%2fpackage.json', '/etc/passwd', '__proto__', 'app.js%00'].map((path) => request(`GET /secret/${path}`))],
+  ['path', /400.*invalid path/s, [request('GET //', 'localhost', 'Connection: close\r\n')]],
+  ['method', /405.*read-only/s, ['POST /secret/why', 'OPTIONS /secret/', 'CONNECT a:1'].map((line) => request(line))],
+  ['method', /405.*without a body/s, [request('GET /secret/', 'localhost', 'Content-Length: 9999999999\r\n')]],
+  ['large-headers', /431.*too long/s, [request(`GET /${'a'.repeat(20_000)}`), request('GET /', 'a'.repeat(20_000))]],
+  ['long-filter', /414.*longer than 256/s, [request(`GET /secret/journeys?filter=${'a'.repeat(257)}`)]],
+  ['malformed', /400.*not valid HTTP/s, ['\x16\x03\x01\0', request('GET /secret/', 'localhost', 'a b\r\n')]],
+  ['pipelined', /400.*wait for an answer/s, [request('GET /secret/') + request('GET /secret/cluster')]],
+] as const
+
+test.each(HOSTILE)('%s: answers %s, counts it, and reads nothing', async (reason, answer, requests) => {
+  const { send, refusals, reader } = await serve()
+  for (const bytes of requests) expect(await send(bytes)).toMatch(answer)
+  expect(await refusals()).toEqual({ [reason]: requests.length })
+  for (const method of Object.values(reader)) expect(method).not.toHaveBeenCalled()
+})
+
+test('2,000 hostile requests leave no memory behind', { timeout: 120_000 }, async () => {
+  const { send } = await serve()
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc')
+  const bytesAfter = async (rounds: number) => {
+    for (let round = 0; round < rounds; round++) await Promise.all(HOSTILE.map(([, , [bytes]]) => send(bytes!)))
+    collect()
+    collect()
+    const { heapUsed, arrayBuffers } = process.memoryUsage()
+    return heapUsed + arrayBuffers
+  }
+  const before = await bytesAfter(100)
+  expect((await bytesAfter(200)) - before).toBeLessThan(1 << 20)
+})
+
+test('a request that does not end is refused', async () => {
+  const { send } = await serve(200)
+  expect(await send('GET /secret/ HTTP/1.1\r\n')).toMatch(/408.*in time/s)
+})
+
+test('the page may load only its own files, also without the final slash', async () => {
+  const { url } = await serve()
+  const response = await fetch(url.slice(0, -1))
+  expect(response.url).toBe(url)
+  expect(await response.text()).toContain('app.js')
+  expect(response.headers.get('content-security-policy')).toMatch(/^default-src 'none'(?!.*unsafe)/)
+  expect(response.headers.get('referrer-policy')).toBe('no-referrer')
+})
+
+test('viewers share a trace, and nothing is read after the last has left', async () => {
+  const { url, reader } = await serve()
+  const viewers = [await watch(`${url}cluster`), await watch(`${url}journeys`), await watch(`${url}journeys`)]
+  await expect.poll(() => viewers[1]!.values).toEqual([[], [JOURNEY]])
+  await expect.poll(() => viewers[2]!.values).toEqual([[]])
+  for (const { close } of viewers) close()
+  await expect.poll(() => reader.trace.mock.calls[0]![1].aborted).toBe(true)
+  reader.snapshot.mockClear()
+  await pause(1500)
+  expect(reader.snapshot).not.toHaveBeenCalled()
+  expect(reader.trace).toHaveBeenCalledOnce()
+})
+
+test('a fifth filter is refused', async () => {
+  const { url, refusals } = await serve()
+  for (const filter of 'abcda') await watch(`${url}journeys?filter=${filter}`)
+  expect(await (await fetch(`${url}journeys?filter=e`)).text()).toContain('4 other filters')
+  expect(await refusals()).toEqual({ traces: 1 })
+})
+
+test('a flood of packets is cut at 200, and the viewer is told', async () => {
+  const { url, reader } = await serve()
+  reader.trace.mockResolvedValue([]).mockResolvedValueOnce(Array(10_000).fill(JOURNEY))
+  const { values, problems } = await watch(`${url}journeys`)
+  await expect.poll(() => problems[0]).toContain('the list has gaps')
+  expect(values.flat()).toHaveLength(200)
+})
+
+test('a viewer that does not read is disconnected', async () => {
+  const { open, reader, refusals } = await serve()
+  reader.snapshot.mockResolvedValue({ name: 'a'.repeat(16 << 20) })
+  const socket = open(request('GET /secret/cluster'))
+  await expect.poll(refusals).toEqual({ 'slow-reader': 1 })
+  await once(socket.resume(), 'close')
+})
+
+test('questions get an answer or a remedy, one at a time, and 64 may wait', async () => {
+  const { url, open, reader, refusals } = await serve()
+  expect(await answerOf(`${url}tables?host=a`)).toBe('no such host; name another')
+  expect(await answerOf(`${url}why?protocol=constructor`)).toContain('use icmp, tcp or udp')
+  reader.why.mockReturnValue(new Promise(() => {}))
+  const question = request('GET /secret/why?from=a&to=b&protocol=tcp&sizeBytes=99')
+  open(question)
+  await expect.poll(() => reader.why).toHaveBeenCalled()
+  for (let count = 0; count < 70; count++) open(question)
+  await expect.poll(refusals).toEqual({ questions: 6 })
+  expect(reader.why.mock.calls).toEqual([['a', 'b', { tcp: 80, size: 99 }]])
+})

@@ -10,7 +10,13 @@ const HIDDEN_TRACE_MS = 600_000
 
 export const liveSource: ClusterSource = {
   watchCluster(watcher) {
-    const onValue = (snapshots: ClusterSnapshot[]) => watcher.onValue(snapshots.at(-1)!)
+    let lastMs = 0
+    const onValue = (snapshots: ClusterSnapshot[]) => {
+      const latest = snapshots.at(-1)!
+      // A daemon repeats a snapshot until it has a new status.
+      if (latest.timeMs !== lastMs) watcher.onValue(latest)
+      lastMs = latest.timeMs
+    }
     return whileVisible(0, (signal) => follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal))
   },
   watchJourneys(filter, watcher) {

@@ -60,7 +60,13 @@ export function program(output: Output, exit: (code: number) => void): CliComman
       notPermitted: 'not permitted',
       interrupted: 'interrupted',
     })
-    .addCommand(runCommand((options) => runDaemon(options, servePage), exit).version(packageVersion(), '--version', 'print the version'))
+    .addCommand(
+      runCommand((options) => runDaemon(options, servePage), exit).version(
+        packageVersion(),
+        '--version',
+        'print the version',
+      ),
+    )
     .addCommand(statusCommand(output, exit))
     .addCommand(labCommand())
     .addCommand(configCommand(output.out, exit))

@@ -5,17 +5,10 @@ import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { apiSocketOf } from '../instances/daemon-arguments.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { findStatus, type StatusLocation } from '../instances/status-source.ts'
-import {
-  currentLabHost,
-  currentNamespace,
-  hostFiles,
-  type LabState,
-  labNames,
-  requireLabState,
-} from './lab-state.ts'
-import { impliedLab } from './lifecycle.ts'
 import type { TracedDaemon } from '../trace/journey/live.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
+import { currentLabHost, currentNamespace, hostFiles, type LabState, labNames, requireLabState } from './lab-state.ts'
+import { impliedLab } from './lifecycle.ts'
 
 export interface DaemonFlags {
   readonly lab?: string

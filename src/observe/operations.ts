@@ -3,9 +3,9 @@
 
 import { join } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
-import { fileProblem, removeOwnFile } from '../base/own-file.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
+import { fileProblem, removeOwnFile } from '../base/own-file.ts'
 import { Reconciler, type Watch } from '../base/reconciler.ts'
 import type { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../config/options.ts'

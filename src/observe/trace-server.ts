@@ -40,7 +40,12 @@ export class TraceServer {
     return this.#stream(tracer, (worker) => worker.recordSteps(options), response, options.isLazy)
   }
 
-  async #stream(tracer: Tracer, record: (worker: WorkerTraces) => Recording, response: ServerResponse, isLazy = false): Promise<void> {
+  async #stream(
+    tracer: Tracer,
+    record: (worker: WorkerTraces) => Recording,
+    response: ServerResponse,
+    isLazy = false,
+  ): Promise<void> {
     const recordings = new Recordings(tracer, record)
     const take = (): RecordChunk[] => {
       const chunks = recordings.take()

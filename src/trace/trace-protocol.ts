@@ -28,7 +28,9 @@ export function recordsContentType(): string {
 }
 
 export function recordingQuery({ snapBytes, sampleOneIn, filter, isLazy }: Partial<RecordingOptions>): URLSearchParams {
-  const given = Object.entries({ snap: snapBytes, sample: sampleOneIn, filter, lazy: isLazy }).filter(([, one]) => one !== undefined)
+  const given = Object.entries({ snap: snapBytes, sample: sampleOneIn, filter, lazy: isLazy }).filter(
+    ([, one]) => one !== undefined,
+  )
   return new URLSearchParams(Object.fromEntries(given.map(([name, value]) => [name, JSON.stringify(value)])))
 }
 

@@ -10,7 +10,8 @@ export function encodeEvent(event: PageEvent<unknown>): string {
   const json = JSON.stringify(event, function (this: Record<string, unknown>, key, value) {
     // `value` has passed toJSON, which the byte arrays of Node have.
     const raw = this[key]
-    if (raw instanceof Uint8Array) return { $bytes: btoa(raw.reduce((text, byte) => text + String.fromCharCode(byte), '')) }
+    if (raw instanceof Uint8Array)
+      return { $bytes: btoa(raw.reduce((text, byte) => text + String.fromCharCode(byte), '')) }
     return typeof raw === 'bigint' ? { $bigint: String(raw) } : value
   })
   return `data: ${json}\n\n`

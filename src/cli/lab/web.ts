@@ -31,7 +31,8 @@ export async function serveUntil(
   { listen }: WebFlags,
   announce: (url: string) => void,
 ): Promise<void> {
-  const address = listen === undefined ? undefined : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
+  const address =
+    listen === undefined ? undefined : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
   const { serveLabPage } = await import('../../web/server/lab-page.ts')
   const server = await serveLabPage(lab.name, address)
   announce(server.url)

@@ -5,8 +5,8 @@ import { DROP_REASONS } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
 import { askStatus } from '../../instances/status-source.ts'
 import type { TracedDaemon } from '../../trace/journey/live.ts'
-import { dropSentence } from '../../trace/view/step-text.ts'
 import type { SelectionFlags } from '../../trace/journey/selection.ts'
+import { dropSentence } from '../../trace/view/step-text.ts'
 
 const REASONS = ['tun-queue-full', 'rx-queue-full'] as const
 const INTERVAL_MS = 1000

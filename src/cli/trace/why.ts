@@ -49,7 +49,9 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
         throw usageError(`"${name}" is not an address`, 'give two addresses; names are known only in a lab')
       }
       const isLab = name !== undefined || flags.name !== undefined
-      const answer = isLab ? await askLab(Lab.enter(flags.name ?? impliedLab()), from, to, flags) : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)
+      const answer = isLab
+        ? await askLab(Lab.enter(flags.name ?? impliedLab()), from, to, flags)
+        : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)
       out(resultText(flags.output, whyData(answer), whyText(answer, terminalOf(process.stdout))))
       if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
       exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)

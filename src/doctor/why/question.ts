@@ -1,5 +1,11 @@
 // Turns the question of `why` into a packet, and follows it through a lab or a node.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { familyOf } from '../../host/packet.ts'
+import { sharesNetwork } from '../../host/process.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { Lab } from '../../lab/lab.ts'
+import { checkCount } from '../../lab/plan.ts'
 import { askNodeView } from '../node-view.ts'
 import { headerBytesOf, type ImaginedPacket } from './course.ts'
 import { routeDetails } from './kernel.ts'
@@ -8,12 +14,6 @@ import { isInOwnSubnet } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { linkWithAddress, readStack } from './stack.ts'
 import { answerWhy, type WhyAnswer } from './walk.ts'
-import { familyOf } from '../../host/packet.ts'
-import { sharesNetwork } from '../../host/process.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
-import { checkCount } from '../../lab/plan.ts'
-import { FlanneletteError, usageError } from '../../base/errors.ts'
-import type { Lab } from '../../lab/lab.ts'
 
 /** The flags of `why` that describe the packet. Default: a ping. */
 export interface PacketOptions {
@@ -66,7 +66,12 @@ export async function askLab(lab: Lab, from: string, to: string, flags: PacketOp
 }
 
 /** `from` and `to` are addresses. @throws FlanneletteError */
-export async function askNode(stateDirectory: string, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
+export async function askNode(
+  stateDirectory: string,
+  from: string,
+  to: string,
+  flags: PacketOptions,
+): Promise<WhyAnswer> {
   const packet = packetOf(addressIn(from)!, addressIn(to)!, flags)
   const view = await askNodeView(stateDirectory)
   const { status } = view

@@ -3,8 +3,8 @@ import type { BpfProgram } from '../../../dataplane/index.ts'
 import { compileExpression } from '../filter/expression.ts'
 import { compileFilter, type FilterOptions } from '../filter/trace-filter.ts'
 import { subjectOfTrace } from '../filter/trace-subject.ts'
-import { hasFailed, type Journey } from './journey.ts'
 import type { AddressNames } from '../packet-trace.ts'
+import { hasFailed, type Journey } from './journey.ts'
 
 export interface SelectionFlags extends Omit<FilterOptions, 'inner'> {
   readonly drops?: boolean

@@ -1,6 +1,7 @@
 // Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
-import { decodeEvents } from '../events.ts'
+
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import { decodeEvents } from '../events.ts'
 import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
 
 const MOST_JOURNEYS = 200
@@ -17,7 +18,9 @@ export const liveSource: ClusterSource = {
       if (latest.timeMs !== lastMs) watcher.onValue(latest)
       lastMs = latest.timeMs
     }
-    return whileVisible(0, (signal) => follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal))
+    return whileVisible(0, (signal) =>
+      follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
+    )
   },
   watchJourneys(filter, watcher) {
     let recent: RecentJourneys = { journeys: [], omitted: 0 }
@@ -28,7 +31,9 @@ export const liveSource: ClusterSource = {
       watcher.onValue(recent)
     }
     const path = `journeys?${new URLSearchParams({ filter })}`
-    return whileVisible(HIDDEN_TRACE_MS, (signal) => follow(path, { onValue, onProblem: (text) => watcher.onProblem(text) }, signal))
+    return whileVisible(HIDDEN_TRACE_MS, (signal) =>
+      follow(path, { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
+    )
   },
   tables: (host) => ask('tables', { host }),
   why: (question) => ask('why', { ...question, sizeBytes: String(question.sizeBytes) }),

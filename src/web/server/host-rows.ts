@@ -14,7 +14,10 @@ type Rows = Omit<HostTables, 'history'>
 
 /** The counters of each reason. */
 const DROP_COUNTERS = DROP_REASON_NAMES.flatMap((reason) =>
-  ['outbound.dropped', 'outbound.lost', 'inbound.dropped', 'inbound.lost'].map((kind) => ({ reason, name: `${kind}.${reason}` })),
+  ['outbound.dropped', 'outbound.lost', 'inbound.dropped', 'inbound.lost'].map((kind) => ({
+    reason,
+    name: `${kind}.${reason}`,
+  })),
 )
 
 /** Returns each text once, without the empty ones. */
@@ -26,7 +29,17 @@ export function distinct(...texts: (string | null | undefined)[]): string[] {
 export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapshot {
   const addresses = distinct(lease?.publicIp, lease?.publicIpv6)
   const subnets = distinct(lease?.subnet, lease?.ipv6Subnet)
-  return { name, dataplane: '', state: 'unknown', conditions: [], addresses, subnets, pods: [], settings: {}, traffic: null }
+  return {
+    name,
+    dataplane: '',
+    state: 'unknown',
+    conditions: [],
+    addresses,
+    subnets,
+    pods: [],
+    settings: {},
+    traffic: null,
+  }
 }
 
 export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
@@ -46,7 +59,8 @@ function trafficOf({ counters }: DaemonStatus): TrafficTotals | null {
   const sentPackets = counters['outbound.packets.passed']
   if (sentPackets === undefined) return null
   const drops: Partial<Record<DropReason, number>> = {}
-  for (const { reason, name } of DROP_COUNTERS) if (counters[name]) drops[reason] = (drops[reason] ?? 0) + counters[name]
+  for (const { reason, name } of DROP_COUNTERS)
+    if (counters[name]) drops[reason] = (drops[reason] ?? 0) + counters[name]
   return {
     sentPackets,
     sentBytes: counters['outbound.bytes.passed'] ?? 0,
@@ -61,7 +75,11 @@ export function leaseRow(host: string, { subnet, publicIp, vtepMac, expiresAt }:
 }
 
 /** @throws FlanneletteError `daemon-unreachable`, `host-command` */
-export async function readTables(socketPath: string, status: DaemonStatus | null, where: InNamespace = {}): Promise<HostTables> {
+export async function readTables(
+  socketPath: string,
+  status: DaemonStatus | null,
+  where: InNamespace = {},
+): Promise<HostTables> {
   const history = await askHistory(socketPath)
   if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
   const { node, dataplane } = status
@@ -84,7 +102,11 @@ function engineRows(node: Node, engines: readonly EngineState[]): Rows {
   const withMac = rows.filter(({ mac }) => mac !== '')
   return {
     origin: 'engine',
-    routes: rows.map(({ subnet, mac, address, destination, device }) => ({ subnet, via: mac ? address : destination, device })),
+    routes: rows.map(({ subnet, mac, address, destination, device }) => ({
+      subnet,
+      via: mac ? address : destination,
+      device,
+    })),
     neighbours: withMac.map(({ address, mac }) => ({ address, mac })),
     fdb: [...new Map(withMac.map(({ mac, destination }) => [mac + destination, { mac, destination }])).values()],
   }

@@ -24,7 +24,10 @@ const STATUS_LIMIT_MS = 2000
 const DAEMON_CHECK_MS = 1000
 
 /** @throws FlanneletteError `port-busy`, `usage` */
-export function serveLabPage(name: string, address: ListenAddress = { host: '127.0.0.1', port: 0 }): Promise<WebServer> {
+export function serveLabPage(
+  name: string,
+  address: ListenAddress = { host: '127.0.0.1', port: 0 },
+): Promise<WebServer> {
   const reader: ClusterReader = {
     snapshot: async () => snapshotOf(Lab.open(name)),
     trace: (filter, signal) => traceLab(name, filter, signal),
@@ -71,9 +74,9 @@ function leasesOf(hosts: readonly HostReport[]): LeaseRow[] {
   const statuses = hosts.flatMap(({ status }) => status ?? [])
   const informed = statuses.filter(({ store }) => store.reachable)
   const witnesses = informed.length > 0 ? informed : statuses
-  const leases = witnesses.flatMap(({ lease, peers }) => (lease && witnesses.length === 1 ? [lease, ...peers] : peers))
+  const seen = witnesses.flatMap(({ lease, peers }) => [...peers, ...(lease && witnesses.length === 1 ? [lease] : [])])
   const nameOf = (address: string) => hosts.find(({ underlayAddress }) => underlayAddress === address)?.name ?? address
-  return [...new Map(leases.map((lease) => [lease.subnet, lease])).values()]
+  return [...new Map(seen.map((lease) => [lease.subnet, lease])).values()]
     .map((lease) => leaseRow(nameOf(lease.publicIp), lease))
     .sort((a, b) => a.host.localeCompare(b.host, 'en', { numeric: true }))
 }

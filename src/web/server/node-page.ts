@@ -64,7 +64,8 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
       return readTables(apiSocket, now)
     },
     async why(from, to, packet) {
-      if (addressIn(from) === null || addressIn(to) === null) throw usageError('a node knows no names', 'give two addresses')
+      if (addressIn(from) === null || addressIn(to) === null)
+        throw usageError('a node knows no names', 'give two addresses')
       return askNode(stateDirectory, from, to, packet)
     },
   }
@@ -82,7 +83,10 @@ function snapshotOf(status: DaemonStatus): ClusterSnapshot {
     kind: 'node',
     name: hostname(),
     timeMs: Date.parse(status.since),
-    hosts: [{ ...own, conditions: [...own.conditions, ...notes] }, ...peers.map((peer) => hostOfLease(peer.publicIp, peer))],
+    hosts: [
+      { ...own, conditions: [...own.conditions, ...notes] },
+      ...peers.map((peer) => hostOfLease(peer.publicIp, peer)),
+    ],
     leases: [status.lease, ...peers].flatMap((lease) => (lease === null ? [] : leaseRow(lease.publicIp, lease))),
     faults: [],
   }

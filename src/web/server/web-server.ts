@@ -30,7 +30,11 @@ const QUESTION_PAUSE_MS = 50
 /** TCP keepalives find a viewer that has vanished while no packet is sent to it, milliseconds. */
 const KEEPALIVE_MS = 30_000
 /** Destination ports of the packets that Why imagines. */
-const WHY_PACKETS = new Map([['icmp', {}], ['tcp', { tcp: 80 }], ['udp', { udp: 53 }]])
+const WHY_PACKETS = new Map([
+  ['icmp', {}],
+  ['tcp', { tcp: 80 }],
+  ['udp', { udp: 53 }],
+])
 
 const REFUSALS = {
   malformed: [400, 'the request is not valid HTTP/1.1'],
@@ -151,7 +155,8 @@ export class WebServer {
     if (path === 'journeys') return this.#trace(text('filter').trim(), response)
     if (path === 'tables') return this.#ask(() => this.#reader.tables(text('host')), response)
     if (path === 'why') return this.#ask(() => this.#why(text), response)
-    const file = path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
+    const file =
+      path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
     if (file === undefined) return 'path'
     if (segments.length === 0) response.writeHead(308, { location: `${this.#token}/` }).end()
     else response.writeHead(200, { 'content-type': `${file.type}; charset=utf-8` }).end(file.body)
@@ -189,7 +194,10 @@ export class WebServer {
     void this.#questions.run(async () => {
       this.#waitingQuestions -= 1
       if (response.destroyed) return
-      const event = await question().then((value) => ({ value }), (error) => ({ problem: inOneLine(error) }))
+      const event = await question().then(
+        (value) => ({ value }),
+        (error) => ({ problem: inOneLine(error) }),
+      )
       response.setTimeout(HTTP_LIMITS.silenceMs).writeHead(200, EVENTS).end(encodeEvent(event))
       await pause(QUESTION_PAUSE_MS)
     })
@@ -199,7 +207,9 @@ export class WebServer {
   #refuseConnection(socket: Duplex, refusal: Refusal): void {
     const [status, why] = REFUSALS[refusal]
     this.#count(refusal)
-    socket.on('error', () => {}).write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n${why}\n`)
+    socket
+      .on('error', () => {})
+      .write(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\nConnection: close\r\n\r\n${why}\n`)
     socket.destroy()
   }
 

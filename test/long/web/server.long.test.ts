@@ -20,7 +20,9 @@ test('the demo and lab web print URLs that show the lab, also after the crash of
   const { url, interrupt } = await servingCommand('lab', 'web', '--name', 'webdemo')
   const lab = Lab.enter('webdemo')
   const cluster = await watch<ClusterSnapshot>(`${url}cluster`)
-  await expect.poll(() => cluster.values.at(-1)?.hosts.filter(({ traffic }) => traffic?.sentBytes), SOON).toHaveLength(3)
+  await expect
+    .poll(() => cluster.values.at(-1)?.hosts.filter(({ traffic }) => traffic?.sentBytes), SOON)
+    .toHaveLength(3)
   const { subnet, mac, publicIp } = cluster.values.at(-1)!.leases[2]!
   for (const host of ['host1', 'host2']) {
     const { routes, neighbours, fdb } = (await answerOf(`${url}tables?host=${host}`)) as HostTables
@@ -64,7 +66,8 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   const named = await watch(`${url}journeys?filter=host example.org`)
   await expect.poll(() => named.problems[0], SOON).toContain('cannot use this filter')
   const { values, problems } = await watch<Journey[]>(`${url}journeys?filter=icmp`)
-  const ping = (...flags: string[]) => attempt(['ping', ...flags, peer.overlayAddress], { namespace: host.namespace, timeoutMs: 120_000 })
+  const ping = (...flags: string[]) =>
+    attempt(['ping', ...flags, peer.overlayAddress], { namespace: host.namespace, timeoutMs: 120_000 })
   await expect.poll(() => values, SOON).toEqual([[]])
   await ping('-c1')
   await expect.poll(() => values.flat().map(({ verdict }) => verdict), SOON).toEqual(['sent', 'delivered'])

@@ -1,9 +1,10 @@
 // The server of the page over real connections, with a reader that records what it is asked.
+
+import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { once } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { usageError } from '../../../src/base/errors.ts'
 import type { Journey } from '../../../src/trace/journey/journey.ts'
@@ -36,7 +37,9 @@ async function serve(requestMs = 20_000) {
   const send = (bytes: string) =>
     new Promise<string>((resolve) => {
       let answer = ''
-      open(bytes).on('data', (part) => (answer += part)).on('close', () => resolve(answer))
+      open(bytes)
+        .on('data', (part) => (answer += part))
+        .on('close', () => resolve(answer))
     })
   return { reader, url, open, send, refusals: async () => (await fetch(`${url}refusals`)).json() }
 }
@@ -46,9 +49,21 @@ const request = (line: string, host = 'localhost', more = '') => `${line} HTTP/1
 const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'why', 'refusals']
 const PREFIXES = ['/', '/secreT/', '/secret2/', '/secret/../', '/secret/%2e%2e/']
 const HOSTILE = [
-  ['token', /403.*token is missing/s, PREFIXES.flatMap((prefix) => PATHS.map((path) => request(`GET ${prefix}${path}`)))],
-  ['host', /403.*Host header/s, ['evil.example', '127.0.0.1.evil.example'].map((host) => request('GET /secret/', host))],
-  ['path', /404.*not found/s, ['..%2f..%2fpackage.json', '/etc/passwd', '__proto__', 'app.js%00'].map((path) => request(`GET /secret/${path}`))],
+  [
+    'token',
+    /403.*token is missing/s,
+    PREFIXES.flatMap((prefix) => PATHS.map((path) => request(`GET ${prefix}${path}`))),
+  ],
+  [
+    'host',
+    /403.*Host header/s,
+    ['evil.example', '127.0.0.1.evil.example'].map((host) => request('GET /secret/', host)),
+  ],
+  [
+    'path',
+    /404.*not found/s,
+    ['..%2f..%2fpackage.json', '/etc/passwd', '__proto__', 'app.js%00'].map((path) => request(`GET /secret/${path}`)),
+  ],
   ['path', /400.*invalid path/s, [request('GET //', 'localhost', 'Connection: close\r\n')]],
   ['method', /405.*read-only/s, ['POST /secret/why', 'OPTIONS /secret/', 'CONNECT a:1'].map((line) => request(line))],
   ['method', /405.*without a body/s, [request('GET /secret/', 'localhost', 'Content-Length: 9999999999\r\n')]],

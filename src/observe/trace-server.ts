@@ -46,7 +46,7 @@ export class TraceServer {
     response: ServerResponse,
     isLazy = false,
   ): Promise<void> {
-    const recordings = new Recordings(tracer, record)
+    const recordings = new Recordings(tracer, record, isLazy)
     const take = (): RecordChunk[] => {
       const chunks = recordings.take()
       for (const { lost } of chunks) this.#lostRecords += lost
@@ -74,10 +74,13 @@ class Recordings {
   readonly #tracer: Tracer
   readonly #record: (worker: WorkerTraces) => Recording
   readonly #open = new Map<WorkerTraces, { readonly worker: number; readonly recording: Recording }>()
+  readonly #isLazy: boolean
   #nextWorker = 0
   #heartbeatNs = 0n
+  #hasRecordsSinceHeartbeat = false
 
-  constructor(tracer: Tracer, record: (worker: WorkerTraces) => Recording) {
+  constructor(tracer: Tracer, record: (worker: WorkerTraces) => Recording, isLazy: boolean) {
+    this.#isLazy = isLazy
     this.#tracer = tracer
     this.#record = record
     this.followWorkers()
@@ -101,6 +104,9 @@ class Recordings {
     const chunks = [...this.#open.values()].map(({ worker, recording }) => ({ worker, ...recording.take() }))
     const running = this.#tracer.workers()
     for (const traces of this.#open.keys()) if (!running.includes(traces)) this.#open.delete(traces)
+    this.#hasRecordsSinceHeartbeat ||= chunks.some(({ words }) => words.length > 0)
+    if (heartbeat.length === 0 || (this.#isLazy && !this.#hasRecordsSinceHeartbeat)) return chunks
+    this.#hasRecordsSinceHeartbeat = false
     return [...chunks, ...heartbeat]
   }
 

@@ -20,7 +20,7 @@ export interface TraceOptions {
   readonly sampleOneIn?: number
   /** Classic BPF for the inner IP packet (DLT_RAW), run by the workers. Outer filter, verdict, peer: the reader's work. */
   readonly filter?: BpfProgram
-  /** Costs an idle daemon almost nothing, but steps and heartbeats come up to two seconds late. Default: false. */
+  /** Spares an idle daemon: steps come up to a second late, and heartbeats only behind steps. Default: false. */
   readonly isLazy?: boolean
   /** Follows the flight recorder: dropped packets only, at no cost for the others. The options above do not apply. */
   readonly dropsOnly?: boolean

@@ -6,7 +6,7 @@ import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
 import type { ClusterSource } from '../source.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
-import { Problem } from './elements.tsx'
+import { KeyHint, Problem } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
 import { TablesView } from './tables.tsx'
@@ -116,7 +116,7 @@ function Tabs({ selected }: { selected: number }) {
             if (event.detail > 0) event.currentTarget.blur()
           }}
         >
-          {title} <kbd aria-hidden="true">{index + 1}</kbd>
+          {title} <KeyHint name={index + 1} />
         </button>
       ))}
     </div>
@@ -145,7 +145,7 @@ function Toggle(props: { label: string; shortcut: string; isOn: boolean; onChang
   useKeys({ [props.shortcut]: toggle })
   return (
     <button type="button" aria-pressed={props.isOn} aria-keyshortcuts={props.shortcut} onClick={toggle}>
-      {props.label} <kbd aria-hidden="true">{props.shortcut.toUpperCase()}</kbd>
+      {props.label} <KeyHint name={props.shortcut.toUpperCase()} />
     </button>
   )
 }

@@ -111,3 +111,12 @@ export function TextField(props: { label: string; size: number; value: string; o
     </label>
   )
 }
+
+/** Shows the key of a button. Screen readers take it from the button's `aria-keyshortcuts`. */
+export function KeyHint({ name }: { name: string | number }) {
+  return (
+    <span aria-hidden="true">
+      <kbd>{name}</kbd>
+    </span>
+  )
+}

@@ -4,7 +4,7 @@ import { DROP_REASON_NAMES, DROP_REASONS } from '../../../dataplane/index.ts'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
 import { type Counter, ratesOf, type Sample, totalsOf } from '../traffic-rates.ts'
 import { Chart } from './chart.tsx'
-import { Card, Choice, Table } from './elements.tsx'
+import { Card, Choice, KeyHint, Table } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 
 export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; samples: readonly Sample[] }) {
@@ -29,7 +29,7 @@ export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; sa
           onChange={(traffic) => setHash({ traffic })}
         />
         <button type="button" aria-pressed={paused !== null} aria-keyshortcuts="p" onClick={togglePause}>
-          Pause <kbd aria-hidden="true">P</kbd>
+          Pause <KeyHint name="P" />
         </button>
         <p class="dim">
           {isRate

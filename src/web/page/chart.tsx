@@ -13,6 +13,9 @@ const PENS = [
 ]
 const penOf = (index: number) => PENS[index % PENS.length]!
 
+/** Whole numbers only, because the axes count packets and bytes. */
+const TICK_STEPS = Array.from({ length: 14 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat()
+
 const COMPACT = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 })
 
 /** `1.25 M`, `84 `: ready for a unit. */
@@ -121,7 +124,7 @@ function plotOptions(element: HTMLElement, lines: number): uPlot.Options {
         space: 6 * em,
         values: (_, ticks) => ticks.map((tick) => (tick === 0 ? 'now' : `${tick} s`)),
       },
-      { ...axis, size: 4 * em, space: 2 * em, values: (_, ticks) => ticks.map(withPrefix) },
+      { ...axis, size: 4 * em, space: 1.5 * em, incrs: TICK_STEPS, values: (_, ticks) => ticks.map(withPrefix) },
     ],
     series: [{}, ...Array.from({ length: lines }, (_, index) => ({ ...penOf(index), width: em / 5 }))],
   }

@@ -89,7 +89,7 @@ function Lookups({ tables: { routes, neighbours, fdb }, subnet }: { tables: Host
         />
         {missing(subnet, route)}
       </Card>
-      <Card title="2. Which MAC has it?" about={<code>ip neigh</code>}>
+      <Card title="2. What is its MAC?" about={<code>ip neigh</code>}>
         <Table
           name="Neighbours"
           columns={['Next hop', 'VTEP MAC']}

@@ -29,9 +29,7 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
         <b>Underlay:</b> the network between the hosts
         <Faults faults={faults.filter((fault) => fault.hosts.length === 0)} />
       </section>
-      {hosts.length > MAX_HOSTS && (
-        <p>Not drawn: {pluralize(hosts.length - MAX_HOSTS, 'host')}. Tables lists every lease.</p>
-      )}
+      {hosts.length > MAX_HOSTS && <p>Not drawn: {pluralize(hosts.length - MAX_HOSTS, 'host')}.</p>}
     </>
   )
 }

@@ -41,7 +41,7 @@ export function WhyView({ source, cluster }: { source: ClusterSource; cluster: C
             Ask again
           </button>
         )}
-        <p class="dim">{isLoading ? 'Reading the path…' : 'No packet is sent.'}</p>
+        <p class="dim">{isLoading ? 'Reading the path…' : 'The packet is only imagined.'}</p>
       </div>
       <Problem text={problem} />
       <div role="status" aria-busy={isLoading}>

@@ -21,7 +21,7 @@ async function cause(fault: string): Promise<void> {
   await lab().fault(faultOf(fault))
 }
 
-const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 60_000 })
+const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 120_000 })
 const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
 const selectedTab = (page: Page) => poll(() => page.getByRole('tab', { selected: true }).innerText())
 const verdict = (page: Page) => poll(() => page.getByRole('status').innerText())

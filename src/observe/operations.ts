@@ -29,7 +29,7 @@ import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
 const STATUS_LINE_MS = 1000
 
 /** The server of `--web-listen`. It belongs to a higher layer, so main.ts provides it. */
-export interface PageServer {
+interface PageServer {
   /** With the token. */
   readonly url: string
   close(): Promise<void>

@@ -1,4 +1,4 @@
-// Turns the question of `why` into a packet, and follows it through a lab or a node.
+// Converts the question of `why` into a packet, and follows it through a lab or a node.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../host/packet.ts'

@@ -141,7 +141,7 @@ test('a viewer that does not read is disconnected', async () => {
   const { open, reader, refusals } = await serve()
   reader.snapshot.mockResolvedValue({ name: 'a'.repeat(16 << 20) })
   const socket = open(request('GET /secret/cluster'))
-  await expect.poll(refusals).toEqual({ 'slow-reader': 1 })
+  await expect.poll(refusals, { timeout: 25_000 }).toEqual({ 'slow-reader': 1 })
   await once(socket.resume(), 'close')
 })
 

@@ -14,7 +14,7 @@ const ETHERNET_BYTES = 14
 const UDP_PAYLOAD_AT = 42
 
 const press = (page: Page, name: string) => page.getByRole('button', { name }).click()
-const textOf = (page: Page, name: string) => page.getByRole('region', { name }).innerText()
+const textOf = (page: Page, name: string) => page.getByRole('region', { name }).textContent()
 const hex = (bytes: Uint8Array, from = 0) => Buffer.from(bytes).toString('hex', from)
 const shownHex = async (page: Page) => (await page.locator('.journey-header button').allTextContents()).join('')
 const rowsOf = (page: Page, ipBytes: number) => page.getByRole('radio', { name: `, ${ipBytes} bytes` })

@@ -152,7 +152,7 @@ test('time never goes backwards: records are sorted while they are held, and a l
 })
 
 test('a time keeps the nanoseconds that a double would lose', () => {
-  const block = statisticsBlock(0, 1632111693905739620n, 0, 0)
+  const block = Buffer.from(statisticsBlock(0, 1632111693905739620n, 0, 0))
   expect([block.readUInt32LE(12), block.readUInt32LE(16)]).toEqual([380005616, 889405284])
 })
 

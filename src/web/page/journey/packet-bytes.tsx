@@ -57,7 +57,7 @@ export function PacketBytes({ stage }: { stage: Stage }) {
         </div>
       ))}
       <p class="dim">
-        <ins>added</ins> or <mark>changed</mark> in this step{packet.outerBytes > 0 && `; ·· ${UNSEEN}`}
+        Marks: <ins>added</ins> or <mark>changed</mark> in this step{packet.outerBytes > 0 && `; ·· ${UNSEEN}`}
       </p>
       <p class="journey-meaning">{explained ? boxText(explained) : 'Point at a field to see what it means.'}</p>
     </section>

@@ -13,6 +13,8 @@ import { useKeys } from '../hooks.ts'
 import { PacketBytes } from './packet-bytes.tsx'
 import { Verdict } from './packet-list.tsx'
 
+const ABOUT_TUN = 'The TUN is the device through which the kernel and the daemon exchange IP packets.'
+
 interface JourneyProps {
   readonly journey: Journey
   readonly names: AddressNames
@@ -24,11 +26,11 @@ interface Position {
   moveTo(index: number): void
 }
 
-/** The position outlasts the journey, so that packets can be compared at one step. */
+/** Opens on the failed step, if any. A chosen position outlasts the journey, so that packets can be compared. */
 export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): void }) {
   const stages = useMemo(() => stagesOf(journey), [journey])
-  const [wanted, setWanted] = useState(0)
-  const index = Math.min(wanted, stages.length - 1)
+  const [wanted, setWanted] = useState<number | null>(null)
+  const index = Math.min(wanted ?? Math.max(0, stages.findIndex(isFailure)), stages.length - 1)
   const stage = stages[index]!
   const moveTo = (next: number) => {
     setWanted(Math.max(0, Math.min(next, stages.length - 1)))
@@ -51,6 +53,7 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
               {stageName(stage)} <span class="dim">{stage.row.time}</span>
             </h4>
             <p>{stage.row.text}</p>
+            {stage.row.recorded?.step.kind.startsWith('tun-') && <span class="dim">{ABOUT_TUN}</span>}
             {stage.row.recorded?.step.kind !== 'lookup' && <Rows rows={stage.details} />}
           </section>
           {stages
@@ -160,7 +163,7 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
   return (
     <section aria-label="Table row">
       <h4>
-        Table row of {trace.node.name} <span class="dim">for {row.label}</span>
+        Table row of {trace.node.name} <span class="dim">used in step {row.label}</span>
       </h4>
       <Rows rows={step.kind === 'lookup' ? [...cells, ...details] : cells} />
     </section>

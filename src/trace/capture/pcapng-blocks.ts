@@ -19,6 +19,8 @@ const SNAP_BYTES = 262_144
 const NANOSECONDS = 9
 const UNKNOWN_SECTION_LENGTH = [0xffff_ffff, 0xffff_ffff]
 const OPTION_HEADER_BYTES = 4
+const OPTION_LENGTH_OFFSET = 2
+const WORD_BYTES = 4
 const UTF8 = new TextEncoder()
 const NO_DATA = new Uint8Array(0)
 
@@ -114,7 +116,7 @@ function block(
   let at = 0
   for (const word of [type, 0, ...words]) {
     view.setUint32(at, word, true)
-    at += 4
+    at += WORD_BYTES
   }
   bytes.set(data, at)
   at += padded(data.length)
@@ -126,12 +128,12 @@ function block(
     else if (typeof value === 'string') size = UTF8.encodeInto(value, bytes.subarray(valueAt)).written
     else bytes.set(value, valueAt)
     view.setUint16(at, code, true)
-    view.setUint16(at + 2, size, true)
+    view.setUint16(at + OPTION_LENGTH_OFFSET, size, true)
     at = valueAt + padded(size)
   }
-  const length = at + OPTION_HEADER_BYTES + 4
-  view.setUint32(4, length, true)
-  view.setUint32(length - 4, length, true)
+  const length = at + OPTION_HEADER_BYTES + WORD_BYTES
+  view.setUint32(WORD_BYTES, length, true)
+  view.setUint32(length - WORD_BYTES, length, true)
   return bytes.subarray(0, length)
 }
 

@@ -11,7 +11,7 @@ import { type Stage, stagesOf } from '../../../trace/view/stages.ts'
 import type { StepRow } from '../../../trace/view/step-rows.ts'
 import { useKeys } from '../hooks.ts'
 import { PacketBytes } from './packet-bytes.tsx'
-import { Verdict } from './packet-list.tsx'
+import { Ending } from './packet-list.tsx'
 
 const ABOUT_TUN = 'The TUN is the device through which the kernel and the daemon exchange IP packets.'
 
@@ -41,7 +41,7 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
     <section class="journey-steps" aria-label="Steps">
       <div class="journey-title">
         <h3>{journeyTitle(journey, names)}</h3>
-        <Verdict journey={journey} names={names} />
+        <Ending journey={journey} names={names} />
       </div>
       <Lanes journey={journey} names={names} {...position} />
       <Slider {...position} />

@@ -1,4 +1,4 @@
-// Turns the counters in successive snapshots of a cluster into the series of the traffic charts.
+// Converts the counters in successive snapshots of a cluster into the series of the traffic charts.
 import type { ClusterSnapshot, TrafficTotals } from '../trace/cluster.ts'
 
 /** Two minutes of a live cluster. */

@@ -52,11 +52,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
   })
   const perByte = isRate ? 8 : 1
   const packets = isRate ? 'packets/s' : 'packets'
-  const drops = DROP_REASON_NAMES.flatMap((reason) => {
-    const counter: Counter = (totals) => totals.drops[reason] ?? 0
-    const [total] = totalsOf([latest], hosts, counter)
-    return total ? [{ reason, counter, total }] : []
-  })
+  const drops = dropsOf(latest, hosts)
   return (
     <>
       <div class="columns">
@@ -105,4 +101,13 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
       </div>
     </>
   )
+}
+
+/** Returns the reasons that have occurred on `hosts`. */
+function dropsOf(latest: Sample, hosts: readonly string[]) {
+  return DROP_REASON_NAMES.flatMap((reason) => {
+    const counter: Counter = (totals) => totals.drops[reason] ?? 0
+    const [total] = totalsOf([latest], hosts, counter)
+    return total ? [{ reason, counter, total }] : []
+  })
 }

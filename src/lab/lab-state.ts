@@ -9,6 +9,7 @@ import { readOwnFile } from '../base/own-file.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
+import type { ExerciseName } from './exercises/catalog.ts'
 import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
 /** Holds one directory for each lab. */
@@ -40,6 +41,16 @@ export type Fault =
   | { readonly kind: 'firewall' | 'rp-filter' | 'spoof' | 'crash'; readonly host: string }
   | { readonly kind: 'vni' | 'mac' | 'lease-expired' | 'lease-duplicate'; readonly host: string }
 
+export interface ExerciseState {
+  readonly name: ExerciseName
+  readonly seed: string
+  /** Shell commands that repair the fault. */
+  readonly repair: readonly string[]
+  /** 0 to 3. */
+  readonly hintsShown: number
+  readonly solutionShown: boolean
+}
+
 export interface LabState {
   readonly version: 1
   readonly name: string
@@ -53,6 +64,8 @@ export interface LabState {
   readonly hosts: readonly LabHost[]
   readonly pods: readonly LabPod[]
   readonly faults: readonly Fault[]
+  /** Present in the lab of an exercise, whose fault is not in `faults`. */
+  readonly exercise?: ExerciseState
 }
 
 /** Files that the hosts of a lab share. */

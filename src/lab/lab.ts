@@ -22,6 +22,7 @@ import {
 } from './faults/table.ts'
 import { type IperfOptions, type IperfResult, iperf } from './iperf.ts'
 import {
+  type ExerciseState,
   type Fault,
   type LabHost,
   type LabPod,
@@ -51,6 +52,8 @@ export interface LabReport {
   readonly hosts: readonly HostReport[]
   readonly pods: readonly LabPod[]
   readonly faults: readonly Fault[]
+  /** True in an exercise: `faults` is then empty. */
+  readonly faultsHidden?: boolean
 }
 
 export class Lab {
@@ -141,8 +144,9 @@ export class Lab {
   }
 
   report(): LabReport {
-    const { name, options, pods, faults } = this.#state
-    return { name, options, hosts: this.#state.hosts.map((host) => this.host(host.name)), pods, faults }
+    const { name, options, pods, faults, exercise } = this.#state
+    const hosts = this.#state.hosts.map((host) => this.host(host.name))
+    return { name, options, hosts, pods, faults, ...(exercise && { faultsHidden: true }) }
   }
 
   /**
@@ -207,6 +211,7 @@ export class Lab {
   }
 
   async #inject(fault: Fault): Promise<void> {
+    this.#refuseInExercise()
     const earlier = this.#state.faults.find((one) => faultName(one) === faultName(fault))
     const active = this.#state.faults.filter((one) => one !== earlier)
     checkFault(this.#target, fault, active)
@@ -244,6 +249,7 @@ export class Lab {
    * @throws FlanneletteError `usage` if `what` is neither a kind nor a host
    */
   async heal(what?: string): Promise<void> {
+    this.#refuseInExercise()
     if (what !== undefined) checkHealing(what, this.#state.hosts)
     await this.#exclusively(async () => {
       for (const fault of this.#state.faults.toReversed()) if (isHealedBy(fault, what)) await this.#heal(fault)
@@ -255,6 +261,27 @@ export class Lab {
     })
   }
 
+  /** Records an exercise. The faults so far stay in effect, but the lab no longer lists or heals them. */
+  setExercise(exercise: ExerciseState): Promise<void> {
+    return this.#exclusively(async () => this.#save({ ...this.#state, faults: [], exercise }))
+  }
+
+  #refuseInExercise(): void {
+    if (this.#state.exercise === undefined) return
+    throw new FlanneletteError('lab-state', 'faults cannot be added or healed during an exercise', {
+      remedy: 'repair the lab by hand, or read the solution: flannelette lab exercise solve',
+    })
+  }
+
+  /** Ends a host's daemon, if it runs, and waits for a new one. @throws FlanneletteError `usage`, `lab-state` */
+  stopAndStart(name: string): Promise<void> {
+    return this.#exclusively(async () => {
+      const crash = this.#state.faults.find((fault) => fault.kind === 'crash' && fault.host === name)
+      if (crash !== undefined) await this.#heal(crash)
+      await (this.host(name).alive ? this.#replaceDaemon(name) : this.restart(name))
+    })
+  }
+
   /** Starts a host's daemon (again) without waiting for it. */
   startDaemon(name: string): void {
     this.#setDaemon(name, startDaemon(this.#state.options, this.host(name)))
@@ -263,8 +290,9 @@ export class Lab {
   /** Starts a host's daemon again and waits until it is ready and has its peers, as far as faults allow. */
   async restart(name: string): Promise<void> {
     this.startDaemon(name)
-    const { faults, hosts } = this.#state
-    await waitReady(this.name, this.host(name), faults.some(affectsStore) ? null : hosts.length - 1)
+    const { faults, hosts, exercise } = this.#state
+    const mayLackPeers = exercise !== undefined || faults.some(affectsStore)
+    await waitReady(this.name, this.host(name), mayLackPeers ? null : hosts.length - 1)
   }
 
   /** Replaces a host's running daemon by one with that dataplane; lease and VTEP MAC stay. */

@@ -169,6 +169,8 @@ export interface LabSummary {
   /** Daemons that run. */
   readonly daemons: number
   readonly faults: LabState['faults']
+  /** True in an exercise: `faults` is then empty. */
+  readonly faultsHidden?: boolean
 }
 
 /** The labs of this machine, by name. */
@@ -178,7 +180,16 @@ export function listLabs(): LabSummary[] {
     const why = whyStale(name, state, new Set(existingNamespaces(name)))
     const { options = null, hosts = [], faults = [] } = state ?? {}
     const daemons = hosts.filter((host) => runningDaemon(name, host) !== null).length
-    return { name, state: state === null || why !== null ? 'stale' : state.phase, why, options, daemons, faults }
+    const hidden = state?.exercise && { faultsHidden: true }
+    return {
+      name,
+      state: state === null || why !== null ? 'stale' : state.phase,
+      why,
+      options,
+      daemons,
+      faults,
+      ...hidden,
+    }
   })
 }
 

@@ -52,6 +52,8 @@ export interface LabOptions {
   readonly udpChecksum: boolean
   /** Arguments added to each daemon's command line. */
   readonly daemonArguments: readonly string[]
+  /** Added to the number of a host in its IPv4 subnet and underlay address; each octet must stay below 254. */
+  readonly addressOffsets?: { readonly subnet: number; readonly underlay: number }
 }
 
 export const LAB_DEFAULTS: LabOptions = {
@@ -134,6 +136,7 @@ export function planLab(options: LabOptions): LabPlan {
   const hasIpv4 = options.family !== 'ipv6'
   const overIpv6 = options.family !== 'ipv4'
   const podsHaveIpv6 = overIpv6 || options.ipv6
+  const offsets = options.addressOffsets ?? { subnet: 0, underlay: 0 }
   const hosts: HostPlan[] = []
   const pods: PodPlan[] = []
   for (let number = 1; number <= options.hosts; number++) {
@@ -143,10 +146,10 @@ export function planLab(options: LabOptions): LabPlan {
       name,
       namespace: namespaceOf(options.name, name),
       dataplane: dataplaneOf(name, options),
-      underlayAddress: hasIpv4 ? formatIpv4(link + FIRST_HOST + number) : underlayIpv6Of(number),
+      underlayAddress: hasIpv4 ? formatIpv4(link + FIRST_HOST + offsets.underlay + number) : underlayIpv6Of(number),
       underlayIpv6: overIpv6 ? underlayIpv6Of(number) : null,
       router: options.routed.length === 0 ? null : formatIpv4(link + ROUTER),
-      subnet: hasIpv4 ? { address: NETWORK.address + number * 256, length: 24 } : null,
+      subnet: hasIpv4 ? { address: NETWORK.address + (offsets.subnet + number) * 256, length: 24 } : null,
       ipv6Subnet: podsHaveIpv6 ? ipv6SubnetOf(number) : null,
     })
     for (let pod = 1; pod <= options.pods; pod++) {

@@ -15,8 +15,9 @@ import { interruption } from '../interruption.ts'
 import { choiceOption, parseDuration, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { demoCommand } from './demo.ts'
+import { exerciseCommand } from './exercise.ts'
 import { delayLineCommand, faultCommand, healCommand } from './faults.ts'
-import { execCommand, logsCommand, shellCommand } from './members.ts'
+import { execCommand, logsCommand, restartCommand, shellCommand } from './members.ts'
 import { iperfText, labListText, labStatusText, lostText, pingMatrix, pingText, suggestions } from './output.ts'
 import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
 import { twinCommand } from './twin.ts'
@@ -44,6 +45,8 @@ export function labCommand(): CliCommand {
     .addCommand(iperfCommand())
     .addCommand(faultCommand())
     .addCommand(healCommand())
+    .addCommand(restartCommand())
+    .addCommand(exerciseCommand())
     .addCommand(downCommand())
     .addCommand(demoCommand())
     .addCommand(twinCommand())

@@ -1,4 +1,4 @@
-// The commands that look into the members of a lab: `exec`, `shell` and `logs`.
+// The commands for single members of a lab: `exec`, `shell`, `restart` and `logs`.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { constants } from 'node:os'
@@ -46,6 +46,20 @@ async function runOnTerminal([program = '', ...words]: readonly string[], stop: 
   process.on('SIGINT', () => {}) // the terminal sends it to the program as well, which handles it
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
   process.exitCode = code ?? 128 + constants.signals[signal]
+}
+
+export function restartCommand(): CliCommand {
+  return labSubcommand('restart', "stop a host's daemon and start it again, as a service manager would")
+    .outputForms()
+    .example('flannelette lab restart host2', 'let a daemon read its network config again')
+    .example('flannelette lab restart host2 --name demo', 'do so in one of several labs')
+    .argument('<host>', 'host1, host2, …')
+    .action(async (host: string, flags: LabFlags) => {
+      const lab = Lab.enter(flags.name)
+      await lab.stopAndStart(host)
+      const { daemonPid } = lab.host(host)
+      printResult(flags, { host, daemonPid }, `restarted the daemon of ${host}: pid ${daemonPid}\n`)
+    })
 }
 
 interface LogsFlags extends LabFlags {

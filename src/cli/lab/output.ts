@@ -42,7 +42,8 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     report.pods.map((pod) => [pod.name, pod.host, pod.address, ...(pod.ipv6Address === null ? [] : [pod.ipv6Address])]),
     terminal,
   )
-  return `${hosts}${choicesText(report.hosts, terminal)}${dropsText(report.hosts, terminal)}\n${pods}\n${faultsText(report.faults, terminal)}`
+  const faults = report.faultsHidden ? 'faults: hidden during an exercise\n' : faultsText(report.faults, terminal)
+  return `${hosts}${choicesText(report.hosts, terminal)}${dropsText(report.hosts, terminal)}\n${pods}\n${faults}`
 }
 
 /** The faults, and the packets that each has affected on a link or host. */
@@ -65,13 +66,13 @@ export function lostText(losses: Readonly<Record<string, number>>, terminal: Ter
 
 export function labListText(labs: readonly LabSummary[], terminal: Terminal): string {
   if (labs.length === 0) return 'no lab is up; bring one up: flannelette lab up\n'
-  const rows = labs.map(({ name, state, options, daemons, faults }) => [
+  const rows = labs.map(({ name, state, options, daemons, faults, faultsHidden }) => [
     name,
     state,
     options?.backend ?? '-',
     options === null ? '-' : `${daemons} of ${options.hosts}`,
     options === null ? '-' : String(options.hosts * options.pods),
-    faults.map(describeFault).join('; ') || 'none',
+    faultsHidden ? 'hidden' : faults.map(describeFault).join('; ') || 'none',
   ])
   const stale = labs.map(({ name, why }) =>
     why === null

@@ -32,16 +32,16 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     hints: [
       'Trace a ping in each direction. Which host sends packets and never receives one?',
       'No daemon counts a drop. What can discard a datagram before it reaches the socket?',
-      'A firewall drops the UDP port of the tunnel on the way into one host. Open it.',
+      'A firewall drops the UDP port of the tunnel in the input of one host. Open it.',
     ],
     explanation:
-      'A firewall dropped incoming datagrams for UDP port 8472. Each direction of a tunnel is a flow of its own to ' +
+      'A firewall dropped incoming datagrams for UDP port 8472. Each direction of a tunnel is a separate flow to ' +
       'that port, so the host could send and not receive.',
     needsKernel: false,
   },
   lease: {
     title: 'It worked until this morning',
-    story: 'Nobody changed anything today, yet the pods of one host are unreachable. An alert was ignored yesterday.',
+    story: 'Nothing was changed today, yet the pods of one host are unreachable. An alert was ignored yesterday.',
     prediction: {
       question: 'A pod pings a pod of that host. How far does the request get?',
       choices: ['it never leaves its own host', 'to the other host', 'to the other pod'],
@@ -77,7 +77,7 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
   },
   mac: {
     title: 'Right address, wrong recipient',
-    story: 'The store was restored from an old backup. All hosts have a lease, but the pods of one get no packets.',
+    story: 'The store was restored from an old backup. One host has not reconnected, and its pods get no packets.',
     prediction: {
       question: 'A pod pings a pod of that host. Who drops the request?',
       choices: ['the sending host', 'the underlay', 'the receiving host'],
@@ -94,8 +94,8 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     needsKernel: false,
   },
   spoof: {
-    title: 'A sender that nobody knows',
-    story: 'Somebody experimented with addresses on one host. Since then the other hosts refuse its pod traffic.',
+    title: 'Refused by every peer',
+    story: 'An operator experimented with addresses on one host. Since then the other hosts refuse its pod traffic.',
     prediction: {
       question: 'Would a ping work if the receivers accepted these packets?',
       choices: ['yes', 'no, the request would be lost', 'no, the reply would be lost'],
@@ -122,7 +122,7 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     hints: [
       'Ping with different sizes. What is the largest packet that gets an answer?',
       'Compare the size of a packet in the pod with its size on the underlay. What does the tunnel add?',
-      'A link drops large packets without an ICMP error. The MTU of the pods must be 50 bytes below its limit.',
+      'A link drops large packets without an ICMP error. The MTU of the overlay must be 50 bytes below its limit.',
     ],
     explanation:
       'A link carried smaller packets than the hosts assumed, and sent no ICMP error, so path MTU discovery failed. ' +
@@ -131,7 +131,7 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
   },
   fdb: {
     title: 'Two hosts that cannot talk',
-    story: 'A clean-up script ran on a host. Now the pods of two hosts reach all others, but not each other.',
+    story: 'A clean-up script ran on a host. Now the pods of two hosts reach the third, but not each other.',
     prediction: {
       question: 'How many tables does a kernel host read to find the underlay address for a pod?',
       choices: ['one', 'two', 'three'],
@@ -161,7 +161,7 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
       'The card of the kernel host gets inner checksums wrong. Turn checksum offload off on the tunnel device.',
     ],
     explanation:
-      'The kernel left inner TCP checksums to a card that does not complete them inside a tunnel. ICMP checksums are ' +
+      'The kernel left inner TCP checksums to a card that completes them wrongly inside a tunnel. ICMP checksums are ' +
       'always computed in software. Without offload on the tunnel device, those of TCP are too.',
     needsKernel: true,
   },

@@ -27,13 +27,26 @@ const QUERIES = [
   'version',
   'completion bash',
   'lab list',
+  'lab exercise list',
   'lab status --name forms',
   'lab logs --name forms',
   'lab ping all --name forms',
   'lab iperf pod1.1 pod2.1 -u -t 1s --name forms',
 ]
 /** They run in this order, with a second lab. All faults share one action. */
-const CHANGES = ['lab up --hosts 1', 'lab fault crash host1', 'lab heal', 'lab down', 'lab twin']
+const CHANGES = [
+  'lab up --hosts 1',
+  'lab fault crash host1',
+  'lab heal',
+  'lab restart host1',
+  'lab down',
+  'lab exercise start 1',
+  'lab exercise hint',
+  'lab exercise check',
+  'lab exercise solve',
+  'lab exercise stop',
+  'lab twin',
+]
 
 afterAll(() => Lab.down('changes'))
 
@@ -62,7 +75,7 @@ test.each([
 
 test.each(CHANGES)('a slow reader gets the result of %s', async (line) => {
   const { stdout, stderr, exitCode } = await attempt(withSlowReader(command(`${line} --name changes --json`), 3), LIMIT)
-  expect(exitCode, stderr).toBe(0)
+  expect(exitCode, stderr).toBe(line === 'lab exercise check' ? 1 : 0)
   expect(JSON.parse(stdout).version).toBe(1)
 })
 

@@ -1,0 +1,170 @@
+// `flannelette lab exercise`: faults for a learner to find. The name of an exercise tells its cause, so text shows the
+// number only.
+import { randomBytes } from 'node:crypto'
+import { EXIT } from '../../base/errors.ts'
+import { table } from '../../base/table.ts'
+import { mark, terminalOf } from '../../base/terminal.ts'
+import { sanitize } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../lab/exercises/catalog.ts'
+import { checkTraffic, parseExercise, requireExercise, startExercise } from '../../lab/exercises/exercise.ts'
+import { Lab } from '../../lab/lab.ts'
+import { type ExerciseState, hostFiles, labFiles } from '../../lab/lab-state.ts'
+import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import { interruption } from '../interruption.ts'
+import { CliCommand } from '../usage/command.ts'
+import { invocation } from './output.ts'
+import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
+
+export function exerciseCommand(): CliCommand {
+  return new CliCommand('exercise')
+    .description('find and repair a hidden fault in a lab')
+    .example('flannelette lab exercise start 1', 'bring up a lab with the first fault')
+    .example('flannelette lab exercise check', 'test a repair by traffic')
+    .addCommand(listCommand())
+    .addCommand(startCommand())
+    .addCommand(hintCommand())
+    .addCommand(checkCommand())
+    .addCommand(solveCommand())
+    .addCommand(stopCommand())
+}
+
+function listCommand(): CliCommand {
+  return new CliCommand('list')
+    .description('list the exercises, the easiest first')
+    .outputForms()
+    .example('flannelette lab exercise list', 'print numbers and titles')
+    .example("flannelette lab exercise list -o json | jq -r '.exercises[].name'", 'print the names')
+    .action((flags: Pick<LabFlags, 'output'>) => {
+      const exercises = EXERCISE_NAMES.map((name) => ({ ...headingOf(name), needsKernel: EXERCISES[name].needsKernel }))
+      const rows = exercises.map((one) => [String(one.number), one.title, one.needsKernel ? 'kernel vxlan' : '-'])
+      printResult(flags, { exercises }, table(['EXERCISE', 'TITLE', 'NEEDS'], rows, terminalOf(process.stdout)))
+    })
+}
+
+function startCommand(): CliCommand {
+  return new CliCommand('start')
+    .description('bring up a lab with a hidden fault, in place of an earlier exercise')
+    .argument('<exercise>', 'number or name')
+    .option('--name <name>', 'name of the lab', LAB_DEFAULTS.name)
+    .option('--seed <text>', 'decides the addresses and the faulty host (default: random)')
+    .outputForms()
+    .example('flannelette lab exercise start 1', 'start the first exercise')
+    .example('flannelette lab exercise start mtu --seed ada', 'get the same lab each time')
+    .action(async (word: string, flags: LabFlags & { readonly seed?: string }) => {
+      const name = parseExercise(word)
+      const seed = flags.seed ?? randomBytes(2).toString('hex')
+      const progress = (line: string) => void process.stderr.write(`${line}\n`)
+      const lab = await startExercise(flags.name, name, seed, { progress, signal: interruption() })
+      const exercise = requireExercise(lab.name)
+      const { story, prediction } = EXERCISES[name]
+      const { question, choices } = prediction
+      const data = { ...summaryOf(exercise), story, prediction: { question, choices }, pods: lab.pods }
+      printResult(flags, data, startText(lab, exercise))
+    })
+}
+
+function startText(lab: Lab, { name, seed }: ExerciseState): string {
+  const { title, story, prediction } = EXERCISES[name]
+  const choices = prediction.choices.map((choice, index) => `[${index + 1}] ${choice}`)
+  const rows = lab.pods.map((pod) => {
+    const host = lab.host(pod.host)
+    return [host.name, host.dataplane, host.underlayAddress, pod.name, pod.address]
+  })
+  const store = `${labFiles(lab.name).store}; a host reaches it by the link ${hostFiles(lab.name, 'HOST').store}`
+  const next = ['exercise check', 'shell host1', 'exercise hint'].map((words) => `  ${labLine(lab.name, words)}\n`)
+  return [
+    wrapped(`${title} (seed ${sanitize(seed)})`, `Exercise ${headingOf(name).number}: `),
+    wrapped(story),
+    table(['HOST', 'DATAPLANE', 'UNDERLAY', 'POD', 'ADDRESS'], rows, terminalOf(process.stdout)),
+    wrapped(store, 'store: '),
+    wrapped([prediction.question, ...choices].join('\n'), 'predict: '),
+    `try next:\n${next.join('')}`,
+  ].join('\n')
+}
+
+/** A command about the running exercise. */
+function runningCommand(name: string, about: string, example: string): CliCommand {
+  return labSubcommand(name, about)
+    .outputForms()
+    .example(`flannelette lab exercise ${name}`, example)
+    .example(`flannelette lab exercise ${name} --name ada`, 'do so in one of several labs')
+}
+
+function hintCommand(): CliCommand {
+  const command = runningCommand('hint', 'print one more of three hints', 'get the next hint')
+  return command.action(async (flags: LabFlags) => {
+    const before = requireExercise(flags.name)
+    const all = EXERCISES[before.name].hints
+    const hints = all.slice(0, before.hintsShown + 1)
+    const exercise = { ...before, hintsShown: hints.length }
+    await Lab.enter(flags.name).setExercise(exercise)
+    const lines = hints.map((hint, index) => wrapped(hint, `hint ${index + 1} of ${all.length}: `))
+    if (hints.length === all.length) lines.push(`the commands: ${labLine(flags.name, 'exercise solve')}\n`)
+    printResult(flags, { ...summaryOf(exercise), hints }, lines.join(''))
+  })
+}
+
+function checkCommand(): CliCommand {
+  return runningCommand('check', 'send small pings, large pings and TCP between all pods', 'test a repair')
+    .example('flannelette lab exercise check -o json | jq .passed', 'grade it')
+    .exitCodes({ failed: 'some traffic does not pass, or no exercise runs' })
+    .action(async (flags: LabFlags) => {
+      const exercise = requireExercise(flags.name)
+      const pairs = await checkTraffic(Lab.enter(flags.name))
+      const passed = pairs.every(({ ping, largePing, tcp }) => ping && largePing && tcp)
+      const terminal = terminalOf(process.stdout)
+      const cell = (isGood: boolean) => mark(isGood, terminal)
+      const rows = pairs.map((pair) => [pair.from, pair.to, cell(pair.ping), cell(pair.largePing), cell(pair.tcp)])
+      const verdict = passed
+        ? `Solved.\n${causeText(exercise.name)}`
+        : `Not yet. For a hint: ${labLine(flags.name, 'exercise hint')}\n`
+      const text = `${table(['FROM', 'TO', 'PING', 'LARGE PING', 'TCP'], rows, terminal)}\n${verdict}`
+      printResult(flags, { ...summaryOf(exercise), passed, pairs }, text)
+      if (!passed) process.exitCode = EXIT.failed
+    })
+}
+
+function solveCommand(): CliCommand {
+  const about = 'print the cause and the commands that repair it, without running them'
+  return runningCommand('solve', about, 'read the solution').action(async (flags: LabFlags) => {
+    const exercise = { ...requireExercise(flags.name), solutionShown: true }
+    await Lab.enter(flags.name).setExercise(exercise)
+    const { explanation, prediction } = EXERCISES[exercise.name]
+    const commands = exercise.repair.map((line) => line.replace(/^flannelette/, () => invocation()))
+    const text = `${causeText(exercise.name)}\nrepair:\n${commands.map((line) => `  ${line}\n`).join('')}`
+    printResult(flags, { ...summaryOf(exercise), explanation, prediction, commands }, text)
+  })
+}
+
+function stopCommand(): CliCommand {
+  const command = runningCommand('stop', 'end the exercise and remove its lab', 'end the exercise')
+  return command.action(async (flags: LabFlags) => {
+    const summary = summaryOf(requireExercise(flags.name))
+    await Lab.down(flags.name)
+    printResult(flags, summary, `removed the lab of exercise ${summary.number}\n`)
+  })
+}
+
+function headingOf(name: ExerciseName) {
+  return { number: EXERCISE_NAMES.indexOf(name) + 1, name, title: EXERCISES[name].title }
+}
+
+/** The fields that all results about a running exercise have. */
+function summaryOf({ name, seed, hintsShown, solutionShown }: ExerciseState) {
+  return { ...headingOf(name), seed, hintsShown, solutionShown }
+}
+
+function causeText(name: ExerciseName): string {
+  const { question, choices, answer } = EXERCISES[name].prediction
+  const prediction = `${question}\n[${answer + 1}] ${choices[answer]}`
+  return wrapped(EXERCISES[name].explanation, 'cause:  ') + wrapped(prediction, 'answer: ')
+}
+
+function labLine(lab: string, words: string): string {
+  return `${invocation()} lab ${words}${lab === LAB_DEFAULTS.name ? '' : ` --name ${lab}`}`
+}
+
+function wrapped(text: string, label = ''): string {
+  return paragraph(text, terminalOf(process.stdout), label)
+}

@@ -1,0 +1,96 @@
+// Plays each exercise through on the command line, with two seeds: symptom, failed check, shown repair, passed check.
+import { afterAll, expect, test, vi } from 'vitest'
+import { attempt, run } from '../../../src/host/command.ts'
+import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../src/lab/exercises/catalog.ts'
+import type { PairCheck } from '../../../src/lab/exercises/exercise.ts'
+import { variantOf } from '../../../src/lab/exercises/scenes.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+
+vi.setConfig({ maxConcurrency: 2 })
+
+const LIMIT = { timeoutMs: 180_000 }
+const POLL = { timeout: LIMIT.timeoutMs }
+const NOTHING = { ping: false, largePing: false, tcp: false }
+const EVERYTHING = { ping: true, largePing: true, tcp: true }
+const DROPS = flannelette('trace', '--last-drops')
+
+/** The traffic that passes between the affected pods, and a command that shows the cause in a member. */
+const SYMPTOMS: Record<ExerciseName, [typeof NOTHING, 'host' | 'peer' | 'peerPod' | 'switch', string[], RegExp]> = {
+  port: [NOTHING, 'host', ['nft', 'list', 'ruleset'], /dport 8472 counter packets [1-9]/],
+  lease: [NOTHING, 'peer', DROPS, /no-route/],
+  vni: [NOTHING, 'host', DROPS, /vni-unknown/],
+  mac: [NOTHING, 'host', DROPS, /inner-destination-mac/],
+  spoof: [NOTHING, 'peer', DROPS, /inner-source-spoofed/],
+  mtu: [{ ...NOTHING, ping: true }, 'switch', ['nft', 'list', 'ruleset'], /length > \d+ counter packets [1-9]/],
+  fdb: [NOTHING, 'host', ['bridge', 'fdb', 'show', 'dev', 'flannel.1'], /^.* dst .*\n$/],
+  checksum: [{ ...EVERYTHING, tcp: false }, 'peerPod', ['nstat', '-as'], /TcpInCsumErrors +[1-9]/],
+}
+
+afterAll(async () => {
+  for (const name of [...EXERCISE_NAMES, 'rules']) await Lab.down(`ex${name}`)
+})
+
+const inLab = (lab: string, line: string) => attempt(flannelette('lab', ...line.split(' '), '--name', lab), LIMIT)
+const podOf = (host: string) => `${host.replace('host', 'pod')}.1`
+
+async function exercise(lab: string, line: string) {
+  const { stdout, stderr, exitCode } = await inLab(lab, `exercise ${line} -o json`)
+  if (stdout === '') throw new Error(stderr)
+  return { ...JSON.parse(stdout), exitCode }
+}
+
+test.concurrent.for(EXERCISE_NAMES)('%s is solved by the commands that solve shows', async (name, { expect }) => {
+  const lab = `ex${name}`
+  const [traffic, member, command, evidence] = SYMPTOMS[name]
+  const addresses = new Set<string>()
+  for (const seed of ['ada', 'grace']) {
+    addresses.add((await exercise(lab, `start ${name} --seed ${seed}`)).pods[0].address)
+    const { host, peer } = variantOf(name, seed)
+    const affected = (name === 'fdb' ? [host, peer] : [host]).map(podOf)
+    const expected = ({ from, to }: PairCheck) =>
+      affected.every((pod) => [from, to].includes(pod)) ? traffic : EVERYTHING
+    await vi.waitFor(async () => {
+      const result = await exercise(lab, 'check')
+      expect(result).toMatchObject({
+        passed: false,
+        exitCode: 1,
+        solutionShown: false,
+        pairs: result.pairs.map(expected),
+      })
+    }, POLL)
+    const where = { host, peer, peerPod: podOf(peer), switch: 'switch' }[member]
+    await expect.poll(async () => (await Lab.open(lab).exec(where, command, LIMIT)).stdout, POLL).toMatch(evidence)
+
+    for (const line of (await exercise(lab, 'solve')).commands) await run(['sh', '-c', line], LIMIT)
+    const solved = { passed: true, exitCode: 0, seed, solutionShown: true, pairs: Array(6).fill(EVERYTHING) }
+    await expect.poll(() => exercise(lab, 'check'), POLL).toMatchObject(solved)
+  }
+  expect(addresses.size).toBe(2)
+  await exercise(lab, 'stop')
+  expect(existingNamespaces(lab)).toEqual([])
+})
+
+test('the lab neither shows nor heals the fault, and gives hints one by one', async () => {
+  await exercise('exrules', 'start 1')
+  expect((await inLab('exrules', 'status')).stdout).toContain('faults: hidden')
+  expect((await inLab('exrules', 'status -o json')).stdout).not.toMatch(/"kind": "firewall"|fault-|repair"/)
+  for (const line of ['heal', 'fault loss 1']) {
+    expect(await inLab('exrules', line)).toMatchObject({ exitCode: 1, stderr: expect.stringContaining('an exercise') })
+  }
+  for (const hintsShown of [1, 2, 3, 3]) {
+    expect(await exercise('exrules', 'hint')).toMatchObject({
+      hintsShown,
+      hints: EXERCISES.port.hints.slice(0, hintsShown),
+    })
+  }
+  await exercise('exrules', 'stop')
+})
+
+test('start and stop do not remove an ordinary lab', async () => {
+  await Lab.up({ name: 'exrules', hosts: 1, pods: 0 })
+  await expect(exercise('exrules', 'start 1')).rejects.toThrow('is up already')
+  await expect(exercise('exrules', 'stop')).rejects.toThrow('no exercise runs')
+  expect(Lab.open('exrules').host('host1').alive).toBe(true)
+})

@@ -17,4 +17,6 @@ if (!['assemblyscript', 'preact', 'uplot', 'vite'].every((name) => existsSync(ne
 }
 run('node dataplane/memory/build-wasm.mjs')
 run('node src/web/build.mjs playground')
-process.stdout.write(`The playground is in ${fileURLToPath(folder)}\nOpen ${folder}index.html, or copy the folder to a web server.\n`)
+process.stdout.write(
+  `The playground is in ${fileURLToPath(folder)}\nOpen ${folder}index.html, or copy the folder to a web server.\n`,
+)

@@ -1,6 +1,13 @@
 // The panels that change the cluster: a host, a lease, a pod, the underlay, or all of it.
 import { useState } from 'preact/hooks'
-import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, RANGES, type Setup } from '../../simulation/scenario.ts'
+import {
+  HEALTHY_LINK,
+  type HostSettings,
+  type LeaseFields,
+  type LinkSettings,
+  RANGES,
+  type Setup,
+} from '../../simulation/scenario.ts'
 import { Choice } from '../page/elements.tsx'
 import { type Fields, Form, optionsOf, Panel } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
@@ -11,7 +18,10 @@ const UDP_HOST_FIELDS: Fields<HostSettings> = {
   sourceCheck: { label: 'Source check', options: optionsOf(['strict', 'peer', 'off']) },
 }
 const MAC_FIELD = { label: 'VTEP MAC', isWide: true }
-const HOST_FIELDS = { udp: UDP_HOST_FIELDS, vxlan: { ...UDP_HOST_FIELDS, vni: { label: 'VNI', range: RANGES.vni }, mac: MAC_FIELD } }
+const HOST_FIELDS = {
+  udp: UDP_HOST_FIELDS,
+  vxlan: { ...UDP_HOST_FIELDS, vni: { label: 'VNI', range: RANGES.vni }, mac: MAC_FIELD },
+}
 const UDP_LEASE_FIELDS: Fields<LeaseFields> = {
   subnet: { label: 'Subnet', isWide: true },
   publicIp: { label: 'Public IP', isWide: true },
@@ -23,11 +33,23 @@ const LINK_FIELDS: Fields<LinkSettings> = {
   reorderPercent: { label: 'Reorder, %', range: RANGES.percent },
   corruptPercent: { label: 'Corrupt, %', range: RANGES.percent },
   mtuBytes: { label: 'Link MTU', range: RANGES.mtuBytes },
-  isBlocked: { label: 'Firewall', options: [[false, 'open'], [true, 'blocked']] },
+  isBlocked: {
+    label: 'Firewall',
+    options: [
+      [false, 'open'],
+      [true, 'blocked'],
+    ],
+  },
 }
 const SETUP_FIELDS: Fields<Setup> = {
   hosts: { label: 'Hosts', range: RANGES.hosts },
-  encapsulation: { label: 'Encapsulation', options: [['vxlan', 'VXLAN'], ['udp', 'plain UDP']] },
+  encapsulation: {
+    label: 'Encapsulation',
+    options: [
+      ['vxlan', 'VXLAN'],
+      ['udp', 'plain UDP'],
+    ],
+  },
 }
 
 const hostNames = ({ cluster }: Session) => cluster.hosts.map(({ name }) => name)
@@ -44,8 +66,13 @@ export function HostPanel({ session }: { session: Session }) {
   return (
     <Panel title="Change a host" about="Only this host changes. Its peers are not told.">
       <Choice label="Host" value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
-      <Form<HostSettings> key={host} fields={HOST_FIELDS[simulation.scenario.setup.encapsulation]} values={simulation.settingsOf(host)} submit="Apply"
-        onSubmit={(edits) => session.apply({ kind: 'configure', host, ...atLeastOne(edits) })} />
+      <Form<HostSettings>
+        key={host}
+        fields={HOST_FIELDS[simulation.scenario.setup.encapsulation]}
+        values={simulation.settingsOf(host)}
+        submit="Apply"
+        onSubmit={(edits) => session.apply({ kind: 'configure', host, ...atLeastOne(edits) })}
+      />
     </Panel>
   )
 }
@@ -55,16 +82,24 @@ export function LeasePanel({ session }: { session: Session }) {
   const lease = session.cluster.leases.find((row) => row.host === host)
   const renew = () => session.apply({ kind: 'renew-lease', host })
   return (
-    <Panel title="Change a lease" about="Peers build their tables from leases. Renew publishes the real values of the host.">
+    <Panel
+      title="Change a lease"
+      about="Peers build their tables from leases. Renew publishes the real values of the host."
+    >
       <Choice label="Host" value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
       {lease === undefined ? (
         <Form key={host} fields={{}} values={{}} submit="Renew" onSubmit={renew}>
           <p class="play-wide">{host} has no lease.</p>
         </Form>
       ) : (
-        <Form<LeaseFields> key={host} fields={LEASE_FIELDS[session.simulation.scenario.setup.encapsulation]} values={lease} submit="Apply"
+        <Form<LeaseFields>
+          key={host}
+          fields={LEASE_FIELDS[session.simulation.scenario.setup.encapsulation]}
+          values={lease}
+          submit="Apply"
           buttons={{ Expire: () => session.apply({ kind: 'expire-lease', host }), Renew: renew }}
-          onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...atLeastOne(edits) })} />
+          onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...atLeastOne(edits) })}
+        />
       )}
     </Panel>
   )
@@ -76,8 +111,13 @@ export function PodPanel({ session }: { session: Session }) {
   return (
     <Panel title="Change a pod" about="A pod can write any source address. The receiving host checks it.">
       <Choice label="Pod" value={pod} options={optionsOf(names)} onChange={setPod} />
-      <Form<{ address: string }> key={pod} fields={{ address: { label: 'Source address', isWide: true } }} values={{ address: session.simulation.sourceOf(pod) }} submit="Apply"
-        onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: atLeastOne(edits).address! })} />
+      <Form<{ address: string }>
+        key={pod}
+        fields={{ address: { label: 'Source address', isWide: true } }}
+        values={{ address: session.simulation.sourceOf(pod) }}
+        submit="Apply"
+        onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: atLeastOne(edits).address! })}
+      />
     </Panel>
   )
 }
@@ -94,9 +134,17 @@ export function UnderlayPanel({ session }: { session: Session }) {
         <Choice label="Leaving" value={from} options={options} onChange={setFrom} />
         <Choice label="Entering" value={to} options={options} onChange={setTo} />
       </div>
-      {from === to && from !== '*' ? <p>Choose two different hosts.</p> : (
-        <Form<LinkSettings> key={`${from} ${to}`} fields={LINK_FIELDS} values={commonSettings(session, from, to)} submit="Apply"
-          buttons={isExercise ? {} : { Heal: () => change(HEALTHY_LINK) }} onSubmit={change} />
+      {from === to && from !== '*' ? (
+        <p>Choose two different hosts.</p>
+      ) : (
+        <Form<LinkSettings>
+          key={`${from} ${to}`}
+          fields={LINK_FIELDS}
+          values={commonSettings(session, from, to)}
+          submit="Apply"
+          buttons={isExercise ? {} : { Heal: () => change(HEALTHY_LINK) }}
+          onSubmit={change}
+        />
       )}
     </Panel>
   )
@@ -106,9 +154,15 @@ export function UnderlayPanel({ session }: { session: Session }) {
 function commonSettings(session: Session, from: string, to: string): Partial<LinkSettings> {
   const expand = (host: string) => (host === '*' ? hostNames(session) : [host])
   const links = expand(from).flatMap((sender) =>
-    expand(to).filter((receiver) => receiver !== sender).map((receiver) => session.simulation.linkOf(sender, receiver)),
+    expand(to)
+      .filter((receiver) => receiver !== sender)
+      .map((receiver) => session.simulation.linkOf(sender, receiver)),
   )
-  return Object.fromEntries(Object.entries(links[0]!).filter(([name, value]) => links.every((link) => link[name as keyof LinkSettings] === value)))
+  return Object.fromEntries(
+    Object.entries(links[0]!).filter(([name, value]) =>
+      links.every((link) => link[name as keyof LinkSettings] === value),
+    ),
+  )
 }
 
 export function ClusterPanel({ session }: { session: Session }) {
@@ -116,8 +170,12 @@ export function ClusterPanel({ session }: { session: Session }) {
   const values = { hosts: setup.hosts, encapsulation: setup.encapsulation }
   return (
     <Panel title="New cluster" about="Discards all actions, and starts a cluster without faults.">
-      <Form<Setup> fields={SETUP_FIELDS} values={values} submit="Create"
-        onSubmit={(edits) => session.load({ setup: { ...values, ...edits }, seed, actions: [FIRST_PING] })} />
+      <Form<Setup>
+        fields={SETUP_FIELDS}
+        values={values}
+        submit="Create"
+        onSubmit={(edits) => session.load({ setup: { ...values, ...edits }, seed, actions: [FIRST_PING] })}
+      />
     </Panel>
   )
 }

@@ -20,7 +20,9 @@ export function ExercisePanel({ session }: { session: Session }) {
     <Panel title="Exercises" about="Each one starts a new cluster with a hidden fault. Find it, and repair it.">
       <div class="play-choices">
         {SIMULATED_EXERCISES.map((name) => (
-          <button key={name} type="button" onClick={() => session.load(exerciseScenario(name, randomSeed()))}>{EXERCISES[name].title}</button>
+          <button key={name} type="button" onClick={() => session.load(exerciseScenario(name, randomSeed()))}>
+            {EXERCISES[name].title}
+          </button>
         ))}
       </div>
     </Panel>
@@ -41,12 +43,20 @@ export function ExerciseCard({ session }: { session: Session }) {
   }
   return (
     <section class="play-card" aria-label="Exercise">
-      <h2 ref={heading} tabIndex={-1}>Exercise: {text.title}</h2>
+      <h2 ref={heading} tabIndex={-1}>
+        Exercise: {text.title}
+      </h2>
       <p>{text.story}</p>
       {predicted === undefined ? (
         <fieldset class="play-choices">
-          <legend><strong>Predict first.</strong> {text.prediction.question}</legend>
-          {text.prediction.choices.map((choice, index) => <button key={choice} type="button" onClick={() => predict(index)}>{choice}</button>)}
+          <legend>
+            <strong>Predict first.</strong> {text.prediction.question}
+          </legend>
+          {text.prediction.choices.map((choice, index) => (
+            <button key={choice} type="button" onClick={() => predict(index)}>
+              {choice}
+            </button>
+          ))}
         </fieldset>
       ) : (
         <Progress session={session} text={text} predicted={predicted} />
@@ -60,7 +70,8 @@ function Progress({ session, text, predicted }: { session: Session; text: Exerci
   const [hintCount, setHintCount] = useState(0)
   const [checked, setChecked] = useState<{ cluster: ClusterSnapshot; result: Check; repairs: readonly string[] }>()
   const { problem, attempt } = useAttempt()
-  const check = (repairs: readonly string[]) => setChecked({ cluster: session.cluster, result: simulation.check(), repairs })
+  const check = (repairs: readonly string[]) =>
+    setChecked({ cluster: session.cluster, result: simulation.check(), repairs })
   const solve = () => {
     const repairs = exerciseSolution(simulation.scenario)
     // The solution repairs the fault of the exercise, not the changes of the learner.
@@ -74,16 +85,40 @@ function Progress({ session, text, predicted }: { session: Session; text: Exerci
     <>
       <p class="dim">Send packets to find the fault, repair it below, then check.</p>
       <div class="play-buttons">
-        <button type="button" class="primary" onClick={() => check([])}>Check</button>
-        <button type="button" aria-disabled={hintCount >= text.hints.length} onClick={() => setHintCount(hintCount + 1)}>Hint</button>
-        <button type="button" onClick={() => attempt(solve)}>Solve</button>
+        <button type="button" class="primary" onClick={() => check([])}>
+          Check
+        </button>
+        <button
+          type="button"
+          aria-disabled={hintCount >= text.hints.length}
+          onClick={() => setHintCount(hintCount + 1)}
+        >
+          Hint
+        </button>
+        <button type="button" onClick={() => attempt(solve)}>
+          Solve
+        </button>
       </div>
       <Problem text={problem} />
       <div aria-live="polite">
         {current && <Verdict result={current.result} />}
-        {current?.repairs.map((repair) => <p key={repair}><strong>Repair:</strong> {repair}</p>)}
-        {current?.result.passed ? <Explanation text={text} predicted={predicted} /> :
-          text.hints.slice(0, hintCount).map((hint, index) => <p key={hint}><strong>Hint {index + 1} of {text.hints.length}:</strong> {hint}</p>)}
+        {current?.repairs.map((repair) => (
+          <p key={repair}>
+            <strong>Repair:</strong> {repair}
+          </p>
+        ))}
+        {current?.result.passed ? (
+          <Explanation text={text} predicted={predicted} />
+        ) : (
+          text.hints.slice(0, hintCount).map((hint, index) => (
+            <p key={hint}>
+              <strong>
+                Hint {index + 1} of {text.hints.length}:
+              </strong>{' '}
+              {hint}
+            </p>
+          ))
+        )}
       </div>
     </>
   )
@@ -94,9 +129,13 @@ function Verdict({ result: { passed, probes } }: { result: Check }) {
   const failures = probes.filter((probe) => !probe.passed)
   return (
     <>
-      <p class="bad">✗ Not yet: {failures.length} of {probes.length} probes fail.</p>
+      <p class="bad">
+        ✗ Not yet: {failures.length} of {probes.length} probes fail.
+      </p>
       <ul>
-        {failures.slice(0, LISTED_FAILURES).map(({ text }) => <li key={text}>{text}</li>)}
+        {failures.slice(0, LISTED_FAILURES).map(({ text }) => (
+          <li key={text}>{text}</li>
+        ))}
         {failures.length > LISTED_FAILURES && <li>and {failures.length - LISTED_FAILURES} more</li>}
       </ul>
     </>
@@ -108,7 +147,10 @@ function Explanation({ text, predicted }: { text: ExerciseText; predicted: numbe
   return (
     <>
       <p>{text.explanation}</p>
-      <p>{question} Answer: <strong>{choices[answer]}</strong>. {predicted === answer ? 'Your prediction was right.' : `You predicted: ${choices[predicted]}.`}</p>
+      <p>
+        {question} Answer: <strong>{choices[answer]}</strong>.{' '}
+        {predicted === answer ? 'Your prediction was right.' : `You predicted: ${choices[predicted]}.`}
+      </p>
     </>
   )
 }

@@ -75,12 +75,23 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, onSubm
     <form class="play-grid" onSubmit={submitEdits}>
       {children}
       {entries.map(([name, field]) => (
-        <Input key={name} field={field} text={texts[name] ?? String(values[name] ?? '')} isRequired={values[name] !== undefined}
-          onInput={(text) => setTexts((before) => ({ ...before, [name]: text }))} />
+        <Input
+          key={name}
+          field={field}
+          text={texts[name] ?? String(values[name] ?? '')}
+          isRequired={values[name] !== undefined}
+          onInput={(text) => setTexts((before) => ({ ...before, [name]: text }))}
+        />
       ))}
       <div class="play-buttons play-wide">
-        <button type="submit" class="primary">{submit}</button>
-        {Object.entries(buttons).map(([label, change]) => <button key={label} type="button" onClick={() => run(change)}>{label}</button>)}
+        <button type="submit" class="primary">
+          {submit}
+        </button>
+        {Object.entries(buttons).map(([label, change]) => (
+          <button key={label} type="button" onClick={() => run(change)}>
+            {label}
+          </button>
+        ))}
       </div>
       <Problem text={problem} />
     </form>
@@ -107,10 +118,22 @@ function Input(props: { field: Field; text: string; isRequired: boolean; onInput
       {options && (
         <select {...control}>
           {!props.isRequired && <option value="">varies</option>}
-          {options.map(([value, text]) => <option key={text} value={String(value)}>{text}</option>)}
+          {options.map(([value, text]) => (
+            <option key={text} value={String(value)}>
+              {text}
+            </option>
+          ))}
         </select>
       )}
-      {range && <input {...control} type="number" min={range[0]} max={range[1]} placeholder={props.isRequired ? '' : 'varies'} />}
+      {range && (
+        <input
+          {...control}
+          type="number"
+          min={range[0]}
+          max={range[1]}
+          placeholder={props.isRequired ? '' : 'varies'}
+        />
+      )}
       {!options && !range && <input {...control} type="text" spellcheck={false} autocomplete="off" />}
     </div>
   )

@@ -34,13 +34,18 @@ function readLink(session: Session): void {
     if (typeof position !== 'number' || !Number.isInteger(position)) throw new Error('its position is not an integer')
     session.load(parseScenario(scenario), position)
   } catch (error) {
-    session.refuseLink(`Cannot open this link: ${(error as Error).message}. Ask for a new link, or use the cluster below.`)
+    session.refuseLink(
+      `Cannot open this link: ${(error as Error).message}. Ask for a new link, or use the cluster below.`,
+    )
   }
 }
 
 /** A valid scenario holds only ASCII, which `btoa` accepts. */
 function encode({ simulation: { scenario, position } }: Session): string {
-  return btoa(JSON.stringify({ version: LINK_VERSION, scenario, position })).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
+  return btoa(JSON.stringify({ version: LINK_VERSION, scenario, position }))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .replaceAll('=', '')
 }
 
 function decode(text: string): Record<string, unknown> {

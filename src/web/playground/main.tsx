@@ -12,5 +12,8 @@ try {
   followAddressBar(session)
   render(<App source={session} sidebar={<Sidebar session={session} />} />, document.body)
 } catch (error) {
-  render(<Problem text={`The playground cannot start: ${error}. It needs a browser with WebAssembly SIMD enabled.`} />, document.body)
+  render(
+    <Problem text={`The playground cannot start: ${error}. It needs a browser with WebAssembly SIMD enabled.`} />,
+    document.body,
+  )
 }

@@ -8,10 +8,23 @@ import { FIRST_PING, type Session } from './session.ts'
 const TYPED_ADDRESS = 'an address…'
 
 const PACKET_FIELDS: Fields<Send> = {
-  protocol: { label: 'Protocol', options: [['icmp', 'ping'], ['tcp', 'TCP'], ['udp', 'UDP']] },
+  protocol: {
+    label: 'Protocol',
+    options: [
+      ['icmp', 'ping'],
+      ['tcp', 'TCP'],
+      ['udp', 'UDP'],
+    ],
+  },
   sizeBytes: { label: 'IP length, bytes', range: RANGES.sizeBytes },
   count: { label: 'Count', range: RANGES.count },
-  mayFragment: { label: "Don't fragment", options: [[false, 'set'], [true, 'clear']] },
+  mayFragment: {
+    label: "Don't fragment",
+    options: [
+      [false, 'set'],
+      [true, 'clear'],
+    ],
+  },
 }
 
 export function SendForm({ session }: { session: Session }) {
@@ -29,8 +42,12 @@ export function SendForm({ session }: { session: Session }) {
   return (
     <section aria-label="Send packets">
       <h2>Send packets</h2>
-      <Form<Send> fields={isTyped ? { to: { label: 'Destination address', isWide: true }, ...PACKET_FIELDS } : PACKET_FIELDS}
-        values={{ count: 1, mayFragment: false, ...last }} submit="Send" onSubmit={send}>
+      <Form<Send>
+        fields={isTyped ? { to: { label: 'Destination address', isWide: true }, ...PACKET_FIELDS } : PACKET_FIELDS}
+        values={{ count: 1, mayFragment: false, ...last }}
+        submit="Send"
+        onSubmit={send}
+      >
         <Choice label="Sender" value={from} options={optionsOf(members)} onChange={setFrom} />
         <Choice label="Receiver" value={to} options={optionsOf([...members, TYPED_ADDRESS])} onChange={setTo} />
       </Form>

@@ -90,5 +90,7 @@ function matcherOf(filter: string): ((trace: PacketTrace) => boolean) | null {
   const program = compileBasicExpression(filter)
   if (program === null) return null
   const matches = bpfMatcher(program)
-  return ({ inner }) => inner !== null && matches(new DataView(inner.bytes.buffer), inner.bytes.byteOffset, inner.bytes.length, inner.length)
+  return ({ inner }) =>
+    inner !== null &&
+    matches(new DataView(inner.bytes.buffer), inner.bytes.byteOffset, inner.bytes.length, inner.length)
 }

@@ -45,13 +45,30 @@ function Timeline({ session }: { session: Session }) {
   return (
     <section class="play-card" aria-label="Timeline">
       <div class="play-buttons">
-        <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>Back <kbd aria-hidden="true">B</kbd></button>
-        <button type="button" aria-disabled={position === scenario.actions.length} aria-keyshortcuts="f" onClick={forward}>Forward <kbd aria-hidden="true">F</kbd></button>
+        <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>
+          Back <kbd aria-hidden="true">B</kbd>
+        </button>
+        <button
+          type="button"
+          aria-disabled={position === scenario.actions.length}
+          aria-keyshortcuts="f"
+          onClick={forward}
+        >
+          Forward <kbd aria-hidden="true">F</kbd>
+        </button>
       </div>
       <div role="status">
         <p>
-          <strong>Action {position} of {scenario.actions.length}:</strong>{' '}
-          {outcome && isSend ? <span class={outcome.succeeded ? 'good' : 'bad'}>{outcome.succeeded ? '✓' : '✗'} {outcome.text}</span> : (outcome?.text ?? 'the cluster has started')}
+          <strong>
+            Action {position} of {scenario.actions.length}:
+          </strong>{' '}
+          {outcome && isSend ? (
+            <span class={outcome.succeeded ? 'good' : 'bad'}>
+              {outcome.succeeded ? '✓' : '✗'} {outcome.text}
+            </span>
+          ) : (
+            (outcome?.text ?? 'the cluster has started')
+          )}
         </p>
         {!isSend && <p class="dim">Send a packet to see what happens.</p>}
       </div>
@@ -66,7 +83,10 @@ function Share({ session }: { session: Session }) {
     const link = writeLink(session)
     try {
       await navigator.clipboard.writeText(link)
-      const advice = location.protocol === 'file:' ? ' On another computer, append its part from # on to the address of the playground.' : ''
+      const advice =
+        location.protocol === 'file:'
+          ? ' On another computer, append its part from # on to the address of the playground.'
+          : ''
       setNotice({ cluster, text: `Link copied.${advice}` })
     } catch {
       setNotice({ cluster, text: 'The browser refuses access to the clipboard; copy the link from the address bar.' })
@@ -75,7 +95,9 @@ function Share({ session }: { session: Session }) {
   return (
     <section aria-label="Share">
       <div class="play-buttons">
-        <button type="button" onClick={copyLink}>Copy link</button>
+        <button type="button" onClick={copyLink}>
+          Copy link
+        </button>
       </div>
       <p role="status">{notice?.cluster === cluster && notice.text}</p>
     </section>

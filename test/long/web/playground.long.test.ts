@@ -21,18 +21,37 @@ async function sharedScenario(page: Page): Promise<Scenario> {
   return JSON.parse(Buffer.from(text, 'base64url').toString()).scenario
 }
 
-const expectIn = (page: Page, label: string) => expect.poll(() => page.locator(`[aria-label="${label}"]`).first().textContent())
+const expectIn = (page: Page, label: string) =>
+  expect.poll(() => page.locator(`[aria-label="${label}"]`).first().textContent())
 
 test('each control adds the action that it names', async () => {
   const page = await open(PLAYGROUND_URL)
   const actions: Action[] = [
     { kind: 'send', protocol: 'udp', from: 'pod3.2', to: 'host1', sizeBytes: 3000, count: 2, mayFragment: true },
-    { kind: 'configure', host: 'host3', mtuBytes: 1200, vni: 7, port: 4789, sourceCheck: 'off', mac: '02:00:00:00:00:07' },
+    {
+      kind: 'configure',
+      host: 'host3',
+      mtuBytes: 1200,
+      vni: 7,
+      port: 4789,
+      sourceCheck: 'off',
+      mac: '02:00:00:00:00:07',
+    },
     { kind: 'edit-lease', host: 'host1', subnet: '10.244.77.0/24', publicIp: '192.0.2.77', mac: '02:00:00:00:00:08' },
     { kind: 'expire-lease', host: 'host2' },
     { kind: 'renew-lease', host: 'host2' },
     { kind: 'pod-source', pod: 'pod2.2', address: '10.9.9.9' },
-    { kind: 'link', from: 'host3', to: '*', lossPercent: 1, duplicatePercent: 2, reorderPercent: 3, corruptPercent: 4, mtuBytes: 1400, isBlocked: true },
+    {
+      kind: 'link',
+      from: 'host3',
+      to: '*',
+      lossPercent: 1,
+      duplicatePercent: 2,
+      reorderPercent: 3,
+      corruptPercent: 4,
+      mtuBytes: 1400,
+      isBlocked: true,
+    },
   ]
   for (const action of actions) await perform(page, action)
   await perform(page, { kind: 'configure', host: 'host1', mac: 'nonsense' })
@@ -94,7 +113,10 @@ test('tshark finds the handshake in the capture, with valid checksums and withou
   await page.getByLabel('Filter').fill('tcp')
   await page.keyboard.press('Enter')
   await expectIn(page, 'Packets').toContain('3 packets')
-  const [download] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: 'pcapng' }).click()])
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('button', { name: 'pcapng' }).click(),
+  ])
   const words = ['-r', await download.path(), '-d', 'udp.port==8472,vxlan', '-o', 'tcp.check_checksum:TRUE']
   expect(tsharkFields(words, ['vxlan.vni', 'tcp.flags', 'tcp.checksum.status'])).toEqual(
     ['0x0002', '0x0012', '0x0010'].flatMap((flags) => ['', '1', '1', ''].map((vni) => [vni, flags, '1'])),

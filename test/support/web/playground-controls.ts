@@ -6,13 +6,48 @@ import type { Action } from '../../../src/simulation/scenario.ts'
 type Labels = Readonly<Record<string, string>>
 
 const FORMS: Record<Action['kind'], readonly [panel: string, button: string, labels: Labels]> = {
-  send: ['Send packets', 'Send', { from: 'Sender', to: 'Receiver', protocol: 'Protocol', sizeBytes: 'IP length, bytes', count: 'Count', mayFragment: "Don't fragment" }],
-  configure: ['Change a host', 'Apply', { host: 'Host', mtuBytes: 'Tunnel MTU', port: 'UDP port', sourceCheck: 'Source check', vni: 'VNI', mac: 'VTEP MAC' }],
+  send: [
+    'Send packets',
+    'Send',
+    {
+      from: 'Sender',
+      to: 'Receiver',
+      protocol: 'Protocol',
+      sizeBytes: 'IP length, bytes',
+      count: 'Count',
+      mayFragment: "Don't fragment",
+    },
+  ],
+  configure: [
+    'Change a host',
+    'Apply',
+    {
+      host: 'Host',
+      mtuBytes: 'Tunnel MTU',
+      port: 'UDP port',
+      sourceCheck: 'Source check',
+      vni: 'VNI',
+      mac: 'VTEP MAC',
+    },
+  ],
   'edit-lease': ['Change a lease', 'Apply', { host: 'Host', subnet: 'Subnet', publicIp: 'Public IP', mac: 'VTEP MAC' }],
   'expire-lease': ['Change a lease', 'Expire', { host: 'Host' }],
   'renew-lease': ['Change a lease', 'Renew', { host: 'Host' }],
   'pod-source': ['Change a pod', 'Apply', { pod: 'Pod', address: 'Source address' }],
-  link: ['Disturb the underlay', 'Apply', { from: 'Leaving', to: 'Entering', lossPercent: 'Lose, %', duplicatePercent: 'Duplicate, %', reorderPercent: 'Reorder, %', corruptPercent: 'Corrupt, %', mtuBytes: 'Link MTU', isBlocked: 'Firewall' }],
+  link: [
+    'Disturb the underlay',
+    'Apply',
+    {
+      from: 'Leaving',
+      to: 'Entering',
+      lossPercent: 'Lose, %',
+      duplicatePercent: 'Duplicate, %',
+      reorderPercent: 'Reorder, %',
+      corruptPercent: 'Corrupt, %',
+      mtuBytes: 'Link MTU',
+      isBlocked: 'Firewall',
+    },
+  ],
 }
 
 export function press(within: Page | Locator, name: string): Promise<void> {

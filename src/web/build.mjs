@@ -27,7 +27,7 @@ for (const name of process.argv.slice(2)) {
       emptyOutDir: true,
       lib: { entry: 'main.tsx', name: 'flannelette', formats: ['iife'], fileName: () => 'app.js', cssFileName: 'app' },
       rolldownOptions: {
-        external: /^(node:|koffi$|raw-socket$)/,
+        external: /^(node:|koffi$|raw-socket$|jsonc-parser$)/,
         treeshake: { moduleSideEffects: (id) => /\.css$|\/node_modules\/preact\//.test(id) },
       },
     },

@@ -46,7 +46,7 @@ function Timeline({ session }: { session: Session }) {
     <section class="play-card" aria-label="Timeline">
       <div class="play-buttons">
         <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>
-          Back <kbd aria-hidden="true">B</kbd>
+          Back <kbd>B</kbd>
         </button>
         <button
           type="button"
@@ -54,7 +54,7 @@ function Timeline({ session }: { session: Session }) {
           aria-keyshortcuts="f"
           onClick={forward}
         >
-          Forward <kbd aria-hidden="true">F</kbd>
+          Forward <kbd>F</kbd>
         </button>
       </div>
       <div role="status">

@@ -21,7 +21,7 @@ let inNode: ReturnType<typeof digestScenarios> | undefined
 async function bundledDigest(): Promise<string> {
   const { output } = await build({
     input: 'test/support/web/scenario-digest.ts',
-    external: /^(node:|koffi$|raw-socket$)/,
+    external: /^(node:|koffi$|raw-socket$|jsonc-parser$)/,
     treeshake: { moduleSideEffects: false },
     logLevel: 'silent',
     write: false,

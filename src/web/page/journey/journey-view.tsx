@@ -19,6 +19,10 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
   const { recent, problem } = useJourneys(source, filter)
   const [paused, setPaused] = useState<RecentJourneys | null>(null)
   const [chosen, setChosen] = useState<Journey | null>(null)
+  // A simulation changes only by an action of the user, who then wants to see its result.
+  useEffect(() => {
+    if (cluster.kind === 'simulation') setChosen(null)
+  }, [cluster])
   const { journeys, omitted } = paused ?? recent
   const names = namesOf(cluster)
   const newest = journeys.at(-1)

@@ -21,8 +21,11 @@ export function optionsOf(names: readonly string[]): [string, string][] {
 
 /** Opening a panel closes the other ones. */
 export function Panel({ title, about, children }: { title: string; about: string; children: ComponentChildren }) {
+  const reveal = ({ currentTarget: panel }: { currentTarget: HTMLDetailsElement }) => {
+    if (panel.open) panel.scrollIntoView({ block: 'nearest' })
+  }
   return (
-    <details class="play-panel" name="controls" aria-label={title}>
+    <details class="play-panel" name="controls" aria-label={title} onToggle={reveal}>
       <summary>{title}</summary>
       <p class="dim">{about}</p>
       {children}

@@ -31,6 +31,7 @@ const OPCODE = {
   jeq: 0x15,
   ret: 0x06,
 }
+const LOAD_BYTES = { [OPCODE.ld]: 4, [OPCODE.ldh]: 2, [OPCODE.ldhIndexed]: 2, [OPCODE.ldb]: 1, [OPCODE.ldxIhl]: 1 }
 const ALL_BITS = 0xffff_ffff
 const statement = (code: number, k: number): BpfInstruction => [code, 0, 0, k]
 const field = (code: number, at: number, value: number, mask = ALL_BITS) => ({
@@ -76,6 +77,30 @@ export function compileBasicExpression(expression: string): BpfProgram | null {
     program.push(...emitTerm(alternatives, term.startsWith('not ')))
   }
   return [...program, statement(OPCODE.ret, 1)]
+}
+
+/**
+ * Interprets a program of {@link compileBasicExpression} on an IP packet. For web pages, whose content security policy
+ * forbids the generated code of `bpfMatcher`.
+ */
+export function runBasicProgram(program: BpfProgram, packet: Uint8Array): boolean {
+  let a = 0
+  let x = 0
+  for (let next = 0; ; ) {
+    const [code, jt, jf, k] = program[next++]!
+    if (code === OPCODE.ret) return k !== 0
+    if (code === OPCODE.and) a = (a & k) >>> 0
+    else if (code === OPCODE.ja) next += k
+    else if (code === OPCODE.jeq) next += a === k ? jt : jf
+    else {
+      const at = code === OPCODE.ldhIndexed ? x + k : k
+      const end = at + LOAD_BYTES[code]!
+      if (end > packet.length) return false
+      const value = packet.subarray(at, end).reduce((sum, byte) => sum * 256 + byte, 0)
+      if (code === OPCODE.ldxIhl) x = (value & 0x0f) * 4
+      else a = value
+    }
+  }
 }
 
 function parsePrimitive(text: string): Alternatives | null {

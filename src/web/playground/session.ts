@@ -1,9 +1,8 @@
 // The state of the playground: one simulation, which the controls change and the views watch.
-import { bpfMatcher } from '../../../dataplane/index.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../simulation/scenario.ts'
 import { Simulation } from '../../simulation/simulation.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../../trace/cluster.ts'
-import { BASIC_SYNTAX, compileBasicExpression } from '../../trace/filter/basic-expression.ts'
+import { BASIC_SYNTAX, compileBasicExpression, runBasicProgram } from '../../trace/filter/basic-expression.ts'
 import type { PacketTrace } from '../../trace/packet-trace.ts'
 import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
 
@@ -89,8 +88,5 @@ function matcherOf(filter: string): ((trace: PacketTrace) => boolean) | null {
   if (filter.trim() === '') return () => true
   const program = compileBasicExpression(filter)
   if (program === null) return null
-  const matches = bpfMatcher(program)
-  return ({ inner }) =>
-    inner !== null &&
-    matches(new DataView(inner.bytes.buffer), inner.bytes.byteOffset, inner.bytes.length, inner.length)
+  return ({ inner }) => inner !== null && runBasicProgram(program, inner.bytes)
 }

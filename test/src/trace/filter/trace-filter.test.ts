@@ -2,6 +2,7 @@
 import fc from 'fast-check'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { type BpfProgram, bpfMatcher, isBpfProgram } from '../../../../dataplane/index.ts'
+import { runBasicProgram } from '../../../../src/trace/filter/basic-expression.ts'
 import { compileExpression } from '../../../../src/trace/filter/expression.ts'
 import { compileFilter, type FilterSubject } from '../../../../src/trace/filter/trace-filter.ts'
 import { fragmentHeader, IPV6, icmpEcho, ip, tcpPacket, udpPacket, viewOf } from '../../../support/engine/packets.ts'
@@ -78,7 +79,12 @@ describe('beside tcpdump', () => {
     'src host fd00:10:244:2::3',
     'dst net fd00:10:244::/47',
   ])('without libpcap: %s', async (expression) => {
-    expectSameAsTcpdump(await compileExpression(expression, withoutLibpcap), expression, WHOLE)
+    const program = (await compileExpression(expression, withoutLibpcap))!
+    expectSameAsTcpdump(program, expression, WHOLE)
+    const matches = bpfMatcher(program)
+    const differs = (packet: Uint8Array) =>
+      runBasicProgram(program, packet) !== matches(viewOf(packet), 0, packet.length, packet.length)
+    expect([...WHOLE, ...TRUNCATED].filter(differs)).toEqual([])
   })
 
   test.each([

@@ -2,6 +2,7 @@
 import { Fragment } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { ClusterPanel, HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
 import { ExerciseCard, ExercisePanel } from './exercise.tsx'
@@ -46,7 +47,7 @@ function Timeline({ session }: { session: Session }) {
     <section class="play-card" aria-label="Timeline">
       <div class="play-buttons">
         <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>
-          Back <kbd>B</kbd>
+          Back <KeyHint name="B" />
         </button>
         <button
           type="button"
@@ -54,7 +55,7 @@ function Timeline({ session }: { session: Session }) {
           aria-keyshortcuts="f"
           onClick={forward}
         >
-          Forward <kbd>F</kbd>
+          Forward <KeyHint name="F" />
         </button>
       </div>
       <div role="status">

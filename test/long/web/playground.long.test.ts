@@ -75,7 +75,7 @@ test('back undoes an action, and a copied link restores actions and position', a
   await expectIn(page, 'Timeline').toMatch(/Action 3 of 3.*✗/)
   await expectIn(page, 'Packets').toContain('no-route')
   const packets = await page.getByRole('region', { name: 'Packets', exact: true }).textContent()
-  await press(page.locator('aside'), 'Back B')
+  await press(page.locator('aside'), 'Back')
   await page.keyboard.press('b')
   await expectIn(page, 'Timeline').toMatch(/Action 1 of 3.*✓/)
   await expectIn(page, 'Packets').not.toContain('no-route')
@@ -84,7 +84,7 @@ test('back undoes an action, and a copied link restores actions and position', a
 
   const copy = await open(await page.evaluate<string>('navigator.clipboard.readText()'))
   await expectIn(copy, 'Timeline').toContain('Action 1 of 3')
-  await press(copy.locator('aside'), 'Forward F')
+  await press(copy.locator('aside'), 'Forward')
   await copy.keyboard.press('f')
   await expectIn(copy, 'Packets').toBe(packets)
 })

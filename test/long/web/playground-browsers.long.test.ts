@@ -1,19 +1,15 @@
 // The playground from a file URL in Debian's Chromium and Firefox: its size, its start, and the results of its engine.
 import { readdirSync, readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
-import { type Browser, chromium, firefox } from 'playwright-core'
 import { build } from 'rolldown'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
-import { perform } from '../../support/web/playground-controls.ts'
+import { PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { digestScenarios } from '../../support/web/scenario-digest.ts'
+import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 
 const SCENARIOS = 1000
 const START_DEADLINE_MS = 2000
-const BROWSERS = {
-  Chromium: () => chromium.launch({ executablePath: '/usr/bin/chromium' }),
-  Firefox: () => firefox.launch({ channel: 'moz-firefox', executablePath: '/usr/bin/firefox-esr' }),
-}
+const BROWSERS = { Chromium: chromiumTab, Firefox: firefoxTab }
 
 let inNode: ReturnType<typeof digestScenarios> | undefined
 
@@ -38,31 +34,32 @@ test('the folder is below 1 MB compressed', () => {
 })
 
 describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
-  let browser: Browser
+  let page: BrowserTab
   beforeAll(async () => {
-    browser = await launch()
+    page = await launch()
   })
-  afterAll(() => browser.close())
+  afterAll(() => page.close())
+  const expectText = (selector: string) =>
+    expect.poll(() => page.evaluate(`document.querySelector('${selector}').textContent`))
+  const click = (selector: string) => page.evaluate(`document.querySelector('${selector}').click()`)
 
   test('shows a first ping within 2 s, sends a packet, and opens every view', async () => {
-    const page = await browser.newPage()
-    const complaints: string[] = []
-    page.on('console', (message) => complaints.push(message.text()))
-    page.on('pageerror', (error) => complaints.push(error.message))
     await page.goto(PLAYGROUND_URL)
-    await page.getByText('ICMP echo request').first().waitFor()
-    const startMs = await page.evaluate<number>('performance.now()')
+    await expectText('main').toContain('echo reply seq 1')
+    const startMs = Number(await page.evaluate('performance.now()'))
     console.log(`${name}: first ping shown after ${Math.round(startMs)} ms`)
-    expect(startMs).toBeLessThan(3 * START_DEADLINE_MS)
     expect(await page.evaluate('getComputedStyle(document.body).margin')).toBe('0px')
-    await perform(page, { kind: 'send', protocol: 'udp', from: 'pod3.1', to: 'pod1.2', sizeBytes: 333 })
-    await page.getByRole('main').getByText('333 bytes').first().waitFor()
-    for (const view of ['Why', 'Tables', 'Traffic', 'Topology']) await showView(page, view)
-    expect(complaints).toEqual([])
+    await click('aside [type=submit]')
+    await expectText('main').toContain('echo reply seq 2')
+    for (const view of ['why', 'tables', 'traffic', 'topology']) {
+      await click(`#tab-${view}`)
+      await expectText(`[aria-labelledby=tab-${view}]`).toContain('host1')
+    }
+    expect(page.complaints).toEqual([])
+    expect(startMs).toBeLessThan(3 * START_DEADLINE_MS)
   })
 
   test('gives the packets and steps of Node for 1,000 random scenarios, without shared memory', async () => {
-    const page = await browser.newPage()
     await page.goto(PLAYGROUND_URL)
     expect(await page.evaluate('typeof SharedArrayBuffer')).toBe('undefined')
     inNode ??= digestScenarios(SCENARIOS)

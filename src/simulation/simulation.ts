@@ -15,7 +15,7 @@ import { type Action, HEALTHY_LINK, type HostSettings, type LinkSettings, type S
 import { type SendReport, SimulatedCluster, type Transit } from './simulated-cluster.ts'
 import { simulatedWhy } from './simulated-why.ts'
 
-export interface Outcome {
+interface Outcome {
   /** The action, and for traffic what its sender and a trace would show. */
   readonly text: string
   readonly succeeded: boolean

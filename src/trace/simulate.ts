@@ -21,6 +21,7 @@ import {
   UdpEncapsulation,
   type UnderlayAddress,
   type UnderlaySocket,
+  VIRTIO_NET_BYTES,
   VxlanEncapsulation,
 } from '../../dataplane/index.ts'
 import { memoizeByObject } from '../base/memoize.ts'
@@ -55,7 +56,7 @@ export type SimulatedPacket =
   | { readonly direction: 'outbound'; readonly bytes: Uint8Array }
   | ({ readonly direction: 'inbound' } & Datagram)
 
-export interface Simulation {
+export interface EngineResult {
   readonly steps: readonly Step[]
   /** `null` for a packet that is passed on. */
   readonly dropped: DropReason | null
@@ -65,13 +66,12 @@ export interface Simulation {
 }
 
 /** Calls with the same `state` object share one engine of 2 MiB; earlier packets do not affect the verdict. */
-export function simulate(state: EngineState, packet: SimulatedPacket): Simulation {
+export function simulate(state: EngineState, packet: SimulatedPacket): EngineResult {
   return simulatorOf(state).run(packet)
 }
 
 const simulatorOf = memoizeByObject((state: EngineState) => new Simulator(state))
 
-const VIRTIO_NET_BYTES = 10
 const MAX_PACKET_BYTES = 65535
 /** Time between two packets, milliseconds: enough to refill the rate limit of ICMP errors. */
 const PAUSE_MS = 60_000
@@ -108,13 +108,13 @@ class Simulator implements UnderlaySocket {
     this.#engine.replaceTable(encodeForwardingTable(entries, generation))
   }
 
-  run(packet: SimulatedPacket): Simulation {
+  run(packet: SimulatedPacket): EngineResult {
     const first = this.#runOnce(packet)
     // An engine learns the limit of a path from a refused send; the daemon's engine has learnt it already.
     return first.steps.some((step) => step.kind === 'send' && step.errno !== 0) ? this.#runOnce(packet) : first
   }
 
-  #runOnce(packet: SimulatedPacket): Simulation {
+  #runOnce(packet: SimulatedPacket): EngineResult {
     const steps: Step[] = []
     const bytes = packet.bytes.subarray(0, MAX_PACKET_BYTES)
     this.#engine.setSink({ step: (step) => void steps.push(step) })

@@ -1,6 +1,6 @@
 // The steps of an engine as decisions about a packet. Also runs in a browser.
 import type { DropReason } from '../../../dataplane/index.ts'
-import type { Simulation } from '../../trace/simulate.ts'
+import type { EngineResult } from '../../trace/simulate.ts'
 import { stepSentence } from '../../trace/view/step-text.ts'
 import type { Course } from './course.ts'
 
@@ -17,7 +17,7 @@ export const DECIDED_BY: Partial<Record<DropReason, string>> = {
 }
 
 /** Records the steps that the packet has passed on the named node. */
-export function recordSteps(course: Course, name: string, { steps, dropped }: Pick<Simulation, 'steps' | 'dropped'>): void {
+export function recordSteps(course: Course, name: string, { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>): void {
   const failed = dropped && DECIDED_BY[dropped]
   for (const step of steps.filter(({ kind }) => DECIDING.includes(kind) && kind !== failed)) {
     course.at(name, step.kind).pass(stepSentence(step))

@@ -12,7 +12,7 @@ import {
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
 import { familyOf } from '../../host/packet.ts'
 import { commandsOf } from '../../status/launch.ts'
-import { type EngineState, type Simulation, simulate } from '../../trace/simulate.ts'
+import { type EngineState, type EngineResult, simulate } from '../../trace/simulate.ts'
 import { stepSentence } from '../../trace/view/step-text.ts'
 import { addressValue, Course, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './course.ts'
 import { DECIDED_BY, recordSteps } from './engine-steps.ts'
@@ -57,7 +57,7 @@ function withOnlyPeer(engine: EngineState, vtep: RemoteVtep): EngineState {
   return { ...engine, entries: [0, 0n].map((zero) => ({ prefix: prefixAround(zero, 0), vtep })), pathLimits: [] }
 }
 
-function send(engine: EngineState, packet: ImaginedPacket): Simulation {
+function send(engine: EngineState, packet: ImaginedPacket): EngineResult {
   return simulate(engine, { direction: 'outbound', bytes: imaginedBytes(packet) })
 }
 
@@ -65,7 +65,7 @@ function tunnelled(
   course: Course,
   engine: EngineState,
   inner: ImaginedPacket,
-  { sent, steps }: Simulation,
+  { sent, steps }: EngineResult,
 ): Tunnelled | null {
   if (sent === null) return null
   const { underlayAddress, encapsulation } = engine.settings
@@ -163,7 +163,7 @@ interface Drop {
   readonly stack: Stack
   readonly link: LinkInfo
   readonly engine: EngineState
-  readonly simulation: Simulation
+  readonly simulation: EngineResult
   readonly inner: ImaginedPacket
   /** The entry that the sender has used; absent for an outbound drop. */
   readonly vtep?: RemoteVtep

@@ -1,11 +1,25 @@
 // The configuration of a simulated cluster: hosts, pods, leases and links. Plain data, so that it can be cloned.
-import { formatMac, IPV4_OVERHEAD_BYTES, type Ipv4Prefix, parseIpv4, parseMac, parsePrefix } from '../../dataplane/index.ts'
+import {
+  formatMac,
+  IPV4_OVERHEAD_BYTES,
+  type Ipv4Prefix,
+  parseIpv4,
+  parseMac,
+  parsePrefix,
+} from '../../dataplane/index.ts'
 import { usageError } from '../base/errors.ts'
 import { sanitize } from '../base/text.ts'
 import { makeLease, vxlanData } from '../lease/flannel-json.ts'
 import type { Lease } from '../lease/lease.ts'
 import { type Draw, drawsOf } from './random.ts'
-import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, type Scenario, type Setup } from './scenario.ts'
+import {
+  HEALTHY_LINK,
+  type HostSettings,
+  type LeaseFields,
+  type LinkSettings,
+  type Scenario,
+  type Setup,
+} from './scenario.ts'
 
 /** Addresses are unsigned 32-bit numbers. */
 export interface HostState {

@@ -60,7 +60,10 @@ export function simulatedNames(state: ClusterState): AddressNames {
 export function simulatedFaults(state: ClusterState): FaultRow[] {
   const healthy = new Set(settingTexts(HEALTHY_LINK))
   const links = state.flatMap(({ name, links }) =>
-    [...links].map(([peer, link]) => ({ hosts: [name, peer], faults: settingTexts(link).filter((one) => !healthy.has(one)) })),
+    [...links].map(([peer, link]) => ({
+      hosts: [name, peer],
+      faults: settingTexts(link).filter((one) => !healthy.has(one)),
+    })),
   )
   const shared = new Set(links[0]!.faults.filter((fault) => links.every(({ faults }) => faults.includes(fault))))
   return [
@@ -75,10 +78,14 @@ export function simulatedFaults(state: ClusterState): FaultRow[] {
 function hostFaults(host: HostState): string[] {
   const { name, members } = host
   const right = new Set(storedLease({ name, lease: trueLease(host, 0) }).flatMap(settingTexts))
-  const wrong = storedLease(host).flatMap(settingTexts).filter((field) => !right.has(field))
+  const wrong = storedLease(host)
+    .flatMap(settingTexts)
+    .filter((field) => !right.has(field))
   return [
     ...(host.lease === null ? [`the lease of ${name} has expired`] : []),
     ...wrong.map((field) => `the lease of ${name} has the wrong ${field}`),
-    ...members.filter(({ address, source }) => address !== source).map((pod) => `${pod.name} sends from ${formatIpv4(pod.source)}`),
+    ...members
+      .filter(({ address, source }) => address !== source)
+      .map((pod) => `${pod.name} sends from ${formatIpv4(pod.source)}`),
   ]
 }

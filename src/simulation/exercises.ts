@@ -24,7 +24,13 @@ const SCRIPTS: Partial<Record<ExerciseName, (victim: HostState, draw: Draw, stat
   }),
   spoof: ({ members, subnet }, draw) => {
     const sendFrom = (base: number) =>
-      members.slice(1).map(({ name, address }): Change => ({ kind: 'pod-source', pod: name, address: formatIpv4(base + address - subnet.address) }))
+      members.slice(1).map(
+        ({ name, address }): Change => ({
+          kind: 'pod-source',
+          pod: name,
+          address: formatIpv4(base + address - subnet.address),
+        }),
+      )
     const unleased = POD_NETWORK.address + (220 + draw(30)) * 256
     return { fault: sendFrom(unleased), solution: sendFrom(subnet.address) }
   },

@@ -27,7 +27,10 @@ function parsable(expected: string, parse: (text: string) => unknown): Check {
   return { expected, accepts: (value) => typeof value === 'string' && parse(value) !== null }
 }
 
-const OBJECT: Check = { expected: 'an object', accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value) }
+const OBJECT: Check = {
+  expected: 'an object',
+  accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
+}
 const LIST: Check = { expected: 'a list', accepts: Array.isArray }
 const BOOLEAN = oneOf([true, false])
 const PERCENT = integer(RANGES.percent)
@@ -41,7 +44,10 @@ function actionShapes(state: ClusterState): Readonly<Record<Action['kind'], Shap
   const host = oneOf(hosts)
   const anyHost = oneOf([...hosts, '*'])
   const member = oneOf(state.flatMap(({ members }) => members.map(({ name }) => name)))
-  const to: Check = { expected: 'a pod, a host or an IPv4 address', accepts: (value) => member.accepts(value) || ADDRESS.accepts(value) }
+  const to: Check = {
+    expected: 'a pod, a host or an IPv4 address',
+    accepts: (value) => member.accepts(value) || ADDRESS.accepts(value),
+  }
   const sourceCheck = oneOf(['strict', 'peer', 'off'])
   const chances = { lossPercent: PERCENT, duplicatePercent: PERCENT, reorderPercent: PERCENT, corruptPercent: PERCENT }
   return {
@@ -49,11 +55,17 @@ function actionShapes(state: ClusterState): Readonly<Record<Action['kind'], Shap
       { protocol: oneOf(['icmp', 'tcp', 'udp']), from: member, to, sizeBytes: integer(RANGES.sizeBytes) },
       { count: integer(RANGES.count), mayFragment: BOOLEAN },
     ],
-    configure: [{ host }, { mtuBytes: MTU, vni: integer(RANGES.vni), port: integer(RANGES.port), sourceCheck, mac: MAC }],
+    configure: [
+      { host },
+      { mtuBytes: MTU, vni: integer(RANGES.vni), port: integer(RANGES.port), sourceCheck, mac: MAC },
+    ],
     'edit-lease': [{ host }, { subnet: SUBNET, publicIp: ADDRESS, mac: MAC }],
     'expire-lease': [{ host }],
     'renew-lease': [{ host }],
-    link: [{ from: anyHost, to: anyHost }, { ...chances, isBlocked: BOOLEAN, mtuBytes: MTU }],
+    link: [
+      { from: anyHost, to: anyHost },
+      { ...chances, isBlocked: BOOLEAN, mtuBytes: MTU },
+    ],
     'pod-source': [{ pod: member, address: ADDRESS }],
   }
 }
@@ -89,7 +101,10 @@ export function parseAction(value: unknown, state: ClusterState, what: string): 
 export function parseScenario(value: unknown): Scenario {
   const outer = checked<Scenario>('the scenario', value, [{ setup: OBJECT, seed: integer(RANGES.seed), actions: LIST }])
   const encapsulation = oneOf(outer.setup.exercise === undefined ? ['vxlan', 'udp'] : ['vxlan'])
-  const setup = checked<Setup>('the setup', outer.setup, [{ hosts: integer(RANGES.hosts), encapsulation }, { exercise: oneOf(SIMULATED_EXERCISES) }])
+  const setup = checked<Setup>('the setup', outer.setup, [
+    { hosts: integer(RANGES.hosts), encapsulation },
+    { exercise: oneOf(SIMULATED_EXERCISES) },
+  ])
   const state = initialState({ setup, seed: outer.seed })
   let work = 0
   const actions = outer.actions.map((one, index) => {
@@ -107,7 +122,11 @@ const CHANGE_WORK = 4
 /** Returns the work of a scenario with one more action. @throws FlanneletteError `usage` above the limit */
 export function addWork(work: number, action: Action): number {
   const [leastMtuBytes] = RANGES.mtuBytes
-  const sum = work + (action.kind === 'send' ? (action.count ?? 1) * Math.ceil(action.sizeBytes / leastMtuBytes) : CHANGE_WORK)
+  const sum =
+    work + (action.kind === 'send' ? (action.count ?? 1) * Math.ceil(action.sizeBytes / leastMtuBytes) : CHANGE_WORK)
   if (sum <= MOST_WORK) return sum
-  throw usageError(`a scenario holds at most ${MOST_WORK} small exchanges, or fewer large ones`, 'step back, or start a new cluster')
+  throw usageError(
+    `a scenario holds at most ${MOST_WORK} small exchanges, or fewer large ones`,
+    'step back, or start a new cluster',
+  )
 }

@@ -74,7 +74,10 @@ function checksumOf({ source, destination, protocol }: PseudoHeader, body: Uint8
 
 /** Keeps fragments without a timeout: an instance serves one action. */
 export class PacketReceiver {
-  readonly #waiting = new Map<string, { readonly byOffset: Map<number, Uint8Array>; receivedBytes: number; totalBytes: number }>()
+  readonly #waiting = new Map<
+    string,
+    { readonly byOffset: Map<number, Uint8Array>; receivedBytes: number; totalBytes: number }
+  >()
 
   /** `incomplete`: further fragments are needed. `damaged`: a checksum or a header is wrong. */
   take(packet: Uint8Array): PodMessage | 'incomplete' | 'damaged' {

@@ -2,7 +2,17 @@
 import { containsAddress, formatIpv4, type PacketMemory, parseIpv4 } from '../../dataplane/index.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { PacketTrace } from '../trace/packet-trace.ts'
-import { type ClusterState, destinationAddress, editedLease, findMember, type HostState, hostNamed, type MemberState, POD_NETWORK, trueLease } from './cluster-state.ts'
+import {
+  type ClusterState,
+  destinationAddress,
+  editedLease,
+  findMember,
+  type HostState,
+  hostNamed,
+  type MemberState,
+  POD_NETWORK,
+  trueLease,
+} from './cluster-state.ts'
 import { EventClock } from './event-clock.ts'
 import { Exchanges } from './exchanges.ts'
 import { PacketReceiver, type PodMessage, packetsOf } from './pod-packets.ts'
@@ -184,7 +194,11 @@ export class SimulatedCluster {
     } else if (message === 'damaged') {
       transit.stackDiscard = { where: member.name, step: 'checksum', text: `${member.name} finds a wrong checksum` }
     } else if (!isRequest && member !== session.client) {
-      transit.stackDiscard = { where: member.name, step: 'socket', text: `${member.name} gets a reply that it did not ask for` }
+      transit.stackDiscard = {
+        where: member.name,
+        step: 'socket',
+        text: `${member.name} gets a reply that it did not ask for`,
+      }
     } else {
       transit.receiver = member.name
       for (const answer of isRequest ? session.exchanges.atServer(message) : session.exchanges.atClient(message)) {

@@ -1,8 +1,25 @@
 // The daemon of a simulated host: the real engine on a TUN in memory, with a table that the real lease code derives.
 import {
-  Counters, DEFAULT_ENGINE_SETTINGS, type DropReason, Engine, encodeForwardingTable, type ForwardingEntry, formatIpv4, formatMac, gather,
-  MemoryDevice, type PacketMemory, parseMac, type ReceiveSlots, type RecordedStep, type SendBatch, stepBytes,
-  UdpEncapsulation, type UnderlaySocket, VIRTIO_NET_BYTES, VxlanEncapsulation,
+  Counters,
+  DEFAULT_ENGINE_SETTINGS,
+  type DropReason,
+  Engine,
+  encodeForwardingTable,
+  type ForwardingEntry,
+  formatIpv4,
+  formatMac,
+  gather,
+  MemoryDevice,
+  type PacketMemory,
+  parseMac,
+  type ReceiveSlots,
+  type RecordedStep,
+  type SendBatch,
+  stepBytes,
+  UdpEncapsulation,
+  type UnderlaySocket,
+  VIRTIO_NET_BYTES,
+  VxlanEncapsulation,
 } from '../../dataplane/index.ts'
 import { diffLeases } from '../lease/diff.ts'
 import type { Lease } from '../lease/lease.ts'
@@ -132,7 +149,8 @@ export class SimulatedHost implements UnderlaySocket {
     this.#written = null
     this.#engine ??= this.#startEngine()
     this.#engine.setSink({
-      step: (step) => void steps.push({ timeNs: this.#clock.stamp(), worker: 0, step, bytes: stepBytes(this.#memory, step) }),
+      step: (step) =>
+        void steps.push({ timeNs: this.#clock.stamp(), worker: 0, step, bytes: stepBytes(this.#memory, step) }),
     })
     this.#engine[direction]()
     const trace = packetTraceOf(this.node, steps)
@@ -148,7 +166,8 @@ export class SimulatedHost implements UnderlaySocket {
       memory: this.#memory,
       device: this.#device,
       socket: this,
-      encapsulation: encapsulation === 'vxlan' ? new VxlanEncapsulation({ vni, mac: parseMac(mac)! }) : new UdpEncapsulation(),
+      encapsulation:
+        encapsulation === 'vxlan' ? new VxlanEncapsulation({ vni, mac: parseMac(mac)! }) : new UdpEncapsulation(),
       counters: new Counters(),
       settings: { ...DEFAULT_ENGINE_SETTINGS, overlayAddress: subnet.address, subnet, mtuBytes, sourceCheck },
       nowMs: () => this.#clock.nowMs,
@@ -159,7 +178,10 @@ export class SimulatedHost implements UnderlaySocket {
 }
 
 function nodeOf({ name, encapsulation, underlayAddress, settings: { vni, mac, port } }: HostState): TracedNode {
-  const tunnel = encapsulation === 'vxlan' ? { device: `flannel.${vni}`, vni, mac } : { device: 'flannel0', vni: 0, mac: formatMac(0) }
+  const tunnel =
+    encapsulation === 'vxlan'
+      ? { device: `flannel.${vni}`, vni, mac }
+      : { device: 'flannel0', vni: 0, mac: formatMac(0) }
   const underlay = { underlayAddress: formatIpv4(underlayAddress), underlayInterface: 'eth0', port }
   return { name, encapsulation, ...tunnel, ...underlay, ipv6Tunnel: null }
 }

@@ -25,7 +25,15 @@ const REMEDIES: Partial<Record<DropReason, string>> = {
 export function simulatedWhy(cluster: SimulatedCluster, memories: readonly PacketMemory[], send: Send): WhyAnswer {
   const copy = cluster.copy(memories)
   // Chance would make the answer a sample; it is reported from the settings of the link instead.
-  copy.change({ kind: 'link', from: '*', to: '*', lossPercent: 0, duplicatePercent: 0, reorderPercent: 0, corruptPercent: 0 })
+  copy.change({
+    kind: 'link',
+    from: '*',
+    to: '*',
+    lossPercent: 0,
+    duplicatePercent: 0,
+    reorderPercent: 0,
+    corruptPercent: 0,
+  })
   const { transits } = copy.send(send)
   if (transits.length === 0) return outsideOverlay(cluster, send)
   const legs: WhyLeg[] = []
@@ -60,7 +68,9 @@ function packetOf({ leg, message }: Transit): ImaginedPacket {
   const kind = { family: 'IPv4', protocol: message.protocol } as const
   return {
     ...kind,
-    ...(message.protocol === 'icmp' ? {} : { sourcePort: message.sourcePort, destinationPort: message.destinationPort }),
+    ...(message.protocol === 'icmp'
+      ? {}
+      : { sourcePort: message.sourcePort, destinationPort: message.destinationPort }),
     state: leg === 'request' ? 'new' : 'established',
     source: formatIpv4(message.source),
     destination: formatIpv4(message.destination),
@@ -75,7 +85,8 @@ function courseOf(cluster: SimulatedCluster, transit: Transit): Course {
   const [sent, arrived] = transit.traces
   const discard = transit.underlayDiscard ?? transit.stackDiscard
   const destination = formatIpv4(transit.message.destination)
-  if (discard?.step !== 'route') course.at(name, 'route').pass(`${destination} is behind ${sent?.node.device ?? 'the bridge cni0'}`)
+  if (discard?.step !== 'route')
+    course.at(name, 'route').pass(`${destination} is behind ${sent?.node.device ?? 'the bridge cni0'}`)
   if (sent !== undefined) recordTrace(course, sent)
   if (sent?.frames[0] !== undefined) course.frame = { bytes: sent.frames[0].bytes, encapsulation }
   if (arrived !== undefined) {
@@ -83,7 +94,8 @@ function courseOf(cluster: SimulatedCluster, transit: Transit): Course {
     recordTrace(course, arrived)
   }
   if (discard !== undefined) course.at(discard.where, discard.step).stop(discard.text, discard)
-  if (transit.receiver !== undefined) course.at(transit.receiver, 'deliver').pass(`${transit.receiver} has the address ${destination}`)
+  if (transit.receiver !== undefined)
+    course.at(transit.receiver, 'deliver').pass(`${transit.receiver} has the address ${destination}`)
   return course
 }
 

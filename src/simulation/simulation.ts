@@ -11,7 +11,14 @@ import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, st
 import { checkTraffic, exerciseFault } from './exercises.ts'
 import { addWork, parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
-import { type Action, HEALTHY_LINK, type HostSettings, type LinkSettings, type Scenario, type Send } from './scenario.ts'
+import {
+  type Action,
+  HEALTHY_LINK,
+  type HostSettings,
+  type LinkSettings,
+  type Scenario,
+  type Send,
+} from './scenario.ts'
 import { type SendReport, SimulatedCluster, type Transit } from './simulated-cluster.ts'
 import { simulatedWhy } from './simulated-why.ts'
 
@@ -121,7 +128,9 @@ export class Simulation {
 
   /** With `*`: the first link that matches. */
   linkOf(from: string, to: string): LinkSettings {
-    const links = this.#run.cluster.state.flatMap(({ name, links }) => (from === '*' || from === name ? [...links] : []))
+    const links = this.#run.cluster.state.flatMap(({ name, links }) =>
+      from === '*' || from === name ? [...links] : [],
+    )
     return links.find(([peer]) => to === '*' || to === peer)?.[1] ?? HEALTHY_LINK
   }
 
@@ -140,7 +149,10 @@ export class Simulation {
   /** Sends traffic between all hosts of a copy of the cluster. The texts name no cause: finding it is the exercise. */
   check(): { passed: boolean; probes: { text: string; passed: boolean }[] } {
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
-    const probes = checkTraffic(copy.state).map((send) => ({ text: actionText(send), passed: copy.send(send).completed > 0 }))
+    const probes = checkTraffic(copy.state).map((send) => ({
+      text: actionText(send),
+      passed: copy.send(send).completed > 0,
+    }))
     return { passed: probes.every(({ passed }) => passed), probes }
   }
 

@@ -35,7 +35,11 @@ export function underlayObstacle(from: HostState, to: HostState | undefined, dat
 }
 
 /** Returns none, one or two copies of a datagram. */
-export function arrivingCopies(link: LinkSettings, sent: Uint8Array, draw: Draw): { bytes: Uint8Array; delayUs: number }[] {
+export function arrivingCopies(
+  link: LinkSettings,
+  sent: Uint8Array,
+  draw: Draw,
+): { bytes: Uint8Array; delayUs: number }[] {
   const happens = (percent: number) => draw(100) < percent
   if (happens(link.lossPercent)) return []
   return Array.from({ length: happens(link.duplicatePercent) ? 2 : 1 }, () => {

@@ -17,7 +17,11 @@ export const DECIDED_BY: Partial<Record<DropReason, string>> = {
 }
 
 /** Records the steps that the packet has passed on the named node. */
-export function recordSteps(course: Course, name: string, { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>): void {
+export function recordSteps(
+  course: Course,
+  name: string,
+  { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>,
+): void {
   const failed = dropped && DECIDED_BY[dropped]
   for (const step of steps.filter(({ kind }) => DECIDING.includes(kind) && kind !== failed)) {
     course.at(name, step.kind).pass(stepSentence(step))

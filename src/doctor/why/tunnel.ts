@@ -12,7 +12,7 @@ import {
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
 import { familyOf } from '../../host/packet.ts'
 import { commandsOf } from '../../status/launch.ts'
-import { type EngineState, type EngineResult, simulate } from '../../trace/simulate.ts'
+import { type EngineResult, type EngineState, simulate } from '../../trace/simulate.ts'
 import { stepSentence } from '../../trace/view/step-text.ts'
 import { addressValue, Course, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './course.ts'
 import { DECIDED_BY, recordSteps } from './engine-steps.ts'

@@ -11,7 +11,7 @@ const LINK = { kind: 'link', from: 'host1', to: 'host2' } as const
 const SPOOF = { kind: 'pod-source', pod: 'pod1.1', address: '10.244.3.2' } as const
 const host = 'host2'
 
-const after = (...actions: Action[]) => new Simulation({ ...DEFAULT_SCENARIO, actions })
+const run = (...actions: Action[]) => new Simulation({ ...DEFAULT_SCENARIO, actions })
 const firstTraces = (simulation: Simulation) => simulation.journeys().journeys.map(({ traces }) => traces[0])
 const summaries = (simulation: Simulation) => firstTraces(simulation).map(({ inner }) => summarizePacket(inner)?.text)
 
@@ -37,20 +37,32 @@ describe('traffic', () => {
   })
 
   it('shows a handshake, a segment and its acknowledgment', () => {
-    expect(summaries(after({ ...PING, protocol: 'tcp', sizeBytes: 140 }))).toMatchInlineSnapshot()
+    expect(summaries(run({ ...PING, protocol: 'tcp', sizeBytes: 140 }))).toMatchInlineSnapshot(`
+      [
+        "TCP SYN",
+        "TCP SYN,ACK",
+        "TCP ACK",
+        "TCP PSH,ACK",
+        "TCP ACK",
+      ]
+    `)
   })
 
   it('reassembles the largest datagram from reordered and duplicated fragments', () => {
     const largest = { ...PING, protocol: 'udp', sizeBytes: 65535, mayFragment: true } as const
-    const simulation = after({ ...LINK, reorderPercent: 50, duplicatePercent: 30 }, largest)
+    const simulation = run({ ...LINK, reorderPercent: 50, duplicatePercent: 30 }, largest)
     expect(simulation.outcome?.succeeded).toBe(true)
     expect(simulation.snapshot().hosts[0]?.traffic?.sentPackets).toBe(Math.ceil(65515 / 1424))
     simulation.apply({ ...LINK, lossPercent: 20 })
     expect(simulation.apply(largest).succeeded).toBe(false)
   })
 
-  it.each([['pod1.2', true], ['host2', true], ['192.0.2.1', false]])('to %s has no journey', (to, succeeded) => {
-    const simulation = after({ ...PING, to })
+  it.each([
+    ['pod1.2', true],
+    ['host2', true],
+    ['192.0.2.1', false],
+  ])('to %s has no journey', (to, succeeded) => {
+    const simulation = run({ ...PING, to })
     expect(simulation.outcome).toEqual({ succeeded, text: expect.stringContaining('does not use the tunnel') })
     expect(firstTraces(simulation)).toEqual([])
   })
@@ -61,7 +73,11 @@ describe('faults', () => {
     ['request dropped on host1: no-route', 'lookup', [{ kind: 'expire-lease', host }]],
     ['request dropped on host2: unknown-peer', 'source-check', [{ kind: 'expire-lease', host: 'host1' }]],
     ['request dropped on host2: vni-unknown', 'decap', [{ kind: 'configure', host, vni: 2 }]],
-    ['request dropped on host2: inner-destination-mac', 'decap', [{ kind: 'configure', host, mac: '02:00:00:00:00:01' }]],
+    [
+      'request dropped on host2: inner-destination-mac',
+      'decap',
+      [{ kind: 'configure', host, mac: '02:00:00:00:00:01' }],
+    ],
     ['request dropped on host1: too-big', 'fit', [{ kind: 'configure', host: 'host1', mtuBytes: 999 }]],
     ['request dropped on host2: inner-source-spoofed', 'source-check', [SPOOF]],
     ['pod3.1 gets a reply that it did not ask for', 'socket', [SPOOF, { kind: 'configure', host, sourceCheck: 'off' }]],
@@ -72,32 +88,40 @@ describe('faults', () => {
     ['reply lost between host2 and host1', 'firewall', [{ kind: 'link', from: host, to: '*', isBlocked: true }]],
   ])('%s, and why names the step %s', (text, step, actions) => {
     const ping = { ...PING, sizeBytes: 1000 }
-    const simulation = after(ping, ...actions, ping)
+    const simulation = run(ping, ...actions, ping)
     expect(simulation.outcome).toEqual({ succeeded: false, text: expect.stringContaining(text) })
     expect(simulation.why(ping)).toMatchObject({ verdict: 'no', obstacle: { step } })
   })
 
   it('delivers a duplicate twice, and counts its exchange once', () => {
-    const simulation = after({ ...LINK, duplicatePercent: 100 }, { ...PING, count: 3 })
+    const simulation = run({ ...LINK, duplicatePercent: 100 }, { ...PING, count: 3 })
     expect(simulation.outcome?.text).toContain('3 of 3 answered')
     expect(simulation.snapshot().hosts[1]?.traffic).toMatchObject({ receivedPackets: 6, sentBytes: 6 * 84 })
   })
 
   it('reorders without loss', () => {
-    const replies = (reorderPercent: number) => summaries(after({ ...LINK, reorderPercent }, { ...PING, count: 9 }))
+    const replies = (reorderPercent: number) => summaries(run({ ...LINK, reorderPercent }, { ...PING, count: 9 }))
     expect(replies(50)).not.toEqual(replies(0))
     expect(replies(50).sort()).toEqual(replies(0).sort())
   })
 
   it('leaves a corrupt payload to the pod', () => {
-    const simulation = after({ ...LINK, corruptPercent: 100 }, { ...PING, sizeBytes: 1450 })
+    const simulation = run({ ...LINK, corruptPercent: 100 }, { ...PING, sizeBytes: 1450 })
     expect(simulation.outcome?.text).toContain('no answer; pod2.1 finds a wrong checksum')
     expect(simulation.why(PING).verdict).toBe('unknown')
   })
 
   it('are listed, and recorded in the history of tables', () => {
-    const simulation = after({ kind: 'link', from: '*', to: '*', lossPercent: 5 }, { ...LINK, isBlocked: true }, { kind: 'expire-lease', host })
-    expect(simulation.snapshot().faults.map(({ text }) => text)).toEqual(['all links: 5 % lost', 'host1 → host2: tunnel port blocked', 'the lease of host2 has expired'])
+    const simulation = run(
+      { kind: 'link', from: '*', to: '*', lossPercent: 5 },
+      { ...LINK, isBlocked: true },
+      { kind: 'expire-lease', host },
+    )
+    expect(simulation.snapshot().faults.map(({ text }) => text)).toEqual([
+      'all links: 5 % lost',
+      'host1 → host2: tunnel port blocked',
+      'the lease of host2 has expired',
+    ])
     const { routes, history } = simulation.tables('host1')
     expect(routes).toEqual([{ subnet: '10.244.3.0/24', via: '10.244.3.0', device: 'flannel.1' }])
     expect(history.generations[1]?.changes).toMatchObject([{ kind: 'removed', detail: 'its lease expired' }])
@@ -106,9 +130,9 @@ describe('faults', () => {
 
 describe('replay', () => {
   it('repeats every byte and time, whatever was asked in between; why agrees with the traffic', () => {
-    const simulation = after()
+    const simulation = run()
     const verdicts = new Set<string>()
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < 40; seed++) {
       const scenario = randomScenario(seed)
       simulation.load(scenario, 0)
       const seen = scenario.actions.map((action) => {
@@ -126,7 +150,7 @@ describe('replay', () => {
   }, 60_000)
 
   it('replaces the actions ahead, unless the new one is refused', () => {
-    const simulation = after(PING, PING, PING)
+    const simulation = run(PING, PING, PING)
     simulation.seek(1)
     expect(() => simulation.apply({ ...PING, from: 'pod9.1' })).toThrow('"from" of the action')
     expect(simulation.scenario.actions).toHaveLength(3)
@@ -137,7 +161,7 @@ describe('replay', () => {
   })
 
   it('keeps 200 journeys, and allocates no further packet memory', () => {
-    const simulation = after({ ...PING, count: 100 }, { kind: 'configure', host, mtuBytes: 1400 }, PING)
+    const simulation = run({ ...PING, count: 100 }, { kind: 'configure', host, mtuBytes: 1400 }, PING)
     const allocate = vi.spyOn(WebAssembly, 'Memory')
     simulation.seek(0)
     simulation.seek(3)

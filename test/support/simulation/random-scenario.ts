@@ -22,7 +22,10 @@ export function randomScenario(seed: number): Scenario {
 
 function randomSend(draw: Draw, state: ClusterState): Send {
   const { members, links } = pick(draw, state)
-  const peer = pick(draw, state.filter(({ name }) => links.has(name)))
+  const peer = pick(
+    draw,
+    state.filter(({ name }) => links.has(name)),
+  )
   const unusual = [peer.name, members[1].name, formatIpv4(peer.subnet.address + draw(5)), '10.244.255.1', '192.0.2.1']
   return {
     kind: 'send',
@@ -53,6 +56,10 @@ function randomChange(draw: Draw, state: ClusterState): Action {
     { ...link, duplicatePercent: draw(101), reorderPercent: draw(101) },
     { ...link, corruptPercent: draw(101) },
     { ...link, isBlocked: draw(2) === 0, mtuBytes: 1000 + draw(1000) },
-    { kind: 'pod-source', pod: members[1].name, address: pick(draw, [formatIpv4(other.members[2].address), '192.0.2.1']) },
+    {
+      kind: 'pod-source',
+      pod: members[1].name,
+      address: pick(draw, [formatIpv4(other.members[2].address), '192.0.2.1']),
+    },
   ])
 }

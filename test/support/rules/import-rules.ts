@@ -11,10 +11,10 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
   wire: ['drop-reason.ts'],
   memory: [],
   driver: ['memory', 'drop-reason.ts'],
-  forwarding: ['wire'],
+  forwarding: ['memory', 'wire'],
   encap: ['forwarding', 'wire', 'drop-reason.ts'],
   'engine/inner': ['encap', 'wire', 'memory', 'drop-reason.ts'],
-  'engine/accounting': ['driver', 'forwarding', 'drop-reason.ts', 'step.ts'],
+  'engine/accounting': ['driver', 'forwarding', 'memory', 'drop-reason.ts', 'step.ts'],
   'engine/flight-recorder': [
     ...['engine/icmp', 'engine/inner', 'engine/source-check'],
     ...['driver', 'forwarding', 'memory', 'wire', 'settings.ts', 'drop-reason.ts', 'step.ts'],

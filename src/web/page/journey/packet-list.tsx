@@ -35,12 +35,12 @@ function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: J
       <input type="radio" name="packet" checked={journey === shown} onClick={() => onChoose(journey)} />
       <time class="dim">{time.slice(11, 23)}Z</time>
       <span>{title}</span>
-      <Ending journey={journey} names={names} />
+      <EndMark journey={journey} names={names} />
     </label>
   )
 }
 
-export function Ending({ journey, names }: { journey: Journey; names: AddressNames }) {
+export function EndMark({ journey, names }: { journey: Journey; names: AddressNames }) {
   const sign = { delivered: '✓', sent: '→', dropped: '✗', lost: '✗', incomplete: '?' }[journey.verdict]
   return (
     <b class={hasFailed(journey) ? 'bad' : 'good'}>

@@ -11,7 +11,7 @@ import { type Stage, stagesOf } from '../../../trace/view/stages.ts'
 import type { StepRow } from '../../../trace/view/step-rows.ts'
 import { useKeys } from '../hooks.ts'
 import { PacketBytes } from './packet-bytes.tsx'
-import { Ending } from './packet-list.tsx'
+import { EndMark } from './packet-list.tsx'
 
 const ABOUT_TUN = 'The TUN is the device through which the kernel and the daemon exchange IP packets.'
 
@@ -41,7 +41,7 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
     <section class="journey-steps" aria-label="Steps">
       <div class="journey-title">
         <h3>{journeyTitle(journey, names)}</h3>
-        <Ending journey={journey} names={names} />
+        <EndMark journey={journey} names={names} />
       </div>
       <Lanes journey={journey} names={names} {...position} />
       <Slider {...position} />
@@ -75,7 +75,7 @@ function Lanes({ journey, names, stages, index, moveTo }: JourneyProps & Positio
   const traces = [...new Set(stages.map(({ trace }) => trace))]
   const absence = {
     lost: `✗ ${LOST_HINT}`,
-    sent: 'no steps seen: the packet is on its way, or this host is not traced',
+    sent: 'no steps seen: the packet is in transit, or this host is not traced',
   }
   return (
     <div class="journey-lanes">

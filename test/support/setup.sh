@@ -2,7 +2,7 @@
 # Makes a fresh Debian ready: Debian packages, npm packages, build. First step of `npm run demo` (mode demo), of
 # `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
 # Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
-# all: as package, with the large packages that only long tests need).
+# all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures.
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
@@ -160,8 +160,9 @@ case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
+  pictures) commands="$TEST_COMMANDS chromium:chromium pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | package | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | package | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest'
 import { describeLayers } from '../../../dataplane/index.ts'
 import { table } from '../../../src/base/table.ts'
 import { annotatedHexdump } from '../../../src/trace/view/hexdump.ts'
+import { withOutputs } from '../../support/docs/output-blocks.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { labUnderTest, linesOn, statusOf } from '../../support/lab/lab-under-test.ts'
 import { ROOT } from '../../support/rules/source-tree.ts'
@@ -15,7 +16,6 @@ import { PIPE } from '../../support/trace/traced-pair.ts'
 const lab = labUnderTest({ name: 'pages', hosts: 3, pods: 1, kernel: ['host3'], underlay: 'wire' })
 const ping = (from = 'pod1.1') => lab().ping(from, 'pod2.1', { waitMs: 1000 })
 
-const BLOCK = /(<!-- output: ([\w-]+) -->\n```\n).*?(?=^```)/gms
 const VOLATILE = [
   /(?:[0-9a-f]{2}:){5}[0-9a-f]{2}/g,
   /[\dT:.-]{15,}Z|[\d.]+ [µm]s|(?:packet|generation) \d+|(?<=\.1[13]:)\d{4,5}|\d{5}(?= → 8472)/g,
@@ -87,8 +87,7 @@ test('the pages show what the commands print', async () => {
   outputs.drop = await traced('--last-drops icmp')
   for (const page of ['README.md', 'docs/tracing.md', 'docs/packet-walk.md']) {
     const text = readFileSync(join(ROOT, page), 'utf8')
-    expect(text).toMatch(new RegExp(BLOCK))
-    const fresh = text.replace(BLOCK, (_, start, name) => `${start}${outputs[name]!.trimEnd()}\n`)
+    const fresh = withOutputs(text, outputs)
     await expect(stable(fresh) === stable(text) ? text : fresh).toMatchFileSnapshot(join(ROOT, page))
   }
 })

@@ -9,7 +9,7 @@ import { readOwnFile } from '../base/own-file.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
-import type { ExerciseName } from './exercises/catalog.ts'
+import type { ExerciseName } from './exercise-catalog.ts'
 import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
 /** Holds one directory for each lab. */

@@ -2,7 +2,7 @@
 import { formatAddress, formatIpv4, formatMac, formatPrefix } from '../../dataplane/index.ts'
 import { identityInWords, nameOf } from '../lease/lease.ts'
 import { describeConflict } from '../lease/peer-selection.ts'
-import type { FaultRow, HostSnapshot, HostTables, LeaseRow } from '../trace/cluster.ts'
+import type { ActiveFault, HostSnapshot, HostTables, LeaseRow } from '../trace/cluster.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { settingTexts } from './action-text.ts'
 import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
@@ -57,7 +57,7 @@ export function simulatedNames(state: ClusterState): AddressNames {
 }
 
 /** Returns one row for each faulty setting of a link, lease or pod. What all links share is one row. */
-export function simulatedFaults(state: ClusterState): FaultRow[] {
+export function simulatedFaults(state: ClusterState): ActiveFault[] {
   const healthy = new Set(settingTexts(HEALTHY_LINK))
   const links = state.flatMap(({ name, links }) =>
     [...links].map(([peer, link]) => ({

@@ -1,6 +1,6 @@
 // The exercises that need no kernel: the fault that a seed selects, its repair, and the traffic that checks a cluster.
 import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../dataplane/index.ts'
-import { EXERCISE_NAMES, type ExerciseName } from '../lab/exercises/catalog.ts'
+import { EXERCISE_NAMES, type ExerciseName } from '../lab/exercise-catalog.ts'
 import { type ClusterState, drawMac, type HostState, initialState, POD_NETWORK } from './cluster-state.ts'
 import { type Draw, drawsOf } from './random.ts'
 import type { Action, Scenario, Send } from './scenario.ts'
@@ -75,7 +75,7 @@ function scriptOf(scenario: Scenario): Script {
 const PING_BYTES = 84
 
 /** For each ordered pair of hosts: a ping, and a TCP segment as large as the MSS of both ends permits. */
-export function checkTraffic(state: ClusterState): Send[] {
+export function exerciseProbes(state: ClusterState): Send[] {
   const between = (from: HostState, to: HostState): Send[] => {
     const pods = (index: 1 | 2) => ({ from: from.members[index].name, to: to.members[index].name })
     const sizeBytes = Math.min(from.settings.mtuBytes, to.settings.mtuBytes)

@@ -8,7 +8,7 @@ import { journeyVerdictText } from '../trace/view/journey-text.ts'
 import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
-import { checkTraffic, exerciseFault } from './exercises.ts'
+import { exerciseFault, exerciseProbes } from './exercises.ts'
 import { addWork, parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import {
@@ -149,7 +149,7 @@ export class Simulation {
   /** Sends traffic between all hosts of a copy of the cluster. The texts name no cause: finding it is the exercise. */
   check(): { passed: boolean; probes: { text: string; passed: boolean }[] } {
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
-    const probes = checkTraffic(copy.state).map((send) => ({
+    const probes = exerciseProbes(copy.state).map((send) => ({
       text: actionText(send),
       passed: copy.send(send).completed > 0,
     }))

@@ -10,7 +10,7 @@ export interface ClusterSnapshot {
   readonly hosts: readonly HostSnapshot[]
   readonly leases: readonly LeaseRow[]
   /** Faults that were caused on purpose. That of a running exercise is not listed. */
-  readonly faults: readonly FaultRow[]
+  readonly faults: readonly ActiveFault[]
 }
 
 export interface HostSnapshot {
@@ -48,7 +48,7 @@ export interface LeaseRow {
   readonly expires: string | null
 }
 
-export interface FaultRow {
+export interface ActiveFault {
   /** Empty for a fault of the whole underlay or of the store. */
   readonly hosts: readonly string[]
   readonly text: string

@@ -1,11 +1,11 @@
 // An exercise is a lab with a fault that the lab does not list. Starts one, and checks a repair by traffic.
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../exercise-catalog.ts'
 import { Lab } from '../lab.ts'
 import { type ExerciseState, readLabState } from '../lab-state.ts'
 import type { UpContext } from '../lifecycle.ts'
 import { checkLabName } from '../plan.ts'
-import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from './catalog.ts'
 import { EXERCISE_HOSTS, SCENES, variantOf } from './scenes.ts'
 
 /** Accepts a number from 1, or a name. @throws FlanneletteError `usage` */

@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto'
 import { parseIpv4, VXLAN_PORT } from '../../../dataplane/index.ts'
 import { run } from '../../host/command.ts'
 import { signal } from '../../host/process.ts'
+import type { ExerciseName } from '../exercise-catalog.ts'
 import { loadChains, portChain } from '../faults/rules.ts'
 import type { Lab } from '../lab.ts'
 import { hostFiles, labFiles } from '../lab-state.ts'
 import { type LabOptions, UNDERLAY_INTERFACE } from '../plan.ts'
-import type { ExerciseName } from './catalog.ts'
 
 /** With three hosts, the pairs that still work point to the faulty one. */
 export const EXERCISE_HOSTS = 3

@@ -1,6 +1,6 @@
 // The Topology view: pods on their hosts, hosts on the underlay, and each fault where it acts.
 import { pluralize } from '../../base/text.ts'
-import type { ClusterSnapshot, FaultRow, HostSnapshot } from '../../trace/cluster.ts'
+import type { ActiveFault, ClusterSnapshot, HostSnapshot } from '../../trace/cluster.ts'
 import { setHash } from './hooks.ts'
 
 /** A daemon may have thousands of peers. */
@@ -34,7 +34,7 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
   )
 }
 
-function Host({ host, faults }: { host: HostSnapshot; faults: readonly FaultRow[] }) {
+function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFault[] }) {
   const { text, tone } = STATES[host.state]
   return (
     <section class="topology-host" aria-label={host.name} data-faulty={faults.length > 0 || tone === 'bad'}>
@@ -92,7 +92,7 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly FaultRow[
   )
 }
 
-function Faults({ faults }: { faults: readonly FaultRow[] }) {
+function Faults({ faults }: { faults: readonly ActiveFault[] }) {
   return (
     <>
       {faults.map(({ text }) => (

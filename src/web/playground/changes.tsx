@@ -17,14 +17,14 @@ const UDP_HOST_FIELDS: Fields<HostSettings> = {
   port: { label: 'UDP port', range: RANGES.port },
   sourceCheck: { label: 'Source check', options: optionsOf(['strict', 'peer', 'off']) },
 }
-const MAC_FIELD = { label: 'VTEP MAC', isWide: true }
+const MAC_FIELD = { label: 'VTEP MAC', fillsRow: true }
 const HOST_FIELDS = {
   udp: UDP_HOST_FIELDS,
   vxlan: { ...UDP_HOST_FIELDS, vni: { label: 'VNI', range: RANGES.vni }, mac: MAC_FIELD },
 }
 const UDP_LEASE_FIELDS: Fields<LeaseFields> = {
-  subnet: { label: 'Subnet', isWide: true },
-  publicIp: { label: 'Public IP', isWide: true },
+  subnet: { label: 'Subnet', fillsRow: true },
+  publicIp: { label: 'Public IP', fillsRow: true },
 }
 const LEASE_FIELDS = { udp: UDP_LEASE_FIELDS, vxlan: { ...UDP_LEASE_FIELDS, mac: MAC_FIELD } }
 const LINK_FIELDS: Fields<LinkSettings> = {
@@ -89,7 +89,7 @@ export function LeasePanel({ session }: { session: Session }) {
       <Choice label="Host" value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
       {lease === undefined ? (
         <Form key={host} fields={{}} values={{}} submit="Renew" onSubmit={renew}>
-          <p class="play-wide">{host} has no lease.</p>
+          <p class="play-full-row">{host} has no lease.</p>
         </Form>
       ) : (
         <Form<LeaseFields>
@@ -113,7 +113,7 @@ export function PodPanel({ session }: { session: Session }) {
       <Choice label="Pod" value={pod} options={optionsOf(names)} onChange={setPod} />
       <Form<{ address: string }>
         key={pod}
-        fields={{ address: { label: 'Source address', isWide: true } }}
+        fields={{ address: { label: 'Source address', fillsRow: true } }}
         values={{ address: session.simulation.sourceOf(pod) }}
         submit="Apply"
         onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: atLeastOne(edits).address! })}

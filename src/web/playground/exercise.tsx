@@ -1,6 +1,6 @@
 // Exercises: the panel that starts one, and the card with its story, prediction, hints, check and solution.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { EXERCISES, type ExerciseText } from '../../lab/exercises/catalog.ts'
+import { EXERCISES, type ExerciseText } from '../../lab/exercise-catalog.ts'
 import { actionText } from '../../simulation/action-text.ts'
 import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../../simulation/exercises.ts'
 import type { Simulation } from '../../simulation/simulation.ts'

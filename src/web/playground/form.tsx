@@ -10,7 +10,7 @@ interface Field {
   readonly label: string
   readonly options?: readonly (readonly [value: Value, text: string])[]
   readonly range?: readonly [least: number, greatest: number]
-  readonly isWide?: boolean
+  readonly fillsRow?: boolean
 }
 
 export type Fields<T> = { readonly [Name in keyof T]?: Field }
@@ -86,7 +86,7 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, onSubm
           onInput={(text) => setTexts((before) => ({ ...before, [name]: text }))}
         />
       ))}
-      <div class="play-buttons play-wide">
+      <div class="play-buttons play-full-row">
         <button type="submit" class="primary">
           {submit}
         </button>
@@ -107,7 +107,7 @@ function parseField({ options, range }: Field, text: string): Value {
 }
 
 function Input(props: { field: Field; text: string; isRequired: boolean; onInput(text: string): void }) {
-  const { label, options, range, isWide } = props.field
+  const { label, options, range, fillsRow } = props.field
   const id = useId()
   const control = {
     id,
@@ -116,7 +116,7 @@ function Input(props: { field: Field; text: string; isRequired: boolean; onInput
     onInput: (event: { currentTarget: { value: string } }) => props.onInput(event.currentTarget.value),
   }
   return (
-    <div class={isWide ? 'field play-wide' : 'field'}>
+    <div class={fillsRow ? 'field play-full-row' : 'field'}>
       <label for={id}>{label}</label>
       {options && (
         <select {...control}>

@@ -43,7 +43,7 @@ export function SendForm({ session }: { session: Session }) {
     <section aria-label="Send packets">
       <h2>Send packets</h2>
       <Form<Send>
-        fields={isTyped ? { to: { label: 'Destination address', isWide: true }, ...PACKET_FIELDS } : PACKET_FIELDS}
+        fields={isTyped ? { to: { label: 'Destination address', fillsRow: true }, ...PACKET_FIELDS } : PACKET_FIELDS}
         values={{ count: 1, mayFragment: false, ...last }}
         submit="Send"
         onSubmit={send}

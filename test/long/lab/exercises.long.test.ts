@@ -1,7 +1,7 @@
 // Plays each exercise through on the command line, with two seeds: symptom, failed check, shown repair, passed check.
 import { afterAll, expect, test, vi } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
-import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../src/lab/exercises/catalog.ts'
+import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../src/lab/exercise-catalog.ts'
 import type { PairCheck } from '../../../src/lab/exercises/exercise.ts'
 import { variantOf } from '../../../src/lab/exercises/scenes.ts'
 import { Lab } from '../../../src/lab/lab.ts'

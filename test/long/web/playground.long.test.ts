@@ -1,7 +1,7 @@
 // The controls of the playground in Chromium: actions, the timeline, links, the capture, exercises, and memory.
 import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
-import { EXERCISES } from '../../../src/lab/exercises/catalog.ts'
+import { EXERCISES } from '../../../src/lab/exercise-catalog.ts'
 import { exerciseSolution, SIMULATED_EXERCISES } from '../../../src/simulation/exercises.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/simulation/scenario.ts'
 import { tsharkFields } from '../../support/trace/capture-tools.ts'

@@ -1,7 +1,7 @@
 // Names, seeds and pages of the exercises.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { EXERCISE_NAMES, EXERCISES } from '../../../src/lab/exercises/catalog.ts'
+import { EXERCISE_NAMES, EXERCISES } from '../../../src/lab/exercise-catalog.ts'
 import { parseExercise } from '../../../src/lab/exercises/exercise.ts'
 import { variantOf } from '../../../src/lab/exercises/scenes.ts'
 import { LAB_DEFAULTS, planLab } from '../../../src/lab/plan.ts'

@@ -1,6 +1,6 @@
 // Every exercise without a kernel shows its symptom, hides its fault, and can be solved.
 import { expect, it } from 'vitest'
-import { EXERCISE_NAMES, EXERCISES } from '../../../src/lab/exercises/catalog.ts'
+import { EXERCISE_NAMES, EXERCISES } from '../../../src/lab/exercise-catalog.ts'
 import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../../../src/simulation/exercises.ts'
 import { Simulation } from '../../../src/simulation/simulation.ts'
 

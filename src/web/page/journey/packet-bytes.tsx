@@ -10,8 +10,8 @@ import { byteChange, type Stage, type StagePacket } from '../../../trace/view/st
 /** The payload of a default ping fits. */
 const SHOWN_BYTES_PER_HEADER = 64
 /** Outer fields that a UDP socket does not report. */
-const UNSEEN_FIELDS = ['identification', 'flags', 'fragmentOffset', 'ttl', 'hopLimit', 'flowLabel', 'checksum']
-const UNSEEN = 'written by the kernel, not seen by the daemon'
+const KERNEL_FIELDS = ['identification', 'flags', 'fragmentOffset', 'ttl', 'hopLimit', 'flowLabel', 'checksum']
+const SET_BY_KERNEL = 'written by the kernel, not seen by the daemon'
 
 /** Consecutive bytes with the fields that share them. */
 interface Box {
@@ -19,7 +19,7 @@ interface Box {
   readonly header: Header
   readonly fields: readonly DissectedField[]
   readonly offsets: number[]
-  readonly isUnseen: boolean
+  readonly isSetByKernel: boolean
 }
 
 export function PacketBytes({ stage }: { stage: Stage }) {
@@ -57,7 +57,7 @@ export function PacketBytes({ stage }: { stage: Stage }) {
         </div>
       ))}
       <p class="dim">
-        Marks: <ins>added</ins> or <mark>changed</mark> in this step{packet.outerBytes > 0 && `; ·· ${UNSEEN}`}
+        Marks: <ins>added</ins> or <mark>changed</mark> in this step{packet.outerBytes > 0 && `; ·· ${SET_BY_KERNEL}`}
       </p>
       <p class="journey-meaning">{explained ? boxText(explained) : 'Point at a field to see what it means.'}</p>
     </section>
@@ -71,25 +71,25 @@ function boxesOf(header: Header, { outerBytes }: StagePacket): Box[] {
     const last = boxes.at(-1)
     if (last !== undefined && fields.every((field) => last.fields.includes(field))) last.offsets.push(at)
     else {
-      const isUnseen =
+      const isSetByKernel =
         at < outerBytes &&
-        fields.some(({ name, value }) => UNSEEN_FIELDS.includes(name) || (name === 'sourcePort' && value === '0'))
-      boxes.push({ key: `${headerTitle(header)} ${at - header.at}`, header, fields, offsets: [at], isUnseen })
+        fields.some(({ name, value }) => KERNEL_FIELDS.includes(name) || (name === 'sourcePort' && value === '0'))
+      boxes.push({ key: `${headerTitle(header)} ${at - header.at}`, header, fields, offsets: [at], isSetByKernel })
     }
   }
   return boxes
 }
 
-function boxText({ header, fields, isUnseen }: Box): string {
+function boxText({ header, fields, isSetByKernel }: Box): string {
   const lines = fields.map((field) => {
-    const problem = field.problem === undefined || isUnseen ? '' : ` ✗ ${field.problem}`
-    return `${field.name} ${isUnseen ? '(not seen)' : `= ${field.value}`}: ${fieldMeaning(header, field)}${problem}`
+    const problem = field.problem === undefined || isSetByKernel ? '' : ` ✗ ${field.problem}`
+    return `${field.name} ${isSetByKernel ? '(not seen)' : `= ${field.value}`}: ${fieldMeaning(header, field)}${problem}`
   })
   return [`${headerTitle(header)}, written by ${WRITERS[header.writer]}`, ...lines].join('\n')
 }
 
 function FieldBox({ box, stage, onPoint }: { box: Box; stage: Stage; onPoint(): void }) {
-  const isWrong = !box.isUnseen && box.fields.some(({ problem }) => problem !== undefined)
+  const isWrong = !box.isSetByKernel && box.fields.some(({ problem }) => problem !== undefined)
   return (
     <button
       type="button"
@@ -100,8 +100,8 @@ function FieldBox({ box, stage, onPoint }: { box: Box; stage: Stage; onPoint(): 
     >
       {box.offsets.map((at) => {
         const change = byteChange(stage, at)
-        const Byte = change === 'added' ? 'ins' : change === 'changed' && !box.isUnseen ? 'mark' : 'span'
-        return <Byte key={at}>{box.isUnseen ? '··' : hexOf(stage.packet!.bytes.subarray(at, at + 1))}</Byte>
+        const Byte = change === 'added' ? 'ins' : change === 'changed' && !box.isSetByKernel ? 'mark' : 'span'
+        return <Byte key={at}>{box.isSetByKernel ? '··' : hexOf(stage.packet!.bytes.subarray(at, at + 1))}</Byte>
       })}
     </button>
   )

@@ -15,6 +15,8 @@ import type { OuterDf, UdpGsoMode } from './settings.ts'
 export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
+export type { BlastResult } from './io/linux/load/blast.ts'
+export type { RequestsResult } from './io/linux/load/requests.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
 export type {
   DatagramSender,

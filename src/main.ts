@@ -8,6 +8,7 @@ import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
+import { benchCommand } from './cli/bench.ts'
 import { cleanupCommand } from './cli/cleanup.ts'
 import { candidatesCommand, completionCommand } from './cli/completion/commands.ts'
 import { configCommand } from './cli/config.ts'
@@ -77,6 +78,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(whyCommand(output, exit))
     .addCommand(historyCommand(output))
     .addCommand(explainCommand(output, exit))
+    .addCommand(benchCommand(output, exit))
     .addCommand(cleanupCommand())
     .addCommand(versionCommand(output))
     .addCommand(completionCommand(output))

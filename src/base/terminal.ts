@@ -59,7 +59,16 @@ export function widthOf(text: string): number {
 }
 
 /** Replacements for terminals without characters beyond ASCII. */
-const ASCII: Readonly<Record<string, string>> = { '→': '->', µ: 'u', '−': '-', '·': '-', '…': '...', '×': 'x' }
+const ASCII: Readonly<Record<string, string>> = {
+  '→': '->',
+  µ: 'u',
+  '−': '-',
+  '·': '-',
+  '…': '...',
+  '×': 'x',
+  '≥': '>=',
+  '≤': '<=',
+}
 
 /** The escape sequences of `paint`, and line ends. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences

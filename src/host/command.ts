@@ -45,6 +45,13 @@ const PACKAGES: Readonly<Record<string, string>> = {
   tcpdump: 'tcpdump',
   conntrack: 'conntrack',
   iperf3: 'iperf3',
+  sockperf: 'sockperf',
+  perf: 'linux-perf',
+  nebula: 'nebula',
+  'wireguard-go': 'wireguard-go',
+  wg: 'wireguard-tools',
+  etcd: 'etcd-server',
+  etcdctl: 'etcd-client',
   ping: 'iputils-ping',
 }
 

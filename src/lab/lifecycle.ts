@@ -25,7 +25,7 @@ import {
   writeLabState,
 } from './lab-state.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
-import { belongsToLab, LAB_DEFAULTS, type LabPlan, podAddress } from './plan.ts'
+import { belongsToLab, LAB_DEFAULTS, type LabPlan, podAddress, UNDERLAY_INTERFACE } from './plan.ts'
 
 export interface UpContext {
   /** Prints one line of progress. */
@@ -50,6 +50,10 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   const addCommands = namespaces.map((name) => `netns add ${name}`)
   await batch('ip', addCommands)
   await buildUnderlay(plan, options.underlay)
+  if (options.directMtuBytes !== undefined) {
+    const command = `link set dev ${UNDERLAY_INTERFACE} mtu ${options.directMtuBytes}`
+    for (const { namespace } of plan.hosts) await batch('ip', [command], { namespace })
+  }
   context.signal?.throwIfAborted()
   progress('starting the daemons')
   const started = plan.hosts.map((host): LabHost => {

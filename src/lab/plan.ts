@@ -37,6 +37,8 @@ export interface LabOptions {
   readonly auto: readonly string[]
   readonly backend: LabBackend
   readonly underlay: UnderlayKind
+  /** MTU of a direct link; default 1500. */
+  readonly directMtuBytes?: number
   /** Two hosts joined by one link, without a switch between them. */
   readonly direct: boolean
   /** Hosts (`host3`) on a second link, with a router between both links. */

@@ -12,7 +12,8 @@ NEED_NODE='20.19.0'
 DEMO_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping iperf3:iperf3 nft:nftables ethtool:ethtool'
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
-LONG_COMMANDS='prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
+LONG_COMMANDS='sockperf:sockperf nebula:nebula wireguard-go:wireguard-go wg:wireguard-tools'
+LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots this root and never writes to it.
 CLEAN_ROOT=/var/cache/flannelette-test/bookworm

@@ -1,9 +1,9 @@
 // The daemon on a kernel without vxlan: transfers in both directions, also over a network with faults, with the plain driver,
 // and over a device without checksum offload. Speeds are printed for information; a guest is slow and proves only function.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import type { BlastResult } from '../../bench/netns/blast.ts'
-import { blastProgram, SMALL_PACKET_BYTES } from '../../bench/netns/load.ts'
 import { isKernelAtLeast } from '../../dataplane/io/kernel-release.ts'
+import type { BlastResult } from '../../dataplane/linux.ts'
+import { loadProgram } from '../../src/bench/responders.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import {
   expectIntact,
@@ -234,12 +234,12 @@ async function smallPacketSpeeds(guest: UmlGuest, overlay: string): Promise<numb
 }
 
 async function smallPackets(from: Place, to: Place, address: string): Promise<number> {
-  const blast = [process.execPath, blastProgram()]
+  const blast = [process.execPath, loadProgram('blast')]
   const port = String(SMALL_PACKETS_PORT)
   const receiver = to.start([...blast, 'receive', address, port, String(SMALL_PACKETS_SECONDS + RECEIVER_LEAD_SECONDS)])
   const isReady = () => receiver.output.stderr.includes('ready') || receiver.output.exitCode !== null
   await vi.waitUntil(isReady, { timeout: STATUS_LIMIT_MS, interval: 20 })
-  await mustRunIn(from, [...blast, 'send', address, port, String(SMALL_PACKET_BYTES), String(SMALL_PACKETS_SECONDS)])
+  await mustRunIn(from, [...blast, 'send', address, port, '64', String(SMALL_PACKETS_SECONDS)])
   const { stdout, stderr } = await receiver.ended
   expect(stderr).toBe('ready\n')
   return (JSON.parse(stdout) as BlastResult).packetsPerSecond

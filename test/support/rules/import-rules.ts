@@ -58,6 +58,7 @@ const LAYERS: readonly string[] = [
   'web',
   'simulation',
   'doctor',
+  'bench',
   'lab',
   'daemon.ts',
   'takeover',

@@ -1,9 +1,9 @@
 // Userspace and kernel VXLAN in one lab: host1 and host3 have the userspace dataplane, host2 the kernel's. What must hold
 // on every underlay, with and without outer checksums, for the short and the long suite.
-import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { blast, countPackets } from '../../../bench/netns/load.ts'
 import type { WorkerDriver } from '../../../dataplane/index.ts'
+import { sendDatagrams } from '../../../src/bench/measures.ts'
+import { startResponder } from '../../../src/bench/responders.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { UnderlayKind } from '../../../src/lab/plan.ts'
@@ -38,7 +38,6 @@ const LARGEST_LOSS = 0.001
 const BITS_PER_SECOND = 100e6
 /** Bytes of a datagram. */
 const LENGTH = 1400
-const PORT = 7200
 
 export interface InteropOptions {
   readonly underlay: UnderlayKind
@@ -135,10 +134,16 @@ async function lossByIperf({ lab, from, to, seconds, family }: UdpLoad): Promise
  */
 async function exactLoss({ lab, from, to, seconds, family }: UdpLoad): Promise<number> {
   const target = lab.endpoint(to, family)
-  const counter = await countPackets(target, PORT)
   const rate = Math.round(BITS_PER_SECOND / (8 * LENGTH))
-  const args = ['send', target.address, PORT, LENGTH, seconds, rate]
-  const sent = await blast(lab.endpoint(from), args).finally(() => pause(IN_FLIGHT_MS).then(counter.end))
-  const { packets } = await counter.result
-  return (sent.packets - packets) / sent.packets
+  const { lossPercent } = await sendDatagrams(
+    {
+      namespace: lab.namespace(from),
+      address: target.address,
+      pids: [],
+      stateDirectories: [],
+      respond: (kind) => startResponder(kind, target),
+    },
+    { lengthBytes: LENGTH, seconds, rate, inFlightMs: IN_FLIGHT_MS },
+  )
+  return lossPercent / 100
 }

@@ -1,19 +1,19 @@
-// Load generator and counter for small UDP packets, for rates that iperf3 does not reach. The harness runs it as a
+// Load generator and counter for small UDP packets, for rates that iperf3 does not reach. `bench` runs it as a
 // separate program in each pod. It moves many packets per system call (sendmmsg, recvmmsg).
 //
-//   blast send IP PORT LENGTH SECONDS [PACKETS_PER_SECOND]
-//   blast receive IP PORT [SECONDS]          without SECONDS until its input ends
+//   blast send IP PORTS LENGTH SECONDS [PACKETS_PER_SECOND]
+//   blast receive IP PORTS [SECONDS]          without SECONDS until its input ends
 //
+// PORTS is a list of up to 64 ports with commas: one flow each, alternating packet by packet.
 // Each prints one line of JSON, a BlastResult.
-import { pathToFileURL } from 'node:url'
-import { EAGAIN, EINTR } from '../../dataplane/driver/errno.ts'
-import type { SocketAddresses } from '../../dataplane/driver/socket-addresses.ts'
-import * as libc from '../../dataplane/io/linux/libc.ts'
-import { familyOf, MessageHeaders, socketAddress } from '../../dataplane/io/linux/message-header.ts'
-import { PollSet } from '../../dataplane/io/linux/poll-set.ts'
-import { PacketMemory } from '../../dataplane/memory/packet-memory.ts'
-import { parseIpv4, parseIpv6 } from '../../dataplane/wire/address.ts'
-import * as ipv6 from '../../dataplane/wire/ipv6.ts'
+import { EAGAIN, EINTR } from '../../../driver/errno.ts'
+import type { SocketAddresses } from '../../../driver/socket-addresses.ts'
+import { PacketMemory } from '../../../memory/packet-memory.ts'
+import { parseIpv4, parseIpv6 } from '../../../wire/address.ts'
+import * as ipv6 from '../../../wire/ipv6.ts'
+import * as libc from '../libc.ts'
+import { familyOf, MessageHeaders, socketAddress } from '../message-header.ts'
+import { PollSet } from '../poll-set.ts'
 
 export interface BlastResult {
   readonly packets: number
@@ -47,7 +47,7 @@ function checked(answer: number, call: string): number {
  */
 function send(
   address: number | bigint,
-  port: number,
+  ports: readonly number[],
   lengthBytes: number,
   seconds: number,
   rate = Infinity,
@@ -58,7 +58,7 @@ function send(
   const headers = headersFor(memory, address)
   headers.setSlots(BATCH, () => payload, lengthBytes)
   for (let i = 0; i < BATCH; i++) {
-    headers.setDestination(i, typeof address === 'number' ? address : PEER_ID, port)
+    headers.setDestination(i, typeof address === 'number' ? address : PEER_ID, ports[i % ports.length]!)
     headers.setSendControl(i, 0, 0)
   }
   const start = performance.now()
@@ -96,53 +96,54 @@ function headersFor(memory: PacketMemory, address: number | bigint): MessageHead
   return new MessageHeaders(memory, BATCH, ipv6Addresses)
 }
 
-/**
- * Counts datagrams to `address` and `port` for `seconds`, or, if that is not finite, until standard input ends and the
- * socket is empty. `ready` is called when the socket is bound.
- */
-function receive(address: number | bigint, port: number, seconds: number, ready: () => void = () => {}): BlastResult {
+function boundSocket(address: number | bigint, port: number): number {
   const fd = checked(libc.socket(familyOf(address), SOCK_DGRAM, 0), 'socket')
   checked(libc.bind(fd, socketAddress(address, port)), 'bind')
   libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER_BYTES)
+  return fd
+}
+
+/** Counts datagrams for `seconds`, or, if that is not finite, until standard input ends and the sockets are empty. */
+function receive(address: number | bigint, ports: readonly number[], seconds: number): BlastResult {
+  const fds = ports.map((port) => boundSocket(address, port))
   const memory = new PacketMemory(MEMORY_BYTES, libc.addressOf)
   const slots = memory.reserve(BATCH * SLOT_BYTES)
   const headers = headersFor(memory, address)
   headers.setSlots(BATCH, (index) => slots + index * SLOT_BYTES, SLOT_BYTES)
   for (let i = 0; i < BATCH; i++) headers.resetReceive(i)
-  const waiting = new PollSet(memory, Number.isFinite(seconds) ? [fd] : [fd, STDIN])
-  ready()
+  const waiting = new PollSet(memory, Number.isFinite(seconds) ? fds : [...fds, STDIN])
+  console.error('ready')
   const start = performance.now()
   let first = 0
   let last = 0
   let packets = 0
-  for (let now = start; now - start < seconds * 1000; now = performance.now()) {
-    const received = libc.recvmmsg(fd, headers.addressOf(0), BATCH, MSG_DONTWAIT)
-    if (received > 0) {
-      last = performance.now()
-      if (packets === 0) first = last
-      packets += received
-    } else if (received === -EAGAIN) {
-      waiting.wait(WAIT_MS)
-      if (!Number.isFinite(seconds) && waiting.ready(0) === 0 && waiting.ready(1) !== 0) break
-    } else if (received !== -EINTR) checked(received, 'recvmmsg')
+  while (performance.now() - start < seconds * 1000) {
+    waiting.wait(WAIT_MS)
+    const before = packets
+    for (let i = 0; i < fds.length; i++) {
+      if (waiting.ready(i) === 0) continue
+      const received = libc.recvmmsg(fds[i]!, headers.addressOf(0), BATCH, MSG_DONTWAIT)
+      if (received !== -EAGAIN && received !== -EINTR) packets += checked(received, 'recvmmsg')
+    }
+    if (packets > before) last = performance.now()
+    else if (!Number.isFinite(seconds) && waiting.ready(fds.length) !== 0) break
+    if (before === 0) first = last
   }
-  libc.close(fd)
   const span = (last - first) / 1000
   return { packets, seconds: span, packetsPerSecond: span > 0 ? Math.round(packets / span) : 0, refused: 0 }
 }
 
-function main(words: readonly string[]): number {
-  const [verb, ...rest] = words
-  const numbers = rest.slice(1).map(Number)
-  const usable = numbers.every((value) => Number.isFinite(value) && value > 0)
-  const address = parseIpv4(rest[0] ?? '') ?? parseIpv6(rest[0] ?? '')
-  if (address === null) return misused()
-  if (verb === 'send' && usable && numbers.length >= 3 && numbers[1]! <= SLOT_BYTES) {
-    const [port, length, seconds, rate] = numbers
-    console.log(JSON.stringify(send(address, port!, length!, seconds!, rate)))
-  } else if (verb === 'receive' && usable && (numbers.length === 1 || numbers.length === 2)) {
-    const [port, seconds = Infinity] = numbers
-    console.log(JSON.stringify(receive(address, port!, seconds, () => console.error('ready'))))
+function main([verb, ip = '', portList = '', ...rest]: readonly string[]): number {
+  const address = parseIpv4(ip) ?? parseIpv6(ip)
+  const ports = portList.split(',').map(Number)
+  const numbers = rest.map(Number)
+  const usable = [...ports, ...numbers].every((value) => Number.isFinite(value) && value > 0)
+  if (address === null || !usable || ports.length > BATCH) return misused()
+  if (verb === 'send' && numbers.length >= 2 && numbers[0]! <= SLOT_BYTES) {
+    const [length, seconds, rate] = numbers
+    console.log(JSON.stringify(send(address, ports, length!, seconds!, rate)))
+  } else if (verb === 'receive' && numbers.length <= 1) {
+    console.log(JSON.stringify(receive(address, ports, numbers[0] ?? Infinity)))
   } else {
     return misused()
   }
@@ -150,8 +151,8 @@ function main(words: readonly string[]): number {
 }
 
 function misused(): number {
-  console.error('usage: blast send IP PORT LENGTH SECONDS [PACKETS_PER_SECOND] | blast receive IP PORT [SECONDS]')
+  console.error('usage: blast send IP PORTS LENGTH SECONDS [PACKETS_PER_SECOND] | blast receive IP PORTS [SECONDS]')
   return 2
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) process.exitCode = main(process.argv.slice(2))
+process.exitCode = main(process.argv.slice(2))

@@ -1,0 +1,129 @@
+// The result of a run as data (docs/bench.schema.json), and its statistics. Every table and chart is made from it.
+import { isDeepStrictEqual } from 'node:util'
+
+/** What a round can report, with the title of its column. */
+export const FIGURES = {
+  gbitPerSecond: 'Gbit/s',
+  kiloPacketsPerSecond: 'k packets/s',
+  lossPercent: 'loss %',
+  connectionsPerSecond: 'connections/s',
+  p50: 'p50 µs',
+  p99: 'p99 µs',
+  p999: 'p99.9 µs',
+  cpuPerGbit: 'CPU s/Gbit',
+  daemonCpuPerGbit: 'daemons s/Gbit',
+  cpuPerMillion: 'CPU s/M packets',
+  daemonCpuPerMillion: 'daemons s/M packets',
+  kiloCallsPerSecond: 'k calls/s',
+  packetsPerCall: 'packets/call',
+  daemonCpuPercent: 'CPU %',
+  wakeUpsPerSecond: 'wake-ups/s',
+  stealPercent: 'steal %',
+  loadAverage: 'load',
+} as const
+
+export type Figure = keyof typeof FIGURES
+export type RoundFigures = Readonly<Partial<Record<Figure, number>>>
+
+export interface Spread {
+  readonly median: number
+  /** First quartile. */
+  readonly q1: number
+  /** Third quartile. */
+  readonly q3: number
+}
+
+/** One figure over all rounds. */
+export interface FigureSeries extends Spread {
+  readonly rounds: readonly number[]
+}
+
+export type MeasureSeries = Readonly<Partial<Record<Figure, FigureSeries>>>
+
+/** The interface at one end of the underlay. */
+export interface BenchLink {
+  readonly mtuBytes: number
+  /** By the names that ethtool prints. */
+  readonly offloads: Readonly<Record<string, boolean>>
+}
+
+/** One contestant in one setting. */
+export interface BenchEntry {
+  /** The underlay, followed by family and MTU unless they are IPv4 and 1500: `wire`, `wire, IPv6, MTU 9000`. */
+  readonly setting: string
+  readonly contestant: string
+  /** What forwards the packets, with flags or version. */
+  readonly about: string
+  readonly links: readonly BenchLink[]
+  /** Features that the sending daemon had in use at the end. */
+  readonly features: readonly string[]
+  readonly measures: Readonly<Record<string, MeasureSeries>>
+}
+
+export interface BenchMachine {
+  readonly kernel: string
+  readonly system: string
+  readonly cpu: string
+  readonly cores: number
+  readonly node: string
+  /** The version; in a clone followed by the commit, with `+` if the tree had changes. */
+  readonly flannelette: string
+  readonly iperf3: string
+}
+
+export interface BenchResult {
+  readonly version: 1
+  /** Start of the run, ISO 8601. */
+  readonly at: string
+  readonly command: string
+  /** This machine, and with `--between` the other one. */
+  readonly machines: readonly BenchMachine[]
+  /** Percent of all cores that were in use before the run. */
+  readonly busyPercent: number
+  readonly rounds: number
+  /** Length of one round. */
+  readonly seconds: number
+  /** The first entry of a setting that has a measure is its baseline. */
+  readonly entries: readonly BenchEntry[]
+  /** What could not be measured, and why. */
+  readonly failures: readonly string[]
+}
+
+/** Returns the series of each figure of the rounds, with five digits. Quartiles are interpolated (type 7 of R). */
+export function summarizeRounds(samples: readonly RoundFigures[]): MeasureSeries {
+  const short = (value: number) => Number(value.toPrecision(5))
+  const series = (Object.keys(FIGURES) as Figure[]).flatMap((figure) => {
+    const rounds = samples.map((sample) => short(sample[figure] ?? Number.NaN)).filter(Number.isFinite)
+    const sorted = rounds.toSorted((a, b) => a - b)
+    const at = (share: number) => {
+      const place = share * (sorted.length - 1)
+      const below = sorted[Math.floor(place)]!
+      return short(below + (sorted[Math.ceil(place)]! - below) * (place % 1))
+    }
+    return rounds.length === 0 ? [] : [[figure, { median: at(0.5), q1: at(0.25), q3: at(0.75), rounds }]]
+  })
+  return Object.fromEntries(series)
+}
+
+export function findEntry({ entries }: BenchResult, setting: string, contestant: string): BenchEntry | undefined {
+  return entries.find((entry) => entry.setting === setting && entry.contestant === contestant)
+}
+
+/** Returns the ratio of the medians with the range that both interquartile ranges allow, or why there is no ratio. */
+export function entryRatio(
+  entry: BenchEntry | undefined,
+  baseline: BenchEntry | undefined,
+  measure: string,
+  figure: Figure,
+): Spread | 'not measured' | 'offloads or MTU differ' | 'baseline is 0' {
+  const one = entry?.measures[measure]?.[figure]
+  const base = baseline?.measures[measure]?.[figure]
+  if (one === undefined || base === undefined) return 'not measured'
+  if (!isDeepStrictEqual(entry?.links, baseline?.links)) return 'offloads or MTU differ'
+  if (base.q1 === 0) return 'baseline is 0'
+  return { median: one.median / base.median, q1: one.q1 / base.q3, q3: one.q3 / base.q1 }
+}
+
+export function isInSpread(value: number, { q1, q3 }: Spread): boolean {
+  return q1 < value && value < q3
+}

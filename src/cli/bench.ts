@@ -1,0 +1,240 @@
+// `flannelette bench`: measures dataplanes side by side, serves a measurement of another host, and compares results.
+import { existsSync, readFileSync } from 'node:fs'
+import { InvalidArgumentError, Option } from 'commander'
+import { writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
+import { EXIT, usageError } from '../base/errors.ts'
+import { terminalOf } from '../base/terminal.ts'
+import { jsonText, shellWord, withPort } from '../base/text.ts'
+import { resultChart } from '../bench/chart.ts'
+import { CONTESTANTS, type Contestant } from '../bench/contestants.ts'
+import { MEASURE_NAMES } from '../bench/measures.ts'
+import { OTHER_OVERLAYS, type OtherOverlay } from '../bench/peers.ts'
+import { type BenchSelection, planBench } from '../bench/plan.ts'
+import { type BenchServer, serveBench } from '../bench/remote.ts'
+import {
+  compareResults,
+  comparisonSections,
+  type ReportSection,
+  resultSections,
+  sectionsMarkdown,
+  sectionsText,
+} from '../bench/report.ts'
+import type { BenchResult } from '../bench/result.ts'
+import { runBench } from '../bench/run.ts'
+import { isInstalled, MissingProgramError } from '../host/command.ts'
+import { checkCount, UNDERLAY_KINDS } from '../lab/plan.ts'
+import { interruption } from './interruption.ts'
+import { parseDuration, wholeNumber } from './option-values.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, type ResultData, resultText, type Writers } from './usage/result.ts'
+
+type Form = OutputForm | 'markdown'
+
+interface Flags extends BenchSelection {
+  readonly rounds: number
+  /** Milliseconds. */
+  readonly time: number
+  readonly save?: string | false
+  readonly output: Form
+}
+
+/** Without a terminal, progress is one line in this time. */
+const PROGRESS_MS = 10_000
+
+export function benchCommand(output: Writers, exit: (code: number) => void): CliCommand {
+  return new CliCommand('bench')
+    .description('measure kernel VXLAN and flannelette side by side')
+    .example('flannelette bench', 'measure the standard set, in about twelve minutes')
+    .example('flannelette bench --measure tcp', 'compare one TCP stream, in half a minute')
+    .note('Without a command it runs `bench run`; `flannelette bench run --help` lists the flags.')
+    .addCommand(runCommand(output, exit), { isDefault: true })
+    .addCommand(serveCommand(output))
+    .addCommand(compareCommand(output))
+}
+
+function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
+  const between = new Option(
+    '--between <host:port,...>',
+    'measure from this host to `bench serve`, without labs; the address on the underlay first',
+  )
+  return new CliCommand('run')
+    .description('build a lab for each contestant, measure them in turn, and write JSON, Markdown and a chart')
+    .addOption(someOf('--contestant <names>', 'what forwards, the baseline first', Object.keys(CONTESTANTS)))
+    .option(
+      '--variant <name=flags>',
+      'add flannelette with these flags of `run`; a contestant may precede the flags; repeatable',
+      variant,
+    )
+    .option(
+      '--peer <names>',
+      `add other overlays, each as NAME or NAME=PROGRAM: ${Object.keys(OTHER_OVERLAYS).join(', ')}`,
+      listOf(peer),
+    )
+    .addOption(someOf('--measure <names>', 'what is measured', MEASURE_NAMES))
+    .addOption(someOf('--underlay <kinds>', 'offloads of the link', UNDERLAY_KINDS))
+    .addOption(someOf('--family <families>', 'addresses of pods and hosts, by default ipv4', ['ipv4', 'ipv6']))
+    .option('--mtu <bytes,...>', 'MTU of the link, by default 1500', listOf(wholeNumber))
+    .addOption(
+      between.argParser(listOf(server)).conflicts(['contestant', 'variant', 'peer', 'underlay', 'family', 'mtu']),
+    )
+    .option('--rounds <count>', 'rounds after the warm-up', wholeNumber, 5)
+    .addOption(
+      new Option('-t, --time <duration>', 'length of a round, in whole seconds')
+        .argParser(parseDuration)
+        .default(2000, '2s'),
+    )
+    .option('--save <path>', 'write PATH.json, PATH.md and PATH.svg; by default bench-DATE')
+    .option('--no-save', 'write no files')
+    .outputForms('markdown')
+    .note(
+      'Lists have commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
+    )
+    .example('flannelette bench run --peer nebula,wireguard-go', 'add two overlays that encrypt')
+    .example('flannelette bench run --measure tcp,rtt --variant two=--workers=2', 'find out what a flag gains')
+    .example(
+      'flannelette bench run --between 192.0.2.2:5300,10.244.2.0:5300',
+      'measure underlay and overlay of two hosts',
+    )
+    .exitCodes({
+      ok: 'measured, also if a target is missed',
+      failed: 'a part could not be measured',
+      notPermitted: 'not root',
+    })
+    .action(async (flags: Flags) => exit(await measure(flags, output)))
+}
+
+async function measure(flags: Flags, output: Writers): Promise<number> {
+  const { rounds, save = `bench-${new Date().toISOString().replace(/:|\.\d+/g, '')}` } = flags
+  const seconds = flags.time / 1000
+  checkCount('--rounds', rounds, 1, 100)
+  checkCount('--time', seconds, 1, 600)
+  for (const bytes of flags.mtu ?? []) checkCount('--mtu', bytes, 1400, 9216)
+  const plan = planBench(flags)
+  const problem = save === false ? null : writingProblem(`${save}.json`)
+  if (problem !== null) throw usageError(`cannot write ${save}.json: ${problem}`, 'name another path with --save')
+  requirePrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
+  const command = ['flannelette', ...process.argv.slice(2)].map(shellWord).join(' ')
+  const { clear, ...lines } = progressLines(output)
+  const result = await runBench(plan, { rounds, seconds, command, signal: interruption(), ...lines }).finally(clear)
+  if (result.entries.length === 0) return EXIT.failed
+  const sections = resultSections(result)
+  output.out(formatted(flags.output, result, sections))
+  if (save !== false) {
+    const files = { json: jsonText(result), md: sectionsMarkdown(sections), svg: resultChart(result) }
+    for (const [ending, content] of Object.entries(files)) {
+      writeFileAtomically(`${save}.${ending}`, content, { mode: 0o644, durable: false })
+    }
+    output.err(`wrote ${save}.json, .md and .svg\n`)
+  }
+  return result.failures.length === 0 ? EXIT.ok : EXIT.failed
+}
+
+function serveCommand(output: Writers): CliCommand {
+  return new CliCommand('serve')
+    .description('receive the load of `bench --between` from another host, until Ctrl-C')
+    .argument('<address:port>', 'where to listen', server)
+    .note(
+      'The load uses TCP ports 5301-5306 and UDP ports 5301-5364. Like iperf3, it serves any client: use it in a trusted network.',
+    )
+    .example('flannelette bench serve 0.0.0.0:5300', 'listen on underlay and overlay')
+    .example('flannelette bench serve 10.244.2.0:5300', 'listen on the overlay only')
+    .action((at: BenchServer) => {
+      requirePrograms()
+      return serveBench(at, interruption(), () => output.err(`listening on ${withPort(at.host, at.port)}\n`))
+    })
+}
+
+function compareCommand(output: Writers): CliCommand {
+  return new CliCommand('compare')
+    .description('print two results side by side')
+    .argument('<a>', 'JSON file of the earlier run')
+    .argument('<b>', 'JSON file of the later run')
+    .outputForms('markdown')
+    .example('flannelette bench compare before.json after.json', 'print what has changed')
+    .example('flannelette bench compare before.json after.json -o markdown', 'print it for a pull request')
+    .action((first: string, second: string, flags: { output: Form }) => {
+      const a = readResult(first)
+      const b = readResult(second)
+      const rows = compareResults(a, b)
+      if (rows.length === 0)
+        throw usageError('the results have no measurement in common', 'run both with the same flags')
+      output.out(formatted(flags.output, { rows }, comparisonSections(a, b)))
+    })
+}
+
+function readResult(path: string): BenchResult {
+  const remedy = 'name a JSON file that `flannelette bench` has written'
+  try {
+    const result = JSON.parse(readFileSync(path, 'utf8')) as BenchResult
+    resultSections(result) // fails if a part is missing
+    if (result.version === 1) return result
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (code !== undefined) throw usageError(`cannot read ${path}: ${code}`, remedy)
+  }
+  throw usageError(`${path} is not a result of version 1`, remedy)
+}
+
+function formatted(form: Form, data: ResultData, sections: readonly ReportSection[]): string {
+  if (form === 'markdown') return sectionsMarkdown(sections)
+  return resultText(form, data, sectionsText(sections, terminalOf(process.stdout)))
+}
+
+function requirePrograms(more: readonly string[] = []): void {
+  for (const program of ['ip', 'ethtool', 'iperf3', ...more]) {
+    if (!(program.includes('/') ? existsSync(program) : isInstalled(program))) throw new MissingProgramError(program)
+  }
+}
+
+/** A terminal gets one line that is rewritten. */
+function progressLines({ err }: Writers) {
+  const erase = process.stderr.isTTY && process.env.TERM !== 'dumb' ? '\r\x1b[K' : ''
+  let printedAt = -Infinity
+  return {
+    clear: () => erase && err(erase),
+    warn: (line: string) => err(`${erase}${line}\n`),
+    progress(line: string) {
+      if (erase !== '') return err(erase + line.slice(0, (process.stderr.columns || 80) - 1))
+      if (performance.now() - printedAt < PROGRESS_MS) return
+      printedAt = performance.now()
+      err(`${line}\n`)
+    },
+  }
+}
+
+function listOf<T>(parse: (word: string) => T): (text: string) => T[] {
+  return (text) => [...new Set(text.split(','))].map(parse)
+}
+
+function oneOf(word: string, known: readonly string[]): string {
+  if (known.includes(word)) return word
+  throw new InvalidArgumentError(`Choose from ${known.join(', ')}.`)
+}
+
+function someOf(flags: string, about: string, known: readonly string[]): Option {
+  const parse = listOf((word) => oneOf(word, known))
+  return new Option(flags, `${about}: ${known.join(', ')}, or all`).argParser((text) =>
+    text === 'all' ? known : parse(text),
+  )
+}
+
+function peer(text: string): OtherOverlay {
+  const [name = '', program] = text.split('=')
+  return { name: oneOf(name, Object.keys(OTHER_OVERLAYS)) as OtherOverlay['name'], program: program || name }
+}
+
+function variant(text: string, earlier: Record<string, Contestant> = {}): Record<string, Contestant> {
+  const [, name, base = 'ours', flags = ''] = /^([a-z][\w-]*)=(?:([a-z][\w-]*) +)?(-.*)$/.exec(text) ?? []
+  if (name === undefined) throw new InvalidArgumentError("It must be a name and flags, such as 'two=--workers 2'.")
+  if (name in { ...CONTESTANTS, ...OTHER_OVERLAYS, ...earlier }) throw new InvalidArgumentError('The name is taken.')
+  const contestant: Contestant = CONTESTANTS[oneOf(base, Object.keys(CONTESTANTS)) as keyof typeof CONTESTANTS]
+  const daemonArguments = [...(contestant.daemonArguments ?? []), ...flags.trim().split(/\s+/)]
+  return { ...earlier, [name]: { ...contestant, daemonArguments } }
+}
+
+function server(text: string): BenchServer {
+  const [, bracketed, plain, port] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(text) ?? []
+  const host = bracketed ?? plain
+  if (host !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return { host, port: Number(port) }
+  throw new InvalidArgumentError('It must be a host and a port, such as 192.0.2.2:5300 or [2001:db8::2]:5300.')
+}

@@ -1,12 +1,14 @@
 // An exercise is a lab with a fault that the lab does not list. Starts one, and checks a repair by traffic.
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { isInstalled, MissingProgramError } from '../../host/command.ts'
+import { echo } from '../../host/echo.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../exercise-catalog.ts'
 import { Lab } from '../lab.ts'
 import { type ExerciseState, readLabState } from '../lab-state.ts'
 import type { UpContext } from '../lifecycle.ts'
+import type { Endpoint } from '../ping.ts'
 import { checkLabName } from '../plan.ts'
 import { EXERCISE_HOSTS, SCENES, variantOf } from './scenes.ts'
+import { tcpEcho } from './tcp-echo.ts'
 
 /** Accepts a number from 1, or a name. @throws FlanneletteError `usage` */
 export function parseExercise(word: string): ExerciseName {
@@ -64,30 +66,23 @@ export interface PairCheck {
 
 /** More than any MTU of the lab: the first fragment or segment is as large as the sender believes the path allows. */
 const LARGE_BYTES = 4000
-const PING = { count: 3, waitMs: 2000 } as const
-/** One port for each pair, apart from that of `lab iperf`. */
-const FIRST_PORT = 5301
+/** Covers two retransmissions of a SYN, milliseconds. Only traffic that is lost takes this long. */
+const WAIT_MS = 4000
 
 /** Sends traffic between all ordered pairs of pods at once. @throws FlanneletteError `host-command` */
 export async function checkTraffic(lab: Lab): Promise<PairCheck[]> {
-  for (const program of ['ping', 'iperf3']) if (!isInstalled(program)) throw new MissingProgramError(program)
-  const names = lab.pods.map(({ name }) => name)
-  const pairs = names.flatMap((from) => names.filter((to) => to !== from).map((to) => ({ from, to })))
-  return Promise.all(pairs.map(({ from, to }, index) => checkPair(lab, from, to, FIRST_PORT + index)))
+  const pods = lab.pods.map(({ name }) => lab.endpoint(name))
+  return Promise.all(pods.flatMap((from) => pods.filter((to) => to !== from).map((to) => checkPair(from, to))))
 }
 
-async function checkPair(lab: Lab, from: string, to: string, port: number): Promise<PairCheck> {
+async function checkPair(from: Endpoint, to: Endpoint): Promise<PairCheck> {
   // One answer is enough: path MTU discovery may cost a request.
-  const [ping, largePing, tcp] = await Promise.allSettled([
-    lab.ping(from, to, PING),
-    lab.ping(from, to, { ...PING, sizeBytes: LARGE_BYTES }),
-    lab.iperf(from, to, { seconds: 1, bitrate: '1M', lengthBytes: LARGE_BYTES, port }),
+  const options = { count: 3, anyAnswer: true, waitMs: WAIT_MS }
+  const where = { namespace: from.namespace }
+  const [small, large, tcp] = await Promise.all([
+    echo(to.address, options, where),
+    echo(to.address, { ...options, packetBytes: LARGE_BYTES }, where),
+    tcpEcho(from, to, LARGE_BYTES, WAIT_MS),
   ])
-  return {
-    from,
-    to,
-    ping: ping.status === 'fulfilled' && ping.value.received > 0,
-    largePing: largePing.status === 'fulfilled' && largePing.value.received > 0,
-    tcp: tcp.status === 'fulfilled' && tcp.value.bytes >= LARGE_BYTES,
-  }
+  return { from: from.name, to: to.name, ping: small.received > 0, largePing: large.received > 0, tcp }
 }

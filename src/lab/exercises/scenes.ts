@@ -1,4 +1,4 @@
-// What each exercise breaks in a lab, and the commands that repair it. catalog.ts has the texts.
+// What each exercise breaks in a lab, and the commands that repair it. ../exercise-catalog.ts has the texts.
 import { createHash } from 'node:crypto'
 import { parseIpv4, VXLAN_PORT } from '../../../dataplane/index.ts'
 import { run } from '../../host/command.ts'

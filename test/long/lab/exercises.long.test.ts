@@ -8,10 +8,10 @@ import { Lab } from '../../../src/lab/lab.ts'
 import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
-vi.setConfig({ maxConcurrency: 2 })
+vi.setConfig({ maxConcurrency: 3 })
 
-const LIMIT = { timeoutMs: 180_000 }
-const POLL = { timeout: LIMIT.timeoutMs }
+const LIMIT = { timeoutMs: 60_000 }
+const POLL = { timeout: 30_000 }
 const NOTHING = { ping: false, largePing: false, tcp: false }
 const EVERYTHING = { ping: true, largePing: true, tcp: true }
 const DROPS = flannelette('trace', '--last-drops')
@@ -51,15 +51,14 @@ test.concurrent.for(EXERCISE_NAMES)('%s is solved by the commands that solve sho
     const affected = (name === 'fdb' ? [host, peer] : [host]).map(podOf)
     const expected = ({ from, to }: PairCheck) =>
       affected.every((pod) => [from, to].includes(pod)) ? traffic : EVERYTHING
-    await vi.waitFor(async () => {
-      const result = await exercise(lab, 'check')
-      expect(result).toMatchObject({
-        passed: false,
-        exitCode: 1,
-        solutionShown: false,
-        pairs: result.pairs.map(expected),
-      })
-    }, POLL)
+    // A learner runs `check` once, so its first answer must be right.
+    const result = await exercise(lab, 'check')
+    expect(result).toMatchObject({
+      passed: false,
+      exitCode: 1,
+      solutionShown: false,
+      pairs: result.pairs.map(expected),
+    })
     const where = { host, peer, peerPod: podOf(peer), switch: 'switch' }[member]
     await expect.poll(async () => (await Lab.open(lab).exec(where, command, LIMIT)).stdout, POLL).toMatch(evidence)
 
@@ -70,6 +69,14 @@ test.concurrent.for(EXERCISE_NAMES)('%s is solved by the commands that solve sho
   expect(addresses.size).toBe(2)
   await exercise(lab, 'stop')
   expect(existingNamespaces(lab)).toEqual([])
+})
+
+test('list tells the cause only in JSON', async () => {
+  const list = (...flags: string[]) => run(flannelette('lab', 'exercise', 'list', ...flags))
+  expect(JSON.parse(await list('-o', 'json')).exercises).toMatchObject(EXERCISE_NAMES.map((name) => ({ name })))
+  const text = await list()
+  expect(text).toContain(EXERCISES.checksum.title)
+  expect(text).not.toMatch(new RegExp(EXERCISE_NAMES.join('|'), 'i'))
 })
 
 test('the lab neither shows nor heals the fault, and gives hints one by one', async () => {

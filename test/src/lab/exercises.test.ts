@@ -22,8 +22,10 @@ test('seeds reach every pair of hosts, and give addresses that end in the number
   }
 })
 
-test.each(EXERCISE_NAMES)('the page of %s has the texts of the catalog', (name) => {
+test.each(EXERCISE_NAMES)('the page of %s has the texts of the catalog, and the host of its seed', (name) => {
   const page = readFileSync(`docs/exercises/exercise-${EXERCISE_NAMES.indexOf(name) + 1}.md`, 'utf8')
+  const [, seed, host] = /With `--seed (\w+)`, (\w+) has the fault/.exec(page)!
+  expect(variantOf(name, seed!).host).toBe(host)
   const { title, story, prediction, explanation } = EXERCISES[name]
   for (const text of [title, story, prediction.question, ...prediction.choices, explanation]) {
     expect(page.replaceAll('\n', ' ')).toContain(text)

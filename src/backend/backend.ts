@@ -4,6 +4,7 @@ import type {
   OuterDf,
   PeerTraffic,
   RejectedSource,
+  SourceCheckMode,
   UnderlayAddress,
   WorkerDriver,
   WorkerTraces,
@@ -35,6 +36,8 @@ export interface BackendReport {
   readonly entropy: string
   /** DF of tunnel packets. */
   readonly outerDf: OuterDf
+  /** `off` for every dataplane but the engine. */
+  readonly sourceCheck: SourceCheckMode
   /**
    * Conditions of the backend as a whole. A condition that stops packets is `not-ready`, and is the reason of the paths that it
    * affects. With `host-unreadable` the backend reports device, routes and entries as it could read them last.

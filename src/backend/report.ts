@@ -13,6 +13,7 @@ export function emptyReport(dataplane: DataplaneName): BackendReport {
     driver: 'none',
     entropy: 'none',
     outerDf: 'clear',
+    sourceCheck: 'off',
     conditions: [],
     paths: NO_PATHS,
     features: [],

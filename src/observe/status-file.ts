@@ -47,6 +47,7 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     entropy: backend.entropy,
     driver: backend.driver,
     outerDf: backend.outerDf,
+    sourceCheck: backend.sourceCheck,
     features: Object.fromEntries(backend.features.map(({ name, on, why }) => [name, { on, why }])),
     store: {
       name: store.name,

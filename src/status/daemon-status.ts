@@ -1,6 +1,6 @@
 // The status document of a daemon, version 1: the content of its local socket and of status.json. Fields are added,
 // never renamed, and incompatible changes increment `version`. docs/status.schema.json describes it for other programs.
-import type { WorkerDriver } from '../../dataplane/index.ts'
+import type { SourceCheckMode, WorkerDriver } from '../../dataplane/index.ts'
 import type { FeatureName } from '../../dataplane/linux.ts'
 import type { ConditionStatus } from './condition-status.ts'
 import type { ConditionCode } from './conditions.ts'
@@ -32,6 +32,8 @@ export interface DaemonStatus {
   readonly driver: WorkerDriver | 'kernel' | 'none'
   /** DF of tunnel packets. */
   readonly outerDf: 'clear' | 'set'
+  /** `off` unless the dataplane is `userspace`; absent in the status of an earlier version. */
+  readonly sourceCheck?: SourceCheckMode
   /** Kernel features that the driver can use, by name; see dataplane/io/feature.ts. */
   readonly features: Readonly<Partial<Record<FeatureName, { readonly on: boolean; readonly why: string }>>>
   /**

@@ -254,7 +254,7 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   report(): BackendReport {
-    const { driver, outerDf } = this.#settings
+    const { driver, outerDf, sourceCheck } = this.#settings
     const node = this.#node
     const reason = this.#impairment()
     const conditions = [reason, this.#device.unreadable, this.#conflicts.unreadable].filter((one) => one !== null)
@@ -263,6 +263,7 @@ export class UserspaceBackend implements TunnelBackend {
       why: this.#options.why ?? null,
       driver,
       outerDf,
+      sourceCheck,
       entropy: this.#sockets === null ? 'none' : entropyOf(this.#sockets),
       conditions,
       // The engine accepts all peers at once: single subnets are pending only by conflicting routes.

@@ -46,6 +46,7 @@ export const HEALTHY: DaemonStatus = {
   entropy: '16 source ports',
   driver: 'offload',
   outerDf: 'clear',
+  sourceCheck: 'strict',
   features: { 'udp-gso': { on: true, why: 'granted by the kernel' } },
   store: { name: 'file:/store', reachable: true, why: '' },
   node: {

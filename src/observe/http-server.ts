@@ -8,11 +8,13 @@ export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
 
 /** Interval at which slow clients are checked, milliseconds. */
 const CHECK_MS = 2000
+/** Node cannot turn that check off. This is its longest interval, 25 days. */
+const NO_CHECK_MS = 2 ** 31 - 1
 /** Time for the last requests of a daemon that leaves its listeners to another one, milliseconds. */
 const DRAIN_MS = 500
 
 export interface HttpLimits {
-  /** Longest time in which a request must be received, milliseconds. */
+  /** Longest time in which a request must be received, milliseconds; 0: no limit, and no periodic check. */
   readonly requestMs: number
   /** A client that reads nothing of its answer for so many milliseconds is disconnected; 0: never. */
   readonly silenceMs: number
@@ -29,9 +31,10 @@ export type Answer = (url: URL, response: ServerResponse) => void | Promise<void
 
 /** A server that does not listen yet. It emits `invalidPath` for a request that does not reach `answer`. */
 export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMITS): Server {
-  const connectionsCheckingInterval = Math.min(CHECK_MS, limits.requestMs)
+  const connectionsCheckingInterval = limits.requestMs === 0 ? NO_CHECK_MS : Math.min(CHECK_MS, limits.requestMs)
   const server = createServer(
-    { connectionsCheckingInterval, maxHeaderSize: limits.headerBytes },
+    // `answer` checks the Host header: Node would refuse without a reason.
+    { connectionsCheckingInterval, maxHeaderSize: limits.headerBytes, requireHostHeader: false },
     (request, response) => {
       request.resume()
       const url = urlOf(request.url)

@@ -1,5 +1,5 @@
 // Dropped packets by direction and reason, read from the counters of a status.
-import { DROP_REASON_NAMES, DROP_REASONS } from '../../dataplane/index.ts'
+import { DROP_REASON_NAMES, DROP_REASONS, type DropReason } from '../../dataplane/index.ts'
 import type { DaemonStatus } from './daemon-status.ts'
 
 /** Placeholder reason of the kernel dataplane, which only reports a number. */
@@ -7,8 +7,7 @@ const KERNEL_REASON = 'kernel'
 
 export interface DropCount {
   readonly direction: 'outbound' | 'inbound'
-  /** A DropReason, or {@link KERNEL_REASON}. */
-  readonly reason: string
+  readonly reason: DropReason | typeof KERNEL_REASON
   readonly packets: number
   /** One sentence. */
   readonly about: string

@@ -35,7 +35,8 @@ export interface TrafficTotals {
   readonly sentBytes: number
   readonly receivedPackets: number
   readonly receivedBytes: number
-  readonly drops: Readonly<Partial<Record<DropReason, number>>>
+  /** `kernel`: by a kernel VTEP, which reports no reason. */
+  readonly drops: Readonly<Partial<Record<DropReason | 'kernel', number>>>
 }
 
 export interface LeaseRow {

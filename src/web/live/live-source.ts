@@ -24,10 +24,11 @@ export const liveSource: ClusterSource = {
   },
   watchJourneys(filter, watcher) {
     let recent: RecentJourneys = { journeys: [], omitted: 0 }
-    const onValue = (added: RecentJourneys['journeys'][]) => {
-      const all = recent.journeys.concat(...added)
+    const onValue = (added: RecentJourneys[]) => {
+      const all = recent.journeys.concat(added.flatMap(({ journeys }) => journeys))
+      const skipped = added.reduce((sum, { omitted }) => sum + omitted, 0)
       const journeys = all.slice(-MOST_JOURNEYS)
-      recent = { journeys, omitted: recent.omitted + all.length - journeys.length }
+      recent = { journeys, omitted: recent.omitted + skipped + all.length - journeys.length }
       watcher.onValue(recent)
     }
     const path = `journeys?${new URLSearchParams({ filter })}`

@@ -83,7 +83,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
         )}
         <Card
           title="Drops since the start"
-          about="Counted by the engine. Losses in the underlay or in a kernel VTEP are not listed."
+          about="Counted by the VTEPs. Losses in the underlay or in a firewall are not listed."
         >
           <Table
             name="Drops by reason"
@@ -94,7 +94,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
                 {reason}
               </b>,
               total.toLocaleString('en'),
-              DROP_REASONS[reason].about,
+              reason === 'kernel' ? 'dropped by a kernel VTEP, which reports no reason' : DROP_REASONS[reason].about,
             ])}
           />
         </Card>
@@ -105,7 +105,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
 
 /** Returns the reasons that have occurred on `hosts`. */
 function dropsOf(latest: Sample, hosts: readonly string[]) {
-  return DROP_REASON_NAMES.flatMap((reason) => {
+  return [...DROP_REASON_NAMES, 'kernel' as const].flatMap((reason) => {
     const counter: Counter = (totals) => totals.drops[reason] ?? 0
     const [total] = totalsOf([latest], hosts, counter)
     return total ? [{ reason, counter, total }] : []

@@ -6,8 +6,11 @@ import type { Journey } from '../../trace/journey/journey.ts'
 
 export interface ClusterReader {
   snapshot(): Promise<ClusterSnapshot>
-  /** Resolves when the daemons record. The journeys end after the signal, or when the set of daemons changes. */
-  trace(filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey> | Iterable<Journey>>
+  /**
+   * Resolves when the daemons record. The journeys end after the signal, or when the set of daemons changes.
+   * `gap` stands for records that a daemon has discarded.
+   */
+  trace(filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey | 'gap'> | Iterable<Journey | 'gap'>>
   tables(host: string): Promise<HostTables>
   why(from: string, to: string, packet: PacketOptions): Promise<WhyAnswer>
 }

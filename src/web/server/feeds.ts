@@ -3,15 +3,18 @@ import type { ServerResponse } from 'node:http'
 import { setTimeout as pause } from 'node:timers/promises'
 import { inOneLine } from '../../base/errors.ts'
 import { encodeEvent, type PageEvent } from '../events.ts'
+import type { RecentJourneys } from '../source.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 
 /** Pause between two runs of a producer, milliseconds. */
 const PAUSE_MS = 1000
 /** A viewer with more unsent bytes is disconnected. */
 const BACKLOG_BYTES = 2 << 20
-/** Most that a trace sends in a second. */
-const TRACE_BUDGET = { journeys: 200, bytes: 1 << 20 }
-const TOO_FAST = 'packets come too fast, so the list has gaps; narrow the filter'
+/** Most journeys that a trace sends in a second, most that it reads, and most bytes that it sends. */
+const TRACE_BUDGET = { sent: 200, read: 1000, bytes: 1 << 20 }
+/** Longest delay of the number of skipped journeys, milliseconds. */
+const SKIPPED_DELAY_MS = 250
+const TOO_FAST = 'packets come too fast to be counted, so the list has gaps; narrow the filter'
 
 export type Producer = (feed: Feed, signal: AbortSignal) => Promise<void>
 
@@ -75,20 +78,31 @@ export function snapshots(reader: ClusterReader): Producer {
   return async (feed) => feed.setState({ value: await reader.snapshot() })
 }
 
-/** Ends a trace that exceeds its budget: reading it slowly would show ever older packets, and keep the workers recording. */
+/**
+ * Counts the journeys that it may not send. Ends a trace that exceeds the rest of its budget: reading it slowly would show
+ * ever older packets, and keep the workers recording.
+ */
 export function journeys(reader: ClusterReader, filter: string): Producer {
   let gapMs = -Infinity
   const notice = () => (performance.now() - gapMs < 5 * PAUSE_MS ? { problem: TOO_FAST } : {})
+  const eventOf = (value: RecentJourneys) => ({ value, ...notice() })
   return async (feed, signal) => {
     const trace = await reader.trace(filter, signal)
-    feed.setState({ value: [], ...notice() })
+    feed.setState(eventOf({ journeys: [], omitted: 0 }))
+    let omitted = 0
+    const sendOmitted = () => {
+      feed.send(eventOf({ journeys: [], omitted }))
+      omitted = 0
+    }
     let left = { ...TRACE_BUDGET, untilMs: 0 }
     for await (const journey of trace) {
       if (performance.now() > left.untilMs) left = { ...TRACE_BUDGET, untilMs: performance.now() + 1000 }
-      left.bytes -= feed.send({ value: [journey], ...notice() }).length
-      if (--left.journeys > 0 && left.bytes > 0) continue
-      gapMs = performance.now()
-      return feed.setState(notice())
+      if (journey === 'gap' || left.read-- === 0 || left.bytes <= 0) {
+        gapMs = performance.now()
+        return feed.setState(notice())
+      }
+      if (left.sent-- > 0) left.bytes -= feed.send(eventOf({ journeys: [journey], omitted: 0 })).length
+      else if (omitted++ === 0) setTimeout(sendOmitted, SKIPPED_DELAY_MS).unref()
     }
   }
 }

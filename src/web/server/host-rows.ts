@@ -1,9 +1,10 @@
 // Converts the status and the tables of one daemon to the rows of the page.
-import { DROP_REASON_NAMES, type DropReason, formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
+import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import type { LeaseStatus } from '../../status/lease-status.ts'
 import type { HostSnapshot, HostTables, LeaseRow, TrafficTotals } from '../../trace/cluster.ts'
 import { askEngines, askHistory } from '../../trace/daemon-tables.ts'
@@ -11,14 +12,6 @@ import type { EngineState } from '../../trace/simulate.ts'
 
 type Node = NonNullable<DaemonStatus['node']>
 type Rows = Omit<HostTables, 'history'>
-
-/** The counters of each reason. */
-const DROP_COUNTERS = DROP_REASON_NAMES.flatMap((reason) =>
-  ['outbound.dropped', 'outbound.lost', 'inbound.dropped', 'inbound.lost'].map((kind) => ({
-    reason,
-    name: `${kind}.${reason}`,
-  })),
-)
 
 /** Returns each text once, without the empty ones. */
 export function distinct(...texts: (string | null | undefined)[]): string[] {
@@ -43,24 +36,33 @@ export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapsh
 }
 
 export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
-  const { lease, node, dataplane, health, state, conditions = [] } = status
-  const vtep = node && lease?.backendType === 'vxlan' ? { MAC: node.mac, VNI: `${node.vni}` } : {}
+  const { lease, dataplane, health, state, conditions = [] } = status
   return {
     ...hostOfLease(name, lease),
     dataplane,
     state: (health?.ready ?? state === 'ready') ? 'ready' : 'not-ready',
     conditions: conditions.map(({ message }) => message),
-    settings: node === null ? {} : { ...vtep, ...(node.port > 0 ? { port: `${node.port}` } : {}), MTU: `${node.mtu}` },
+    settings: settingsOf(status),
     traffic: trafficOf(status),
+  }
+}
+
+function settingsOf({ node, lease, sourceCheck }: DaemonStatus): HostSnapshot['settings'] {
+  if (node === null) return {}
+  return {
+    ...(lease?.backendType === 'vxlan' && { MAC: node.mac, VNI: `${node.vni}` }),
+    ...(node.port > 0 && { port: `${node.port}` }),
+    MTU: `${node.mtu}`,
+    ...(sourceCheck && { 'source check': sourceCheck }),
   }
 }
 
 function trafficOf({ counters }: DaemonStatus): TrafficTotals | null {
   const sentPackets = counters['outbound.packets.passed']
   if (sentPackets === undefined) return null
-  const drops: Partial<Record<DropReason, number>> = {}
-  for (const { reason, name } of DROP_COUNTERS)
-    if (counters[name]) drops[reason] = (drops[reason] ?? 0) + counters[name]
+  const drops: Partial<Record<DropCount['reason'], number>> = {}
+  for (const { reason, packets } of dropCounts(counters))
+    if (packets > 0) drops[reason] = (drops[reason] ?? 0) + packets
   return {
     sentPackets,
     sentBytes: counters['outbound.bytes.passed'] ?? 0,

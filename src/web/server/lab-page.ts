@@ -81,19 +81,19 @@ function leasesOf(hosts: readonly HostReport[]): LeaseRow[] {
     .sort((a, b) => a.host.localeCompare(b.host, 'en', { numeric: true }))
 }
 
-async function traceLab(name: string, filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey>> {
+async function traceLab(name: string, filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey | 'gap'>> {
   const before = startedDaemons(name)
   const { daemons, names } = await labDaemons(name)
   const { program } = await selectJourneys(filter, {}, names)
   const stop = new AbortController()
   const options = { snapBytes: SNAP_BYTES, maxDelayMs: MAX_DELAY_MS, signal: stop.signal }
   const source = await followJourneys(daemons, names, program === null ? options : { ...options, filter: program })
-  async function* untilChange(): AsyncGenerator<Journey> {
+  async function* untilChange(): AsyncGenerator<Journey | 'gap'> {
     const abort = () => stop.abort()
     const timer = setInterval(() => (signal.aborted || startedDaemons(name) !== before) && abort(), DAEMON_CHECK_MS)
     signal.addEventListener('abort', abort)
     try {
-      yield* source.journeys
+      for await (const journey of source.journeys) yield source.lostRecords > 0 ? 'gap' : journey
     } finally {
       clearInterval(timer)
       signal.removeEventListener('abort', abort)

@@ -93,11 +93,16 @@ function snapshotOf(status: DaemonStatus): ClusterSnapshot {
 }
 
 /** One node has no frames to match, and so needs no timer. */
-async function* journeysOf(node: TracedNode, stream: TraceStream, signal: AbortSignal): AsyncGenerator<Journey> {
+async function* journeysOf(
+  node: TracedNode,
+  stream: TraceStream,
+  signal: AbortSignal,
+): AsyncGenerator<Journey | 'gap'> {
   const joiner = new StepJoiner(node, stream.wallOffsetNs)
   const listener = addAbortListener(signal, stream.close)
   try {
     for await (const batch of stream) {
+      if (batch.lost > 0) yield 'gap'
       const traces = batch.heartbeatNs === undefined ? joiner.add(batch) : joiner.endTurn()
       for (const trace of traces) yield journeyOf([trace])
     }

@@ -3,14 +3,14 @@
 //
 //   GET /TOKEN/, app.js, app.css                        the page
 //   GET /TOKEN/cluster                                  events: a snapshot each second
-//   GET /TOKEN/journeys?filter                          events: lists of new journeys
+//   GET /TOKEN/journeys?filter                          events: new journeys, and the number of skipped ones
 //   GET /TOKEN/tables?host, why?from&to&protocol&sizeBytes   one event
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type IncomingMessage, type Server, type ServerResponse, STATUS_CODES } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
@@ -50,10 +50,6 @@ const REFUSALS = {
   'large-headers': [431, 'the path and the headers are too long'],
 } as const
 type Refusal = keyof typeof REFUSALS
-const PARSER_REFUSALS: Readonly<Record<string, Refusal>> = {
-  HPE_HEADER_OVERFLOW: 'large-headers',
-  ERR_HTTP_REQUEST_TIMEOUT: 'slow-request',
-}
 
 const SECURITY_HEADERS = {
   'content-security-policy':
@@ -93,14 +89,15 @@ export class WebServer {
     this.#reader = reader
     this.#token = Buffer.from(token ?? randomBytes(16).toString('hex'))
     this.#allowedHosts = allowedHosts
-    const limits = { ...HTTP_LIMITS, requestMs }
+    const limits = { ...HTTP_LIMITS, requestMs: 0 }
     this.#server = createHttpServer((url, response) => this.#answer(url, response), limits)
+    this.#limitRequestTime(requestMs)
     this.#server.on('invalidPath', () => this.#count('path'))
     this.#server.on('connect', (_, socket) => this.#refuseConnection(socket, 'method'))
+    this.#server.on('checkExpectation', ({ socket }) => this.#refuseConnection(socket, 'malformed'))
     this.#server.on('clientError', ({ code = '' }: NodeJS.ErrnoException, socket) => {
-      const refusal = PARSER_REFUSALS[code] ?? (code.startsWith('HPE_') ? 'malformed' : null)
-      if (refusal === null) socket.destroy()
-      else this.#refuseConnection(socket, refusal)
+      if (!code.startsWith('HPE_')) socket.destroy()
+      else this.#refuseConnection(socket, code === 'HPE_HEADER_OVERFLOW' ? 'large-headers' : 'malformed')
     })
   }
 
@@ -127,6 +124,26 @@ export class WebServer {
   close(): Promise<void> {
     for (const feed of this.#feeds.values()) feed.end()
     return drainServer(this.#server)
+  }
+
+  /** Uses a timer for each awaited request: Node's periodic check would wake a daemon that has no viewer. */
+  #limitRequestTime(requestMs: number): void {
+    const timers = new WeakMap<Socket, NodeJS.Timeout>()
+    const cancel = (socket: Socket) => clearTimeout(timers.get(socket))
+    const awaitRequest = (socket: Socket) => {
+      cancel(socket)
+      if (!socket.writable) return
+      const { bytesRead } = socket
+      // Browsers hold spare connections, on which no request has begun.
+      const expire = () =>
+        socket.bytesRead > bytesRead ? this.#refuseConnection(socket, 'slow-request') : socket.destroy()
+      timers.set(socket, setTimeout(expire, requestMs))
+    }
+    this.#server.on('connection', (socket) => awaitRequest(socket.on('close', () => cancel(socket))))
+    this.#server.on('request', ({ socket }, response) => {
+      cancel(socket)
+      response.on('finish', () => awaitRequest(socket))
+    })
   }
 
   #answer({ pathname, searchParams }: URL, response: ServerResponse): void {

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import type { ClusterSnapshot, HostTables } from '../../../src/trace/cluster.ts'
-import type { Journey } from '../../../src/trace/journey/journey.ts'
+import type { RecentJourneys } from '../../../src/web/source.ts'
 import { readyDaemon, startDaemon } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd } from '../../support/lab/lab-under-test.ts'
 import { replace } from '../../support/scenarios/takeover.ts'
@@ -12,6 +12,8 @@ import { nodeWithPage, WEB_FLAG } from '../../support/web/node-page.ts'
 import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
 
 const SOON = { timeout: 30_000 }
+
+const journeysIn = (values: RecentJourneys[]) => values.flatMap(({ journeys }) => journeys)
 
 test('the demo and lab web print URLs that show the lab, also after the crash of a daemon', async () => {
   downAtEnd('webdemo')
@@ -34,10 +36,10 @@ test('the demo and lab web print URLs that show the lab, also after the crash of
   expect(await answerOf(`${url}why?from=pod1.1&to=pod3.1&protocol=icmp&sizeBytes=84`)).toMatchObject({ verdict: 'yes' })
   expect(await answerOf(`${url}why?from=pod1.1&to=pod3.1&protocol=icmp&sizeBytes=x`)).toContain('65535')
 
-  const { values } = await watch<Journey[]>(`${url}journeys?filter=icmp and src host pod1.1`)
+  const { values } = await watch<RecentJourneys>(`${url}journeys?filter=icmp and src host pod1.1`)
   const pathsOfPing = async () => {
     await lab.ping('pod1.1', 'pod3.1')
-    return values.flat().map(({ traces }) => traces.map(({ node }) => node.name).join())
+    return journeysIn(values).map(({ traces }) => traces.map(({ node }) => node.name).join())
   }
   await expect.poll(pathsOfPing, SOON).toContain('host1,host3')
   await lab.fault({ kind: 'crash', host: 'host3' })
@@ -46,6 +48,13 @@ test('the demo and lab web print URLs that show the lab, also after the crash of
   await lab.heal()
   values.length = 0
   await expect.poll(pathsOfPing, SOON).toContain('host1,host3')
+
+  const hostWith = (kind: string) => cluster.values.at(-1)!.hosts.find(({ dataplane }) => dataplane === kind)!
+  expect(['userspace', 'kernel'].map((kind) => hostWith(kind).settings['source check'])).toEqual(['strict', 'off'])
+  const { name, pods } = hostWith('kernel')
+  await lab.exec(name, ['ip', 'route', 'add', 'unreachable', publicIp])
+  await lab.ping(pods[0]!.name, 'pod3.1', { waitMs: 100 })
+  await expect.poll(() => hostWith('kernel').traffic?.drops.kernel, SOON).toBeGreaterThan(0)
   expect([await interrupt(), await demo.interrupt()]).toEqual([0, 0])
 })
 
@@ -65,14 +74,17 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   expect(await answerOf(`${url}why?${question}`)).toMatchObject({ verdict: 'not-here' })
   const named = await watch(`${url}journeys?filter=host example.org`)
   await expect.poll(() => named.problems[0], SOON).toContain('cannot use this filter')
-  const { values, problems } = await watch<Journey[]>(`${url}journeys?filter=icmp`)
-  const ping = (...flags: string[]) =>
-    attempt(['ping', ...flags, peer.overlayAddress], { namespace: host.namespace, timeoutMs: 120_000 })
-  await expect.poll(() => values, SOON).toEqual([[]])
+  const { values, problems } = await watch<RecentJourneys>(`${url}journeys?filter=icmp`)
+  const ping = (...flags: string[]) => attempt(['ping', ...flags, peer.overlayAddress], { namespace: host.namespace })
+  await expect.poll(() => values, SOON).toHaveLength(1)
   await ping('-c1')
-  await expect.poll(() => values.flat().map(({ verdict }) => verdict), SOON).toEqual(['sent', 'delivered'])
+  await expect.poll(() => journeysIn(values).map(({ verdict }) => verdict), SOON).toEqual(['sent', 'delivered'])
+  await ping('-fqc300')
+  const counted = () => values.reduce((sum, { journeys, omitted }) => sum + journeys.length + omitted, 0)
+  await expect.poll(counted, SOON).toBe(602)
   expect((await ping('-fqc5000', '-l20')).stdout).toContain('5000 received')
-  await expect.poll(() => problems[0], SOON).toContain('the list has gaps')
+  // On a slow machine the flood stays within the budget.
+  await expect.poll(() => problems.join().includes('the list has gaps') || counted() === 10_602, SOON).toBe(true)
 
   expect((await next.end('SIGTERM')).exitCode).toBe(0)
   expect(existsSync(urlFile)).toBe(false)

@@ -1,5 +1,6 @@
 // The server of the page over real connections, with a reader that records what it is asked.
 
+import { createHook } from 'node:async_hooks'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -10,6 +11,7 @@ import { usageError } from '../../../src/base/errors.ts'
 import type { Journey } from '../../../src/trace/journey/journey.ts'
 import type { ClusterReader } from '../../../src/web/server/cluster-reader.ts'
 import { WebServer } from '../../../src/web/server/web-server.ts'
+import type { RecentJourneys } from '../../../src/web/source.ts'
 import { answerOf, watch } from '../../support/web/served-page.ts'
 
 const JOURNEY = { timeNs: 2n ** 70n, bytes: Uint8Array.of(0, 10, 255), text: 'a\n\n→' } as unknown as Journey
@@ -70,6 +72,12 @@ const HOSTILE = [
   ['large-headers', /431.*too long/s, [request(`GET /${'a'.repeat(20_000)}`), request('GET /', 'a'.repeat(20_000))]],
   ['long-filter', /414.*longer than 256/s, [request(`GET /secret/journeys?filter=${'a'.repeat(257)}`)]],
   ['malformed', /400.*not valid HTTP/s, ['\x16\x03\x01\0', request('GET /secret/', 'localhost', 'a b\r\n')]],
+  ['malformed', /400.*not valid HTTP/s, [request('GET /secret/', 'localhost', 'Expect: x\r\n')]],
+  [
+    'token',
+    /403.*token is missing/s,
+    ['GET / HTTP/1.1\r\n\r\n', request('GET /', 'localhost', 'Connection: upgrade\r\nUpgrade: websocket\r\n')],
+  ],
   ['pipelined', /400.*wait for an answer/s, [request('GET /secret/') + request('GET /secret/cluster')]],
 ] as const
 
@@ -80,7 +88,7 @@ test.each(HOSTILE)('%s: answers %s, counts it, and reads nothing', async (reason
   for (const method of Object.values(reader)) expect(method).not.toHaveBeenCalled()
 })
 
-test('2,000 hostile requests leave no memory behind', { timeout: 120_000 }, async () => {
+test('2,400 hostile requests leave no memory behind', { timeout: 60_000 }, async () => {
   const { send } = await serve()
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc')
@@ -95,9 +103,30 @@ test('2,000 hostile requests leave no memory behind', { timeout: 120_000 }, asyn
   expect((await bytesAfter(200)) - before).toBeLessThan(1 << 20)
 })
 
-test('a request that does not end is refused', async () => {
-  const { send } = await serve(200)
-  expect(await send('GET /secret/ HTTP/1.1\r\n')).toMatch(/408.*in time/s)
+test('a request that does not end is refused, also after a good one; a stream and a spare connection are not', async () => {
+  const { url, open, send, refusals } = await serve(1000)
+  const { values } = await watch(`${url}cluster`)
+  const unfinished = 'GET /secret/ HTTP/1.1\r\n'
+  const reused = open(request('GET /secret/refusals')).once('data', () => reused.write(unfinished))
+  const [slow, spare] = await Promise.all([send(unfinished), send(''), once(reused, 'close')])
+  expect([slow, spare]).toEqual([expect.stringMatching(/408.*in time/s), ''])
+  expect(await refusals()).toEqual({ 'slow-request': 2 })
+  await expect.poll(() => values.length).toBeGreaterThan(values.length)
+})
+
+test('no timer fires in a server without clients', async () => {
+  const timers = new Set<number>()
+  let fired = 0
+  let isStarting = true
+  const hook = createHook({
+    init: (id, type) => isStarting && type === 'Timeout' && timers.add(id),
+    before: (id) => timers.has(id) && fired++,
+  }).enable()
+  onTestFinished(() => void hook.disable())
+  await serve(100)
+  isStarting = false
+  await pause(2200)
+  expect(fired).toBe(0)
 })
 
 test('the page may load only its own files, also without the final slash', async () => {
@@ -112,8 +141,8 @@ test('the page may load only its own files, also without the final slash', async
 test('viewers share a trace, and nothing is read after the last has left', async () => {
   const { url, reader } = await serve()
   const viewers = [await watch(`${url}cluster`), await watch(`${url}journeys`), await watch(`${url}journeys`)]
-  await expect.poll(() => viewers[1]!.values).toEqual([[], [JOURNEY]])
-  await expect.poll(() => viewers[2]!.values).toEqual([[]])
+  await expect.poll(() => viewers[1]!.values).toMatchObject([{ journeys: [] }, { journeys: [JOURNEY] }])
+  await expect.poll(() => viewers[2]!.values).toEqual([{ journeys: [], omitted: 0 }])
   for (const { close } of viewers) close()
   await expect.poll(() => reader.trace.mock.calls[0]![1].aborted).toBe(true)
   reader.snapshot.mockClear()
@@ -129,12 +158,23 @@ test('a fifth filter is refused', async () => {
   expect(await refusals()).toEqual({ traces: 1 })
 })
 
-test('a flood of packets is cut at 200, and the viewer is told', async () => {
+test.each([
+  { packets: 700, omitted: 500, hasGaps: false },
+  { packets: 10_000, omitted: 800, hasGaps: true },
+])('of $packets packets at once, 200 are sent and $omitted counted', async ({ packets, omitted, hasGaps }) => {
   const { url, reader } = await serve()
-  reader.trace.mockResolvedValue([]).mockResolvedValueOnce(Array(10_000).fill(JOURNEY))
-  const { values, problems } = await watch(`${url}journeys`)
+  reader.trace.mockResolvedValue([]).mockResolvedValueOnce(Array(packets).fill(JOURNEY))
+  const { values, problems } = await watch<RecentJourneys>(`${url}journeys`)
+  await expect.poll(() => values.filter((value) => value.omitted > 0)).toEqual([{ journeys: [], omitted }])
+  expect(values.flatMap(({ journeys }) => journeys)).toHaveLength(200)
+  expect(problems.join().includes('the list has gaps')).toBe(hasGaps)
+})
+
+test('the viewer is told when a daemon has discarded records', async () => {
+  const { url, reader } = await serve()
+  reader.trace.mockResolvedValue([JOURNEY, 'gap'])
+  const { problems } = await watch(`${url}journeys`)
   await expect.poll(() => problems[0]).toContain('the list has gaps')
-  expect(values.flat()).toHaveLength(200)
 })
 
 test('a viewer that does not read is disconnected', async () => {

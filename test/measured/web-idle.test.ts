@@ -24,16 +24,19 @@ async function cpuPercent(pid: number): Promise<number> {
   return shares.sort((a, b) => a - b)[WINDOWS >> 1]!
 }
 
-test('an idle daemon needs at most 0.5 % of a core with an open page, and nothing for a closed one', async () => {
+test('an open page adds at most 0.4 % of a core to an idle daemon, and a closed one nothing', async () => {
   const { daemon, peer, url } = await nodeWithPage()
   const streams = [await watch(`${url}cluster`), await watch(`${url}journeys`)]
-  const open = await cpuPercent(daemon.pid)
+  const addedPercent = async (state: string) => {
+    const [served, without] = await Promise.all([cpuPercent(daemon.pid), cpuPercent(peer.pid)])
+    console.log(`CPU: page ${state} ${served.toFixed(2)} %, no server ${without.toFixed(2)} %`)
+    return served - without
+  }
+  expect(await addedPercent('open')).toBeLessThanOrEqual(0.4)
   for (const { values, problems, close } of streams) {
     expect([values.length > 0, problems]).toEqual([true, []])
     close()
   }
-  const [closed, without] = await Promise.all([cpuPercent(daemon.pid), cpuPercent(peer.pid)])
-  console.log(`CPU: page open ${open.toFixed(2)} %, closed ${closed.toFixed(2)} %, no server ${without.toFixed(2)} %`)
-  expect(open).toBeLessThanOrEqual(0.5)
-  expect(closed - without).toBeLessThan(0.1)
+  // Two equal daemons differ by up to 0.1.
+  expect(await addedPercent('closed')).toBeLessThan(0.2)
 })

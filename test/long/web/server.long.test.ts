@@ -80,11 +80,11 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   await ping('-c1')
   await expect.poll(() => journeysIn(values).map(({ verdict }) => verdict), SOON).toEqual(['sent', 'delivered'])
   await ping('-fqc300')
-  const counted = () => values.reduce((sum, { journeys, omitted }) => sum + journeys.length + omitted, 0)
-  await expect.poll(counted, SOON).toBe(602)
+  const packets = () => values.reduce((sum, { journeys, omitted }) => sum + journeys.length + omitted, 0)
+  await expect.poll(packets, SOON).toBe(602)
   expect((await ping('-fqc5000', '-l20')).stdout).toContain('5000 received')
   // On a slow machine the flood stays within the budget.
-  await expect.poll(() => problems.join().includes('the list has gaps') || counted() === 10_602, SOON).toBe(true)
+  await expect.poll(() => problems.join().includes('the list has gaps') || packets() === 10_602, SOON).toBe(true)
 
   expect((await next.end('SIGTERM')).exitCode).toBe(0)
   expect(existsSync(urlFile)).toBe(false)

@@ -34,7 +34,7 @@ export function stagesOf(journey: Journey): Stage[] {
   for (const trace of leadingTraces(journey)) {
     const isSameFrame = first.frames.length === 1 || trace.id === first.frames[0]?.id
     let packet = (isSameFrame && stages.findLast((stage) => stage.trace === first)?.packet) || null
-    for (const { row, details } of groupedRows(stepRows(trace, first.timeNs, false))) {
+    for (const { row, details } of groupedRows(stepRows(trace, first.timeNs, false, 'the pcapng file has them'))) {
       const next = row.recorded === undefined ? null : packetAfter(trace, row.recorded, packet === null)
       const before = next?.recorded.step.kind === 'icmp-answer' ? null : packet
       packet = next ?? packet

@@ -34,8 +34,8 @@ export function elapsedText(nanoseconds: bigint): string {
   return Math.abs(microseconds) < 10_000 ? `${microseconds} µs` : `${(microseconds / 1000).toFixed(1)} ms`
 }
 
-/** Times count from `startNs`. Without `allSegments` one row stands for the segments behind the first. */
-export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boolean): StepRow[] {
+/** Times count from `startNs`. Without `allSegments` one row stands for the segments behind the first, with `hint`. */
+export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boolean, hint = '-v shows them'): StepRow[] {
   const rows = trace.direction === 'outbound' ? natRows(trace.nat) : []
   let before = trace.steps[0]!.step
   if (STEPS[before.kind].number !== 1) rows.push(detail('…', 'earlier steps not kept'))
@@ -52,7 +52,7 @@ export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boole
     if (step.kind === 'encap' && frames++ === 0) {
       rows.push(...headerRows(trace, step))
       const more = trace.frames.length - 1
-      if (!allSegments && more > 0) rows.push(detail('…', `${pluralize(more, 'more segment')}; -v shows them`))
+      if (!allSegments && more > 0) rows.push(detail('…', `${pluralize(more, 'more segment')}; ${hint}`))
     }
     if (STEPS[step.kind].number > 0) before = step
   }

@@ -69,7 +69,7 @@ export function stepSentence(step: Step): string {
     case 'checksum':
       return `transport checksum ${step.verdict}`
     case 'encap':
-      return `${step.headerLength} bytes of tunnel header in front, outer ECN ${ecnText(step.outerTos)}`
+      return `${step.headerLength} bytes of tunnel header in front${step.outerTos & 3 ? `, outer ECN ${ecnText(step.outerTos)}` : ''}`
     case 'send':
       return `${pluralize(step.packets, 'packet')}, ${step.bytes} bytes to ${endpoint(step)}${outcome(step.errno)}`
     case 'receive':

@@ -22,7 +22,7 @@ test('two readers get every numbered step of a ping, in order and with the value
     `3 lookup       10.244.2.2 is behind 10.244.2.0/24 → 192.168.56.12 (VTEP ${mac}) (table generation ${generation})`,
     '4 fit          84 bytes, the tunnel MTU is 1450',
     '5 segment      skipped: one packet, its checksum is complete',
-    '6 encap        22 bytes of tunnel header in front, outer ECN Not-ECT',
+    '6 encap        22 bytes of tunnel header in front',
     '7 send         1 packet, 106 bytes to 192.168.56.12:8472',
     'host2',
     expect.stringMatching(/^1 receive +106 bytes from 192\.168\.56\.11:\d+$/),

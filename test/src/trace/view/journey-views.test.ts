@@ -41,7 +41,7 @@ test('a tree shows one segment, with -v all, with -vv the bytes', () => {
                     FDB        0a:00:00:00:00:02 dev flannel.1 dst 192.0.2.2 self permanent
          +2 µs  4 fit          140 bytes, the tunnel MTU is 1450
          +3 µs  5 segment      segment 1: 140 bytes
-         +4 µs  6 encap        22 bytes of tunnel header in front, outer ECN Not-ECT
+         +4 µs  6 encap        22 bytes of tunnel header in front
                     outer      192.0.2.1 → 192.0.2.2:8472, VNI 1
                     size       140 + 14 Ethernet + 8 VXLAN + 8 UDP + 20 IPv4 = 190 bytes
                   …            2 more segments; -v shows them

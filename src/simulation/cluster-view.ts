@@ -1,8 +1,8 @@
 // A simulated cluster in the forms that the web page shows.
-import { formatAddress, formatIpv4, formatMac, formatPrefix } from '../../dataplane/index.ts'
+import { formatIpv4, formatMac, formatPrefix } from '../../dataplane/index.ts'
 import { identityInWords, nameOf } from '../lease/lease.ts'
 import { describeConflict } from '../lease/peer-selection.ts'
-import type { ActiveFault, HostSnapshot, HostTables, LeaseRow } from '../trace/cluster.ts'
+import type { ActiveFault, HostSnapshot, LeaseRow } from '../trace/cluster.ts'
 import type { AddressNames } from '../trace/packet-trace.ts'
 import { settingTexts } from './action-text.ts'
 import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
@@ -35,20 +35,6 @@ export function storedLease({ name, lease }: Pick<HostState, 'name' | 'lease'>):
   const { vtepMac } = lease.tunnels[0]
   const mac = vtepMac === null ? '' : formatMac(vtepMac)
   return [{ host: name, subnet: nameOf(lease), publicIp: identityInWords(lease.attributes), mac, expires: null }]
-}
-
-export function simulatedTables({ entries, node, history }: SimulatedHost): HostTables {
-  const vteps = node.encapsulation === 'vxlan' ? entries : []
-  return {
-    origin: 'engine',
-    routes: entries.map(({ prefix, vtep }) => {
-      const via = formatAddress(node.encapsulation === 'vxlan' ? prefix.address : vtep.underlayAddress)
-      return { subnet: formatPrefix(prefix), via, device: node.device }
-    }),
-    neighbours: vteps.map(({ prefix, vtep }) => ({ address: formatAddress(prefix.address), mac: formatMac(vtep.mac) })),
-    fdb: vteps.map(({ vtep }) => ({ mac: formatMac(vtep.mac), destination: formatAddress(vtep.underlayAddress) })),
-    history: history.current,
-  }
 }
 
 export function simulatedNames(state: ClusterState): AddressNames {

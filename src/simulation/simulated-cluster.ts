@@ -19,7 +19,7 @@ import { PacketReceiver, type PodMessage, packetsOf } from './pod-packets.ts'
 import { type Draw, drawsOf } from './random.ts'
 import type { Action, Send } from './scenario.ts'
 import { SimulatedHost } from './simulated-host.ts'
-import { arrivingCopies, type Discard, underlayObstacle } from './underlay.ts'
+import { answersDirectly, arrivingCopies, type Discard, underlayObstacle } from './underlay.ts'
 
 /** What happened to one packet or fragment. */
 export interface Transit {
@@ -27,6 +27,8 @@ export interface Transit {
   readonly leg: 'request' | 'reply'
   readonly message: PodMessage
   readonly from: HostState
+  /** The name of the pod or host that sent it. */
+  readonly sender: string
   /** The trace of the sender, then one for each copy that arrived; empty if the packet did not enter the tunnel. */
   readonly traces: PacketTrace[]
   underlayDiscard?: Discard
@@ -108,7 +110,9 @@ export class SimulatedCluster {
     const { host, member: client } = findMember(this.state, send.from)
     const destination = destinationAddress(this.state, send.to)
     if (!containsAddress(POD_NETWORK, destination)) {
-      return { transits: [], completed: this.#hostAt(destination) === undefined ? 0 : count }
+      const peer = this.#hostAt(destination)?.state
+      const answers = Array.from({ length: count }, () => peer && answersDirectly(host, peer, send, this.#draw))
+      return { transits: [], completed: answers.filter(Boolean).length }
     }
     const exchanges = new Exchanges(send)
     const session: Session = { send, client, exchanges, receiver: new PacketReceiver(), transits: [] }
@@ -153,7 +157,7 @@ export class SimulatedCluster {
       fragmentBytes: mayFragment ? from.settings.mtuBytes : null,
     })
     for (const packet of packets) {
-      const transit: Transit = { ...origin, traces: [] }
+      const transit: Transit = { ...origin, sender: sender.name, traces: [] }
       session.transits.push(transit)
       if (containsAddress(from.subnet, message.destination)) this.#deliver(session, transit, from, packet)
       else if (containsAddress(POD_NETWORK, message.destination)) this.#tunnel(session, transit, packet)

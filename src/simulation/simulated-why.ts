@@ -1,12 +1,12 @@
 // Answers `why` by experiment: the packets are sent through a copy of the cluster, and their traces become decisions.
-import { DROP_REASONS, type DropReason, formatIpv4, type PacketMemory } from '../../dataplane/index.ts'
+import { DROP_REASONS, type DropReason, formatIpv4, formatPrefix, type PacketMemory } from '../../dataplane/index.ts'
 import { Course, headerBytesOf, type ImaginedPacket } from '../doctor/why/course.ts'
 import { DECIDED_BY, recordSteps } from '../doctor/why/engine-steps.ts'
 import type { WhyAnswer, WhyLeg } from '../doctor/why/walk.ts'
 import type { PacketTrace } from '../trace/packet-trace.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
 import { settingTexts } from './action-text.ts'
-import { destinationAddress, findMember } from './cluster-state.ts'
+import { destinationAddress, findMember, POD_NETWORK } from './cluster-state.ts'
 import type { LinkSettings, Send } from './scenario.ts'
 import type { SimulatedCluster, Transit } from './simulated-cluster.ts'
 
@@ -85,8 +85,12 @@ function courseOf(cluster: SimulatedCluster, transit: Transit): Course {
   const [sent, arrived] = transit.traces
   const discard = transit.underlayDiscard ?? transit.stackDiscard
   const destination = formatIpv4(transit.message.destination)
-  if (discard?.step !== 'route')
-    course.at(name, 'route').pass(`${destination} is behind ${sent?.node.device ?? 'the bridge cni0'}`)
+  const route = sent
+    ? `the route for the whole pod network, ${formatPrefix(POD_NETWORK)}, leads into ${sent.node.device}`
+    : `${destination} is behind the bridge cni0`
+  if (transit.sender !== name)
+    course.at(transit.sender, 'send').pass(`the packet leaves the pod for the bridge of ${name}`)
+  if (discard?.step !== 'route') course.at(name, 'route').pass(route)
   if (sent !== undefined) recordTrace(course, sent)
   if (sent?.frames[0] !== undefined) course.frame = { bytes: sent.frames[0].bytes, encapsulation }
   if (arrived !== undefined) {

@@ -1,13 +1,13 @@
 // A scenario and a position in it. Stepping forward runs an action; stepping back replays the scenario from its start.
 import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../dataplane/index.ts'
 import type { WhyAnswer } from '../doctor/why/walk.ts'
-import type { ClusterSnapshot, HostTables, WhyQuestion } from '../trace/cluster.ts'
+import { type ClusterSnapshot, engineRows, type HostTables, type WhyQuestion } from '../trace/cluster.ts'
 import { byStart, hasFailed, type Journey, journeyOf } from '../trace/journey/journey.ts'
 import type { AddressNames, TracedNode } from '../trace/packet-trace.ts'
 import { journeyVerdictText } from '../trace/view/journey-text.ts'
 import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
-import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
+import { simulatedFaults, simulatedNames, simulatedSnapshot, storedLease } from './cluster-view.ts'
 import { exerciseFault, exerciseProbes } from './exercises.ts'
 import { addWork, parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
@@ -114,7 +114,8 @@ export class Simulation {
   }
 
   tables(host: string): HostTables {
-    return simulatedTables(this.#run.cluster.host(host))
+    const { node, entries, history } = this.#run.cluster.host(host)
+    return { ...engineRows([{ ...node, entries }]), history: history.current }
   }
 
   /** Returns the last 200 journeys, the oldest first, and the number of earlier ones. */

@@ -3,12 +3,13 @@ import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../dataplane/index.ts'
 import type { Decision } from '../doctor/why/course.ts'
 import type { HostState } from './cluster-state.ts'
 import type { Draw } from './random.ts'
-import type { LinkSettings } from './scenario.ts'
+import { HEALTHY_LINK, type LinkSettings, type Send } from './scenario.ts'
 import type { TunnelDatagram } from './simulated-host.ts'
 
 /** The reason for which a packet is discarded outside an engine. */
 export type Discard = Pick<Decision, 'where' | 'step' | 'text' | 'remedy'>
 
+const TCP_ACK_BYTES = 40
 const DELAY_US = 100
 const MOST_REORDER_US = 2000
 
@@ -47,4 +48,19 @@ export function arrivingCopies(
     if (happens(link.corruptPercent)) bytes[draw(bytes.length)]! ^= 1 << draw(8)
     return { bytes, delayUs: DELAY_US + (happens(link.reorderPercent) ? DELAY_US + draw(MOST_REORDER_US) : 0) }
   })
+}
+
+/**
+ * Returns whether one exchange outside the tunnel completes. It counts as one packet in each direction, which meets the
+ * MTU, the loss and the corruption of its link, but not the firewall for the tunnel's port.
+ */
+export function answersDirectly(from: HostState, to: HostState, send: Send, draw: Draw): boolean {
+  if (from === to) return true
+  const crosses = ({ mtuBytes, lossPercent, corruptPercent }: LinkSettings, bytes: number) =>
+    bytes <= mtuBytes && draw(100) >= lossPercent && draw(100) >= corruptPercent
+  const fragmentBytes = Math.min(send.sizeBytes, HEALTHY_LINK.mtuBytes)
+  return (
+    crosses(from.links.get(to.name)!, send.mayFragment ? fragmentBytes : send.sizeBytes) &&
+    crosses(to.links.get(from.name)!, send.protocol === 'tcp' ? TCP_ACK_BYTES : fragmentBytes)
+  )
 }

@@ -1,5 +1,5 @@
 // What the web page shows of a cluster: a lab, the surroundings of one daemon, or a simulation. Plain JSON; addresses are text.
-import type { DropReason } from '../../dataplane/index.ts'
+import { type DropReason, type ForwardingEntry, formatAddress, formatMac, formatPrefix } from '../../dataplane/index.ts'
 import type { History } from './history.ts'
 
 export interface ClusterSnapshot {
@@ -62,6 +62,33 @@ export interface HostTables {
   readonly neighbours: readonly { readonly address: string; readonly mac: string }[]
   readonly fdb: readonly { readonly mac: string; readonly destination: string }[]
   readonly history: History
+}
+
+/** The forwarding table of one tunnel device. */
+interface DeviceTable {
+  readonly device: string
+  readonly encapsulation: 'vxlan' | 'udp'
+  readonly entries: readonly ForwardingEntry[]
+}
+
+/** Returns forwarding tables in the kernel's form. Plain UDP has no MACs: its routes lead straight to the underlay address. */
+export function engineRows(tables: readonly DeviceTable[]): Omit<HostTables, 'history'> {
+  const rows = tables.flatMap(({ device, encapsulation, entries }) =>
+    entries.map(({ prefix, vtep }) => ({
+      subnet: formatPrefix(prefix),
+      via: formatAddress(encapsulation === 'vxlan' ? prefix.address : vtep.underlayAddress),
+      device,
+      mac: encapsulation === 'vxlan' ? formatMac(vtep.mac) : '',
+      destination: formatAddress(vtep.underlayAddress),
+    })),
+  )
+  const withMac = rows.filter(({ mac }) => mac !== '')
+  return {
+    origin: 'engine',
+    routes: rows.map(({ subnet, via, device }) => ({ subnet, via, device })),
+    neighbours: withMac.map(({ via, mac }) => ({ address: via, mac })),
+    fdb: [...new Map(withMac.map(({ mac, destination }) => [mac + destination, { mac, destination }])).values()],
+  }
 }
 
 export interface WhyQuestion {

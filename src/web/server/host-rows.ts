@@ -1,12 +1,17 @@
 // Converts the status and the tables of one daemon to the rows of the page.
-import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import type { LeaseStatus } from '../../status/lease-status.ts'
-import type { HostSnapshot, HostTables, LeaseRow, TrafficTotals } from '../../trace/cluster.ts'
+import {
+  engineRows,
+  type HostSnapshot,
+  type HostTables,
+  type LeaseRow,
+  type TrafficTotals,
+} from '../../trace/cluster.ts'
 import { askEngines, askHistory } from '../../trace/daemon-tables.ts'
 import type { EngineState } from '../../trace/simulate.ts'
 
@@ -85,33 +90,19 @@ export async function readTables(
   const history = await askHistory(socketPath)
   if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
   const { node, dataplane } = status
-  if (dataplane === 'userspace') return { ...engineRows(node, await askEngines(socketPath)), history }
+  if (dataplane === 'userspace') return { ...userspaceRows(node, await askEngines(socketPath)), history }
   const vteps = dataplane === 'kernel' ? distinct(node.device, node.ipv6Device?.device) : []
   return { ...(await kernelRows(node, vteps, where)), history }
 }
 
-/** Plain UDP has no MACs: its routes lead straight to the underlay address. */
-function engineRows(node: Node, engines: readonly EngineState[]): Rows {
-  const rows = engines.flatMap(({ entries, settings }, index) =>
-    entries.map(({ prefix, vtep }) => ({
-      subnet: formatPrefix(prefix),
-      address: formatAddress(prefix.address),
+function userspaceRows(node: Node, engines: readonly EngineState[]): Rows {
+  return engineRows(
+    engines.map(({ entries, settings: { encapsulation } }, index) => ({
       device: (index > 0 && node.ipv6Device?.device) || node.device,
-      mac: settings.encapsulation === 'vxlan' ? formatMac(vtep.mac) : '',
-      destination: formatAddress(vtep.underlayAddress),
+      encapsulation,
+      entries,
     })),
   )
-  const withMac = rows.filter(({ mac }) => mac !== '')
-  return {
-    origin: 'engine',
-    routes: rows.map(({ subnet, mac, address, destination, device }) => ({
-      subnet,
-      via: mac ? address : destination,
-      device,
-    })),
-    neighbours: withMac.map(({ address, mac }) => ({ address, mac })),
-    fdb: [...new Map(withMac.map(({ mac, destination }) => [mac + destination, { mac, destination }])).values()],
-  }
 }
 
 async function kernelRows(node: Node, vteps: readonly string[], where: InNamespace): Promise<Rows> {

@@ -36,6 +36,13 @@ describe('traffic', () => {
     expect(notes.filter(({ problem }) => problem !== undefined)).toEqual([])
   })
 
+  it('is explained from pod to pod', () => {
+    const places = run()
+      .why(PING)
+      .legs.map(({ decisions }) => [...new Set(decisions.map(({ where }) => where))].join(' '))
+    expect(places).toEqual(['pod1.1 host1 link host2 pod2.1', 'pod2.1 host2 link host1 pod1.1'])
+  })
+
   it('shows a handshake, a segment and its acknowledgment', () => {
     expect(summaries(run({ ...PING, protocol: 'tcp', sizeBytes: 140 }))).toMatchInlineSnapshot(`
       [
@@ -91,6 +98,16 @@ describe('faults', () => {
     const simulation = run(ping, ...actions, ping)
     expect(simulation.outcome).toEqual({ succeeded: false, text: expect.stringContaining(text) })
     expect(simulation.why(ping)).toMatchObject({ verdict: 'no', obstacle: { step } })
+  })
+
+  it.each<[Action, boolean]>([
+    [{ ...LINK, isBlocked: true }, true],
+    [{ ...LINK, mtuBytes: 1000 }, true],
+    [{ ...LINK, mtuBytes: 999 }, false],
+    [{ ...LINK, corruptPercent: 100 }, false],
+    [{ kind: 'link', from: host, to: 'host1', lossPercent: 100 }, false],
+  ])('after %j a ping between hosts is answered: %s', (fault, succeeded) => {
+    expect(run(fault, { ...PING, from: 'host1', to: host, sizeBytes: 1000 }).outcome).toMatchObject({ succeeded })
   })
 
   it('delivers a duplicate twice, and counts its exchange once', () => {

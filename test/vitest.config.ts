@@ -36,7 +36,7 @@ const PROJECTS: Record<string, TestUserConfig> = {
   // Minutes each: gigabytes, millions of packets, outages, whole matrices.
   long: { include: LONG, maxWorkers: 2, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.
-  pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 480_000, hookTimeout: 180_000 },
+  pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }
 
 /** What a test polls for comes within milliseconds; a busy machine may take seconds. */

@@ -8,7 +8,6 @@ const open = browserUnderTest()
 
 test('the lesson without Linux', async () => {
   const page = await open(PLAYGROUND_URL, { viewport: { width: 1280, height: 840 } })
-  await page.getByRole('radio').last().check()
   await page.getByText('6 encap', { exact: true }).first().click()
   await saveScreenshot('journey.png', page)
   await showView(page, 'Tables')

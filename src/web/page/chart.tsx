@@ -4,14 +4,28 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { Card, Table } from './elements.tsx'
 
-/** Okabe-Ito colours that show on both backgrounds. The dashes tell lines apart without colour. */
-const PENS = [
-  { stroke: '#0072b2', dash: [] },
-  { stroke: '#d55e00', dash: [9, 6] },
-  { stroke: '#009e73', dash: [3, 4] },
-  { stroke: '#cc79a7', dash: [12, 4, 3, 4] },
-]
-const penOf = (index: number) => PENS[index % PENS.length]!
+interface Pen {
+  readonly stroke: string
+  readonly dash: number[]
+  readonly widthEm: number
+}
+
+/**
+ * Colours that show on both backgrounds; the warm ones stand for failures, as in every view. Traffic has a thin
+ * line on a broad one, because sent and received are equal in a healthy cluster. Dashes tell lines apart without colour.
+ */
+const PENS: Readonly<Record<'traffic' | 'failure', readonly Pen[]>> = {
+  traffic: [
+    { stroke: '#8ccbf0', dash: [], widthEm: 0.7 },
+    { stroke: '#007a59', dash: [], widthEm: 0.2 },
+  ],
+  failure: [
+    { stroke: '#d55e00', dash: [], widthEm: 0.2 },
+    { stroke: '#cc79a7', dash: [9, 6], widthEm: 0.2 },
+    { stroke: '#e69f00', dash: [3, 4], widthEm: 0.2 },
+    { stroke: '#d55e00', dash: [12, 4, 3, 4], widthEm: 0.2 },
+  ],
+}
 
 /** Whole numbers only, because the axes count packets and bytes. */
 const TICK_STEPS = Array.from({ length: 14 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat()
@@ -27,13 +41,15 @@ function withPrefix(value: number): string {
 interface ChartProps {
   readonly title: string
   readonly unit: string
+  readonly kind: keyof typeof PENS
   /** Seconds from the latest sample: ascending, and 0 at the end. */
   readonly seconds: number[]
   /** One value for each of `seconds`; `null` leaves a gap. */
   readonly series: readonly { readonly label: string; readonly values: (number | null)[] }[]
 }
 
-export function Chart({ title, unit, seconds, series }: ChartProps) {
+export function Chart({ title, unit, kind, seconds, series }: ChartProps) {
+  const pens = series.map((_, index) => PENS[kind][index % PENS[kind].length]!)
   const [isOpen, setOpen] = useState(false)
   const text = (value?: number | null) => (typeof value === 'number' ? withPrefix(value).trim() : '–')
   const rows = () =>
@@ -46,16 +62,21 @@ export function Chart({ title, unit, seconds, series }: ChartProps) {
             <svg viewBox="0 0 30 10" aria-hidden="true">
               <path
                 d="M0 5h30"
-                stroke-width="4"
-                stroke={penOf(index).stroke}
-                stroke-dasharray={penOf(index).dash.join(' ')}
+                stroke-width={15 * pens[index]!.widthEm}
+                stroke={pens[index]!.stroke}
+                stroke-dasharray={pens[index]!.dash.join(' ')}
               />
             </svg>
             {label} <b>{text(values.at(-1))}</b>
           </li>
         ))}
       </ul>
-      <Plot key={series.length} label={`Chart: ${title}`} data={[seconds, ...series.map(({ values }) => values)]} />
+      <Plot
+        key={series.length}
+        pens={pens}
+        label={`Chart: ${title}`}
+        data={[seconds, ...series.map(({ values }) => values)]}
+      />
       <details onToggle={(event) => setOpen(event.currentTarget.open)}>
         <summary>{title} as a table</summary>
         {isOpen && (
@@ -72,7 +93,7 @@ export function Chart({ title, unit, seconds, series }: ChartProps) {
 }
 
 /** A canvas does not follow CSS, so the plot is made again when its size or the theme changes. */
-function Plot({ label, data }: { label: string; data: uPlot.AlignedData }) {
+function Plot({ label, pens, data }: { label: string; pens: readonly Pen[]; data: uPlot.AlignedData }) {
   const frame = useRef<HTMLDivElement>(null)
   const [state] = useState<{ data: uPlot.AlignedData; plot?: uPlot }>({ data })
   useLayoutEffect(() => {
@@ -83,7 +104,7 @@ function Plot({ label, data }: { label: string; data: uPlot.AlignedData }) {
     const element = frame.current!
     const draw = () => {
       state.plot?.destroy()
-      state.plot = new uPlot(plotOptions(element, state.data.length - 1), state.data, element)
+      state.plot = new uPlot(plotOptions(element, pens), state.data, element)
     }
     const size = new ResizeObserver(draw)
     size.observe(element)
@@ -98,7 +119,7 @@ function Plot({ label, data }: { label: string; data: uPlot.AlignedData }) {
   return <div ref={frame} class="chart-plot" role="img" aria-label={label} />
 }
 
-function plotOptions(element: HTMLElement, lines: number): uPlot.Options {
+function plotOptions(element: HTMLElement, pens: readonly Pen[]): uPlot.Options {
   const { color, fontSize, fontFamily } = getComputedStyle(element)
   const em = Math.round(Number.parseFloat(fontSize))
   const axis = {
@@ -126,6 +147,14 @@ function plotOptions(element: HTMLElement, lines: number): uPlot.Options {
       },
       { ...axis, size: 4 * em, space: 1.5 * em, incrs: TICK_STEPS, values: (_, ticks) => ticks.map(withPrefix) },
     ],
-    series: [{}, ...Array.from({ length: lines }, (_, index) => ({ ...penOf(index), width: em / 5 }))],
+    series: [
+      {},
+      ...pens.map(({ stroke, dash, widthEm }) => ({
+        stroke,
+        dash,
+        width: widthEm * em,
+        points: { size: (widthEm + 0.3) * em, width: 0, fill: stroke },
+      })),
+    ],
   }
 }

@@ -1,6 +1,6 @@
 // The Tables view: the leases, the three tables that a host derives from them, and their changes.
 import { formatSpan, pluralize } from '../../base/text.ts'
-import type { ClusterSnapshot, HostTables } from '../../trace/cluster.ts'
+import type { ClusterSnapshot, HostTables, LeaseRow } from '../../trace/cluster.ts'
 import type { History } from '../../trace/history.ts'
 import type { ClusterSource } from '../source.ts'
 import { Card, Choice, Problem, Table } from './elements.tsx'
@@ -11,15 +11,16 @@ const REFRESH_MS = 5000
 
 const ORIGINS = {
   kernel: 'These tables are read from the kernel.',
-  engine: 'The engine has one table. It is shown as the three of a kernel VTEP.',
+  engine: 'The daemon keeps these rows in one table; Linux would use three.',
 }
 
 export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
   const hash = useHash()
   const names = cluster.hosts.filter(({ dataplane }) => dataplane !== '').map(({ name }) => name)
   const host = names.find((name) => name === hash.get('host')) ?? names[0] ?? ''
-  const peers = cluster.leases.filter((lease) => lease.host !== host)
-  const target = peers.find(({ subnet }) => subnet === hash.get('subnet')) ?? peers[0]
+  const targets = subnetOwners(cluster).filter(([, owner]) => owner !== host)
+  const [subnet, owner] = targets.find(([one]) => one === hash.get('subnet')) ?? targets[0] ?? []
+  const hasVteps = cluster.leases.some(({ mac }) => mac !== '')
   const revision = revisionOf(cluster, Math.floor(cluster.timeMs / REFRESH_MS))
   const { value: tables, problem } = useAnswer(() => source.tables(host), host, revision)
   return (
@@ -31,52 +32,63 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
           options={names.map((name) => [name, name])}
           onChange={(host) => setHash({ host })}
         />
-        {target && (
+        {subnet && (
           <Choice
             label="Mark the rows for"
-            value={target.subnet}
-            options={peers.map(({ subnet, host }) => [subnet, `${subnet} (${host})`])}
+            value={subnet}
+            options={targets.map(([one, name]) => [one, `${one} (${name})`])}
             onChange={(subnet) => setHash({ subnet })}
           />
         )}
-        <p class="dim">{tables && ORIGINS[tables.origin]}</p>
       </div>
-      <Card title="Leases: what each host announces in the store">
-        <Table
-          name="Leases"
-          columns={['Host', 'Pod subnet', 'VTEP MAC', 'Public address', 'Expires in']}
-          empty="No host holds a lease."
-          marked={target ? cluster.leases.indexOf(target) : -1}
-          rows={cluster.leases.map(({ host, subnet, mac, publicIp, expires }) => [
-            host,
-            subnet,
-            mac || '–',
-            publicIp,
-            expires === null ? '–' : formatSpan(Date.parse(expires) - cluster.timeMs),
-          ])}
-        />
-      </Card>
+      <Leases cluster={cluster} marked={owner} hasVteps={hasVteps} />
       <Problem text={problem} />
-      {tables && <Lookups tables={tables} subnet={target?.subnet} />}
+      {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} />}
+      {tables && hasVteps && <div class="dim">{ORIGINS[tables.origin]}</div>}
       {tables && <Changes host={host} history={tables.history} />}
     </div>
   )
 }
 
+/** Includes both address families, and the subnet of a host whose lease is gone. */
+function subnetOwners({ hosts, leases }: ClusterSnapshot): [subnet: string, host: string][] {
+  const configured = hosts.flatMap(({ name, subnets }) => subnets.map((subnet) => [subnet, name] as const))
+  return [...new Map([...configured, ...leases.map(({ subnet, host }) => [subnet, host] as const)])]
+}
+
+function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; hasVteps: boolean }) {
+  const { leases, timeMs } = props.cluster
+  const columns: Record<string, (lease: LeaseRow) => string> = {
+    Host: ({ host }) => host,
+    'Pod subnet': ({ subnet }) => subnet,
+    ...(props.hasVteps && { 'Tunnel endpoint (VTEP) MAC': ({ mac }) => mac || 'none' }),
+    'Public address': ({ publicIp }) => publicIp,
+    ...(leases.some(({ expires }) => expires !== null) && {
+      'Expires in': ({ expires }) => (expires === null ? 'no expiry known' : formatSpan(Date.parse(expires) - timeMs)),
+    }),
+  }
+  return (
+    <Card title="Leases: what each host announces in the store">
+      <Table
+        name="Leases"
+        columns={Object.keys(columns)}
+        empty="No host holds a lease."
+        marked={leases.findIndex(({ host }) => host === props.marked)}
+        rows={leases.map((lease) => Object.values(columns).map((cell) => cell(lease)))}
+      />
+    </Card>
+  )
+}
+
 /** Each marked row is found by the result of the one before, so the marks end where a row is missing. */
-function Lookups({ tables: { routes, neighbours, fdb }, subnet }: { tables: HostTables; subnet: string | undefined }) {
+function Lookups({ tables, subnet, hasVteps }: { tables: HostTables; subnet: string | undefined; hasVteps: boolean }) {
+  const { routes, neighbours, fdb } = tables
   const route = routes.findIndex((row) => row.subnet === subnet)
   const via = routes[route]?.via
   const neighbour = neighbours.findIndex((row) => row.address === via)
   const mac = neighbours[neighbour]?.mac
   const entry = fdb.findIndex((row) => row.mac === mac)
-  const missing = (key: string | undefined, index: number) =>
-    key &&
-    index < 0 && (
-      <p>
-        <b>No row for {key}.</b>
-      </p>
-    )
+  const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ No row for {key}.</p>
   return (
     <div class="tables-lookups">
       <Card title="1. Which next hop?" about={<code>ip route</code>}>
@@ -89,33 +101,37 @@ function Lookups({ tables: { routes, neighbours, fdb }, subnet }: { tables: Host
         />
         {missing(subnet, route)}
       </Card>
-      <Card title="2. What is its MAC?" about={<code>ip neigh</code>}>
-        <Table
-          name="Neighbours"
-          columns={['Next hop', 'VTEP MAC']}
-          rows={neighbours.map((row) => [row.address, row.mac])}
-          marked={neighbour}
-          empty="The table is empty."
-        />
-        {missing(via, neighbour)}
-      </Card>
-      <Card title="3. Where is that MAC?" about={<code>bridge fdb</code>}>
-        <Table
-          name="FDB"
-          columns={['VTEP MAC', 'Public address']}
-          rows={fdb.map((row) => [row.mac, row.destination])}
-          marked={entry}
-          empty="The table is empty."
-        />
-        {missing(mac, entry)}
-      </Card>
+      {hasVteps && (
+        <>
+          <Card title="2. What is its MAC?" about={<code>ip neigh</code>}>
+            <Table
+              name="Neighbours"
+              columns={['Next hop', 'VTEP MAC']}
+              rows={neighbours.map((row) => [row.address, row.mac])}
+              marked={neighbour}
+              empty="The table is empty."
+            />
+            {missing(via, neighbour)}
+          </Card>
+          <Card title="3. Where is that MAC?" about={<code>bridge fdb</code>}>
+            <Table
+              name="FDB"
+              columns={['VTEP MAC', 'Public address']}
+              rows={fdb.map((row) => [row.mac, row.destination])}
+              marked={entry}
+              empty="The table is empty."
+            />
+            {missing(mac, entry)}
+          </Card>
+        </>
+      )}
     </div>
   )
 }
 
 function Changes({ host, history: { generations, forgotten } }: { host: string; history: History }) {
   const rows = generations.toReversed().map(({ time, generation, cause, changes, moreChanges }) => [
-    time,
+    time.slice(0, 19).replace('T', ' '),
     generation,
     cause,
     <>
@@ -132,7 +148,7 @@ function Changes({ host, history: { generations, forgotten } }: { host: string; 
     <Card title={`Changes on ${host}, the latest first`}>
       <Table
         name="Changes"
-        columns={['Time', 'Generation', 'Cause', 'Peers']}
+        columns={['Time, UTC', 'Generation', 'Cause', 'Peers']}
         rows={rows}
         empty="No change is recorded."
       />

@@ -53,7 +53,14 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
             </li>
           ))}
         </ul>
-        <div class="topology-subnet">{host.subnets.join(', ') || 'no lease'}</div>
+        <div class="topology-subnet">
+          {host.subnets.map((subnet) => (
+            <div key={subnet}>
+              <span class="dim">pod subnet</span> {subnet}
+            </div>
+          ))}
+          {host.subnets.length === 0 && 'no lease'}
+        </div>
         <div class="topology-vtep">
           <div class="topology-title">
             <b>{host.dataplane} VTEP</b>
@@ -84,7 +91,9 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
       </div>
       <div class="topology-link">
         {host.addresses.map((address) => (
-          <b key={address}>{address}</b>
+          <div key={address} class="topology-address">
+            <span class="dim">public address</span> <b>{address}</b>
+          </div>
         ))}
         <Faults faults={faults} />
       </div>

@@ -57,6 +57,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
     <>
       <div class="columns">
         <Chart
+          kind="traffic"
           title={isRate ? 'Throughput' : 'Volume'}
           unit={isRate ? 'bit/s' : 'bytes'}
           seconds={seconds}
@@ -66,6 +67,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
           ]}
         />
         <Chart
+          kind="traffic"
           title={isRate ? 'Packet rate' : 'Count'}
           unit={packets}
           seconds={seconds}
@@ -75,6 +77,7 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
       <div class="columns">
         {drops.length > 0 && (
           <Chart
+            kind="failure"
             title="Drops"
             unit={packets}
             seconds={seconds}

@@ -8,8 +8,8 @@ import type { ClusterSnapshot, HostSnapshot, WhyQuestion } from '../../trace/clu
 import type { ClusterSource } from '../source.ts'
 import { Card, Choice, Problem, TextField } from './elements.tsx'
 import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
+import { PROTOCOL_OPTIONS, SIZE_LABEL, STEP_TITLES } from './wording.ts'
 
-const PROTOCOLS = ['icmp', 'tcp', 'udp'] as const
 const PING_BYTES = 84
 const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '–' } as const
 const WORST_FIRST = ['stopped', 'unknown', 'out-of-sight', 'passed'] as const
@@ -32,16 +32,16 @@ export function WhyView({ source, cluster }: { source: ClusterSource; cluster: C
         <Choice
           label="Protocol"
           value={protocol}
-          options={PROTOCOLS.map((name) => [name, name.toUpperCase()])}
+          options={PROTOCOL_OPTIONS}
           onChange={(protocol) => setHash({ protocol })}
         />
-        <TextField label="IP bytes" size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
+        <TextField label={SIZE_LABEL} size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
         {cluster.kind !== 'simulation' && (
           <button type="button" onClick={() => setRepeats(repeats + 1)}>
             Ask again
           </button>
         )}
-        <p class="dim">{isLoading ? 'Reading the path…' : 'The packet is only imagined.'}</p>
+        <p class="dim">{isLoading ? 'Reading the path…' : 'No packet is sent.'}</p>
       </div>
       <Problem text={problem} />
       <div role="status" aria-busy={isLoading}>
@@ -60,7 +60,7 @@ function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): WhyQuestio
   return {
     from: hash.get('from') ?? first,
     to: hash.get('to') ?? second,
-    protocol: PROTOCOLS.find((name) => name === hash.get('protocol')) ?? 'icmp',
+    protocol: PROTOCOL_OPTIONS.find(([name]) => name === hash.get('protocol'))?.[0] ?? 'icmp',
     sizeBytes: Number.parseInt(hash.get('size') ?? '', 10) || PING_BYTES,
   }
 }
@@ -121,7 +121,7 @@ function Leg({ leg }: { leg: WhyLeg }) {
                 {decisions.map(({ step, result, text }, row) => (
                   <div key={row} class={result === 'stopped' || result === 'unknown' ? 'bad' : ''}>
                     <dt>
-                      <Sign result={result} /> {step}
+                      <Sign result={result} /> {STEP_TITLES[step] ?? step}
                     </dt>
                     <dd>{text}</dd>
                   </div>

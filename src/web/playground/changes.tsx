@@ -24,7 +24,7 @@ const HOST_FIELDS = {
 }
 const UDP_LEASE_FIELDS: Fields<LeaseFields> = {
   subnet: { label: 'Subnet', fillsRow: true },
-  publicIp: { label: 'Public IP', fillsRow: true },
+  publicIp: { label: 'Public address', fillsRow: true },
 }
 const LEASE_FIELDS = { udp: UDP_LEASE_FIELDS, vxlan: { ...UDP_LEASE_FIELDS, mac: MAC_FIELD } }
 const LINK_FIELDS: Fields<LinkSettings> = {
@@ -54,6 +54,13 @@ const SETUP_FIELDS: Fields<Setup> = {
 
 const hostNames = ({ cluster }: Session) => cluster.hosts.map(({ name }) => name)
 
+const isExercise = ({ simulation }: Session) => simulation.scenario.setup.exercise !== undefined
+
+/** During an exercise the forms are blank, because their present values would reveal the fault. */
+function disclosed<T>(session: Session, values: Partial<T>): Partial<T> {
+  return isExercise(session) ? {} : values
+}
+
 /** Returns the edits of a form, of which there must be one. */
 function atLeastOne<T extends object>(edits: T): T {
   if (Object.keys(edits).length === 0) throw new Error('Nothing to apply; change a field first.')
@@ -69,7 +76,7 @@ export function HostPanel({ session }: { session: Session }) {
       <Form<HostSettings>
         key={host}
         fields={HOST_FIELDS[simulation.scenario.setup.encapsulation]}
-        values={simulation.settingsOf(host)}
+        values={disclosed(session, simulation.settingsOf(host))}
         submit="Apply"
         onSubmit={(edits) => session.apply({ kind: 'configure', host, ...atLeastOne(edits) })}
       />
@@ -87,7 +94,7 @@ export function LeasePanel({ session }: { session: Session }) {
       about="Peers build their tables from leases. Renew publishes the real values of the host."
     >
       <Choice label="Host" value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
-      {lease === undefined ? (
+      {lease === undefined && !isExercise(session) ? (
         <Form key={host} fields={{}} values={{}} submit="Renew" onSubmit={renew}>
           <p class="play-full-row">{host} has no lease.</p>
         </Form>
@@ -95,7 +102,7 @@ export function LeasePanel({ session }: { session: Session }) {
         <Form<LeaseFields>
           key={host}
           fields={LEASE_FIELDS[session.simulation.scenario.setup.encapsulation]}
-          values={lease}
+          values={disclosed(session, lease ?? {})}
           submit="Apply"
           buttons={{ Expire: () => session.apply({ kind: 'expire-lease', host }), Renew: renew }}
           onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...atLeastOne(edits) })}
@@ -114,7 +121,7 @@ export function PodPanel({ session }: { session: Session }) {
       <Form<{ address: string }>
         key={pod}
         fields={{ address: { label: 'Source address', fillsRow: true } }}
-        values={{ address: session.simulation.sourceOf(pod) }}
+        values={disclosed(session, { address: session.simulation.sourceOf(pod) })}
         submit="Apply"
         onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: atLeastOne(edits).address! })}
       />
@@ -127,7 +134,6 @@ export function UnderlayPanel({ session }: { session: Session }) {
   const [to, setTo] = useState(hostNames(session)[1]!)
   const options = [...optionsOf(hostNames(session)), ['*', 'every host'] as const]
   const change = (settings: Partial<LinkSettings>) => session.apply({ kind: 'link', from, to, ...atLeastOne(settings) })
-  const isExercise = session.simulation.scenario.setup.exercise !== undefined
   return (
     <Panel title="Disturb the underlay" about="Each direction between two hosts has separate settings.">
       <div class="play-grid">
@@ -140,9 +146,9 @@ export function UnderlayPanel({ session }: { session: Session }) {
         <Form<LinkSettings>
           key={`${from} ${to}`}
           fields={LINK_FIELDS}
-          values={commonSettings(session, from, to)}
+          values={disclosed(session, commonSettings(session, from, to))}
           submit="Apply"
-          buttons={isExercise ? {} : { Heal: () => change(HEALTHY_LINK) }}
+          buttons={isExercise(session) ? {} : { Heal: () => change(HEALTHY_LINK) }}
           onSubmit={change}
         />
       )}

@@ -109,6 +109,7 @@ function parseField({ options, range }: Field, text: string): Value {
 function Input(props: { field: Field; text: string; isRequired: boolean; onInput(text: string): void }) {
   const { label, options, range, fillsRow } = props.field
   const id = useId()
+  const placeholder = props.isRequired ? '' : 'unchanged'
   const control = {
     id,
     value: props.text,
@@ -120,7 +121,7 @@ function Input(props: { field: Field; text: string; isRequired: boolean; onInput
       <label for={id}>{label}</label>
       {options && (
         <select {...control}>
-          {!props.isRequired && <option value="">varies</option>}
+          {!props.isRequired && <option value="">{placeholder}</option>}
           {options.map(([value, text]) => (
             <option key={text} value={String(value)}>
               {text}
@@ -128,16 +129,10 @@ function Input(props: { field: Field; text: string; isRequired: boolean; onInput
           ))}
         </select>
       )}
-      {range && (
-        <input
-          {...control}
-          type="number"
-          min={range[0]}
-          max={range[1]}
-          placeholder={props.isRequired ? '' : 'varies'}
-        />
+      {range && <input {...control} type="number" min={range[0]} max={range[1]} placeholder={placeholder} />}
+      {!options && !range && (
+        <input {...control} type="text" placeholder={placeholder} spellcheck={false} autocomplete="off" />
       )}
-      {!options && !range && <input {...control} type="text" spellcheck={false} autocomplete="off" />}
     </div>
   )
 }

@@ -2,21 +2,15 @@
 import { useState } from 'preact/hooks'
 import { RANGES, type Send } from '../../simulation/scenario.ts'
 import { Choice } from '../page/elements.tsx'
+import { PROTOCOL_OPTIONS, SIZE_LABEL } from '../page/wording.ts'
 import { type Fields, Form, optionsOf } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 
 const TYPED_ADDRESS = 'an address…'
 
 const PACKET_FIELDS: Fields<Send> = {
-  protocol: {
-    label: 'Protocol',
-    options: [
-      ['icmp', 'ping'],
-      ['tcp', 'TCP'],
-      ['udp', 'UDP'],
-    ],
-  },
-  sizeBytes: { label: 'IP length, bytes', range: RANGES.sizeBytes },
+  protocol: { label: 'Protocol', options: PROTOCOL_OPTIONS },
+  sizeBytes: { label: SIZE_LABEL, range: RANGES.sizeBytes },
   count: { label: 'Count', range: RANGES.count },
   mayFragment: {
     label: "Don't fragment",
@@ -48,8 +42,8 @@ export function SendForm({ session }: { session: Session }) {
         submit="Send"
         onSubmit={send}
       >
-        <Choice label="Sender" value={from} options={optionsOf(members)} onChange={setFrom} />
-        <Choice label="Receiver" value={to} options={optionsOf([...members, TYPED_ADDRESS])} onChange={setTo} />
+        <Choice label="From" value={from} options={optionsOf(members)} onChange={setFrom} />
+        <Choice label="To" value={to} options={optionsOf([...members, TYPED_ADDRESS])} onChange={setTo} />
       </Form>
     </section>
   )

@@ -37,6 +37,8 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
   let page: BrowserTab
   beforeAll(async () => {
     page = await launch()
+    // The browser's own start, with its process for file URLs, does not count as the start of the page.
+    await page.goto(new URL('.', PLAYGROUND_URL).href)
   })
   afterAll(() => page.close())
   const expectText = (selector: string) =>

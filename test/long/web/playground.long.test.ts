@@ -5,7 +5,7 @@ import { EXERCISES } from '../../../src/lab/exercise-catalog.ts'
 import { exerciseSolution, SIMULATED_EXERCISES } from '../../../src/simulation/exercises.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/simulation/scenario.ts'
 import { tsharkFields } from '../../support/trace/capture-tools.ts'
-import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../support/web/browser.ts'
+import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
 import { openPanel, perform, press } from '../../support/web/playground-controls.ts'
 
 const open = browserUnderTest()
@@ -66,6 +66,21 @@ test('each control adds the action that it names', async () => {
   expect(await sharedScenario(page)).toMatchObject({ setup: { hosts: 2, encapsulation: 'udp' }, actions: [PING] })
   await perform(page, { ...PING, to: 'an address…' })
   await expectIn(page, 'Packets').toContain('no-route')
+})
+
+test('Journey opens on the request, and on the step at which a packet ends', async () => {
+  const page = await open(PLAYGROUND_URL)
+  await expectIn(page, 'Steps').toMatch(/echo request.*on the underlay: UDP 192.168.56.1 → 192.168.56.2:8472/)
+  await press(page, '4 fit')
+  await expectIn(page, 'This step').toContain('Does the packet fit?')
+  await perform(page, { kind: 'link', from: 'host2', to: 'host1', isBlocked: true })
+  await perform(page, PING)
+  await expectIn(page, 'Steps').toMatch(/echo reply.*✗ lost: UDP.*host2: 7 send/)
+  await perform(page, { kind: 'expire-lease', host: 'host2' })
+  await perform(page, PING)
+  await expectIn(page, 'This step').toContain('host1: drop')
+  await showView(page, 'Tables')
+  await page.getByText('No row for 10.244.2.0/24').waitFor()
 })
 
 test('back undoes an action, and a copied link restores actions and position', async () => {
@@ -140,6 +155,8 @@ test.each(SIMULATED_EXERCISES)('exercise %s is solved through the controls', asy
   await press(page, prediction.choices[prediction.answer]!)
   await press(page, 'Check')
   await expectIn(page, 'Exercise').toContain('Not yet')
+  const fields = `document.querySelectorAll('.play-panel:not([aria-label="New cluster"]) form :is(input, select)')`
+  expect(await page.evaluate(`[...new Set([...${fields}].map(({ value }) => value))]`)).toEqual([''])
   for (const repair of exerciseSolution(await sharedScenario(page))) await perform(page, repair)
   await press(page, 'Check')
   await expectIn(page, 'Exercise').toMatch(/Solved.*Your prediction was right/)

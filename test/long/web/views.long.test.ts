@@ -21,7 +21,7 @@ async function cause(fault: string): Promise<void> {
   await lab().fault(faultOf(fault))
 }
 
-const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 120_000 })
+const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 30_000 })
 const region = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
 const selectedTab = (page: Page) => poll(() => page.getByRole('tab', { selected: true }).innerText())
 const verdict = (page: Page) => poll(() => page.getByRole('status').innerText())
@@ -71,7 +71,7 @@ test('a fault changes the answer of Why, and Topology shows it at its host until
 })
 
 test.each([
-  ['host1', 'The engine has one table'],
+  ['host1', 'keeps these rows in one table'],
   ['host3', 'read from the kernel'],
 ])('Tables marks the rows that lead from %s to a peer', async (host, origin) => {
   const page = await open('view=topology')

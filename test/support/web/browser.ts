@@ -20,7 +20,7 @@ export function browserUnderTest(): (url: string, options?: BrowserContextOption
   afterAll(() => browser.close())
   return async (url, options) => {
     const page = await browser.newPage({ viewport: { width: 1280, height: 720 }, ...options })
-    page.setDefaultTimeout(120_000)
+    page.setDefaultTimeout(30_000)
     const allowed = [new URL('.', url).href, 'blob:', 'data:']
     const complaints: string[] = []
     page.on('request', (request) => {

@@ -10,8 +10,8 @@ const FORMS: Record<Action['kind'], readonly [panel: string, button: string, lab
     'Send packets',
     'Send',
     {
-      from: 'Sender',
-      to: 'Receiver',
+      from: 'From',
+      to: 'To',
       protocol: 'Protocol',
       sizeBytes: 'IP length, bytes',
       count: 'Count',
@@ -30,7 +30,11 @@ const FORMS: Record<Action['kind'], readonly [panel: string, button: string, lab
       mac: 'VTEP MAC',
     },
   ],
-  'edit-lease': ['Change a lease', 'Apply', { host: 'Host', subnet: 'Subnet', publicIp: 'Public IP', mac: 'VTEP MAC' }],
+  'edit-lease': [
+    'Change a lease',
+    'Apply',
+    { host: 'Host', subnet: 'Subnet', publicIp: 'Public address', mac: 'VTEP MAC' },
+  ],
   'expire-lease': ['Change a lease', 'Expire', { host: 'Host' }],
   'renew-lease': ['Change a lease', 'Renew', { host: 'Host' }],
   'pod-source': ['Change a pod', 'Apply', { pod: 'Pod', address: 'Source address' }],

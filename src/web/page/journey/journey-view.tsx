@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { pluralize } from '../../../base/text.ts'
 import type { ClusterSnapshot } from '../../../trace/cluster.ts'
-import type { Journey } from '../../../trace/journey/journey.ts'
+import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
 import type { AddressNames } from '../../../trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../trace/view/journey-text.ts'
 import type { ClusterSource, RecentJourneys } from '../../source.ts'
@@ -13,6 +13,8 @@ import { Steps } from './steps.tsx'
 import './journey.css'
 
 const NONE: RecentJourneys = { journeys: [], omitted: 0 }
+/** Packets that start this close together are taken for a request and its answers. */
+const EXCHANGE_NS = 100_000_000n
 
 export function JourneyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
   const [filter, setFilter] = useState('')
@@ -27,7 +29,7 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
   const names = namesOf(cluster)
   const newest = journeys.at(-1)
   const held = chosen && presentState(chosen, journeys, cluster)
-  const shown = held ?? newest
+  const shown = held ?? followedJourney(journeys)
   const applyFilter = (expression: string) => {
     setFilter(expression)
     setPaused(null)
@@ -38,12 +40,16 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
       <section class="journey-packets" aria-label="Packets">
         <div class="journey-tools">
           <FilterForm onApply={applyFilter} />
-          <button type="button" onClick={() => setPaused(paused ? null : recent)}>
-            {paused ? 'Resume' : 'Pause'}
-          </button>
-          <button type="button" disabled={!held} onClick={() => setChosen(null)}>
-            Follow newest
-          </button>
+          {cluster.kind !== 'simulation' && (
+            <>
+              <button type="button" onClick={() => setPaused(paused ? null : recent)}>
+                {paused ? 'Resume' : 'Pause'}
+              </button>
+              <button type="button" disabled={!held} onClick={() => setChosen(null)}>
+                Follow newest
+              </button>
+            </>
+          )}
           <button type="button" disabled={!newest} onClick={() => downloadCapture(journeys, names, cluster.name)}>
             Download pcapng
           </button>
@@ -62,6 +68,13 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
       {shown ? <Steps journey={shown} names={names} onStep={() => setChosen(shown)} /> : <NoPackets filter={filter} />}
     </div>
   )
+}
+
+/** Returns the first failed packet of the latest exchange; without a failure, its request. */
+function followedJourney(journeys: readonly Journey[]): Journey | undefined {
+  const startOf = ({ traces }: Journey) => traces[0].timeNs
+  const latest = journeys.filter((journey) => startOf(journeys.at(-1)!) - startOf(journey) < EXCHANGE_NS)
+  return latest.find(hasFailed) ?? latest[0]
 }
 
 function useJourneys(source: ClusterSource, filter: string) {

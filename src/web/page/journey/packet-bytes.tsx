@@ -57,7 +57,8 @@ export function PacketBytes({ stage }: { stage: Stage }) {
         </div>
       ))}
       <p class="dim">
-        Marks: <ins>added</ins> or <mark>changed</mark> in this step{packet.outerBytes > 0 && `; ·· ${SET_BY_KERNEL}`}
+        Each box is a field. Bytes are marked if <ins>added</ins> or <mark>changed</mark> in this step
+        {packet.outerBytes > 0 && `; ·· ${SET_BY_KERNEL}`}
       </p>
       <p class="journey-meaning">{explained ? boxText(explained) : 'Point at a field to see what it means.'}</p>
     </section>

@@ -1,5 +1,5 @@
 // The recent packets, the newest first. They are radio buttons, so the list is one tab stop and arrow keys move in it.
-import { useMemo } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
 import { isoMicroseconds } from '../../../trace/journey/json-lines.ts'
 import type { AddressNames } from '../../../trace/packet-trace.ts'
@@ -17,13 +17,23 @@ export function journeyKey({ traces: [{ node, direction, id, timeNs }] }: Journe
 }
 
 export function PacketList({ journeys, ...list }: ListProps & { journeys: readonly Journey[] }) {
+  const frame = useRef<HTMLDivElement>(null)
+  useLayoutEffect(() => revealChecked(frame.current!), [list.shown])
   return (
-    <div class="journey-list" role="radiogroup" aria-label="Recent packets, the newest first">
+    <div ref={frame} class="journey-list" role="radiogroup" aria-label="Recent packets, the newest first">
       {journeys.toReversed().map((journey) => (
         <PacketRow key={journeyKey(journey)} journey={journey} {...list} />
       ))}
     </div>
   )
+}
+
+/** Scrolls the list alone; `scrollIntoView` would also move the page with every new packet. */
+function revealChecked(list: HTMLElement): void {
+  const row = list.querySelector<HTMLElement>('label:has(:checked)')
+  if (row === null) return
+  const least = row.offsetTop + row.offsetHeight - list.clientHeight
+  if (list.scrollTop < least || list.scrollTop > row.offsetTop) list.scrollTop = least
 }
 
 function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: Journey }) {

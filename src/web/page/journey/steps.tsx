@@ -2,18 +2,24 @@
 
 import { Fragment } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { formatAddress, formatMac, formatPrefix } from '../../../../dataplane/index.ts'
+import { type Direction, formatAddress, formatMac, formatPrefix } from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
-import type { Journey } from '../../../trace/journey/journey.ts'
-import type { AddressNames } from '../../../trace/packet-trace.ts'
-import { journeyTitle, LOST_HINT, peerLabel } from '../../../trace/view/journey-text.ts'
+import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
+import { type AddressNames, type PacketTrace, tunnelTowards } from '../../../trace/packet-trace.ts'
+import { journeyTitle, peerLabel } from '../../../trace/view/journey-text.ts'
 import { type Stage, stagesOf } from '../../../trace/view/stages.ts'
 import type { StepRow } from '../../../trace/view/step-rows.ts'
 import { useKeys } from '../hooks.ts'
+import { STEP_PURPOSES } from '../wording.ts'
 import { PacketBytes } from './packet-bytes.tsx'
-import { EndMark } from './packet-list.tsx'
+import { EndMark, journeyKey } from './packet-list.tsx'
 
-const ABOUT_TUN = 'The TUN is the device through which the kernel and the daemon exchange IP packets.'
+/** For the lane of a host without steps. */
+const ABSENCES = {
+  sender: 'no steps seen: this host is not traced, or the datagram is a duplicate',
+  receiver: 'no steps seen: this host is not traced, or the packet is in transit',
+  lost: 'its daemon read nothing: check the underlay, the firewalls, the port, and rx-queue-full in Traffic',
+}
 
 interface JourneyProps {
   readonly journey: Journey
@@ -26,14 +32,15 @@ interface Position {
   moveTo(index: number): void
 }
 
-/** Opens on the failed step, if any. A chosen position outlasts the journey, so that packets can be compared. */
+/** A failed packet opens where it ends. Other packets keep the chosen position, so that they can be compared. */
 export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): void }) {
   const stages = useMemo(() => stagesOf(journey), [journey])
-  const [wanted, setWanted] = useState<number | null>(null)
-  const index = Math.min(wanted ?? Math.max(0, stages.findIndex(isFailure)), stages.length - 1)
+  const [wanted, setWanted] = useState({ key: '', index: 0 })
+  const key = `${journeyKey(journey)} ${journey.verdict}`
+  const index = hasFailed(journey) && wanted.key !== key ? endOf(stages) : Math.min(wanted.index, stages.length - 1)
   const stage = stages[index]!
   const moveTo = (next: number) => {
-    setWanted(Math.max(0, Math.min(next, stages.length - 1)))
+    setWanted({ key, index: Math.max(0, Math.min(next, stages.length - 1)) })
     onStep()
   }
   const position = { stages, index, moveTo }
@@ -48,13 +55,13 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
       <div class="journey-panels">
         <PacketBytes stage={stage} />
         <div class="journey-facts">
-          <section class="journey-sentence" aria-label="This step">
+          <section class="journey-sentence" aria-label="This step" data-failed={isFailure(stage)}>
             <h4>
               {stageName(stage)} <span class="dim">{stage.row.time}</span>
             </h4>
             <p>{stage.row.text}</p>
-            {stage.row.recorded?.step.kind.startsWith('tun-') && <span class="dim">{ABOUT_TUN}</span>}
             {stage.row.recorded?.step.kind !== 'lookup' && <Rows rows={stage.details} />}
+            <div class="journey-purpose">{STEP_PURPOSES[stepName(stage.row)]}</div>
           </section>
           {stages
             .filter(({ trace }) => trace === stage.trace)
@@ -67,50 +74,88 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
   )
 }
 
+/** Returns the index of the failed step; for a packet that was lost between hosts, that of its `send`. */
+function endOf(stages: readonly Stage[]): number {
+  const failed = stages.findIndex(isFailure)
+  return failed >= 0 ? failed : stages.findLastIndex(({ trace }) => trace === stages[0]!.trace)
+}
+
+/** `lookup` for the label `3 lookup`. */
+function stepName({ label }: StepRow): string {
+  return label.split(' ').at(-1)!
+}
+
 function stageName({ trace, row }: Stage): string {
   return `${trace.node.name}: ${row.label.trim()}`
 }
 
-function Lanes({ journey, names, stages, index, moveTo }: JourneyProps & Position) {
-  const traces = [...new Set(stages.map(({ trace }) => trace))]
-  const absence = {
-    lost: `✗ ${LOST_HINT}`,
-    sent: 'no steps seen: the packet is in transit, or this host is not traced',
-  }
+function Lanes({ journey, names, ...position }: JourneyProps & Position) {
+  const [first] = journey.traces
+  const traces = [...new Set(position.stages.map(({ trace }) => trace))]
+  const lanes = (direction: Direction) =>
+    traces.map((trace, lane) => trace.direction === direction && <Lane key={lane} trace={trace} {...position} />)
+  const absent = (text: string) => (
+    <div class="journey-lane">
+      <b>{peerLabel(first, names)}</b>
+      <span class="dim">{text}</span>
+    </div>
+  )
+  const hasArrived = traces.some(({ direction }) => direction === 'inbound')
   return (
     <div class="journey-lanes">
-      {traces.map((trace, lane) => (
-        <div class="journey-lane" key={lane}>
-          <b>
-            {trace.node.name} <span class="dim">{trace.direction === 'outbound' ? 'sends' : 'receives'}</span>
-          </b>
-          <ol>
-            {stages.map(
-              (stage, at) =>
-                stage.trace === trace && (
-                  <li key={at}>
-                    <button
-                      type="button"
-                      tabIndex={-1}
-                      class={stageClass(stage, at < index)}
-                      aria-current={at === index && 'step'}
-                      onClick={() => moveTo(at)}
-                    >
-                      {isFailure(stage) && '✗ '}
-                      {stage.row.label.trim()}
-                    </button>
-                  </li>
-                ),
-            )}
-          </ol>
-        </div>
-      ))}
-      {(journey.verdict === 'lost' || journey.verdict === 'sent') && traces.length === 1 && (
-        <div class="journey-lane">
-          <b>{peerLabel(journey.traces[0], names)}</b>
-          <span class="dim">{absence[journey.verdict]}</span>
-        </div>
+      {first.direction === 'inbound' ? absent(ABSENCES.sender) : lanes('outbound')}
+      {(hasArrived || first.verdict === 'sent') && (
+        <>
+          <Wire trace={first} isLost={journey.verdict === 'lost'} />
+          {hasArrived ? lanes('inbound') : absent(journey.verdict === 'lost' ? ABSENCES.lost : ABSENCES.receiver)}
+        </>
       )}
+    </div>
+  )
+}
+
+function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace }) {
+  return (
+    <div class="journey-lane" data-verdict={trace.verdict}>
+      <b>
+        {trace.node.name} <span class="dim">{trace.direction === 'outbound' ? 'sends' : 'receives'}</span>
+      </b>
+      <ol>
+        {stages.map(
+          (stage, at) =>
+            stage.trace === trace && (
+              <li key={at}>
+                <button
+                  type="button"
+                  tabIndex={-1}
+                  class={stageClass(stage, at < index)}
+                  title={STEP_PURPOSES[stepName(stage.row)]}
+                  aria-current={at === index && 'step'}
+                  onClick={() => moveTo(at)}
+                >
+                  {isFailure(stage) && '✗ '}
+                  {stage.row.label.trim()}
+                </button>
+              </li>
+            ),
+        )}
+      </ol>
+    </div>
+  )
+}
+
+/** The underlay, from the end of the sender's lane to the start of the receiver's. */
+function Wire({ trace: { node, peer, direction }, isLost }: { trace: PacketTrace; isLost: boolean }) {
+  if (peer === null) return null
+  const own = tunnelTowards(node, peer.address).underlayAddress
+  const other = formatAddress(peer.address)
+  const ends =
+    direction === 'outbound' ? `${own} → ${withPort(other, peer.port)}` : `${other} → ${withPort(own, node.port)}`
+  return (
+    <div class="journey-wire" data-failed={isLost}>
+      <span>
+        {isLost ? '✗ lost' : 'on the underlay'}: UDP {ends}
+      </span>
     </div>
   )
 }
@@ -158,12 +203,12 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
       : [
           { label: 'subnet', text: formatPrefix(entry.prefix) },
           { label: 'peer', text: `${withPort(address, entry.vtep.port)} ${names.get(address) ?? ''}` },
-          ...(entry.vtep.mac === 0 ? [] : [{ label: 'VTEP', text: formatMac(entry.vtep.mac) }]),
+          ...(entry.vtep.mac === 0 ? [] : [{ label: 'VTEP MAC', text: formatMac(entry.vtep.mac) }]),
         ]
   return (
     <section aria-label="Table row">
       <h4>
-        Table row of {trace.node.name} <span class="dim">used in step {row.label}</span>
+        Table row of {trace.node.name} <span class="dim">used by {step.kind}</span>
       </h4>
       <Rows rows={step.kind === 'lookup' ? [...cells, ...details] : cells} />
     </section>

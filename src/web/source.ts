@@ -25,3 +25,5 @@ export interface RecentJourneys {
   /** Packets that are not listed: older ones, and those that came too fast. */
   readonly omitted: number
 }
+
+export const NO_JOURNEYS: RecentJourneys = { journeys: [], omitted: 0 }

@@ -2,42 +2,49 @@
 
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
 import { decodeEvents } from '../events.ts'
-import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
+import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher } from '../source.ts'
 
 const MOST_JOURNEYS = 200
 const RETRY_MS = 1000
 /** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */
 const HIDDEN_TRACE_MS = 600_000
 
-export const liveSource: ClusterSource = {
-  watchCluster(watcher) {
-    let lastMs = 0
-    const onValue = (snapshots: ClusterSnapshot[]) => {
-      const latest = snapshots.at(-1)!
-      // A daemon repeats a snapshot until it has a new status.
-      if (latest.timeMs !== lastMs) watcher.onValue(latest)
-      lastMs = latest.timeMs
-    }
-    return whileVisible(0, (signal) =>
-      follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
-    )
-  },
-  watchJourneys(filter, watcher) {
-    let recent: RecentJourneys = { journeys: [], omitted: 0 }
-    const onValue = (added: RecentJourneys[]) => {
-      const all = recent.journeys.concat(added.flatMap(({ journeys }) => journeys))
-      const skipped = added.reduce((sum, { omitted }) => sum + omitted, 0)
-      const journeys = all.slice(-MOST_JOURNEYS)
-      recent = { journeys, omitted: recent.omitted + skipped + all.length - journeys.length }
+export function liveSource(): ClusterSource {
+  // The packets of the last filter outlast a visit to another view.
+  let recent = NO_JOURNEYS
+  let recentFilter = ''
+  return {
+    watchCluster(watcher) {
+      let lastMs = 0
+      const onValue = (snapshots: ClusterSnapshot[]) => {
+        const latest = snapshots.at(-1)!
+        // A daemon repeats a snapshot until it has a new status.
+        if (latest.timeMs !== lastMs) watcher.onValue(latest)
+        lastMs = latest.timeMs
+      }
+      return whileVisible(0, (signal) =>
+        follow('cluster', { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
+      )
+    },
+    watchJourneys(filter, watcher) {
+      if (filter !== recentFilter) recent = NO_JOURNEYS
+      recentFilter = filter
       watcher.onValue(recent)
-    }
-    const path = `journeys?${new URLSearchParams({ filter })}`
-    return whileVisible(HIDDEN_TRACE_MS, (signal) =>
-      follow(path, { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
-    )
-  },
-  tables: (host) => ask('tables', { host }),
-  why: (question) => ask('why', { ...question, sizeBytes: String(question.sizeBytes) }),
+      const onValue = (added: RecentJourneys[]) => {
+        const all = recent.journeys.concat(added.flatMap(({ journeys }) => journeys))
+        const skipped = added.reduce((sum, { omitted }) => sum + omitted, 0)
+        const journeys = all.slice(-MOST_JOURNEYS)
+        recent = { journeys, omitted: recent.omitted + skipped + all.length - journeys.length }
+        watcher.onValue(recent)
+      }
+      const path = `journeys?${new URLSearchParams({ filter })}`
+      return whileVisible(HIDDEN_TRACE_MS, (signal) =>
+        follow(path, { onValue, onProblem: (text) => watcher.onProblem(text) }, signal),
+      )
+    },
+    tables: (host) => ask('tables', { host }),
+    why: (question) => ask('why', { ...question, sizeBytes: String(question.sizeBytes) }),
+  }
 }
 
 async function ask<T>(path: string, query: Record<string, string>): Promise<T> {

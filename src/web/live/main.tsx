@@ -4,4 +4,4 @@ import { App } from '../page/app.tsx'
 import '../page/page.css'
 import { liveSource } from './live-source.ts'
 
-render(<App source={liveSource} />, document.body)
+render(<App source={liveSource()} />, document.body)

@@ -17,7 +17,7 @@ interface Pen {
 const PENS: Readonly<Record<'traffic' | 'failure', readonly Pen[]>> = {
   traffic: [
     { stroke: '#8ccbf0', dash: [], widthEm: 0.7 },
-    { stroke: '#007a59', dash: [], widthEm: 0.2 },
+    { stroke: '#008a64', dash: [], widthEm: 0.2 },
   ],
   failure: [
     { stroke: '#d55e00', dash: [], widthEm: 0.2 },
@@ -27,7 +27,7 @@ const PENS: Readonly<Record<'traffic' | 'failure', readonly Pen[]>> = {
   ],
 }
 
-/** Whole numbers only, because the axes count packets and bytes. */
+/** Whole numbers only, because the axes count packets, bytes and seconds. */
 const TICK_STEPS = Array.from({ length: 14 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat()
 
 const COMPACT = new Intl.NumberFormat('en', { maximumSignificantDigits: 3 })
@@ -127,6 +127,7 @@ function plotOptions(element: HTMLElement, pens: readonly Pen[]): uPlot.Options 
     font: `${em}px ${fontFamily}`,
     grid: { stroke: '#8884', width: 1 },
     ticks: { show: false },
+    gap: 0.6 * em,
   }
   return {
     width: element.clientWidth,
@@ -143,6 +144,7 @@ function plotOptions(element: HTMLElement, pens: readonly Pen[]): uPlot.Options 
         ...axis,
         size: 2 * em,
         space: 6 * em,
+        incrs: TICK_STEPS,
         values: (_, ticks) => ticks.map((tick) => (tick === 0 ? 'now' : `${tick} s`)),
       },
       { ...axis, size: 4 * em, space: 1.5 * em, incrs: TICK_STEPS, values: (_, ticks) => ticks.map(withPrefix) },

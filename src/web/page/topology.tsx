@@ -74,6 +74,7 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
               </button>
             )}
           </div>
+          {host.state === 'unknown' && <span class="dim">Only the lease of this host is known here.</span>}
           <dl>
             {Object.entries(host.settings).map(([label, value]) => (
               <div key={label}>

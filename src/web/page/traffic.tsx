@@ -25,7 +25,11 @@ export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; sa
         <Choice
           label="Host"
           value={host ?? ''}
-          options={[['', 'all hosts'], ...names.map((name) => [name, name] as const)]}
+          options={
+            cluster.kind === 'node'
+              ? [['', 'this node']]
+              : [['', 'all hosts'], ...names.map((name) => [name, name] as const)]
+          }
           onChange={(traffic) => setHash({ traffic })}
         />
         <button type="button" aria-pressed={paused !== null} aria-keyshortcuts="p" onClick={togglePause}>

@@ -65,12 +65,14 @@ function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): WhyQuestio
   }
 }
 
-/** A daemon knows no pods, so it offers the address that the first pod of each subnet gets. */
+/** A daemon knows no pods. It offers the address of its tunnel device, and that which the first pod of a subnet gets. */
 function endpointsOf(host: HostSnapshot, { kind }: ClusterSnapshot): string[] {
   if (kind !== 'node') return [...host.pods, host].map(({ name }) => name)
-  return host.subnets.map((subnet) => {
+  const hasTunnel = host.dataplane === 'userspace' || host.dataplane === 'kernel'
+  return host.subnets.flatMap((subnet) => {
     const base = parseIpAddress(subnet.split('/')[0]!)!
-    return formatAddress(typeof base === 'bigint' ? base + 2n : base + 2)
+    const firstPod = formatAddress(typeof base === 'bigint' ? base + 2n : base + 2)
+    return hasTunnel ? [formatAddress(base), firstPod] : [firstPod]
   })
 }
 

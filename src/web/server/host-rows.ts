@@ -1,4 +1,5 @@
 // Converts the status and the tables of one daemon to the rows of the page.
+import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -62,17 +63,21 @@ function settingsOf({ node, lease, sourceCheck }: DaemonStatus): HostSnapshot['s
   }
 }
 
-function trafficOf({ counters }: DaemonStatus): TrafficTotals | null {
+function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals | null {
   const sentPackets = counters['outbound.packets.passed']
   if (sentPackets === undefined) return null
   const drops: Partial<Record<DropCount['reason'], number>> = {}
   for (const { reason, packets } of dropCounts(counters))
     if (packets > 0) drops[reason] = (drops[reason] ?? 0) + packets
+  const receivedPackets = counters['inbound.packets.passed'] ?? 0
+  // The engine counts received datagrams with their tunnel header.
+  const hasHeader = dataplane === 'userspace' && lease?.backendType === 'vxlan'
+  const headerBytes = hasHeader ? IPV4_OVERHEAD_BYTES.vxlan - IPV4_OVERHEAD_BYTES.udp : 0
   return {
     sentPackets,
     sentBytes: counters['outbound.bytes.passed'] ?? 0,
-    receivedPackets: counters['inbound.packets.passed'] ?? 0,
-    receivedBytes: counters['inbound.bytes.passed'] ?? 0,
+    receivedPackets,
+    receivedBytes: (counters['inbound.bytes.passed'] ?? 0) - receivedPackets * headerBytes,
     drops,
   }
 }

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Capture } from '../../support/lab/capture.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'
 import { needCaptureTools, tsharkFields } from '../../support/trace/capture-tools.ts'
-import { browserUnderTest, expectAccessible } from '../../support/web/browser.ts'
+import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
 import { servingCommand } from '../../support/web/served-page.ts'
 
 const lab = labUnderTest({ name: 'journey', hosts: 2, pods: 1 })
@@ -92,6 +92,9 @@ test('the list filters and pauses, and keeps a chosen packet until it follows th
   expect(await textOf(page, 'Steps')).toContain('delivered on host2')
   await press(page, 'Follow newest')
   expect(await textOf(page, 'Table row')).toContain('no lease covers 10.244.9.9')
+  await showView(page, 'Tables')
+  await showView(page, 'Journey')
+  await rowsOf(page, 70).waitFor()
   await page.keyboard.press('d')
   await expectAccessible(page)
   await applyFilter(page, 'ip.src == 1')

@@ -8,9 +8,11 @@ import type { RecentJourneys } from '../../../src/web/source.ts'
 import { readyDaemon, startDaemon } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd } from '../../support/lab/lab-under-test.ts'
 import { replace } from '../../support/scenarios/takeover.ts'
+import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
 import { nodeWithPage, WEB_FLAG } from '../../support/web/node-page.ts'
 import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
 
+const open = browserUnderTest()
 const SOON = { timeout: 30_000 }
 
 const journeysIn = (values: RecentJourneys[]) => values.flatMap(({ journeys }) => journeys)
@@ -90,4 +92,15 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   expect(existsSync(urlFile)).toBe(false)
   await readyDaemon(host, 1, [WEB_FLAG])
   expect((await fetch(url)).status).toBe(403)
+})
+
+test('a healthy daemon without pods opens Why without an obstacle, and counts both directions alike', async () => {
+  const { host, peer, url } = await nodeWithPage()
+  const page = await open(`${url}#view=why`)
+  await expect.poll(() => page.getByRole('status').textContent(), SOON).toMatch(/^NOT HERE/)
+  await showView(page, 'Topology')
+  await expectAccessible(page)
+  const { values } = await watch<ClusterSnapshot>(`${url}cluster`)
+  await attempt(['ping', '-c1', peer.overlayAddress], { namespace: host.namespace })
+  await expect.poll(() => values.at(-1)?.hosts[0]?.traffic, SOON).toMatchObject({ sentBytes: 84, receivedBytes: 84 })
 })

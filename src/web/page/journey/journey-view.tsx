@@ -5,19 +5,19 @@ import type { ClusterSnapshot } from '../../../trace/cluster.ts'
 import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
 import type { AddressNames } from '../../../trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../trace/view/journey-text.ts'
-import type { ClusterSource, RecentJourneys } from '../../source.ts'
+import { type ClusterSource, NO_JOURNEYS, type RecentJourneys } from '../../source.ts'
 import { Problem } from '../elements.tsx'
+import { setHash, useHash } from '../hooks.ts'
 import { downloadCapture } from './download.ts'
 import { journeyKey, PacketList } from './packet-list.tsx'
 import { Steps } from './steps.tsx'
 import './journey.css'
 
-const NONE: RecentJourneys = { journeys: [], omitted: 0 }
 /** Packets that start this close together are taken for a request and its answers. */
 const EXCHANGE_NS = 100_000_000n
 
 export function JourneyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
-  const [filter, setFilter] = useState('')
+  const filter = useHash().get('filter') ?? ''
   const { recent, problem } = useJourneys(source, filter)
   const [paused, setPaused] = useState<RecentJourneys | null>(null)
   const [chosen, setChosen] = useState<Journey | null>(null)
@@ -31,7 +31,7 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
   const held = chosen && presentState(chosen, journeys, cluster)
   const shown = held ?? followedJourney(journeys)
   const applyFilter = (expression: string) => {
-    setFilter(expression)
+    setHash({ filter: expression })
     setPaused(null)
     setChosen(null)
   }
@@ -39,7 +39,7 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
     <div class="journey">
       <section class="journey-packets" aria-label="Packets">
         <div class="journey-tools">
-          <FilterForm onApply={applyFilter} />
+          <FilterForm filter={filter} onApply={applyFilter} />
           {cluster.kind !== 'simulation' && (
             <>
               <button type="button" onClick={() => setPaused(paused ? null : recent)}>
@@ -78,9 +78,9 @@ function followedJourney(journeys: readonly Journey[]): Journey | undefined {
 }
 
 function useJourneys(source: ClusterSource, filter: string) {
-  const [state, setState] = useState({ recent: NONE, problem: '' })
+  const [state, setState] = useState({ recent: NO_JOURNEYS, problem: '' })
   useEffect(() => {
-    setState({ recent: NONE, problem: '' })
+    setState({ recent: NO_JOURNEYS, problem: '' })
     return source.watchJourneys(filter, {
       onValue: (recent) => setState({ recent, problem: '' }),
       onProblem: (problem) => setState(({ recent }) => ({ recent, problem })),
@@ -104,7 +104,7 @@ function namesOf({ hosts }: ClusterSnapshot): AddressNames {
   return new Map(owners.flatMap(({ name, addresses }) => addresses.map((address) => [address, name] as const)))
 }
 
-function FilterForm({ onApply }: { onApply(expression: string): void }) {
+function FilterForm({ filter, onApply }: { filter: string; onApply(expression: string): void }) {
   return (
     <form
       onSubmit={(event) => {
@@ -114,6 +114,7 @@ function FilterForm({ onApply }: { onApply(expression: string): void }) {
     >
       <input
         name="filter"
+        defaultValue={filter}
         aria-label="Filter"
         placeholder="Filter as in tcpdump: icmp"
         spellcheck={false}

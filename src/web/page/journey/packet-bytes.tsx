@@ -11,7 +11,6 @@ import { byteChange, type Stage, type StagePacket } from '../../../trace/view/st
 const SHOWN_BYTES_PER_HEADER = 64
 /** Outer fields that a UDP socket does not report. */
 const KERNEL_FIELDS = ['identification', 'flags', 'fragmentOffset', 'ttl', 'hopLimit', 'flowLabel', 'checksum']
-const SET_BY_KERNEL = 'written by the kernel, not seen by the daemon'
 
 /** Consecutive bytes with the fields that share them. */
 interface Box {
@@ -33,7 +32,7 @@ export function PacketBytes({ stage }: { stage: Stage }) {
   const growth = packet.innerAt - (before ?? packet).innerAt
   const explained = lines.flatMap(({ boxes }) => boxes).find(({ key }) => key === pointed)
   return (
-    <section class="journey-bytes" aria-label="Bytes">
+    <section class="journey-bytes" aria-label="Bytes" onPointerLeave={() => setPointed('')}>
       <h4>
         {pluralize(packet.wireLength, 'byte')}
         {growth !== 0 && `, ${Math.abs(growth)} ${growth > 0 ? 'added' : 'removed'} in front`}{' '}
@@ -57,10 +56,10 @@ export function PacketBytes({ stage }: { stage: Stage }) {
         </div>
       ))}
       <p class="dim">
-        Each box is a field. Bytes are marked if <ins>added</ins> or <mark>changed</mark> in this step
-        {packet.outerBytes > 0 && `; ·· ${SET_BY_KERNEL}`}
+        Each box is a field: point at it for its meaning. Marks: <ins>added</ins> or <mark>changed</mark> in this step.
+        {packet.outerBytes > 0 && ' Dots: written by the kernel, not seen by the daemon.'}
       </p>
-      <p class="journey-meaning">{explained ? boxText(explained) : 'Point at a field to see what it means.'}</p>
+      <p class="journey-meaning">{explained && boxText(explained)}</p>
     </section>
   )
 }

@@ -18,7 +18,7 @@ import { EndMark, journeyKey } from './packet-list.tsx'
 const ABSENCES = {
   sender: 'no steps seen: this host is not traced, or the datagram is a duplicate',
   receiver: 'no steps seen: this host is not traced, or the packet is in transit',
-  lost: 'its daemon read nothing: check the underlay, the firewalls, the port, and rx-queue-full in Traffic',
+  lost: 'its daemon read nothing: check the underlay, the firewalls, the port, and its drops in Traffic',
 }
 
 interface JourneyProps {

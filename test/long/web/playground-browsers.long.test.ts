@@ -38,7 +38,7 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
   beforeAll(async () => {
     page = await launch()
     // The browser's own start, with its process for file URLs, does not count as the start of the page.
-    await page.goto(new URL('.', PLAYGROUND_URL).href)
+    await page.goto(new URL('../../../docs/pictures/lab.svg', import.meta.url).href)
   })
   afterAll(() => page.close())
   const expectText = (selector: string) =>

@@ -61,29 +61,7 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
           ))}
           {host.subnets.length === 0 && 'no lease'}
         </div>
-        <div class="topology-vtep">
-          <div class="topology-title">
-            <b>{host.dataplane} VTEP</b>
-            {host.dataplane !== '' && (
-              <button
-                type="button"
-                aria-label={`Tables of ${host.name}`}
-                onClick={() => setHash({ view: 'tables', host: host.name })}
-              >
-                Tables
-              </button>
-            )}
-          </div>
-          {host.state === 'unknown' && <span class="dim">Only the lease of this host is known here.</span>}
-          <dl>
-            {Object.entries(host.settings).map(([label, value]) => (
-              <div key={label}>
-                <dt class="dim">{label}</dt>
-                <dd>{value}</dd>
-              </div>
-            ))}
-          </dl>
-        </div>
+        <Vtep host={host} />
         {host.conditions.map((condition) => (
           <p key={condition} class="bad">
             {condition}
@@ -99,6 +77,34 @@ function Host({ host, faults }: { host: HostSnapshot; faults: readonly ActiveFau
         <Faults faults={faults} />
       </div>
     </section>
+  )
+}
+
+function Vtep({ host }: { host: HostSnapshot }) {
+  return (
+    <div class="topology-vtep">
+      <div class="topology-title">
+        <b>{host.dataplane} VTEP</b>
+        {host.dataplane !== '' && (
+          <button
+            type="button"
+            aria-label={`Tables of ${host.name}`}
+            onClick={() => setHash({ view: 'tables', host: host.name })}
+          >
+            Tables
+          </button>
+        )}
+      </div>
+      {host.state === 'unknown' && <span class="dim">Only the lease of this host is known here.</span>}
+      <dl>
+        {Object.entries(host.settings).map(([label, value]) => (
+          <div key={label}>
+            <dt class="dim">{label}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+      </dl>
+    </div>
   )
 }
 

@@ -88,25 +88,31 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
             series={drops.map(({ reason, counter }) => line(reason, counter))}
           />
         )}
-        <Card
-          title="Drops since the start"
-          about="Counted by the VTEPs. Losses in the underlay or in a firewall are not listed."
-        >
-          <Table
-            name="Drops by reason"
-            columns={['Reason', 'Packets', 'Meaning']}
-            empty="No packet was dropped."
-            rows={drops.map(({ reason, total }) => [
-              <b key={reason} class="bad">
-                {reason}
-              </b>,
-              total.toLocaleString('en'),
-              reason === 'kernel' ? 'dropped by a kernel VTEP, which reports no reason' : DROP_REASONS[reason].about,
-            ])}
-          />
-        </Card>
+        <DropTable drops={drops} />
       </div>
     </>
+  )
+}
+
+function DropTable({ drops }: { drops: ReturnType<typeof dropsOf> }) {
+  return (
+    <Card
+      title="Drops since the start"
+      about="Counted by the VTEPs. Losses in the underlay or in a firewall are not listed."
+    >
+      <Table
+        name="Drops by reason"
+        columns={['Reason', 'Packets', 'Meaning']}
+        empty="No packet was dropped."
+        rows={drops.map(({ reason, total }) => [
+          <b key={reason} class="bad">
+            {reason}
+          </b>,
+          total.toLocaleString('en'),
+          reason === 'kernel' ? 'dropped by a kernel VTEP, which reports no reason' : DROP_REASONS[reason].about,
+        ])}
+      />
+    </Card>
   )
 }
 

@@ -94,7 +94,7 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   expect((await fetch(url)).status).toBe(403)
 })
 
-test('a healthy daemon without pods opens Why without an obstacle, and counts both directions alike', async () => {
+test('a healthy daemon without pods opens Why without an obstacle, and counts inner bytes in both directions', async () => {
   const { host, peer, url } = await nodeWithPage()
   const page = await open(`${url}#view=why`)
   await expect.poll(() => page.getByRole('status').textContent(), SOON).toMatch(/^NOT HERE/)

@@ -18,6 +18,7 @@ export { isKernelAtLeast } from './io/kernel-release.ts'
 export type { BlastResult } from './io/linux/load/blast.ts'
 export type { RequestsResult } from './io/linux/load/requests.ts'
 export type { UnixStream } from './io/linux/unix-stream.ts'
+export type { SharedTap } from './io/tap/tunnel-tap.ts'
 export type {
   DatagramSender,
   EchoSocket,
@@ -58,6 +59,12 @@ export async function persistOverlayDevice(fd: number, persistent = true): Promi
 export async function openTaps(names: readonly string[]): Promise<TapSet> {
   const { TapSet } = await import('./io/linux/tap-set.ts')
   return new TapSet(names)
+}
+
+/** Loads the calls that create the TAP for tunnel GSO; see io/linux/tun.ts. */
+export async function tunnelTapCalls() {
+  const { openCloneDevice, attachTunnelTap } = await import('./io/linux/tun.ts')
+  return { openCloneDevice, attachTunnelTap }
 }
 
 /** MTU of a network device in bytes, or -errno (-ENODEV: no device has that name). */

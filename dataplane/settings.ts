@@ -42,6 +42,8 @@ export interface OperatorSettings {
   readonly udpGso: UdpGsoMode
   /** True if GSO packets and partial checksums may cross the TUN. */
   readonly tunOffload: boolean
+  /** True if TCP super-packets are to leave whole through a TAP, where that is possible and faster. */
+  readonly tunnelGso: boolean
   readonly outerDf: OuterDf
   readonly sourceCheck: SourceCheckMode
   /** Inner sources that any peer may forward, in `strict` mode too. */

@@ -10,6 +10,7 @@ export const EBADF = 9
 export const EAGAIN = 11
 export const EACCES = 13
 export const EBUSY = 16
+export const EEXIST = 17
 export const EINVAL = 22
 export const EMFILE = 24
 export const EBADFD = 77

@@ -1,6 +1,7 @@
 // The underlay side of the engine: a UDP socket that moves batches, or a socket in memory.
 import type { ReceiveSlots } from './receive-slots.ts'
 import type { SendBatch } from './send-batch.ts'
+import type { TunnelGsoDevice } from './tunnel-gso.ts'
 
 /** The result of a message whose send was still pending when the call returned. */
 export interface CompletedSend {
@@ -30,6 +31,8 @@ export interface UnderlaySocket {
   readonly senders?: number
   /** Present if outer DF is set: a message larger than its path MTU then fails with EMSGSIZE. */
   readonly paths?: UnderlayPaths
+  /** Present if super-packets may leave whole, from the address and the source ports of this socket. */
+  readonly tunnelGso?: TunnelGsoDevice | undefined
   /**
    * Receives datagrams (or GRO batches, see ReceiveSlots.segmentSize) without waiting, into the slots from `slots.first`
    * on. Returns how many, 0 when the socket is empty, or -errno.

@@ -7,7 +7,8 @@
 //   4  fit        larger than the MTU or the path: answered with ICMP (DF), or sent alone for the underlay to fragment;
 //                 then, in a tunnel that counts as a hop (plain UDP), TTL or hop limit minus one: at zero the packet is
 //                 dropped and answered with ICMP
-//   5  segment    a super-packet is segmented; a partial checksum is completed
+//   5  segment    a super-packet is segmented, unless it leaves whole (outbound-tunnel-gso.ts); a partial checksum is
+//                 completed
 //   6  encap      tunnel header in front, in the headroom; outer ECN and source port follow from the inner packet;
 //                 equal-sized frames to one peer share a message
 //   7  send       full messages leave at once, the rest when the TUN is empty or the memory is full; a refused size
@@ -46,6 +47,7 @@ import { Segmenter } from './offload/segment.ts'
 import type { DirectionOptions } from './options.ts'
 import { checkOutbound, destinationOf, gsoSizeOf, vnetOf } from './outbound-check.ts'
 import { partialChecksumOffset, sendTraced, traceRead } from './outbound-trace.ts'
+import { TunnelGso } from './outbound-tunnel-gso.ts'
 import { PathLimits } from './paths/path-limits.ts'
 import { PathRefusals } from './paths/path-refusals.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
@@ -83,6 +85,7 @@ export class Outbound {
   #mtu: number
   readonly #batch: SendBatch
   readonly #segmenter: Segmenter
+  readonly #tunnelGso: TunnelGso | null
   readonly #icmp: IcmpAnswer
   readonly #limits: PathLimits
   /** `null` where DF is clear. */
@@ -126,6 +129,7 @@ export class Outbound {
     this.#mtu = settings.mtuBytes
     this.#batch = new SendBatch(memory, socket.maxSegments)
     this.#segmenter = new Segmenter(memory)
+    this.#tunnelGso = socket.tunnelGso === undefined ? null : new TunnelGso(socket.tunnelGso, options)
     this.#icmp = new IcmpAnswer(options)
     const paths = socket.paths ?? null
     this.#limits = new PathLimits({ ...options, paths, encapBytes: this.#encapBytes })
@@ -319,6 +323,8 @@ export class Outbound {
    * the TUN is empty: half-filled sends cost as much as full ones.
    */
   #superPacket(id: number, gsoSize: number, entry: number, alone: boolean): void {
+    // A trace shows each segment, so a traced packet is segmented here.
+    if (this.#tunnelGso !== null && id === 0 && !alone && this.#sendWhole(this.#tunnelGso, gsoSize, entry)) return
     const segmenter = this.#segmenter
     const batch = this.#batch
     const encapBytes = this.#encapBytes
@@ -352,6 +358,15 @@ export class Outbound {
     this.#cursor = at + length
     if (!batch.isOpen) this.#flush()
     else if (batch.sendAllButLast(this.#sendBatch)) this.#changeArea()
+  }
+
+  /** Returns whether the super-packet has left whole, after the packets that were read before it. */
+  #sendWhole(tunnelGso: TunnelGso, gsoSize: number, entry: number): boolean {
+    if (!tunnelGso.takes(this.#packet, gsoSize)) return false
+    this.#flush()
+    if (!tunnelGso.send(this.#packet, gsoSize, this.#table, entry)) return false
+    this.#segments += this.#packet.segments(gsoSize)
+    return true
   }
 
   /** The tunnel header in front of the inner packet at `at`. */

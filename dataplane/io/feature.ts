@@ -4,7 +4,8 @@
 /**
  * `tun-tso`, `tun-uso`: super-packets of TCP and UDP are read from the TUN. `tun-gso-…`: super-packets are written to it.
  * `tun-short-tail`: also with a shorter last segment. `tun-checksum`: packets are written with a partial checksum.
- * `udp-gso`, `udp-gro`: datagrams are sent and received in batches of one call.
+ * `udp-gso`, `udp-gro`: datagrams are sent and received in batches of one call. `tunnel-gso`: super-packets are sent
+ * whole; listed only if it was asked for.
  */
 export type FeatureName =
   | 'tun-tso'
@@ -16,6 +17,7 @@ export type FeatureName =
   | 'tun-checksum'
   | 'udp-gso'
   | 'udp-gro'
+  | 'tunnel-gso'
 
 export interface Feature {
   readonly name: FeatureName

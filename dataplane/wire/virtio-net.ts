@@ -60,6 +60,8 @@ export const HEADER_LEN = lengthOf(FIELDS)
 export const FLAG_NEEDS_CSUM = 1
 /** VIRTIO_NET_HDR_F_DATA_VALID. */
 export const FLAG_DATA_VALID = 2
+/** VIRTIO_NET_HDR_F_UDP_TUNNEL_CSUM: the segments of a tunnel get outer UDP checksums. */
+export const FLAG_UDP_TUNNEL_CSUM = 8
 
 export const GSO_NONE = 0
 export const GSO_TCPV4 = 1
@@ -70,6 +72,13 @@ export const GSO_TCPV6 = 4
 export const GSO_UDP_L4 = 5
 /** Or-ed to a TCP type: the super-packet carries CWR, which only the first segment gets. */
 export const GSO_ECN = 0x80
+/** Or-ed to a type, in a header of {@link TUNNEL_HEADER_LEN} only: the super-packet is inside UDP over IPv4. */
+export const GSO_UDP_TUNNEL_IPV4 = 0x20
+
+/** Bytes of struct virtio_net_hdr_v1_hash_tunnel (Linux 6.17), which starts with the fields above. */
+export const TUNNEL_HEADER_LEN = 24
+const OUTER_TRANSPORT_OFFSET = 20
+const INNER_NETWORK_OFFSET = 22
 
 const GSO_TYPES: ReadonlySet<number> = new Set([
   GSO_NONE,
@@ -147,6 +156,12 @@ export function write(
   view.setUint16(at + GSO_SIZE, gsoSize, true)
   view.setUint16(at + CHECKSUM_START, checksumStart, true)
   view.setUint16(at + CHECKSUM_OFFSET, checksumOffset, true)
+}
+
+/** Writes where the outer UDP header and the inner IP header start, in bytes from the start of the frame. */
+export function setTunnelOffsets(view: DataView, at: number, outerTransport: number, innerNetwork: number): void {
+  view.setUint16(at + OUTER_TRANSPORT_OFFSET, outerTransport, true)
+  view.setUint16(at + INNER_NETWORK_OFFSET, innerNetwork, true)
 }
 
 export type VirtioNetHeader = FieldValues<typeof FIELDS>

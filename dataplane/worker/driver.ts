@@ -12,6 +12,7 @@ import { DgramSocket } from '../io/node/dgram-socket.ts'
 import { GatedDevice } from '../io/node/gated-device.ts'
 import { openRawSender } from '../io/raw/raw-package.ts'
 import { RawSocket } from '../io/raw/raw-socket.ts'
+import { TunnelTap } from '../io/tap/tunnel-tap.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import type { WorkerSetup } from './messages.ts'
 
@@ -50,17 +51,18 @@ const RAW_RETRY_MS = 10
 /** @throws Error when a raw socket is refused, or no descriptor is left */
 export function openDriver(options: DriverOptions): OpenDriver {
   const { memory, setup, addresses } = options
-  const { driver, maxSegments } = setup.settings
-  const { tunFd, socketFd, senderFds, pathFds } = setup.descriptors
+  const { driver, maxSegments, underlayAddress } = setup.settings
+  const { tunFd, socketFd, senderFds, pathFds, tap } = setup.descriptors
   const tun = new Tun(memory, tunFd)
   if (driver === 'dgram') return openDgram(tun, options)
   if (driver === 'raw') return openRaw(tun, options)
   const isPlain = driver === 'plain'
   const oneByOne = isPlain ? { messagesPerCall: 1 } : {}
+  const tunnelGso = tap && ((ports: readonly number[]) => new TunnelTap(memory, tap, Number(underlayAddress), ports))
   return {
     tun,
     device: isPlain ? new HeaderlessDevice(memory, tun) : tun,
-    socket: new UdpSocket(memory, { fd: socketFd, senderFds, pathFds, maxSegments, addresses, ...oneByOne }),
+    socket: new UdpSocket(memory, { fd: socketFd, senderFds, pathFds, maxSegments, addresses, tunnelGso, ...oneByOne }),
     receiveFd: socketFd,
     isFull: () => false,
     waiting: () => 0,

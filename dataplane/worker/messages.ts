@@ -2,6 +2,7 @@
 // of a process share them. Counters, tables and recorded steps are shared memory.
 import type { RejectedSource } from '../engine/source-check/rejected-sources.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
+import type { SharedTap } from '../io/tap/tunnel-tap.ts'
 import type { DataplaneSettings } from '../settings.ts'
 import type { RecordingOptions } from '../trace/ring-sink.ts'
 
@@ -13,6 +14,8 @@ export interface WorkerDescriptors {
   readonly senderFds: readonly number[]
   /** Sockets for the paths to peers where outer DF is set, else `null`; for the drivers `offload` and `plain`. */
   readonly pathFds: PathFds | null
+  /** The TAP for tunnel GSO, if there is one: only with the driver `offload`, over IPv4, with outer DF clear. */
+  readonly tap?: SharedTap | undefined
   /** eventfd that the main thread writes to after each command. */
   readonly wakeUpFd: number
 }

@@ -6,6 +6,7 @@ import { encodeForwardingTable } from '../forwarding/forwarding-table.ts'
 import { PeerIds } from '../forwarding/peer-ids.ts'
 import type { ForwardingEntry, UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
+import type { SharedTap } from '../io/tap/tunnel-tap.ts'
 import { DataplaneWorker, type DataplaneWorkerOptions } from './dataplane-worker.ts'
 
 /** The descriptors of one worker. */
@@ -13,6 +14,7 @@ export interface WorkerQueue {
   readonly tunFd: number
   readonly socketFd: number
   readonly pathFds?: PathFds
+  readonly tap?: SharedTap | undefined
 }
 
 export interface WorkerGroupOptions extends Omit<DataplaneWorkerOptions, 'descriptors'> {

@@ -186,6 +186,7 @@ const DATAPLANE = [
   own.choice('driver', 'kind', DRIVERS, 'I/O driver of the userspace dataplane', USERSPACE),
   own.choice('udp-gso', 'mode', ['auto', 'on', 'off'], 'send several datagrams as one GSO batch', USERSPACE),
   own.choice('tun-offload', 'mode', ['on', 'off'], 'super-packets and partial checksums on the TUN device', USERSPACE),
+  own.toggle('tunnel-gso', false, 'leave TCP segmentation to the kernel or network card (Linux 6.17)', USERSPACE),
   own.choice(
     'outer-df',
     'mode',

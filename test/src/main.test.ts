@@ -49,6 +49,7 @@ const DEFAULTS = {
     sourcePorts: 16,
     udpGso: 'auto',
     tunOffload: true,
+    tunnelGso: false,
     outerDf: 'clear',
     sourceCheck: 'strict',
     sourceAllow: [],

@@ -33,6 +33,10 @@ const NAMES = [
   // sent again frame by frame, because the kernel refused the segmented send
   'outbound.messages.resent',
   'outbound.super-packets',
+  // sent whole, for the kernel or the network card to segment
+  'outbound.super-packets.tunnel-gso',
+  // segmented by the engine, because the kernel refused to take them whole
+  'outbound.super-packets.refused',
   'outbound.foreign-source',
   'inbound.calls.receive',
   'inbound.calls.write',

@@ -57,6 +57,18 @@ export function countSent(
   return hasFailed
 }
 
+/** Counts a call that has sent one message outside a batch: 1 to 128 packets, `bytes` of inner packets. */
+export function countMessage(counters: Counters, packets: number, bytes: number): void {
+  counters.add(SEND_CALLS, 1)
+  counters.add(MESSAGES_SENT, 1)
+  counters.add(messageSizeCellOf(packets), 1)
+  counters.add(MESSAGES_PACKETS, packets)
+  counters.add(READ_PACKETS, packets)
+  counters.add(READ_BYTES, bytes)
+  counters.add(PASSED_PACKETS, packets)
+  counters.add(PASSED_BYTES, bytes)
+}
+
 /** Counts a message of one packet whose send was pending when its batch was counted. */
 export function countCompleted(counters: Counters, completed: CompletedSend, encapBytes: number): void {
   const bytes = completed.bytes - encapBytes

@@ -3,6 +3,7 @@
 import { EAGAIN, EBUSY, EINTR } from '../../driver/errno.ts'
 import type { PacketDevice } from '../../driver/packet-device.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
+import * as virtioNet from '../../wire/virtio-net.ts'
 import { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from '../feature.ts'
 import * as libc from './libc.ts'
 import { AF_INET } from './message-header.ts'
@@ -23,6 +24,7 @@ const TUN_F_CSUM = 0x01
 const TUN_F_TSO4 = 0x02
 const TUN_F_TSO6 = 0x04
 const TUN_F_USO = 0x20 | 0x40
+const TUN_F_UDP_TUNNEL_GSO = 0x80 | 0x100
 /** From most to least: kernels before 6.2 have no USO. The kernel accepts a mask whole or not at all. */
 const OFFLOADS = [TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6 | TUN_F_USO, TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6, TUN_F_CSUM, 0]
 const NO_OFFLOADS = [0]
@@ -76,7 +78,7 @@ export function openTun(
   name: string,
   { header = true, offloads = true, multiQueue = false, ethernet = false }: TunOptions = {},
 ): OpenTun | TunFailure {
-  const fd = libc.open('/dev/net/tun', O_RDWR | O_NONBLOCK | O_CLOEXEC)
+  const fd = openCloneDevice()
   if (fd < 0) return { step: 'open', errno: -fd }
   const fail = (step: TunFailure['step'], result: number): TunFailure => {
     libc.close(fd)
@@ -84,13 +86,43 @@ export function openTun(
   }
   const flags =
     (ethernet ? IFF_TAP : IFF_TUN) | IFF_NO_PI | (header ? IFF_VNET_HDR : 0) | (multiQueue ? IFF_MULTI_QUEUE : 0)
-  const request = new Uint8Array(IFREQ_BYTES)
-  request.set(Buffer.from(name).subarray(0, IFNAMSIZ - 1))
-  new DataView(request.buffer).setUint16(IFNAMSIZ, flags, true)
-  const attached = libc.ioctlPointer(fd, TUNSETIFF, request)
-  if (attached < 0) return fail('attach', attached)
+  const attached = attach(fd, name, flags)
+  if (typeof attached === 'number') return fail('attach', attached)
   const queue = configureQueue(fd, { header, offloads })
   return typeof queue === 'number' ? fail('offload', queue) : queue
+}
+
+/** Returns a descriptor of `/dev/net/tun` that has no device yet, or -errno. */
+export function openCloneDevice(): number {
+  return libc.open('/dev/net/tun', O_RDWR | O_NONBLOCK | O_CLOEXEC)
+}
+
+/** Returns the name of the device, in which the kernel has replaced `%d` with a free number, or -errno. */
+function attach(fd: number, name: string, flags: number): string | number {
+  const request = Buffer.alloc(IFREQ_BYTES)
+  request.write(name, 0, IFNAMSIZ - 1)
+  request.writeUInt16LE(flags, IFNAMSIZ)
+  const result = libc.ioctlPointer(fd, TUNSETIFF, request)
+  return result < 0 ? result : request.toString('utf8', 0, request.indexOf(0))
+}
+
+function setHeaderSize(fd: number, bytes: number): number {
+  return libc.ioctlPointer(fd, TUNSETVNETHDRSZ, new Uint8Array(Int32Array.of(bytes).buffer))
+}
+
+/**
+ * Creates a TAP that takes super-packets of UDP tunnels and ends with `fd`, which is new or has lost its device. Returns
+ * its name: `prefix` and a number. Fails with `offload` on a kernel without tunnel GSO, and with `attach` EEXIST
+ * while `fd` has a device.
+ */
+export function attachTunnelTap(fd: number, prefix: string): string | TunFailure {
+  const name = attach(fd, `${prefix}%d`, IFF_TAP | IFF_NO_PI | IFF_VNET_HDR)
+  if (typeof name === 'number') return { step: 'attach', errno: -name }
+  // Writes need only the header size, but older kernels accept any size. They refuse the mask.
+  const result =
+    setHeaderSize(fd, virtioNet.TUNNEL_HEADER_LEN) ||
+    libc.ioctlValue(fd, TUNSETOFFLOAD, TUN_F_CSUM | TUN_F_TSO4 | TUN_F_TSO6 | TUN_F_UDP_TUNNEL_GSO)
+  return result < 0 ? { step: 'offload', errno: -result } : name
 }
 
 /**
@@ -99,7 +131,7 @@ export function openTun(
  */
 export function configureQueue(fd: number, { header = true, offloads = true }: TunOptions): OpenTun | number {
   if (header) {
-    const headerSize = libc.ioctlPointer(fd, TUNSETVNETHDRSZ, new Uint8Array(Int32Array.of(10).buffer))
+    const headerSize = setHeaderSize(fd, virtioNet.HEADER_LEN)
     if (headerSize < 0) return headerSize
   }
   for (const mask of header && offloads ? OFFLOADS : NO_OFFLOADS) {

@@ -4,6 +4,7 @@ import { EAGAIN, ECONNREFUSED, EINTR, EINVAL, EIO, EMSGSIZE, ENOBUFS } from '../
 import { type ReceiveSlots, SLOT_BYTES } from '../../driver/receive-slots.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
+import type { TunnelGsoDevice } from '../../driver/tunnel-gso.ts'
 import type { UnderlayPaths, UnderlaySocket } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
 import * as libc from './libc.ts'
@@ -35,6 +36,8 @@ interface UdpSocketOptions {
   readonly messagesPerCall?: number
   /** Where the other sockets were opened with DF set. */
   readonly pathFds?: PathFds | null
+  /** Makes the device for tunnel GSO, with the port of each sender. */
+  readonly tunnelGso?: ((sourcePorts: readonly number[]) => TunnelGsoDevice) | undefined
   /** For IPv6 sockets. */
   readonly addresses?: SocketAddresses | null
 }
@@ -44,6 +47,7 @@ export class UdpSocket implements UnderlaySocket {
   readonly maxSegments: number
   readonly senders: number
   readonly paths?: UnderlayPaths
+  readonly tunnelGso: TunnelGsoDevice | undefined
   readonly #fd: number
   readonly #senderFds: readonly number[]
   /** -1 where outer DF is clear. */
@@ -70,6 +74,7 @@ export class UdpSocket implements UnderlaySocket {
     // Without sending sockets, everything leaves from the service port.
     this.#senderFds = options.senderFds?.length ? options.senderFds : [options.fd]
     this.senders = this.#senderFds.length
+    this.tunnelGso = options.tunnelGso?.(this.#senderFds.map(localPort))
     this.#memory = memory
     this.#writable = new PollSet(memory, [options.fd], POLLOUT)
     this.#addresses = options.addresses ?? null

@@ -1,4 +1,4 @@
-// The outer IP header of the raw driver, in either family. Constant fields are written once.
+// The outer IP header of the raw driver, in either family, and of tunnel GSO. Constant fields are written once.
 
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
 import { complement, type PacketMemory } from '../../memory/packet-memory.ts'
@@ -7,7 +7,7 @@ import * as ipv4 from '../../wire/ipv4.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
 
 /** Linux's default. */
-const TTL = 64
+export const OUTER_TTL = 64
 
 /** A header at a fixed offset in packet memory. */
 export interface OuterHeader {
@@ -29,7 +29,7 @@ export class Ipv4OuterHeader implements OuterHeader {
   #last = 0
   #lastText = '0.0.0.0'
 
-  constructor(memory: PacketMemory, at: number, source: number) {
+  constructor(memory: PacketMemory, at: number, source: number, ttl = OUTER_TTL) {
     this.#memory = memory
     this.#at = at
     const header = {
@@ -41,7 +41,7 @@ export class Ipv4OuterHeader implements OuterHeader {
       identification: 0,
       flags: 0,
       fragmentOffset: 0,
-      ttl: TTL,
+      ttl,
       protocol: ipv4.PROTOCOL_UDP,
       checksum: 0,
       source,
@@ -62,6 +62,11 @@ export class Ipv4OuterHeader implements OuterHeader {
     ipv4.setDestination(view, at, destination)
     ipv4.setChecksum(view, at, 0)
     ipv4.setChecksum(view, at, complement(this.#memory.sum(at, ipv4.HEADER_LEN)))
+  }
+
+  /** Leaves out the next `count` values: the kernel gives them to the further segments of a super-packet. */
+  skipIdentifications(count: number): void {
+    this.#identification = (this.#identification + count) & 0xffff
   }
 
   sumAddresses(): number {
@@ -97,7 +102,7 @@ export class Ipv6OuterHeader implements OuterHeader {
       flowLabel: 0,
       payloadLength: 0,
       nextHeader: ipv4.PROTOCOL_UDP,
-      hopLimit: TTL,
+      hopLimit: OUTER_TTL,
       source,
       destination: 0n,
     }

@@ -1,6 +1,8 @@
 // The userspace dataplane as a backend: a TUN (device-supervisor.ts), UDP sockets (underlay-sockets.ts), workers between them,
 // and their counters (worker-counters.ts). What the kernel may refuse is tried before the host is changed. Device, addresses
 // and routes are checked whenever the host changes, as another process may have changed them.
+//
+// Longer than 400 lines: it orders start, move and stop of all these parts.
 
 import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../dataplane/index.ts'
 import type { Feature, FeatureName } from '../../../dataplane/linux.ts'
@@ -27,6 +29,7 @@ import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findFeatures } from './driver-features.ts'
 import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
+import { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
   adoptSockets,
   closeSockets,
@@ -67,6 +70,7 @@ export class UserspaceBackend implements TunnelBackend {
   #node: LocalVtep | null = null
   #workers: WorkerGroup | null = null
   #sockets: UnderlaySockets | null = null
+  #tunnelGso: TunnelGsoSupervisor | null = null
   /** A kernel VTEP of an earlier run has the name of the device. */
   #replacesVtep = false
   /** Resolves when the current move, if any, is complete. */
@@ -131,6 +135,7 @@ export class UserspaceBackend implements TunnelBackend {
     if (tun === undefined || sockets === null) throw new Error('the backend is not prepared')
     this.#node = node
     await configureDevice(node)
+    if (this.#settings.tunnelGso) await this.#openTunnelGso(node)
     const { maxSegments } = await this.#startWorkers(node, sockets)
     await this.#device.keep(node)
     const { receivesMerged, receiveBufferBytes } = sockets.receiving[0]!
@@ -146,6 +151,17 @@ export class UserspaceBackend implements TunnelBackend {
     this.#startChecks()
   }
 
+  async #openTunnelGso(node: LocalVtep): Promise<void> {
+    this.#tunnelGso = await TunnelGsoSupervisor.open({
+      settings: this.#settings,
+      clock: this.#options.tools.clock,
+      node: () => this.#node ?? node,
+      peers: () => this.#peers,
+      superPackets: () => this.#workers?.counters()['outbound.super-packets'] ?? 0,
+      onFeature: (feature) => this.#counters.switch(feature),
+    })
+  }
+
   async #startWorkers(node: LocalVtep, sockets: UnderlaySockets): Promise<{ maxSegments: number }> {
     const { queues } = this.#device
     const descriptors = { tun: queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
@@ -153,7 +169,11 @@ export class UserspaceBackend implements TunnelBackend {
     this.#counters.begin(features)
     this.#workers = await WorkerGroup.start({
       settings: { ...this.#settings, ...nodeSettings(node, features), maxSegments, rawPorts: sockets.rawPorts },
-      queues: queues.map(({ fd }, index) => ({ tunFd: fd, ...socketsOfWorker(sockets, index) })),
+      queues: queues.map(({ fd }, index) => ({
+        tunFd: fd,
+        tap: this.#tunnelGso?.tap,
+        ...socketsOfWorker(sockets, index),
+      })),
       senderFds: sockets.sendingFds,
       // New workers receive the same table, which keeps its generation.
       generation: Math.max(this.#generation - 1, 0),
@@ -241,6 +261,7 @@ export class UserspaceBackend implements TunnelBackend {
     this.#peers = peers
     this.#loop?.kick() // there may be routes that conflict with new peers
     this.#generation = await this.#workers.replaceTable(forwardingEntries(peers, this.#node))
+    await this.#tunnelGso?.recheck()
     return this.#generation
   }
 
@@ -248,6 +269,8 @@ export class UserspaceBackend implements TunnelBackend {
     await this.#loop?.stop()
     await this.#queue.idle()
     await this.#stopWorkers()
+    await this.#tunnelGso?.close()
+    this.#tunnelGso = null
     if (mode === 'remove' && this.#node !== null) await removeOverlayLink(this.#node.deviceName)
     await this.#device.close()
     await this.#closeSockets()

@@ -33,6 +33,8 @@ export class WorkerCounters {
   /** As determined before the workers started. */
   #initial: readonly Feature[] = []
   #features: readonly Feature[] = []
+  /** A feature that the control plane switches while the workers run. */
+  #switched: Feature | null = null
   /** The counts when the features were last tried: earlier refusals are known. */
   #tried: Counts = {}
 
@@ -45,6 +47,13 @@ export class WorkerCounters {
     this.#initial = features
     this.tryAgain()
     for (const feature of features) if (feature.downgrade) this.#logDowngrade(feature)
+  }
+
+  /** Takes and logs the new state of the feature that the control plane switches. */
+  switch(feature: Feature): void {
+    this.#switched = feature
+    if (feature.on) this.#log.info('feature-used', `${feature.name} is used: ${feature.why}`, { feature: feature.name })
+    else this.#logDowngrade(feature)
   }
 
   /** Takes the workers that have started. */
@@ -84,7 +93,7 @@ export class WorkerCounters {
       this.#logDowngrade(disabled)
       return disabled
     })
-    return this.#features
+    return this.#switched === null ? this.#features : [...this.#features, this.#switched]
   }
 
   traffic(): ReadonlyMap<UnderlayAddress, PeerTraffic> {

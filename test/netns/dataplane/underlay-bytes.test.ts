@@ -1,8 +1,6 @@
 // Frames on the underlay are those that the kernel's VXLAN sends for the same packets of a pod: host1 sends the packets twice,
 // with the userspace and with the kernel dataplane, and the frames on its link are compared.
 import { beforeAll, describe, expect, test } from 'vitest'
-import { describeLayers } from '../../../dataplane/index.ts'
-import { hexOf } from '../../../dataplane/wire/field.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import { signal, waitGone } from '../../../src/host/process.ts'
 import { startDaemon, waitReady } from '../../../src/lab/daemon-process.ts'
@@ -14,6 +12,7 @@ import { countingBytes, icmpEcho, tcpPacket, udpPacket, viewOf } from '../../sup
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import { ipOn, labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { notesOf, withoutFreeFields } from '../../support/wire/free-fields.ts'
 import { describeWireChecksums } from '../../support/wire/wire-checksums.ts'
 
 const LAB = { name: 'bytes', hosts: 2, pods: 1, ipv6: true, underlay: 'wire' } as const
@@ -57,28 +56,6 @@ const FAMILIES: readonly (readonly [AddressFamily, Packets])[] = [
   [6, IPV6_PACKETS],
 ]
 const NAMES = FAMILIES.flatMap(([, packets]) => Object.keys(packets))
-
-/** Fields of the outer headers that a sender may choose, and the checksums over them. */
-const FREE: readonly (readonly [layer: string, name: string])[] = [
-  ['IPv4', 'identification'],
-  ['IPv4', 'checksum'],
-  ['UDP', 'sourcePort'],
-  ['UDP', 'checksum'],
-]
-
-const notesOf = (frame: Uint8Array) => describeLayers(frame, 0, frame.length, 'ethernet')
-
-/** The frame with its free outer fields blanked. */
-function withoutFreeFields(frame: Uint8Array): string {
-  const copy = frame.slice()
-  const notes = notesOf(frame)
-  for (const [layer, name] of FREE) {
-    const outer = notes.find((note) => note.layer === layer && note.name === name)
-    if (outer === undefined) throw new Error(`no ${layer} ${name} in the frame`)
-    copy.fill(0, outer.at, outer.at + outer.length)
-  }
-  return hexOf(copy, ' ')
-}
 
 /** Sends every packet of a family once and returns the frames that leave host1 for them. */
 async function framesOf(lab: Lab, [family, packets]: (typeof FAMILIES)[number]): Promise<Uint8Array[]> {

@@ -86,6 +86,7 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
       sourcePorts,
       udpGso: 'auto',
       tunOffload: true,
+      tunnelGso: false,
       outerDf,
       underlayAddress: underlay,
       rawPorts: { firstPort: UNDERLAY_PORT, ports: 1 },

@@ -14,6 +14,8 @@ import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 
 export const CONFIG = { Network: '10.244.0.0/16', Backend: { Type: 'vxlan', VNI: 1 } }
+/** Flags for every daemon under test, from the variable of this name: `DAEMON_FLAGS=--tunnel-gso npm test -- FILE`. */
+export const DAEMON_FLAGS: readonly string[] = process.env.DAEMON_FLAGS?.match(/\S+/g) ?? []
 /** A start takes seconds on a busy machine. */
 const READY_LIMIT_MS = 60_000
 
@@ -68,7 +70,7 @@ export function nodeOfNetwork(host: Host, name: string, config: unknown): Host {
 export function daemonArguments(host: Host, more: readonly string[] = []): string[] {
   const iface = more.includes('--iface') ? [] : ['--iface', 'eth0'] // each --iface adds a candidate
   const files = ['--state-dir', host.stateDirectory, '--subnet-file', host.subnetFile]
-  return flannelette('run', '--store', `file:${host.store}`, ...iface, ...files, ...more)
+  return flannelette('run', '--store', `file:${host.store}`, ...iface, ...files, ...DAEMON_FLAGS, ...more)
 }
 
 export class RunningDaemon {

@@ -10,6 +10,7 @@ import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { ip, linesOf } from '../host/own-namespace.ts'
+import { DAEMON_FLAGS } from './daemon-under-test.ts'
 
 /** Longest wait for something that a daemon writes once a second. */
 const STATUS_LIMIT_MS = 15_000
@@ -26,7 +27,9 @@ export const BOTH_DIRECTIONS = [
 export function labUnderTest(options: Partial<LabOptions> & { readonly name: string }): () => Lab {
   let lab: Lab | null = null
   beforeAll(async () => {
-    lab = withLongWaits(await Lab.up(options))
+    lab = withLongWaits(
+      await Lab.up({ ...options, daemonArguments: [...DAEMON_FLAGS, ...(options.daemonArguments ?? [])] }),
+    )
   })
   afterAll(() => Lab.down(options.name))
   afterEach((context) => {

@@ -1,6 +1,7 @@
 // All workers of a dataplane: worker k owns queue k of the TUN and socket k of the port. They share the forwarding table,
 // which is encoded once, and the sending sockets, so that a flow's source port does not depend on the worker. Each has its
 // own counters, which are summed here.
+import { Counters } from '../engine/accounting/counters.ts'
 import { mergeTraffic, type PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import { encodeForwardingTable } from '../forwarding/forwarding-table.ts'
 import { PeerIds } from '../forwarding/peer-ids.ts'
@@ -28,6 +29,8 @@ export interface WorkerGroupOptions extends Omit<DataplaneWorkerOptions, 'descri
 export class WorkerGroup {
   readonly workers: readonly DataplaneWorker[]
   readonly #peerIds = new PeerIds()
+  readonly #total = new Counters()
+  #totalByName = this.#total.snapshot()
   #generation: number
 
   private constructor(workers: readonly DataplaneWorker[], generation: number) {
@@ -81,13 +84,16 @@ export class WorkerGroup {
     for (const worker of this.workers) worker.resume()
   }
 
-  /** Every counter by name, summed over all workers. */
-  counters(): Record<string, number> {
-    const total: Record<string, number> = {}
-    for (const worker of this.workers) {
-      for (const [name, value] of Object.entries(worker.counters.snapshot())) total[name] = (total[name] ?? 0) + value
+  /** Every counter by name, summed over all workers. Returns the same object until a counter changes. */
+  counters(): Readonly<Record<string, number>> {
+    const { cells } = this.#total
+    const before = cells.slice()
+    cells.fill(0)
+    for (const { counters } of this.workers) {
+      for (let cell = 0; cell < cells.length; cell++) cells[cell]! += counters.cells[cell]!
     }
-    return total
+    if (cells.some((count, cell) => count !== before[cell])) this.#totalByName = this.#total.snapshot()
+    return this.#totalByName
   }
 
   /** How often each worker was replaced after it had died. */

@@ -45,7 +45,7 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
       .flatMap(({ rejectedSources }) => rejectedSources ?? [])
       .sort((a, b) => b.lastSeenMs - a.lastSeenMs),
     tracer: first.tracer === null ? null : { isStarted: first.tracer.isStarted, workers },
-    counters: () => sumCounters(all.map(({ counters }) => counters?.() ?? {})),
+    counters: () => sumCounters(all.flatMap(({ counters }) => (counters === undefined ? [] : [counters()]))),
     // Underlay addresses of different tunnels are never equal.
     traffic: first.traffic === null ? null : () => new Map(traffic.flatMap((read) => [...read()])),
     pathLimits: () => new Map(all.flatMap(({ pathLimits }) => [...(pathLimits?.() ?? [])])),
@@ -54,7 +54,8 @@ export function mergeReports(first: BackendReport, ...others: readonly Partial<B
 }
 
 /** Adds the counters of the same name. */
-export function sumCounters(counters: readonly Readonly<Record<string, number>>[]): Record<string, number> {
+export function sumCounters(counters: readonly Readonly<Record<string, number>>[]): Readonly<Record<string, number>> {
+  if (counters.length === 1) return counters[0]!
   const sums: Record<string, number> = {}
   for (const [name, value] of counters.flatMap((one) => Object.entries(one))) sums[name] = (sums[name] ?? 0) + value
   return sums

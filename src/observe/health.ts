@@ -18,7 +18,7 @@ import {
 /** The process is not live when its event loop was late by so many milliseconds within the last {@link LAG_WINDOW_MS}. */
 export const LONGEST_LAG_MS = 5000
 const LAG_WINDOW_MS = 10_000
-const TICK_MS = 500
+const TICK_MS = 1000
 
 /** Delay of the event loop. A suspended machine causes none: its timers are suspended too. */
 export class LoopLag {

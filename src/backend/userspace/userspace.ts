@@ -81,6 +81,7 @@ export class UserspaceBackend implements TunnelBackend {
   #failingWorker: { readonly reason: Condition; readonly untilMs: number } | null = null
   #peers: readonly Lease[] = []
   readonly #allPending = memoizeLast(allCarried)
+  readonly #allCounters = memoizeLast(allCounters)
   /** Generation of the table in force, 0 before the first. */
   #generation = 0
   /** Counters at the time when the workers ended. */
@@ -318,12 +319,8 @@ export class UserspaceBackend implements TunnelBackend {
 
   #readCounters(): Readonly<Record<string, number>> {
     if (this.#workers === null || this.#node === null) return this.#lastCounters
-    return {
-      ...this.#counters.counters(),
-      // The kernel lost these before the engine could read them.
-      'outbound.lost.tun-queue-full': transmitDropped(this.#node.deviceName),
-      'downgrade.source-ports': this.#sockets?.missingPorts ?? 0,
-    }
+    const lost = transmitDropped(this.#node.deviceName)
+    return this.#allCounters(this.#counters.counters(), lost, this.#sockets?.missingPorts ?? 0)
   }
 
   /** The condition that stops all packets, `null` without one. */
@@ -387,6 +384,11 @@ export class UserspaceBackend implements TunnelBackend {
     const areRoutesRead = await this.#conflicts.check(node, this.#peers)
     return isDeviceRead && areRoutesRead ? true : REST_MS
   }
+}
+
+/** `lost`: packets that the kernel lost before the engine could read them. */
+function allCounters(ofWorkers: Readonly<Record<string, number>>, lost: number, missingPorts: number) {
+  return { ...ofWorkers, 'outbound.lost.tun-queue-full': lost, 'downgrade.source-ports': missingPorts }
 }
 
 /** The settings of workers that follow from the node and from the offloads that the kernel grants. */

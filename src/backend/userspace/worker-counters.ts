@@ -11,6 +11,7 @@ import {
 } from '../../../dataplane/index.ts'
 import type { Feature } from '../../../dataplane/linux.ts'
 import type { Log } from '../../base/log.ts'
+import { memoizeLast } from '../../base/memoize.ts'
 import { sumCounters } from '../report.ts'
 
 type Counts = Readonly<Record<string, number>>
@@ -37,6 +38,9 @@ export class WorkerCounters {
   #switched: Feature | null = null
   /** The counts when the features were last tried: earlier refusals are known. */
   #tried: Counts = {}
+  /** The status reads the counters every second, also on an idle node. */
+  readonly #add = memoizeLast((ended: Counts, running: Counts) => sumCounters([ended, running]))
+  readonly #published = memoizeLast(publishedCounters)
 
   constructor(log: Log) {
     this.#log = log
@@ -77,10 +81,7 @@ export class WorkerCounters {
 
   /** Counters of the backend, except those that only the device and the sockets know. */
   counters(): Counts {
-    const { 'socket.overflowed': overflowed = 0, ...counters } = this.#sums()
-    const downgrades = this.features().map(({ name, downgrade }) => [DOWNGRADE + name, downgrade ? 1 : 0])
-    // The kernel lost these before they were read: they are counted neither as read nor as dropped.
-    return { ...counters, ...Object.fromEntries(downgrades), 'inbound.lost.rx-queue-full': overflowed }
+    return this.#published(this.#sums(), ...this.features())
   }
 
   /** Offloads of the driver. Logs those that the engine has disabled since the last call, because the kernel refused them. */
@@ -113,12 +114,19 @@ export class WorkerCounters {
   }
 
   #sums(): Counts {
-    return sumCounters([this.#counted, this.#workers?.counters() ?? {}])
+    return this.#add(this.#counted, this.#workers?.counters() ?? {})
   }
 
   #logDowngrade({ name, why }: Feature): void {
     this.#log.warn('downgrade', `${name} is not used: ${why}`, { feature: name })
   }
+}
+
+function publishedCounters(sums: Counts, ...features: readonly Feature[]): Counts {
+  const { 'socket.overflowed': overflowed = 0, ...counters } = sums
+  const downgrades = features.map(({ name, downgrade }) => [DOWNGRADE + name, downgrade ? 1 : 0])
+  // The kernel lost these before they were read: they are counted neither as read nor as dropped.
+  return { ...counters, ...Object.fromEntries(downgrades), 'inbound.lost.rx-queue-full': overflowed }
 }
 
 /** The sources that the source check of any worker rejected recently: for the status, and for one log line per minute. */

@@ -132,11 +132,11 @@ test('lag is that of the last ten seconds', () => {
     nowMs += ms
     lag.tick()
   }
-  tickAfter(500)
-  tickAfter(6500)
+  tickAfter(1000)
+  tickAfter(7000)
   expect(lag.lagMs).toBe(6000)
-  for (let n = 0; n < 20; n++) tickAfter(500)
+  for (let n = 0; n < 10; n++) tickAfter(1000)
   expect(lag.lagMs).toBe(6000)
-  tickAfter(500)
+  tickAfter(1000)
   expect(lag.lagMs).toBe(0)
 })

@@ -105,7 +105,7 @@ describe('a feature', () => {
     const counters = new WorkerCounters(log)
     const refusals = { 'downgrade.udp-gso': 0 }
     counters.begin([GSO, disabledFeature('tun-tso', 'not asked for'), unsupportedFeature('tun-uso', 'refused')])
-    counters.open({ ...workers(0), counters: () => refusals })
+    counters.open({ ...workers(0), counters: () => ({ ...refusals }) })
     const logged = () => log.of('downgrade').map(({ fields }) => fields.feature)
     const gso = () => ({ downgrades: counters.counters()['downgrade.udp-gso'], on: counters.features()[0]?.on })
     return { log, counters, refusals, logged, gso }

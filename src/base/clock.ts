@@ -61,8 +61,9 @@ function timerUntil(deadline: number, fire: () => void): Timer {
     const left = deadline - bootMs()
     // /proc/uptime has steps of 10 ms: a shorter remainder cannot be measured.
     if (left < 10) handle = setTimeout(fire, Math.max(0, left))
-    else handle = setTimeout(arm, Math.min(left, LONGEST_TIMER_MS))
+    else handle = setTimeout(wake, Math.min(left, LONGEST_TIMER_MS))
   }
+  const wake = () => (deadline - bootMs() < 1 ? fire() : arm())
   arm()
   return { cancel: () => clearTimeout(handle) }
 }

@@ -37,6 +37,8 @@ export interface OperatorSettings {
   readonly driver: WorkerDriver
   /** Threads, each with its own queue of the TUN and its own socket: 1 to 16. */
   readonly workers: number
+  /** True if workers compile their hot path before the first packet (worker/warm-up.ts); needs the driver `offload`. */
+  readonly warmUp: boolean
   /** UDP source ports that flows are spread over: 1 (the service port) to 256. */
   readonly sourcePorts: number
   readonly udpGso: UdpGsoMode

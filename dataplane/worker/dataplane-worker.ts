@@ -157,8 +157,10 @@ export class DataplaneWorker {
 
   #setup(): WorkerSetup {
     const { settings, descriptors } = this.#options
+    // Packets are waiting for a worker that replaces another.
+    const isFirst = this.counters.get('worker.restarts') === 0
     return {
-      settings: { ...settings, mtuBytes: this.#mtuBytes },
+      settings: { ...settings, mtuBytes: this.#mtuBytes, warmUp: settings.warmUp && isFirst },
       descriptors: { ...descriptors, tunFd: this.#tunFd, wakeUpFd: this.#wakeUp.fd },
       counters: this.counters.buffer,
       dropLog: this.traces.dropLog,

@@ -62,6 +62,8 @@ export type WorkerCommand =
   | { readonly type: 'stop' }
 
 export type WorkerReport =
+  /** The warm-up has ended, after that many generated packets. */
+  | { readonly type: 'warmed-up'; readonly packets: number }
   /** The loop runs in the thread with that ID of the kernel (gettid(2)). */
   | { readonly type: 'started'; readonly threadId: number }
   /** The table of that generation is in force. */

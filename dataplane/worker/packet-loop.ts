@@ -46,7 +46,7 @@ export class PacketLoop {
   readonly driver: OpenDriver
   readonly #setup: WorkerSetup
   readonly #channel: PacketLoopChannel
-  readonly #memory = new PacketMemory(ENGINE_MEMORY_BYTES, libc.addressOf)
+  readonly #memory: PacketMemory
   readonly #engine: Engine
   /** Buffer for reads of the wake-up fd. */
   readonly #wakeUpBytes: number
@@ -66,9 +66,13 @@ export class PacketLoop {
   #rejectedSourcesDueMs = 0
 
   /** @throws Error when the driver cannot be opened */
-  constructor(setup: WorkerSetup, channel: PacketLoopChannel) {
-    const memory = this.#memory
+  constructor(
+    setup: WorkerSetup,
+    channel: PacketLoopChannel,
+    memory = new PacketMemory(ENGINE_MEMORY_BYTES, libc.addressOf),
+  ) {
     const { settings, descriptors } = setup
+    this.#memory = memory
     this.#setup = setup
     this.#channel = channel
     this.#tunFd = descriptors.tunFd

@@ -3,6 +3,8 @@
 // instead.
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { EINTR } from '../driver/errno.ts'
+import * as libc from '../io/linux/libc.ts'
+import { PacketMemory } from '../memory/packet-memory.ts'
 import { EventLoopRunner } from './event-loop-runner.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { PacketLoop } from './packet-loop.ts'
@@ -12,6 +14,15 @@ const setup = workerData as WorkerSetup
 const report = (what: WorkerReport): void => port.postMessage(what)
 const nextCommand = (): WorkerCommand | undefined => receiveMessageOnPort(port)?.message
 
+/** Returns the memory for which V8 has compiled the hot path. */
+async function warmMemory(): Promise<PacketMemory> {
+  const { warmUp, WARM_UP_MEMORY_BYTES } = await import('./warm-up.ts')
+  const memory = new PacketMemory(WARM_UP_MEMORY_BYTES, libc.addressOf)
+  report({ type: 'warmed-up', packets: warmUp(setup.settings, memory) })
+  return memory
+}
+
+libc.setThreadName('dataplane')
 if (setup.settings.driver === 'dgram') {
   new EventLoopRunner(setup, {
     nextCommand,
@@ -22,7 +33,8 @@ if (setup.settings.driver === 'dgram') {
     },
   })
 } else {
-  const loop = new PacketLoop(setup, { nextCommand, report, onReceivable: () => undefined, onRoom: () => undefined })
+  const channel = { nextCommand, report, onReceivable: () => undefined, onRoom: () => undefined }
+  const loop = new PacketLoop(setup, channel, setup.settings.warmUp ? await warmMemory() : undefined)
   for (let running = true; running; ) {
     const ready = loop.waits.wait(loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)

@@ -196,6 +196,7 @@ const DATAPLANE = [
   own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received packets', USERSPACE),
   own.list('source-allow', 'cidr', 'inner sources that the source check accepts from any peer (repeatable)', USERSPACE),
   own.integer('workers', 'n', 1, [1, 16], 'threads that forward packets, each with a device queue (1-16)', USERSPACE),
+  own.toggle('warm-up', false, 'compile the packet path before forwarding; the start takes a second longer', USERSPACE),
   own.integer(
     'source-ports',
     'n',

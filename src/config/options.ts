@@ -144,6 +144,7 @@ function operatorSettings(values: FlagValues): OperatorSettings {
   return {
     driver,
     workers,
+    warmUp: driver === 'offload' && values.boolean('warm-up'),
     sourcePorts: values.integer('source-ports'),
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
@@ -169,6 +170,7 @@ const TLS_FLAGS = ['etcd-keyfile', 'etcd-certfile', 'etcd-cafile']
 function whyIgnored({ name, dataplane }: Flag, values: FlagValues, etcd: EtcdOptions): string | null {
   const chosen = values.choice<DataplaneKind>('dataplane')
   if (dataplane !== undefined && chosen !== 'auto' && chosen !== dataplane) return ` with --dataplane ${chosen}`
+  if (name === 'warm-up' && values.text('driver') !== 'offload') return ` with --driver ${values.text('driver')}`
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
   if (name.startsWith('etcd-') && values.text('store') !== 'etcd') return ` with --store ${values.text('store')}`
   if (name === 'etcd-password' && etcd.username === null) return ' without --etcd-username'

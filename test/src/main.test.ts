@@ -46,6 +46,7 @@ const DEFAULTS = {
   userspace: {
     driver: 'offload',
     workers: 1,
+    warmUp: false,
     sourcePorts: 16,
     udpGso: 'auto',
     tunOffload: true,

@@ -6,8 +6,14 @@ import koffi from 'koffi'
 const library = koffi.load('libc.so.6')
 
 const F_DUPFD_CLOEXEC = 1030
+const PR_SET_NAME = 15
+const AF_UNIX = 1
+const SOCK_DGRAM = 2
+const SOCK_NONBLOCK = 0x800
+const SOCK_CLOEXEC = 0x80000
 const SOL_SOCKET = 1
 const SO_ATTACH_FILTER = 26
+const SO_SNDBUFFORCE = 32
 const SO_MEMINFO = 55
 /** Nine 32-bit words, the last of them SK_MEMINFO_DROPS (linux/sock_diag.h). */
 const MEMINFO_BYTES = 36
@@ -25,12 +31,14 @@ const calls = {
   ioctlPointer: declare('int ioctl(int, unsigned long, void *)'),
   ioctlValue: declare('int ioctl(int, unsigned long, unsigned long)'),
   read: declare('long read(int, uintptr_t, size_t)'),
+  write: declare('long write(int, void *, size_t)'),
   writev: declare('long writev(int, uintptr_t, int)'),
   eventfd: declare('int eventfd(unsigned int, int)'),
   fcntl: declare('int fcntl(int, int, int)'),
   eventfdWrite: declare('int eventfd_write(int, uint64_t)'),
   poll: declare('int poll(uintptr_t, unsigned long, int)'),
   socket: declare('int socket(int, int, int)'),
+  socketpair: declare('int socketpair(int, int, int, void *)'),
   bind: declare('int bind(int, void *, unsigned int)'),
   connect: declare('int connect(int, void *, unsigned int)'),
   getsockname: declare('int getsockname(int, void *, void *)'),
@@ -40,6 +48,7 @@ const calls = {
   recvmmsg: declare('int recvmmsg(int, uintptr_t, unsigned int, int, uintptr_t)'),
   sendto: declare('long sendto(int, void *, size_t, int, void *, unsigned int)'),
   recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
+  prctl: declare('int prctl(int, const char *)'),
   memcpy: declare('uintptr_t memcpy(void *, void *, size_t)'),
 }
 
@@ -70,6 +79,10 @@ export function read(fd: number, address: number, count: number): number {
   return orErrno(calls.read(fd, address, count))
 }
 
+export function write(fd: number, bytes: Uint8Array): number {
+  return orErrno(calls.write(fd, bytes, bytes.length))
+}
+
 export function writev(fd: number, iovecs: number, count: number): number {
   return orErrno(calls.writev(fd, iovecs, count))
 }
@@ -93,6 +106,11 @@ export function pollAside(fds: number, count: number, timeoutMs: number, done: (
   calls.poll.async(fds, count, timeoutMs, (error, ready) => done(error === null ? ready : -1))
 }
 
+/** Names the calling thread for ps(1) and top(1); at most 15 bytes. */
+export function setThreadName(name: string): number {
+  return orErrno(calls.prctl(PR_SET_NAME, name))
+}
+
 /** Another descriptor of the same open file, closed on exec. */
 export function duplicate(fd: number): number {
   return orErrno(calls.fcntl(fd, F_DUPFD_CLOEXEC, 0))
@@ -100,6 +118,16 @@ export function duplicate(fd: number): number {
 
 export function socket(domain: number, type: number, protocol: number): number {
   return orErrno(calls.socket(domain, type, protocol))
+}
+
+/** socketpair(2): two connected local datagram sockets that never block, or -errno. */
+export function datagramPair(queueBytes: number): readonly [number, number] | number {
+  const fds = new Int32Array(2)
+  const type = SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC
+  const result = orErrno(calls.socketpair(AF_UNIX, type, 0, new Uint8Array(fds.buffer)))
+  if (result < 0) return result
+  for (const fd of fds) setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, queueBytes)
+  return [fds[0]!, fds[1]!]
 }
 
 export function bind(fd: number, address: Uint8Array): number {

@@ -254,7 +254,7 @@ export class UdpSocket implements UnderlaySocket {
 }
 
 /** Returns 0 on failure. In both families the port follows the two bytes of the family (ip(7), ipv6(7)). */
-function localPort(fd: number): number {
+export function localPort(fd: number): number {
   const name = Buffer.alloc(4)
   return libc.getsockname(fd, name) < 0 ? 0 : name.readUInt16BE(2)
 }

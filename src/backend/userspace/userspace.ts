@@ -168,8 +168,9 @@ export class UserspaceBackend implements TunnelBackend {
     const descriptors = { tun: queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
     const { maxSegments, features } = await findFeatures(this.#settings, descriptors)
     this.#counters.begin(features)
+    const warmUp = this.#settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
     this.#workers = await WorkerGroup.start({
-      settings: { ...this.#settings, ...nodeSettings(node, features), maxSegments, rawPorts: sockets.rawPorts },
+      settings: { ...this.#settings, ...nodeSettings(node, features), maxSegments, warmUp, rawPorts: sockets.rawPorts },
       queues: queues.map(({ fd }, index) => ({
         tunFd: fd,
         tap: this.#tunnelGso?.tap,
@@ -336,6 +337,8 @@ export class UserspaceBackend implements TunnelBackend {
       this.#device.lose(this.#node?.deviceName ?? '', report.errno)
     } else if (report.type === 'socket-failed') {
       this.#log.error('socket-failed', `receiving failed (errno ${report.errno})`)
+    } else if (report.type === 'warmed-up') {
+      this.#log.info('worker-warmed-up', 'warmed up a dataplane worker', { packets: report.packets })
     } else if (report.type === 'stalled') {
       void this.#resume(report.stallMs)
     } else if (report.type === 'rejected-sources') {

@@ -68,6 +68,13 @@ test.each([
   expect(refusalOf(() => runOptions(flagValues({}, environment))).message).toMatch(words)
 })
 
+test.each(DRIVERS)('--warm-up applies to the offload driver, and causes a notice otherwise: %s', (driver) => {
+  const { userspace, notices } = optionsOf({ driver, 'warm-up': 'true' })
+  const applies = driver === 'offload'
+  expect(userspace).toMatchObject({ warmUp: applies })
+  expect(notices).toHaveLength(applies ? 0 : 1)
+})
+
 test.each(DRIVERS)('one worker suits the %s driver; several workers and DF need offload or plain', (driver) => {
   expect(optionsOf({ driver, workers: '1' }).userspace.workers).toBe(1)
   if (driver === 'dgram' || driver === 'raw') {

@@ -83,6 +83,7 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
     settings: {
       driver,
       workers: tunFds.length,
+      warmUp: false,
       sourcePorts,
       udpGso: 'auto',
       tunOffload: true,

@@ -21,11 +21,12 @@ export interface JourneySelection {
   matches(journey: Journey): boolean
 }
 
-/** `expression` is for the inner packet. @throws FlanneletteError `usage` */
+/** `expression` is for the inner packet; `compile` replaces libpcap for the workers. @throws FlanneletteError `usage` */
 export async function selectJourneys(
   expression: string,
   flags: SelectionFlags,
   names: AddressNames,
+  compile?: Parameters<typeof compileExpression>[1],
 ): Promise<JourneySelection> {
   const { drops, lastDrops, sample, reason, verdict } = flags
   const anyOf = (addresses: string[]) => (addresses.length === 1 ? addresses[0]! : `(${addresses.join(' or ')})`)
@@ -34,7 +35,7 @@ export async function selectJourneys(
   const peer = flags.peer && withAddresses(flags.peer, names, (addresses) => addresses.join())
   // Workers test the whole packet. A second test here would fail for bytes behind the snap length.
   const isLive = flags.read === undefined && !lastDrops
-  const program = isLive ? await compileExpression(inner) : null
+  const program = isLive ? await compileExpression(inner, compile) : null
   const byPacket = await compileFilter({ inner: isLive ? '' : inner, outer, peer })
   const byVerdict = await compileFilter({ verdict, reason })
   const dependsOnNode = [drops, lastDrops, reason, verdict, outer, peer].some(Boolean)

@@ -43,7 +43,10 @@ export class Feed {
   async run(produce: Producer): Promise<void> {
     while (this.#viewers.size > 0) {
       if (this.#stop.signal.aborted) this.#stop = new AbortController()
-      await produce(this, this.#stop.signal).catch((error) => this.setState({ problem: inOneLine(error) }))
+      const { signal } = this.#stop
+      await produce(this, signal).catch((error) => {
+        if (!signal.aborted) this.setState({ problem: inOneLine(error) })
+      })
       await pause(PAUSE_MS, undefined, { ref: false })
     }
   }

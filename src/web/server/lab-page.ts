@@ -1,7 +1,9 @@
 // The page of a lab. The lab is opened for each reading, because other commands change its faults and daemons.
+import type { BpfProgram } from '../../../dataplane/index.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { socketOfView } from '../../doctor/node-view.ts'
 import { askLab } from '../../doctor/why/question.ts'
+import { attempt, firstLine, isInstalled } from '../../host/command.ts'
 import { askStatus } from '../../instances/status-source.ts'
 import { hostsOf } from '../../lab/faults/fault.ts'
 import { describeFault } from '../../lab/faults/table.ts'
@@ -84,7 +86,7 @@ function leasesOf(hosts: readonly HostReport[]): LeaseRow[] {
 async function traceLab(name: string, filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey | 'gap'>> {
   const before = startedDaemons(name)
   const { daemons, names } = await labDaemons(name)
-  const { program } = await selectJourneys(filter, {}, names)
+  const { program } = await selectJourneys(filter, {}, names, (expression) => compileWithTcpdump(expression, signal))
   const stop = new AbortController()
   const options = { snapBytes: SNAP_BYTES, maxDelayMs: MAX_DELAY_MS, signal: stop.signal }
   const source = await followJourneys(daemons, names, program === null ? options : { ...options, filter: program })
@@ -100,6 +102,22 @@ async function traceLab(name: string, filter: string, signal: AbortSignal): Prom
     }
   }
   return untilChange()
+}
+
+/**
+ * Runs libpcap in another process: it resolves names in a blocking call, so one mistyped filter would stall all viewers.
+ * Returns the program, the reason for refusing the expression, or `null` without tcpdump.
+ */
+async function compileWithTcpdump(expression: string, signal: AbortSignal): Promise<BpfProgram | string | null> {
+  if (!isInstalled('tcpdump')) return null
+  if (expression.includes('\0')) return 'it contains a null character'
+  const { exitCode, stdout, stderr } = await attempt(['tcpdump', '-ddd', '-y', 'RAW', '--', expression], { signal })
+  if (exitCode !== 0) return firstLine(stderr).replace(/^tcpdump: /, '')
+  const [, ...instructions] = stdout.trim().split('\n')
+  return instructions.map((line) => {
+    const [code = 0, jt = 0, jf = 0, k = 0] = line.split(' ').map(Number)
+    return [code, jt, jf, k]
+  })
 }
 
 /** Returns their pids as text; empty if the lab is down. */

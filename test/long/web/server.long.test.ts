@@ -1,16 +1,18 @@
 // The servers of the page with real daemons: that of the demo, of `lab web`, and of `--web-listen`.
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 import { existsSync, statSync } from 'node:fs'
-import { expect, test } from 'vitest'
-import { attempt } from '../../../src/host/command.ts'
+import { expect, onTestFinished, test } from 'vitest'
+import { attempt, run } from '../../../src/host/command.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import type { ClusterSnapshot, HostTables } from '../../../src/trace/cluster.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
-import { readyDaemon, startDaemon } from '../../support/lab/daemon-under-test.ts'
+import { flannelette, readyDaemon, startDaemon } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd } from '../../support/lab/lab-under-test.ts'
 import { replace } from '../../support/scenarios/takeover.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
 import { nodeWithPage, WEB_FLAG } from '../../support/web/node-page.ts'
-import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
+import { answerOf, servingCommand, servingProgram, watch } from '../../support/web/served-page.ts'
 
 const open = browserUnderTest()
 const SOON = { timeout: 30_000 }
@@ -58,6 +60,19 @@ test('the demo and lab web print URLs that show the lab, also after the crash of
   await lab.ping(pods[0]!.name, 'pod3.1', { waitMs: 100 })
   await expect.poll(() => hostWith('kernel').traffic?.drops.kernel, SOON).toBeGreaterThan(0)
   expect([await interrupt(), await demo.interrupt()]).toEqual([0, 0])
+})
+
+test('a filter that waits for a silent name server does not stall other viewers', async () => {
+  downAtEnd('webdns')
+  await run(flannelette('lab', 'up', '--name', 'webdns', '--hosts', '2'), { timeoutMs: 60_000 })
+  const nameServer = createSocket('udp4').bind(53, '127.0.0.1')
+  onTestFinished(() => void nameServer.close())
+  // With an empty resolv.conf, the resolver asks loopback.
+  const script = 'mount --bind /dev/null /etc/resolv.conf && RES_OPTIONS=timeout:30 exec "$@"'
+  const command = flannelette('lab', 'web', '--name', 'webdns')
+  const { url } = await servingProgram(['unshare', '--mount', 'sh', '-c', script, 'sh', ...command])
+  await Promise.all([once(nameServer, 'message'), watch(`${url}journeys?filter=host typo.example`)])
+  expect((await fetch(url, { signal: AbortSignal.timeout(20_000) })).status).toBe(200)
 })
 
 test('a daemon shows its node to the holder of its URL, which survives a takeover but no restart', async () => {

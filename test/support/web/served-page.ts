@@ -32,9 +32,12 @@ export async function answerOf(url: string): Promise<unknown> {
   return values[0] ?? problems[0]
 }
 
-/** Runs a command until it prints the URL of a page. `interrupt` resolves with its exit code. */
-export async function servingCommand(...words: string[]) {
-  const [program, ...args] = flannelette(...words)
+export function servingCommand(...words: string[]) {
+  return servingProgram(flannelette(...words))
+}
+
+/** Runs a program until it prints the URL of a page. `interrupt` resolves with its exit code. */
+export async function servingProgram([program, ...args]: readonly string[]) {
   const child = spawn(program!, args)
   const exited = once(child, 'close')
   const interrupt = async (): Promise<number> => {

@@ -118,12 +118,18 @@ export function parseScenario(value: unknown): Scenario {
 /** Work is counted in exchanges of small packets. */
 const MOST_WORK = 20_000
 const CHANGE_WORK = 4
+const HANDSHAKE_WORK = 2
+
+function workOf(action: Action): number {
+  if (action.kind !== 'send') return CHANGE_WORK
+  const [leastMtuBytes] = RANGES.mtuBytes
+  const { count = 1, protocol, sizeBytes } = action
+  return count * (Math.ceil(sizeBytes / leastMtuBytes) + (protocol === 'tcp' ? HANDSHAKE_WORK : 0))
+}
 
 /** Returns the work of a scenario with one more action. @throws FlanneletteError `usage` above the limit */
 export function addWork(work: number, action: Action): number {
-  const [leastMtuBytes] = RANGES.mtuBytes
-  const sum =
-    work + (action.kind === 'send' ? (action.count ?? 1) * Math.ceil(action.sizeBytes / leastMtuBytes) : CHANGE_WORK)
+  const sum = work + workOf(action)
   if (sum <= MOST_WORK) return sum
   throw usageError(
     `a scenario holds at most ${MOST_WORK} small exchanges, or fewer large ones`,

@@ -27,6 +27,7 @@ it.each<[string, unknown]>([
   ['"host" of action 1', withActions({ kind: 'expire-lease' })],
   ['"mac" of action 1', withActions({ kind: 'edit-lease', host: 'host1', mac: 'x' })],
   ['at most 20000', withActions(...Array(2).fill({ ...PING, sizeBytes: 65535, count: 100 }))],
+  ['small exchanges', withActions(...Array(67).fill({ ...PING, protocol: 'tcp', count: 100 }))],
 ])('refuses: %s', (message, value) => {
   expect(() => parseScenario(value)).toThrow(message)
 })

@@ -42,7 +42,7 @@ export function simulatedNames(state: ClusterState): AddressNames {
   return new Map(named.map(({ name, address }) => [formatIpv4(address), name]))
 }
 
-/** Returns one row for each faulty setting of a link, lease or pod. What all links share is one row. */
+/** Returns one row for each faulty setting of a link, host, lease or pod. What all links share is one row. */
 export function simulatedFaults(state: ClusterState): ActiveFault[] {
   const healthy = new Set(settingTexts(HEALTHY_LINK))
   const links = state.flatMap(({ name, links }) =>
@@ -58,7 +58,19 @@ export function simulatedFaults(state: ClusterState): ActiveFault[] {
       faults.filter((fault) => !shared.has(fault)).map((fault) => ({ hosts, text: `${hosts.join(' → ')}: ${fault}` })),
     ),
     ...state.flatMap((host) => hostFaults(host).map((text) => ({ hosts: [host.name], text }))),
+    ...mismatches(state, 'vni'),
+    ...mismatches(state, 'port'),
   ]
+}
+
+/** Returns the hosts that differ from the most common value of a setting on which all must agree. */
+function mismatches(state: ClusterState, setting: 'vni' | 'port'): ActiveFault[] {
+  const othersThan = (host: HostState) => state.filter(({ settings }) => settings[setting] !== host.settings[setting])
+  const usual = state.reduce((best, host) => (othersThan(host).length < othersThan(best).length ? host : best))
+  return othersThan(usual).map(({ name, settings }) => ({
+    hosts: [name],
+    text: `${name} has ${settingTexts({ [setting]: settings[setting] })}, unlike ${usual.name}`,
+  }))
 }
 
 function hostFaults(host: HostState): string[] {

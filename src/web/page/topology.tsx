@@ -29,6 +29,9 @@ export function TopologyView({ cluster: { hosts, faults } }: { cluster: ClusterS
         <b>Underlay:</b> the network between the hosts
         <Faults faults={faults.filter((fault) => fault.hosts.length === 0)} />
       </section>
+      <p class="dim">
+        The VNI names the overlay. The MTU is its largest packet. The source check compares a sender with its lease.
+      </p>
       {hosts.length > MAX_HOSTS && <p>Not drawn: {pluralize(hosts.length - MAX_HOSTS, 'host')}.</p>}
     </>
   )

@@ -128,6 +128,16 @@ describe('faults', () => {
     expect(simulation.why(PING).verdict).toBe('unknown')
   })
 
+  it('include a VNI or a port that differs from that of most hosts', () => {
+    const faultsAfter = (...hosts: string[]) =>
+      run(...hosts.map((host): Action => ({ kind: 'configure', host, vni: 7, port: 4789 })))
+        .snapshot()
+        .faults.map(({ text }) => text)
+    expect(faultsAfter('host1')).toEqual(['host1 has VNI 7, unlike host2', 'host1 has port 4789, unlike host2'])
+    expect(faultsAfter('host1', 'host2')).toContain('host3 has VNI 1, unlike host1')
+    expect(faultsAfter('host1', 'host2', 'host3')).toEqual([])
+  })
+
   it('are listed, and recorded in the history of tables', () => {
     const simulation = run(
       { kind: 'link', from: '*', to: '*', lossPercent: 5 },

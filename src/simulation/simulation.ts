@@ -4,6 +4,7 @@ import type { WhyAnswer } from '../doctor/why/walk.ts'
 import { type ClusterSnapshot, engineRows, type HostTables, type WhyQuestion } from '../trace/cluster.ts'
 import { byStart, hasFailed, type Journey, journeyOf } from '../trace/journey/journey.ts'
 import type { AddressNames, TracedNode } from '../trace/packet-trace.ts'
+import { type Sample, withSample } from '../trace/traffic-rates.ts'
 import { journeyVerdictText } from '../trace/view/journey-text.ts'
 import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
@@ -36,6 +37,7 @@ interface Run {
   position: number
   work: number
   outcome: Outcome | null
+  samples: readonly Sample[]
   recent: { readonly journeys: readonly Journey[]; readonly omitted: number }
 }
 
@@ -70,6 +72,11 @@ export class Simulation {
   /** Of the last action that has run. */
   get outcome(): Outcome | null {
     return this.#run.outcome
+  }
+
+  /** The counters at the start and after each action; of a long scenario, the latest. */
+  get samples(): readonly Sample[] {
+    return this.#run.samples
   }
 
   get names(): AddressNames {
@@ -168,7 +175,8 @@ export class Simulation {
     const cluster = new SimulatedCluster(initialState(scenario), this.#memoriesFor('cluster'), drawsOf(scenario.seed))
     for (const change of exerciseFault(scenario)) cluster.change(change)
     const hidden = new Set(simulatedFaults(cluster.state).map(({ text }) => text))
-    return { cluster, hidden, position: 0, work: 0, outcome: null, recent: { journeys: [], omitted: 0 } }
+    const samples = withCounters([], cluster)
+    return { cluster, hidden, position: 0, work: 0, outcome: null, samples, recent: { journeys: [], omitted: 0 } }
   }
 
   #perform(action: Action): Outcome {
@@ -185,6 +193,7 @@ export class Simulation {
       run.cluster.change(action)
       run.outcome = { text: actionText(action), succeeded: true }
     }
+    run.samples = withCounters(run.samples, run.cluster)
     return run.outcome
   }
 
@@ -196,6 +205,11 @@ export class Simulation {
     if (!succeeded) clauses.push(...firstFailure(transits, this.names))
     return { text: `${actionText(send)}: ${clauses.join('; ')}`, succeeded }
   }
+}
+
+function withCounters(samples: readonly Sample[], cluster: SimulatedCluster): Sample[] {
+  const hosts = cluster.hosts.map(({ state, traffic }) => ({ name: state.name, traffic }))
+  return withSample(samples, { timeMs: cluster.clock.nowMs, hosts })
 }
 
 /** A duplicate is a journey of the receiver alone, as in a trace of daemons. */

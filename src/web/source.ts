@@ -2,9 +2,12 @@
 import type { WhyAnswer } from '../doctor/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from '../trace/cluster.ts'
 import type { Journey } from '../trace/journey/journey.ts'
+import type { Sample } from '../trace/traffic-rates.ts'
 
 /** Each `watch…` returns the function that ends it. Promises reject with an Error whose message is shown. */
 export interface ClusterSource {
+  /** The past of the counters, if the source knows it. Otherwise the page collects it from the snapshots. */
+  readonly samples?: readonly Sample[]
   /** Tells the present state soon, and then each later one. Time runs backwards where a simulation is rewound. */
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void
   /** Daemons trace only while this lasts. `filter` is an expression as for `flannelette trace`; empty for all packets. */

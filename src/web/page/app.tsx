@@ -4,8 +4,8 @@ import './views.css'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import { type Sample, withSample } from '../../trace/traffic-rates.ts'
 import type { ClusterSource } from '../source.ts'
-import { type Sample, withSample } from '../traffic-rates.ts'
 import { KeyHint, Problem } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
@@ -77,7 +77,8 @@ function useCluster(source: ClusterSource) {
   useEffect(
     () =>
       source.watchCluster({
-        onValue: (cluster) => setState(({ samples }) => ({ cluster, samples: withSample(samples, cluster) })),
+        onValue: (cluster) =>
+          setState(({ samples }) => ({ cluster, samples: source.samples ?? withSample(samples, cluster) })),
         onProblem: (problem) => setState((before) => ({ ...before, problem })),
       }),
     [source],

@@ -25,11 +25,14 @@ export function useHash(): URLSearchParams {
   return hashParameters()
 }
 
-/** Binds actions to values of `KeyboardEvent.key`. Keys typed into a form field or with a modifier are left alone. */
+/**
+ * Binds actions to values of `KeyboardEvent.key`; a letter works in either case. Keys typed into a form field, or with
+ * Ctrl, Alt or Meta, are left alone.
+ */
 export function useKeys(actions: Readonly<Record<string, () => void>>): void {
   useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent) => {
-      const action = actions[event.key]
+      const action = actions[event.key] ?? actions[event.key.toLowerCase()]
       if (action === undefined || event.defaultPrevented || event.ctrlKey || event.altKey || event.metaKey) return
       if ((event.target as Element).closest('input:not([type=range], [type=checkbox], [type=radio]), select, textarea'))
         return

@@ -148,7 +148,7 @@ function Changes({ host, history: { generations, forgotten } }: { host: string; 
     <Card title={`Changes on ${host}, the latest first`}>
       <Table
         name="Changes"
-        columns={['Time, UTC', 'Generation', 'Cause', 'Peers']}
+        columns={['Time, UTC', 'Table generation', 'Cause', 'Peers']}
         rows={rows}
         empty="No change is recorded."
       />

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { DROP_REASON_NAMES, DROP_REASONS } from '../../../dataplane/index.ts'
 import type { ClusterSnapshot } from '../../trace/cluster.ts'
-import { type Counter, ratesOf, type Sample, totalsOf } from '../traffic-rates.ts'
+import { type Counter, ratesOf, type Sample, totalsOf } from '../../trace/traffic-rates.ts'
 import { Chart } from './chart.tsx'
 import { Card, Choice, KeyHint, Table } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
@@ -10,15 +10,15 @@ import { setHash, useHash, useKeys } from './hooks.ts'
 export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; samples: readonly Sample[] }) {
   const [paused, setPaused] = useState<readonly Sample[] | null>(null)
   const togglePause = () => setPaused(paused === null ? samples : null)
-  useKeys({ p: togglePause })
+  // A simulation sends single packets on a clock that jumps: it has no rates, and nothing to pause.
+  const isRate = cluster.kind !== 'simulation'
+  useKeys(isRate ? { p: togglePause } : {})
   const hash = useHash()
   const shown = paused ?? samples
   const names = [...new Set(shown.flatMap(({ totals }) => [...totals.keys()]))]
   if (names.length === 0) return <p>No host reports counters.</p>
   const host = names.find((name) => name === hash.get('traffic'))
   const unread = cluster.hosts.filter(({ dataplane, traffic }) => dataplane !== '' && traffic === null)
-  // A simulation sends single packets on a clock that jumps, so its rates would say nothing.
-  const isRate = cluster.kind !== 'simulation'
   return (
     <div class="stack">
       <div class="controls">
@@ -32,9 +32,11 @@ export function TrafficView({ cluster, samples }: { cluster: ClusterSnapshot; sa
           }
           onChange={(traffic) => setHash({ traffic })}
         />
-        <button type="button" aria-pressed={paused !== null} aria-keyshortcuts="p" onClick={togglePause}>
-          Pause <KeyHint name="P" />
-        </button>
+        {isRate && (
+          <button type="button" aria-pressed={paused !== null} aria-keyshortcuts="p" onClick={togglePause}>
+            Pause <KeyHint name="P" />
+          </button>
+        )}
         <p class="dim">
           {isRate
             ? 'Packets into and out of the tunnel, without outer headers.'

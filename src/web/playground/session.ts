@@ -21,6 +21,10 @@ export class Session implements ClusterSource {
   linkProblem: string | undefined
   readonly #listeners = new Set<() => void>()
 
+  get samples() {
+    return this.simulation.samples
+  }
+
   load(scenario: Scenario, position?: number): void {
     this.simulation.load(scenario, position)
     this.generation++

@@ -91,7 +91,7 @@ test('back undoes an action, and a copied link restores actions and position', a
   await expectIn(page, 'Packets').toContain('no-route')
   const packets = await page.getByRole('region', { name: 'Packets', exact: true }).textContent()
   await press(page.locator('aside'), 'Back')
-  await page.keyboard.press('b')
+  await page.keyboard.press('Shift+B')
   await expectIn(page, 'Timeline').toMatch(/Action 1 of 3.*✓/)
   await expectIn(page, 'Packets').not.toContain('no-route')
   await press(page, 'Copy link')
@@ -102,6 +102,15 @@ test('back undoes an action, and a copied link restores actions and position', a
   await press(copy.locator('aside'), 'Forward')
   await copy.keyboard.press('f')
   await expectIn(copy, 'Packets').toBe(packets)
+})
+
+test('Traffic charts all actions of a link, and none of the cluster before it', async () => {
+  const trafficOf = (...actions: Action[]) => `${linkTo({ ...DEFAULT_SCENARIO, actions }, actions.length)}&view=traffic`
+  const page = await open(trafficOf({ ...PING, count: 100 }))
+  await page.getByText('Count as a table').click()
+  await page.goto(trafficOf(PING, PING, PING))
+  const sent = page.getByRole('region', { name: 'Count', exact: true }).locator('tbody tr > :nth-child(2)')
+  await expect.poll(async () => (await sent.allTextContents()).sort()).toEqual(['0', '2', '4', '6'])
 })
 
 test('a broken link gets a message, and leaves a working cluster', async () => {

@@ -1,5 +1,5 @@
 // Converts the counters in successive snapshots of a cluster into the series of the traffic charts.
-import type { ClusterSnapshot, TrafficTotals } from '../trace/cluster.ts'
+import type { HostSnapshot, TrafficTotals } from './cluster.ts'
 
 /** Two minutes of a live cluster. */
 const MAX_SAMPLES = 121
@@ -10,10 +10,16 @@ export interface Sample {
   readonly totals: ReadonlyMap<string, TrafficTotals>
 }
 
+/** The part of a snapshot that a sample keeps. */
+interface Reading {
+  readonly timeMs: number
+  readonly hosts: readonly Pick<HostSnapshot, 'name' | 'traffic'>[]
+}
+
 export type Counter = (totals: TrafficTotals) => number
 
-/** Appends a snapshot. It replaces samples that are not older, as after a simulation was rewound. */
-export function withSample(samples: readonly Sample[], { timeMs, hosts }: ClusterSnapshot): Sample[] {
+/** Appends a snapshot. It replaces samples that are not older, as after a clock was set back. */
+export function withSample(samples: readonly Sample[], { timeMs, hosts }: Reading): Sample[] {
   const totals = new Map(hosts.flatMap(({ name, traffic }) => (traffic === null ? [] : [[name, traffic] as const])))
   return [...samples.filter((sample) => sample.timeMs < timeMs), { timeMs, totals }].slice(-MAX_SAMPLES)
 }

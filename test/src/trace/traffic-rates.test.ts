@@ -1,7 +1,7 @@
 // The series of the traffic charts, across restarts, gaps and rewinding.
 import { expect, test } from 'vitest'
 import type { ClusterSnapshot } from '../../../src/trace/cluster.ts'
-import { type Counter, ratesOf, type Sample, totalsOf, withSample } from '../../../src/web/traffic-rates.ts'
+import { type Counter, ratesOf, type Sample, totalsOf, withSample } from '../../../src/trace/traffic-rates.ts'
 
 const HOSTS = ['0', '1']
 const sent: Counter = ({ sentPackets }) => sentPackets

@@ -4,8 +4,10 @@
 //   node dist/bench/engine/main.js [PACKETS]             all scenarios, as a table
 //   node dist/bench/engine/main.js PACKETS SCENARIO      one of them by number, as JSON
 //   node dist/bench/engine/main.js trace [SCENARIO]      the cost of a trace, as a table or for one scenario as JSON
+//   node dist/bench/engine/main.js lookup                the cost of a lookup with 10 and 100,000 leases, as JSON
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { measureLookupCost } from './lookup-cost.ts'
 import { type Figures, runScenario, SCENARIOS, type Way } from './scenario.ts'
 import { measureTraceCost } from './trace-cost.ts'
 
@@ -17,8 +19,10 @@ const chosen = process.argv[3] === undefined ? null : SCENARIOS[Number(process.a
 if (process.argv[2] === 'trace' && chosen !== undefined) {
   if (chosen === null) await printTraceCosts()
   else console.log(JSON.stringify(await measureTraceCost(chosen)))
+} else if (process.argv[2] === 'lookup') {
+  console.log(JSON.stringify({ ipv4: measureLookupCost(4), ipv6: measureLookupCost(6) }))
 } else if (!Number.isInteger(packets) || packets < 1 || chosen === undefined) {
-  console.error(`usage: main [PACKETS|trace [0-${SCENARIOS.length - 1}]]`)
+  console.error(`usage: main [lookup|PACKETS|trace [0-${SCENARIOS.length - 1}]]`)
   process.exitCode = 2
 } else if (chosen !== null) {
   console.log(JSON.stringify(await runScenario(chosen, packets)))

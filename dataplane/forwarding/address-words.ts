@@ -15,13 +15,13 @@ export function ipv6FromWords(words: Uint32Array, at: number): bigint {
   return address
 }
 
-/** Index of the last element that is ≤ `value` in an ascending array, -1 when all are larger. */
-export function lastAtMost(ascending: Uint32Array, value: number): number {
-  let low = 0
-  let high = ascending.length
+/** Index of the last element from `from` to below `to` that is ≤ `value` (signed or not), else `from` − 1. */
+export function lastAtMost(ascending: Uint32Array, value: number, from = 0, to = ascending.length): number {
+  let low = from
+  let high = to
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (ascending[middle]! <= value) low = middle + 1
+    if (ascending[middle]! <= value >>> 0) low = middle + 1
     else high = middle
   }
   return low - 1

@@ -2,14 +2,15 @@
 // built by a pure function from entries and handed to the workers whole. One row fuses the kernel's three tables:
 // route (prefix), neighbour (VTEP MAC) and FDB (underlay address).
 //
-// Lookups are binary searches over ranges (address-ranges.ts), one list per family. Entries hold peer IDs (peer-ids.ts);
-// over IPv6 the table also holds the addresses behind them.
+// Lookups are binary searches over ranges (address-ranges.ts), one list per family, narrowed by an index (range-index.ts).
+// Entries hold peer IDs (peer-ids.ts); over IPv6 the table also holds the addresses behind them.
 import { sharedMemory } from '../memory/shared-memory.ts'
 import { formatAddress } from '../wire/address.ts'
 import { formatPrefix, type Ipv4Prefix, type Ipv6Prefix, type Prefix } from '../wire/prefix.ts'
 import { ipv4Ranges, ipv6Ranges, NO_OWNER, type OwnedPrefix } from './address-ranges.ts'
 import { IPV6_WORDS, ipv6FromWords, lastAtMost, wordsOfIpv6 } from './address-words.ts'
 import { PeerIds } from './peer-ids.ts'
+import { encodeIndex, indexWords, RangeIndex } from './range-index.ts'
 import type { ForwardingEntry, UnderlayAddress } from './remote-vtep.ts'
 import { encodePeers, TablePeers } from './table-peers.ts'
 
@@ -17,7 +18,7 @@ import { encodePeers, TablePeers } from './table-peers.ts'
 export const NO_ENTRY = NO_OWNER
 
 // Layout in 32-bit words: header; entries; IPv4 ranges (starts, owners); IPv6 ranges (starts of four words, owners);
-// peers (table-peers.ts). An entry: family, prefix in four words, prefix length, then the VTEP.
+// the index of each family; peers (table-peers.ts). An entry: family, prefix in four words, prefix length, then the VTEP.
 const MAGIC = 0x464c4e54
 const HEADER_WORDS = 5
 const ENTRY_WORDS = 11
@@ -50,7 +51,8 @@ export function encodeForwardingTable(
   const ipv6RangeList = ipv6Ranges(ipv6Prefixes)
   const peers = encodePeers(new Set(entries.map((entry) => entry.vtep.underlayAddress)), peerIds)
   const rangeWords = ranges.length * 2 + ipv6RangeList.length * (IPV6_WORDS + 1)
-  const words = HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + peers.length
+  const indexesWords = indexWords(ranges.length) + indexWords(ipv6RangeList.length)
+  const words = HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + indexesWords + peers.length
   const buffer = sharedMemory(words * 4)
   const table = new Uint32Array(buffer)
   table.set([MAGIC, generation, entries.length, ranges.length, ipv6RangeList.length], 0)
@@ -60,13 +62,17 @@ export function encodeForwardingTable(
     at += ENTRY_WORDS
   }
   for (const range of ranges) table[at++] = range.start
+  const ipv4Index = encodeIndex(table.subarray(at - ranges.length, at), 1)
   for (const range of ranges) table[at++] = range.owner
   for (const range of ipv6RangeList) {
     table.set(wordsOfIpv6(range.start), at)
     at += IPV6_WORDS
   }
+  const ipv6Index = encodeIndex(table.subarray(at - ipv6RangeList.length * IPV6_WORDS, at), IPV6_WORDS)
   for (const range of ipv6RangeList) table[at++] = range.owner
-  table.set(peers, at)
+  table.set(ipv4Index, at)
+  table.set(ipv6Index, at + ipv4Index.length)
+  table.set(peers, at + indexesWords)
   return buffer
 }
 
@@ -104,6 +110,8 @@ export class ForwardingTable {
   readonly #ipv4Owners: Int32Array
   readonly #ipv6Starts: Uint32Array
   readonly #ipv6Owners: Int32Array
+  readonly #ipv4Index: RangeIndex
+  readonly #ipv6Index: RangeIndex
   readonly peers: TablePeers
 
   /** @throws Error when the buffer is not an encoded table */
@@ -116,13 +124,17 @@ export class ForwardingTable {
     const ipv6Count = words[4]!
     const startsAt = HEADER_WORDS + this.size * ENTRY_WORDS
     const ipv6At = startsAt + ipv4Count * 2
-    const peersAt = ipv6At + ipv6Count * (IPV6_WORDS + 1)
+    const ipv4IndexAt = ipv6At + ipv6Count * (IPV6_WORDS + 1)
+    const ipv6IndexAt = ipv4IndexAt + indexWords(ipv4Count)
+    const peersAt = ipv6IndexAt + indexWords(ipv6Count)
     this.#words = words
     this.#signed = new Int32Array(buffer)
     this.#ipv4Starts = words.subarray(startsAt, startsAt + ipv4Count)
     this.#ipv4Owners = new Int32Array(buffer, (startsAt + ipv4Count) * 4, ipv4Count)
     this.#ipv6Starts = words.subarray(ipv6At, ipv6At + ipv6Count * IPV6_WORDS)
     this.#ipv6Owners = new Int32Array(buffer, (ipv6At + ipv6Count * IPV6_WORDS) * 4, ipv6Count)
+    this.#ipv4Index = new RangeIndex(words.subarray(ipv4IndexAt, ipv6IndexAt))
+    this.#ipv6Index = new RangeIndex(words.subarray(ipv6IndexAt, peersAt))
     this.peers = new TablePeers(words.subarray(peersAt))
   }
 
@@ -131,14 +143,18 @@ export class ForwardingTable {
    * given as a signed or an unsigned number.
    */
   lookup(address: number): number {
-    return this.#ipv4Owners[lastAtMost(this.#ipv4Starts, address >>> 0)]!
+    const { bounds } = this.#ipv4Index
+    const bucket = this.#ipv4Index.bucketOf(0, address)
+    return this.#ipv4Owners[lastAtMost(this.#ipv4Starts, address, bounds[bucket]!, bounds[bucket + 1]!)]!
   }
 
   /** As {@link lookup}, for the IPv6 address at `at`. */
   lookupIpv6(view: DataView, at: number): number {
     const starts = this.#ipv6Starts
-    let low = 0
-    let high = this.#ipv6Owners.length
+    const { bounds } = this.#ipv6Index
+    const bucket = this.#ipv6Index.bucketOf(view.getInt32(at), view.getInt32(at + 4))
+    let low = bounds[bucket]!
+    let high = bounds[bucket + 1]!
     while (low < high) {
       const middle = (low + high) >>> 1
       if (isAtMost(starts, middle * IPV6_WORDS, view, at)) low = middle + 1

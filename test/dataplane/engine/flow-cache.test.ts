@@ -14,16 +14,17 @@ import {
 } from '../../support/engine/packets.ts'
 import { EngineComparison } from '../../support/reference/engine-comparison.ts'
 
-const HEADERS = 10 + 20 + 8
+const HEADERS = 10 + 40 + 8
 const PAYLOAD = countingBytes(64)
 
 const KINDS: readonly { readonly name: string; readonly read: Uint8Array }[] = [
   { name: 'UDP', read: fromTun(udpPacket({ payload: PAYLOAD })) },
   { name: 'UDP, checksum partial', read: partialFromTun(udpPacket({ payload: PAYLOAD, checksum: 'partial' })) },
   { name: 'UDP without DF', read: fromTun(udpPacket({ payload: PAYLOAD, fragmentWord: 0 })) },
+  { name: 'UDPv6', read: fromTun(udpPacket({ ...IPV6, payload: PAYLOAD })) },
   { name: 'UDP with IP options', read: fromTun(udpPacket({ payload: PAYLOAD, options: countingBytes(8) })) },
   { name: 'TCP, checksum partial', read: partialFromTun(tcpPacket({ payload: PAYLOAD, checksum: 'partial' })) },
-  { name: 'UDPv6', read: fromTun(udpPacket({ ...IPV6, payload: PAYLOAD })) },
+  { name: 'TCPv6, checksum partial', read: partialFromTun(tcpPacket({ ...IPV6, payload: PAYLOAD, checksum: 'partial' })) },
   { name: 'UDP, foreign source', read: fromTun(udpPacket({ payload: PAYLOAD, source: '10.9.9.9' })) },
   { name: 'UDP without a route', read: fromTun(udpPacket({ payload: PAYLOAD, destination: '10.244.9.9' })) },
 ]
@@ -70,7 +71,7 @@ function nodeWithPorts() {
   return { a, ports }
 }
 
-it.each(KINDS.slice(0, 3))('leaves from the port of its flow: $name', ({ read }) => {
+it.each(KINDS.slice(0, 4))('leaves from the port of its flow: $name', ({ read }) => {
   const { a, ports } = nodeWithPorts()
   const foreign = () => a.counters.get('outbound.foreign-source')
   const unlike = fromTun(icmpEcho())

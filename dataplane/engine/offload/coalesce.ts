@@ -21,43 +21,13 @@ import {
   setHeaderChecksum,
   verifyTransport,
 } from '../inner/transport-checksum.ts'
+import { MAX_PACKETS, type Run, RunTable } from './run-table.ts'
 import type { TunGsoSupport } from './tun-gso-support.ts'
 import type { TunWriter } from './tun-writer.ts'
 
-/** Runs that may be open at once; one more writes the oldest. */
-const MAX_RUNS = 16
-/** Packets in one write: the bound of the kernel's GRO for UDP, and of latency for TCP. */
-const MAX_PACKETS = 64
 const MAX_IP_BYTES = 65535
 /** TCP flags of packets that are coalesced; a packet with another flag passes alone. */
 const MERGEABLE_FLAGS = tcp.FLAG_ACK | tcp.FLAG_PSH | tcp.FLAG_ECE
-
-/** Packets of one flow that will be written together. */
-class Run {
-  /** ID of the first packet that is traced, 0 without one. */
-  id = 0
-  /** The first packet, whose header becomes the super-packet's. */
-  readonly head = new InnerPacket()
-  /** Both ports, see tcp.getPorts. */
-  ports = 0
-  /** Payload bytes of the first packet: no later packet may have more. */
-  payloadBytes = 0
-  payloadTotal = 0
-  nextSequence = 0
-  packets = 0
-  frameBytes = 0
-  partial = false
-  /** Datagram bytes of each packet. */
-  readonly frameBytesOf = new Uint32Array(MAX_PACKETS)
-  /** The head's own checksums, in case the kernel refuses the super-packet. */
-  headerChecksum = 0
-  transportChecksum = 0
-  readonly iovecs: number
-
-  constructor(iovecs: number) {
-    this.iovecs = iovecs
-  }
-}
 
 export class Coalescer {
   sink: StepSink | null = null
@@ -66,9 +36,7 @@ export class Coalescer {
   readonly #writer: TunWriter
   readonly #support: TunGsoSupport
   readonly #member = new InnerPacket()
-  /** The first `#open` are in use, oldest first. */
-  readonly #runs: Run[]
-  #open = 0
+  readonly #table: RunTable
   /** The run of the latest packet, while it is open, and the offset of that packet. */
   #tail: Run | null = null
   #tailAt = 0
@@ -78,7 +46,7 @@ export class Coalescer {
     this.#view = memory.view
     this.#writer = writer
     this.#support = support
-    this.#runs = Array.from({ length: MAX_RUNS }, () => new Run(writer.reserveIovecs(MAX_PACKETS)))
+    this.#table = new RunTable(memory.view, () => writer.reserveIovecs(MAX_PACKETS))
   }
 
   /** Takes a whole, unfragmented TCP or UDP packet, received as `frameBytes` of datagram. */
@@ -87,19 +55,18 @@ export class Coalescer {
     const transport = packet.at + packet.ipBytes
     const mayMerge = this.#mayMerge(packet)
     const pushed = isTcp && (tcp.getFlags(this.#view, transport) & tcp.FLAG_PSH) !== 0
-    const index = this.#find(packet)
-    if (index >= 0) {
-      const run = this.#runs[index]!
+    const run = this.#table.find(packet)
+    if (run !== null && run.packets > 0) {
       const isShort = packet.length - packet.headerBytes < run.payloadBytes
       if (mayMerge && this.#continues(run, packet) && (!isShort || this.#support.takesShortTail)) {
         this.#append(run, id, packet, frameBytes)
-        if (pushed || isShort || run.packets === MAX_PACKETS) this.#flush(index)
+        if (pushed || isShort || run.packets === MAX_PACKETS) this.#flush(run)
         else this.#remember(run, packet.at)
         return
       }
-      this.#flush(index)
+      this.#flush(run)
     }
-    if (mayMerge && !pushed) this.#begin(id, packet, frameBytes, partial)
+    if (mayMerge && !pushed) this.#begin(run ?? this.#addFlow(packet), id, packet, frameBytes, partial)
     else this.#writeAlone(id, packet, frameBytes, partial)
   }
 
@@ -134,7 +101,7 @@ export class Coalescer {
     run.payloadTotal += count * payloadBytes
     run.frameBytes += count * stride
     if (head.protocol === ipv4.PROTOCOL_TCP) run.nextSequence = (run.nextSequence + count * payloadBytes) | 0
-    if (run.packets === MAX_PACKETS) this.#flush(this.#runs.indexOf(run))
+    if (run.packets === MAX_PACKETS) this.#flush(run)
     else this.#tailAt = at + count * stride
     return count
   }
@@ -162,31 +129,28 @@ export class Coalescer {
    */
   flushHosts(packet: InnerPacket): void {
     const isAny = packet.version === 6 && packet.isFragment
-    for (let index = this.#open - 1; index >= 0; index--) {
-      const { head } = this.#runs[index]!
-      if ((isAny || head.protocol === packet.protocol) && sameHosts(this.#view, head, packet)) this.#flush(index)
+    for (let index = 0; index < this.#table.count; index++) {
+      const run = this.#table.runs[index]!
+      const { head } = run
+      if ((isAny || head.protocol === packet.protocol) && sameHosts(this.#view, head, packet)) this.#flush(run)
     }
   }
 
   /** Writes the open run of the packet's flow: the packet, which cannot be coalesced, comes next. */
   flushFlow(packet: InnerPacket): void {
-    const index = this.#find(packet)
-    if (index >= 0) this.#flush(index)
+    const run = this.#table.find(packet)
+    if (run !== null) this.#flush(run)
   }
 
-  /** Writes all runs, oldest first, at the end of a batch: no packet waits for the next one. */
+  /** Writes all runs at the end of a batch: no packet waits for the next one. */
   flushAll(): void {
-    while (this.#open > 0) this.#flush(0)
+    for (let index = 0; index < this.#table.count; index++) this.#flush(this.#table.runs[index]!)
+    this.#table.clear()
   }
 
-  #find(packet: InnerPacket): number {
-    const ports = tcp.getPorts(this.#view, packet.at + packet.ipBytes)
-    for (let index = this.#open - 1; index >= 0; index--) {
-      const run = this.#runs[index]!
-      if (run.ports !== ports || run.head.protocol !== packet.protocol) continue
-      if (sameHosts(this.#view, run.head, packet)) return index
-    }
-    return -1
+  #addFlow(packet: InnerPacket): Run {
+    if (this.#table.isFull) this.flushAll()
+    return this.#table.add(packet)
   }
 
   /** Returns whether the packet continues the run: all fields that a super-packet has only once are the same. */
@@ -244,10 +208,8 @@ export class Coalescer {
     return true
   }
 
-  #begin(id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {
-    if (this.#open === MAX_RUNS) this.#flush(0)
+  #begin(run: Run, id: number, packet: InnerPacket, frameBytes: number, partial: boolean): void {
     const transport = packet.at + packet.ipBytes
-    const run = this.#runs[this.#open++]!
     run.id = id
     run.head.copy(packet)
     run.ports = tcp.getPorts(this.#view, transport)
@@ -286,18 +248,17 @@ export class Coalescer {
     this.sink?.step({ kind: 'merge', id, into: run.id, index: run.packets })
   }
 
-  /** Writes the run at `index` and closes it; the other runs keep their order. */
-  #flush(index: number): void {
-    const run = this.#runs[index]!
-    this.#open -= 1
-    for (let next = index; next < this.#open; next++) this.#runs[next] = this.#runs[next + 1]!
-    this.#runs[this.#open] = run
+  /** Writes the packets of a run, if it has any. */
+  #flush(run: Run): void {
+    if (run.packets === 0) return
+    if (run.packets === 1) this.#writeAlone(run.id, run.head, run.frameBytes, run.partial)
+    else this.#writeCoalesced(run)
+    run.packets = 0
     this.#tail = null
+  }
+
+  #writeCoalesced(run: Run): void {
     const { head } = run
-    if (run.packets === 1) {
-      this.#writeAlone(run.id, head, run.frameBytes, run.partial)
-      return
-    }
     this.#patchHeader(run)
     const isTcp = head.protocol === ipv4.PROTOCOL_TCP
     const gsoTcp = head.version === 4 ? virtioNet.GSO_TCPV4 : virtioNet.GSO_TCPV6

@@ -12,7 +12,7 @@ import { IPV4_PEER_ADDRESSES, type PeerAddresses } from './source-check/peer-add
 import type { RejectedSources } from './source-check/rejected-sources.ts'
 
 /** Packet memory that an engine reserves, rounded up: slots, areas, slabs and iovecs. */
-export const ENGINE_MEMORY_BYTES = 2 * 1024 * 1024
+export const ENGINE_MEMORY_BYTES = 2560 * 1024
 
 export class Engine {
   readonly #outbound: Outbound

@@ -43,17 +43,15 @@ import { decrementTtl } from './inner/ttl.ts'
 import { Coalescer } from './offload/coalesce.ts'
 import { TunGsoSupport } from './offload/tun-gso-support.ts'
 import { TunWriter } from './offload/tun-writer.ts'
-import type { DirectionOptions } from './options.ts'
+import { type DirectionOptions, TURN_PACKETS } from './options.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 import { RejectedSources } from './source-check/rejected-sources.ts'
 import { SourceCheck } from './source-check/source-check.ts'
 
 /** Datagrams, or GRO batches of them, that one receive may return. */
 const SLOTS = 16
-/** Slots in use below which another receive is tried: the same few slots are used again and stay in a core's cache. */
-const SLOTS_IN_USE = 4
-/** Datagrams per run, so that the other direction runs as well. */
-const BURST = 256
+/** Received bytes from which everything is written: in bulk the same few slots are used again and stay in a core's cache. */
+const HELD_BYTES = 256 * 1024
 
 const READ_PACKETS = cellOf('inbound.packets.read')
 const READ_BYTES = cellOf('inbound.bytes.read')
@@ -126,16 +124,18 @@ export class Inbound {
   }
 
   /**
-   * Moves datagrams until the socket is empty or the burst is over. The next receive fills the slots behind those in
+   * Moves datagrams until the socket is empty or the turn is over. The next receive fills the slots behind those in
    * use, so that packets of a flow are coalesced across receives; everything is written once the slots are used up or
    * the socket is empty. Returns the number of datagrams, or -errno when the socket failed.
    */
   run(): number {
     const slots = this.#slots
     let total = 0
+    let packets = 0
+    let heldBytes = 0
     let error = 0
     slots.first = 0
-    while (total < BURST) {
+    while (packets < TURN_PACKETS) {
       const received = this.#socket.receive(slots)
       if (received <= 0) {
         error = received
@@ -145,19 +145,23 @@ export class Inbound {
       this.#counters.add(RECEIVE_CALLS, 1)
       this.#counters.cells[OVERFLOWED] = slots.overflowed
       const end = slots.first + received
-      for (let slot = slots.first; slot < end; slot++) this.#datagram(slot)
+      for (let slot = slots.first; slot < end; slot++) {
+        packets += this.#datagram(slot)
+        heldBytes += slots.length[slot]!
+      }
       total += received
       slots.first = end
-      if (end < SLOTS_IN_USE) continue
+      if (end < SLOTS && heldBytes < HELD_BYTES) continue
       this.#coalescer.flushAll()
+      heldBytes = 0
       slots.first = 0
     }
     this.#coalescer.flushAll()
     return total > 0 ? total : error
   }
 
-  /** Step 1: one datagram, or the frames of a GRO batch. */
-  #datagram(slot: number): void {
+  /** Step 1: one datagram, or the frames of a GRO batch. Returns the packets that it counts as in a turn. */
+  #datagram(slot: number): number {
     const slots = this.#slots
     const at = slots.at(slot)
     const length = slots.length[slot]!
@@ -166,7 +170,7 @@ export class Inbound {
     if (slots.truncated[slot] === 1) {
       const id = this.#sink === null ? 0 : this.#beginTrace(this.#sink, slot, at, length)
       this.#drop('rx-truncated', id, slot, at, length, segmentSize === 0 ? 1 : Math.ceil(length / segmentSize))
-      return
+      return 1
     }
     let passed = 0
     let frames = 1
@@ -182,6 +186,7 @@ export class Inbound {
       frames = Math.ceil(length / segmentSize)
     }
     if (passed > 0) this.#activity.received(slots.peer[slot]! | 0, passed, length - frames * this.#encapBytes)
+    return Math.max(frames, passed)
   }
 
   /**

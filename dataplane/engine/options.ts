@@ -33,3 +33,9 @@ export interface DirectionOptions extends Required<Omit<EngineOptions, 'dropLog'
   readonly activity: PeerActivity
   readonly drops: DropRecorder
 }
+
+/**
+ * Packets after which a direction ends its turn, so that the other one runs as well. Super-packets and GRO batches count as
+ * the packets that they stand for; a turn finishes what it has read.
+ */
+export const TURN_PACKETS = 1024

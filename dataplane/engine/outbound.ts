@@ -44,7 +44,7 @@ import { senderOf } from './inner/sender-of.ts'
 import { completeChecksum } from './inner/transport-checksum.ts'
 import { decrementTtl } from './inner/ttl.ts'
 import { Segmenter } from './offload/segment.ts'
-import type { DirectionOptions } from './options.ts'
+import { type DirectionOptions, TURN_PACKETS } from './options.ts'
 import { checkOutbound, destinationOf, gsoSizeOf, vnetOf } from './outbound-check.ts'
 import { partialChecksumOffset, sendTraced, traceRead } from './outbound-trace.ts'
 import { TunnelGso } from './outbound-tunnel-gso.ts'
@@ -56,12 +56,10 @@ import type { PeerAddresses } from './source-check/peer-addresses.ts'
 const READ_BYTES = virtioNet.HEADER_LEN + 65535
 /**
  * Packets wait for their send in one of two areas: while the rest of a super-packet waits in one, the next packet is
- * read into the other. Always the same two, so that they stay in a core's cache.
+ * read into the other. Always the same two, so that they stay in a core's cache. An area holds a whole turn of small
+ * packets.
  */
-const AREA_BYTES = 2 * 65536
-/** Packets per run, and segments of super-packets (some are tiny), so that the other direction runs as well. */
-const BURST = 256
-const BURST_SEGMENTS = 64 * BURST
+const AREA_BYTES = 4 * 65536
 
 const READ_PACKETS = cellOf('outbound.packets.read')
 const READ_BYTES_CELL = cellOf('outbound.bytes.read')
@@ -164,13 +162,13 @@ export class Outbound {
     this.#icmp.sink = sink
   }
 
-  /** Moves packets until the TUN is empty or the burst is over. Returns packets read, or -errno when the TUN failed. */
+  /** Moves packets until the TUN is empty or the turn is over. Returns packets read, or -errno when the TUN failed. */
   run(): number {
     let reads = 0
     let error = 0
     this.#segments = 0
     if (this.#isLastFlowTraced) this.#lastFlow.clear() // a repeat never refers to the steps of an earlier turn
-    while (reads < BURST && this.#segments < BURST_SEGMENTS) {
+    while (reads < TURN_PACKETS && this.#segments < TURN_PACKETS) {
       if (this.#cursor > this.#area + AREA_BYTES - this.#headroom - READ_BYTES) this.#flush()
       if (this.#batch.count === 0) this.#cursor = this.#area
       const at = this.#cursor + this.#headroom

@@ -28,8 +28,8 @@ const SOCKET_REST_MS = 1000
 /** Shortest time between two reports of rejected sources, milliseconds. */
 const REJECTED_SOURCES_MS = 1000
 const EVENTFD_BYTES = 8
-/** A device is emptied in at most this many turns: 256 packets each, and its queue holds some 4000. */
-const EMPTYING_TURNS = 16
+/** A device is emptied in at most this many reads: its queue holds some 4000 packets. */
+const EMPTYING_READS = 4096
 const TUN = 0
 const SOCKET = 1
 const WAKE_UP = 2
@@ -211,7 +211,11 @@ export class PacketLoop {
    * again when they were refused now.
    */
   #takeMtu(mtuBytes: number): void {
-    for (let turns = 0; turns < EMPTYING_TURNS && this.#tunFd >= 0; turns++) if (this.#outbound() === 0) break
+    for (let left = EMPTYING_READS; left > 0 && this.#tunFd >= 0; ) {
+      const reads = this.#outbound()
+      if (reads === 0) break
+      left -= reads
+    }
     if (this.driver.isFull()) return // the device is not empty yet
     this.#nextMtu = null
     this.#engine.setMtu(mtuBytes)

@@ -24,7 +24,10 @@ const KINDS: readonly { readonly name: string; readonly read: Uint8Array }[] = [
   { name: 'UDPv6', read: fromTun(udpPacket({ ...IPV6, payload: PAYLOAD })) },
   { name: 'UDP with IP options', read: fromTun(udpPacket({ payload: PAYLOAD, options: countingBytes(8) })) },
   { name: 'TCP, checksum partial', read: partialFromTun(tcpPacket({ payload: PAYLOAD, checksum: 'partial' })) },
-  { name: 'TCPv6, checksum partial', read: partialFromTun(tcpPacket({ ...IPV6, payload: PAYLOAD, checksum: 'partial' })) },
+  {
+    name: 'TCPv6, checksum partial',
+    read: partialFromTun(tcpPacket({ ...IPV6, payload: PAYLOAD, checksum: 'partial' })),
+  },
   { name: 'UDP, foreign source', read: fromTun(udpPacket({ payload: PAYLOAD, source: '10.9.9.9' })) },
   { name: 'UDP without a route', read: fromTun(udpPacket({ payload: PAYLOAD, destination: '10.244.9.9' })) },
 ]

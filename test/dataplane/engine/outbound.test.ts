@@ -243,6 +243,6 @@ describe('one run', () => {
   })
 
   it('ends early when they are split into very many segments, so that the other direction gets its turn', () => {
-    expect(turn(10)).toBe(3)
+    expect(turn(10)).toBe(1)
   })
 })

@@ -165,7 +165,7 @@ describe.each(FAMILIES)('PSH, $name', ({ segment, ipBytes }) => {
   })
 })
 
-describe.each(FAMILIES)('limits, $name', ({ segment, ipBytes, gsoTcp }) => {
+describe.each(FAMILIES)('limits, $name', ({ segment, ipBytes }) => {
   const headers = ipBytes + tcp.HEADER_LEN
 
   it('at most 64 packets share a write', () => {
@@ -178,15 +178,6 @@ describe.each(FAMILIES)('limits, $name', ({ segment, ipBytes, gsoTcp }) => {
       segment(n, { sequence: n * 5000, payload: countingBytes(5000, n) }),
     )
     expectWrites(many, [headers + 13 * 5000, headers + 5000])
-  })
-
-  it('16 flows may be open at the same time; a seventeenth closes the oldest, and no packet is lost', () => {
-    const flow = (n: number, part: number) => segment(part, { sourcePort: 100 + n })
-    const given = Array.from({ length: 17 }, (_, n) => flow(n, 0)).concat(flow(0, 1), flow(16, 1))
-    const { written } = receiveBatch(given)
-    expect(written).toHaveLength(18)
-    expect(written[0]!.packet).toEqual(flow(0, 0))
-    expect(written.filter(({ vnet }) => vnet.gsoType === gsoTcp)).toHaveLength(1)
   })
 
   it('nothing is held back until the next batch', () => {

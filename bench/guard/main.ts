@@ -7,14 +7,14 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { SCENARIOS } from '../engine/scenario.ts'
-import { relativeSpeed } from './speed.ts'
+import { speedOf, type Timing, timeScenario } from './speed.ts'
 import { type Baseline, judge } from './verdict.ts'
 
 const GUARDED = ['64-byte UDP', '64-byte UDP of 32 flows in turns', 'TCP super-packets', 'UDPv6 super-packets']
 const BASELINE = new URL('../../../bench/guard/baseline.json', import.meta.url)
 const CPU_MS = 1000
 /** Longer, to outlast a disturbance. */
-const RERUN_CPU_MS = 5000
+const RERUN_CPU_MS = 10_000
 const RECORDED_ROUNDS = 5
 
 const [verb, scenarioName, cpuMs] = process.argv.slice(2)
@@ -22,7 +22,8 @@ const baseline: Baseline = JSON.parse(readFileSync(BASELINE, 'utf8'))
 const scenario = SCENARIOS.find(({ name }) => name === scenarioName)
 if (verb === undefined) check()
 else if (verb === 'record') record()
-else if (verb === 'measure' && scenario !== undefined) console.log(relativeSpeed(scenario, Number(cpuMs)))
+else if (verb === 'measure' && scenario !== undefined)
+  console.log(JSON.stringify(timeScenario(scenario, Number(cpuMs))))
 else {
   console.error('usage: npm run bench:guard [-- record]')
   process.exitCode = 2
@@ -41,17 +42,20 @@ function check(): void {
 
 function record(): void {
   const speeds = GUARDED.map((name) => {
-    const rounds = Array.from({ length: RECORDED_ROUNDS }, () => Number(measure(name, false).toPrecision(3)))
-    console.log(`${name}: ${rounds.join(' ')}`)
-    return [name, rounds.sort((a, b) => a - b)[RECORDED_ROUNDS >> 1]]
+    const rounds = Array.from({ length: RECORDED_ROUNDS }, () => measure(name, false))
+    console.log(
+      `${name}: ${rounds.map((round) => `${speedOf(round).toPrecision(3)} (loop ${round.loopNs} ns)`).join(', ')}`,
+    )
+    // The second fastest round is neither disturbed nor an outlier.
+    return [name, rounds.sort((a, b) => a.engineNs - b.engineNs)[1]]
   })
   writeFileSync(BASELINE, `${JSON.stringify({ ...baseline, [machineName()]: Object.fromEntries(speeds) }, null, 2)}\n`)
 }
 
 /** The compiler runs on the main thread: what it optimises then does not depend on the load of the machine. */
-function measure(name: string, isRerun: boolean): number {
+function measure(name: string, isRerun: boolean): Timing {
   const argv = [fileURLToPath(import.meta.url), 'measure', name, String(isRerun ? RERUN_CPU_MS : CPU_MS)]
-  return Number(execFileSync(process.execPath, ['--no-concurrent-recompilation', ...argv], { encoding: 'utf8' }))
+  return JSON.parse(execFileSync(process.execPath, ['--no-concurrent-recompilation', ...argv], { encoding: 'utf8' }))
 }
 
 /** Processor and Node version. Hypervisors give many processors one name, so the numbers of the model are used. */

@@ -1,15 +1,18 @@
 // Decides whether the engine has become slower than its recorded speed.
+import { speedOf, type Timing } from './speed.ts'
 
-/** Relative speeds (speed.ts) by machine, then by scenario. */
-export type Baseline = Readonly<Record<string, Readonly<Record<string, number>>>>
+/** Timings by machine, then by scenario. */
+export type Baseline = Readonly<Record<string, Readonly<Record<string, Timing>>>>
 
 /** Least share of the speed that was recorded with the same processor model and Node version. */
 const SAME_MACHINE = 0.8
-/** Least share of the lowest recorded speed elsewhere: processors and compilers do not scale engine and loop alike. */
+/** Least share elsewhere: processors and compilers do not scale engine and loop alike. */
 const OTHER_MACHINE = 0.4
+/** A machine whose loop is slower by this factor counts as another one: a core that is shared slows the engine down more. */
+const SLOW_LOOP = 1.15
 
 interface Verdict {
-  /** Measured speed divided by the recorded one. */
+  /** Measured speed divided by the recorded one; by the lowest of all records on a machine without one. */
   readonly share: number
   readonly leastShare: number
   readonly passed: boolean
@@ -20,13 +23,16 @@ export function judge(
   baseline: Baseline,
   machine: string,
   scenario: string,
-  measure: (isRerun: boolean) => number,
+  measure: (isRerun: boolean) => Timing,
 ): Verdict {
   const own = baseline[machine]?.[scenario]
-  const recorded = own ?? Math.min(...Object.values(baseline).map((speeds) => speeds[scenario] ?? Infinity))
-  if (recorded === Infinity) throw new Error(`no speed is recorded for ${scenario}; run npm run bench:guard -- record`)
-  const leastShare = own === undefined ? OTHER_MACHINE : SAME_MACHINE
-  const first = measure(false) / recorded
-  const share = first >= leastShare ? first : measure(true) / recorded
-  return { share, leastShare, passed: share >= leastShare }
+  const records = own === undefined ? Object.values(baseline).flatMap((timings) => timings[scenario] ?? []) : [own]
+  if (records.length === 0) throw new Error(`no speed is recorded for ${scenario}; run npm run bench:guard -- record`)
+  const verdictOf = (timing: Timing): Verdict => {
+    const share = speedOf(timing) / Math.min(...records.map(speedOf))
+    const leastShare = own !== undefined && timing.loopNs < own.loopNs * SLOW_LOOP ? SAME_MACHINE : OTHER_MACHINE
+    return { share, leastShare, passed: share >= leastShare }
+  }
+  const first = verdictOf(measure(false))
+  return first.passed ? first : verdictOf(measure(true))
 }

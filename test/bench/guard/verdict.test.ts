@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest'
 import { judge } from '../../../bench/guard/verdict.ts'
 
-const BASELINE = { fast: { udp: 200 }, slow: { udp: 100 } }
+const timing = (speed: number, loopNs = 100) => ({ engineNs: loopNs / speed, loopNs })
+const BASELINE = { fast: { udp: timing(200) }, slow: { udp: timing(100) } }
 
 test.each([
   ['passes a loss of 19 % at once', 'fast', [162], true],
@@ -13,10 +14,14 @@ test.each([
   ['fails a measurement without a result', 'fast', [Number.NaN, Number.NaN], false],
 ])('%s', (_, machine, speeds, passed) => {
   let runs = 0
-  expect(judge(BASELINE, machine, 'udp', () => speeds[runs++]!).passed).toBe(passed)
+  expect(judge(BASELINE, machine, 'udp', () => timing(speeds[runs++]!)).passed).toBe(passed)
   expect(runs).toBe(speeds.length)
 })
 
+test('has the wide limit while the loop itself is slow', () => {
+  expect(judge(BASELINE, 'fast', 'udp', () => timing(140, 130))).toMatchObject({ leastShare: 0.4, passed: true })
+})
+
 test('refuses a scenario without a record', () => {
-  expect(() => judge(BASELINE, 'fast', 'tcp', () => 1)).toThrow('bench:guard -- record')
+  expect(() => judge(BASELINE, 'fast', 'tcp', () => timing(1))).toThrow('bench:guard -- record')
 })

@@ -6,7 +6,7 @@ export type Baseline = Readonly<Record<string, Readonly<Record<string, Timing>>>
 
 /** Least share of the speed that was recorded with the same processor model and Node version. */
 const SAME_MACHINE = 0.8
-/** Least share elsewhere: processors and compilers do not scale engine and loop alike. */
+/** Least share elsewhere: processors and compilers do not scale engine and loop equally. */
 const OTHER_MACHINE = 0.4
 /** A machine whose loop is slower by this factor counts as another one: a core that is shared slows the engine down more. */
 const SLOW_LOOP = 1.15

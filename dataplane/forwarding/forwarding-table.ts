@@ -152,7 +152,7 @@ export class ForwardingTable {
   lookupIpv6(view: DataView, at: number): number {
     const starts = this.#ipv6Starts
     const { bounds } = this.#ipv6Index
-    const bucket = this.#ipv6Index.bucketOf(view.getInt32(at), view.getInt32(at + 4))
+    const bucket = this.#ipv6Index.bucketOf(view.getInt32(at), view.getInt32(at + Int32Array.BYTES_PER_ELEMENT))
     let low = bounds[bucket]!
     let high = bounds[bucket + 1]!
     while (low < high) {

@@ -6,8 +6,12 @@ const PORTS_BYTES = 4
 
 /** Index of the source port, below `senders`. The segments of a super-packet are one flow and share it. */
 export function senderOf(view: DataView, packet: InnerPacket, senders = 1): number {
-  if (senders <= 1) return 0
+  return senders <= 1 ? 0 : choiceOf(flowHashOf(view, packet), senders)
+}
+
+/** Hash of the packet's flow, a signed 32-bit number. */
+export function flowHashOf(view: DataView, packet: InnerPacket): number {
   const { at, ipBytes, length, protocol, addressesAt, addressBytes } = packet
   const showsPorts = !packet.isFragment && hasPorts(protocol) && length >= ipBytes + PORTS_BYTES
-  return choiceOf(flowHash(view, addressesAt, addressBytes, protocol, showsPorts ? at + ipBytes : -1), senders)
+  return flowHash(view, addressesAt, addressBytes, protocol, showsPorts ? at + ipBytes : -1)
 }

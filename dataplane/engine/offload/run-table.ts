@@ -1,8 +1,8 @@
 // The flows of the batch that the coalescer works on, each with its run of packets. A bounded hash table with linear probing.
 // A flow keeps its entry until the table is cleared, also after its run was written, so that nothing is ever removed.
-import { flowHash } from '../../encap/flow-hash.ts'
 import * as tcp from '../../wire/tcp.ts'
 import { InnerPacket, sameHosts } from '../inner/inner-packet.ts'
+import { flowHashOf } from '../inner/sender-of.ts'
 
 /** More than the frames of a GRO batch. */
 const MAX_FLOWS = 128
@@ -83,9 +83,8 @@ export class RunTable {
   /** The slot of the packet's flow, or the empty one where it belongs. */
   #slotOf(packet: InnerPacket): number {
     const view = this.#view
-    const transport = packet.at + packet.ipBytes
-    const ports = tcp.getPorts(view, transport)
-    const hash = flowHash(view, packet.addressesAt, packet.addressBytes, packet.protocol, transport)
+    const ports = tcp.getPorts(view, packet.at + packet.ipBytes)
+    const hash = flowHashOf(view, packet)
     // The lower bits: flows that share a GRO batch have one source port, which the sender chose by the upper bits.
     for (let slot = hash & (SLOTS - 1); ; slot = (slot + 1) & (SLOTS - 1)) {
       const index = this.#slots[slot]!

@@ -149,6 +149,12 @@ export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocke
   return openEcho(family)
 }
 
+/** A number that changes with every change of nf_tables; `null` if the kernel cannot be asked, also without koffi. */
+export async function nftGeneration(): Promise<number | null> {
+  const module = await import('./io/linux/nft-generation.ts').catch(() => null)
+  return module?.readNftGeneration() ?? null
+}
+
 /** Compiles a tcpdump expression for raw IP packets; libpcap's message for a bad one, null without the library. */
 export async function compileWithLibpcap(expression: string) {
   const { pcapCompile } = await import('./io/linux/libpcap.ts')

@@ -1,6 +1,7 @@
 // The rules of a node by iptables or nftables, as its network config says; rules of this daemon in the other mode are
 // removed.
 import type { Prefix } from '../../../dataplane/index.ts'
+import { nftGeneration } from '../../../dataplane/linux.ts'
 import { type InNamespace, isInstalled, run } from '../command.ts'
 import { Iptables } from './iptables.ts'
 import { Nftables, tableRemovals } from './nftables.ts'
@@ -16,6 +17,9 @@ import {
   masqueradeRules,
   type RuleSet,
 } from './rules.ts'
+
+/** Syncs in a row that trust an unchanged generation. The next one notices if the host has replaced its iptables. */
+const MOST_SKIPPED_SYNCS = 11
 
 export interface FirewallOptions extends FirewallSettings {
   readonly mode: FirewallMode
@@ -54,6 +58,9 @@ export class FirewallRules {
   readonly #options: FirewallOptions
   readonly #where: InNamespace
   readonly #firewalls: readonly { readonly firewall: Firewall; readonly wanted: readonly RuleSet[] }[]
+  /** Generation of nf_tables before the last comparison; `null` if it is unknown or the comparison failed. */
+  #syncedGeneration: number | null = null
+  #skippedSyncs = 0
 
   constructor(options: FirewallOptions, where: InNamespace = {}) {
     this.#options = options
@@ -66,13 +73,21 @@ export class FirewallRules {
     return this.#firewalls.length > 0
   }
 
-  /** Repairs differences. A failure of one family does not prevent the repair of the other. */
+  /**
+   * Repairs differences. A failure of one family does not prevent the repair of the other. Starts no program while
+   * nf_tables is unchanged: listing the rules would be half of the CPU time of an idle daemon.
+   */
   async sync(): Promise<SyncResult> {
+    const generation = await this.#generation()
+    const isUnchanged = generation !== null && generation === this.#syncedGeneration
+    if (isUnchanged && this.#skippedSyncs++ < MOST_SKIPPED_SYNCS) return { repaired: [], failures: [] }
     const results = await Promise.allSettled(this.#firewalls.map(({ firewall, wanted }) => firewall.sync(wanted)))
     const failures = results.flatMap((result, index) => {
       if (result.status === 'fulfilled') return []
       return [{ program: this.#firewalls[index]!.firewall.program, error: result.reason as Error }]
     })
+    this.#syncedGeneration = failures.length === 0 ? generation : null
+    this.#skippedSyncs = 0
     return { repaired: results.flatMap((result) => (result.status === 'fulfilled' ? result.value : [])), failures }
   }
 
@@ -93,6 +108,14 @@ export class FirewallRules {
     const current = await this.#currentPrograms()
     const failure = failures[0] ?? unlisted.find(({ program }) => current.includes(program))
     if (failure !== undefined) throw failure.error
+  }
+
+  /** Resolves with `null` unless all rules are in nf_tables of this process's namespace. */
+  async #generation(): Promise<number | null> {
+    if (!this.isWanted || this.#where.namespace !== undefined) return null
+    if (!this.#firewalls.every(({ firewall }) => isInstalled(firewall.program))) return null
+    const programs = await this.#currentPrograms()
+    return programs.every((program) => program?.endsWith('nft')) ? nftGeneration() : null
   }
 
   #currentPrograms(): Promise<(string | null)[]> {

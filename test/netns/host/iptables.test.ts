@@ -1,7 +1,8 @@
 // Both variants of iptables and ip6tables, and nftables, in a network namespace.
 import { execFileSync } from 'node:child_process'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
 import { FirewallRules, firewallRemovals } from '../../../src/host/firewall/firewall-rules.ts'
@@ -11,6 +12,7 @@ import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { filterListing, IPV4, IPV6, natListing } from '../../support/host/firewall-listings.ts'
 import { enterNetwork } from '../../support/host/namespace-socket.ts'
 import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
+import { temporaryPath } from '../../support/host/this-process.ts'
 
 const NETWORKS = {
   ip: { family: 'ip', network: parsePrefix(IPV4.network)!, subnet: parsePrefix(IPV4.subnet)! },
@@ -130,3 +132,29 @@ test('another process that changes rules is waited for', async () => {
   await writing
   expect(list(namespace, 'iptables-legacy', 'filter')).toEqual(filterListing(IPV4))
 })
+
+test.each([
+  ['nft', 1],
+  ['legacy', 12],
+])(
+  'iptables-%s lists unchanged rules in %i of 12 syncs, and repairs a change in the next',
+  async (variant, listings) => {
+    const namespace = ownNamespace()
+    const bin = temporaryPath(process.env.PATH!)
+    for (const suffix of ['', '-restore']) {
+      const script = `#!/bin/sh\necho "$@" >> ${bin}/calls\nexec iptables-${variant}${suffix} "$@"\n`
+      writeFileSync(`${bin}/iptables${suffix}`, script, { mode: 0o755 })
+    }
+    onTestFinished(enterNetwork(namespace))
+    const rules = new FirewallRules({ mode: 'iptables', networks: [NETWORKS.ip], masquerade: false, forward: true })
+    await rules.sync()
+    // The first write has changed the generation.
+    await rules.sync()
+    writeFileSync(`${bin}/calls`, '')
+    for (let count = 0; count < 12; count++) expect(await rules.sync()).toEqual({ repaired: [], failures: [] })
+    expect(readFileSync(`${bin}/calls`, 'utf8').match(/-S FORWARD/g)).toHaveLength(listings)
+    execIn(namespace, 'iptables', '-F', 'FLANNEL-FWD')
+    await rules.sync()
+    expect(list(namespace, 'iptables', 'filter')).toEqual(filterListing(IPV4))
+  },
+)

@@ -78,7 +78,7 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     // Without free file descriptors the child has no streams, and fails a moment later.
     const child: ChildProcess = spawn(program, args, {
       env: { ...process.env, LC_ALL: 'C' },
-      stdio: ['pipe', 'pipe', 'pipe'],
+      stdio: [options.input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
       timeout: options.timeoutMs ?? DEFAULT_TIMEOUT_MS,
       killSignal: 'SIGKILL',
       ...(options.signal === undefined ? {} : { signal: options.signal }),
@@ -98,7 +98,7 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
         reject(failure(argv, 'did not end within the time limit', options.namespace))
       else resolve({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]), stdout, stderr })
     })
-    child.stdin?.end(options.input ?? '')
+    child.stdin?.end(options.input)
   })
 }
 

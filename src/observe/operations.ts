@@ -132,7 +132,7 @@ export class Operations {
     this.#publishUrl(this.#page)
     this.#sendStatusLine()
     if (this.#systemd === null) return
-    const check = async () => this.#sendStatusLine()
+    const check = async () => this.#sendStatusLine(this.#lastStatus)
     this.#statusLine = new Reconciler({ clock, check, intervalMs: STATUS_LINE_MS })
   }
 
@@ -211,9 +211,9 @@ export class Operations {
   }
 
   /** A failure is ignored: the next line follows within a second. */
-  #sendStatusLine(): true {
+  #sendStatusLine(known: DaemonStatus | null = null): true {
     try {
-      this.#systemd?.status(statusLine(this.#status()))
+      this.#systemd?.status(statusLine(known ?? this.#status()))
     } catch {
       // The kernel's counters cannot be read while the process has no file descriptor left.
     }

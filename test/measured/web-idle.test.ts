@@ -5,8 +5,10 @@ import { expect, test } from 'vitest'
 import { nodeWithPage } from '../support/web/node-page.ts'
 import { watch } from '../support/web/served-page.ts'
 
-const WINDOW_MS = 4000
-const WINDOWS = 7
+const SETTLE_MS = 30_000
+/** One resync interval. */
+const WINDOW_MS = 5000
+const WINDOWS = 5
 
 function cpuMs(pid: number): number {
   const ofThread = (id: string) => Number.parseInt(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8'), 10)
@@ -24,19 +26,23 @@ async function cpuPercent(pid: number): Promise<number> {
   return shares.sort((a, b) => a - b)[WINDOWS >> 1]!
 }
 
-test('an open page adds at most 0.4 % of a core to an idle daemon, and a closed one nothing', async () => {
+test('an idle daemon needs at most 0.5 % of a core with its page open, and nothing for a closed page', {
+  retry: 1,
+}, async () => {
   const { daemon, peer, url } = await nodeWithPage()
   const streams = [await watch(`${url}cluster`), await watch(`${url}journeys`)]
-  const addedPercent = async (state: string) => {
+  const measure = async (state: string) => {
     const [served, without] = await Promise.all([cpuPercent(daemon.pid), cpuPercent(peer.pid)])
     console.log(`CPU: page ${state} ${served.toFixed(2)} %, no server ${without.toFixed(2)} %`)
-    return served - without
+    return { served, without }
   }
-  expect(await addedPercent('open')).toBeLessThanOrEqual(0.4)
+  await pause(SETTLE_MS)
+  expect((await measure('open')).served).toBeLessThanOrEqual(0.5)
   for (const { values, problems, close } of streams) {
     expect([values.length > 0, problems]).toEqual([true, []])
     close()
   }
+  const { served, without } = await measure('closed')
   // Two equal daemons differ by up to 0.1.
-  expect(await addedPercent('closed')).toBeLessThan(0.2)
+  expect(served - without).toBeLessThan(0.1)
 })

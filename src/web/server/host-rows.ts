@@ -1,5 +1,6 @@
 // Converts the status and the tables of one daemon to the rows of the page.
 import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
@@ -66,9 +67,6 @@ function settingsOf({ node, lease, sourceCheck }: DaemonStatus): HostSnapshot['s
 function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals | null {
   const sentPackets = counters['outbound.packets.passed']
   if (sentPackets === undefined) return null
-  const drops: Partial<Record<DropCount['reason'], number>> = {}
-  for (const { reason, packets } of dropCounts(counters))
-    if (packets > 0) drops[reason] = (drops[reason] ?? 0) + packets
   const receivedPackets = counters['inbound.packets.passed'] ?? 0
   // The engine counts received datagrams with their tunnel header.
   const hasHeader = dataplane === 'userspace' && lease?.backendType === 'vxlan'
@@ -78,9 +76,17 @@ function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals 
     sentBytes: counters['outbound.bytes.passed'] ?? 0,
     receivedPackets,
     receivedBytes: (counters['inbound.bytes.passed'] ?? 0) - receivedPackets * headerBytes,
-    drops,
+    drops: dropsByReason(counters),
   }
 }
+
+/** An idle daemon reports the same object of counters each second. */
+const dropsByReason = memoizeByObject((counters: DaemonStatus['counters']) => {
+  const drops: Partial<Record<DropCount['reason'], number>> = {}
+  for (const { reason, packets } of dropCounts(counters))
+    if (packets > 0) drops[reason] = (drops[reason] ?? 0) + packets
+  return drops
+})
 
 export function leaseRow(host: string, { subnet, publicIp, vtepMac, expiresAt }: LeaseStatus): LeaseRow {
   return { host, subnet, publicIp, mac: vtepMac ?? '', expires: expiresAt }

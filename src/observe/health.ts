@@ -18,6 +18,8 @@ import {
 /** The process is not live when its event loop was late by so many milliseconds within the last {@link LAG_WINDOW_MS}. */
 export const LONGEST_LAG_MS = 5000
 const LAG_WINDOW_MS = 10_000
+/** Smaller delays are reported as this one, so that the jitter of timers does not rewrite status.json. */
+const USUAL_LAG_MS = 50
 const TICK_MS = 1000
 
 /** Delay of the event loop. A suspended machine causes none: its timers are suspended too. */
@@ -94,7 +96,8 @@ export class HealthWatch {
 
   /** Text of a check that passed. */
   #passed(name: HealthCheckName, { lease, node, peers }: NodeReport): string {
-    if (name === 'event-loop') return `late by ${Math.round(this.#lagMs())} ms at most in the last 10 s`
+    if (name === 'event-loop')
+      return `late by ${Math.max(USUAL_LAG_MS, Math.round(this.#lagMs()))} ms at most in the last 10 s`
     if (name === 'start') return 'subnet.env is written'
     if (name === 'device') {
       const device = node?.tunnels[0].deviceName

@@ -1,6 +1,6 @@
 // The status of a node, and status.json in the state directory, which `flannelette lab status` reads. The file is checked once
-// a second, less often where that takes long, and rewritten when the status changed. Fields are added, never renamed;
-// `version` is incremented by incompatible changes.
+// a second, less often where that takes long or the node is idle, and rewritten when the status changed. Fields are added,
+// never renamed; `version` is incremented by incompatible changes.
 import { formatAddress, formatMac, formatPrefix } from '../../dataplane/index.ts'
 import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../backend/node.ts'
 import { writeFileAtomically } from '../base/atomic-file.ts'
@@ -23,6 +23,9 @@ import type { HealthWatch } from './health.ts'
 import { peerStatuses } from './peer-status.ts'
 
 const PERIOD_MS = 1000
+/** A node is idle after so many checks without a change, and so without a packet. */
+const IDLE_AFTER_CHECKS = 15
+const IDLE_PERIOD_MS = 3000
 /** Share of the time that checks may take: with ten thousand peers one blocks the main thread for a fifth of a second. */
 const LARGEST_SHARE = 1 / 20
 
@@ -91,6 +94,7 @@ export class StatusFile {
   readonly #status: () => DaemonStatus
   #last = ''
   #lastCheckMs = 0
+  #checksSinceChange = 0
   #loop: Reconciler | null = null
 
   constructor(directory: string, clock: Clock, status: () => DaemonStatus) {
@@ -112,7 +116,8 @@ export class StatusFile {
     // A single slow check is a process that was suspended, not a large cluster.
     const costMs = Math.min(tookMs, this.#lastCheckMs)
     this.#lastCheckMs = tookMs
-    return Math.max(PERIOD_MS, costMs / LARGEST_SHARE)
+    const periodMs = this.#checksSinceChange++ < IDLE_AFTER_CHECKS ? PERIOD_MS : IDLE_PERIOD_MS
+    return Math.max(periodMs, costMs / LARGEST_SHARE)
   }
 
   /** Writes the file if anything but the time differs. A failure is ignored: the next check tries again. */
@@ -121,6 +126,7 @@ export class StatusFile {
       const { since, ...rest } = this.#status()
       const text = JSON.stringify(rest, null, 2)
       if (text === this.#last) return
+      this.#checksSinceChange = 0
       // Serialized once: with ten thousand peers it is megabytes.
       const content = `{\n  "since": ${JSON.stringify(since)},${text.slice(1)}\n`
       writeFileAtomically(this.#path, content, { mode: 0o644, durable: false })

@@ -185,3 +185,23 @@ test('after a failed write the file is written a second later', async () => {
   expect(existsSync(`${directory}/status.json`)).toBe(true)
   file.stop()
 })
+
+test('an idle node is checked every three seconds, and every second again after a change', async () => {
+  const { directory, clock, agent } = make()
+  let checks = 0
+  let generation = 0
+  const file = new StatusFile(directory, clock, () => {
+    checks += 1
+    return { ...statusOf(agent.report(), { clock }), generation }
+  })
+  const checksIn = async (seconds: number) => {
+    checks = 0
+    await clock.advance(1000 * seconds)
+    return checks
+  }
+  await file.start()
+  expect([await checksIn(15), await checksIn(30)]).toEqual([15, 10])
+  generation = 1
+  expect([await checksIn(3), await checksIn(10)]).toEqual([1, 10])
+  file.stop()
+})

@@ -2,7 +2,7 @@
 import { wrapLines } from '../base/wrap.ts'
 import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import { entriesWith, figureText, runFacts } from './report.ts'
-import { type BenchResult, FIGURES, type Figure, type FigureSeries } from './result.ts'
+import { type BenchResult, FIGURES, type Figure, type FigureSeries, isRate } from './result.ts'
 
 interface Bar extends FigureSeries {
   readonly label: string
@@ -25,7 +25,6 @@ const ROW = 20
 const FOOTNOTE_COLUMNS = 140
 /** Orange and sky blue of Okabe and Ito. */
 const COLOURS = { baseline: '#e69f00', other: '#56b4e9' }
-const RATES: readonly Figure[] = ['gbitPerSecond', 'kiloPacketsPerSecond', 'connectionsPerSecond']
 
 function panelsOf(result: BenchResult, name: MeasureName, setting: string): Panel[] {
   const { title, figure } = MEASURES[name]
@@ -39,7 +38,7 @@ function panelsOf(result: BenchResult, name: MeasureName, setting: string): Pane
     })
   const panel = (one: Figure): Panel => ({
     title: `${title} (${setting})`,
-    subtitle: `${FIGURES[one]}, ${RATES.includes(one) ? 'more' : 'less'} is better`,
+    subtitle: `${FIGURES[one]}, ${isRate(one) ? 'more' : 'less'} is better`,
     isLogarithmic: false,
     bars: barsOf(one),
   })

@@ -61,7 +61,7 @@ const TABLE = {
   'udp-1400': udp(1400),
   'udp-flows': udp(64, 64),
   'udp-loss': { title: '64-byte UDP at 80 % of the peak', figure: 'lossPercent', length: 1.5, round: belowPeak },
-  'udp-lossless': { title: '64-byte UDP without loss', figure: 'kiloPacketsPerSecond', length: 2, round: lossless },
+  'udp-lossless': { title: '64-byte UDP without loss', figure: 'kiloPacketsPerSecond', length: 3, round: lossless },
   rtt: { title: 'round trip', figure: 'p50', round: roundTrips },
   'rtt-bulk': { title: 'round trip under bulk', figure: 'p50', length: 1.5, round: roundTripsUnderBulk },
   sockperf: { title: 'round trip by sockperf', figure: 'p50', length: 2, round: sockperf },
@@ -115,7 +115,10 @@ async function withCost<T>(path: TestPath, load: () => Promise<T>) {
 
 async function callCounts({ stateDirectories }: TestPath) {
   const found = await Promise.all(stateDirectories.map((stateDirectory) => findStatus({ stateDirectory })))
-  const counters = found.flatMap(({ status }) => Object.entries(status.counters))
+  // The drivers dgram and raw count batches, for which Node makes an unknown number of calls.
+  const counters = found.flatMap(({ status }) =>
+    ['dgram', 'raw'].includes(status.driver) ? [] : Object.entries(status.counters),
+  )
   const sum = (names: RegExp) => counters.reduce((total, [name, count]) => total + (names.test(name) ? count : 0), 0)
   return { calls: sum(/bound\.calls\./), packets: sum(/bound\.packets\.passed$/) }
 }
@@ -220,7 +223,6 @@ async function sockperf(path: TestPath, seconds: number): Promise<RoundFigures> 
     'ping-pong',
     '--tcp',
     '--full-rtt',
-    '--no-rdtsc',
     '-i',
     path.address,
     '-p',

@@ -8,7 +8,7 @@ import type { OtherOverlay } from './peers.ts'
 import { type BenchServer, openRemote } from './remote.ts'
 import { SPEED_TARGETS } from './targets.ts'
 
-/** The flags of `bench` that select; each is a list. */
+/** The flags of `bench` that select. */
 export interface BenchSelection {
   readonly contestant?: readonly string[]
   readonly variant?: Readonly<Record<string, Contestant>>
@@ -43,8 +43,8 @@ function standardMeasures(name: string, underlay: UnderlayKind): MeasureName[] {
   return MEASURE_NAMES.filter((measure) => measures.includes(measure))
 }
 
-/** Labs are named `labPrefix` and a number. @throws FlanneletteError `usage` if the selection is empty */
-export function planBench(selection: BenchSelection, labPrefix = 'bench'): BenchPlan {
+/** Labs are named `bench1`, `bench2`, …. @throws FlanneletteError `usage` if the selection is empty */
+export function planBench(selection: BenchSelection): BenchPlan {
   const { between, contestant, variant, measure, underlay, peer = [], family = ['ipv4'], mtu = [1500] } = selection
   if (between !== undefined) return planBetween(between, measure ?? BETWEEN_HOSTS)
   const isStandard = (contestant ?? variant ?? measure ?? underlay) === undefined
@@ -66,7 +66,7 @@ export function planBench(selection: BenchSelection, labPrefix = 'bench'): Bench
             known[name]!,
             setting,
           ),
-          open: (signal) => openInLab(`${labPrefix}${index + 1}`, known[name]!, setting, signal),
+          open: (signal) => openInLab(`bench${index + 1}`, known[name]!, setting, signal),
         }),
       )
       .filter(({ measures }) => measures.length > 0)

@@ -39,7 +39,7 @@ const rangeText = ({ q1, q3 }: Spread) => `(${figureText(q1)}-${figureText(q3)})
 const spreadText = (spread: Spread) => `${figureText(spread.median)} ${rangeText(spread)}`
 
 /** A ratio whose spread includes 1 does not tell which contestant is faster. */
-function ratioText(ratio: Spread | string): string {
+export function ratioText(ratio: Spread | string): string {
   if (typeof ratio === 'string') return ratio
   return isInSpread(1, ratio) ? `too noisy ${rangeText(ratio)}` : figureText(ratio.median)
 }
@@ -59,7 +59,7 @@ export function runFacts({ machines, at, rounds, seconds, busyPercent, entries }
       ({ flannelette, kernel, system, cores, cpu, node, iperf3 }) =>
         `flannelette ${flannelette}, Linux ${kernel}, ${system}, ${pluralize(cores, 'core')} of ${cpu}, Node ${node}, iperf ${iperf3}.`,
     ),
-    `${at.slice(0, 16)}Z: median and interquartile range of ${pluralize(rounds, 'round')} of ${seconds} s, in turn, after a warm-up.`,
+    `${at.slice(0, 16)}Z: medians of ${pluralize(rounds, 'round')} of ${seconds} s, in turn, after a warm-up.`,
     `CPU in use before the run: ${busyPercent} %. Highest steal time of a round: ${most('stealPercent')} %. Highest load average: ${most('loadAverage')}.`,
     ...busyWarning(busyPercent),
     ...(rounds < LEAST_ROUNDS

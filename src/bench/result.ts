@@ -25,6 +25,11 @@ export const FIGURES = {
 export type Figure = keyof typeof FIGURES
 export type RoundFigures = Readonly<Partial<Record<Figure, number>>>
 
+/** Returns whether more of a figure is better. */
+export function isRate(figure: Figure): boolean {
+  return ['gbitPerSecond', 'kiloPacketsPerSecond', 'connectionsPerSecond'].includes(figure)
+}
+
 export interface Spread {
   readonly median: number
   /** First quartile. */
@@ -87,6 +92,8 @@ export interface BenchResult {
   readonly entries: readonly BenchEntry[]
   /** What could not be measured, and why. */
   readonly failures: readonly string[]
+  /** Percent of all cores by case and part; `npm run bench:profile` adds them. */
+  readonly profiles?: Readonly<Record<string, Readonly<Record<string, number>>>>
 }
 
 /** Returns the series of each figure of the rounds, with five digits. Quartiles are interpolated (type 7 of R). */

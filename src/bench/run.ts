@@ -28,6 +28,8 @@ export interface BenchOptions extends Pick<BenchResult, 'rounds' | 'seconds' | '
 interface Running extends PlannedEntry {
   readonly path: OpenContestant
   readonly series: Record<string, MeasureSeries>
+  /** Present once the path is closed. */
+  features?: string[]
 }
 
 const IDLE_CHECK_MS = 500
@@ -87,21 +89,16 @@ class Run {
         if (path !== null) running.push({ ...entry, path, series: {} })
         this.#otherMachine ??= path?.machine
       }
-      for (const name of MEASURE_NAMES) {
-        await this.#inTurn(
-          setting,
-          name,
-          running.filter(({ measures }) => measures.includes(name)),
-        )
+      for (const [index, name] of MEASURE_NAMES.entries()) {
+        const entries = running.filter(({ measures }) => measures.includes(name))
+        await this.#inTurn(setting, name, entries)
+        // Idle daemons take CPU time from the other measures.
+        const later = MEASURE_NAMES.slice(index + 1)
+        await Promise.all(entries.filter(({ measures }) => !measures.some((one) => later.includes(one))).map(finish))
       }
-      return await Promise.all(
-        running.map(async ({ contestant, path, series }) => {
-          const features = await path.features().catch(() => []) // a daemon that has ended is in the failures
-          return { setting, contestant, about: path.about, links: path.links, features, measures: series }
-        }),
-      )
+      return running.map(({ contestant, path: { about, links }, features = [], series }) => ({ setting, contestant, about, links, features, measures: series }))
     } finally {
-      await Promise.all(running.map(({ path }) => path.close()))
+      await Promise.all(running.map(finish))
     }
   }
 
@@ -143,4 +140,11 @@ class Run {
 
 function expected(name: MeasureName, seconds: number): number {
   return (MEASURES[name].length ?? 1) * (seconds + OVERHEAD_SECONDS)
+}
+
+/** Records the features in use and closes the path, once. */
+async function finish(entry: Running): Promise<void> {
+  if (entry.features !== undefined) return
+  entry.features = await entry.path.features().catch(() => []) // a daemon that has ended is in the failures
+  await entry.path.close()
 }

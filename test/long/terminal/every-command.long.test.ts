@@ -57,7 +57,8 @@ test('no command is missing here', () => {
     .filter(({ options, parent }) => options.some(({ short }) => short === '-o') && parent?.name() !== 'fault')
     .map(({ path }) => path.slice(1).join(' '))
   // A trace is a stream: test/long/trace/trace-command.long.test.ts has its forms and a stalled reader.
-  const lines = [...QUERIES, ...CHANGES, 'lab demo', 'trace']
+  // test/long/lab/bench.long.test.ts has the results of bench.
+  const lines = [...QUERIES, ...CHANGES, 'bench run', 'bench compare', 'lab demo', 'trace']
   expect(names.filter((name) => !lines.some((line) => line.startsWith(name)))).toEqual([])
 })
 

@@ -1,0 +1,112 @@
+// `flannelette bench` with one short round. Its figures prove function only; test/measured/speed.test.ts checks speed.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { Ajv2020 } from 'ajv/dist/2020.js'
+import { expect, onTestFinished, test } from 'vitest'
+import { MEASURES, type MeasureName } from '../../../src/bench/measures.ts'
+import type { BenchResult } from '../../../src/bench/result.ts'
+import { attempt, inNamespace, isInstalled, run } from '../../../src/host/command.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { textOf } from '../../support/rules/source-tree.ts'
+
+const validate = new Ajv2020().compile(JSON.parse(textOf('docs/bench.schema.json')))
+const command = (line: string) => flannelette('bench', ...line.split(' '))
+const leftOver = () => ['bench1', 'bench2', 'bench3'].flatMap((name) => existingNamespaces(name))
+
+async function bench(line: string, namespace?: string) {
+  const argv = command(`--rounds 1 -t 1 --no-save --json ${line}`)
+  const { stdout, stderr, exitCode } = await attempt(argv, { namespace, timeoutMs: 240_000 })
+  expect(stdout, stderr).not.toBe('')
+  const result: BenchResult = JSON.parse(stdout)
+  expect(validate(result), JSON.stringify(validate.errors)).toBe(true)
+  expect(exitCode).toBe(Math.sign(result.failures.length))
+  expect(leftOver()).toEqual([])
+  return result
+}
+
+function expectMeasured({ entries, failures }: BenchResult, count: number, names: readonly MeasureName[]): void {
+  expect(failures).toEqual([])
+  expect(entries).toHaveLength(count)
+  for (const { measures } of entries) {
+    for (const name of names) expect(measures[name]?.[MEASURES[name].figure]?.median, name).toBeGreaterThan(0)
+  }
+}
+
+function start(line: string, namespace?: string) {
+  const [program = '', ...words] = inNamespace(namespace, command(line))
+  const child = spawn(program, words)
+  onTestFinished(() => void child.kill())
+  return child
+}
+
+test('each kind of load runs over IPv6 with MTU 9000', async () => {
+  const names = ['tcp-64', 'tcp-both', 'udp-flows', 'rtt-bulk', 'connections'] as const
+  const result = await bench(`--contestant ours --family ipv6 --mtu 9000 --measure ${names}`)
+  expectMeasured(result, 1, names)
+  const { links, measures } = result.entries[0]!
+  expect(links).toMatchObject(Array(2).fill({ mtuBytes: 9000, offloads: { 'tx-checksumming': false } }))
+  for (const figure of ['cpuPerGbit', 'daemonCpuPerGbit', 'packetsPerCall'] as const) {
+    expect(measures['tcp-64']?.[figure]?.median, figure).toBeGreaterThan(0)
+  }
+})
+
+test('a contestant that does not start is reported; the files of the others can be compared', async () => {
+  const directory = mkdtempSync(`${tmpdir()}/flx-bench-`)
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const { failures } = await bench(`--contestant kernel --variant wrong=--workers=many --save ${directory}/a`)
+  expect(failures).toEqual([expect.stringMatching(/start of wrong: .*workers/)])
+  for (const ending of ['md', 'svg'])
+    expect(readFileSync(`${directory}/a.${ending}`, 'utf8')).toContain('TCP, 1 stream')
+  const compared = JSON.parse(await run(command(`compare ${directory}/a.json ${directory}/a.json --json`)))
+  expect(compared).toMatchObject({ version: 1, rows: [{ contestant: 'kernel', ratio: { median: 1 } }] })
+})
+
+test('peers carry the load, and have a version', async (context) => {
+  if (!['nebula', 'wireguard-go', 'wg'].every(isInstalled)) context.skip('nebula or wireguard-go is not installed')
+  const result = await bench('--contestant bare --peer nebula,wireguard-go')
+  expectMeasured(result, 3, ['tcp'])
+  for (const { about, measures } of result.entries.slice(1)) {
+    expect(about).toMatch(/\d\.\d.*encrypts/)
+    expect(measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
+  }
+})
+
+test('sockperf and the search for a rate without loss have results', async (context) => {
+  if (!isInstalled('sockperf')) context.skip('sockperf is not installed')
+  expectMeasured(await bench('--contestant bare --measure sockperf,udp-lossless'), 1, ['sockperf', 'udp-lossless'])
+})
+
+test('--between measures underlay and overlay of two hosts', async () => {
+  const lab = await Lab.up({ name: 'between', hosts: 2, pods: 0 })
+  onTestFinished(async () => void (await lab.down()))
+  const line = '--between 192.168.56.12:5300,10.244.2.0:5300 --measure tcp,udp-64'
+  const refused = await lab.exec('host1', command(line))
+  expect(refused).toMatchObject({ exitCode: 1, stderr: expect.stringMatching(/ECONNREFUSED.*bench serve/) })
+  const server = start('serve 0.0.0.0:5300', lab.namespace('host2'))
+  await once(server.stderr, 'data')
+  const unknown = await lab.exec('host1', [
+    'bash',
+    '-c',
+    'exec 3<>/dev/tcp/10.244.2.0/5300; echo constructor >&3; cat <&3',
+  ])
+  expect(unknown.stdout).toContain('unknown request')
+  const result = await bench(line, lab.namespace('host1'))
+  expectMeasured(result, 2, ['tcp', 'udp-64'])
+  expect(result.machines).toHaveLength(2)
+  server.kill('SIGINT')
+  expect(await once(server, 'exit')).toEqual([0, null])
+})
+
+test('Ctrl-C during a round removes the labs', async () => {
+  const child = start('--contestant ours --no-save -t 60')
+  const clients = async () => (await attempt(['ip', 'netns', 'pids', 'flannelette-bench1-pod1.1'])).stdout
+  await expect.poll(() => Lab.open('bench1').pods, { timeout: 60_000 }).toHaveLength(2)
+  await expect.poll(clients, { timeout: 60_000 }).not.toBe('')
+  child.kill('SIGINT')
+  expect(await once(child, 'exit')).toEqual([130, null])
+  expect(leftOver()).toEqual([])
+})

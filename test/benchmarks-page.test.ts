@@ -4,14 +4,14 @@ import { expect, test } from 'vitest'
 import { resultChart } from '../src/bench/chart.ts'
 import { MEASURE_NAMES } from '../src/bench/measures.ts'
 import { type BenchResult, FIGURES } from '../src/bench/result.ts'
-import { benchmarkParts, withParts } from './support/docs/benchmarks-page.ts'
+import { benchmarkBlocks, withBlocks } from './support/docs/benchmarks-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 
 const RESULT: BenchResult = JSON.parse(textOf('bench/results/latest.json'))
 
 test.each(['docs/benchmarks.md', 'README.md'])('%s has the figures of the result', async (path) => {
-  expect(withParts(textOf(path), {}), 'the markers').not.toBe(textOf(path))
-  await expect(withParts(textOf(path), benchmarkParts(RESULT))).toMatchFileSnapshot(`../${path}`)
+  expect(withBlocks(textOf(path), {}), 'the markers').not.toBe(textOf(path))
+  await expect(withBlocks(textOf(path), benchmarkBlocks(RESULT))).toMatchFileSnapshot(`../${path}`)
 })
 
 test('the chart is that of the result', async () => {

@@ -3,7 +3,7 @@
 /** Fields of `perf script` that `profileShares` reads. */
 export const PERF_FIELDS = 'pid,ip,sym,dso'
 
-/** System calls with a share of their own. */
+/** System calls that are listed separately. */
 const CALLS = ['read', 'sendmmsg', 'recvmmsg', 'writev', 'poll']
 
 const PARTS = {

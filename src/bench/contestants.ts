@@ -23,6 +23,7 @@ export const CONTESTANTS = {
   ours: { about: 'flannelette' },
   'tunnel-gso': ours('--tunnel-gso'),
   'to-kernel': { about: 'flannelette sends, kernel VXLAN receives', kernel: ['host2'] },
+  'gso-to-kernel': { about: 'as to-kernel, with', kernel: ['host2'], daemonArguments: ['--tunnel-gso'] },
   'from-kernel': { about: 'kernel VXLAN sends, flannelette receives', kernel: ['host1'] },
   udp: { about: 'flannelette, backend udp', backend: 'udp' },
   plain: ours('--driver=plain'),

@@ -5,6 +5,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { attempt, commandFailure, type InNamespace } from '../host/command.ts'
 import { findStatus } from '../instances/status-source.ts'
 import { parseReport, summarize } from '../lab/iperf.ts'
+import { dropCounts } from '../status/drop-counts.ts'
 import { watchCpu } from './machine.ts'
 import { type EndResponder, flowPorts, LOAD_PORTS, loadProgram, type ResponderKind } from './responders.ts'
 import type { Figure, RoundFigures } from './result.ts'
@@ -98,29 +99,36 @@ async function client({ namespace, signal }: TestPath, seconds: number, words: r
   throw commandFailure(argv, { ...result, stderr: error ?? (result.stderr || result.stdout) }, namespace)
 }
 
-/** Runs `load`, and returns its outcome with the CPU time and the daemons' system calls that moved packets. */
+/** Runs `load`, and returns its outcome with the CPU time and the daemons' counts. An unknown figure is NaN. */
 async function withCost<T>(path: TestPath, load: () => Promise<T>) {
-  const before = await callCounts(path)
+  const before = await daemonCounts(path)
   const readCpu = watchCpu(path.pids)
   const outcome = await load()
   const { seconds, machineSeconds, processSeconds } = readCpu()
-  const after = await callCounts(path)
-  const count = after.calls - before.calls
-  const calls =
-    count > 0
-      ? { kiloCallsPerSecond: count / seconds / 1000, packetsPerCall: (after.packets - before.packets) / count }
-      : {}
-  return { outcome, seconds, machineSeconds, daemonSeconds: path.pids.length > 0 ? processSeconds : Number.NaN, calls }
+  const after = await daemonCounts(path)
+  const calls = after.calls - before.calls || Number.NaN
+  const packets = after.packets - before.packets
+  const counts = {
+    kiloCallsPerSecond: calls / seconds / 1000,
+    packetsPerCall: packets / calls,
+    drops: packets > 0 ? after.drops - before.drops : Number.NaN,
+  }
+  return { outcome, seconds, machineSeconds, daemonSeconds: path.pids.length > 0 ? processSeconds : Number.NaN, counts }
 }
 
-async function callCounts({ stateDirectories }: TestPath) {
+async function daemonCounts({ stateDirectories }: TestPath) {
   const found = await Promise.all(stateDirectories.map((stateDirectory) => findStatus({ stateDirectory })))
-  // The drivers dgram and raw count batches, for which Node makes an unknown number of calls.
-  const counters = found.flatMap(({ status }) =>
-    ['dgram', 'raw'].includes(status.driver) ? [] : Object.entries(status.counters),
-  )
+  const counters = found.flatMap(({ status }) => Object.entries(status.counters))
   const sum = (names: RegExp) => counters.reduce((total, [name, count]) => total + (names.test(name) ? count : 0), 0)
-  return { calls: sum(/bound\.calls\./), packets: sum(/bound\.packets\.passed$/) }
+  // These drivers count batches, for which Node makes an unknown number of calls.
+  const countsBatches = found.some(({ status }) => ['dgram', 'raw'].includes(status.driver))
+  return {
+    calls: countsBatches ? 0 : sum(/bound\.calls\./),
+    packets: sum(/bound\.packets\.passed$/),
+    drops: found
+      .flatMap(({ status }) => dropCounts(status.counters))
+      .reduce((total, { packets }) => total + packets, sum(/bound\.lost\./)),
+  }
 }
 
 /** Runs one iperf3 for each list of arguments. */
@@ -140,7 +148,7 @@ function streams(path: TestPath, seconds: number, clients: readonly (readonly st
       gbitPerSecond,
       cpuPerGbit: cost.machineSeconds / gbit,
       daemonCpuPerGbit: cost.daemonSeconds / gbit,
-      ...cost.calls,
+      ...cost.counts,
     }
   })
 }
@@ -170,7 +178,7 @@ export function sendDatagrams(path: TestPath, load: DatagramLoad) {
       lossPercent: 100 * (1 - received.packets / sent.packets),
       cpuPerMillion: (cost.machineSeconds * 1e6) / received.packets,
       daemonCpuPerMillion: (cost.daemonSeconds * 1e6) / received.packets,
-      ...cost.calls,
+      ...cost.counts,
     }
   })
 }
@@ -218,16 +226,7 @@ async function connections(path: TestPath, seconds: number): Promise<RoundFigure
 }
 
 async function sockperf(path: TestPath, seconds: number): Promise<RoundFigures> {
-  const argv = [
-    'sockperf',
-    'ping-pong',
-    '--tcp',
-    '--full-rtt',
-    '-i',
-    path.address,
-    '-p',
-    LOAD_PORTS.sockperf,
-  ]
+  const argv = ['sockperf', 'ping-pong', '--tcp', '--full-rtt', '-i', path.address, '-p', LOAD_PORTS.sockperf]
   const output = await responding(path, ['sockperf'], () => client(path, seconds, [...argv, '-t', seconds]))
   const at = (percent: number) => {
     const found = new RegExp(`percentile ${percent.toFixed(3)} = *([\\d.]+)`).exec(output)

@@ -16,6 +16,7 @@ export const FIGURES = {
   daemonCpuPerMillion: 'daemons s/M packets',
   kiloCallsPerSecond: 'k calls/s',
   packetsPerCall: 'packets/call',
+  drops: 'drops',
   daemonCpuPercent: 'CPU %',
   wakeUpsPerSecond: 'wake-ups/s',
   stealPercent: 'steal %',

@@ -96,7 +96,14 @@ class Run {
         const later = MEASURE_NAMES.slice(index + 1)
         await Promise.all(entries.filter(({ measures }) => !measures.some((one) => later.includes(one))).map(finish))
       }
-      return running.map(({ contestant, path: { about, links }, features = [], series }) => ({ setting, contestant, about, links, features, measures: series }))
+      return running.map(({ contestant, path: { about, links }, features = [], series }) => ({
+        setting,
+        contestant,
+        about,
+        links,
+        features,
+        measures: series,
+      }))
     } finally {
       await Promise.all(running.map(finish))
     }

@@ -49,6 +49,7 @@ test('each kind of load runs over IPv6 with MTU 9000', async () => {
   expectMeasured(result, 1, names)
   const { links, measures } = result.entries[0]!
   expect(links).toMatchObject(Array(2).fill({ mtuBytes: 9000, offloads: { 'tx-checksumming': false } }))
+  expect(measures['tcp-64']).toHaveProperty('drops')
   for (const figure of ['cpuPerGbit', 'daemonCpuPerGbit', 'packetsPerCall'] as const) {
     expect(measures['tcp-64']?.[figure]?.median, figure).toBeGreaterThan(0)
   }

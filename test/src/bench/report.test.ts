@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { resultChart } from '../../../src/bench/chart.ts'
 import { comparisonSections, resultSections, runFacts } from '../../../src/bench/report.ts'
 import { type BenchEntry, type BenchResult, summarizeRounds } from '../../../src/bench/result.ts'
-import { benchmarkParts } from '../../support/docs/benchmarks-page.ts'
+import { benchmarkBlocks } from '../../support/docs/benchmarks-page.ts'
 
 const LINK = { mtuBytes: 1500, offloads: { 'tx-checksumming': false } }
 
@@ -60,7 +60,7 @@ test('bars start at 0, the baseline is first, and names are escaped', () => {
 })
 
 test('the page lists a lower rate and a higher cost as slower, and nothing else', () => {
-  const slower = (median: number) => benchmarkParts(resultWith(entry('ours', median))).summary!.split('### Targets')[0]
+  const slower = (median: number) => benchmarkBlocks(resultWith(entry('ours', median))).summary!.split('### Targets')[0]
   expect(slower(5)).toContain('Gbit/s | 10.0 | 5.00 | 0.50 |')
   expect(slower(5)).toContain('CPU s/Gbit | 0.10 | 0.20 | 2.00 |')
   for (const median of [9.9, 20]) expect(slower(median)).not.toContain('TCP')

@@ -42,7 +42,7 @@ function profileSections({ profiles }: BenchResult): ReportSection[] {
 }
 
 /** Returns the generated parts by the names of their markers. */
-export function benchmarkParts(result: BenchResult): Record<string, string> {
+export function benchmarkBlocks(result: BenchResult): Record<string, string> {
   const sections = resultSections(result)
   const first = sections.filter(({ title }) => ['Run', 'Targets'].includes(title)).toReversed()
   const rows = [HEADING, ...IN_README.flatMap((name) => againstKernel(result, name)).map(({ cells }) => cells)]
@@ -56,7 +56,7 @@ export function benchmarkParts(result: BenchResult): Record<string, string> {
 }
 
 /** Replaces what stands between `<!-- bench: NAME -->` and `<!-- /bench -->`. */
-export function withParts(page: string, parts: Readonly<Record<string, string>>): string {
+export function withBlocks(page: string, parts: Readonly<Record<string, string>>): string {
   return page.replace(
     /(<!-- bench: (\w+) -->\n).*?(?=<!-- \/bench -->)/gs,
     (_, marker, name) => `${marker}${parts[name]}\n`,

@@ -5,7 +5,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { attempt, commandFailure, type InNamespace } from '../host/command.ts'
 import { findStatus } from '../instances/status-source.ts'
 import { parseReport, summarize } from '../lab/iperf.ts'
-import { dropCounts } from '../status/drop-counts.ts'
+import { droppedPackets } from '../status/drop-counts.ts'
 import { watchCpu } from './machine.ts'
 import { type EndResponder, flowPorts, LOAD_PORTS, loadProgram, type ResponderKind } from './responders.ts'
 import type { Figure, RoundFigures } from './result.ts'
@@ -125,9 +125,7 @@ async function daemonCounts({ stateDirectories }: TestPath) {
   return {
     calls: countsBatches ? 0 : sum(/bound\.calls\./),
     packets: sum(/bound\.packets\.passed$/),
-    drops: found
-      .flatMap(({ status }) => dropCounts(status.counters))
-      .reduce((total, { packets }) => total + packets, sum(/bound\.lost\./)),
+    drops: found.reduce((total, { status }) => total + (droppedPackets(status) ?? 0), 0),
   }
 }
 

@@ -1,7 +1,7 @@
 // Runs a plan. The contestants of a setting are measured in turn, so that a slow minute of the machine affects all.
 import { loadavg } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import { formatSpan } from '../base/text.ts'
 import type { OpenContestant } from './contestants.ts'
 import { describeMachine, watchCpu } from './machine.ts'
@@ -39,7 +39,8 @@ const OVERHEAD_SECONDS = 0.2
 
 /**
  * Measures a plan. A contestant or a measure that fails is listed in `failures`, and the run continues.
- * @throws FlanneletteError `not-permitted`, `host-command` without iperf3; the reason of the signal
+ * @throws FlanneletteError `not-permitted` until a contestant has started, `host-command` without iperf3; the reason of
+ *   the signal
  */
 export function runBench(plan: BenchPlan, options: BenchOptions): Promise<BenchResult> {
   return new Run(options).all(plan)
@@ -50,6 +51,7 @@ class Run {
   readonly #failures: string[] = []
   #otherMachine: BenchMachine | undefined
   #secondsLeft = 0
+  #hasStarted = false
 
   constructor(options: BenchOptions) {
     this.#options = options
@@ -81,12 +83,15 @@ class Run {
 
   async #setting(setting: string, planned: readonly PlannedEntry[]): Promise<BenchEntry[]> {
     const running: Running[] = []
+    const finish = (entry: Running) =>
+      closeOnce(entry).catch((error) => this.#fail(`${setting}, end of ${entry.contestant}`, error))
     try {
       for (const entry of planned) {
         const path = await this.#step(`${setting}, start of ${entry.contestant}`, () =>
           entry.open(this.#options.signal),
         )
         if (path !== null) running.push({ ...entry, path, series: {} })
+        this.#hasStarted ||= path !== null
         this.#otherMachine ??= path?.machine
       }
       for (const [index, name] of MEASURE_NAMES.entries()) {
@@ -130,18 +135,23 @@ class Run {
 
   /** Returns `null` after a failure that leaves the other steps possible. */
   async #step<T>(label: string, action: () => Promise<T>): Promise<T | null> {
-    const { signal, progress, warn } = this.#options
+    const { signal, progress } = this.#options
     signal.throwIfAborted()
     progress(`${formatSpan(this.#secondsLeft * 1000)} left: ${label}`)
     try {
       return await action()
     } catch (error) {
       signal.throwIfAborted()
-      if (!(error instanceof FlanneletteError) || error.code === 'not-permitted') throw error
-      this.#failures.push(`${label}: ${error.oneLine}`)
-      warn(`${label}: ${error.oneLine}`)
+      if (!this.#hasStarted && error instanceof FlanneletteError && error.code === 'not-permitted') throw error
+      this.#fail(label, error)
       return null
     }
+  }
+
+  #fail(label: string, error: unknown): void {
+    const line = `${label}: ${inOneLine(error)}`
+    this.#failures.push(line)
+    this.#options.warn(line)
   }
 }
 
@@ -150,7 +160,7 @@ function expected(name: MeasureName, seconds: number): number {
 }
 
 /** Records the features in use and closes the path, once. */
-async function finish(entry: Running): Promise<void> {
+async function closeOnce(entry: Running): Promise<void> {
   if (entry.features !== undefined) return
   entry.features = await entry.path.features().catch(() => []) // a daemon that has ended is in the failures
   await entry.path.close()

@@ -27,14 +27,8 @@ test('a selection is a cross product, without what IPv6 cannot do', () => {
   ).toEqual(['wire, MTU 9000: udp sockperf', 'wire, MTU 9000: ours sockperf', 'wire, IPv6, MTU 9000: ours rtt'])
 })
 
-test('contestants take turns, the warm-up does not count, and a failure ends one contestant', async (context) => {
-  if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
-  const turns: string[] = []
-  vi.spyOn(MEASURES.tcp, 'round').mockImplementation(async ({ address }) => {
-    if (turns.push(address) === 7) throw new FlanneletteError('host-command', 'no route')
-    return { gbitPerSecond: turns.length }
-  })
-  const close = vi.fn()
+/** Measures `tcp` of the contestants a, b and c in three rounds. */
+function runThree(close: () => Promise<void>, signal: AbortSignal) {
   const planned = [...'abc'].map((address): PlannedEntry => {
     const path: OpenContestant = {
       address,
@@ -48,8 +42,19 @@ test('contestants take turns, the warm-up does not count, and a failure ends one
     }
     return { contestant: address, measures: ['tcp'], open: async () => path }
   })
-  const options = { rounds: 3, seconds: 1, command: '', signal: context.signal, progress() {}, warn() {} }
-  const { entries, failures } = await runBench(new Map([['wire', planned]]), options)
+  const options = { rounds: 3, seconds: 1, command: '', signal, progress() {}, warn() {} }
+  return runBench(new Map([['wire', planned]]), options)
+}
+
+test('contestants take turns, the warm-up does not count, and a failure ends one contestant', async (context) => {
+  if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
+  const turns: string[] = []
+  vi.spyOn(MEASURES.tcp, 'round').mockImplementation(async ({ address }) => {
+    if (turns.push(address) === 7) throw new FlanneletteError('host-command', 'no route')
+    return { gbitPerSecond: turns.length }
+  })
+  const close = vi.fn()
+  const { entries, failures } = await runThree(close, context.signal)
   expect(turns.join('')).toBe('abcbcacabab')
   expect(entries.map(({ measures }) => measures.tcp?.gbitPerSecond?.rounds)).toEqual([
     [6, 8, 10],
@@ -59,6 +64,20 @@ test('contestants take turns, the warm-up does not count, and a failure ends one
   expect(failures).toEqual(['wire, tcp of c, round 2: no route'])
   expect(close).toHaveBeenCalledTimes(3)
 })
+
+test.for([new FlanneletteError('not-permitted', 'refused'), new SyntaxError('refused')])(
+  '%s in a round and in the removal of a lab leaves the other figures',
+  async (error, context) => {
+    if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
+    vi.spyOn(MEASURES.tcp, 'round').mockResolvedValue({ gbitPerSecond: 1 }).mockRejectedValueOnce(error)
+    const { entries, failures } = await runThree(vi.fn().mockRejectedValueOnce(error), context.signal)
+    expect(entries.map(({ measures }) => measures.tcp?.gbitPerSecond?.median)).toEqual([undefined, 1, 1])
+    expect(failures).toEqual([
+      expect.stringMatching(/warm-up: .*refused/),
+      expect.stringMatching(/end of a: .*refused/),
+    ])
+  },
+)
 
 test.each([
   ['--measure speed', 2, 'Choose from tcp,'],

@@ -1,11 +1,13 @@
 // The table of what can forward the packets, and the lab of each: two hosts with one pod each, joined by one link.
 import { findStatus } from '../instances/status-source.ts'
+import { readStatus } from '../lab/daemon-process.ts'
 import { Lab } from '../lab/lab.ts'
 import { hostFiles } from '../lab/lab-state.ts'
 import type { LabOptions, UnderlayKind } from '../lab/plan.ts'
 import { linkTowards } from './machine.ts'
 import type { TestPath } from './measures.ts'
 import { type OtherOverlay, replaceDaemons } from './peers.ts'
+import { unusedGsoNote } from './report.ts'
 import { startResponder } from './responders.ts'
 import type { BenchEntry, BenchMachine } from './result.ts'
 
@@ -66,7 +68,8 @@ export async function openInLab(
     const daemons = overlay
       ? await replaceDaemons(lab, overlay, signal)
       : {
-          about: [about, ...(shape.daemonArguments ?? [])].join(' '),
+          about:
+            [about, ...(shape.daemonArguments ?? [])].join(' ') + unusedGsoNote(readStatus(name, 'host1'), underlay),
           pids: lab.hosts.flatMap(({ daemon }) => daemon?.pid ?? []),
         }
     return {

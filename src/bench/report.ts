@@ -3,6 +3,7 @@ import { table } from '../base/table.ts'
 import { paint, shown, type Terminal } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
+import type { DaemonStatus } from '../status/daemon-status.ts'
 import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import {
   type BenchEntry,
@@ -48,6 +49,12 @@ export function busyWarning(busyPercent: number): string[] {
   return busyPercent > IDLE_PERCENT
     ? ['The machine was not idle: other load slows userspace down more than the kernel.']
     : []
+}
+
+/** Returns an addition to the description of a daemon that has `--tunnel-gso` and sends by its socket; else nothing. */
+export function unusedGsoNote(status: Pick<DaemonStatus, 'features'> | null, underlay: string): string {
+  const feature = status?.features['tunnel-gso']
+  return feature?.on === false ? ` (tunnel GSO is not used on ${underlay}: ${feature.why})` : ''
 }
 
 /** Returns the lines without which the figures cannot be interpreted. */

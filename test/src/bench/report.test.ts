@@ -1,7 +1,7 @@
 // Statistics, ratios, verdicts and the chart, from rounds with known values.
 import { expect, test } from 'vitest'
 import { resultChart } from '../../../src/bench/chart.ts'
-import { comparisonSections, resultSections, runFacts } from '../../../src/bench/report.ts'
+import { comparisonSections, resultSections, runFacts, unusedGsoNote } from '../../../src/bench/report.ts'
 import { type BenchEntry, type BenchResult, summarizeRounds } from '../../../src/bench/result.ts'
 import { benchmarkBlocks } from '../../support/docs/benchmarks-page.ts'
 
@@ -45,6 +45,12 @@ test('a busy machine and few rounds are reported', () => {
   const result = resultWith(entry('ours', 5))
   expect(runFacts(result).join()).not.toMatch(/not idle|Fewer/)
   expect(runFacts({ ...result, busyPercent: 40, rounds: 4 }).join()).toMatch(/not idle.*Fewer than 5/)
+})
+
+test('tunnel GSO that is requested and not used is reported', () => {
+  const note = (on: boolean) => unusedGsoNote({ features: { 'tunnel-gso': { on, why: 'old kernel' } } }, 'wire')
+  expect(note(false)).toContain('not used on wire: old kernel')
+  expect([note(true), unusedGsoNote({ features: {} }, 'wire')]).toEqual(['', ''])
 })
 
 test('a comparison divides B by A', () => {

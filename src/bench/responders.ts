@@ -7,6 +7,8 @@ import { mainProgram } from '../lab/daemon-process.ts'
 /** Ports of the receiving end; `iperf3` and `datagrams` are the first of a range. */
 export const LOAD_PORTS = { iperf3: 5301, requests: 5305, sockperf: 5306, datagrams: 5301 } as const
 const START_LIMIT_MS = 20_000
+/** Output beyond this is discarded: a client of `bench serve` can make iperf3 print without end. */
+const KEPT_CHARACTERS = 65_536
 
 /** Returns the path of a built program of dataplane/io/linux/load. */
 export function loadProgram(name: 'blast' | 'requests'): string {
@@ -85,7 +87,7 @@ export function startResponder(
     void closed.then(() => reject(failure()))
     for (const stream of ['stdout', 'stderr'] as const) {
       child[stream].setEncoding('utf8').on('data', (text: string) => {
-        output[stream] += text
+        if (output[stream].length < KEPT_CHARACTERS) output[stream] += text
         if (output[stream].includes(ready)) resolve(end)
       })
     }

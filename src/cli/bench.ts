@@ -44,7 +44,7 @@ const PROGRESS_MS = 10_000
 export function benchCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('bench')
     .description('measure kernel VXLAN and flannelette side by side')
-    .example('flannelette bench', 'measure the standard set, in about twelve minutes')
+    .example('flannelette bench', 'measure the standard set, in about a quarter of an hour')
     .example('flannelette bench --measure tcp', 'compare one TCP stream, in half a minute')
     .note('Without a command it runs `bench run`; `flannelette bench run --help` lists the flags.')
     .addCommand(runCommand(output, exit), { isDefault: true })

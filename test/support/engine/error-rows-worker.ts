@@ -15,7 +15,7 @@ import { EventLoopRunner } from '../../../dataplane/worker/event-loop-runner.ts'
 import type { WorkerReport, WorkerSetup } from '../../../dataplane/worker/messages.ts'
 import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
-import { scripted } from './scripted-libc.ts'
+import { grantAllBut, scripted } from './scripted-libc.ts'
 
 const { EBADF, ENOMEM, ENOPROTOOPT, EMFILE } = constants.errno
 const TUN = 0
@@ -116,6 +116,14 @@ async function runWorker(
   return { reports, polled, error }
 }
 
+async function failWarmUp(call: string, errno: number): Promise<void> {
+  grantAllBut((name) => (name === call ? errno : undefined))
+  const { warmUp, WARM_UP_MEMORY_BYTES } = await import('../../../dataplane/worker/warm-up.ts')
+  const settings = { ...setupOf('offload').settings, ipv6Subnet: null, sourcePorts: 0, vni: 1 }
+  expect(warmUp(settings, new PacketMemory(WARM_UP_MEMORY_BYTES))).toBe(0)
+  expect(scripted.made.includes(call)).toBe(true)
+}
+
 const quiet = (name: string, [, , bytes]: readonly number[]): number =>
   name === 'read' && bytes === EVENTFD_BYTES ? EVENTFD_BYTES : -EAGAIN
 const failing =
@@ -172,6 +180,12 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
     expect(error?.message).toContain(`errno ${errno}`)
     expect(polled).toHaveLength(1)
   }),
+  ...rowsOf('setThreadName', 'a worker', { EINVAL }, 'the worker runs without a name', async (errno) => {
+    expect(kindsOf(await runWorker([], failing('setThreadName', errno)))).toEqual(['stopped'])
+    expect(scripted.made).toContain('setThreadName')
+  }),
+  ...rowsOf('datagramPair', 'the warm-up', { EMFILE }, 'it is left out', (errno) => failWarmUp('datagramPair', errno)),
+  ...rowsOf('write', 'the warm-up', { EAGAIN }, 'it ends without packets', (errno) => failWarmUp('write', errno)),
   ...rowsOf('eventfdWrite', 'a worker', { EBADF }, 'commands are executed after a sleep', async () => {
     const run = await runWorker([], quiet, false)
     expect(kindsOf(run)).toEqual(['stopped'])

@@ -87,6 +87,9 @@ export const libcModule = {
   eventfd: given('eventfd'),
   eventfdWrite: given('eventfdWrite'),
   read: given('read'),
+  write: given('write'),
+  setThreadName: given('setThreadName'),
+  datagramPair: () => scripted.call('datagramPair') || [GRANTED_FD, GRANTED_FD],
   writev: given('writev'),
   poll: given('poll'),
   pollAside: (fds: number, count: number, timeoutMs: number, done: (ready: number) => void) => {

@@ -40,7 +40,8 @@ export function sampleBursts(source: number | bigint, destination: number | bigi
   const long = [
     Array.from({ length: 14 }, () => flow.segment(LARGEST_PAYLOAD_BYTES - (LARGEST_PAYLOAD_BYTES % flow.mss))),
     Array.from({ length: 80 }, () => flow.datagram(1000)),
-    Array.from({ length: 270 }, () => flow.datagram(64)),
+    // More than a turn of the engine.
+    Array.from({ length: 1100 }, () => flow.datagram(64)),
   ]
   return [...short, ...long, ...short, ...short]
 }

@@ -226,7 +226,8 @@ test('a start against a missing store makes no state directory', async () => {
 /** Starts a second daemon with that dataplane beside a running one: it fails with the message, and changes nothing. */
 async function expectSecondRefused(dataplane: string, message: RegExp, config: unknown = CONFIG): Promise<void> {
   const [host] = twoHosts()
-  const running = await readyDaemon(host, 0)
+  // A resync would warn of the config that is written for the second daemon.
+  const running = await readyDaemon(host, 0, ['--iptables-resync=3600'])
   const leases = leaseTexts(host)
   writeConfig(host.store, config)
   const second = startDaemon(secondDaemonOn(host), ['--dataplane', dataplane])

@@ -46,6 +46,9 @@ const SETTINGS = ['ip.check_checksum', 'udp.check_checksum', 'tcp.check_checksum
 /** Fragments are not reassembled. */
 const WHOLE = ['ip.defragment:FALSE', 'ipv6.defragment:FALSE'].flatMap((setting) => ['-o', setting])
 
+/** tshark takes some random payloads of iperf3 for another protocol, and then calls the frame malformed. */
+const IPERF_AS_DATA = ['udp', 'tcp'].flatMap((protocol) => ['-d', `${protocol}.port==5201-5220,data`])
+
 /**
  * For every frame, the values of every field as tshark prints them: outermost first, empty when the frame has none.
  * Call inside a test.
@@ -59,7 +62,7 @@ export function dissect(frames: readonly Uint8Array[], fields: readonly string[]
   writeFileSync(file, pcapOf(frames))
   const run = spawnSync(
     'tshark',
-    ['-n', '-r', file, '-d', 'udp.port==8472,vxlan', ...SETTINGS, ...WHOLE, ...output, ...wanted],
+    ['-n', '-r', file, '-d', 'udp.port==8472,vxlan', ...SETTINGS, ...WHOLE, ...IPERF_AS_DATA, ...output, ...wanted],
     { encoding: 'utf8', maxBuffer: 64 * 1024 * 1024 },
   )
   if (run.status !== 0) throw new Error(`tshark: ${run.stderr}`)

@@ -39,7 +39,9 @@ export function describeWireChecksums({ frames: wanted, family }: BusyWire): voi
       const values = (index: number, field: string) => dissected[index]?.get(field) ?? []
       const wrong = (index: number) =>
         values(index, MALFORMED).length > 0 || CHECKSUMS.some((field) => values(index, field).includes(BAD))
-      expect(frames.map((_, index) => index).filter(wrong)).toEqual([planted])
+      const found = frames.map((_, index) => index).filter(wrong)
+      const fields = found.slice(0, 5).map((index) => Object.fromEntries(dissected[index]!))
+      expect(found, JSON.stringify(fields)).toEqual([planted])
       const unchecked = (index: number) =>
         values(index, 'ip.checksum.status').join() !== headers ||
         values(index, 'udp.checksum.status')[0] !== GOOD ||

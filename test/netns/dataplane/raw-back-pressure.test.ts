@@ -20,7 +20,7 @@ beforeEach(skipWithoutRawSocket)
 test('a slow link does not keep the main thread from its other work', async () => {
   const { group, namespace, worker, host } = await runningWorker('raw')
   iproute('-n', namespace, 'link', 'set', TUN_NAME, 'txqueuelen', String(PACKETS))
-  slowLoopback(namespace, '64mb')
+  slowLoopback(namespace, '64mb', '1mbit')
   await group.replaceTable([entryFor(THERE)])
   const packet = udpPacket({ source: POD, destination: FAR_POD, payload: countingBytes(1400) })
   for (let n = 0; n < PACKETS; n++) await host.write(packet)

@@ -28,7 +28,7 @@ function usageOf(pid: number) {
   return { daemonMs: threads.reduce((sum, { cpuMs }) => sum + cpuMs, 0), workerMs: worker.cpuMs, runs: worker.runs }
 }
 
-test('after traffic, a worker needs at most 0.1 % of a core, a daemon 1.5 %, and no timer is faster than 1 Hz', async () => {
+test('after traffic, a worker needs at most 0.1 % of a core, a daemon 0.7 %, and no timer is faster than 1 Hz', async () => {
   const underlay = new Underlay()
   const first = underlay.host(1)
   const second = underlay.host(2)
@@ -48,7 +48,7 @@ test('after traffic, a worker needs at most 0.1 % of a core, a daemon 1.5 %, and
   const percent = (part: 'daemonMs' | 'workerMs') => (after[part] - before[part]) / (10 * SECONDS)
   console.log(`idle: daemon ${percent('daemonMs').toFixed(2)} %, worker ${percent('workerMs').toFixed(3)} % of a core`)
   expect(percent('workerMs')).toBeLessThanOrEqual(0.1)
-  expect(percent('daemonMs')).toBeLessThanOrEqual(1.5)
+  expect(percent('daemonMs')).toBeLessThanOrEqual(0.7)
   expect(after.runs - before.runs).toBeLessThan(2 * SECONDS)
 
   const delays = [...logging.output.slice(logged).matchAll(/^timer (\d+)$/gm)].map(([, ms]) => Number(ms))

@@ -1,10 +1,7 @@
 // Datagrams to a Unix socket (unix(7)), for which Node has no API: used to notify a service manager (sd_notify(3)).
 import * as libc from './libc.ts'
+import { AF_UNIX, MSG_DONTWAIT, SOCK_CLOEXEC, SOCK_DGRAM } from './socket-constants.ts'
 
-const AF_UNIX = 1
-const SOCK_DGRAM = 2
-const SOCK_CLOEXEC = 0x80000
-const MSG_DONTWAIT = 0x40
 const MSG_NOSIGNAL = 0x4000
 const PATH_AT = 2
 /** sizeof(sockaddr_un.sun_path) */

@@ -6,10 +6,8 @@ import * as icmpv6 from '../../wire/icmpv6.ts'
 import { finish, sumWords } from '../../wire/internet-checksum.ts'
 import * as libc from './libc.ts'
 import { addressIn, SOCKADDR_BYTES, socketAddress } from './message-header.ts'
+import { SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_RAW } from './socket-constants.ts'
 
-const SOCK_RAW = 3
-const SOCK_NONBLOCK = 0x800
-const SOCK_CLOEXEC = 0x80000
 /** Most replies of one call, so that a flood cannot block the caller. */
 const MOST_REPLIES = 1024
 

@@ -9,11 +9,9 @@ import * as ipv6 from '../../wire/ipv6.ts'
 import * as libc from './libc.ts'
 import { familyOf, portOf, SOCKADDR_BYTES, socketAddress } from './message-header.ts'
 import { PollSet } from './poll-set.ts'
+import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK } from './socket-constants.ts'
 import { UdpSocket } from './udp-socket.ts'
 
-const SOCK_DGRAM = 2
-const SOCK_NONBLOCK = 0x800
-const SOCK_CLOEXEC = 0x80000
 const SEGMENTS = 3
 const SEGMENT_BYTES = 700
 /** Time for a segment to arrive, milliseconds: unless a firewall drops it, it arrives at once. */

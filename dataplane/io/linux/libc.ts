@@ -2,16 +2,12 @@
 // call, or -errno. Pointers of hot calls are numbers (user addresses stay below 2^48) declared `uintptr_t`, which is the
 // cheapest form: 30 to 80 ns a call. Set-up calls take typed arrays.
 import koffi from 'koffi'
+import { AF_UNIX, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
 
 const library = koffi.load('libc.so.6')
 
 const F_DUPFD_CLOEXEC = 1030
 const PR_SET_NAME = 15
-const AF_UNIX = 1
-const SOCK_DGRAM = 2
-const SOCK_NONBLOCK = 0x800
-const SOCK_CLOEXEC = 0x80000
-const SOL_SOCKET = 1
 const SO_ATTACH_FILTER = 26
 const SO_SNDBUFFORCE = 32
 const SO_MEMINFO = 55

@@ -3,6 +3,7 @@
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
 import { IOVEC_BYTES, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
+import { SOL_SOCKET } from './socket-constants.ts'
 
 /** struct mmsghdr: struct msghdr (56 bytes) and msg_len. */
 const MMSGHDR_BYTES = 64
@@ -34,7 +35,6 @@ export const AF_INET = 2
 const AF_INET6 = 10
 const SOL_IP = 0
 const SOL_IPV6 = 41
-const SOL_SOCKET = 1
 const SOL_UDP = 17
 const IP_TOS = 1
 const IPV6_TCLASS = 67

@@ -1,11 +1,10 @@
 // The generation of the nf_tables ruleset of this network namespace, which the kernel increments with every transaction
 // (NFT_MSG_GETGEN, net/netfilter/nf_tables_api.c). Node has no API for netlink(7).
 import * as libc from './libc.ts'
+import { MSG_DONTWAIT, SOCK_RAW } from './socket-constants.ts'
 
 const AF_NETLINK = 16
 const NETLINK_NETFILTER = 12
-const SOCK_RAW = 3
-const MSG_DONTWAIT = 0x40
 const NLM_F_REQUEST = 1
 // The high byte of a message type is NFNL_SUBSYS_NFTABLES.
 const NFT_MSG_NEWGEN = 0x0a0f

@@ -8,6 +8,7 @@ import { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupp
 import * as libc from './libc.ts'
 import { AF_INET } from './message-header.ts'
 import { POLLOUT, PollSet } from './poll-set.ts'
+import { SOCK_DGRAM } from './socket-constants.ts'
 
 const TUNSETIFF = 0x400454ca
 const TUNSETPERSIST = 0x400454cb
@@ -34,7 +35,6 @@ const O_NONBLOCK = 0x800
 const O_CLOEXEC = 0x80000
 
 const SIOCGIFMTU = 0x8921
-const SOCK_DGRAM = 2
 
 /** struct ifreq: name (16 bytes), then flags. */
 const IFREQ_BYTES = 40

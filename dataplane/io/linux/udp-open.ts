@@ -8,11 +8,9 @@ import { familyOf, socketAddress } from './message-header.ts'
 
 export { close } from './libc.ts'
 
-const SOCK_DGRAM = 2
-const SOCK_NONBLOCK = 0x800
-const SOCK_CLOEXEC = 0x80000
+import { SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
+
 const SOL_IP = 0
-const SOL_SOCKET = 1
 const SOL_UDP = 17
 const SOL_IPV6 = 41
 const SO_SNDBUF = 7

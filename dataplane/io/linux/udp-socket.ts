@@ -13,11 +13,11 @@ import { PathProbe } from './path-probe.ts'
 import { POLLOUT, PollSet } from './poll-set.ts'
 import { SenderOrder } from './sender-order.ts'
 import { SingleSends } from './single-sends.ts'
+import { MSG_DONTWAIT } from './socket-constants.ts'
 import type { PathFds } from './udp-open.ts'
 
 const MSG_TRUNC = 0x20
 const MSG_CTRUNC = 0x8
-const MSG_DONTWAIT = 0x40
 
 /** How long a send may wait for room, milliseconds. */
 const SEND_WAIT_MS = 10

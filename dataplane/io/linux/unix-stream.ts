@@ -2,12 +2,8 @@
 import { EINVAL, EMFILE } from '../../driver/errno.ts'
 import { unixAddress } from './datagram-sender.ts'
 import * as libc from './libc.ts'
+import { AF_UNIX, SOCK_CLOEXEC, SOCK_NONBLOCK, SOCK_STREAM, SOL_SOCKET } from './socket-constants.ts'
 
-const AF_UNIX = 1
-const SOCK_STREAM = 1
-const SOCK_NONBLOCK = 0x800
-const SOCK_CLOEXEC = 0x80000
-const SOL_SOCKET = 1
 const SO_PEERCRED = 17
 const SCM_RIGHTS = 1
 const MSG_CTRUNC = 0x8

@@ -2,13 +2,13 @@
 // works on libuv's default loop only: on another thread than the main thread it kills the process by a signal.
 import { createRequire } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
+import { SOL_SOCKET } from '../linux/socket-constants.ts'
 
 const PACKAGE = 'raw-socket'
 /** raw(7): packets are sent with their IP header; nothing is received. */
 const IPPROTO_RAW = 255
 /** Values of the package's constants. */
 const ADDRESS_FAMILY = { 4: 1, 6: 2 } as const
-const SOL_SOCKET = 1
 const SO_SNDBUFFORCE = 32
 /** As for the other sockets, so that a send seldom has to wait. */
 const SEND_BUFFER_BYTES = 16 * 1024 * 1024

@@ -14,6 +14,7 @@ import * as ipv6 from '../../../wire/ipv6.ts'
 import * as libc from '../libc.ts'
 import { familyOf, MessageHeaders, socketAddress } from '../message-header.ts'
 import { PollSet } from '../poll-set.ts'
+import { MSG_DONTWAIT, SOCK_DGRAM, SOL_SOCKET } from '../socket-constants.ts'
 
 export interface BlastResult {
   readonly packets: number
@@ -27,10 +28,7 @@ export interface BlastResult {
 const BATCH = 64
 const SLOT_BYTES = 2048
 const MEMORY_BYTES = 1 << 20
-const SOCK_DGRAM = 2
-const SOL_SOCKET = 1
 const SO_RCVBUFFORCE = 33
-const MSG_DONTWAIT = 0x40
 const RECEIVE_BUFFER_BYTES = 32 << 20
 /** How long a receiver waits for a packet before it reads the clock. */
 const WAIT_MS = 200

@@ -11,6 +11,7 @@ import koffi from 'koffi'
 import { parseIpv4, parseIpv6 } from '../../../wire/address.ts'
 import * as libc from '../libc.ts'
 import { familyOf, socketAddress } from '../message-header.ts'
+import { SOCK_STREAM, SOL_SOCKET } from '../socket-constants.ts'
 
 /** Percentiles are microseconds of a full round trip. */
 export interface RequestsResult {
@@ -24,11 +25,8 @@ const library = koffi.load('libc.so.6')
 const listen = library.func('int listen(int, int)')
 const accept = library.func('int accept(int, void *, void *)')
 const read = library.func('long read(int, void *, size_t)')
-const write = library.func('long write(int, void *, size_t)')
 const setsockopt = library.func('int setsockopt(int, int, int, void *, int)')
 
-const SOCK_STREAM = 1
-const SOL_SOCKET = 1
 const SO_REUSEADDR = 2
 const SO_LINGER = 13
 const BACKLOG = 128
@@ -49,7 +47,7 @@ function answer(family: number, server: Uint8Array): never {
   console.error('ready')
   for (;;) {
     const fd = checked(accept(listener, null, null), 'accept')
-    while (read(fd, MESSAGE, 1) === 1) write(fd, MESSAGE, 1)
+    while (read(fd, MESSAGE, 1) === 1) libc.write(fd, MESSAGE)
     libc.close(fd)
   }
 }
@@ -68,7 +66,7 @@ function ask(family: number, server: Uint8Array, seconds: number, reconnects: bo
   let now = start
   while (now - start < seconds * 1000) {
     const before = now
-    checked(write(fd, MESSAGE, 1), 'write')
+    checked(libc.write(fd, MESSAGE), 'write')
     if (checked(read(fd, MESSAGE, 1), 'read') === 0) throw new Error('the server closed the connection')
     if (reconnects) {
       libc.close(fd)

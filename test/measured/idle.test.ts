@@ -1,10 +1,10 @@
 // What a daemon costs while no packet moves: CPU time, wake-ups of its worker, timers.
-import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'
 import { run } from '../../src/host/command.ts'
 import { startOnEtcd, Underlay } from '../support/etcd/etcd-network.ts'
+import { usageOf } from '../support/lab/daemon-usage.ts'
 
 const LOG_TIMERS = fileURLToPath(new URL('../support/lab/log-timers.cjs', import.meta.url))
 /** V8 compacts the heap of the start within this time. */
@@ -12,21 +12,6 @@ const SETTLE_MS = 25_000
 const SECONDS = 10
 /** A timer of the daemon's clock is followed by short ones, until /proc/uptime has advanced as well. */
 const CLOCK_STEP_MS = 20
-
-/** CPU time of each thread in milliseconds, and how often it was scheduled (sched-stats.rst of the kernel). */
-function threadsOf(pid: number) {
-  return readdirSync(`/proc/${pid}/task`).map((id) => {
-    const [ns = 0, , runs = 0] = readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8').split(' ').map(Number)
-    const isWorker = readFileSync(`/proc/${pid}/task/${id}/comm`, 'utf8') === 'dataplane\n'
-    return { isWorker, cpuMs: ns / 1e6, runs }
-  })
-}
-
-function usageOf(pid: number) {
-  const threads = threadsOf(pid)
-  const worker = threads.find(({ isWorker }) => isWorker)!
-  return { daemonMs: threads.reduce((sum, { cpuMs }) => sum + cpuMs, 0), workerMs: worker.cpuMs, runs: worker.runs }
-}
 
 test('after traffic, a worker needs at most 0.1 % of a core, a daemon 0.7 %, and no timer is faster than 1 Hz', async () => {
   const underlay = new Underlay()

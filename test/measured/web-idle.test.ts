@@ -1,7 +1,7 @@
 // CPU time of an idle daemon whose page is open, and after the page is closed, beside a peer without --web-listen.
-import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
+import { usageOf } from '../support/lab/daemon-usage.ts'
 import { nodeWithPage } from '../support/web/node-page.ts'
 import { watch } from '../support/web/served-page.ts'
 
@@ -10,18 +10,13 @@ const SETTLE_MS = 30_000
 const WINDOW_MS = 5000
 const WINDOWS = 5
 
-function cpuMs(pid: number): number {
-  const ofThread = (id: string) => Number.parseInt(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8'), 10)
-  return readdirSync(`/proc/${pid}/task`).reduce((sum, id) => sum + ofThread(id), 0) / 1e6
-}
-
 /** Percent of one core, as the median of several windows: V8 compacts its heaps some seconds after the start. */
 async function cpuPercent(pid: number): Promise<number> {
   const shares: number[] = []
   for (let count = 0; count < WINDOWS; count++) {
-    const before = cpuMs(pid)
+    const before = usageOf(pid).daemonMs
     await pause(WINDOW_MS)
-    shares.push((100 * (cpuMs(pid) - before)) / WINDOW_MS)
+    shares.push((100 * (usageOf(pid).daemonMs - before)) / WINDOW_MS)
   }
   return shares.sort((a, b) => a - b)[WINDOWS >> 1]!
 }

@@ -64,7 +64,8 @@ export async function openTaps(names: readonly string[]): Promise<TapSet> {
 /** Loads the calls that create the TAP for tunnel GSO; see io/linux/tun.ts. */
 export async function tunnelTapCalls() {
   const { openCloneDevice, attachTunnelTap } = await import('./io/linux/tun.ts')
-  return { openCloneDevice, attachTunnelTap }
+  const { readNftGeneration } = await import('./io/linux/nft-generation.ts')
+  return { openCloneDevice, attachTunnelTap, readNftGeneration }
 }
 
 /** MTU of a network device in bytes, or -errno (-ENODEV: no device has that name). */

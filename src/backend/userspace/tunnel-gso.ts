@@ -55,6 +55,8 @@ export class TunnelGsoSupervisor {
   #why: string | null = null
   /** The count at the last check. */
   #superPackets = 0
+  /** Tells whether nf_tables has changed since the last check began. */
+  #hasNewRules = () => false
 
   /** Resolves with `null`, after `onFeature` has got the reason, if this daemon can never use tunnel GSO. */
   static async open(options: TunnelGsoOptions): Promise<TunnelGsoSupervisor | null> {
@@ -71,7 +73,7 @@ export class TunnelGsoSupervisor {
     this.#loop = new Reconciler({
       clock: options.clock,
       check: () => this.#check(),
-      probe: { everyMs: PROBE_MS, isIntact: () => options.superPackets() === this.#superPackets },
+      probe: { everyMs: PROBE_MS, isIntact: () => this.#probe() },
       intervalMs: IDLE_CHECK_MS,
       restMs: BUSY_CHECK_MS,
     })
@@ -89,8 +91,17 @@ export class TunnelGsoSupervisor {
     await closeDescriptor(this.tap.fd)
   }
 
+  /** Returns whether no check is due. New rules may drop what the TAP forwards: the socket sends until they are judged. */
+  #probe(): boolean {
+    if (this.#hasNewRules()) Atomics.store(this.tap.enabled, 0, 0)
+    return this.#options.superPackets() === this.#superPackets
+  }
+
   async #check(): Promise<true> {
     this.#superPackets = this.#options.superPackets()
+    const { readNftGeneration } = await tunnelTapCalls()
+    const generation = readNftGeneration()
+    this.#hasNewRules = () => readNftGeneration() !== generation
     const obstacle = await this.#findObstacle().catch((error) => hostFailureOf(error).cause)
     Atomics.store(this.tap.enabled, 0, obstacle === null ? 1 : 0)
     const feature =

@@ -1,6 +1,7 @@
 // `--tunnel-gso` on the real kernel: its frames against those of a kernel VTEP, hosts that do not forward from the TAP, and
 // the life of the TAP.
 import { release } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { isKernelAtLeast } from '../../../dataplane/linux.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
@@ -134,6 +135,16 @@ describe('a host with two workers and a strict reverse-path filter', () => {
     await shell('iptables -P FORWARD DROP')
     await whileSending(() => expect(unused()).toMatch(/^tunnel-gso is not used: .*FORWARD/))
     await shell(unused()!.split('accept them: ')[1]!)
+    await expectUsed()
+  })
+
+  test('loses no super-packet to a rule that an idle host got a second earlier', async () => {
+    await pause(12_000) // the checks after the last traffic are over
+    const rule = 'iifname "flannel-gso*" counter drop'
+    await shell(`nft 'add table ip late; add chain ip late f { type filter hook forward priority 0; ${rule}; }'`)
+    await pause(3000)
+    await transfer()
+    expect(await shell('nft list table ip late; nft delete table ip late')).toContain('counter packets 0 ')
     await expectUsed()
   })
 

@@ -6,7 +6,7 @@ import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { EtcdConnection } from '../../../src/store/etcd/connection.ts'
 import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
-import { flannelette, type Host, RunningDaemon } from '../lab/daemon-under-test.ts'
+import { DAEMON_FLAGS, flannelette, type Host, RunningDaemon } from '../lab/daemon-under-test.ts'
 import { makePlainVtep, type PlainPeer, setPlainPeer } from '../lab/plain-vtep.ts'
 import { etcdOptionsFor } from './etcd-harness.ts'
 import { CLIENT_PORT, EtcdServer, startCluster } from './etcd-server.ts'
@@ -87,7 +87,10 @@ export function startOnEtcd(
 ): RunningDaemon {
   const endpoints = ['--etcd-endpoints', servers.map(({ url }) => url).join(',')]
   const files = ['--state-dir', host.stateDirectory, '--subnet-file', host.subnetFile]
-  return new RunningDaemon(host, flannelette('run', '--iface', 'eth0', ...endpoints, ...files, ...more))
+  return new RunningDaemon(
+    host,
+    flannelette('run', '--iface', 'eth0', ...endpoints, ...files, ...DAEMON_FLAGS, ...more),
+  )
 }
 
 export const KERNEL_OVERLAY = '10.244.77.0'

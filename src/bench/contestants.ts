@@ -24,6 +24,7 @@ export const CONTESTANTS = {
   kernel: { about: 'kernel VXLAN with outer UDP checksums', kernel: ['host1', 'host2'] },
   ours: { about: 'flannelette' },
   'tunnel-gso': ours('--tunnel-gso'),
+  'four-workers': ours('--workers=4'),
   'to-kernel': { about: 'flannelette sends, kernel VXLAN receives', kernel: ['host2'] },
   'gso-to-kernel': { about: 'as to-kernel, with', kernel: ['host2'], daemonArguments: ['--tunnel-gso'] },
   'from-kernel': { about: 'kernel VXLAN sends, flannelette receives', kernel: ['host1'] },

@@ -43,6 +43,8 @@ export const SPEED_TARGETS: readonly SpeedTarget[] = [
   target('sockperf', 'wire', '≤', 2, { figure: 'p99' }),
   target('rtt-bulk', 'wire', '≤', 8),
   target('rtt-bulk', 'wire', '≤', 15, { figure: 'p99' }),
+  target('rtt-bulk', 'wire', '≤', 8, { contestant: 'four-workers' }),
+  target('rtt-bulk', 'wire', '≤', 15, { contestant: 'four-workers', figure: 'p99' }),
   target('tcp', 'uso', '≤', 1, { figure: 'cpuPerGbit' }),
   target('tcp', 'wire', '≤', 1.4, { figure: 'cpuPerGbit' }),
   target('tcp', 'veth', '≥', 15, { against: 'flanneld' }),

@@ -296,15 +296,19 @@ function firstSignal(names: readonly NodeJS.Signals[]): Promise<string> {
 }
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
-export async function openStore({ store, etcd }: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
+export async function openStore({ store, etcd, kubernetes }: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')
     return openEtcdStore(etcd, { clock, log, random: Math.random })
   }
+  if (store === 'kubernetes') {
+    const { openKubernetesStore } = await import('./store/kubernetes/kubernetes-store.ts')
+    return openKubernetesStore(kubernetes, { clock, log, random: Math.random })
+  }
   const directory = /^file:(.+)$/.exec(store)?.[1]
   if (directory === undefined) {
-    const remedy = 'use --store etcd, or --store file:DIRECTORY'
+    const remedy = 'use --store etcd, --store kubernetes, or --store file:DIRECTORY'
     throw new FlanneletteError('usage', `--store ${store} is not known`, { remedy })
   }
   return new FileStore(resolve(directory), { clock, log, random: Math.random })
@@ -316,11 +320,13 @@ function backendHost(
   onStall: (stallMs: number) => Promise<boolean>,
 ): BackendHost {
   const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
+  // In a cluster the DaemonSet has stopped flanneld, and no operator is there to delete its device.
+  const replacesFlannel = options.store === 'kubernetes'
   return {
     log,
     dataplane,
     kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
-    userspace: (why) => new UserspaceBackend({ settings, tools: routes, descriptors, why, onStall }),
+    userspace: (why) => new UserspaceBackend({ settings, tools: routes, descriptors, why, onStall, replacesFlannel }),
     vxlanObstacle,
     isTakeover: inherited !== undefined,
     routes,

@@ -15,6 +15,7 @@ import { configCommand } from './cli/config.ts'
 import { dockerOptsCommand } from './cli/docker-opts.ts'
 import { doctorCommand } from './cli/doctor.ts'
 import { type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
+import { installCniCommand } from './cli/install-cni.ts'
 import { drain, interrupt, interruption, outputLoss } from './cli/interruption.ts'
 import { labCommand } from './cli/lab/lab.ts'
 import { pingNodeCommand } from './cli/ping-node.ts'
@@ -72,6 +73,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
     .addCommand(labCommand())
     .addCommand(configCommand(output.out, exit))
     .addCommand(dockerOptsCommand())
+    .addCommand(installCniCommand(output))
     .addCommand(pingNodeCommand(exit))
     .addCommand(traceCommand(exit))
     .addCommand(doctorCommand(exit))

@@ -21,6 +21,7 @@ export type ErrorCode =
   | 'network-overlap'
   | 'lease-conflict'
   | 'out-of-subnets'
+  | 'subnet-unassigned'
   | 'port-busy'
   | 'device-foreign'
   | 'device-busy'

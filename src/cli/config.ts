@@ -5,7 +5,7 @@ import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { paragraph } from '../base/wrap.ts'
 import { type ConfigReport, checkNetworkConfig } from '../config/check-network-config.ts'
-import { FLAGS } from '../config/flag-table.ts'
+import { FLAGS, KUBERNETES_FLAGS } from '../config/flag-table.ts'
 import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
 import { openStore } from '../daemon.ts'
@@ -41,6 +41,7 @@ const HOST_FLAGS = [
   'subnet-file',
   'store',
   ...FLAGS.map(({ name }) => name).filter((name) => name.startsWith('etcd-')),
+  ...KUBERNETES_FLAGS.map(({ name }) => name).filter((name) => name.startsWith('kube')),
 ]
 const WITHOUT_HOST =
   'not checked: whether a node has a usable interface and MTU, and whether the pod network overlaps its addresses and routes; add --host on a node'

@@ -3,6 +3,7 @@ import { setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
 import { EXIT, type FlanneletteError, usageError } from '../base/errors.ts'
 import { markColumn, type Terminal, terminalOf } from '../base/terminal.ts'
+import { shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { askNodeView } from '../doctor/node-view.ts'
@@ -32,7 +33,7 @@ export function pingNodeCommand(exit: (code: number) => void): CliCommand {
     .example('flannelette ping 10.244.2.17 -c 20', 'check the node of a pod, with enough echo requests to show loss')
     .example('flannelette lab exec host1 -- flannelette ping host2', 'in a lab, hosts have names')
     .exitCodes({ ok: 'no step failed', failed: 'a step failed', timeout: 'the time limit is reached' })
-    .argument('<node>', 'public address, subnet, or an address in the subnet')
+    .argument('<node>', 'name of a Kubernetes Node, public address, subnet, or an address in the subnet')
     .option('-c, --count <n>', 'echo requests at each step (1-1000)', wholeNumber, 3)
     .addOption(
       new Option('--timeout <duration>', 'time limit for all steps, as 30s or 2m')
@@ -59,6 +60,7 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   const pid = view.alive ? view.status?.pid : undefined
   if (pid !== undefined && !sharesNetwork(pid)) throw otherNamespace(word, pid, view.stateDirectory)
   const target = findTarget(word, view, labHost?.names)
+  if (target === null && view.status?.lease?.nodeName !== undefined) throw unannotatedNode(word)
   if (target === null) throw unknownNode(word, [...(labHost?.names.keys() ?? [])])
   const terminal = terminalOf(process.stdout)
   const text = flags.output === 'text'
@@ -89,6 +91,11 @@ function otherNamespace(word: string, pid: number, stateDirectory: string): Flan
     `the daemon (pid ${pid}) runs in another network namespace`,
     `run it there: nsenter -t ${pid} -n flannelette ping ${word} --state-dir ${stateDirectory}`,
   )
+}
+
+function unannotatedNode(word: string): FlanneletteError {
+  const remedy = `a Node needs a podCIDR and the annotations of its daemon: kubectl describe node ${shellWord(word)}`
+  return usageError(`no Node "${word}" has a lease`, remedy)
 }
 
 function unknownNode(word: string, names: readonly string[]): FlanneletteError {

@@ -3,6 +3,7 @@
 import type { WorkerDriver } from '../../dataplane/index.ts'
 
 export const DEFAULT_ETCD_ENDPOINTS = 'http://127.0.0.1:4001,http://127.0.0.1:2379'
+export const DEFAULT_ANNOTATION_PREFIX = 'flannel.alpha.coreos.com'
 export const DEFAULT_SUBNET_FILE = '/run/flannel/subnet.env'
 
 /** Default state directory; several daemons on one host need one directory each. */
@@ -32,11 +33,8 @@ export interface Flag {
   readonly unit?: string
   /** True if the value is never printed. */
   readonly secret?: boolean
-  /**
-   * `none`: accepted with a warning and ignored. `kubernetes`: refused unless it has its default value, because this
-   * version has no Kubernetes store.
-   */
-  readonly effect?: 'none' | 'kubernetes'
+  /** `none`: accepted with a warning and ignored. */
+  readonly effect?: 'none'
   /** The only dataplane that uses it; absent if both do. */
   readonly dataplane?: 'userspace' | 'kernel'
 }
@@ -66,12 +64,11 @@ const flannel = rowsFrom('flannel')
 const own = rowsFrom('own')
 const USERSPACE = { dataplane: 'userspace' } as const
 const KERNEL = { dataplane: 'kernel' } as const
-const KUBERNETES = { effect: 'kubernetes' } as const
 const LENIENT = { acceptsLess: true } as const
 const IGNORED = { effect: 'none' } as const
 
 const STORE = [
-  own.text('store', 'store', 'etcd', 'store of leases and network config: etcd, or file:DIR'),
+  own.text('store', 'store', 'etcd', 'store of leases and network config: etcd, kubernetes, or file:DIR'),
   flannel.text(
     'etcd-endpoints',
     'urls',
@@ -98,6 +95,20 @@ const STORE = [
     'minutes before expiry at which the lease is renewed (1-1439)',
     { unit: 'minutes' },
   ),
+]
+
+/** The flags of the Kubernetes store. */
+export const KUBERNETES_FLAGS = [
+  flannel.toggle(
+    'kube-subnet-mgr',
+    false,
+    'keep leases in Node objects, as --store kubernetes; NODE_NAME names this Node',
+  ),
+  flannel.text('kube-api-url', 'url', '', 'URL of the API server (default: that of the kubeconfig, else of the pod)'),
+  flannel.text('kubeconfig-file', 'path', '', "file with server and credentials (default: the pod's service account)"),
+  flannel.text('kube-annotation-prefix', 'prefix', DEFAULT_ANNOTATION_PREFIX, 'prefix of the annotations of Nodes'),
+  flannel.text('net-config-path', 'path', '/etc/kube-flannel/net-conf.json', 'file with the network config'),
+  flannel.toggle('set-node-network-unavailable', true, 'set the node condition NetworkUnavailable to False when ready'),
 ]
 
 const UNDERLAY = [
@@ -221,17 +232,12 @@ const LOGGING = [
 const COMPATIBILITY = [
   flannel.text('vmodule', 'pattern=level', '', 'no effect', IGNORED),
   flannel.text('log_backtrace_at', 'file:line', '', 'no effect', IGNORED),
-  flannel.toggle('kube-subnet-mgr', false, 'leases in Kubernetes: not in this version', KUBERNETES),
-  flannel.text('kube-api-url', 'url', '', 'no effect', IGNORED),
-  flannel.text('kubeconfig-file', 'path', '', 'no effect', IGNORED),
-  flannel.text('kube-annotation-prefix', 'prefix', 'flannel.alpha.coreos.com', 'no effect', IGNORED),
-  flannel.text('net-config-path', 'path', '/etc/kube-flannel/net-conf.json', 'no effect', IGNORED),
-  flannel.toggle('set-node-network-unavailable', true, 'no effect', IGNORED),
 ]
 
 /** The flags by their headings in the help. */
 export const FLAG_GROUPS: Readonly<Record<string, readonly Flag[]>> = {
   Store: STORE,
+  Kubernetes: KUBERNETES_FLAGS,
   Underlay: UNDERLAY,
   Dataplane: DATAPLANE,
   'Firewall and routes': FIREWALL,

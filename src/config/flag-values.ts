@@ -29,16 +29,16 @@ export class FlagValues {
   readonly settings: readonly FlagSetting[]
   /** Notices for the operator. */
   readonly notices: readonly string[]
+  readonly environment: Environment
 
   /** @throws FlanneletteError `usage` naming flag or variable of an invalid value */
   constructor(given: GivenFlags, environment: Environment) {
+    this.environment = environment
     const notices = unknownVariables(environment)
     this.settings = FLAGS.map((flag) => resolveFlag(flag, given.get(flag.name), environment, notices))
     for (const setting of this.settings) {
       for (const value of setting.values) check(setting.flag, value)
-      if (hasDefaultValue(setting)) continue
-      refuseKubernetes(setting)
-      if (setting.flag.effect === 'none') notices.push(`${setting.source} has no effect`)
+      if (setting.flag.effect === 'none' && !hasDefaultValue(setting)) notices.push(`${setting.source} has no effect`)
     }
     this.notices = notices
   }
@@ -141,14 +141,8 @@ function readBoolean(text: string): boolean | null {
   return /^(0|f|F|false|FALSE|False)$/.test(text) ? false : null
 }
 
-function hasDefaultValue({ flag, values }: FlagSetting): boolean {
+export function hasDefaultValue({ flag, values }: FlagSetting): boolean {
   return values.every(({ text }) => text === flag.default || String(readBoolean(text)) === flag.default)
-}
-
-function refuseKubernetes({ flag, source }: FlagSetting): void {
-  if (flag.effect !== 'kubernetes') return
-  const remedy = 'use --store etcd or file:DIR'
-  throw usageError(`${source} is for leases in Kubernetes, which this version does not have`, remedy)
 }
 
 /** Variables that Kubernetes sets in every pod for a service called flannelette, of the unit, and of test runs. */

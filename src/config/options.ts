@@ -16,7 +16,9 @@ import { FlanneletteError, usageError } from '../base/errors.ts'
 import type { LogFormat } from '../base/log-line.ts'
 import { type EtcdOptions, etcdOptions } from './etcd-options.ts'
 import type { Flag } from './flag-table.ts'
-import type { FlagValues, GivenValue } from './flag-values.ts'
+import { KUBERNETES_FLAGS } from './flag-table.ts'
+import { type FlagSetting, type FlagValues, type GivenValue, hasDefaultValue } from './flag-values.ts'
+import { type KubernetesOptions, kubernetesOptions } from './kubernetes-options.ts'
 
 export type DataplaneKind = 'userspace' | 'kernel' | 'auto'
 
@@ -42,9 +44,10 @@ export interface UnderlayOptions {
 }
 
 export interface RunOptions extends UnderlayOptions {
-  /** `etcd`, or `file:DIR` */
+  /** `etcd`, `kubernetes`, or `file:DIR` */
   readonly store: string
   readonly etcd: EtcdOptions
+  readonly kubernetes: KubernetesOptions
   readonly subnetFile: string
   /** Absent: the file is not written. */
   readonly dockerOptsFile?: string
@@ -102,8 +105,9 @@ export function runOptions(values: FlagValues): RunOptions {
   const metrics = values.last('metrics-address')
   const web = values.last('web-listen')
   return {
-    store: values.text('store'),
+    store: storeOf(values),
     etcd,
+    kubernetes: kubernetesOptions(values),
     ...underlayOptions(values),
     subnetFile: values.text('subnet-file'),
     ...(values.last('docker-opts-file') === null ? {} : { dockerOptsFile: values.text('docker-opts-file') }),
@@ -136,6 +140,18 @@ export function runOptions(values: FlagValues): RunOptions {
   }
 }
 
+/** @throws FlanneletteError `usage` if the flags name two stores */
+function storeOf(values: FlagValues): string {
+  const store = values.text('store')
+  if (!values.boolean('kube-subnet-mgr')) return store
+  const isGiven = values.settings.some(({ flag, origin }) => flag.name === 'store' && origin !== 'default')
+  if (!isGiven || store === 'kubernetes') return 'kubernetes'
+  throw usageError(
+    `${values.source('kube-subnet-mgr')} contradicts ${values.last('store')?.asWritten}`,
+    'leave one of them out',
+  )
+}
+
 /** The settings of the userspace dataplane. @throws FlanneletteError `usage` */
 function operatorSettings(values: FlagValues): OperatorSettings {
   const driver = values.choice<WorkerDriver>('driver')
@@ -158,21 +174,25 @@ function operatorSettings(values: FlagValues): OperatorSettings {
 /** Returns a notice for each flag that was set and that other flags make ineffective. */
 function flagsWithoutEffect(values: FlagValues, etcd: EtcdOptions): string[] {
   const given = values.settings.filter((setting) => setting.origin !== 'default' && setting.values.length > 0)
-  return given.flatMap(({ flag, source }) => {
-    const why = whyIgnored(flag, values, etcd)
-    return why === null ? [] : [`${source} has no effect${why}`]
+  return given.flatMap((setting) => {
+    const why = whyIgnored(setting, values, etcd)
+    return why === null ? [] : [`${setting.source} has no effect${why}`]
   })
 }
 
 const TLS_FLAGS = ['etcd-keyfile', 'etcd-certfile', 'etcd-cafile']
 
 /** Returns the reason as the end of the notice; `null` for a flag that has an effect. */
-function whyIgnored({ name, dataplane }: Flag, values: FlagValues, etcd: EtcdOptions): string | null {
+function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions): string | null {
+  const { name, dataplane } = setting.flag
+  const store = storeOf(values)
   const chosen = values.choice<DataplaneKind>('dataplane')
   if (dataplane !== undefined && chosen !== 'auto' && chosen !== dataplane) return ` with --dataplane ${chosen}`
   if (name === 'warm-up' && values.text('driver') !== 'offload') return ` with --driver ${values.text('driver')}`
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
-  if (name.startsWith('etcd-') && values.text('store') !== 'etcd') return ` with --store ${values.text('store')}`
+  if (name.startsWith('etcd-') && store !== 'etcd') return ` with --store ${store}`
+  if (KUBERNETES_FLAGS.includes(setting.flag) && store !== 'kubernetes' && !hasDefaultValue(setting))
+    return ' without --kube-subnet-mgr'
   if (name === 'etcd-password' && etcd.username === null) return ' without --etcd-username'
   const usesTls = etcd.endpoints.some((endpoint) => endpoint.startsWith('https:'))
   return TLS_FLAGS.includes(name) && !usesTls ? ': no endpoint of etcd begins with https://' : null

@@ -2,6 +2,7 @@
 // allocate subnets themselves use it, so that all of them choose in the same way.
 import {
   containsAddress,
+  containsPrefix,
   formatAddress,
   formatPrefix,
   overlaps,
@@ -116,10 +117,12 @@ export function fitsRange(range: FamilyRange, subnet: Prefix): boolean {
   return subnet.address >= subnetMin && subnet.address <= subnetMax && subnet.length === subnetLength
 }
 
-/** Returns whether a lease has a subnet of each range of the network, and no other. */
-export function fitsNetwork(network: NetworkRanges, { tunnels }: Lease): boolean {
+/** Returns whether a lease has a subnet of each range of the network, and no other. A podCIDR may be any part of it. */
+export function fitsNetwork(network: NetworkRanges, { tunnels, nodeName }: Lease): boolean {
   const ranges = rangesOf(network)
-  return ranges.length === tunnels.length && ranges.every((range, index) => fitsRange(range, tunnels[index]!.subnet))
+  const fits = (range: FamilyRange, subnet: Prefix) =>
+    nodeName === undefined ? fitsRange(range, subnet) : containsPrefix(range.network, subnet)
+  return ranges.length === tunnels.length && ranges.every((range, index) => fits(range, tunnels[index]!.subnet))
 }
 
 function whyUnavailable(

@@ -79,10 +79,13 @@ export function byAddress(a: Prefix, b: Prefix): number {
   return a.length - b.length
 }
 
-/** Returns the first lease for the same subnet in a list in address order, `null` if there is none. */
+/** Returns the lease for the same subnet in a list in address order: that of the same Node, else the first, else `null`. */
 export function leaseFor(leases: readonly Lease[], own: Lease): Lease | null {
-  const found = leases[lowerBound(leases, own, bySubnet)]
-  return found !== undefined && bySubnet(found, own) === 0 ? found : null
+  const found = leases.slice(
+    lowerBound(leases, own, bySubnet),
+    lowerBound(leases, own, (a, b) => bySubnet(a, b) || -1),
+  )
+  return found.find(({ nodeName }) => nodeName === own.nodeName) ?? found[0] ?? null
 }
 
 /** Removes `old`, a member of the list, and inserts `lease`; either may be `null`. The list stays in address order. */

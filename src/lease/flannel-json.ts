@@ -73,17 +73,24 @@ export function parseSubnetKey(text: string): LeaseKey | null {
 /** Characters that Go's encoding/json writes as `\uXXXX`, and JSON.stringify does not. */
 const ESCAPED_BY_GO = /[<>&\u2028\u2029]/g
 
+/** Returns compact JSON as Go writes it. */
+export function formatGoJson(value: unknown): string {
+  return JSON.stringify(value).replace(
+    ESCAPED_BY_GO,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+}
+
 /** Returns the value's text: compact, in flannel's field order, with the same fields omitted and the same escapes. */
 export function formatLeaseValue(attributes: LeaseAttributes): string {
   const { publicIp, publicIpv6, backendType, backendData, backendV6Data } = attributes
-  const text = JSON.stringify({
+  return formatGoJson({
     PublicIP: formatIpv4(publicIp),
     PublicIPv6: publicIpv6 === null ? null : formatIpv6(publicIpv6),
     BackendType: backendType === '' ? undefined : backendType,
     BackendData: backendData,
     BackendV6Data: backendV6Data,
   })
-  return text.replace(ESCAPED_BY_GO, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
 /** Reads a value by Go's rules. @throws JsonProblem with the position of the error */

@@ -22,6 +22,7 @@ export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null): s
   const meta = {
     Expires: lease.expiresAtMs === null ? null : new Date(lease.expiresAtMs).toISOString(),
     Revision: lease.revision,
+    Node: lease.nodeName,
     ...(boot === null ? {} : { Boot: boot.bootId, ExpiresAtBootMs: Math.round(boot.atBootMs) }),
   }
   return `${formatLeaseValue(lease.attributes)}\n${JSON.stringify(meta)}\n`
@@ -38,7 +39,8 @@ export function parseLeaseFile(key: LeaseKey, text: string): { lease: Lease; boo
   if (Number.isNaN(expiresAtMs)) throw fields.refusal('Expires', 'must be a time such as 2026-01-31T12:00:00Z')
   const revision = fields.get('Revision', 'unsigned') ?? 0
   if (revision > LARGEST_REVISION) throw fields.refusal('Revision', `must be at most ${LARGEST_REVISION}`)
-  const lease = makeLease(key, attributes, expiresAtMs, revision)
+  const nodeName = fields.get('Node', 'string')
+  const lease = { ...makeLease(key, attributes, expiresAtMs, revision), ...(nodeName ? { nodeName } : {}) }
   const bootId = fields.get('Boot', 'string') ?? ''
   const atBootMs = fields.get('ExpiresAtBootMs', 'integer') ?? 0
   if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is out of range')

@@ -12,7 +12,7 @@
 //    first.
 //
 // own-lease.ts defines the states of the own lease, the transitions, and the meaning of the content of the own key. A
-// key that contains no lease is written again at most twice in half a minute.
+// key that another program overwrites is written again at most twice in half a minute.
 // A loss is final: `onLost` is called once and the manager stops. An unreachable store is not a loss: the lease is
 // `suspect` from the first failed renewal or the end of its lifetime on, and forwarding continues.
 import { type Clock, delay, LONGEST_TIMER_MS, type Timer } from '../base/clock.ts'
@@ -52,6 +52,8 @@ export interface LeaseReport {
   readonly renewedWallMs: number | null
   /** Negative when it is overdue; `null` for a lease that needs none. */
   readonly renewalDueInMs: number | null
+  /** Why the store lacks the lease, or has it with other attributes; `null` unless that is known. */
+  readonly unpublished: FlanneletteError | null
   /** Entries of the store that hold no lease. */
   readonly unreadable: readonly UnreadableEntry[]
 }
@@ -72,8 +74,9 @@ export class LeaseManager {
   #store: { readonly reachable: boolean; readonly why: string } | null = null
   readonly #unreadable: UnreadableLog
   #lastTickBootMs: number
-  /** Boot-clock time of the last rewrite of an own key that contained no lease. */
+  /** Boot-clock time of the last rewrite of an own key that another program had overwritten. */
   #rewrittenAtBootMs = Number.NEGATIVE_INFINITY
+  #unpublished: FlanneletteError | null = null
   #lastRenewalWallMs: number | null = null
   #timer: Timer | null = null
   #endPause: (() => void) | null = null
@@ -88,7 +91,7 @@ export class LeaseManager {
     this.#lastTickBootMs = options.clock.bootMs()
     const { renewAtMs, expiresAtMs } = this.#schedule(lease)
     // The remaining lifetime of a lease from the state directory is unknown: its renewal is due at once.
-    const dueAtMs = confirmed || options.store.renewal === 'never' ? renewAtMs : this.#lastTickBootMs
+    const dueAtMs = confirmed ? renewAtMs : this.#lastTickBootMs
     const kind = confirmed ? 'held' : 'unconfirmed'
     this.#own = { kind, lease, renewAtMs: dueAtMs, expiresAtMs, unanswered: null }
   }
@@ -106,6 +109,7 @@ export class LeaseManager {
       isExpired: nowMs >= expiresAtMs,
       renewedWallMs: this.#lastRenewalWallMs,
       renewalDueInMs: Number.isFinite(renewAtMs) ? renewAtMs - nowMs : null,
+      unpublished: this.#unpublished,
       unreadable: this.#unreadable.entries,
     }
   }
@@ -194,8 +198,7 @@ export class LeaseManager {
   }
 
   async #renew(lease = this.lease): Promise<void> {
-    const { store, log } = this.#options
-    if (store.renewal === 'never') return
+    const { log } = this.#options
     const isWritten = await this.#write(lease, { attributes: null, renewal: true })
     if (isWritten) log.info('lease-renewed', `lease ${nameOf(this.lease)} renewed`, { revision: this.lease.revision })
   }
@@ -240,7 +243,7 @@ export class LeaseManager {
     const { signal } = this.#stopped
     while (!this.#done) {
       try {
-        for await (const news of store.watch(signal)) {
+        for await (const news of store.watch(signal, this.lease)) {
           if (this.#done) return
           if (news.type === 'disconnected') this.#reportStore(news.error)
           else await this.#enqueue(() => this.#receive(news))
@@ -252,7 +255,7 @@ export class LeaseManager {
     }
   }
 
-  async #receive({ leases, revision, unreadable, restored }: Snapshot): Promise<void> {
+  async #receive({ leases, revision, unreadable, restored, isReassigned }: Snapshot): Promise<void> {
     const { store, log } = this.#options
     this.#unreadable.replace(unreadable)
     if (restored !== undefined) {
@@ -264,7 +267,9 @@ export class LeaseManager {
     const mustRead = isOutdated || this.#store?.reachable === false
     const seen = mustRead ? await this.#call(store.read(this.lease)) : inSnapshot
     const isUnreadable = unreadable.some(({ key }) => key !== null && hasKey(this.lease, key))
-    if (isUnreadable && (seen === null || !isOutdated)) await this.#replaceUnreadable(seen ?? inSnapshot, revision)
+    // The write finds the conflict, unless the snapshot is out of date.
+    if (isReassigned) await this.#writeBack(this.lease)
+    else if (isUnreadable && (seen === null || !isOutdated)) await this.#replaceUnreadable(seen ?? inSnapshot, revision)
     else if (seen === null && restored !== undefined) await this.#writeBack(this.lease)
     else await this.#validate(seen, revision)
     if (this.#done) return
@@ -290,11 +295,14 @@ export class LeaseManager {
       const cause = this.report().isExpired ? 'expired' : 'deleted by another program'
       const fields = storeRevision === null ? { cause } : { cause, revision: storeRevision }
       log.error('lease-gone', `own lease ${nameOf(this.lease)} is gone (${cause}): writing it again`, fields)
-      return this.#writeBack(this.lease)
+      // A controller may remove annotations as fast as the daemon writes them.
+      await (this.lease.nodeName === undefined ? this.#writeBack(this.lease) : this.#writeBackSparingly())
+      return
     }
     const verdict = judgeOwnKey(seen, this.#own)
     if (verdict === 'ours') this.#confirm(seen)
     else if (verdict === 'outdated') await this.#writeBack({ ...this.lease, revision: seen.revision })
+    else if (verdict === 'overwritten') await this.#replaceOverwritten(storeRevision)
     else if (verdict !== 'same') this.#lose(verdict)
   }
 
@@ -310,30 +318,42 @@ export class LeaseManager {
 
   /** Writes a lease that the store lacks. After a failure the next tick tries again, and peers are still reported. */
   async #writeBack(lease: Lease): Promise<void> {
-    if (this.#options.store.renewal === 'never') return
     this.#apply({ type: 'renewal-due', atMs: this.#options.clock.bootMs() })
-    await this.#renew(lease).catch((error) => this.#failed(error))
+    await this.#renew(lease).catch((error) => {
+      if (error instanceof FlanneletteError) this.#unpublished = error
+      this.#failed(error)
+    })
   }
 
   /** `before`: the last lease at the key, `null` if unknown. */
   async #replaceUnreadable(before: Lease | null, storeRevision: number): Promise<void> {
-    const { log, clock, store } = this.#options
     if (before !== null) await this.#validate(before, storeRevision)
-    if (this.#done) return
+    if (!this.#done) await this.#replaceOverwritten(storeRevision)
+  }
+
+  async #replaceOverwritten(storeRevision: number | null): Promise<void> {
     const message = `own lease ${nameOf(this.lease)} was overwritten with something else: writing it again`
-    log.warn('lease-overwritten', message, { revision: storeRevision })
-    if (store.renewal === 'never') return
-    const now = clock.bootMs()
-    const isRepeated = now - this.#rewrittenAtBootMs < LONGEST_TIMER_MS
+    this.#options.log.warn('lease-overwritten', message, storeRevision === null ? {} : { revision: storeRevision })
+    await this.#writeBackSparingly()
+  }
+
+  /** A key that is overwritten repeatedly is written at the next tick. */
+  async #writeBackSparingly(): Promise<void> {
+    const now = this.#options.clock.bootMs()
+    if (now - this.#rewrittenAtBootMs >= LONGEST_TIMER_MS) {
+      await this.#writeBack(this.lease)
+      if (this.#unpublished === null) this.#rewrittenAtBootMs = now
+      return
+    }
     this.#apply({ type: 'renewal-due', atMs: now })
-    // A key that is overwritten repeatedly is written at the next tick.
-    if (isRepeated) return
-    this.#rewrittenAtBootMs = now
-    await this.#writeBack(this.lease)
+    const remedy =
+      'the daemon writes it within 30 s; check for a second daemon with the name or the address of this node'
+    this.#unpublished = new FlanneletteError('lease-conflict', 'another program has changed it again', { remedy })
   }
 
   #confirm(lease: Lease): void {
     this.#apply({ type: 'confirmed', lease, ...this.#schedule(lease) })
+    this.#unpublished = null
     this.#options.onOwnLease(lease)
   }
 
@@ -350,13 +370,12 @@ export class LeaseManager {
 
   /** Returns the times at which a lease that the store confirms now is to be renewed, and at which it expires. */
   #schedule({ expiresAtMs }: Lease): { readonly renewAtMs: number; readonly expiresAtMs: number } {
-    const { clock, renewMarginMs, store } = this.#options
+    const { clock, renewMarginMs } = this.#options
     // The wall clock may have been set since the store computed the expiry: at boot it is often wrong by hours.
     const lifetimeMs =
       expiresAtMs === null ? Number.POSITIVE_INFINITY : Math.min(expiresAtMs - clock.wallMs(), LEASE_TTL_MS)
     const endsAtMs = clock.bootMs() + lifetimeMs
-    const renewAtMs = store.renewal === 'never' ? Number.POSITIVE_INFINITY : endsAtMs - renewMarginMs
-    return { renewAtMs, expiresAtMs: endsAtMs }
+    return { renewAtMs: endsAtMs - renewMarginMs, expiresAtMs: endsAtMs }
   }
 
   // --- calls ---

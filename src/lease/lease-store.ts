@@ -6,6 +6,7 @@ import type { Clock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
+import type { Assignment } from './assignment.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
 
 export interface StoreOptions {
@@ -44,6 +45,8 @@ export type LeaseNews =
       readonly unreadable: readonly UnreadableEntry[]
       /** In the first snapshot of a store that was restored from a backup or replaced: the evidence, as a clause. */
       readonly restored?: string
+      /** True if the cluster has assigned other subnets to this node than those of the watch's own lease. */
+      readonly isReassigned?: boolean
     }
   | { readonly type: 'disconnected'; readonly error: FlanneletteError }
 
@@ -57,13 +60,13 @@ export interface LeaseStore {
   readonly locations: readonly string[]
   /** Beginning of a command with which an operator reads and writes the store; `null` if it needs none. */
   readonly client: string | null
-  /** `by-margin`: the lease manager renews. `never`: the store keeps leases without renewal (Kubernetes). */
-  readonly renewal: 'by-margin' | 'never'
   /**
    * True if the store is reached over a network: a start waits for it, as flanneld does. A missing local store is an
    * error of the operator.
    */
   readonly remote: boolean
+  /** Longest pause of a start between two calls that are not answered, milliseconds. Default: 1000, as with flannel. */
+  readonly longestRetryMs?: number | undefined
   /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */
   readNetworkConfig(): Promise<string>
   /**
@@ -72,9 +75,16 @@ export interface LeaseStore {
    */
   awaitNetworkConfig(signal: AbortSignal): Promise<void>
   /**
-   * Takes the own lease by public IP, else the previous subnet if free, else a random free one. All writes are
-   * compare-and-swap; a lost race is tried again.
-   * @throws FlanneletteError `out-of-subnets`, `lease-conflict`, `store-unreadable`
+   * Returns what the cluster has assigned to this node; absent or `null` where daemons choose their subnets.
+   * @throws FlanneletteError `subnet-unassigned` (retryable), `store-unreadable`, `store-refused`, `usage`
+   */
+  readAssignment?(): Promise<Assignment | null>
+  /** After `subnet-unassigned`: resolves as soon as this node has a subnet, and when `signal` aborts. Survives outages. */
+  awaitAssignment?(signal: AbortSignal): Promise<void>
+  /**
+   * Takes the assigned subnets; without an assignment the own lease by public IP, else the previous subnet if free, else a
+   * random free one. All writes are compare-and-swap; a lost race is tried again.
+   * @throws FlanneletteError `out-of-subnets`, `subnet-unassigned`, `lease-conflict`, `store-unreadable`
    */
   acquire(request: AcquireRequest): Promise<Lease>
   /**
@@ -89,9 +99,9 @@ export interface LeaseStore {
   read(own: Lease): Promise<Lease | null>
   /**
    * Reports first the present state, then one item per change (bursts may be merged). Ends when `signal` aborts.
-   * Survives outages.
+   * Survives outages. A store that assigns subnets reports those of the families of `own`; without it, all.
    */
-  watch(signal: AbortSignal): AsyncIterable<LeaseNews>
+  watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews>
   /** Called once the node forwards packets (Kubernetes: node condition). */
   publishReady(): Promise<void>
   close(): Promise<void>
@@ -104,10 +114,15 @@ const STORE_DEADLINE_MS = 20_000
  * Returns the call's result; a call to a store is never waited for without a deadline.
  * @throws FlanneletteError `store-unreadable` (retryable) when the deadline passes first
  */
-export function withDeadline<T>(clock: Clock, call: Promise<T>, storeName: string): Promise<T> {
+export function withDeadline<T>(
+  clock: Clock,
+  call: Promise<T>,
+  storeName: string,
+  limitMs = STORE_DEADLINE_MS,
+): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = clock.after(STORE_DEADLINE_MS, () => {
-      const message = `store ${storeName} did not answer within ${STORE_DEADLINE_MS / 1000} s`
+    const timer = clock.after(limitMs, () => {
+      const message = `store ${storeName} did not answer within ${limitMs / 1000} s`
       reject(new FlanneletteError('store-unreadable', message, { remedy: 'check that it is running', retryable: true }))
     })
     call.then(resolve, reject).finally(() => timer.cancel())

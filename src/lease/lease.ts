@@ -55,6 +55,8 @@ export interface Lease {
   readonly expiresAtMs: number | null
   /** The store's modification counter of this key, for compare-and-swap. Opaque but ordered. */
   readonly revision: number
+  /** The Kubernetes Node whose podCIDRs the subnets are; it identifies the node there. Absent in other stores. */
+  readonly nodeName?: string
 }
 
 /** The subnets of a lease, IPv4 first. They are its key in the store. */

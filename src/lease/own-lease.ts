@@ -16,6 +16,7 @@
 //                                  taken over; otherwise another host uses our address: lost
 //   ours, at an earlier revision   the store was restored from a backup: taken over, and written again if it has an
 //                                  earlier MAC or address of this node
+//   of our Kubernetes Node         taken over if it is unchanged, otherwise written again: the name decides, not the address
 import { FlanneletteError } from '../base/errors.ts'
 import { isUnchanged, sameAttributes } from './diff.ts'
 import { hasKey, identityInWords, identityOf, type Lease, type LeaseAttributes, leaseKey, nameOf } from './lease.ts'
@@ -97,10 +98,10 @@ export function leaseState(own: OwnLease, nowMs: number): LeaseState {
 }
 
 /**
- * `same`: as it was written. `ours`: to be taken over. `outdated`: an earlier lease of this node, to be replaced. Otherwise
- * the error with which the lease is lost.
+ * `same`: as it was written. `ours`: to be taken over. `outdated`: an earlier lease of this node, to be replaced.
+ * `overwritten`: changed by another program, to be replaced. Otherwise the error with which the lease is lost.
  */
-export type OwnKeyVerdict = 'same' | 'ours' | 'outdated' | FlanneletteError
+export type OwnKeyVerdict = 'same' | 'ours' | 'outdated' | 'overwritten' | FlanneletteError
 
 /** Judges `seen`, the current lease at the own key. */
 export function judgeOwnKey(seen: Lease, own: ClaimedLease): OwnKeyVerdict {
@@ -109,8 +110,10 @@ export function judgeOwnKey(seen: Lease, own: ClaimedLease): OwnKeyVerdict {
   const isEqual = isUnchanged(seen, lease)
   // A restored store uses revisions a second time.
   if (seen.revision === lease.revision && isEqual && isConfirmed) return 'same'
+  if (seen.nodeName !== lease.nodeName) return ownerChanged(lease, seen)
   const attempted = unanswered?.attributes ?? null
   if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
+  if (lease.nodeName !== undefined) return isEqual ? 'ours' : 'overwritten'
   if (!isEqual && isEarlierLease(seen, lease)) return 'outdated'
   if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
@@ -128,7 +131,7 @@ function isEarlierLease(seen: Lease, own: Lease): boolean {
 }
 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {
-  const owner = `${identityInWords(seen.attributes)} (revision ${seen.revision})`
+  const owner = `${seen.nodeName ?? identityInWords(seen.attributes)} (revision ${seen.revision})`
   const message = `own lease ${nameOf(own)} was lost (owner changed): it belongs to ${owner} now`
   return new FlanneletteError('lease-conflict', message, { remedy: 'start again to get another subnet' })
 }

@@ -2,12 +2,14 @@
 import { formatAddress } from '../../dataplane/index.ts'
 import { vtepsOf } from '../backend/node.ts'
 import { type Clock, systemClock } from '../base/clock.ts'
+import { FlanneletteError } from '../base/errors.ts'
 import { type Log, silentLog } from '../base/log.ts'
 import { decodeBackend } from '../config/backend-config.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { refuseNetworkOverlap } from '../host/routes/network-overlap.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
+import { assignedSubnets, NO_ANNOTATED_ADDRESSES } from '../lease/assignment.ts'
 import { identityInWords } from '../lease/lease.ts'
 import type { LeaseStore } from '../lease/lease-store.ts'
 import { StateDirectory } from '../state/state-directory.ts'
@@ -45,12 +47,19 @@ export async function checkOnHost(
   const clock = systemClock()
   const store = await openStore(options, log, clock)
   const persisted = new StateDirectory(options.stateDirectory, log, store.locations).readLease()
-  const previous = { persisted, file: readSubnetFile(options.subnetFile) }
+  const assignment = await store.readAssignment?.().catch((error: unknown) => {
+    if (!(error instanceof FlanneletteError) || !error.retryable) throw error
+    warnings.push(`a start would wait: ${error.oneLine}`)
+  })
+  if (assignment) assignedSubnets(config, assignment)
+  const annotated = assignment?.addresses ?? NO_ANNOTATED_ADDRESSES
+  const previous = { persisted, annotated, file: readSubnetFile(options.subnetFile) }
   const request = await requestOfStart(config, backend, previous, { store, clock, log }).finally(() => store.close())
   const underlay = await selectUnderlay(options, request)
-  const own = { underlay, publicAddresses: [options.publicIp, options.publicIpv6].filter((one) => one !== undefined) }
+  const flagged = [options.publicIp, options.publicIpv6].filter((one) => one !== undefined)
+  const own = { underlay, publicAddresses: [...annotated.published, ...flagged] }
   const addresses = addressesOfLease(own)
-  refuseOtherGateway(backend, addresses, underlay)
+  refuseOtherGateway(backend, addressesOfLease({ underlay, publicAddresses: flagged }), underlay)
   refusePodAddresses(podNetworks(config), backend, own)
   const node = planNode(config, backend, underlay, log)
   if (addsRoutes(backend)) for (const tunnel of vtepsOf(node)) await refuseNetworkOverlap(tunnel)

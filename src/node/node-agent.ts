@@ -4,7 +4,8 @@
 // Theory of operation. A start takes these steps, each after the one before:
 //   1. state         MAC, own lease and last leases from the state directory; a subnet.env that contradicts them is removed;
 //                    the start fails where subnet.env cannot be written
-//   2. config        from the store: the start waits for a missing one; without the store a persisted lease will do
+//   2. config        from the store: the start waits for a missing one, and in Kubernetes for its podCIDR; without
+//                    the store a persisted lease will do
 //   3. underlay      interface, address, MTU
 //   4. backend       opened for the network config; it opens device and socket: a start that fails must not write to the
 //                    store, where a node that runs on this host would take the write for another host's; then the public
@@ -227,7 +228,7 @@ export class NodeAgent {
       log,
       renewMarginMs,
       onLeases: (leases) => this.#onLeases(leases, selection),
-      onOwnLease: (own) => state.writeLease({ lease: own, config: plan.rawConfig }),
+      onOwnLease: (own) => state.writeLease({ lease: own, config: plan.rawConfig, annotated: plan.annotated }),
       onStore: this.#store.onWatch,
       onLost: (error) => void this.#onLost(error),
     })
@@ -236,7 +237,7 @@ export class NodeAgent {
       ...this.#options,
       isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
-      whyNotStart: (raw) => whyNotStart(raw, { ...this.#options, underlay: this.#underlay ?? plan.underlay }),
+      whyNotStart: (raw) => whyNotStart(raw, { ...plan, underlay: this.#underlay ?? plan.underlay }),
     })
     if (isConfirmed) await this.#firstSnapshot
   }
@@ -264,11 +265,11 @@ export class NodeAgent {
   }
 
   /** Called at the end of a start: a failed one must not persist the lease that it acquired. */
-  #persist({ tunnels }: LocalNode, { rawConfig }: StartPlan): void {
+  #persist({ tunnels }: LocalNode, { rawConfig, annotated }: StartPlan): void {
     const lease = this.#manager?.lease
     if (lease === undefined) return
     const { state } = this.#options
-    state.writeLease({ lease, config: rawConfig })
+    state.writeLease({ lease, config: rawConfig, annotated })
     for (const { mac, underlayAddress } of tunnels) if (mac !== 0) state.writeMac(mac, addressFamily(underlayAddress))
   }
 
@@ -291,15 +292,21 @@ export class NodeAgent {
   }
 
   #follow(plan: StartPlan): void {
-    const { underlayWatch, clock, log, selectUnderlay, publicAddresses } = this.#options
+    const { underlayWatch, clock, log, selectUnderlay } = this.#options
     if (underlayWatch === undefined || this.#stopping.signal.aborted) return
-    const { underlay, config, backend } = plan
+    const { underlay, config, backend, publicAddresses, annotated } = plan
     this.#follower = new UnderlayFollower(underlay, {
       ...underlayWatch,
       clock,
       log,
-      select: (previous) => selectUnderlay({ ...underlayRequest(config, backend, null), previous, isRunning: true }),
-      fixed: underlay.addresses.filter((address) => publicAddresses.includes(address)),
+      select: (previous) =>
+        selectUnderlay({
+          ...underlayRequest(config, backend, null),
+          annotated: annotated.local,
+          previous,
+          isRunning: true,
+        }),
+      fixed: underlay.addresses.filter((address) => [...publicAddresses, ...annotated.local].includes(address)),
       move: (to) => {
         this.#moving = this.#moveUnderlay(to, plan)
         return this.#moving
@@ -317,7 +324,7 @@ export class NodeAgent {
     const node = this.#node
     const manager = this.#manager
     if (node === null || manager === null || this.#stopping.signal.aborted) return
-    const own = { ...this.#options, underlay: to }
+    const own = { ...plan, underlay: to }
     refusePodAddresses(podNetworks(plan.config), plan.backend, own)
     const addresses = addressesOfLease(own)
     const { attributes } = manager.lease

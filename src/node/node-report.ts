@@ -51,7 +51,11 @@ export function leaseConditions(report: LeaseReport | null): readonly Condition[
   if (report === null) return [condition('lease-missing', 'lease', {})]
   const subnet = nameOf(report.lease)
   if (report.state === 'lost') return [condition('lease-lost', subnet, {})]
+  const { unpublished } = report
   return [
+    ...(unpublished === null
+      ? []
+      : [condition('lease-unpublished', subnet, { cause: unpublished.message, remedy: unpublished.remedy || null })]),
     ...(report.isExpired ? [condition('lease-expired', subnet, {})] : []),
     ...(report.state === 'suspect' ? [condition('lease-unconfirmed', subnet, {})] : []),
   ]

@@ -17,7 +17,7 @@ import {
 import { type OnStore, withDeadline } from '../lease/lease-store.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease } from './inherited-node.ts'
-import { FIRST_RETRY_MS, isOutage, isUnreachable, LONGEST_RETRY_MS, UNREACHABLE_RETRY_MS } from './start-config.ts'
+import { FIRST_RETRY_MS, isOutage, LONGEST_RETRY_MS, outageDelayMs } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
 
 export interface ObtainedLease {
@@ -95,10 +95,10 @@ async function acquire(search: LeaseSearch) {
       if (!(error instanceof FlanneletteError) || signal.aborted) throw error
       onStore(!isOutage(error), error)
       const { retryable, oneLine } = error
-      const isRetried = isUnreachable(error) ? store.remote && usableLease(plan) === null : retryable
+      const isRetried = retryable && (!isOutage(error) || (store.remote && usableLease(plan) === null))
       if (!isRetried) throw error
       log.error('lease-unavailable', `no lease yet, trying again: ${oneLine}`)
-      await delay(clock, isUnreachable(error) ? UNREACHABLE_RETRY_MS : backoffMs, signal)
+      await delay(clock, isOutage(error) ? outageDelayMs(store, backoffMs) : backoffMs, signal)
     }
   }
 }

@@ -12,7 +12,7 @@ import { podNetworks } from './node-plan.ts'
 /** The addresses of this host: those of the underlay interface, and those that the operator has set. */
 export interface OwnAddresses {
   readonly underlay: Pick<UnderlayInterface, 'addresses'>
-  /** At most one of each family. */
+  /** The first one of a family counts. */
   readonly publicAddresses: readonly UnderlayAddress[]
 }
 

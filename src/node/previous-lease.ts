@@ -5,6 +5,7 @@ import { inOneLine } from '../base/errors.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
 import type { UnderlayRequest } from '../host/underlay/choice.ts'
+import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { type Lease, leaseKey } from '../lease/lease.ts'
 import { withDeadline } from '../lease/lease-store.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
@@ -13,21 +14,42 @@ import type { AgentOptions } from './agent-options.ts'
 
 type StoreAccess = Pick<AgentOptions, 'store' | 'clock' | 'log'>
 
-/**
- * The request of a start. Without a persisted lease it uses the store's lease for the subnet in subnet.env, which is all that
- * flanneld leaves. A damaged file shows only that the node has run before: then any lease with an address of this host counts.
- */
+interface Traces {
+  readonly persisted: PersistedLease | null
+  readonly file: ReadSubnets | null
+}
+
+/** The request of a start. An address that an annotation has put into the previous lease does not select an interface. */
 export async function requestOfStart(
   config: NetworkConfig,
   backend: BackendConfig,
-  { persisted, file }: { readonly persisted: PersistedLease | null; readonly file: ReadSubnets | null },
+  { annotated, ...traces }: Traces & { readonly annotated: AnnotatedAddresses },
+  options: StoreAccess,
+): Promise<UnderlayRequest> {
+  const request = await previousRequest(config, backend, traces, options)
+  const previous = request.previous.filter((address) => !annotated.published.includes(address))
+  return { ...request, previous, ...(annotated.local.length === 0 ? {} : { annotated: annotated.local }) }
+}
+
+/**
+ * Without a persisted lease it uses the store's lease for the subnet in subnet.env, which is all that
+ * flanneld leaves. A damaged file shows only that the node has run before: then any lease with an address of this host counts.
+ */
+async function previousRequest(
+  config: NetworkConfig,
+  backend: BackendConfig,
+  { persisted, file }: Traces,
   options: StoreAccess,
 ): Promise<UnderlayRequest> {
   if (persisted !== null) return underlayRequest(config, backend, persisted.lease)
   const leases = file === null ? [] : await readLeases(options)
   const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
   if (subnet === null) return { ...underlayRequest(config, backend, null), previous: leases.flatMap(publicAddresses) }
-  return underlayRequest(config, backend, leases.find(({ tunnels }) => samePrefix(tunnels[0].subnet, subnet)) ?? null)
+  return underlayRequest(
+    config,
+    backend,
+    leases.find((lease) => leaseKey(lease).some((one) => samePrefix(one, subnet))) ?? null,
+  )
 }
 
 /** Warns and resolves with no leases if the store does not answer. */

@@ -1,11 +1,12 @@
 // What a start finds out before it opens the backend: the state directory, the network config, the underlay, and the plan of
 // the node that follows from them.
-import { formatAddress, formatIpv6, type Prefix } from '../../dataplane/index.ts'
+import { formatAddress, formatIpv6, type Prefix, samePrefix, type UnderlayAddress } from '../../dataplane/index.ts'
 import type { NodePlan } from '../backend/node.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import { checkNetworkConfig } from '../config/check-network-config.ts'
 import type { UnderlayInterface } from '../host/underlay/choice.ts'
-import { addressFamily, identityInWords, type PublicAddresses, tunnelFor } from '../lease/lease.ts'
+import { type AnnotatedAddresses, assignedSubnets, NO_ANNOTATED_ADDRESSES } from '../lease/assignment.ts'
+import { addressFamily, hasKey, identityInWords, type PublicAddresses, tunnelFor } from '../lease/lease.ts'
 import type { OnStore } from '../lease/lease-store.ts'
 import { tryPublishing, withdrawStale } from '../state/published-subnet.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
@@ -19,6 +20,10 @@ import { readConfig, type StartConfig } from './start-config.ts'
 export interface StartPlan extends StartConfig {
   readonly underlay: UnderlayInterface
   readonly addresses: PublicAddresses
+  /** Of the assignment; without one, as an earlier start has read them. */
+  readonly annotated: AnnotatedAddresses
+  /** Addresses for the own lease in place of those of the interface; the first one of a family counts. */
+  readonly publicAddresses: readonly UnderlayAddress[]
   readonly node: NodePlan
   /** Own lease of an earlier run. */
   readonly persisted: PersistedLease | null
@@ -30,26 +35,47 @@ export interface StartPlan extends StartConfig {
 export async function planStart(options: AgentOptions, signal: AbortSignal, onStore: OnStore): Promise<StartPlan> {
   const { state, log } = options
   state.prepare()
-  const persisted = state.readLease()
+  const stored = state.readLease()
   // Read before a stale file is removed: a wrong line must not cost the subnet that another line names.
   const file = readSubnetFile(options.subnetFile)
   const published = [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
-  removeStaleFiles(persisted === null ? {} : { subnet: tunnelFor(persisted.lease, 'ipv4')?.subnet ?? null }, options)
+  removeStaleFiles(stored === null ? {} : { subnet: tunnelFor(stored.lease, 'ipv4')?.subnet ?? null }, options)
   tryPublishing(options)
-  const { rawConfig, config, backend, outage } = await readConfig(options, persisted, signal, onStore)
+  const start = await readConfig(options, stored, signal, onStore)
+  const { rawConfig, config, backend, assignment } = start
+  const persisted = applyAssignment(start, stored, options)
+  const annotated = assignment?.addresses ?? stored?.annotated ?? NO_ANNOTATED_ADDRESSES
   for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
   const networks = podNetworks(config)
   removeStaleFiles(networks, options)
-  const request = await requestOfStart(config, backend, { persisted, file }, options)
+  const request = await requestOfStart(config, backend, { persisted, file, annotated }, options)
   const underlay = await options.selectUnderlay(request)
-  const own = { ...options, underlay }
+  const publicAddresses = [...annotated.published, ...options.publicAddresses]
+  const own = { publicAddresses, underlay }
   const addresses = addressesOfLease(own)
   logUnderlay(underlay, addresses, options)
-  refuseOtherGateway(backend, addresses, underlay)
+  refuseOtherGateway(backend, addressesOfLease({ ...options, underlay }), underlay)
   refusePodAddresses(networks, backend, own)
   const node = planNode(config, backend, underlay, log)
   warnOfUnusedFlags(backend, options)
-  return { rawConfig, config, backend, underlay, addresses, node, persisted, published, outage }
+  return { ...start, underlay, addresses, annotated, publicAddresses, node, persisted, published }
+}
+
+/**
+ * Removes published files of other subnets than the assigned ones. Returns the persisted lease unless it has other subnets.
+ * @throws FlanneletteError `config-invalid`
+ */
+function applyAssignment({ config, assignment }: StartConfig, stored: PersistedLease | null, options: AgentOptions) {
+  if (assignment === null) return stored
+  withdrawUnassigned(assignment.subnets, options)
+  const subnets = assignedSubnets(config, assignment)
+  return stored?.lease.nodeName === assignment.nodeName && hasKey(stored.lease, subnets) ? stored : null
+}
+
+function withdrawUnassigned(assigned: readonly Prefix[], options: AgentOptions): void {
+  const { subnet = null, ipv6Subnet = null } = readSubnetFile(options.subnetFile) ?? {}
+  const isAssigned = (one: Prefix | null) => one === null || assigned.some((other) => samePrefix(one, other))
+  if (!isAssigned(subnet) || !isAssigned(ipv6Subnet)) removeStaleFiles({ subnet: null, ipv6Subnet: null }, options)
 }
 
 /** Removes published files that contradict what is known of this node. */

@@ -51,7 +51,8 @@ export function peerStatuses(
     } = leaseStatus(lease)
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
-    return Object.assign(fields, { state, traffic: inTraffic, pathMtu, ways })
+    const name = lease.nodeName === undefined ? null : { nodeName: lease.nodeName }
+    return Object.assign(fields, name, { state, traffic: inTraffic, pathMtu, ways })
   })
   watch.prune(nowMs)
   return statuses

@@ -65,7 +65,8 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     pendingPeers: peers.pendingCount,
     keepaliveSeconds: watch.keepaliveMs / 1000,
     leftOut: peers.leftOut.map(({ lease, subnet, reason, detail }) => {
-      return { subnet, publicIp: identityInWords(lease.attributes), reason, detail }
+      const name = lease.nodeName === undefined ? {} : { nodeName: lease.nodeName }
+      return { subnet, publicIp: identityInWords(lease.attributes), ...name, reason, detail }
     }),
     conflicts: peers.conflicts.map(describeConflict),
     unreadableLeases: unreadableLeases(report.lease?.unreadable ?? []),

@@ -2,7 +2,7 @@
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
 // a file that was written for another store or key prefix.
-import { formatMac, parseMac } from '../../dataplane/index.ts'
+import { formatAddress, formatMac, parseIpAddress, parseMac } from '../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -12,6 +12,7 @@ import { memoizeByObject } from '../base/memoize.ts'
 import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { sanitize } from '../base/text.ts'
+import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { type Lease, leaseKey, type TunnelFamily } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
@@ -31,7 +32,11 @@ const MAC_FILES: Readonly<Record<TunnelFamily, string>> = { ipv4: 'mac', ipv6: '
 export interface PersistedLease {
   readonly lease: Lease
   readonly config: string
+  /** For a start during an outage, and for a takeover. Default: none. */
+  readonly annotated?: AnnotatedAddresses
 }
+
+type WrittenAddresses = Readonly<Record<'Local' | 'Published', readonly string[]>>
 
 /** A lease in the format of this directory's files. */
 export interface WrittenLease {
@@ -121,18 +126,25 @@ export class StateDirectory {
 
   readLease(): PersistedLease | null {
     return this.#read('lease.json', (text) => {
-      const { Store, Config, Lease } = JSON.parse(text) as StateFile & { Config: unknown; Lease: WrittenLease }
+      const { Store, Config, Lease, Annotated } = JSON.parse(text) as StateFile & {
+        Config: unknown
+        Lease: WrittenLease
+        Annotated?: WrittenAddresses
+      }
       if (typeof Config !== 'string') throw new Error('it has no Config')
       this.#hasForeignLease = !this.#isOwnStore(Store)
-      if (!this.#hasForeignLease) return { config: Config, lease: fromWritten(Lease) }
+      if (!this.#hasForeignLease)
+        return { config: Config, lease: fromWritten(Lease), ...(Annotated && { annotated: readAddresses(Annotated) }) }
       const message = `ignored lease, MAC and peers in ${this.path}: they belong to the store ${sanitize(`${Store}`, 200)}`
       this.#log.warn('state-of-another-store', message)
       return null
     })
   }
 
-  writeLease({ lease, config }: PersistedLease): void {
-    const content = { Version: 1, Store: this.#store, Config: config, Lease: toWritten(lease) }
+  writeLease({ lease, config, annotated }: PersistedLease): void {
+    const Annotated = lease.nodeName &&
+      annotated && { Local: annotated.local.map(formatAddress), Published: annotated.published.map(formatAddress) }
+    const content = { Version: 1, Store: this.#store, Config: config, Lease: toWritten(lease), Annotated }
     this.#write('lease.json', `${JSON.stringify(content)}\n`)
   }
 
@@ -186,6 +198,11 @@ export class StateDirectory {
   #warnUnwritable(path: string, error: unknown): void {
     this.#log.warn('state-unwritable', `${path} cannot be written: ${fileProblem(error)}`)
   }
+}
+
+function readAddresses({ Local, Published }: WrittenAddresses): AnnotatedAddresses {
+  const parse = (texts: readonly string[]) => texts.flatMap((text) => parseIpAddress(text) ?? [])
+  return { local: parse(Local), published: parse(Published) }
 }
 
 /** Memoized: a change affects one of ten thousand leases, and all are written. */

@@ -238,6 +238,16 @@ export const CONDITIONS = {
       ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],
     }),
   }),
+  'lease-unpublished': kind<Failed>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: [
+      '10.244.1.0/24',
+      { cause: 'the Node node1 does not exist', remedy: 'compare NODE_NAME with kubectl get nodes' },
+    ],
+    message: ({ cause }, subnet) => `peers do not find the lease ${subnet} in the store: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+  }),
   'lease-expired': kind<NoData>({
     severity: 'not-ready',
     about: 'lease',

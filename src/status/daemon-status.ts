@@ -44,7 +44,7 @@ export interface DaemonStatus {
     readonly name: string
     readonly reachable: boolean
     readonly why: string
-    /** `etcdctl` with the daemon's endpoints and TLS files; absent for other stores. */
+    /** `kubectl`, or `etcdctl` with the daemon's endpoints and TLS files; absent for other stores. */
     readonly client?: string
   }
   readonly node: {
@@ -85,6 +85,7 @@ export interface DaemonStatus {
   readonly leftOut: readonly {
     readonly subnet: string
     readonly publicIp: string
+    readonly nodeName?: string
     readonly reason: string
     readonly detail: string
   }[]

@@ -7,6 +7,7 @@ export const LAB_HOST_VARIABLE = 'FLANNEL_LAB_HOST'
 export type Launch =
   | { readonly by: 'systemd'; readonly unit: string }
   | { readonly by: 'lab'; readonly lab: string; readonly host: string }
+  | { readonly by: 'kubernetes'; readonly namespace: string; readonly pod: string }
   /** By hand, or by another supervisor. `logFile` is `null` if standard error is not a file. */
   | { readonly by: 'other'; readonly logFile: string | null }
 
@@ -23,6 +24,8 @@ export interface ProcessFacts {
 export function launchOf({ pid, env, cgroups, hasJournal, logFile }: ProcessFacts): Launch {
   const [lab, host] = env[LAB_HOST_VARIABLE]?.split('/') ?? []
   if (lab && host) return { by: 'lab', lab, host }
+  const { KUBERNETES_SERVICE_HOST, POD_NAMESPACE: namespace, POD_NAME: pod } = env
+  if (KUBERNETES_SERVICE_HOST && namespace && pod) return { by: 'kubernetes', namespace, pod }
   // A shell of sshd or cron is in the cgroup of a service, too.
   const isService = hasJournal || env.SYSTEMD_EXEC_PID === String(pid)
   const unit = /^\d+:(?:name=systemd)?:.*\/([^/\n]+)\.service$/m.exec(cgroups)?.[1]
@@ -47,6 +50,10 @@ export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette'
   if (launch.by === 'lab') {
     const command = (verb: string) => `flannelette lab ${verb} ${launch.host} --name ${launch.lab}`
     return { start: command('heal'), restart: command('heal'), log: command('logs') }
+  }
+  if (launch.by === 'kubernetes') {
+    const command = (verb: string) => `kubectl -n ${shellWord(launch.namespace)} ${verb} ${shellWord(launch.pod)}`
+    return { start: command('delete pod'), restart: command('delete pod'), log: command('logs') }
   }
   const start = 'repeat the command that started it (flannelette run)'
   const log = launch.logFile === null ? 'read its standard error' : `tail ${shellWord(launch.logFile)}`

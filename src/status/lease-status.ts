@@ -18,6 +18,8 @@ export interface LeaseStatus {
   /** ISO 8601, `null` for a reservation. */
   readonly expiresAt: string | null
   readonly revision: number
+  /** Name of the Kubernetes Node; absent with other stores. */
+  readonly nodeName?: string
 }
 
 /** Memoized by lease, which is immutable: formatting ten thousand leases takes a tenth of a second. */
@@ -35,6 +37,7 @@ export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
     vtepMac: vtepMac === null ? null : formatMac(vtepMac),
     expiresAt: isoOrNull(lease.expiresAtMs),
     revision: lease.revision,
+    ...(lease.nodeName === undefined ? {} : { nodeName: lease.nodeName }),
   }
 })
 

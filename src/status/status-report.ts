@@ -91,9 +91,11 @@ function nextCommandIfDead(status: DaemonStatus): string {
 
 function nextCommand(status: DaemonStatus): string {
   const silent = status.peers.find(isSilent)
-  if (silent !== undefined) return `flannelette ping ${silent.publicIp}`
+  if (silent !== undefined) return `flannelette ping ${silent.nodeName ?? silent.publicIp}`
   if (!isHealthy(status))
     return status.state === 'starting' ? 'flannelette status --wait --for ready' : 'flannelette doctor'
   const [peer] = status.peers
-  return peer === undefined ? 'flannelette status --wait --for peers=1' : `flannelette ping ${peer.publicIp}`
+  return peer === undefined
+    ? 'flannelette status --wait --for peers=1'
+    : `flannelette ping ${peer.nodeName ?? peer.publicIp}`
 }

@@ -37,7 +37,7 @@ function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): s
   const state = daemon === 'dead' ? (endOf(status)?.replace('-', ' ') ?? 'not answering') : stateInWords(status)
   const how = dataplaneInWords(status)
   const why = status.dataplaneWhy == null ? '' : ` (${status.dataplaneWhy})`
-  const who = status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
+  const who = status.lease?.nodeName ?? status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
   const text = `${paint('bold', `${who} ${state}`, terminal)} · ${how}${why} · pid ${status.pid}`
   return paragraph(text, terminal, `${mark(ready, terminal)} `)
 }
@@ -93,10 +93,12 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
     return iso === null ? 'never' : `${formatSpan(nowMs - Date.parse(iso))} ago`
   }
   const hasPaths = listed.some(({ ways }) => ways != null)
+  const hasNames = listed.some(({ nodeName }) => nodeName !== undefined)
   // Omitted if no path is limited, which is the usual case.
   const limited = listed.some(({ pathMtu = null }) => pathMtu !== null)
   const optional = (drop: number, ...titles: string[]) => titles.map((title) => (wide ? title : { title, drop }))
   const columns = [
+    ...(hasNames ? ['NODE'] : []),
     ...['PEER', 'SUBNET', ...(hasPaths ? ['PATH'] : []), 'STATE'],
     ...optional(2, 'LAST OUT'),
     ...optional(3, 'LAST IN'),
@@ -107,6 +109,7 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
     const { publicIp, subnet, traffic, ipv6Subnet, vtepMac, expiresAt } = peer
     const counts = [String(traffic?.sentPackets ?? '-'), String(traffic?.receivedPackets ?? '-')]
     const cells = [
+      ...(hasNames ? [peer.nodeName ?? '-'] : []),
       publicIp,
       subnet,
       ...(hasPaths ? [pathOf(peer)] : []),

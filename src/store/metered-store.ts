@@ -2,6 +2,7 @@
 // answer, for metrics. A decorator, because seven places of start, renewal and watch call the store: each of them, or
 // each store, would have to count otherwise.
 import type { Clock } from '../base/clock.ts'
+import type { Assignment } from '../lease/assignment.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { AcquireRequest, LeaseNews, LeaseStore } from '../lease/lease-store.ts'
 
@@ -18,7 +19,7 @@ export class MeteredStore implements LeaseStore {
   readonly name: string
   readonly locations: readonly string[]
   readonly client: string | null
-  readonly renewal: LeaseStore['renewal']
+  readonly longestRetryMs: number | undefined
   readonly remote: boolean
   readonly #store: LeaseStore
   readonly #clock: Clock
@@ -29,7 +30,7 @@ export class MeteredStore implements LeaseStore {
     this.name = store.name
     this.locations = store.locations
     this.client = store.client
-    this.renewal = store.renewal
+    this.longestRetryMs = store.longestRetryMs
     this.remote = store.remote
     this.#store = store
     this.#clock = clock
@@ -57,6 +58,14 @@ export class MeteredStore implements LeaseStore {
     return this.#store.awaitNetworkConfig(signal)
   }
 
+  async readAssignment(): Promise<Assignment | null> {
+    return this.#store.readAssignment === undefined ? null : this.#count('read', this.#store.readAssignment())
+  }
+
+  async awaitAssignment(signal: AbortSignal): Promise<void> {
+    await this.#store.awaitAssignment?.(signal)
+  }
+
   acquire(request: AcquireRequest): Promise<Lease> {
     return this.#count('acquire', this.#store.acquire(request))
   }
@@ -73,8 +82,8 @@ export class MeteredStore implements LeaseStore {
     return this.#count('read', this.#store.read(own))
   }
 
-  async *watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
-    for await (const news of this.#store.watch(signal)) {
+  async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
+    for await (const news of this.#store.watch(signal, own)) {
       this.#note('watch', news.type === 'snapshot')
       yield news
     }

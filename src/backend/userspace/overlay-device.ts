@@ -107,7 +107,8 @@ export function transmitDropped(deviceName: string): number {
 function tunError(name: string, failure: TunFailure): FlanneletteError {
   if (failure.step === 'open' && (failure.errno === errno.EACCES || failure.errno === errno.EPERM)) {
     return new FlanneletteError('not-permitted', `/dev/net/tun may not be opened (errno ${failure.errno})`, {
-      remedy: 'run as root, and give a container the device: --device /dev/net/tun --cap-add NET_ADMIN',
+      remedy:
+        'run as root, and give a container the device: --device /dev/net/tun --cap-add NET_ADMIN; a pod may need privileged: true',
     })
   }
   if (failure.step === 'open') {
@@ -138,12 +139,18 @@ export function refuseGroupPolicy({ groupPolicy }: VtepPlan): void {
 export const TRIAL_DEVICE = 'flannel.try'
 
 /**
- * Whether the kernel's VTEP of a previous run holds the device's name.
+ * Whether the kernel's VTEP of a previous run holds the device's name. With `replacesFlannel` any VTEP with the name and
+ * the VNI counts.
  * @throws FlanneletteError `port-busy` when the port would stay taken without it, `host-command`
  */
-export async function findOwnVtep({ deviceName, port, underlayAddress }: VtepPlan): Promise<boolean> {
+export async function findOwnVtep(
+  { deviceName, port, underlayAddress, vni }: VtepPlan,
+  replacesFlannel = false,
+): Promise<boolean> {
   const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
-  if (!vteps.some(({ ifname, ifalias }) => ifname === deviceName && ifalias === DEVICE_ALIAS)) return false
+  const isOwn = ({ ifalias, linkinfo }: LinkInfo) =>
+    ifalias === DEVICE_ALIAS || (replacesFlannel && linkinfo?.info_data?.id === vni)
+  if (!vteps.some((link) => link.ifname === deviceName && isOwn(link))) return false
   const overIpv6 = typeof underlayAddress === 'bigint'
   const other = vteps.find(({ ifname, linkinfo }) => {
     const { port: taken, local6 } = linkinfo?.info_data ?? {}

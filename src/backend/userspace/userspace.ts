@@ -42,6 +42,8 @@ import {
 import { RecentRejections, WorkerCounters } from './worker-counters.ts'
 
 export interface UserspaceOptions {
+  /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */
+  readonly replacesFlannel?: boolean
   readonly settings: OperatorSettings
   readonly tools: RouteTools
   /** Queues and sockets of a predecessor, and for a successor. Default: there is neither. */
@@ -109,7 +111,7 @@ export class UserspaceBackend implements TunnelBackend {
     refuseGroupPolicy(plan)
     await refuseNetworkOverlap(plan)
     try {
-      this.#replacesVtep = await findOwnVtep(plan)
+      this.#replacesVtep = await findOwnVtep(plan, this.#options.replacesFlannel)
       if (this.#replacesVtep) await this.#device.openTrial()
       else await this.#open(plan)
     } catch (error) {

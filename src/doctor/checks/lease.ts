@@ -57,8 +57,24 @@ function lease(facts: Facts): Finding[] {
   }
   if (node !== null && !hasAddress(facts, own.publicIp) && own.publicIp !== node.underlayAddress) {
     const message = `peers send to ${own.publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
-    found.push(note(message, 'this is correct behind NAT; otherwise leave --public-ip out'))
+    found.push(
+      note(
+        message,
+        `this is correct behind NAT; otherwise ${own.nodeName === undefined ? 'leave --public-ip out' : 'remove --public-ip or the annotation public-ip-overwrite'}`,
+      ),
+    )
+  } else if (
+    status.dataplane === 'userspace' &&
+    facts.links.readable &&
+    node !== null &&
+    own.publicIp !== node.underlayAddress
+  ) {
+    const message = `peers send to ${own.publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
+    const select = own.nodeName === undefined ? `--iface ${own.publicIp}` : 'the annotation node-public-ip'
+    found.push(error(message, `select that address with ${select}, and restart the daemon`))
   }
+  const unpublished = facts.view.alive ? status.conditions?.find(({ code }) => code === 'lease-unpublished') : undefined
+  if (unpublished !== undefined) found.push(error(unpublished.message, unpublished.remedy ?? ''))
   const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
   if (untunnelled !== undefined) found.push(warning(untunnelled.message, untunnelled.remedy ?? ''))
   return [...found, judgeExpiry(own, facts.now)]
@@ -67,7 +83,11 @@ function lease(facts: Facts): Finding[] {
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
 const LATE_MS = 30 * 60_000
 
-function judgeExpiry({ subnet, expiresAt, renewsAt, state }: NonNullable<DaemonStatus['lease']>, now: number): Finding {
+function judgeExpiry(
+  { subnet, expiresAt, renewsAt, state, nodeName }: NonNullable<DaemonStatus['lease']>,
+  now: number,
+): Finding {
+  if (nodeName !== undefined) return ok(`lease ${subnet}, the podCIDR of the Node ${nodeName}`)
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
   const remedy = 'restore the connection to the store, then restart the daemon'
@@ -167,6 +187,8 @@ const PLAIN_KEY = /^[\w./:&-]+$/
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
 function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
   const isPlain = PLAIN_KEY.test(key)
+  if (client === 'kubectl')
+    return `look at it: kubectl describe ${isPlain ? key : 'nodes'}; the daemon of a Node writes its annotations again`
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
   if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`
   if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`

@@ -1,7 +1,7 @@
 // Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
 import { formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
 import type { LinkInfo } from '../../host/ip.ts'
-import { type Check, type Facts, overlayNames } from '../facts.ts'
+import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { subnetOf } from '../path.ts'
 import { podsMasqueraded, podsOutside } from './flows.ts'
@@ -76,13 +76,17 @@ function subnetTwice(facts: Facts): Finding[] {
   return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]
 }
 
+function usesFlannel({ types }: CniConfig): boolean {
+  return types.includes('flannel') || types.includes('flannelette-cni')
+}
+
 function cniOrder({ cniConfigs }: Facts): Finding[] {
   if (cniConfigs === null) return []
   const [first] = cniConfigs
   if (first === undefined) return [note('the CNI directory contains no config: pods have no network yet')]
   const listed = cniConfigs.map(({ file, types }) => `${file} (${types.join(', ') || 'unreadable'})`).join(', then ')
-  if (first.types.includes('flannel')) return [ok(`CNI configs: ${listed}`)]
-  if (!cniConfigs.some(({ types }) => types.includes('flannel'))) {
+  if (usesFlannel(first)) return [ok(`CNI configs: ${listed}`)]
+  if (!cniConfigs.some(usesFlannel)) {
     return [note(`no CNI config uses the flannel plugin: ${listed}`)]
   }
   const message = `the first CNI config is not flannel's: ${listed}; pods get addresses of another plugin`

@@ -1,5 +1,5 @@
 // Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
-// name of a lab's host.
+// name of a Kubernetes Node or of a lab's host.
 import { containsAddress, formatPrefix, parseIpAddress, samePrefix } from '../../../dataplane/index.ts'
 import type { LeaseStatus } from '../../status/lease-status.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
@@ -18,16 +18,18 @@ export type Target =
 
 /** @returns `null` when the word is neither a name nor an address nor a subnet */
 export function findTarget(word: string, view: NodeView, names: NodeNames = new Map()): Target | null {
-  const text = names.get(word) ?? word
+  const { lease: own = null, leftOut = [], node } = view.status ?? {}
+  const named = [own, ...view.peers, ...leftOut].find((one) => one?.nodeName === word)
+  const text = named?.subnet ?? names.get(word) ?? word
   const address = parseIpAddress(text)
   const subnet = subnetOf(text)
-  const matches = (one: Subnets & { readonly publicIp: string; readonly publicIpv6?: string | null }): boolean => {
+  const matches = (one: Subnets & Pick<LeaseStatus, 'publicIp' | 'publicIpv6' | 'nodeName'>): boolean => {
+    if (named) return one === named
     if (one.publicIp === text || one.publicIpv6 === text) return true
     if (address !== null) return leaseSubnets(one).some((its) => containsAddress(its, address))
     return subnet !== null && leaseSubnets(one).some((its) => samePrefix(its, subnet))
   }
   if (address === null && subnet === null) return null
-  const { lease: own = null, leftOut = [], node } = view.status ?? {}
   if (own !== null && matches(own)) return { kind: 'self', lease: own }
   const peer = view.peers.find(matches)
   if (peer !== undefined) return { kind: 'peer', lease: peer }

@@ -57,6 +57,8 @@ export interface UnderlayRequest {
   readonly podPrefixes: readonly Prefix[]
   /** The addresses by which peers may know this node; empty for a new node. */
   readonly previous: readonly UnderlayAddress[]
+  /** Addresses of this host that the operator has put on the Kubernetes Node. Default: none. */
+  readonly annotated?: readonly UnderlayAddress[]
   /** A running node follows its address even to an interface that no flag names. Default: the node starts. */
   readonly isRunning?: boolean
 }
@@ -69,7 +71,8 @@ const NAMED_ADDRESSES = 3
 
 /**
  * Returns the first usable interface of `--iface`, `--iface-regex` and `--iface-can-reach`. Without these flags it is the
- * interface of the public address, else of the previous address, else of the default route.
+ * interface of the public address, else of the previous address, else of the default route. An annotated address
+ * precedes all of them, unless a flag sets the public address of its family.
  * @throws FlanneletteError `interface-unsuitable`; its remedy lists the usable interfaces
  */
 export function chooseUnderlay(
@@ -116,6 +119,11 @@ class Choice {
   #rulesOfFlags(): UnderlayRule[] {
     const { ifaces, ifaceRegexes, ifaceCanReach } = this.#options
     const { previous } = this.#request
+    const annotated = this.#published.find((one) => one !== this.#options.publicIp && one !== this.#options.publicIpv6)
+    if (annotated !== undefined) {
+      const name = typeof annotated === 'number' ? 'node-public-ip' : 'node-public-ipv6'
+      return [byLocalAddress(annotated, `annotation ${name} ${formatAddress(annotated)}`, this.#facts)]
+    }
     const rules = [
       ...ifaces.map((word) => byWord(word, this.#facts, previous)),
       ...ifaceRegexes.map((pattern) => byPattern(pattern, this.#families, this.#facts, previous)),
@@ -126,10 +134,13 @@ class Choice {
     return [byLocalAddress(address, `${publicAddressFlag(address)} ${formatAddress(address)}`, this.#facts)]
   }
 
-  /** The public addresses that flags set, of the needed families. */
+  /** The public addresses that flags or else annotations set, of the needed families. */
   get #published(): UnderlayAddress[] {
     const { publicIp, publicIpv6 } = this.#options
-    return this.#families.flatMap((family) => (family === 'inet' ? publicIp : publicIpv6) ?? [])
+    const annotated = (type: 'number' | 'bigint') => this.#request.annotated?.find((address) => typeof address === type)
+    return this.#families.flatMap(
+      (family) => (family === 'inet' ? (publicIp ?? annotated('number')) : (publicIpv6 ?? annotated('bigint'))) ?? [],
+    )
   }
 
   /** The interface that has the previous address, whether or not a rule proposes it. */

@@ -61,7 +61,6 @@ export class EtcdStore implements LeaseStore {
   readonly name: string
   readonly locations: readonly string[]
   readonly client: string
-  readonly renewal = 'by-margin'
   readonly remote = true
   readonly #prefix: string
   readonly #configKey: KeyRange

@@ -31,7 +31,6 @@ export class FileStore implements LeaseStore {
   readonly name: string
   readonly locations: readonly string[]
   readonly client = null
-  readonly renewal = 'by-margin'
   readonly remote = false
   readonly #directory: string
   readonly #options: StoreOptions

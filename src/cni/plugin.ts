@@ -1,0 +1,200 @@
+// The operations of the CNI plugin (CNI specification 1.1.0, section 2). Each one makes or finds the config of the delegate,
+// usually `bridge` with `host-local`, and runs it.
+import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
+import { findPlugin, runDelegate, withAttachmentLock } from './delegate.ts'
+import { delegateConfig, invalidConfig, readSubnetEnv, type SubnetEnv, UNKNOWN_NETWORK } from './delegate-config.ts'
+import {
+  type Attachment,
+  attachmentOf,
+  CNI_CODE,
+  CNI_VERSIONS,
+  type CniEnvironment,
+  CniError,
+  isJsonObject,
+  type JsonObject,
+  parseJsonObject,
+  requireVariable,
+} from './protocol.ts'
+import { SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'
+
+const DEFAULT_DATA_DIRECTORY = '/var/lib/cni/flannel'
+const VALID_ATTACHMENTS = 'cni.dev/valid-attachments'
+
+interface Invocation {
+  readonly environment: CniEnvironment
+  /** The plugin's own config. */
+  readonly own: JsonObject
+  readonly subnetFile: string
+  readonly saved: SavedConfigs
+}
+
+/** By `CNI_COMMAND`, with the version that introduced it. `run` resolves with the output. */
+const OPERATIONS = new Map<string, { readonly since: string; run(call: Invocation): Promise<string> }>([
+  ['ADD', { since: '0.1.0', run: add }],
+  ['DEL', { since: '0.1.0', run: (call) => del(call, attachmentOf(call.environment)) }],
+  ['CHECK', { since: '0.4.0', run: check }],
+  ['STATUS', { since: '1.1.0', run: status }],
+  ['GC', { since: '1.1.0', run: collectGarbage }],
+])
+
+/** Never rejects: a failure is the error object of the specification, with exit code 1. */
+export async function runPlugin(
+  environment: CniEnvironment,
+  readInput: () => string,
+): Promise<{ output: string; exitCode: number }> {
+  let own: JsonObject | null = null
+  const answer = (fields: JsonObject) =>
+    `${JSON.stringify({ cniVersion: own?.cniVersion ?? CNI_VERSIONS.at(-1), ...fields })}\n`
+  try {
+    own = parseJsonObject(readInput())
+    if (environment.CNI_COMMAND === 'VERSION')
+      return { output: answer({ supportedVersions: CNI_VERSIONS }), exitCode: 0 }
+    return { output: await runOperation(environment, own), exitCode: 0 }
+  } catch (error) {
+    const { code, message, details } =
+      error instanceof CniError ? error : new CniError(CNI_CODE.internal, String(error))
+    return { output: answer({ code, msg: message, ...(details === '' ? {} : { details }) }), exitCode: 1 }
+  }
+}
+
+function runOperation(environment: CniEnvironment, own: JsonObject | null): Promise<string> {
+  const command = environment.CNI_COMMAND ?? ''
+  const operation = OPERATIONS.get(command)
+  if (operation === undefined)
+    throw new CniError(CNI_CODE.invalidEnvironment, `CNI_COMMAND is unknown: ${JSON.stringify(command)}`)
+  if (own === null)
+    throw new CniError(CNI_CODE.undecodable, 'the network config on standard input is not a JSON object')
+  const version = textAt(own, 'cniVersion', '0.1.0')
+  const usable = CNI_VERSIONS.slice(CNI_VERSIONS.indexOf(operation.since))
+  if (!usable.includes(version)) {
+    throw new CniError(
+      CNI_CODE.incompatibleVersion,
+      `cannot run ${command} with cniVersion ${version}`,
+      `use one of ${usable.join(', ')}`,
+    )
+  }
+  const saved = new SavedConfigs(textAt(own, 'dataDir', DEFAULT_DATA_DIRECTORY))
+  return operation.run({ environment, own, saved, subnetFile: textAt(own, 'subnetFile', DEFAULT_SUBNET_FILE) })
+}
+
+function textAt(config: JsonObject, key: string, standard: string): string {
+  const value = config[key] || standard
+  if (typeof value === 'string') return value
+  throw invalidConfig(`"${key}" is not a string`)
+}
+
+/** The saved config stays after a failure, for the DEL that follows. */
+function add({ environment, own, subnetFile, saved }: Invocation): Promise<string> {
+  const attachment = attachmentOf(environment)
+  requireVariable(environment, 'CNI_NETNS')
+  const config = delegateConfig(own, readSubnetEnv(subnetFile))
+  findPlugin(String(config.type), environment)
+  return withAttachmentLock(attachment, (lock) => {
+    saved.write(attachment, config)
+    return runDelegate(config, environment, lock)
+  })
+}
+
+/** Without a saved config the delegate gets a new one: it may still hold an address and an interface. */
+function del(call: Invocation, attachment: Attachment): Promise<string> {
+  const { environment, saved } = call
+  return withAttachmentLock(attachment, async (lock) => {
+    const config = saved.read(attachment) ?? configForRemoval(call)
+    if (config !== null) await runDelegate(withResult(config, call.own), environment, lock)
+    saved.remove(attachment)
+    return ''
+  })
+}
+
+/** Returns `null` for an invalid config and a missing delegate, with which no ADD has begun. */
+function configForRemoval({ environment, own, subnetFile }: Invocation): JsonObject | null {
+  const network = orNull(() => readSubnetEnv(subnetFile)) ?? UNKNOWN_NETWORK
+  const config = orNull(() => delegateConfig(own, network))
+  return config !== null && orNull(() => findPlugin(String(config.type), environment)) !== null ? config : null
+}
+
+function orNull<T>(read: () => T): T | null {
+  try {
+    return read()
+  } catch {
+    return null
+  }
+}
+
+/** A result has the format of its version, which may have changed since the ADD. */
+function withResult(config: JsonObject, { prevResult, cniVersion }: JsonObject): JsonObject {
+  return prevResult && cniVersion === config.cniVersion ? { ...config, prevResult } : config
+}
+
+/** Also fails if the node has another subnet now: peers would not route to the pod. */
+async function check({ environment, own, subnetFile, saved }: Invocation): Promise<string> {
+  const attachment = attachmentOf(environment)
+  requireVariable(environment, 'CNI_NETNS')
+  const config = saved.read(attachment)
+  if (config === null)
+    throw new CniError(CNI_CODE.unknownContainer, `found no saved config of ${attachment.containerID}`)
+  const present = delegateConfig(own, readSubnetEnv(subnetFile))
+  const [before, now] = [config, present].map(({ ipam }) => JSON.stringify((ipam as JsonObject | undefined)?.ranges))
+  if (before !== now)
+    throw new CniError(
+      CNI_CODE.internal,
+      `the pod has an address of ${before}, the node has ${now}`,
+      'recreate the pod',
+    )
+  await runDelegate({ ...config, cniVersion: own.cniVersion, prevResult: withGateways(own.prevResult) }, environment)
+  return ''
+}
+
+/**
+ * Gives a route without a gateway that of its family, as the delegate did when it added the route: bridge 1.1 would look for a
+ * route without one.
+ */
+function withGateways(result: unknown): unknown {
+  if (!isJsonObject(result) || !Array.isArray(result.routes) || !Array.isArray(result.ips)) return result
+  const { ips, routes } = result
+  const gatewayOf = (dst: string) => ips.find(({ address }) => address.includes(':') === dst.includes(':'))?.gateway
+  return { ...result, routes: routes.map((route) => ({ gw: gatewayOf(route.dst), ...route })) }
+}
+
+async function status({ environment, own, subnetFile }: Invocation): Promise<string> {
+  let network: SubnetEnv
+  try {
+    network = readSubnetEnv(subnetFile)
+  } catch (error) {
+    const { message, details } = error as CniError
+    throw new CniError(CNI_CODE.notAvailable, message, details)
+  }
+  // The specification makes CNI_PATH optional here.
+  if (environment.CNI_PATH) await runDelegate(delegateConfig(own, network), environment)
+  return ''
+}
+
+/** Deletes the attachments of this network that the runtime does not list, continues after errors, and reports them all. */
+async function collectGarbage(call: Invocation): Promise<string> {
+  const { environment, own, saved } = call
+  // Go writes an empty list as null.
+  const valid = own[VALID_ATTACHMENTS] === null ? [] : own[VALID_ATTACHMENTS]
+  if (!Array.isArray(valid) || !valid.every(isJsonObject))
+    throw invalidConfig(`"${VALID_ATTACHMENTS}" is not a list of attachments`)
+  // flannel's plugin saves the config of any interface under the name that means eth0 here.
+  const isValid = ({ containerID, ifname }: Attachment) =>
+    valid.some((one) => one.containerID === containerID && (one.ifname === ifname || ifname === USUAL_INTERFACE))
+  const failures: CniError[] = []
+  const remember = (error: CniError) => void failures.push(error)
+  for (const stale of saved.list().filter((one) => !isValid(one) && saved.read(one)?.name === own.name)) {
+    const variables = {
+      CNI_COMMAND: 'DEL',
+      CNI_CONTAINERID: stale.containerID,
+      CNI_IFNAME: stale.ifname,
+      CNI_NETNS: '',
+    }
+    await del({ ...call, environment: { ...environment, ...variables } }, stale).catch(remember)
+  }
+  const config = delegateConfig(own, orNull(() => readSubnetEnv(call.subnetFile)) ?? UNKNOWN_NETWORK)
+  await runDelegate({ ...config, [VALID_ATTACHMENTS]: valid }, environment).catch(remember)
+  if (failures.length === 0) return ''
+  throw new CniError(
+    failures[0] instanceof CniError ? failures[0].code : CNI_CODE.internal,
+    failures.map(({ message }) => message).join('; '),
+  )
+}

@@ -1,0 +1,59 @@
+// The config that each attachment's delegate got, kept from before its ADD until its DEL has succeeded. The file of `eth0`
+// has the path and the content that flannel's plugin gives it, so that either plugin deletes the pods of the other.
+import { closeSync, existsSync, fsyncSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
+import { formatDelegateConfig } from './delegate-config.ts'
+import { type Attachment, CNI_CODE, CniError, type JsonObject, parseJsonObject } from './protocol.ts'
+
+export const USUAL_INTERFACE = 'eth0'
+
+export class SavedConfigs {
+  readonly #directory: string
+
+  constructor(directory: string) {
+    this.#directory = directory
+  }
+
+  /** Writes in place: a killed plugin leaves no temporary file, and `read` tolerates a part. @throws CniError */
+  write(attachment: Attachment, config: JsonObject): void {
+    const path = this.#pathOf(attachment)
+    try {
+      mkdirSync(this.#directory, { recursive: true, mode: 0o700 })
+      const fd = openOwnFile(path, 'overwrite', 0o600)
+      writeFileSync(fd, formatDelegateConfig(config))
+      fsyncSync(fd)
+      closeSync(fd)
+    } catch (error) {
+      throw new CniError(
+        CNI_CODE.ioFailure,
+        `cannot write ${path}: ${(error as Error).message}`,
+        'check the disk, or set "dataDir"',
+      )
+    }
+  }
+
+  /** Returns `null` if the file is missing, empty or cut off. */
+  read(attachment: Attachment): JsonObject | null {
+    try {
+      const config = parseJsonObject(readOwnFile(this.#pathOf(attachment)))
+      return typeof config?.type === 'string' ? config : null
+    } catch {
+      return null
+    }
+  }
+
+  remove(attachment: Attachment): void {
+    removeOwnFile(this.#pathOf(attachment))
+  }
+
+  list(): Attachment[] {
+    return (existsSync(this.#directory) ? readdirSync(this.#directory) : []).map((name) => {
+      const [, containerID = name, ifname = USUAL_INTERFACE] = /^([^@]+)@(.+)$/.exec(name) ?? []
+      return { containerID, ifname }
+    })
+  }
+
+  #pathOf({ containerID, ifname }: Attachment): string {
+    return `${this.#directory}/${containerID}${ifname === USUAL_INTERFACE ? '' : `@${ifname}`}`
+  }
+}

@@ -1,0 +1,50 @@
+// Options of the Kubernetes store: flannel's flags, and the variables by which a pod learns its node.
+import { usageError } from '../base/errors.ts'
+import type { FlagValues, GivenValue } from './flag-values.ts'
+
+export interface KubernetesOptions {
+  /** URL of the API server without a final slash; `null`: that of the kubeconfig, else of the pod's environment. */
+  readonly apiUrl: string | null
+  /** `null`: the pod's service account. */
+  readonly kubeconfigFile: string | null
+  /** What precedes the name of each annotation; ends with `/` or `-`. */
+  readonly annotationPrefix: string
+  readonly netConfigPath: string
+  /** True if the daemon sets the node condition `NetworkUnavailable` to false. */
+  readonly setsNodeCondition: boolean
+  /** `NODE_NAME`, else the pod whose `spec.nodeName` it is; `null` if the environment names neither. */
+  readonly node: string | { readonly namespace: string; readonly name: string } | null
+}
+
+/** @throws FlanneletteError `usage` */
+export function kubernetesOptions(values: FlagValues): KubernetesOptions {
+  const { NODE_NAME, POD_NAME, POD_NAMESPACE } = values.environment
+  const url = values.last('kube-api-url')
+  return {
+    apiUrl: url === null ? null : parseApiUrl(url),
+    kubeconfigFile: values.last('kubeconfig-file')?.text ?? null,
+    annotationPrefix: parseAnnotationPrefix(
+      values.text('kube-annotation-prefix'),
+      values.source('kube-annotation-prefix'),
+    ),
+    netConfigPath: values.text('net-config-path'),
+    setsNodeCondition: values.boolean('set-node-network-unavailable'),
+    node: NODE_NAME || (POD_NAME && POD_NAMESPACE ? { namespace: POD_NAMESPACE, name: POD_NAME } : null),
+  }
+}
+
+/** The message does not repeat the value, which may contain a password. */
+function parseApiUrl({ text }: GivenValue): string {
+  const url = /^https?:\/\//.test(text) && URL.canParse(text) ? new URL(text) : null
+  if (url !== null && url.username + url.password + url.search === '') return url.href.replace(/\/+$/, '')
+  throw usageError('--kube-api-url is not the URL of a server', 'give one as https://192.0.2.10:6443')
+}
+
+/** `org.com` gives `org.com/`, and `org.com/net` gives `org.com/net-`, as with flannel. */
+function parseAnnotationPrefix(text: string, source: string): string {
+  const withSlash = text.includes('/') ? text : `${text}/`
+  const prefix = /[/-]$/.test(withSlash) ? withSlash : `${withSlash}-`
+  if (/^[a-z0-9_-]+(?:\.[a-z0-9_-]+)+\/[a-z0-9_-]*$/.test(prefix)) return prefix
+  const remedy = 'give a domain in lower case, and optionally a name: example.org or example.org/net'
+  throw usageError(`${source} "${text}" is not a prefix of annotations`, remedy)
+}

@@ -1,0 +1,28 @@
+# The image of the DaemonSet. From the top of a clone:
+#   docker build -f docs/deploy/Dockerfile -t flannelette:0.2.0 .
+# package-lock.json pins the npm packages, and the tag pins Node.js.
+ARG BUILD_IMAGE=docker.io/library/node:22.20.0-bookworm
+ARG BASE_IMAGE=docker.io/library/debian:12-slim
+
+FROM ${BUILD_IMAGE} AS build
+WORKDIR /src
+COPY package.json package-lock.json ./
+RUN npm ci --ignore-scripts --no-audit --no-fund
+COPY . .
+RUN npm run dist -- --out /release \
+ && mkdir /tree && tar -xzf /release/*.tar.gz -C /tree --strip-components=1 \
+ && rm -r /tree/install /tree/share /tree/lib/systemd
+
+FROM ${BASE_IMAGE}
+RUN apt-get update \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+    iproute2 iptables nftables ethtool iputils-ping conntrack libpcap0.8 \
+ && rm -rf /var/lib/apt/lists/* \
+ && mkdir -p /opt/iptables-legacy \
+ && for name in iptables ip6tables; do for verb in '' -save -restore; do \
+      ln -s /usr/sbin/xtables-legacy-multi /opt/iptables-legacy/$name$verb; done; done
+COPY --from=build /tree /opt/flannelette
+COPY --chmod=755 docs/deploy/image-launcher.sh /usr/local/bin/flannelette
+ENV LANG=C.UTF-8
+ENTRYPOINT ["flannelette"]
+CMD ["--help"]

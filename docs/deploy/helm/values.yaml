@@ -1,0 +1,47 @@
+# With these values the chart gives the objects of ../kubernetes, without the namespace.
+image:
+  repository: flannelette
+  # Default: the version of the chart.
+  tag: ""
+imagePullSecrets: []
+
+# --cluster-cidr of kube-controller-manager, for each address family; "" disables the family.
+podCidr: 10.244.0.0/16
+podCidrv6: ""
+# "Backend" of the network config.
+backend:
+  Type: vxlan
+enableNFTables: false
+
+# Flags of `flannelette run` besides --kube-subnet-mgr and --healthz-port.
+args:
+  - --ip-masq
+healthzPort: 8081
+
+cni:
+  binDir: /opt/cni/bin
+  confDir: /etc/cni/net.d
+  # false keeps the plugin that the hosts have, for example on hosts without glibc.
+  installPlugin: true
+  config:
+    name: cbr0
+    cniVersion: 0.3.1
+    plugins:
+      - type: flannel
+        delegate:
+          hairpinMode: true
+          isDefaultGateway: true
+      - type: portmap
+        capabilities:
+          portMappings: true
+
+# true for container runtimes that do not let a container open /dev/net/tun.
+privileged: false
+resources:
+  requests:
+    cpu: 500m
+    memory: 160Mi
+nodeSelector:
+  kubernetes.io/os: linux
+tolerations:
+  - operator: Exists

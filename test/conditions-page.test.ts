@@ -29,7 +29,7 @@ describe('the conditions of a node', () => {
   })
 
   it('are each raised in some test', () => {
-    const tests = FILES.filter(({ path }) => /^test\/.*\.test\.ts$|^test\/support\/events\//.test(path))
+    const tests = FILES.filter(({ path }) => /^test\/.*\.test\.ts$|^test\/support\/scenarios\//.test(path))
     expect(CONDITION_CODES.filter((code) => !tests.some(({ text }) => text.includes(`'${code}'`)))).toEqual([])
   })
 })

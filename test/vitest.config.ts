@@ -1,5 +1,5 @@
 // How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
-// as well: measured (first, while the machine is at its quietest), uml and long.
+// as well: measured (first, while the machine is at its quietest), uml, k8s and long.
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
@@ -7,8 +7,9 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node'
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const NETNS = 'test/netns/**/*.test.ts'
 const UML = 'test/uml/**/*.test.ts'
+const K8S = 'test/k8s/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
-const NOT_UNIT = [NETNS, UML, MEASURED, ...LONG]
+const NOT_UNIT = [NETNS, UML, K8S, MEASURED, ...LONG]
 
 /** A file cannot share its process if it replaces modules or timers, or measures memory. */
 const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
@@ -33,6 +34,8 @@ const PROJECTS: Record<string, TestUserConfig> = {
   netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
   // A second kernel as a process, which is slow.
   uml: { include: [UML], maxWorkers: 1, testTimeout: 240_000, hookTimeout: 120_000 },
+  // A real API server for each file.
+  k8s: { include: [K8S], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 180_000 },
   // Minutes each: gigabytes, millions of packets, outages, whole matrices.
   long: { include: LONG, maxWorkers: 2, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.

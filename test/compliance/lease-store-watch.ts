@@ -45,27 +45,6 @@ export function watchRules(make: Make): void {
     for (const watcher of watchers) await watcher.stop()
   })
 
-  test('reports an expiry without any write', async () => {
-    const { clock, open } = make()
-    await open().acquire(request(B, '10.244.6.0/24'))
-    const watcher = follow(open(), clock)
-    expect(subnetsOf(await watcher.latest())).toEqual(['10.244.6.0/24'])
-    clock.suspend(LEASE_TTL_MS)
-    expect(subnetsOf(await watcher.latest())).toEqual([])
-    await watcher.stop()
-  })
-
-  test.each([-1, 1])('a step of the wall clock by %i year ends no lease and makes none live longer', async (years) => {
-    const { clock, open } = make()
-    const lease = await open().acquire(request(B, '10.244.6.0/24'))
-    clock.stepWall(years * 365 * LEASE_TTL_MS)
-    expect(await open().read(lease)).not.toBeNull()
-    await clock.advance(LEASE_TTL_MS - 1000)
-    expect(await open().read(lease)).not.toBeNull()
-    await clock.advance(2000)
-    expect(await open().read(lease)).toBeNull()
-  })
-
   test('loses no change that happens while the reader is busy', async () => {
     const { clock, open } = make()
     const end = new AbortController()
@@ -108,6 +87,29 @@ export function watchRules(make: Make): void {
   })
 }
 
+export function expiryRules(make: Make): void {
+  test('reports an expiry without any write', async () => {
+    const { clock, open } = make()
+    await open().acquire(request(B, '10.244.6.0/24'))
+    const watcher = follow(open(), clock)
+    expect(subnetsOf(await watcher.latest())).toEqual(['10.244.6.0/24'])
+    clock.suspend(LEASE_TTL_MS)
+    expect(subnetsOf(await watcher.latest())).toEqual([])
+    await watcher.stop()
+  })
+
+  test.each([-1, 1])('a step of the wall clock by %i year ends no lease and makes none live longer', async (years) => {
+    const { clock, open } = make()
+    const lease = await open().acquire(request(B, '10.244.6.0/24'))
+    clock.stepWall(years * 365 * LEASE_TTL_MS)
+    expect(await open().read(lease)).not.toBeNull()
+    await clock.advance(LEASE_TTL_MS - 1000)
+    expect(await open().read(lease)).not.toBeNull()
+    await clock.advance(2000)
+    expect(await open().read(lease)).toBeNull()
+  })
+}
+
 export function outageRules(make: Make): void {
   test('fails every call with a retryable error', async () => {
     const harness = make()
@@ -115,7 +117,8 @@ export function outageRules(make: Make): void {
     const lease = await store.acquire(request(A))
     harness.setOutage(true)
     const unreachable = { code: 'store-unreadable', retryable: true, exitCode: 1, remedy: expect.stringMatching(/./) }
-    await expect(store.readNetworkConfig()).rejects.toMatchObject(unreachable)
+    // The first call of a start.
+    await expect(store.readAssignment?.() ?? store.readNetworkConfig()).rejects.toMatchObject(unreachable)
     await expect(store.acquire(request(B))).rejects.toMatchObject(unreachable)
     await expect(store.renew(lease)).rejects.toMatchObject(unreachable)
     await expect(store.read(lease)).rejects.toMatchObject(unreachable)

@@ -16,24 +16,35 @@ import {
 } from '../support/etcd/store-harness.ts'
 import { ipv6TextOf, peerLease, prefixes } from '../support/host/peer-lease.ts'
 import { ipv6Rules } from './lease-store-ipv6.ts'
-import { outageRules, watchRules } from './lease-store-watch.ts'
+import { expiryRules, outageRules, watchRules } from './lease-store-watch.ts'
 
-export function leaseStoreCompliance(makeHarness: () => StoreHarness): void {
-  const make = () => {
+function configured(makeHarness: () => StoreHarness): Make {
+  return () => {
     const harness = makeHarness()
     harness.setConfig(CONFIG)
     return harness
   }
+}
+
+/** The rules that also hold where the cluster assigns subnets, and leases do not expire. */
+export function assignedStoreCompliance(makeHarness: () => StoreHarness): void {
+  const make = configured(makeHarness)
   describe('config', () => configRules(make))
   describe('the wait for a config', () => configWaitRules(make))
+  describe('watch', () => watchRules(make))
+  describe('an outage', () => outageRules(make))
+}
+
+export function leaseStoreCompliance(makeHarness: () => StoreHarness): void {
+  const make = configured(makeHarness)
+  assignedStoreCompliance(makeHarness)
   describe('acquire', () => acquireRules(make))
   describe('acquire with IPv6', () => dualStackRules(make))
   describe('without IPv4', () => ipv6Rules(make))
   describe('races', () => raceRules(make))
   describe('renew', () => renewRules(make))
   describe('release and read', () => releaseRules(make))
-  describe('watch', () => watchRules(make))
-  describe('an outage', () => outageRules(make))
+  describe('expiry', () => expiryRules(make))
 }
 
 function configRules(make: Make): void {

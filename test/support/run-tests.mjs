@@ -38,11 +38,11 @@ function parse(argv) {
       minutes: { type: 'string' },
     },
   })
-  const usual = values.all ? [...UNIT, 'measured', 'netns', 'uml', 'long'] : [...UNIT, 'netns']
+  const usual = values.all ? [...UNIT, 'measured', 'netns', 'uml', 'k8s', 'long'] : [...UNIT, 'netns']
   return {
     filters: positionals,
     root: values.root,
-    minutes: Number(values.minutes ?? (values.all ? 90 : 10)),
+    minutes: Number(values.minutes ?? (values.all ? 120 : 10)),
     projects: values.project ?? usual,
   }
 }

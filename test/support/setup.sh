@@ -2,16 +2,19 @@
 # Makes a fresh Debian ready: Debian packages, npm packages, build. First step of `npm run demo` (mode demo), of
 # `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
 # Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
-# all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures.
+# all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
+# `npm run test:k8s` mode k8s: as test, with programs that are built from Go modules.
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
 MODE=${1:-}
 NEED_NODE='20.19.0'
-# command:Debian package that brings it; the names are the same in Debian 12 and 13
+# command or path:Debian package that brings it; the names are the same in Debian 12 and 13
 DEMO_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping iperf3:iperf3 nft:nftables ethtool:ethtool'
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
+TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins"
+K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 LONG_COMMANDS='sockperf:sockperf nebula:nebula wireguard-go:wireguard-go wg:wireguard-tools'
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
@@ -160,10 +163,11 @@ make_clean_root() { # the packages of a plain debootstrap
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
+  k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS chromium:chromium pngquant:pngquant" ;;
-  all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | package | pictures | all' ;;
+  all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $LONG_COMMANDS" ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | package | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
@@ -179,4 +183,5 @@ install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | all) make_clean_root ;; esac
+case $MODE in k8s | all) bash test/support/kubernetes/build-tools.sh ;; esac
 build

@@ -8,16 +8,16 @@ import {
   shownValues,
   withoutFlagVariables,
 } from '../../../src/config/flag-values.ts'
+import { runOptions } from '../../../src/config/options.ts'
 import { flagValues, refusalOf } from '../../support/commands/operator-input.ts'
 
 const settingOf = (values: FlagValues, name: string) => values.settings.find(({ flag }) => flag.name === name)!
 
 /** A value that flag can have and that is not its default. */
 const OTHER: Readonly<Record<string, string>> = { text: 'other', list: 'other', integer: '7' }
-const ACCEPTED = FLAGS.filter(({ effect }) => effect !== 'kubernetes')
 
 describe('precedence', () => {
-  test.each(ACCEPTED.map((flag) => [flag.name, flag] as const))('of %s: flag, environment, default', (name, flag) => {
+  test.each(FLAGS.map((flag) => [flag.name, flag] as const))('of %s: flag, environment, default', (name, flag) => {
     const other = OTHER[flag.kind] ?? flag.choices?.[1] ?? String(flag.default !== 'true')
     const variable = `FLANNELETTE_${name.toUpperCase().replaceAll('-', '_')}`
     const [unset, environment, given] = [
@@ -65,14 +65,13 @@ describe('the error about a wrong value names its source', () => {
     ['a number too large', { FLANNELETTE_WORKERS: '17' }, /^FLANNELETTE_WORKERS=17 is out of range$/],
     ['a boolean', { FLANNELD_IP_MASQ: 'yes' }, /^FLANNELD_IP_MASQ=yes is neither true nor false$/],
     ['a choice', { FLANNELETTE_DRIVER: 'xdp' }, /^FLANNELETTE_DRIVER=xdp is not a choice$/],
-    ['a store of Kubernetes', { FLANNELD_KUBE_SUBNET_MGR: 'true' }, /^FLANNELD_KUBE_SUBNET_MGR is for .* Kubernetes/],
   ])('%s', (_, environment, message) => {
     expect(refusalOf(() => flagValues({}, environment)).message).toMatch(message)
   })
 
   test('flags of Kubernetes may say what is the default anyway', () => {
     const given = { 'kube-subnet-mgr': ['0'], 'set-node-network-unavailable': ['true'], 'kube-api-url': [''] }
-    expect(flagValues(given).notices).toEqual([])
+    expect(runOptions(flagValues(given)).notices).toEqual([])
   })
 })
 
@@ -167,10 +166,10 @@ test('a daemon of a lab does not inherit variables that were meant for another',
 
 test('flags of Kubernetes beside etcd have no effect, as with flanneld', () => {
   const given = { 'kube-api-url': ['http://a'], 'set-node-network-unavailable': ['false'] }
-  expect(flagValues(given, { FLANNELD_NET_CONFIG_PATH: '/x' }).notices).toEqual([
-    '--kube-api-url has no effect',
-    'FLANNELD_NET_CONFIG_PATH has no effect',
-    '--set-node-network-unavailable has no effect',
+  expect(runOptions(flagValues(given, { FLANNELD_NET_CONFIG_PATH: '/x' })).notices).toEqual([
+    '--kube-api-url has no effect without --kube-subnet-mgr',
+    'FLANNELD_NET_CONFIG_PATH has no effect without --kube-subnet-mgr',
+    '--set-node-network-unavailable has no effect without --kube-subnet-mgr',
   ])
 })
 

@@ -164,12 +164,6 @@ describe('renewal', () => {
     expect([log.of('store-call-failed').length, losses]).toEqual([1, []])
     expect(manager.lease).toEqual(await stored())
   })
-
-  test('a store that keeps leases by itself is never asked to renew', async () => {
-    const { clock, calls } = await makeManager({ replace: () => ({ renewal: 'never' }) })
-    await clock.advance(2 * LEASE_TTL_MS)
-    expect(renewalsOf(calls)).toEqual([])
-  })
 })
 
 describe('after a suspend', () => {

@@ -11,11 +11,12 @@ export interface Certificates {
   readonly unknown: TlsFiles
 }
 
-export function makeCertificates(directory: string): Certificates {
+/** `addresses`: further IP addresses of the server. */
+export function makeCertificates(directory: string, addresses: readonly string[] = []): Certificates {
   const ca = makeCa(directory, 'ca')
   const other = makeCa(directory, 'other')
   return {
-    server: issue(directory, 'server', ca, 'subjectAltName=IP:127.0.0.1,DNS:localhost'),
+    server: issue(directory, 'server', ca, ['subjectAltName=IP:127.0.0.1,DNS:localhost', ...addresses].join(',IP:')),
     client: issue(directory, 'client', ca, 'extendedKeyUsage=clientAuth'),
     unknown: issue(directory, 'unknown', other, 'extendedKeyUsage=clientAuth'),
   }

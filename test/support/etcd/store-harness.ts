@@ -46,11 +46,11 @@ export function request(publicIp: string, previous: string | null = null, config
 export type Make = () => StoreHarness
 
 /** Collects the news of a watch; `stop` ends it and returns their number. */
-export function collectNews(store: LeaseStore) {
+export function collectNews(store: LeaseStore, own?: Lease) {
   const end = new AbortController()
   const news: LeaseNews[] = []
   const done = (async () => {
-    for await (const item of store.watch(end.signal)) news.push(item)
+    for await (const item of store.watch(end.signal, own)) news.push(item)
   })()
   const stop = async (): Promise<number> => {
     end.abort()

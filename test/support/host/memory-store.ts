@@ -55,7 +55,6 @@ export class MemoryLeases implements PolledSource {
       name: 'memory',
       locations: ['memory'],
       client: null,
-      renewal: 'by-margin',
       remote: false,
       readNetworkConfig: async () => this.#readConfig(),
       awaitNetworkConfig: (signal) => awaitConfig(this, () => this.#config !== null, signal),

@@ -67,6 +67,7 @@ const LAYERS: readonly string[] = [
   'backend',
   'instances',
   'status',
+  'cni',
   'state',
   'host',
   'store',

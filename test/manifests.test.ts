@@ -1,0 +1,51 @@
+// The manifests against the API types of the Kubernetes client, and against this version. `npm run check:manifests`.
+import { readFileSync } from 'node:fs'
+import * as api from '@kubernetes/client-node/dist/gen/models/all.js'
+import { expect, test } from 'vitest'
+import { packageVersion } from '../src/base/version.ts'
+import { checkNetworkConfig } from '../src/config/check-network-config.ts'
+import { main } from '../src/main.ts'
+import { shippedObject, shippedObjects } from './support/kubernetes/objects.ts'
+import { ROOT } from './support/rules/source-tree.ts'
+
+/** Returns the paths in `value` that the type does not have, or has with another type. */
+function misfits(value: unknown, type: string, path = ''): string[] {
+  const item = /^Array<(.+)>$/.exec(type)?.[1]
+  if (item !== undefined)
+    return Array.isArray(value) ? value.flatMap((one, index) => misfits(one, item, `${path}[${index}]`)) : [path]
+  if (type === 'IntOrString') return typeof value === 'string' || Number.isInteger(value) ? [] : [path]
+  if (['string', 'number', 'boolean'].includes(type)) return typeof value === type ? [] : [path]
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return [path]
+  const ofMap = /^\{ \[key: string\]: (.+); \}$/.exec(type)?.[1]
+  const fields: readonly { baseName: string; type: string }[] = ofMap
+    ? []
+    : Reflect.get(api, type).getAttributeTypeMap()
+  return Object.entries(value).flatMap(([key, member]) => {
+    const memberType = ofMap ?? fields.find(({ baseName }) => baseName === key)?.type
+    return memberType === undefined ? [`${path}.${key}`] : misfits(member, memberType, `${path}.${key}`)
+  })
+}
+
+test.each(shippedObjects())('the $kind has only fields of its type', (object) => {
+  expect(misfits(object, `V1${object.kind}`)).toEqual([])
+})
+
+test('a misspelt field and a wrong type are found', () => {
+  const spec = { hostNetwork: 'true', containers: [{ comand: [] }], nodeSelector: { a: 1 } }
+  expect(misfits(spec, 'V1PodSpec')).toEqual(['.hostNetwork', '.containers[0].comand', '.nodeSelector.a'])
+})
+
+test('the daemon accepts the shipped flags and network config without a notice', async () => {
+  const [{ args }] = shippedObject('DaemonSet').spec.template.spec.containers
+  let output = ''
+  await main(['config', 'show', '-o', 'json', ...args], { out: (text) => (output += text), err: expect.unreachable })
+  expect(JSON.parse(output).notices).toEqual([])
+  expect(checkNetworkConfig(shippedObject('ConfigMap').data['net-conf.json']).findings).toEqual([])
+})
+
+test.each(['kubernetes/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])('%s names this version', (file) => {
+  const found = readFileSync(`${ROOT}/docs/deploy/${file}`, 'utf8').matchAll(
+    /(?:flannelette:|^(?:appV|v)ersion: )(\S+)/gm,
+  )
+  expect(new Set([...found].map(([, version]) => version))).toEqual(new Set([packageVersion()]))
+})

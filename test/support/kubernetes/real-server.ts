@@ -1,0 +1,88 @@
+// kube-apiserver on a real etcd, and the other programs of build-tools.sh. No kubelet and no controller runs.
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, writeFileSync } from 'node:fs'
+import { expect, vi } from 'vitest'
+import { EtcdServer } from '../etcd/etcd-server.ts'
+import { ADMIN_TOKEN, DAEMON_TOKEN } from './api-model.ts'
+import { type ApiServer, type ServerFiles, type ServerProcess, serverUnderTest } from './api-server.ts'
+
+const TOOLS = '/var/cache/flannelette-test/kubernetes'
+const RBAC = '/apis/rbac.authorization.k8s.io/v1'
+const PATIENT = { timeout: 120_000, interval: 100 }
+
+export function realServerUnderTest(): () => ApiServer {
+  const whyNot = `kube-apiserver is not in ${TOOLS}; install Go, and npm run test:k8s builds it`
+  return serverUnderTest(realServer, existsSync(`${TOOLS}/versions`) ? undefined : whyNot)
+}
+
+/** Runs kubectl or helm as an administrator, and returns its output. */
+export function runTool(server: ApiServer, program: 'kubectl' | 'helm', words: readonly string[], input = ''): string {
+  const env = { ...process.env, HOME: server.files.directory, KUBECONFIG: server.kubeconfig(undefined, ADMIN_TOKEN) }
+  return execFileSync(`${TOOLS}/${program}`, words, { encoding: 'utf8', env, input, stdio: 'pipe' })
+}
+
+function serverArguments({ directory, port, tls }: ServerFiles, etcdUrl: string): string[] {
+  writeFileSync(`${directory}/tokens.csv`, `${ADMIN_TOKEN},admin,admin,system:masters\n${DAEMON_TOKEN},daemon,daemon\n`)
+  const flags = {
+    'etcd-servers': etcdUrl,
+    'bind-address': '127.0.0.1',
+    'secure-port': port,
+    'advertise-address': '192.0.2.101',
+    'tls-cert-file': tls.cert,
+    'tls-private-key-file': tls.key,
+    'token-auth-file': `${directory}/tokens.csv`,
+    'authorization-mode': 'RBAC',
+    'service-account-issuer': 'https://test',
+    'service-account-key-file': tls.cert,
+    'service-account-signing-key-file': tls.key,
+    'service-cluster-ip-range': '10.96.0.0/16',
+    'allow-privileged': true,
+    // No controller creates the service account of a namespace.
+    'disable-admission-plugins': 'ServiceAccount',
+  }
+  return Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
+}
+
+function realServer(files: ServerFiles): ServerProcess {
+  let etcd: EtcdServer | undefined
+  let child: ChildProcess | undefined
+  const stop = async () => {
+    if (child?.kill('SIGKILL')) await once(child, 'exit')
+    child = undefined
+  }
+  return {
+    async start(server) {
+      etcd ??= await EtcdServer.start()
+      child ??= spawn(`${TOOLS}/kube-apiserver`, serverArguments(files, etcd.url), { stdio: 'ignore' })
+      await vi.waitFor(async () => expect((await server.open('GET', '/readyz')).resume().statusCode).toBe(200), PATIENT)
+    },
+    stop,
+    async close() {
+      await stop()
+      await etcd?.stop()
+    },
+    async setRules(rules, server) {
+      const metadata = { name: 'daemon' }
+      const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'daemon' }
+      await server.call('POST', `${RBAC}/clusterrolebindings`, {
+        metadata,
+        roleRef,
+        subjects: [{ kind: 'User', name: 'daemon' }],
+      })
+      await server.call('PUT', `${RBAC}/clusterroles/daemon`, {
+        metadata,
+        rules: rules.map((rule) => ({ apiGroups: [''], ...rule })),
+      })
+      // The authorizer reads a cache.
+      const review = { spec: { namespace: 'default' } }
+      const granted = async () => {
+        const { status } = await server.call('POST', '/apis/authorization.k8s.io/v1/selfsubjectrulesreviews', review, {
+          token: DAEMON_TOKEN,
+        })
+        return status.resourceRules.filter(({ apiGroups }: { apiGroups: string[] }) => apiGroups.includes(''))
+      }
+      await vi.waitFor(async () => expect(await granted()).toMatchObject([...rules]), PATIENT)
+    },
+  }
+}

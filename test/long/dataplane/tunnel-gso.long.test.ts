@@ -9,6 +9,7 @@ import { run } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { countingBytes, fromTun, superFromTun, type TcpOptions, tcpPacket } from '../../support/engine/packets.ts'
 import { packetsOf } from '../../support/engine/resplit.ts'
+import { ip } from '../../support/host/own-namespace.ts'
 import { Capture } from '../../support/lab/capture.ts'
 import {
   flannelette,
@@ -164,7 +165,7 @@ test('an interface on which the socket is faster does not use the TAP', async ()
 test('a transfer survives a takeover, and no TAP survives its daemon', async () => {
   const [host, peer] = twoHosts()
   const before = networkStateOf(host)
-  const taps = () => networkStateOf(host).links.filter((name) => name?.startsWith('flannel-gso'))
+  const taps = () => ip('-n', host.namespace, 'link', 'show').match(/flannel-gso\d+/g) ?? []
   const [first, other] = await runDaemons([host, peer], ['--tunnel-gso'])
   const receiver = { ...peer, address: other!.overlayAddress }
   const transfer = await startTransfer(host, receiver, { mebibytes: 64, seconds: 3, held: true })

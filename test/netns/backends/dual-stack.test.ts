@@ -183,7 +183,7 @@ describe('hosts with a tunnel of each family', () => {
   })
 
   test('have one status: peers with both addresses, counters of both devices', async () => {
-    await lab().pingAll() // makes the peers active
+    for (const family of [4, 6] as const) await lab().pingAll({ family }) // makes both tunnels to each peer active
     await eventually(() => {
       const { peers } = statusOf(lab(), 'host1')
       expect(peers.map(({ publicIp, publicIpv6, state }) => [publicIp, publicIpv6, state])).toEqual([

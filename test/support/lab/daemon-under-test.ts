@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { setImmediate as immediate } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
+import { TAP_PREFIX } from '../../../src/backend/userspace/tunnel-gso-obstacles.ts'
 import { withRemedy } from '../../../src/base/errors.ts'
 import { inNamespace } from '../../../src/host/command.ts'
 import { mainProgram } from '../../../src/lab/daemon-process.ts'
@@ -16,6 +17,13 @@ import { temporaryDirectory } from '../host/temporary-directory.ts'
 export const CONFIG = { Network: '10.244.0.0/16', Backend: { Type: 'vxlan', VNI: 1 } }
 /** Flags for every daemon under test, from the variable of this name: `DAEMON_FLAGS=--tunnel-gso npm test -- FILE`. */
 export const DAEMON_FLAGS: readonly string[] = process.env.DAEMON_FLAGS?.match(/\S+/g) ?? []
+
+/** Returns whether a log line only says that one of DAEMON_FLAGS does not apply to this daemon. */
+export function isAboutAddedFlag(line: string): boolean {
+  const names = DAEMON_FLAGS.map((flag) => flag.replace(/^--|=.*/g, ''))
+  return names.some((name) => line.includes(`"--${name} has no effect`) || line.includes(`"${name} is not used: `))
+}
+
 /** A start takes seconds on a busy machine. */
 const READY_LIMIT_MS = 60_000
 
@@ -117,7 +125,7 @@ export class RunningDaemon {
   /** Warnings and errors of the log, without the one about a missing module of this machine's kernel. */
   get warnings(): string[] {
     const lines = this.#output.split('\n').filter((line) => /^\{"level":"(warn|error)"/.test(line))
-    return lines.filter((line) => !line.includes('"event":"bridge-netfilter-missing"'))
+    return lines.filter((line) => !line.includes('"event":"bridge-netfilter-missing"') && !isAboutAddedFlag(line))
   }
 
   get status(): DaemonStatus | null {
@@ -193,12 +201,13 @@ export function linkKindOf({ namespace }: Host, device = 'flannel.1'): { readonl
 
 /**
  * Devices, addresses, IPv4 routes and subnet.env of a host. Operational states are left out: a device that was just made
- * does not have its own yet.
+ * does not have its own yet. So is the TAP of a `--tunnel-gso` in DAEMON_FLAGS, which belongs to a process.
  */
 export function networkStateOf(host: Host) {
   const lines = (...args: string[]) => {
     const states = / (UNKNOWN|UP|DOWN|LOWERLAYERDOWN|linkdown)\b/g
-    return linesOf(ip('-n', host.namespace, ...args).replace(states, ''))
+    const isOfAddedTap = (line: string) => DAEMON_FLAGS.includes('--tunnel-gso') && line.startsWith(TAP_PREFIX)
+    return linesOf(ip('-n', host.namespace, ...args).replace(states, '')).filter((line) => !isOfAddedTap(line))
   }
   return {
     links: lines('-br', 'link', 'show').map((line) => line.split(' ')[0] ?? ''),

@@ -10,7 +10,7 @@ import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
 import { ip, linesOf } from '../host/own-namespace.ts'
-import { DAEMON_FLAGS } from './daemon-under-test.ts'
+import { DAEMON_FLAGS, isAboutAddedFlag } from './daemon-under-test.ts'
 
 /** Longest wait for something that a daemon writes once a second. */
 const STATUS_LIMIT_MS = 15_000
@@ -163,7 +163,7 @@ export function eventsOf(lab: Lab, host: string): string[] {
 
 /** Records above the level `info`. */
 export function warningsOf(lab: Lab, host: string) {
-  return logOf(lab, host).filter(({ level }) => level !== 'info')
+  return logOf(lab, host).filter((record) => record.level !== 'info' && !isAboutAddedFlag(JSON.stringify(record)))
 }
 
 /** Kills a daemon with SIGKILL; only the caller starts it again. */

@@ -40,7 +40,7 @@ export function nodeLifeScenarios(server: Server): void {
     expect(await commandOn(first, 'ping', 'node2', '-c', '1')).toMatchObject({ exitCode: 0 })
     expect((await commandOn(first, 'ping', 'bare')).output).toContain('kubectl describe node bare')
     expect((await commandOn(first, 'doctor', '-v')).output).toContain('the podCIDR of the Node node1')
-    if (!process.env.DAEMON_FLAGS) expect(one.warnings).toEqual([])
+    expect(one.warnings).toEqual([])
   })
 
   test('a node waits for its podCIDR without device and subnet.env, and doctor names the flag', async () => {

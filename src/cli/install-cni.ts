@@ -1,9 +1,9 @@
 // `flannelette install-cni`: puts the CNI plugin on a host that may have no Node.js (docs/decisions/0061-cni-plugin.md).
-import { readFileSync } from 'node:fs'
+import { chmodSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { usageError } from '../base/errors.ts'
-import { fileProblem } from '../base/own-file.ts'
+import { fileProblem, kindAt } from '../base/own-file.ts'
 import { mainProgram } from '../lab/daemon-process.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
@@ -11,7 +11,11 @@ import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 /** The copy of Node.js beside the plugin. */
 const RUNTIME = '.flannelette-node'
 /** A shell runs the second line, and Node.js reads it as a string and a comment. */
-const LAUNCHER = `#!/bin/sh\n':' //; NODE_OPTIONS= NODE_EXTRA_CA_CERTS= exec "\${0%/*}/${RUNTIME}" "$0"\n`
+const LAUNCHER = `#!/bin/sh\n':' //; ${[
+  'self=$0',
+  '[ ! -L "$0" ] || self=$(readlink -f "$0")',
+  `NODE_OPTIONS= NODE_EXTRA_CA_CERTS= exec "\${self%/*}/${RUNTIME}" "$self"`,
+].join('; ')}\n`
 
 export function installCniCommand({ out }: Writers): CliCommand {
   return new CliCommand('install-cni')
@@ -26,18 +30,17 @@ export function installCniCommand({ out }: Writers): CliCommand {
       const runtime = join(dirname(plugin), RUNTIME)
       const script = readFileSync(join(dirname(mainProgram()), 'flannelette-cni.cjs'), 'utf8')
       install(runtime, readFileSync(process.execPath))
-      install(
-        plugin,
-        script.replace(/^#!.*\n/, () => LAUNCHER),
-      )
+      install(plugin, Buffer.from(script.replace(/^#!.*\n/, () => LAUNCHER)))
       out(resultText(output, { plugin, runtime }, `installed ${plugin} and ${runtime}\n`))
     })
 }
 
 /** A runtime that starts the plugin meanwhile gets the old file or the new one. */
-function install(path: string, content: string | Uint8Array): void {
+function install(path: string, content: Buffer): void {
   try {
-    writeFileAtomically(path, content, { mode: 0o755, durable: true })
+    // The pod of the daemon installs it at each start.
+    if (kindAt(path) === 'regular file' && content.equals(readFileSync(path))) chmodSync(path, 0o755)
+    else writeFileAtomically(path, content, { mode: 0o755, durable: true })
   } catch (error) {
     throw usageError(`${path} cannot be written: ${fileProblem(error)}`, 'run it as root, or give another path')
   }

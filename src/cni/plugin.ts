@@ -1,5 +1,6 @@
 // The operations of the CNI plugin (CNI specification 1.1.0, section 2). Each one makes or finds the config of the delegate,
 // usually `bridge` with `host-local`, and runs it.
+import { isDeepStrictEqual } from 'node:util'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from './delegate.ts'
 import { delegateConfig, invalidConfig, readSubnetEnv, type SubnetEnv, UNKNOWN_NETWORK } from './delegate-config.ts'
@@ -100,10 +101,22 @@ function del(call: Invocation, attachment: Attachment): Promise<string> {
   const { environment, saved } = call
   return withAttachmentLock(attachment, async (lock) => {
     const config = saved.read(attachment) ?? configForRemoval(call)
-    if (config !== null) await runDelegate(withResult(config, call.own), environment, lock)
+    const run = (one: JsonObject) => runDelegate(withResult(one, call.own), environment, lock)
+    if (config !== null) await run(config).catch((error: CniError) => run(correctedConfig(call, config, error)))
     saved.remove(attachment)
     return ''
   })
+}
+
+/**
+ * A delegate that refused a config in ADD refuses it in DEL as well. Returns the config that the operator has set since.
+ * @throws `error` unless that is another config for the same delegate
+ */
+function correctedConfig({ own, subnetFile }: Invocation, failed: JsonObject, error: CniError): JsonObject {
+  const config =
+    error.code === CNI_CODE.tryAgainLater ? null : orNull(() => delegateConfig(own, readSubnetEnv(subnetFile)))
+  if (config === null || config.type !== failed.type || isDeepStrictEqual(config, failed)) throw error
+  return config
 }
 
 /** Returns `null` for an invalid config and a missing delegate, with which no ADD has begun. */

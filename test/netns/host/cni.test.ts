@@ -1,6 +1,6 @@
 // The CNI plugin as a process, with the reference plugins bridge and host-local.
 import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { ip, linesOf, ownNamespace } from '../../support/host/own-namespace.ts'
@@ -39,6 +39,21 @@ test('50 pods are added and deleted in parallel, reach a pod of another host, an
   await Promise.all([...pods, ...pods.slice(0, 5)].map((pod) => callPlugin({ ...here!, pod, command: 'DEL' })))
   expect(here!.leftovers()).toEqual([])
 })
+
+test.for([{ cniVersion: '1.1.0', ipam: { type: 'absent' } }, { delegate: { mtu: '1400' } }])(
+  'a DEL succeeds once %j is corrected',
+  async (wrong) => {
+    const network = networkOn({ namespace: ownNamespace() })
+    const call = { ...network, pod: ownNamespace() }
+    for (const command of ['ADD', 'DEL']) {
+      await expect(callPlugin({ ...call, command, config: { ...network.config, ...wrong } })).rejects.toThrow(
+        'bridge: ',
+      )
+    }
+    await callPlugin({ ...call, command: 'DEL' })
+    expect(network.leftovers()).toEqual([])
+  },
+)
 
 test('a DEL waits for the delegate of a killed ADD', async () => {
   const network = networkOn({ namespace: ownNamespace() })
@@ -83,7 +98,8 @@ test('the installed plugin needs no Node.js, and its DEL frees an address withou
   expect(
     execFileSync(plugin, { env: { CNI_COMMAND: 'VERSION', PATH: '/nowhere' }, input: '{}', encoding: 'utf8' }),
   ).toContain('"1.1.0"')
-  const call = { ...network, plugin, pod: ownNamespace() }
+  symlinkSync(plugin, `${network.directory}/link`)
+  const call = { ...network, plugin: `${network.directory}/link`, pod: ownNamespace() }
   expect(await addPod(call)).toBe('10.1.17.2')
   execFileSync('rm', ['-r', network.config.dataDir, network.config.subnetFile])
   await callPlugin({ ...call, command: 'DEL' })

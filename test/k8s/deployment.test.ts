@@ -24,6 +24,16 @@ const render = (...values: string[]) =>
     ...values.map((value) => `--set=${value}`),
   ])
 
+test('helm installs and uninstalls the chart', () => {
+  const helm = (...words: string[]) => runTool(server(), 'helm', [...words, '-n', 'kube-flannel'])
+  const daemonSets = () => runTool(server(), 'kubectl', ['get', 'daemonsets', '-A', '-o', 'name'])
+  runTool(server(), 'kubectl', ['apply', '-f', `${MANIFESTS}/namespace.yaml`])
+  helm('install', 'flannelette', `${MANIFESTS}/../helm`, '--set=updateStrategy=OnDelete')
+  expect(daemonSets()).toContain('kube-flannel-ds')
+  helm('uninstall', 'flannelette')
+  expect(daemonSets()).toBe('')
+})
+
 test('the chart gives the manifests by default', () => {
   const comparable = (objects: ApiObject[]) =>
     objects

@@ -17,6 +17,8 @@ enableNFTables: false
 args:
   - --ip-masq
 healthzPort: 8081
+# RollingUpdate replaces one pod at a time; with OnDelete the operator deletes each pod.
+updateStrategy: RollingUpdate
 
 cni:
   binDir: /opt/cni/bin

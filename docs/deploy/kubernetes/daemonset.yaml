@@ -119,6 +119,8 @@ spec:
               mountPath: /run/flannel
             - name: instances
               mountPath: /run/flannelette
+            - name: tmp
+              mountPath: /tmp
             - name: state
               mountPath: /var/lib/flannelette
             - name: tun
@@ -138,6 +140,8 @@ spec:
             path: /run/flannel
             type: DirectoryOrCreate
         - name: instances
+          emptyDir: {}
+        - name: tmp
           emptyDir: {}
         # With the last leases a restarted daemon forwards while the API server is down.
         - name: state

@@ -6,10 +6,11 @@ metadata:
   labels:
     k8s-app: flannel
 ---
+# Not named as flannel's role, which has a verb more and must stay while a flanneld runs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: flannel
+  name: flannelette
   labels:
     k8s-app: flannel
 rules:
@@ -25,13 +26,13 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: flannel
+  name: flannelette
   labels:
     k8s-app: flannel
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: flannel
+  name: flannelette
 subjects:
   - kind: ServiceAccount
     name: flannel

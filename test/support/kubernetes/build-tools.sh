@@ -8,7 +8,7 @@ HELM=3.19.0
 # test/support/kubernetes/real-server.ts has the same path.
 TOOLS=/var/cache/flannelette-test/kubernetes
 
-wanted="kubernetes 1.$KUBERNETES, helm $HELM"
+wanted="Kubernetes 1.$KUBERNETES, helm $HELM"
 [ "$(cat "$TOOLS/versions" 2>/dev/null)" != "$wanted" ] || exit 0
 if ! command -v go >/dev/null; then
   echo 'setup: no go: the tests with a real API server are left out' >&2
@@ -27,6 +27,6 @@ for module in $(awk '$1 ~ /^k8s.io\// && $2 == "v0.0.0" { print $1 }' "$definiti
   go mod edit -replace "$module=$module@v0.$KUBERNETES"
 done
 go mod edit -require "k8s.io/kubernetes@v1.$KUBERNETES"
-go build -ldflags '-s -w' -o "$TOOLS/" k8s.io/kubernetes/cmd/{kube-apiserver,kubectl}
+go build -ldflags "-s -w -X k8s.io/component-base/version.gitVersion=v1.$KUBERNETES" -o "$TOOLS/" k8s.io/kubernetes/cmd/{kube-apiserver,kubectl}
 GOFLAGS='' GOBIN=$TOOLS go install -ldflags '-s -w' "helm.sh/helm/v3/cmd/helm@v$HELM"
 echo "$wanted" >"$TOOLS/versions"

@@ -11,9 +11,11 @@ spec:
     matchLabels:
       app: flannel
   updateStrategy:
-    type: RollingUpdate
+    type: {{ .Values.updateStrategy }}
+    {{- if eq .Values.updateStrategy "RollingUpdate" }}
     rollingUpdate:
       maxUnavailable: 1
+    {{- end }}
   minReadySeconds: 5
   template:
     metadata:
@@ -124,6 +126,8 @@ spec:
               mountPath: /run/flannel
             - name: instances
               mountPath: /run/flannelette
+            - name: tmp
+              mountPath: /tmp
             - name: state
               mountPath: /var/lib/flannelette
             - name: tun
@@ -142,6 +146,8 @@ spec:
             path: /run/flannel
             type: DirectoryOrCreate
         - name: instances
+          emptyDir: {}
+        - name: tmp
           emptyDir: {}
         - name: state
           hostPath:

@@ -58,9 +58,15 @@ export function collide({ tunnels }: Lease, subnets: LeaseKey): boolean {
   return tunnels.some((tunnel) => subnets.some((subnet) => overlaps(tunnel.subnet, subnet)))
 }
 
-/** By address, larger prefixes first, then by revision: the order of every list of leases. */
+/** By address, larger prefixes first, then by precedence: the order of every list of leases. */
 export function inAddressOrder(a: Lease, b: Lease): number {
-  return bySubnet(a, b) || a.revision - b.revision
+  return bySubnet(a, b) || byPrecedence(a, b)
+}
+
+/** The lease that wins a conflict is last: the later one. Names decide between Nodes, whose revisions differ by reader. */
+export function byPrecedence(a: Lease, b: Lease): number {
+  if (a.nodeName === b.nodeName) return a.revision - b.revision
+  return (a.nodeName ?? '') < (b.nodeName ?? '') ? -1 : 1
 }
 
 function bySubnet(a: Lease, b: Lease): number {

@@ -255,20 +255,22 @@ export class LeaseManager {
     }
   }
 
-  async #receive({ leases, revision, unreadable, restored, isReassigned }: Snapshot): Promise<void> {
+  async #receive({ leases, revision, unreadable, restored, assigned }: Snapshot): Promise<void> {
     const { store, log } = this.#options
     this.#unreadable.replace(unreadable)
     if (restored !== undefined) {
       log.warn('store-restored', `the store was restored or replaced (${restored}): read all leases again`)
     }
-    const inSnapshot = leaseFor(leases, this.lease)
+    const found = leaseFor(leases, this.lease)
+    // Another Node with the same podCIDR does not take the subnet from a Node that still has it.
+    const inSnapshot = assigned !== undefined && found?.nodeName !== this.lease.nodeName ? null : found
     // A snapshot from before the reconnection, or from before our last write, does not show the current own key.
     const isOutdated = revision < this.lease.revision
     const mustRead = isOutdated || this.#store?.reachable === false
     const seen = mustRead ? await this.#call(store.read(this.lease)) : inSnapshot
     const isUnreadable = unreadable.some(({ key }) => key !== null && hasKey(this.lease, key))
-    // The write finds the conflict, unless the snapshot is out of date.
-    if (isReassigned) await this.#writeBack(this.lease)
+    // The snapshot may be older than the lease. The store reads the Node before it writes, and reports a real loss.
+    if (assigned !== undefined && !hasKey(this.lease, assigned)) await this.#writeBack(this.lease)
     else if (isUnreadable && (seen === null || !isOutdated)) await this.#replaceUnreadable(seen ?? inSnapshot, revision)
     else if (seen === null && restored !== undefined) await this.#writeBack(this.lease)
     else await this.#validate(seen, revision)

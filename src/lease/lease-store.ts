@@ -45,8 +45,8 @@ export type LeaseNews =
       readonly unreadable: readonly UnreadableEntry[]
       /** In the first snapshot of a store that was restored from a backup or replaced: the evidence, as a clause. */
       readonly restored?: string
-      /** True if the cluster has assigned other subnets to this node than those of the watch's own lease. */
-      readonly isReassigned?: boolean
+      /** The subnets that the cluster assigns to the node of the watch's own lease; absent without any. */
+      readonly assigned?: LeaseKey | undefined
     }
   | { readonly type: 'disconnected'; readonly error: FlanneletteError }
 

@@ -17,7 +17,7 @@ import {
   type UnderlayAddress,
 } from '../../dataplane/index.ts'
 import { sanitize } from '../base/text.ts'
-import { byAddress, sortedLeases } from './diff.ts'
+import { byAddress, byPrecedence, sortedLeases } from './diff.ts'
 import {
   identityInWords,
   identityOf,
@@ -213,8 +213,11 @@ function isCarriedByIpv4(lease: Lease): boolean {
 }
 
 function superseded(lease: Lease, winner: Lease, subnet: string): LeftOutPeer {
-  const holder = identityInWords(winner.attributes)
-  return { lease, subnet, reason: 'superseded', detail: `${holder} holds a later lease for this subnet` }
+  const detail =
+    winner.nodeName === undefined
+      ? `${identityInWords(winner.attributes)} holds a later lease for this subnet`
+      : `the Node ${winner.nodeName} has the same podCIDR`
+  return { lease, subnet, reason: 'superseded', detail }
 }
 
 /** Returns the unusable tunnels of the candidates; the reasons for IPv6 tunnels are added to `leftOut`. */
@@ -239,7 +242,7 @@ function unusableTunnels(
         continue
       }
       const rival = holders.get(subnet)
-      const isLater = rival === undefined || rival.lease.revision <= lease.revision
+      const isLater = rival === undefined || byPrecedence(rival.lease, lease) <= 0
       if (isLater) holders.set(subnet, { lease, tunnel })
       if (rival === undefined) continue
       const [loser, winner] = isLater ? [rival, { lease, tunnel }] : [{ lease, tunnel }, rival]
@@ -308,6 +311,6 @@ function overlapping(claims: readonly Claim[]): LeaseConflict[] {
 export function describeConflict({ a, b }: LeaseConflict): string {
   const one = formatPrefix(a.subnet)
   const other = formatPrefix(b.subnet)
-  const owners = [a, b].map(({ lease }) => identityInWords(lease.attributes))
+  const owners = [a, b].map(({ lease }) => lease.nodeName ?? identityInWords(lease.attributes))
   return `${one} of ${owners[0]} and ${other} of ${owners[1]} ${one === other ? 'are the same subnet' : 'overlap'}`
 }

@@ -26,6 +26,7 @@ import {
 import { publishedFiles } from '../state/published-subnet.ts'
 import { API_SOCKET, STATUS_FILE, StateDirectory, WEB_URL_FILE } from '../state/state-directory.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
+import type { DaemonStatus } from '../status/daemon-status.ts'
 
 export interface CleanupOptions {
   readonly subnetFile: string
@@ -188,10 +189,11 @@ function daemonRunningError(pid: number | null): FlanneletteError {
   })
 }
 
+/** Returns `null` also for a daemon in a container, whose pid is that of another process here. */
 function pidIn(stateDirectory: string): number | null {
   try {
-    const { pid } = JSON.parse(readOwnFile(`${stateDirectory}/${STATUS_FILE}`)) as { readonly pid?: unknown }
-    return typeof pid === 'number' ? pid : null
+    const { pid, launch } = JSON.parse(readOwnFile(`${stateDirectory}/${STATUS_FILE}`)) as Partial<DaemonStatus>
+    return typeof pid === 'number' && pid !== 1 && launch?.by !== 'kubernetes' ? pid : null
   } catch {
     return null
   }

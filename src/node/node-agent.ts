@@ -229,7 +229,11 @@ export class NodeAgent {
       renewMarginMs,
       onLeases: (leases) => this.#onLeases(leases, selection),
       onOwnLease: (own) => state.writeLease({ lease: own, config: plan.rawConfig, annotated: plan.annotated }),
-      onStore: this.#store.onWatch,
+      onStore: (isReachable, error) => {
+        this.#store.onWatch(isReachable, error)
+        // A start with the persisted config says at once what is wrong with the stored one.
+        if (plan.outage !== null) this.#configCheck?.resync()
+      },
       onLost: (error) => void this.#onLost(error),
     })
     this.#manager.start()

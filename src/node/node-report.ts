@@ -57,7 +57,7 @@ export function leaseConditions(report: LeaseReport | null): readonly Condition[
       ? []
       : [condition('lease-unpublished', subnet, { cause: unpublished.message, remedy: unpublished.remedy || null })]),
     ...(report.isExpired ? [condition('lease-expired', subnet, {})] : []),
-    ...(report.state === 'suspect' ? [condition('lease-unconfirmed', subnet, {})] : []),
+    ...(report.state === 'suspect' && unpublished === null ? [condition('lease-unconfirmed', subnet, {})] : []),
   ]
 }
 

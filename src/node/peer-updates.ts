@@ -189,7 +189,7 @@ function ownConflict(conflicts: readonly LeaseConflict[], own: Lease): Condition
     const { ours, theirs } = isOwn(a.lease) ? { ours: a, theirs: b } : { ours: b, theirs: a }
     if (!isOwn(ours.lease)) continue
     return condition('own-lease-conflict', formatPrefix(ours.subnet), {
-      rival: identityInWords(theirs.lease.attributes),
+      rival: theirs.lease.nodeName ?? identityInWords(theirs.lease.attributes),
     })
   }
   return null

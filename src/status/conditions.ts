@@ -75,7 +75,7 @@ interface Route {
 export type HostUnreadable = HostFailure & { readonly what: 'device' | 'routes' | 'tables'; readonly pid: number }
 
 const deleteRoute = ({ route }: Route) => `if no program needs it: ip route delete ${route}`
-const deleteLease = () => 'delete the lease that no running node holds'
+const deleteLease = () => 'delete the lease that no running node holds (in Kubernetes: its Node)'
 const retried = () => 'the daemon tries again by itself; its log shows each change'
 const awaitAddress = () => 'the daemon resumes when the address returns or another becomes usable: ip address show'
 

@@ -1,6 +1,7 @@
 // What the Kubernetes store relies on in an API server, and the store over HTTPS. The model and kube-apiserver both run this
 // suite.
 import { readFileSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../src/base/clock.ts'
@@ -190,6 +191,20 @@ function accessRules(server: Server): void {
     writeFileSync(path, readFileSync(path, 'utf8').replace('expired', DAEMON_TOKEN))
     expect(await store.readAssignment!()).toMatchObject({ nodeName: 'node1' })
   })
+
+  test.each([{ tokenFile: 'token' }, { exec: { apiVersion: 'client.authentication.k8s.io/v1', command: './login' } }])(
+    'takes the credentials %j, relative to the kubeconfig',
+    async (user) => {
+      await server().create(flannelNode(1))
+      const path = server().kubeconfig()
+      writeFileSync(path, readFileSync(path, 'utf8').replace(`{"token":"${DAEMON_TOKEN}"}`, JSON.stringify(user)))
+      writeFileSync(`${dirname(path)}/token`, `${DAEMON_TOKEN}\n`)
+      writeFileSync(`${dirname(path)}/login`, `#!/bin/sh\necho '{"status":{"token":"${DAEMON_TOKEN}"}}'`, {
+        mode: 0o755,
+      })
+      expect(await openStore(path).readAssignment!()).toMatchObject({ nodeName: 'node1' })
+    },
+  )
 
   test('does not trust a certificate of another CA', async () => {
     const path = server().kubeconfig()

@@ -213,10 +213,10 @@ function warningOf(one: Condition): Finding {
 function peers({ view }: Facts): Finding[] {
   const { status } = view
   if (status === null || !view.alive) return []
-  const leftOut = status.leftOut.map(({ subnet, publicIp, reason, detail }) => {
+  const leftOut = status.leftOut.map(({ subnet, publicIp, nodeName, reason, detail }) => {
     const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
-    const message = `peer ${publicIp} (${subnet}) is not used: ${reason}: ${detail}`
-    return warning(message, `correct it ${owner}, or delete its lease`)
+    const message = `peer ${nodeName ?? publicIp} (${subnet}) is not used: ${reason}: ${detail}`
+    return warning(message, `correct it ${owner}, or delete its ${nodeName === undefined ? 'lease' : 'Node'}`)
   })
   const conflicts = status.conflicts.map((example) =>
     warningOf(condition('leases-conflict', '', { count: 1, example })),

@@ -119,7 +119,7 @@ class Choice {
   #rulesOfFlags(): UnderlayRule[] {
     const { ifaces, ifaceRegexes, ifaceCanReach } = this.#options
     const { previous } = this.#request
-    const annotated = this.#published.find((one) => one !== this.#options.publicIp && one !== this.#options.publicIpv6)
+    const annotated = this.#annotated
     if (annotated !== undefined) {
       const name = typeof annotated === 'number' ? 'node-public-ip' : 'node-public-ipv6'
       return [byLocalAddress(annotated, `annotation ${name} ${formatAddress(annotated)}`, this.#facts)]
@@ -132,6 +132,11 @@ class Choice {
     const [address] = this.#published
     if (rules.length > 0 || address === undefined) return rules
     return [byLocalAddress(address, `${publicAddressFlag(address)} ${formatAddress(address)}`, this.#facts)]
+  }
+
+  /** The first annotated address that no flag overrules. */
+  get #annotated(): UnderlayAddress | undefined {
+    return this.#published.find((one) => one !== this.#options.publicIp && one !== this.#options.publicIpv6)
   }
 
   /** The public addresses that flags or else annotations set, of the needed families. */
@@ -238,7 +243,7 @@ class Choice {
     const remedy =
       usable.length === 0
         ? `add an ${kinds} address to an interface first, outside the pod network`
-        : `choose one with --iface: ${usable.join(', ')}`
+        : `choose one with ${this.#annotated === undefined ? '--iface' : 'the annotation'}: ${usable.join(', ')}`
     return new FlanneletteError('interface-unsuitable', message, { remedy })
   }
 }

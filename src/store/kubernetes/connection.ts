@@ -1,10 +1,12 @@
 // HTTP requests to the API server. The client library supplies server, TLS settings, proxy and credentials, from a
 // kubeconfig or from the pod's service account (docs/decisions/0060-kubernetes-store.md).
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest, type RequestOptions } from 'node:https'
+import { dirname, resolve } from 'node:path'
 import { KubeConfig } from '@kubernetes/client-node/dist/config.js'
+import { parse } from 'yaml'
 import { usageError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
 import { packageVersion } from '../../base/version.ts'
@@ -57,6 +59,9 @@ export class HttpConnection implements ApiConnection {
     const options: RequestOptions = { method: patch === undefined ? 'GET' : 'PATCH', headers, signal }
     this.#config ??= loadConfig(this.#options)
     await this.#config.applyToHTTPSOptions(options)
+    // A token file may end with a line feed, which a header cannot hold.
+    const { Authorization: token } = headers as { Authorization?: string }
+    if (token !== undefined) Object.assign(headers, { Authorization: token.trim() })
     const request = (this.server.startsWith('https:') ? httpsRequest : httpRequest)(this.server + path, options)
     request.setSocketKeepAlive(true, KEEPALIVE_MS)
     request.on('error', () => {}) // after the head, the body reports the error
@@ -97,9 +102,24 @@ function loadConfig({ kubeconfigFile, apiUrl }: KubernetesOptions): KubeConfig {
 function loadFile(config: KubeConfig, path: string): void {
   try {
     config.loadFromFile(path)
+    completeUser(config, path)
   } catch (error) {
     // The later lines of a YAML error quote the file, which holds secrets.
     const why = sanitize((error as Error).message.split('\n')[0]!, 200)
     throw usageError(`--kubeconfig-file ${path} cannot be read: ${why}`, 'give a file that kubectl accepts')
   }
+}
+
+/** Adds what kubectl reads and the library does not: `tokenFile`, and a command relative to the kubeconfig. */
+function completeUser(config: KubeConfig, path: string): void {
+  const user = config.getCurrentUser()
+  if (user === null) return
+  const { users } = parse(readFileSync(path, 'utf8')) as { users: { name: string; user?: { tokenFile?: string } }[] }
+  const tokenFile = users.find(({ name }) => name === user.name)?.user?.tokenFile
+  // The library reads the file of this provider again every minute.
+  if (tokenFile)
+    Object.assign(user, {
+      authProvider: { name: 'tokenFile', config: { tokenFile: resolve(dirname(path), tokenFile) } },
+    })
+  if (user.exec?.command?.includes('/')) user.exec.command = resolve(dirname(path), user.exec.command)
 }

@@ -34,6 +34,8 @@ import { LONGEST_PAUSE_MS, NodeWatch } from './node-watch.ts'
 const WRITE_ATTEMPTS = 5
 /** Milliseconds between two reads of a missing config file. */
 const CONFIG_POLL_MS = 1000
+/** Milliseconds between two attempts to set the node condition. */
+const CONDITION_RETRY_MS = 30_000
 /** With flannel's reason and message, for which tools wait. */
 const NETWORK_IS_UP = {
   type: 'NetworkUnavailable',
@@ -125,8 +127,9 @@ export class KubernetesStore implements LeaseStore {
     })
   }
 
-  async renew(lease: Lease): Promise<Lease> {
-    const written = await this.#write((node, assigned) => {
+  /** A lease does not expire: this only restores its annotations. */
+  renew(lease: Lease): Promise<Lease> {
+    return this.#write((node, assigned) => {
       const subnets = podCidrsOf(
         node,
         lease.tunnels.map(({ family }) => family),
@@ -137,8 +140,6 @@ export class KubernetesStore implements LeaseStore {
         remedy: 'start again, and recreate the pods of this node',
       })
     })
-    this.#conditionLoop?.kick() // the Node may be a new one
-    return written
   }
 
   async release(lease: Lease): Promise<void> {
@@ -153,7 +154,7 @@ export class KubernetesStore implements LeaseStore {
   }
 
   async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
-    const cache = new NodeTable(this.#annotations, own)
+    const cache = new NodeTable(this.#annotations, own, () => this.#conditionLoop?.kick())
     for await (const news of new NodeWatch({ ...this.#options, api: this.#api, cache, signal }).run()) {
       yield typeof news === 'string' ? cache.snapshot(news) : { type: 'disconnected', error: news }
     }
@@ -251,7 +252,7 @@ export class KubernetesStore implements LeaseStore {
         'ready-unpublished',
         `cannot set the node condition ${NETWORK_IS_UP.type}, trying again: ${inOneLine(error)}`,
       )
-      return 4 * LONGEST_PAUSE_MS
+      return CONDITION_RETRY_MS
     }
   }
 }

@@ -92,15 +92,17 @@ export class NodeApi {
   ): AsyncGenerator<readonly NodeEvent[]> {
     const action = { verb: 'watch', resource: 'nodes' } as const
     const query = { watch: 'true', resourceVersion, allowWatchBookmarks: 'true', timeoutSeconds: String(seconds) }
-    let rest: string | null = null
+    let isOpen = false
+    let rest = ''
     try {
       for await (const chunk of this.#chunks(action, { path: nodesPath(name, query) }, signal)) {
-        const lines: string[] = bounded((rest ?? '') + chunk).split('\n')
+        isOpen = true
+        const lines = bounded(rest + chunk).split('\n')
         rest = lines.pop()!
         yield lines.filter((line) => line.trim() !== '').map((line) => this.#eventOf(line, action))
       }
     } catch (error) {
-      if (rest !== null && (error as NodeJS.ErrnoException).code === 'ECONNRESET') return
+      if (isOpen && (error as NodeJS.ErrnoException).code === 'ECONNRESET') return
       throw connectionError(this.#connection.server, error)
     }
   }

@@ -1,7 +1,7 @@
 // The leases of all Nodes, kept up to date by listings and events. Most events are status reports of kubelets, which
 // change no lease and cause no snapshot.
 import { replaceLease } from '../../lease/diff.ts'
-import { hasKey, type Lease, type TunnelFamily } from '../../lease/lease.ts'
+import { hasKey, type Lease, type LeaseKey, type TunnelFamily } from '../../lease/lease.ts'
 import type { LeaseNews, UnreadableEntry } from '../../lease/lease-store.ts'
 import { type Annotations, BOTH_FAMILIES, podCidrsOf, revisionNumber } from './annotations.ts'
 import type { NodeObject } from './node-api.ts'
@@ -18,13 +18,15 @@ export class NodeTable implements NodeCache {
   readonly #annotations: Annotations
   readonly #families: readonly TunnelFamily[]
   readonly #own: Lease | undefined
-  #isReassigned = false
+  readonly #onOwnNode: () => void
+  #assigned: LeaseKey | undefined
   readonly #entries = new Map<string, Entry>()
   /** In address order. */
   readonly #leases: Lease[] = []
 
-  /** `own`: see `LeaseStore.watch`. */
-  constructor(annotations: Annotations, own?: Lease) {
+  /** `own`: see `LeaseStore.watch`. `onOwnNode` is called when its Node is created, annotated or deleted. */
+  constructor(annotations: Annotations, own: Lease | undefined, onOwnNode: () => void) {
+    this.#onOwnNode = onOwnNode
     this.#annotations = annotations
     this.#families = own?.tunnels.map(({ family }) => family) ?? BOTH_FAMILIES
     this.#own = own
@@ -43,8 +45,8 @@ export class NodeTable implements NodeCache {
     else this.#entries.set(name, entry)
     replaceLease(this.#leases, before?.lease ?? null, entry?.lease ?? null)
     if (name !== this.#own?.nodeName) return [before, entry].some((one) => one?.lease || one?.unreadable)
-    const assigned = node === null ? null : (podCidrsOf(node, this.#families) ?? podCidrsOf(node))
-    this.#isReassigned = assigned !== null && !hasKey(this.#own, assigned)
+    this.#assigned = (node && (podCidrsOf(node, this.#families) ?? podCidrsOf(node))) ?? undefined
+    this.#onOwnNode()
     return true
   }
 
@@ -56,7 +58,7 @@ export class NodeTable implements NodeCache {
       revision: revisionNumber(resourceVersion),
       leases: [...this.#leases],
       unreadable,
-      isReassigned: this.#isReassigned,
+      assigned: this.#assigned,
     }
   }
 

@@ -57,7 +57,7 @@ export class NodeWatch {
       } catch (error) {
         const { message } = error as FlanneletteError
         this.#resourceVersion = null
-        // A 410 is routine, unless it comes right after another failed attempt.
+        // A 410 is routine, unless three attempts in a row have ended early before it.
         const isRoutine = hasStatus(error, 410) && this.#pauseMs <= 4 * FIRST_PAUSE_MS
         if (!signal.aborted && !isRoutine && message !== reported) {
           reported = message

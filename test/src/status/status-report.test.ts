@@ -35,7 +35,7 @@ test('the texts of health and paths of an earlier version are shown unchanged', 
     'device: the device is gone',
     'the store is away',
     '10.244.2.0/24 (192.0.2.2) is pending: it is gone',
-    'leases conflict: a and b; delete the lease that no running node holds',
+    'leases conflict: a and b; delete the lease that no running node holds (in Kubernetes: its Node)',
     'sending to 192.0.2.3 (10.244.3.0/24), but it does not answer; flannelette ping 192.0.2.3',
   ])
   expect([report.ready, exitCodeOf(report)]).toEqual([false, 1])

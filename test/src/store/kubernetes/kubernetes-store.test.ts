@@ -225,6 +225,16 @@ describe('peers', () => {
     expect(formatAddress((await latest()).peers[1]!.attributes.publicIpv6!)).toBe('2001:db8::3')
   })
 
+  test.each([
+    ['a', 'b'],
+    ['b', 'a'],
+  ])('with one podCIDR have the same order on every daemon: %s before %s', async (...names) => {
+    const { latest } = await following(
+      ...names.map((name, index) => nodeObject(name, ['10.244.2.0/24'], flannelNode(2 + index).metadata.annotations)),
+    )
+    expect((await latest()).peers.map(({ nodeName }) => nodeName)).toEqual(['a', 'b'])
+  })
+
   test('leave with the annotation kube-subnet-manager; status reports and Nodes without it cause no news', async () => {
     const { cluster, latest, news } = await following(flannelNode(2))
     await latest()
@@ -298,9 +308,11 @@ describe('the own Node', () => {
   test('loses its subnet to another Node only when it is gone itself', async () => {
     const { cluster, losses } = await running()
     cluster.create(nodeObject('twin', [IPV4], flannelNode(2).metadata.annotations))
-    cluster.annotate('node1', prefixed({ 'public-ip': '192.0.2.99' }))
-    await cluster.clock.advance(1000)
-    expect(losses).toEqual([])
+    for (const change of [{ 'public-ip': '192.0.2.99' }, { 'kube-subnet-manager': null }]) {
+      cluster.annotate('node1', prefixed(change))
+      await cluster.clock.advance(31_000)
+    }
+    expect([losses, cluster.annotationsOf('node1')]).toEqual([[], vxlanAnnotations(A, MAC)])
     cluster.admin('DELETE', 'nodes/node1')
     await cluster.clock.advance(1000)
     expect(losses).toMatchObject([{ message: expect.stringContaining('belongs to twin') }])
@@ -322,9 +334,18 @@ describe('the own Node', () => {
     await cluster.clock.advance(120_000)
     await store.publishReady()
     expect(cluster.admin('GET', 'nodes/node1').status.conditions).toMatchObject([
-      { lastTransitionTime: '2026-01-01T00:00:32Z' },
+      { lastTransitionTime: '2026-01-01T00:00:30Z' },
     ])
     expect(cluster.patches).toHaveLength(3)
+  })
+
+  test('gets its condition again when it is restored with its annotations', async () => {
+    const { cluster, store } = await running()
+    await store.publishReady()
+    cluster.admin('DELETE', 'nodes/node1')
+    cluster.create(nodeObject('node1', [IPV4], vxlanAnnotations(A, MAC)))
+    await cluster.clock.advance(0)
+    expect(cluster.admin('GET', 'nodes/node1').status.conditions).toHaveLength(1)
   })
 
   test('gets no condition with --set-node-network-unavailable=false', async () => {

@@ -302,7 +302,7 @@ export async function openStore({ store, etcd, kubernetes }: RunOptions, log: Lo
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')
     return openEtcdStore(etcd, { clock, log, random: Math.random })
   }
-  if (store === 'kubernetes') {
+  if (kubernetes !== null) {
     const { openKubernetesStore } = await import('./store/kubernetes/kubernetes-store.ts')
     return openKubernetesStore(kubernetes, { clock, log, random: Math.random })
   }
@@ -321,7 +321,7 @@ function backendHost(
 ): BackendHost {
   const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
   // In a cluster the DaemonSet has stopped flanneld, and no operator is there to delete its device.
-  const replacesFlannel = options.store === 'kubernetes'
+  const replacesFlannel = options.kubernetes !== null
   return {
     log,
     dataplane,

@@ -15,8 +15,7 @@ import {
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import type { LogFormat } from '../base/log-line.ts'
 import { type EtcdOptions, etcdOptions } from './etcd-options.ts'
-import type { Flag } from './flag-table.ts'
-import { KUBERNETES_FLAGS } from './flag-table.ts'
+import { type Flag, KUBERNETES_FLAGS } from './flag-table.ts'
 import { type FlagSetting, type FlagValues, type GivenValue, hasDefaultValue } from './flag-values.ts'
 import { type KubernetesOptions, kubernetesOptions } from './kubernetes-options.ts'
 
@@ -47,7 +46,8 @@ export interface RunOptions extends UnderlayOptions {
   /** `etcd`, `kubernetes`, or `file:DIR` */
   readonly store: string
   readonly etcd: EtcdOptions
-  readonly kubernetes: KubernetesOptions
+  /** `null` with another store, beside which its flags may have any value. */
+  readonly kubernetes: KubernetesOptions | null
   readonly subnetFile: string
   /** Absent: the file is not written. */
   readonly dockerOptsFile?: string
@@ -101,13 +101,14 @@ export function runOptions(values: FlagValues): RunOptions {
   if (values.boolean('detach') && !values.boolean('take-over')) {
     throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
   }
+  const store = storeOf(values)
   const etcd = etcdOptions(values)
   const metrics = values.last('metrics-address')
   const web = values.last('web-listen')
   return {
-    store: storeOf(values),
+    store,
     etcd,
-    kubernetes: kubernetesOptions(values),
+    kubernetes: store === 'kubernetes' ? kubernetesOptions(values) : null,
     ...underlayOptions(values),
     subnetFile: values.text('subnet-file'),
     ...(values.last('docker-opts-file') === null ? {} : { dockerOptsFile: values.text('docker-opts-file') }),
@@ -191,8 +192,8 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
   if (name === 'warm-up' && values.text('driver') !== 'offload') return ` with --driver ${values.text('driver')}`
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
   if (name.startsWith('etcd-') && store !== 'etcd') return ` with --store ${store}`
-  if (KUBERNETES_FLAGS.includes(setting.flag) && store !== 'kubernetes' && !hasDefaultValue(setting))
-    return ' without --kube-subnet-mgr'
+  const isOfKubernetes = KUBERNETES_FLAGS.includes(setting.flag) && !hasDefaultValue(setting)
+  if (isOfKubernetes && store !== 'kubernetes') return ' without --kube-subnet-mgr'
   if (name === 'etcd-password' && etcd.username === null) return ' without --etcd-username'
   const usesTls = etcd.endpoints.some((endpoint) => endpoint.startsWith('https:'))
   return TLS_FLAGS.includes(name) && !usesTls ? ': no endpoint of etcd begins with https://' : null

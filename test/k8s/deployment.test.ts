@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { checkNetworkConfig } from '../../src/config/check-network-config.ts'
-import { run } from '../../src/host/command.ts'
+import { attempt, run } from '../../src/host/command.ts'
 import { execIn, ownNamespace } from '../support/host/own-namespace.ts'
 import type { ApiObject } from '../support/kubernetes/api-model.ts'
 import { ClusterNetwork, expectPing } from '../support/kubernetes/cluster-network.ts'
@@ -10,6 +10,7 @@ import { addPod } from '../support/kubernetes/cni-runtime.ts'
 import { MANIFESTS, parseObjects, shippedObjects } from '../support/kubernetes/objects.ts'
 import { startPod } from '../support/kubernetes/pod-runner.ts'
 import { realServerUnderTest, runTool } from '../support/kubernetes/real-server.ts'
+import { flannelette } from '../support/lab/daemon-under-test.ts'
 
 const server = realServerUnderTest()
 const apply = () =>
@@ -101,7 +102,7 @@ test('the pods of the DaemonSet install the plugin and become ready; pods of two
     const namespace = ownNamespace()
     const config = { name, cniVersion, ...plugins[0], ...files }
     const address = await addPod({ host, pod: namespace, plugin: `${root}/opt/cni/bin/${plugins[0].type}`, config })
-    nodes.push({ namespace, address, daemon, start, root })
+    nodes.push({ host, namespace, address, daemon, start, root })
   }
   const [first, second] = nodes
   await expectPing(first!, second!.address)
@@ -109,6 +110,12 @@ test('the pods of the DaemonSet install the plugin and become ready; pods of two
   expect(JSON.parse(readFileSync(`${first!.root}/var/lib/flannelette/status.json`, 'utf8')).launch).toMatchObject({
     pod: 'pod-of-node1',
   })
+
+  const cleanup = await attempt(
+    flannelette('cleanup', '--dry-run', '--state-dir', `${first!.root}/var/lib/flannelette`),
+    first!.host,
+  )
+  expect(cleanup.stderr).toMatch(/a daemon runs on this host; stop it first\n/)
 
   await server().stop()
   await first!.daemon.end('SIGKILL')

@@ -6,9 +6,10 @@ import { parseDotenv, parseSubnetFile } from '../../state/subnet-file.ts'
 import { messageOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { commandsOf } from '../../status/launch.ts'
+import type { LeaseStatus } from '../../status/lease-status.ts'
 import { outageInWords } from '../../status/status-line.ts'
 import { unreadableCondition } from '../../status/unreadable-leases.ts'
-import type { Check, Facts } from '../facts.ts'
+import { type Check, type Facts, readableLinks } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { subnetOf } from '../path.ts'
@@ -43,7 +44,7 @@ function store({ view }: Facts): Finding[] {
 function lease(facts: Facts): Finding[] {
   const { status } = facts.view
   if (status === null) return []
-  const { lease: own, node } = status
+  const { lease: own } = status
   if (own === null) {
     if (!facts.view.alive) return []
     const remedy = `the log shows what it waits for: ${commandsOf(status.launch).log}`
@@ -55,29 +56,31 @@ function lease(facts: Facts): Finding[] {
     const message = `the lease ${formatPrefix(subnet)} lies outside the network ${formatPrefix(network)}`
     found.push(error(message, 'the network config was changed: restart the daemon'))
   }
-  if (node !== null && !hasAddress(facts, own.publicIp) && own.publicIp !== node.underlayAddress) {
-    const message = `peers send to ${own.publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
-    found.push(
-      note(
-        message,
-        `this is correct behind NAT; otherwise ${own.nodeName === undefined ? 'leave --public-ip out' : 'remove --public-ip or the annotation public-ip-overwrite'}`,
-      ),
-    )
-  } else if (
-    status.dataplane === 'userspace' &&
-    facts.links.readable &&
-    node !== null &&
-    own.publicIp !== node.underlayAddress
-  ) {
-    const message = `peers send to ${own.publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
-    const select = own.nodeName === undefined ? `--iface ${own.publicIp}` : 'the annotation node-public-ip'
-    found.push(error(message, `select that address with ${select}, and restart the daemon`))
-  }
+  found.push(...judgePublicIp(facts, status, own))
   const unpublished = facts.view.alive ? status.conditions?.find(({ code }) => code === 'lease-unpublished') : undefined
   if (unpublished !== undefined) found.push(error(unpublished.message, unpublished.remedy ?? ''))
   const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
   if (untunnelled !== undefined) found.push(warning(untunnelled.message, untunnelled.remedy ?? ''))
   return [...found, judgeExpiry(own, facts.now)]
+}
+
+function judgePublicIp(
+  facts: Facts,
+  { node, dataplane }: DaemonStatus,
+  { publicIp, nodeName }: LeaseStatus,
+): Finding[] {
+  if (node === null || publicIp === node.underlayAddress || !facts.links.readable) return []
+  if (!hasAddress(facts, publicIp)) {
+    const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
+    const remedy =
+      nodeName === undefined ? 'leave --public-ip out' : 'remove --public-ip or the annotation public-ip-overwrite'
+    return [note(message, `this is correct behind NAT; otherwise ${remedy}`)]
+  }
+  // The kernel's VTEP receives on all addresses.
+  if (dataplane !== 'userspace') return []
+  const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
+  const setting = nodeName === undefined ? `--iface ${publicIp}` : 'the annotation node-public-ip'
+  return [error(message, `select that address with ${setting}, and restart the daemon`)]
 }
 
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
@@ -98,9 +101,8 @@ function judgeExpiry(
   return warning(`the lease ${subnet} ends in ${formatSpan(left)} and was not renewed`, remedy)
 }
 
-function hasAddress({ links }: Facts, address: string): boolean {
-  if (!links.readable) return true
-  return links.value.some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
+function hasAddress(facts: Facts, address: string): boolean {
+  return readableLinks(facts).some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
 }
 
 const RESTORED = 'a running daemon restores it at the next resync, or at once after SIGHUP'
@@ -187,8 +189,9 @@ const PLAIN_KEY = /^[\w./:&-]+$/
 /** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
 function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
   const isPlain = PLAIN_KEY.test(key)
-  if (client === 'kubectl')
+  if (client === 'kubectl') {
     return `look at it: kubectl describe ${isPlain ? key : 'nodes'}; the daemon of a Node writes its annotations again`
+  }
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
   if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`
   if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`

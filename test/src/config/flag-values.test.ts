@@ -165,7 +165,7 @@ test('a daemon of a lab does not inherit variables that were meant for another',
 })
 
 test('flags of Kubernetes beside etcd have no effect, as with flanneld', () => {
-  const given = { 'kube-api-url': ['http://a'], 'set-node-network-unavailable': ['false'] }
+  const given = { 'kube-api-url': ['not a URL'], 'set-node-network-unavailable': ['false'] }
   expect(runOptions(flagValues(given, { FLANNELD_NET_CONFIG_PATH: '/x' })).notices).toEqual([
     '--kube-api-url has no effect without --kube-subnet-mgr',
     'FLANNELD_NET_CONFIG_PATH has no effect without --kube-subnet-mgr',

@@ -12,6 +12,12 @@ test.each<[string, Partial<ProcessFacts>, string, string]>([
   ['a shell inside a service', { env: { SYSTEMD_EXEC_PID: '6' } }, BY_HAND, 'read its standard error'],
   ['a start with a log file', { logFile: '/var/log/my node' }, BY_HAND, "tail '/var/log/my node'"],
   [
+    'a pod',
+    { env: { KUBERNETES_SERVICE_HOST: '10.96.0.1', POD_NAMESPACE: 'a', POD_NAME: 'b' } },
+    'kubectl -n a delete pod b',
+    'kubectl -n a logs b',
+  ],
+  [
     'a host of a lab',
     { env: { [LAB_HOST_VARIABLE]: 'demo/host3' }, hasJournal: true },
     'flannelette lab heal host3 --name demo',

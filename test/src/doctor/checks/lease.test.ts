@@ -50,6 +50,20 @@ testCheck('lease', [
     /not tunnelled/,
   ],
   ['behind NAT', withLease({ publicIp: '203.0.113.1' }), 'note', /not an address of this host/],
+  [
+    'with another address of this host',
+    withNode({ underlayAddress: '198.51.100.1' }),
+    'error',
+    /but the socket has 198/,
+  ],
+  [
+    'that the store lacks',
+    withStatus(
+      conditionStatuses([condition('lease-unpublished', '10.244.1.0/24', { cause: 'no Node', remedy: 'create it' })]),
+    ),
+    'error',
+    /peers do not find .* no Node/,
+  ],
 ])
 
 testCheck('unreadable-leases', [

@@ -63,7 +63,14 @@ test('NODE_NAME precedes the pod, and without both the store does not open', () 
 })
 
 test('--kube-subnet-mgr selects the store, unless --store contradicts it', () => {
-  expect(runOptions(flagValues({}, { FLANNELD_KUBE_SUBNET_MGR: 'true' })).store).toBe('kubernetes')
+  expect(runOptions(flagValues({}, { FLANNELD_KUBE_SUBNET_MGR: 'true' }))).toMatchObject({
+    store: 'kubernetes',
+    kubernetes: {
+      annotationPrefix: 'flannel.alpha.coreos.com/',
+      netConfigPath: '/etc/kube-flannel/net-conf.json',
+      setsNodeCondition: true,
+    },
+  })
   expect(refusalOf(() => runOptions(flagValues({ 'kube-subnet-mgr': ['true'], store: ['etcd'] }))).message).toContain(
     'contradicts',
   )

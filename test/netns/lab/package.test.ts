@@ -77,12 +77,18 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }))
 
 test('it contains the program and its pages, and nothing that only development needs', () => {
   const ours =
-    /^(dist\/web\/(live|playground)\/(index\.html|app\.js|app\.css)|docs\/(trace|bench)\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg|png|cast)|docs\/status\.schema\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|package\.json)$/
+    /^(dist\/web\/(live|playground)\/(index\.html|app\.js|app\.css)|docs\/(trace|bench)\.schema\.json|dist\/(src|dataplane)\/.+\.c?js|dist\/dataplane\/.+\.d\.ts|dataplane\/README\.md|docs\/.+\.(md|svg|png|cast)|docs\/status\.schema\.json|docs\/deploy\/.+|README\.md|CHANGELOG\.md|LICENSE|dist\/src\/BUNDLED-LICENSES|package\.json)$/
   expect(packed.filter((path) => !ours.test(path))).toEqual([])
   expect(packed).toContain('dist/web/playground/app.js')
   expect(packed).toContain('dist/src/launcher.cjs')
   expect(packed).toContain('dist/dataplane/io/linux/load/requests.js')
   expect(packed).toContain('dist/dataplane/memory/kernels.generated.js')
+})
+
+test('the Kubernetes store and the CNI plugin run without the packages of development', () => {
+  const { stderr } = flannelette('run', '--kube-subnet-mgr', '--kubeconfig-file=/nowhere')
+  expect(stderr).toContain('--kubeconfig-file /nowhere cannot be read')
+  expect(run(join(prefix, 'node_modules/.bin/flannelette-cni')).stderr).toContain('is a CNI plugin')
 })
 
 test('the dataplane is a library: a strict program compiles against both exports and runs', () => {

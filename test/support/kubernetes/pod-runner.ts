@@ -75,7 +75,6 @@ export async function startPod(server: ApiServer, daemonSet: ApiObject, host: Cl
     }
     return [
       ...'bwrap --die-with-parent --unshare-pid --as-pid-1 --clearenv --proc /proc --dev /dev'.split(' '),
-      ...[...SYSTEM, ROOT, process.execPath].flatMap((path) => ['--ro-bind-try', path, path]),
       ...['--ro-bind', '/proc/sys', '/proc/sys', '--ro-bind', `${root}/image`, '/image'],
       ...['--ro-bind', `${root}/account`, ACCOUNT, '--symlink', '/run', '/var/run'],
       ...volumeMounts.flatMap(({ name, mountPath, readOnly }: ApiObject) => [
@@ -83,6 +82,8 @@ export async function startPod(server: ApiServer, daemonSet: ApiObject, host: Cl
         sources.get(name),
         mountPath,
       ]),
+      // After the volumes, one of which may contain the path of the clone.
+      ...[...SYSTEM, ROOT, process.execPath].flatMap((path) => ['--ro-bind-try', path, path]),
       ...Object.entries(variables).flatMap((variable) => ['--setenv', ...variable]),
       ...['--remount-ro', '/', '--cap-drop', 'ALL'],
       ...securityContext.capabilities.add.flatMap((name: string) => ['--cap-add', `CAP_${name}`]),

@@ -31,7 +31,7 @@ export function installCniCommand({ out }: Writers): CliCommand {
       const script = readFileSync(join(dirname(mainProgram()), 'flannelette-cni.cjs'), 'utf8')
       install(runtime, readFileSync(process.execPath))
       install(plugin, Buffer.from(script.replace(/^#!.*\n/, () => LAUNCHER)))
-      out(resultText(output, { plugin, runtime }, `installed ${plugin} and ${runtime}\n`))
+      out(resultText(output, { plugin, runtime }, `installed ${plugin}\ninstalled ${runtime}\n`))
     })
 }
 

@@ -20,6 +20,7 @@ const QUERIES = [
   `config check ${labFiles('forms').store}/config`,
   'config show --origin',
   'docker-opts',
+  `install-cni ${labFiles('forms').store}/../cni/flannel`,
   'why 10.244.1.2 10.244.2.2',
   'history',
   'explain --simulate 450000544e2240004001d39f0af401000af40200',

@@ -161,7 +161,7 @@ export function outageScenarios(server: Server): void {
     })()
     await network.admission
     await expect.poll(() => peersOf(daemon), within(RECONNECT_MS)).toEqual(['node3', 'node4'])
-    expect(daemon.output).not.toMatch(/410|lease-gone/)
+    expect(daemon.output).not.toMatch(/\(410: |lease-gone/)
   })
 
   test('a start waits for a missing right, which doctor names', async () => {

@@ -63,13 +63,15 @@ test('NODE_NAME precedes the pod, and without both the store does not open', () 
 })
 
 test('--kube-subnet-mgr selects the store, unless --store contradicts it', () => {
-  expect(runOptions(flagValues({}, { FLANNELD_KUBE_SUBNET_MGR: 'true' }))).toMatchObject({
-    store: 'kubernetes',
-    kubernetes: {
-      annotationPrefix: 'flannel.alpha.coreos.com/',
-      netConfigPath: '/etc/kube-flannel/net-conf.json',
-      setsNodeCondition: true,
-    },
+  const { store, kubernetes } = runOptions(flagValues({}, { FLANNELD_KUBE_SUBNET_MGR: 'true' }))
+  expect(store).toBe('kubernetes')
+  expect(kubernetes).toEqual({
+    annotationPrefix: 'flannel.alpha.coreos.com/',
+    apiUrl: null,
+    kubeconfigFile: null,
+    netConfigPath: '/etc/kube-flannel/net-conf.json',
+    node: null,
+    setsNodeCondition: true,
   })
   expect(refusalOf(() => runOptions(flagValues({ 'kube-subnet-mgr': ['true'], store: ['etcd'] }))).message).toContain(
     'contradicts',

@@ -16,6 +16,7 @@ export type ErrorCode =
   | 'usage'
   | 'config-missing'
   | 'config-invalid'
+  | 'input-too-large'
   | 'store-unreadable'
   | 'store-refused'
   | 'network-overlap'
@@ -41,6 +42,7 @@ export type ErrorCode =
 const EXIT_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
   usage: EXIT.usage,
   'config-invalid': EXIT.usage,
+  'input-too-large': EXIT.usage,
   interrupted: EXIT.interrupted,
   'daemon-unreachable': EXIT.unreachable,
   'not-permitted': EXIT.notPermitted,

@@ -13,6 +13,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { FlanneletteError } from './errors.ts'
+import { type InputKind, InputTooLargeError } from './input-limits.ts'
+import { decodeText, readDescriptor } from './text-input.ts'
 
 const { O_APPEND, O_CREAT, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_TRUNC, O_WRONLY } = constants
 const OPEN_FLAGS = { read: O_RDONLY, append: O_WRONLY | O_CREAT | O_APPEND, overwrite: O_WRONLY | O_CREAT | O_TRUNC }
@@ -49,7 +51,7 @@ export class ForeignFileError extends FlanneletteError {
 
 /** Returns why an operation on a file failed, for a message that has the path already. */
 export function fileProblem(error: unknown): string {
-  return error instanceof ForeignFileError ? error.why : (error as Error).message
+  return error instanceof ForeignFileError || error instanceof InputTooLargeError ? error.why : (error as Error).message
 }
 
 /** Returns whether the path holds a file of another kind. */
@@ -69,14 +71,17 @@ export function openOwnFile(path: string, purpose: keyof typeof OPEN_FLAGS, mode
   return openRegular(path, OPEN_FLAGS[purpose] | O_NOFOLLOW, mode)
 }
 
-/** Returns the text of a file that flannelette writes. @throws ForeignFileError, Error of open(2) and read(2) */
-export function readOwnFile(path: string): string {
-  return closing(openOwnFile(path, 'read'), (fd) => readFileSync(fd, 'utf8'))
+/**
+ * Returns the text of a file that flannelette writes.
+ * @throws ForeignFileError, InputTooLargeError, Error of open(2) and read(2)
+ */
+export function readOwnFile(path: string, kind: InputKind = 'stateFile'): string {
+  return closing(openOwnFile(path, 'read'), (fd) => decodeText(readDescriptor(fd, path, kind)))
 }
 
 /** As {@link readOwnFile} for a file of the operator, to which a link may lead. */
-export function readRegularFile(path: string): string {
-  return closing(openRegular(path, O_RDONLY), (fd) => readFileSync(fd, 'utf8'))
+export function readRegularFile(path: string, kind: InputKind = 'stateFile'): string {
+  return closing(openRegular(path, O_RDONLY), (fd) => decodeText(readDescriptor(fd, path, kind)))
 }
 
 /** As {@link readRegularFile}, but reads only the last `bytes` of a longer file. */

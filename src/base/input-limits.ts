@@ -1,0 +1,64 @@
+// The limit of each kind of input, far above real use. docs/limits.md prints this table.
+import { FlanneletteError } from './errors.ts'
+
+const KIB = 1024
+const MIB = 1024 * KIB
+
+interface InputLimit {
+  /** The kind of input with its article, as messages name it. */
+  readonly noun: string
+  readonly most: number
+  readonly unit: 'bytes' | 'characters' | 'headers'
+  /** What to do about an input past the limit. */
+  readonly remedy: string
+}
+
+const WRONG_FILE = 'check that this is the right file'
+
+function ofBytes(noun: string, most: number, remedy = WRONG_FILE): InputLimit {
+  return { noun, most, unit: 'bytes', remedy }
+}
+
+export const INPUT_LIMITS = {
+  networkConfig: ofBytes('a network config', 256 * KIB),
+  leaseValue: ofBytes('a lease value', 64 * KIB, 'delete the lease, or restart the node that holds it'),
+  subnetFile: ofBytes('a subnet.env', 64 * KIB),
+  kubeconfig: ofBytes('a kubeconfig', 4 * MIB, 'extract one context with `kubectl config view --minify --flatten`'),
+  certificate: ofBytes('a certificate or key file', 4 * MIB),
+  secret: ofBytes('a token or password file', 64 * KIB),
+  cniInput: ofBytes('the input of the CNI plugin', 4 * MIB, 'check the network configuration of the container runtime'),
+  cniData: ofBytes('a file of the CNI data directory', 4 * MIB, 'remove the file'),
+  stateFile: ofBytes('a state file', 64 * MIB, 'remove the file if no other program needs it'),
+  traceLine: ofBytes('a line of a trace file', 4 * MIB),
+  benchResult: ofBytes('a bench result', 4 * MIB),
+  filter: { noun: 'a filter', most: 4096, unit: 'characters', remedy: 'name a range with `net` instead of many hosts' },
+  packetHeaders: { noun: 'a packet', most: 64, unit: 'headers', remedy: 'read the rest of it with Wireshark' },
+} as const satisfies Record<string, InputLimit>
+
+export type InputKind = keyof typeof INPUT_LIMITS
+
+/** Returns a limit with its unit: `64 KiB`, `4 MiB`, `64 headers`. */
+export function formatLimit(kind: InputKind): string {
+  const { most, unit } = INPUT_LIMITS[kind]
+  if (unit !== 'bytes') return `${most} ${unit}`
+  return most >= MIB ? `${most / MIB} MiB` : `${most / KIB} KiB`
+}
+
+/** An input is past the limit of its kind. */
+export class InputTooLargeError extends FlanneletteError {
+  /** The message without the name of the input. */
+  readonly why: string
+
+  /** @param name the path, or words such as `standard input` */
+  constructor(name: string, kind: InputKind) {
+    const { noun, remedy } = INPUT_LIMITS[kind]
+    const excess = `has more than ${formatLimit(kind)}, the limit for ${noun}`
+    super('input-too-large', `${name} ${excess}`, { remedy })
+    this.why = `it ${excess}`
+  }
+}
+
+/** @param size in the unit of the kind @throws InputTooLargeError */
+export function refusePastLimit(name: string, kind: InputKind, size: number): void {
+  if (size > INPUT_LIMITS[kind].most) throw new InputTooLargeError(name, kind)
+}

@@ -5,7 +5,7 @@ import { hasKey, type Lease, type LeaseAttributes, type LeaseKey, leaseKey } fro
 
 export interface LeaseDiff {
   readonly added: readonly Lease[]
-  /** New state of leases whose attributes or further subnets differ; a renewal alone is not a change. */
+  /** New state of leases whose attributes, Node addresses or further subnets differ; a renewal alone is not a change. */
   readonly updated: readonly Lease[]
   /** Last known state of removed leases. */
   readonly removed: readonly Lease[]
@@ -22,7 +22,7 @@ export function diffLeases(before: readonly Lease[], after: readonly Lease[]): L
     const order = known === lease ? 0 : known === undefined ? 1 : lease === undefined ? -1 : bySubnet(known, lease)
     if (order < 0) diff.removed.push(known!)
     else if (order > 0) diff.added.push(lease!)
-    else if (!isUnchanged(known!, lease!)) diff.updated.push(lease!)
+    else if (!isUnchanged(known!, lease!) || !sameNodeAddresses(known!, lease!)) diff.updated.push(lease!)
     if (order <= 0) left += 1
     if (order >= 0) right += 1
   }
@@ -32,6 +32,10 @@ export function diffLeases(before: readonly Lease[], after: readonly Lease[]): L
 /** Returns whether both have the same subnets and attributes: renewals may differ. */
 export function isUnchanged(a: Lease, b: Lease): boolean {
   return a === b || (hasKey(a, leaseKey(b)) && sameAttributes(a.attributes, b.attributes))
+}
+
+function sameNodeAddresses({ nodeAddresses: a = [] }: Lease, { nodeAddresses: b = [] }: Lease): boolean {
+  return a.length === b.length && a.every((address) => b.includes(address))
 }
 
 /** Returns whether both values are equal, backend data included; the order of JSON keys does not count. */

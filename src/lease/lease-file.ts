@@ -1,9 +1,10 @@
 // A lease as the text of a file: flannel's value on the first line, expiry and revision on the second. The file store and
 // the state directory use this format.
+import { formatAddress, parseIpAddress } from '../../dataplane/index.ts'
 import { parseJson } from '../config/json-document.ts'
 import { JsonFields } from '../config/json-fields.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue } from './flannel-json.ts'
-import type { Lease, LeaseKey } from './lease.ts'
+import { type Lease, type LeaseKey, MOST_NODE_ADDRESSES } from './lease.ts'
 
 /** The same instant as an expiry, on the boot clock, which operators cannot set. */
 export interface BootExpiry {
@@ -23,6 +24,7 @@ export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null): s
     Expires: lease.expiresAtMs === null ? null : new Date(lease.expiresAtMs).toISOString(),
     Revision: lease.revision,
     Node: lease.nodeName,
+    NodeAddresses: lease.nodeAddresses?.map(formatAddress).join(),
     ...(boot === null ? {} : { Boot: boot.bootId, ExpiresAtBootMs: Math.round(boot.atBootMs) }),
   }
   return `${formatLeaseValue(lease.attributes)}\n${JSON.stringify(meta)}\n`
@@ -40,7 +42,10 @@ export function parseLeaseFile(key: LeaseKey, text: string): { lease: Lease; boo
   const revision = fields.get('Revision', 'unsigned') ?? 0
   if (revision > LARGEST_REVISION) throw fields.refusal('Revision', `must be at most ${LARGEST_REVISION}`)
   const nodeName = fields.get('Node', 'string')
-  const lease = { ...makeLease(key, attributes, expiresAtMs, revision), ...(nodeName ? { nodeName } : {}) }
+  const listed = (fields.get('NodeAddresses', 'string') ?? '').split(',', MOST_NODE_ADDRESSES)
+  const nodeAddresses = listed.flatMap((address) => parseIpAddress(address) ?? [])
+  const ofNode = { ...(nodeName ? { nodeName } : {}), ...(nodeAddresses.length > 0 ? { nodeAddresses } : {}) }
+  const lease = { ...makeLease(key, attributes, expiresAtMs, revision), ...ofNode }
   const bootId = fields.get('Boot', 'string') ?? ''
   const atBootMs = fields.get('ExpiresAtBootMs', 'integer') ?? 0
   if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is out of range')

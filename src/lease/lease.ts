@@ -57,7 +57,15 @@ export interface Lease {
   readonly revision: number
   /** The Kubernetes Node whose podCIDRs the subnets are; it identifies the node there. Absent in other stores. */
   readonly nodeName?: string
+  /**
+   * Addresses of the Kubernetes Node (`status.addresses`), from which it may send through the tunnel. They are never
+   * written to a store. Absent in other stores.
+   */
+  readonly nodeAddresses?: readonly UnderlayAddress[]
 }
+
+/** Addresses of one Node that are used: each is an entry in the forwarding table of every peer. */
+export const MOST_NODE_ADDRESSES = 32
 
 /** The subnets of a lease, IPv4 first. They are its key in the store. */
 export type LeaseKey = readonly [Prefix, ...Prefix[]]

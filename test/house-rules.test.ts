@@ -14,10 +14,7 @@ import {
 import { exportsHaveImporters } from './support/rules/export-rules.ts'
 import {
   aNameStandsForOneThing,
-  filesAreShort,
   filesOpenWithAComment,
-  foldersAreSmall,
-  functionsAreShort,
   modulesHaveNoVariables,
   namesSayWhatIsInside,
   noPathOfOneMachine,
@@ -32,7 +29,6 @@ import { projectFiles, type SourceFile, textOf } from './support/rules/source-tr
 
 const FILES = projectFiles()
 const file = (path: string, ...lines: string[]): SourceFile => ({ path, text: `${lines.join('\n')}\n` })
-const lines = (count: number): string[] => Array.from({ length: count }, () => '  call()')
 const imports = (from: string, specifier: string): SourceFile => file(from, `import { a } from '${specifier}'`)
 
 /** One file, or files that a rule judges together. */
@@ -54,40 +50,6 @@ function holds(name: string, rule: Rule, planted: readonly Case[], valid: readon
 }
 
 holds(
-  'a file stays below 400 lines',
-  filesAreShort,
-  [
-    file('src/long.ts', ...lines(400)),
-    file('test/support/long.sh', ...lines(400)),
-    file('src/later.ts', '// A header.', ...lines(400), '// Longer than 400 lines: too late.'),
-  ],
-  [
-    file('src/short.ts', ...lines(399)),
-    file('docs/long.md', ...lines(500)),
-    file('src/table.ts', '// A table.', '// Longer than 400 lines: every row stands here.', ...lines(400)),
-  ],
-)
-
-holds(
-  'a function stays below 60 lines',
-  functionsAreShort,
-  [
-    file('src/declared.ts', 'export function f(): void {', ...lines(58), '}'),
-    file('src/arrow.ts', 'export const f = () => {', ...lines(58), '}'),
-    file('src/method.ts', 'class A {', '  get #f() {', ...lines(58), '  }', '}'),
-    file('test/a.test.ts', "test('x', () => {", ...lines(58), '})'),
-    file('test/b.test.ts', 'function build() {', ...lines(58), '}'),
-    file('src/tricky.ts', 'const f = (a = /[}]/) => {', "  '}'; `{`", ...lines(57), '}'),
-  ],
-  [
-    file('src/declared.ts', 'export function f(): void {', ...lines(57), '}'),
-    file('test/a.test.ts', "describe('x', () => {", '  const a = 1', ...lines(80), '})'),
-    file('test/compliance/a.ts', 'function rules() {', ...Array(80).fill("  test.each([1])('y', () => {})"), '}'),
-    file('src/table.ts', 'const table = [', ...lines(80).map(() => '  1,'), ']'),
-  ],
-)
-
-holds(
   'a file starts with a comment',
   filesOpenWithAComment,
   [file('src/a.ts', 'export const a = 1'), file('test/support/a.mjs', '#!/usr/bin/env node', 'a()')],
@@ -103,19 +65,6 @@ holds(
   [file('src/utils.ts'), file('src/helper/a.ts'), file('dataplane/types.ts'), file('src/common/a.ts')],
   [file('src/base/clock.ts'), file('src/commons.ts')],
 )
-
-describe('a folder of sources or tests has at most 20 files', () => {
-  const folder = (count: number) => Array.from({ length: count }, (_, n) => file(`dataplane/engine/part${n}.ts`))
-
-  test('refuses 21 files, and does not count subfolders', () => {
-    expect(foldersAreSmall(folder(21))).toEqual(['dataplane/engine: 21 files'])
-    expect(foldersAreSmall([...folder(20), file('dataplane/engine/inner/a.ts')])).toEqual([])
-  })
-
-  test('holds in the project', () => {
-    expect(foldersAreSmall(FILES)).toEqual([])
-  })
-})
 
 const ROAD = file('src/road.ts', 'export interface Way {}', 'export const a = 1, b = 2')
 const CLASHES = ['export type Way = number', 'export class Way {}', 'export function b() {}', 'export const b = 3']

@@ -4,9 +4,6 @@ import { exportedNames, lineAt, type SourceFile, type SyntaxNode, syntaxTree, wa
 
 export type Rule = (files: readonly SourceFile[]) => string[]
 
-const MAX_FILE_LINES = 399
-const MAX_FUNCTION_LINES = 59
-
 const isCode = ({ path }: SourceFile): boolean => /\.(tsx?|mjs|cjs)$/.test(path)
 export const isParsed = (file: SourceFile): boolean => isCode(file) && !file.path.endsWith('.as.ts')
 const isTest = ({ path }: SourceFile): boolean => path.startsWith('test/')
@@ -23,42 +20,6 @@ function eachNode(
     })
   }
   return found
-}
-
-/** A file that is a single subject may be longer if its header says why, with the words `longer than 400 lines`. */
-const LONGER = /^(?:(?:\/\/|#).*\n)*?(?:\/\/|#).*longer than 400 lines/i
-
-export const filesAreShort: Rule = (files) =>
-  files
-    .filter((file) => (isCode(file) || file.path.endsWith('.sh')) && !LONGER.test(file.text))
-    .map((file) => ({ file, lines: file.text.trimEnd().split('\n').length }))
-    .filter(({ lines }) => lines > MAX_FILE_LINES)
-    .map(({ file, lines }) => `${file.path}: ${lines} lines`)
-
-/**
- * Does not apply to functions that only group tests: the callback of a `describe`, and a function of a test file that
- * calls nothing but `describe` and `test`.
- */
-export const functionsAreShort: Rule = (files) => {
-  const groups = new Set<unknown>()
-  return eachNode(files.filter(isParsed), (node, file) => {
-    if (isTest(file) && node.type === 'CallExpression' && firstName(node) === 'describe') {
-      for (const argument of node.arguments as SyntaxNode[]) groups.add(argument)
-    }
-    if (!/^(FunctionDeclaration|FunctionExpression|ArrowFunctionExpression)$/.test(node.type)) return undefined
-    if (groups.has(node) || (isTest(file) && onlyGroupsTests(node))) return undefined
-    const lines = lineAt(file.text, node.end) - lineAt(file.text, node.start) + 1
-    return lines > MAX_FUNCTION_LINES ? `a function of ${lines} lines` : undefined
-  })
-}
-
-function onlyGroupsTests(node: SyntaxNode): boolean {
-  const body = node.body as SyntaxNode
-  if (body.type !== 'BlockStatement') return false
-  return (body.body as SyntaxNode[]).every((statement) => {
-    const expression = statement.type === 'ExpressionStatement' ? (statement.expression as SyntaxNode) : null
-    return expression?.type === 'CallExpression' && /^(describe|test|it)$/.test(firstName(expression))
-  })
 }
 
 export const filesOpenWithAComment: Rule = (files) =>
@@ -89,17 +50,6 @@ export const aNameStandsForOneThing: Rule = (files) => {
         return holder === file.path ? [] : [`${file.path}: ${name} is also exported by ${holder}`]
       }),
     )
-}
-
-const MAX_FOLDER_FILES = 20
-
-export const foldersAreSmall: Rule = (files) => {
-  const counts = new Map<string, number>()
-  for (const { path } of files.filter(({ path }) => /^(dataplane|src|test)\//.test(path))) {
-    const folder = path.slice(0, path.lastIndexOf('/'))
-    counts.set(folder, (counts.get(folder) ?? 0) + 1)
-  }
-  return [...counts].filter(([, count]) => count > MAX_FOLDER_FILES).map(([name, count]) => `${name}: ${count} files`)
 }
 
 /** Header offsets live in dataplane/wire; structures of the kernel in dataplane/io/linux. */

@@ -3,7 +3,7 @@
 # `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
 # Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
 # all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
-# `npm run test:k8s` mode k8s: as test, with programs that are built from Go modules.
+# `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge.
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
@@ -19,7 +19,10 @@ LONG_COMMANDS='sockperf:sockperf nebula:nebula wireguard-go:wireguard-go wg:wire
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots this root and never writes to it.
-CLEAN_ROOT=/var/cache/flannelette-test/bookworm
+CACHE=/var/cache/flannelette-test
+CLEAN_ROOT=$CACHE/bookworm
+KUBERNETES='kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
+NODE_VERSIONS='20 22 24 26'
 # Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
 UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
 UML_MACHINE='x86_64'
@@ -160,6 +163,20 @@ make_clean_root() { # the packages of a plain debootstrap
   mv -T "$CLEAN_ROOT.$$" "$CLEAN_ROOT"
 }
 
+install_from_conda() { # folder in the cache, a program that it must hold, packages…
+  local folder=$CACHE/$1 program=$2
+  shift 2
+  [ ! -x "$folder/bin/$program" ] || return 0
+  if ! command -v micromamba >/dev/null; then
+    report "no micromamba: the tests that need $* are skipped"
+    return 0
+  fi
+  report "installing from conda-forge: $*"
+  rm -rf "$folder"
+  micromamba create --yes --quiet --prefix "$folder" --override-channels --channel conda-forge "$@" </dev/null >&2 ||
+    fail "micromamba could not install $*" 'see its words above; is there a network?'
+}
+
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
@@ -183,5 +200,9 @@ install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | all) make_clean_root ;; esac
-case $MODE in k8s | all) bash test/support/kubernetes/build-tools.sh ;; esac
+# shellcheck disable=SC2086 — the list is split on purpose
+case $MODE in k8s | all) install_from_conda kubernetes kube-apiserver $KUBERNETES ;; esac
+if [ "$MODE" = all ]; then
+  for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done
+fi
 build

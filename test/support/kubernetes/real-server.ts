@@ -1,4 +1,4 @@
-// kube-apiserver on a real etcd, and the other programs of build-tools.sh. No kubelet and no controller runs.
+// kube-apiserver on a real etcd, with kubectl and helm; setup.sh installs them. No kubelet and no controller runs.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, writeFileSync } from 'node:fs'
@@ -7,13 +7,13 @@ import { EtcdServer } from '../etcd/etcd-server.ts'
 import { ADMIN_TOKEN, DAEMON_TOKEN } from './api-model.ts'
 import { type ApiServer, type ServerFiles, type ServerProcess, serverUnderTest } from './api-server.ts'
 
-const TOOLS = '/var/cache/flannelette-test/kubernetes'
+const TOOLS = '/var/cache/flannelette-test/kubernetes/bin'
 const RBAC = '/apis/rbac.authorization.k8s.io/v1'
 const PATIENT = { timeout: 120_000, interval: 100 }
 
 export function realServerUnderTest(): () => ApiServer {
-  const whyNot = `kube-apiserver is not in ${TOOLS}; install Go, and npm run test:k8s builds it`
-  return serverUnderTest(realServer, existsSync(`${TOOLS}/versions`) ? undefined : whyNot)
+  const whyNot = `kube-apiserver is not in ${TOOLS}; npm run test:k8s installs it where micromamba is`
+  return serverUnderTest(realServer, existsSync(`${TOOLS}/kube-apiserver`) ? undefined : whyNot)
 }
 
 /** Runs kubectl or helm as an administrator, and returns its output. */

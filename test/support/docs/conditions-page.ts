@@ -59,6 +59,6 @@ export function conditionsPage(): string {
 
 /** Codes of conditions that no line of `src` ever raises. */
 export function unusedConditions(codes: readonly string[], files: readonly SourceFile[]): string[] {
-  const code = files.filter(({ path }) => path.startsWith('src/') && !/^src\/status\/condition[\w-]*\.ts$/.test(path))
+  const code = files.filter(({ path }) => path.startsWith('src/') && !/^src\/status\/condition[\w/-]*\.ts$/.test(path))
   return codes.filter((name) => !code.some(({ text }) => text.includes(`'${name}'`)))
 }

@@ -1,0 +1,110 @@
+// Conditions of the device, the engine and the underlay.
+import { type ConditionLines, deleteUnneededRoute, kind, type NoData } from './kind.ts'
+
+const awaitAddress = () => 'the daemon resumes when the address returns or another becomes usable: ip address show'
+
+const UNDERLAY = { interface: 'eth0', address: '192.0.2.1' }
+
+/** One event for both conditions: either of them may be raised first when the address is gone. */
+const lostAddress = ({ interface: name, address }: typeof UNDERLAY): ConditionLines => ({
+  begins: ['underlay-lost', `${name} is down or has lost its address ${address}`],
+  ends: ['underlay-back', 'the underlay has a usable address again'],
+})
+
+export const DEVICE_CONDITIONS = {
+  'dataplane-not-started': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['dataplane', {}],
+    message: () => 'the dataplane has not started yet',
+  }),
+  'device-lost': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', {}],
+    message: (_, device) => `the overlay device ${device} is gone`,
+    remedy: () => 'the daemon recreates it within seconds; if not, its log has the cause',
+  }),
+  'device-incomplete': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', {}],
+    message: (_, device) => `the overlay device ${device} is gone, down, or lacks its address or route`,
+    remedy: () => 'the daemon repairs it within seconds; if not, its log has the cause',
+  }),
+  'network-route-conflict': kind({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['10.244.0.0/16', { route: '10.244.0.0/16 dev eth1' }],
+    message: ({ route }, network) => `a conflicting route takes the packets to ${network}: ${route}`,
+    remedy: deleteUnneededRoute,
+  }),
+  'network-untunnelled': kind<NoData>({
+    severity: 'notice',
+    about: 'device',
+    example: ['fd00:10:244::/48', {}],
+    message: (_, network) => `packets to other nodes in ${network} are not tunnelled: "udp" carries IPv4 only`,
+    remedy: () => 'use Backend.Type "vxlan", or route this network outside the overlay',
+  }),
+  'engine-stopped': kind<NoData>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', {}],
+    message: () => 'the engine is stopped: it could not be restarted on another underlay address',
+    remedy: () => 'the daemon tries again by itself; its log has the cause',
+    log: (_, device, message) => ({
+      level: 'error',
+      begins: ['engine-stopped', message],
+      ends: ['engine-restarted', `restarted the engine of ${device}`],
+    }),
+  }),
+  'worker-failing': kind({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel.1', { cause: 'poll failed (errno 12)' }],
+    message: ({ cause }, device) => `a worker of ${device} dies repeatedly: ${cause}`,
+    remedy: () => 'the daemon restarts it; if it keeps dying, save the log and try --driver plain',
+  }),
+  'underlay-gone': kind({
+    severity: 'not-ready',
+    about: 'device',
+    example: [UNDERLAY.address, UNDERLAY],
+    message: ({ address, interface: name }) => `the underlay address ${address} is gone from ${name}`,
+    remedy: awaitAddress,
+    log: lostAddress,
+  }),
+  'underlay-missing': kind({
+    severity: 'not-ready',
+    about: 'underlay',
+    example: [UNDERLAY.address, UNDERLAY],
+    message: ({ address, interface: name }) => `peers cannot send to this node: ${address} is gone from ${name}`,
+    remedy: awaitAddress,
+    log: lostAddress,
+  }),
+  'underlay-fixed': kind({
+    severity: 'degraded',
+    about: 'underlay',
+    example: [UNDERLAY.address, { flag: '--public-ip' }],
+    message: ({ flag }, address) => `${address} is pinned by ${flag}: the daemon does not switch to another address`,
+    remedy: ({ flag }) => `restart the daemon with another ${flag}`,
+    log: (_data, _subject, message) => ({ begins: ['underlay-fixed', message], ends: null }),
+  }),
+  'underlay-vrf-changed': kind({
+    severity: 'not-ready',
+    about: 'underlay',
+    example: ['eth0', { vrf: 'red' }],
+    message: ({ vrf }, name) => `packets of peers do not arrive: ${name} was moved to the VRF ${vrf}`,
+    remedy: () => 'move it back; or stop the daemon, run flannelette cleanup, and start it with --dataplane kernel',
+    log: (_data, _subject, message) => ({ begins: ['underlay-vrf-changed', message], ends: null }),
+  }),
+  'underlay-unfollowed': kind({
+    severity: 'notice',
+    about: 'underlay',
+    example: ['eth0', { cause: 'UDP 192.0.2.77:8472 is in use' }],
+    message: ({ cause }) => `cannot apply a change of the underlay: ${cause}`,
+    log: (_data, _subject, message) => ({
+      begins: ['underlay-unfollowed', message],
+      ends: ['underlay-followed', 'changes of the underlay are applied again'],
+    }),
+  }),
+}

@@ -1,7 +1,7 @@
 // Certificates made by openssl: a CA, a server on loopback, a client, and a client of another CA that the server does not
 // know.
 import { execFileSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import type { TlsFiles } from './etcd-server.ts'
 
 export interface Certificates {
@@ -20,6 +20,28 @@ export function makeCertificates(directory: string, addresses: readonly string[]
     client: issue(directory, 'client', ca, 'extendedKeyUsage=clientAuth'),
     unknown: issue(directory, 'unknown', other, 'extendedKeyUsage=clientAuth'),
   }
+}
+
+export interface Chain {
+  /** Its file holds the server's certificate and the intermediate; its `ca` is the root. */
+  readonly server: TlsFiles
+  readonly intermediate: string
+  /** The server's certificate alone. */
+  readonly leaf: string
+  /** Another intermediate of the same root. */
+  readonly sibling: string
+}
+
+/** A server on loopback, in both families, whose certificate is signed by an intermediate CA. */
+export function makeChain(directory: string): Chain {
+  const root = makeCa(directory, 'root')
+  const intermediate = issue(directory, 'intermediate', root, 'basicConstraints=critical,CA:true')
+  const sibling = issue(directory, 'sibling', root, 'basicConstraints=critical,CA:true')
+  const leaf = issue(directory, 'leaf', intermediate, 'subjectAltName=IP:127.0.0.1,IP:::1,DNS:localhost')
+  const cert = `${directory}/chain.pem`
+  for (const part of [leaf, intermediate]) appendFileSync(cert, readFileSync(part.cert))
+  const server = { ca: root.cert, cert, key: leaf.key }
+  return { server, intermediate: intermediate.cert, leaf: leaf.cert, sibling: sibling.cert }
 }
 
 interface Ca {

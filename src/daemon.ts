@@ -152,6 +152,7 @@ function createAgent(context: Context): NodeAgent {
       log,
       instance,
       watch: (kick) => watch(kick, isRouting),
+      watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
       report: () => agent.report(),
     }),
     claimResources: (plan, backend) => instance.claimResources(resourcesOf(plan, backend)),

@@ -12,6 +12,7 @@ import { readStatusFile } from '../instances/status-source.ts'
 import { writeSubnetFile } from '../state/subnet-file.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../status/launch.ts'
+import { isOfHostSetup } from '../status/node-state.ts'
 import { hostFiles, type LabHost, NAMESPACES } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
@@ -143,12 +144,19 @@ export async function waitReady(lab: string, host: LabHost, peers: number | null
   const isReady = ({ state, store, ...status }: DaemonStatus) =>
     peers === null
       ? state === 'ready' || state === 'degraded' || (!store.reachable && !existsSync(hostFiles(lab, host.name).store))
-      : state === 'ready' && status.peers.length >= peers
+      : hasStartedWell({ state, ...status }) && status.peers.length >= peers
   if (await awaitStatus(lab, host, READY_LIMIT_MS, isReady, signal)) return
   const runs = host.daemon !== null && isAlive(host.daemon)
   const what = runs ? `is not ready after ${READY_LIMIT_MS / 1000} s` : 'ended at its start'
   const why = lastLine(hostFiles(lab, host.name).log) || 'it wrote no log'
   throw new FlanneletteError('lab-state', `the daemon of ${host.name} ${what}: ${why}`)
+}
+
+/** A start does not cure what the operator has changed in a host's forwarding or bridge. */
+function hasStartedWell({ state, conditions = [] }: Pick<DaemonStatus, 'state' | 'conditions'>): boolean {
+  if (state !== 'degraded') return state === 'ready'
+  const faults = conditions.filter(({ severity }) => severity !== 'notice')
+  return faults.length > 0 && faults.every(isOfHostSetup)
 }
 
 /** The last line of a daemon's log, as a sentence; empty without a log. */

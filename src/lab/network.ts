@@ -120,6 +120,7 @@ async function setUpHost(host: HostPlan, kind: UnderlayKind): Promise<void> {
   await batch('ip', commands, where)
   await setFeatures(UNDERLAY_INTERFACE, LINK_FEATURES[kind], where)
   await writeSetting('net/ipv4/ip_forward', 1, where)
+  if (host.ipv6Subnet !== null) await writeSetting('net/ipv6/conf/all/forwarding', 1, where)
 }
 
 /** Routes to hosts on the other link. */
@@ -174,8 +175,6 @@ export interface PodNetwork {
 export async function buildPodNetwork(network: PodNetwork): Promise<void> {
   const where = { namespace: network.hostNamespace }
   await batch('ip', bridgeCommands(network), where)
-  // As CNI's bridge plugin does for a gateway.
-  if (network.subnets.some(isIpv6)) await writeSetting('net/ipv6/conf/all/forwarding', 1, where)
   await Promise.all(
     network.pods.map((pod) => batch('ip', podCommands(network, pod.number), { namespace: pod.namespace })),
   )

@@ -1,9 +1,9 @@
 // The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
-// other processes flush rules that they did not write.
+// other processes flush rules that they did not write. The checks of what the daemon leaves alone on its host start here too.
 import { formatPrefix } from '../../dataplane/index.ts'
-import { type LocalNode, leasedNetworks } from '../backend/node.ts'
+import { type LocalNode, leasedNetworks, localNetworks } from '../backend/node.ts'
 import { FlanneletteError, inOneLine } from '../base/errors.ts'
-import { Reconciler } from '../base/reconciler.ts'
+import { Reconciler, type Watch } from '../base/reconciler.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { RunOptions } from '../config/options.ts'
 import { FirewallRules } from '../host/firewall/firewall-rules.ts'
@@ -11,6 +11,7 @@ import { bridgeNetfilterProblem, droppingRules } from '../host/firewall/host-pro
 import type { FamilyNetworks, FirewallMode } from '../host/firewall/rules.ts'
 import { readRuleset } from '../host/firewall/verdict/read-ruleset.ts'
 import { podFlows } from '../host/flows.ts'
+import type { ReadSetting } from '../host/forwarding.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 import { syncBlackholeRoutes } from '../host/routes/blackhole-route.ts'
 import { liesWithin } from '../host/routes/network-overlap.ts'
@@ -26,6 +27,8 @@ import { inUseBy } from '../instances/registry.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition } from '../status/conditions.ts'
 import type { HostWork } from './agent-options.ts'
+import { BridgeWatch } from './pods/bridge-watch.ts'
+import { ForwardingCheck } from './pods/forwarding-check.ts'
 import { type PolicyRoutingOptions, PolicyRoutingWatch, podsIn } from './policy-routing.ts'
 
 type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
@@ -33,6 +36,10 @@ type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForw
 export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'blackholeRoute'>, PolicyRoutingOptions {
   /** This daemon in the registry of the host's daemons. */
   readonly instance: Pick<OwnInstance, 'number' | 'others' | 'isRegistered'>
+  /** Starts a watch that calls `kick` when a link or an address has changed. Default: only the interval causes checks. */
+  readonly watchLinks?: (kick: () => void) => Watch
+  /** Default: the files of /proc/sys. */
+  readonly readSetting?: ReadSetting
 }
 
 export class HostIntegration implements HostWork {
@@ -44,6 +51,8 @@ export class HostIntegration implements HostWork {
   /** Removes what other starts have left; `null` before the start. */
   #sweep: (() => Promise<void>) | null = null
   #policyRouting: PolicyRoutingWatch | null = null
+  #bridgeWatch: BridgeWatch | null = null
+  #forwarding: ForwardingCheck | null = null
   #isStopped = false
   /** All rules were complete once: another process has changed what differs later. */
   #wasComplete = false
@@ -86,7 +95,7 @@ export class HostIntegration implements HostWork {
     const policyRouting = new PolicyRoutingWatch(this.#options)
     this.#policyRouting = policyRouting
     this.#sweep = () => queue.run(() => this.#removeStale(rules, devices))
-    await Promise.all([this.#sweep(), policyRouting.run()])
+    await Promise.all([this.#sweep(), policyRouting.run(), this.#watchPods(node)])
     if (iptablesForwardRules) void this.#warnOfDrops(node)
   }
 
@@ -96,7 +105,7 @@ export class HostIntegration implements HostWork {
    */
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     this.#isStopped = true
-    await Promise.all([this.#loop?.stop(), this.#policyRouting?.stop()])
+    await Promise.all([this.#loop?.stop(), this.#policyRouting?.stop(), this.#bridgeWatch?.stop()])
     if (mode === 'keep') return
     if (this.#rules !== null) {
       await Promise.all([this.#rules.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
@@ -114,10 +123,27 @@ export class HostIntegration implements HostWork {
     void this.#sweep?.()
     this.#loop?.kick()
     void this.#policyRouting?.run()
+    void this.#bridgeWatch?.run()
   }
 
   conditions(): readonly Condition[] {
-    return [...this.#conditions, ...(this.#policyRouting?.conditions ?? [])]
+    return [
+      ...(this.#forwarding?.conditions(this.#bridgeWatch?.bridges ?? []) ?? []),
+      ...(this.#bridgeWatch?.conditions ?? []),
+      ...this.#conditions,
+      ...(this.#policyRouting?.conditions ?? []),
+    ]
+  }
+
+  #watchPods(node: LocalNode): Promise<void> {
+    const { clock, log, instance, readSetting, watchLinks: watch = () => ({ stop: () => {} }) } = this.#options
+    const foreignNetworks = async () => {
+      const known = (await instance.others()).filter(({ resources }) => resources !== null)
+      return inUseBy(known)?.networks ?? []
+    }
+    this.#forwarding = new ForwardingCheck(node, readSetting)
+    this.#bridgeWatch = new BridgeWatch({ clock, log, watch, subnets: localNetworks(node), foreignNetworks })
+    return this.#bridgeWatch.run()
   }
 
   async #check(): Promise<true> {

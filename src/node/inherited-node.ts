@@ -8,8 +8,8 @@ import { isUnchanged } from '../lease/diff.ts'
 import { type Lease, type PublicAddresses, subnetsInWords } from '../lease/lease.ts'
 import { type LeaseStore, withDeadline } from '../lease/lease-store.ts'
 import { fromWritten, toWritten, type WrittenLease } from '../state/state-directory.ts'
-import { messageOf } from '../status/conditions.ts'
-import { needsAttention } from '../status/node-state.ts'
+import { type Condition, messageOf } from '../status/conditions.ts'
+import { isOfHostSetup, needsAttention } from '../status/node-state.ts'
 import type { NodeReport } from './node-report.ts'
 
 /** Time for which a successor forwards before the running daemon ends, milliseconds. */
@@ -28,8 +28,13 @@ export interface InheritedNode {
   readonly config: string
   readonly invariants: Invariants
   readonly store: { readonly name: string; readonly isReachable: boolean }
-  /** True if no condition needs attention. */
+  /** True if no condition needs attention, apart from those of the host's setup. */
   readonly isHealthy: boolean
+}
+
+/** An earlier version does not see faults of the host's setup, and must be replaceable in spite of them. */
+function countsAgainstDaemon(one: Condition): boolean {
+  return needsAttention(one) && !isOfHostSetup(one)
 }
 
 export function takeoverError(why: string, remedy = 'restart the daemon instead'): FlanneletteError {
@@ -50,7 +55,7 @@ export function describeNode({ node, lease, backend, store, conditions }: NodeRe
     config,
     invariants: invariantsOf(node, lease.lease.attributes, backend.dataplane),
     store: { name: store.name, isReachable: store.isReachable },
-    isHealthy: !conditions.some(needsAttention),
+    isHealthy: !conditions.some(countsAgainstDaemon),
   }
 }
 
@@ -98,7 +103,7 @@ export async function awaitHealth({ isHealthy }: InheritedNode, report: () => No
   if (!isHealthy) return
   const deadline = clock.bootMs() + SETTLE_MS
   for (;;) {
-    const problem = report().conditions.find(needsAttention)
+    const problem = report().conditions.find(countsAgainstDaemon)
     if (problem === undefined) return
     if (clock.bootMs() >= deadline) {
       throw takeoverError(`the node would be degraded: ${messageOf(problem)}`, 'remove the cause, then try again')

@@ -6,6 +6,7 @@ import type { Clock } from '../base/clock.ts'
 import { inOneLine } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import { Reconciler, type Watch } from '../base/reconciler.ts'
+import { hostFailureOf } from '../host/command.ts'
 import { readRuleset } from '../host/firewall/verdict/read-ruleset.ts'
 import {
   type Flow,
@@ -33,7 +34,7 @@ export interface PolicyRoutingOptions {
 }
 
 /** Milliseconds. The interval finds changed firewall marks, which no watch reports. */
-const CHECKS = { intervalMs: 60_000, restMs: 2000 }
+const CHECKS = { intervalMs: 60_000, restMs: 2000, retryMs: 2000 }
 
 export class PolicyRoutingWatch {
   readonly #options: PolicyRoutingOptions
@@ -65,15 +66,17 @@ export class PolicyRoutingWatch {
     return this.#loop.stop()
   }
 
-  async #check(): Promise<true> {
+  async #check(): Promise<boolean> {
     try {
       this.#conditions = conditionsOf(await this.#routedFlows())
-      this.#conditionLog.replace(this.#conditions)
     } catch (error) {
-      // The backend raises the condition of a host on which `ip` does not run.
+      // The backend raises the condition of a host on which `ip` cannot be started.
+      const { failure, cause } = hostFailureOf(error)
+      if (failure === 'other') this.#conditions = [condition('check-failed', 'policy rules', { cause })]
       this.#options.log.debug('policy-rules-unreadable', `cannot check policy rules: ${inOneLine(error)}`)
     }
-    return true
+    this.#conditionLog.replace(this.#conditions)
+    return this.#conditions.every(({ code }) => code !== 'check-failed')
   }
 
   async #routedFlows(): Promise<Flow[]> {

@@ -8,6 +8,7 @@ import { needsAttention } from './node-state.ts'
 /** Conditions that are computed on each read of the node's state; the reader logs them. */
 export const DERIVED_CONDITIONS: readonly ConditionCode[] = [
   'event-loop-late',
+  'forwarding-off',
   'lease-unconfirmed',
   'underlay-gone',
   'underlay-missing',

@@ -7,6 +7,7 @@ import { HOST_CONDITIONS } from './conditions/host.ts'
 import type { ConditionAbout, ConditionLines, ConditionSeverity, Kind } from './conditions/kind.ts'
 import { NODE_CONDITIONS } from './conditions/node.ts'
 import { PEER_CONDITIONS } from './conditions/peers.ts'
+import { POD_CONDITIONS } from './conditions/pods.ts'
 import { STORE_CONDITIONS } from './conditions/store.ts'
 
 export type { HostUnreadable } from './conditions/host.ts'
@@ -17,6 +18,7 @@ export const CONDITIONS = {
   ...STORE_CONDITIONS,
   ...DEVICE_CONDITIONS,
   ...HOST_CONDITIONS,
+  ...POD_CONDITIONS,
   ...PEER_CONDITIONS,
 }
 

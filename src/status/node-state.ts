@@ -19,6 +19,11 @@ export function needsAttention(one: Pick<Condition, 'code'>): boolean {
   return severity === 'not-ready' || severity === 'degraded'
 }
 
+/** Returns whether a condition is a setting of the host that holds whichever daemon runs: a new daemon is not to blame. */
+export function isOfHostSetup({ code }: Pick<Condition, 'code'>): boolean {
+  return code === 'forwarding-off' || code === 'pod-bridge-stale' || code === 'pod-bridge-unusable'
+}
+
 /** Returns whether packets of pods are forwarded as they should. */
 export function isReady(conditions: readonly Condition[]): boolean {
   return conditions.every((one) => severityOf(one) !== 'not-ready')

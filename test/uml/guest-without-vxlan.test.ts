@@ -57,7 +57,6 @@ describeGuestWithoutVxlan(host, MEBIBYTES)
 
 test('doctor finds no fault of the host or its peer: the userspace dataplane needs no vxlan', async (context) => {
   const { guest } = bootedHost(host, context)
-  await mustRunIn(guest, ['sysctl', '-qw', 'net.ipv4.ip_forward=1'])
   const run = () => doctorIn(guest, ['--peers', ...filesInGuest(STATE)])
   let { exitCode, report } = await run()
   const faults = () => report.findings.filter(({ severity }) => severity === 'error' || severity === 'warning')

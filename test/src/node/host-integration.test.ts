@@ -21,7 +21,7 @@ function withoutPrograms(changes: { ipMasq: boolean; iptablesForwardRules: boole
   const flags = { ipMasqExclude: [], ipMasqFullyRandom: true, blackholeRoute: false, iptablesResyncSeconds: 5 }
   const instance = { number: 1, isRegistered: false, others: async () => [] }
   const routing = { watch: () => ({ stop: () => {} }), report: () => expect.unreachable('no policy rule was read') }
-  const host = new HostIntegration({ clock, log, instance, ...routing, ...flags, ...changes })
+  const host = new HostIntegration({ clock, log, instance, readSetting: () => '1', ...routing, ...flags, ...changes })
   onTestFinished(() => host.stop('keep'))
   const failures = () => log.of('firewall-failed')
   const found = new Set<Condition | undefined>()

@@ -9,8 +9,10 @@ import { expect, onTestFinished } from 'vitest'
 import { TAP_PREFIX } from '../../../src/backend/userspace/tunnel-gso-obstacles.ts'
 import { withRemedy } from '../../../src/base/errors.ts'
 import { inNamespace } from '../../../src/host/command.ts'
+import { kernelHasIpv6 } from '../../../src/host/sysctl.ts'
 import { mainProgram } from '../../../src/lab/daemon-process.ts'
 import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import { inNetwork } from '../host/namespace-socket.ts'
 import { ip, joinedNamespaces, linesOf } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 
@@ -81,6 +83,14 @@ export function daemonArguments(host: Host, more: readonly string[] = []): strin
   return flannelette('run', '--store', `file:${host.store}`, ...iface, ...files, ...DAEMON_FLAGS, ...more)
 }
 
+/** Prepares a host as the manual says: a node that does not forward is degraded. */
+export function enableForwarding(namespace: string): void {
+  inNetwork(namespace, () => {
+    writeFileSync('/proc/sys/net/ipv4/ip_forward', '1')
+    if (kernelHasIpv6()) writeFileSync('/proc/sys/net/ipv6/conf/all/forwarding', '1')
+  })
+}
+
 export class RunningDaemon {
   readonly #child: ChildProcess
   readonly #exited: Promise<number>
@@ -91,6 +101,7 @@ export class RunningDaemon {
   constructor(host: Host, argv: readonly string[]) {
     const [program, ...args] = inNamespace(host.namespace, argv)
     this.#host = host
+    enableForwarding(host.namespace)
     this.#child = spawn(program!, args, { stdio: ['ignore', 'ignore', 'pipe'] })
     this.#exited = once(this.#child, 'close').then(([code]) => code as number)
     this.#child.stderr!.setEncoding('utf8').on('data', (text: string) => {

@@ -11,6 +11,7 @@ mkdir -p /run/modules/lib
 ln -s /usr/lib/uml/modules /run/modules/lib/modules
 modprobe -d /run/modules tun
 ip link set lo up
+echo 1 >/proc/sys/net/ipv4/ip_forward
 # shellcheck disable=SC2154 — the names below stand on the kernel's command line
 ip address add "$guest_control" dev vec1
 ip address add "$guest_underlay" dev vec0

@@ -1,11 +1,12 @@
 #!/usr/bin/env node
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
+import { escapeWrites } from './base/standard-streams.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
 import { benchCommand } from './cli/bench.ts'
@@ -154,6 +155,7 @@ function withSubcommands(command: CliCommand): CliCommand[] {
 
 /** Runs the command line of this process to its end; an interrupted command cleans up. */
 export async function start(): Promise<void> {
+  escapeWrites([process.stdout, process.stderr])
   /** The exit code when a signal or a closed output ended the command, whatever the command returns. */
   let ended: number | null = null
   const end = (code: number, reason: unknown) => {

@@ -10,6 +10,7 @@ import {
   readdirSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { open, rename } from 'node:fs/promises'
@@ -57,7 +58,8 @@ export function writeFileAtomically(path: string, content: string | Uint8Array, 
  */
 export function holdsAlready(path: string, content: string): boolean {
   try {
-    return readOwnFile(path) === content
+    // The size tells the same text in another encoding, which other programs may not read.
+    return statSync(path).size === Buffer.byteLength(content) && readOwnFile(path) === content
   } catch {
     return false
   }

@@ -30,6 +30,7 @@ export const INPUT_LIMITS = {
   cniData: ofBytes('a file of the CNI data directory', 4 * MIB, 'remove the file'),
   stateFile: ofBytes('a state file', 64 * MIB, 'remove the file if no other program needs it'),
   traceLine: ofBytes('a line of a trace file', 4 * MIB),
+  pastedText: ofBytes('input that is neither pcap nor pcapng', MIB, 'convert it with editcap or text2pcap'),
   benchResult: ofBytes('a bench result', 4 * MIB),
   filter: { noun: 'a filter', most: 4096, unit: 'characters', remedy: 'name a range with `net` instead of many hosts' },
   packetHeaders: { noun: 'a packet', most: 64, unit: 'headers', remedy: 'read the rest of it with Wireshark' },

@@ -1,5 +1,5 @@
 // Tables that fit the width of a terminal. No value is ever cut short.
-import { padded, shown, type Terminal, widthOf } from './terminal.ts'
+import { padded, shownLine, type Terminal, widthOf } from './terminal.ts'
 import { narrowestWidth, wrapLines } from './wrap.ts'
 
 /** A title alone is a column that is always shown, on one line. */
@@ -33,7 +33,7 @@ export function table(heading: readonly Column[], rows: readonly (readonly strin
   const limit = terminal.columns ?? Infinity
   const columns = heading.map((column, index): FilledColumn => {
     const rules = typeof column === 'string' ? { title: column } : column
-    const cells = [rules.title, ...rows.map((row) => shown(row[index] ?? '', terminal))]
+    const cells = [rules.title, ...rows.map((row) => shownLine(row[index] ?? '', terminal))]
     const width = largest(cells.map(widthOf))
     const wrapped = rules.wrap === true ? largest([LEAST_WRAP_WIDTH, ...cells.map(narrowestWidth)]) : width
     return { ...rules, cells, width, leastWidth: Math.min(width, wrapped) }

@@ -1,6 +1,6 @@
 // Output for terminals: width, marks and colour, with replacements for plain terminals.
 import { styleText } from 'node:util'
-import { escapeControls } from './text.ts'
+import { escapeControls, hasControls } from './text.ts'
 
 /** The capabilities of a terminal. */
 export interface Terminal {
@@ -70,16 +70,38 @@ const ASCII: Readonly<Record<string, string>> = {
   '≤': '<=',
 }
 
-/** The escape sequences of `paint`, and line ends. */
+/** The escape sequences of `paint`, and no others: outside text cannot hide itself or move the cursor. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matches escape sequences
-const COLOUR_OR_LINE_END = /(\u001b\[[0-9;]*m|\n)/
+const OWN_COLOURS = /(\u001b\[(?:1|2|22|33|34|39)m)/
 
-/** Returns the text as this terminal can show it, with colours and no other control characters. */
-export function shown(words: string, terminal: Terminal): string {
-  const text = words
-    .split(COLOUR_OR_LINE_END)
-    .map((part, index) => (index % 2 === 1 ? part : escapeControls(part)))
+function outsideColours(text: string, colour: boolean, change: (part: string) => string): string {
+  if (!colour) return change(text)
+  return text
+    .split(OWN_COLOURS)
+    .map((part, index) => (index % 2 === 1 ? part : change(part)))
     .join('')
+}
+
+/** Returns one line as this terminal can show it, with colours and no other control characters. */
+export function shownLine(words: string, terminal: Terminal): string {
+  const text = outsideColours(words, terminal.colour, escapeControls)
   // biome-ignore lint/suspicious/noControlCharactersInRegex: keeps all of ASCII, with escape sequences
   return terminal.unicode ? text : text.replace(/[^\x00-\x7f]/g, (character) => ASCII[character] ?? '?')
+}
+
+/** As {@link shownLine} for a text whose line feeds are the program's own. */
+export function shown(words: string, terminal: Terminal): string {
+  return words.replace(/[^\n]+/g, (line) => shownLine(line, terminal))
+}
+
+/**
+ * Returns any output without control characters, except line feeds, tabs and the colours of `paint`. A character that
+ * JSON and YAML allow in a quoted string is written as their escape, so that a document keeps its meaning.
+ */
+export function escapeForTerminal(text: string, colour: boolean): string {
+  const written = (character: string) => {
+    if (character < ' ') return escapeControls(character)
+    return hasControls(character) ? `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}` : character
+  }
+  return outsideColours(text, colour, (part) => part.replace(/[^\t\n -~]/g, written))
 }

@@ -79,15 +79,29 @@ function editDistance(from: string, to: string): number {
  * separators, and marks that change the direction of writing (Unicode, UAX #9).
  */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matches control characters
-const CONTROLS = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/g
+const CONTROLS = /[\u0000-\u001f\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g
 
 /** Returns the text with control characters written out: `\x1b`, `\u202e`; a line feed becomes a blank. */
 export function escapeControls(text: string): string {
   return text.replace(CONTROLS, (character) => {
     if (character === '\n') return ' '
     const code = character.charCodeAt(0).toString(16)
-    return code.length <= 2 ? `\\x${code.padStart(2, '0')}` : `\\u${code}`
+    return code.length <= 2 ? `\\x${code.padStart(2, '0')}` : `\\u${code.padStart(4, '0')}`
   })
+}
+
+/** Returns whether {@link escapeControls} would change the text. */
+export function hasControls(text: string): boolean {
+  return text.search(CONTROLS) >= 0
+}
+
+/** Returns a copy of JSON data in which {@link escapeControls} was applied to every string. */
+export function withEscapedStrings<T>(data: T): T {
+  if (typeof data === 'string') return escapeControls(data) as T
+  if (typeof data !== 'object' || data === null) return data
+  if (Array.isArray(data)) return data.map(withEscapedStrings) as T
+  const entries = Object.entries(data).map(([key, value]) => [escapeControls(key), withEscapedStrings(value)])
+  return Object.fromEntries(entries) as T
 }
 
 /**
@@ -99,9 +113,16 @@ export function sanitize(text: string, most = 80): string {
   return words.length <= most ? words : `${words.slice(0, most)}…`
 }
 
-/** Quotes a word for a POSIX shell, if it needs that. */
+/**
+ * Quotes a word for a POSIX shell, if it needs that. A word with control characters is written as `$'…'` with octal
+ * escapes (POSIX.1-2024), so that it can be printed on one line and copied.
+ */
 export function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+  if (/^[\w@%+=:,./-]+$/.test(word)) return word
+  if (!hasControls(word)) return `'${word.replaceAll("'", "'\\''")}'`
+  const octal = (byte: number) => `\\${byte.toString(8).padStart(3, '0')}`
+  // The quote is octal too: a shell without this syntax still reads one harmless word.
+  return `$'${word.replace(/[^ -&(-[\]-~]+/g, (run) => Array.from(new TextEncoder().encode(run), octal).join(''))}'`
 }
 
 /** `10.244.1.2:80`, `[fd00::2]:80`, or the address alone. */

@@ -1,5 +1,5 @@
 // Breaks text into lines that fit a terminal. Addresses, paths and commands stay valid when the operator copies them.
-import { shown, type Terminal, widthOf } from './terminal.ts'
+import { shownLine, type Terminal, widthOf } from './terminal.ts'
 
 /** How the commands in remedies begin. */
 const COMMAND_STARTS = [
@@ -25,7 +25,10 @@ function itemsOf(word: string): string[] {
 
 /** Returns the fewest columns into which `wrapLines` can fit the words of the text. */
 export function narrowestWidth(text: string): number {
-  return Math.max(...text.split(' ').flatMap(itemsOf).map(widthOf))
+  return text
+    .split(' ')
+    .flatMap(itemsOf)
+    .reduce((most, item) => Math.max(most, widthOf(item)), 0)
 }
 
 /** Puts as many parts on each line as fit. A part begins with the blanks that separate it from the previous one. */
@@ -58,13 +61,14 @@ export function wrapLines(text: string, width: number): string[] {
   return fill(parts, width)
 }
 
-/** Returns `label` and `text` as lines with line feeds; further lines are indented by the width of the label. */
-export function paragraph(text: string, terminal: Terminal, label = ''): string {
-  const first = shown(label, terminal)
+/**
+ * Returns `label` and `text` as lines with line feeds; further lines are indented by the width of the label. Each text
+ * of a list starts a line. A line feed within a text does not, because it may come from outside.
+ */
+export function paragraph(text: string | readonly string[], terminal: Terminal, label = ''): string {
+  const first = shownLine(label, terminal)
   const indent = ' '.repeat(widthOf(first))
   const width = (terminal.columns ?? Infinity) - indent.length
-  const lines = shown(text, terminal)
-    .split('\n')
-    .flatMap((line) => wrapLines(line, width))
+  const lines = [text].flat().flatMap((line) => wrapLines(shownLine(line, terminal), width))
   return lines.map((line, index) => `${((index === 0 ? first : indent) + line).trimEnd()}\n`).join('')
 }

@@ -1,4 +1,5 @@
 // A result as one SVG file without scripts or links: a panel of bars for each measure and setting, the baseline first.
+import { markupText } from '../base/escape.ts'
 import { wrapLines } from '../base/wrap.ts'
 import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import { entriesWith, figureText, runFacts } from './report.ts'
@@ -49,8 +50,7 @@ function panelsOf(result: BenchResult, name: MeasureName, setting: string): Pane
 }
 
 function text(x: number, y: number, content: string, attributes = ''): string {
-  const escaped = content.replace(/[&<>]/g, (character) => `&#${character.charCodeAt(0)};`)
-  return `<text x="${x}" y="${y}"${attributes}>${escaped}</text>`
+  return `<text x="${x}" y="${y}"${attributes}>${markupText(content)}</text>`
 }
 
 function drawPanel({ title, subtitle, isLogarithmic, bars }: Panel): string[] {

@@ -1,6 +1,7 @@
 // A result, or two of them side by side, as sections with tables; sections as text for a terminal and as Markdown.
+import { markdownCode, markdownText } from '../base/escape.ts'
 import { table } from '../base/table.ts'
-import { paint, shown, type Terminal } from '../base/terminal.ts'
+import { paint, shownLine, type Terminal } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { DaemonStatus } from '../status/daemon-status.ts'
@@ -21,6 +22,8 @@ export interface ReportSection {
   readonly title: string
   /** The heading first. */
   readonly rows?: readonly (readonly string[])[]
+  /** A command line, before the other lines. */
+  readonly command?: string
   readonly lines?: readonly string[]
 }
 
@@ -123,7 +126,7 @@ function targetSection(result: BenchResult): ReportSection {
 /** Returns the sections that have content; the targets are last, where a terminal shows them. */
 export function resultSections(result: BenchResult): ReportSection[] {
   const sections: ReportSection[] = [
-    { title: 'Run', lines: [`\`${result.command}\``, ...runFacts(result)] },
+    { title: 'Run', command: result.command, lines: runFacts(result) },
     {
       title: 'Contestants',
       lines: [...new Set(result.entries.map(({ contestant, about }) => `${contestant}: ${about}`))],
@@ -170,20 +173,22 @@ export function comparisonSections(a: BenchResult, b: BenchResult): ReportSectio
 const capitalized = (text: string) => text.charAt(0).toUpperCase() + text.slice(1)
 
 export function sectionsText(sections: readonly ReportSection[], terminal: Terminal): string {
-  const parts = sections.map(({ title, lines = [], rows: [heading, ...rows] = [] }) => {
-    const columns = heading?.map((cell, index) => ({ title: shown(cell, terminal), wrap: index === 0 }))
-    const body =
-      lines.map((line) => paragraph(line, terminal)).join('') + (columns ? table(columns, rows, terminal) : '')
+  const parts = sections.map(({ title, command, lines = [], rows: [heading, ...rows] = [] }) => {
+    const all = command === undefined ? lines : [`\`${command}\``, ...lines]
+    const columns = heading?.map((cell, index) => ({ title: shownLine(cell, terminal), wrap: index === 0 }))
+    const body = all.map((line) => paragraph(line, terminal)).join('') + (columns ? table(columns, rows, terminal) : '')
     return `${paint('bold', capitalized(title), terminal)}\n${body}`
   })
   return parts.join('\n')
 }
 
 export function sectionsMarkdown(sections: readonly ReportSection[]): string {
-  const row = (cells: readonly string[]) => `| ${cells.join(' | ')} |\n`
-  const blocks = sections.flatMap(({ title, lines = [], rows: [heading, ...rows] = [] }) => [
-    `### ${capitalized(title)}\n`,
-    lines.map((line) => `- ${line}\n`).join(''),
+  const row = (cells: readonly string[]) => `| ${cells.map(markdownText).join(' | ')} |\n`
+  const blocks = sections.flatMap(({ title, command, lines = [], rows: [heading, ...rows] = [] }) => [
+    `### ${markdownText(capitalized(title))}\n`,
+    [...(command === undefined ? [] : [markdownCode(command)]), ...lines.map(markdownText)]
+      .map((line) => `- ${line}\n`)
+      .join(''),
     heading ? `${row(heading)}${'|---'.repeat(heading.length)}|\n${rows.map(row).join('')}` : '',
   ])
   return blocks.filter((block) => block !== '').join('\n')

@@ -1,10 +1,14 @@
 // `flannelette bench`: measures dataplanes side by side, serves a measurement of another host, and compares results.
-import { existsSync, readFileSync } from 'node:fs'
+
+import { existsSync } from 'node:fs'
 import { InvalidArgumentError, Option } from 'commander'
 import { writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
 import { EXIT, usageError } from '../base/errors.ts'
+import { InputTooLargeError } from '../base/input-limits.ts'
+import { eraseLine } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { jsonText, shellWord, withPort } from '../base/text.ts'
+import { readTextFile } from '../base/text-input.ts'
 import { resultChart } from '../bench/chart.ts'
 import { CONTESTANTS, type Contestant } from '../bench/contestants.ts'
 import { MEASURE_NAMES } from '../bench/measures.ts'
@@ -21,6 +25,7 @@ import {
 } from '../bench/report.ts'
 import type { BenchResult } from '../bench/result.ts'
 import { runBench } from '../bench/run.ts'
+import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
 import { isInstalled, MissingProgramError } from '../host/command.ts'
 import { checkCount, UNDERLAY_KINDS } from '../lab/plan.ts'
 import { interruption } from './interruption.ts'
@@ -165,10 +170,12 @@ function compareCommand(output: Writers): CliCommand {
 function readResult(path: string): BenchResult {
   const remedy = 'name a JSON file that `flannelette bench` has written'
   try {
-    const result = JSON.parse(readFileSync(path, 'utf8')) as BenchResult
+    const result = parsePlainJson(readTextFile(path, 'benchResult')) as BenchResult
     resultSections(result) // fails if a part is missing
     if (result.version === 1) return result
   } catch (error) {
+    if (error instanceof InputTooLargeError) throw error
+    if (error instanceof JsonProblem) throw usageError(`${path} is not JSON: ${error.message}`, remedy)
     const { code } = error as NodeJS.ErrnoException
     if (code !== undefined) throw usageError(`cannot read ${path}: ${code}`, remedy)
   }
@@ -188,13 +195,18 @@ function requirePrograms(more: readonly string[] = []): void {
 
 /** A terminal gets one line that is rewritten. */
 function progressLines({ err }: Writers) {
-  const erase = process.stderr.isTTY && process.env.TERM !== 'dumb' ? '\r\x1b[K' : ''
+  const isRewritten = process.stderr.isTTY && process.env.TERM !== 'dumb'
+  const clear = () => void (isRewritten && eraseLine(process.stderr))
   let printedAt = -Infinity
   return {
-    clear: () => erase && err(erase),
-    warn: (line: string) => err(`${erase}${line}\n`),
+    clear,
+    warn(line: string) {
+      clear()
+      err(`${line}\n`)
+    },
     progress(line: string) {
-      if (erase !== '') return err(erase + line.slice(0, (process.stderr.columns || 80) - 1))
+      clear()
+      if (isRewritten) return err(line.slice(0, (process.stderr.columns || 80) - 1))
       if (performance.now() - printedAt < PROGRESS_MS) return
       printedAt = performance.now()
       err(`${line}\n`)

@@ -87,7 +87,8 @@ async function confirm({ steps }: CleanupPlan): Promise<boolean> {
     )
   }
   process.stderr.write(steps.map((step) => `  ${stepText(step)}\n`).join(''))
-  const prompt = createInterface({ input: process.stdin, output: process.stderr })
+  // The kernel edits the line: standard error does not pass the cursor movements of readline.
+  const prompt = createInterface({ input: process.stdin, output: process.stderr, terminal: false })
   try {
     return /^y(es)?$/i.test((await prompt.question('Run these commands? [y/N] ')).trim())
   } finally {

@@ -1,10 +1,11 @@
 // `flannelette config`: checks a network config, and prints the values of this node's flags and variables.
-import { readFileSync } from 'node:fs'
+
 import { EXIT, FlanneletteError, usageError, withRemedy } from '../base/errors.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
+import { readDescriptor, readFileBytes } from '../base/text-input.ts'
 import { paragraph } from '../base/wrap.ts'
-import { type ConfigReport, checkNetworkConfig } from '../config/check-network-config.ts'
+import { type ConfigReport, checkConfigFile } from '../config/check-network-config.ts'
 import { FLAGS, KUBERNETES_FLAGS } from '../config/flag-table.ts'
 import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
@@ -72,8 +73,7 @@ function checkCommand(
     const [unused] = flags.host ? [] : given.keys()
     if (unused !== undefined) throw usageError(`--${unused} has no effect without --host`, 'add --host')
     const options = flags.host ? runOptions(new FlagValues(given, environment)) : null
-    const rawConfig = readText(file)
-    const { findings, derived } = checkNetworkConfig(rawConfig)
+    const { text: rawConfig, findings, derived } = checkConfigFile(readBytes(file))
     const host = options === null || derived === null ? null : await hostOutcome(rawConfig, options)
     const valid = derived !== null && !(host !== null && 'error' in host)
     const name = file === '-' ? 'standard input' : file
@@ -109,10 +109,11 @@ function hostText(host: HostOutcome | null, terminal: Terminal): string {
   return table(['THIS HOST', VALUE], rows, terminal) + warnings.join('')
 }
 
-function readText(file: string): string {
+function readBytes(file: string): Buffer {
   try {
-    return readFileSync(file === '-' ? 0 : file, 'utf8')
+    return file === '-' ? readDescriptor(0, 'standard input', 'networkConfig') : readFileBytes(file, 'networkConfig')
   } catch (cause) {
+    if (cause instanceof FlanneletteError) throw cause
     throw new FlanneletteError('usage', `${file} cannot be read: ${(cause as Error).message}`, { cause })
   }
 }

@@ -1,10 +1,13 @@
 // `flannelette docker-opts`: writes Docker options like mk-docker-opts.sh of flannel, with its flags.
-import { readFileSync, writeFileSync } from 'node:fs'
+
+import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { InputTooLargeError } from '../base/input-limits.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
+import { readTextFile } from '../base/text-input.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { type RouteInfo, showJson } from '../host/ip.ts'
 import { dockerOptions, routeToSubnet } from '../state/docker-options.ts'
@@ -62,8 +65,9 @@ const STREAM = /^\/dev\/(?:null|std(?:in|out|err)|fd\/\d+)$/
 
 function read(path: string): string {
   try {
-    return STREAM.test(path) ? readFileSync(path, 'utf8') : readRegularFile(path)
+    return STREAM.test(path) ? readTextFile(path, 'subnetFile') : readRegularFile(path, 'subnetFile')
   } catch (cause) {
+    if (cause instanceof InputTooLargeError) throw cause
     const isMissing = (cause as NodeJS.ErrnoException).code === 'ENOENT'
     const message = `${path} ${isMissing ? 'is missing' : `cannot be read: ${fileProblem(cause)}`}`
     const remedy = 'wait for the daemon with flannelette status --wait, or choose another file with -f'

@@ -1,8 +1,10 @@
 // `flannelette status`: prints the status of this host's node: once, repeatedly, or as soon as it is ready.
+
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
 import { EXIT, type FlanneletteError } from '../base/errors.ts'
+import { redrawScreen } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
@@ -101,8 +103,8 @@ async function watch(location: StatusLocation, form: Output, { out, err }: Write
         return ''
       },
     )
-    // Moves to the top, clears each line to its end, and everything below: no flicker.
-    out(isScreen ? `\x1b[H${text.replaceAll('\n', '\x1b[K\n')}\x1b[J` : `${text}${form === 'text' ? '\n' : ''}`)
+    if (isScreen) redrawScreen(process.stdout, text)
+    else out(`${text}${form === 'text' ? '\n' : ''}`)
     await drain([process.stdout], signal)
     await pause(WATCH_MS, undefined, { signal }).catch(() => {})
     signal.throwIfAborted()

@@ -1,14 +1,23 @@
 // Checks a network config for an operator: reports every error with its position, keys without effect, and the derived
 // values. The rules are those of the daemon (network-config.ts, backend-config.ts): after each error they are applied
 // again without that field.
+
 import { formatAddress, formatPrefix, type Prefix } from '../../dataplane/index.ts'
+import { repairJson } from '../base/json-repair.ts'
 import { nearest, sanitize } from '../base/text.ts'
+import { decodeText, encodingOf } from '../base/text-input.ts'
 import { BACKEND_KEYS, type BackendConfig, decodeBackend } from './backend-config.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { type JsonMember, type JsonNode, memberOf, parseJson, positionOf, type TextPosition } from './json-document.ts'
 import { type FieldKinds, JsonFields } from './json-fields.ts'
 import { overheadBytes } from './mtu.ts'
-import { KNOWN_BACKENDS, NETWORK_KEYS, type NetworkConfig, readNetworkConfig } from './network-config.ts'
+import {
+  KNOWN_BACKENDS,
+  NETWORK_KEYS,
+  type NetworkConfig,
+  parseConfigDocument,
+  readNetworkConfig,
+} from './network-config.ts'
 import type { SubnetRange } from './subnet-range.ts'
 
 interface ConfigFinding extends TextPosition {
@@ -83,12 +92,36 @@ const MOST_IGNORED_KEYS = 20
 export function checkNetworkConfig(source: string): ConfigReport {
   let document: JsonNode
   try {
-    document = asConfigError(() => parseJson(source))
+    document = asConfigError(() => parseConfigDocument(source))
     asConfigError(() => new JsonFields(source, document, 'the network config'))
   } catch (error) {
     return { findings: [errorFinding(source, null, error as ConfigError)], derived: null }
   }
   return new Check(source, document).run()
+}
+
+/**
+ * As {@link checkNetworkConfig} for the bytes of a local file, with a warning for each cause for which flanneld would
+ * refuse them. `text` is what a node reads from that file.
+ */
+export function checkConfigFile(bytes: Uint8Array): ConfigReport & { readonly text: string } {
+  const encoding = encodingOf(bytes)
+  const { text, repairs } = repairJson(decodeText(bytes))
+  const warnings = [...(encoding === 'UTF-8' ? [] : [{ at: 0, cause: encoding }]), ...repairs].map(
+    ({ at, cause }): ConfigFinding => ({
+      severity: 'warning',
+      field: '',
+      ...positionOf(text, at),
+      message: `${cause}: flannelette accepts that in a file, but flanneld refuses it, and in etcd both do`,
+      remedy: cause === encoding ? 'save it as UTF-8 without a byte order mark' : 'make it plain JSON',
+    }),
+  )
+  const { findings, derived } = checkNetworkConfig(text)
+  return { text, derived, findings: [...warnings, ...findings].sort(byPosition) }
+}
+
+function byPosition(a: TextPosition, b: TextPosition): number {
+  return a.line - b.line || a.column - b.column
 }
 
 interface Decoded {
@@ -120,7 +153,7 @@ class Check {
     if (this.#findings.some(({ severity }) => severity === 'error')) decoded = null
     const notices = decoded === null ? [] : [...decoded.config.notices, ...decoded.backend.notices]
     for (const { field, message } of notices) this.#warn(field, message)
-    const findings = this.#findings.sort((a, b) => a.line - b.line || a.column - b.column)
+    const findings = this.#findings.sort(byPosition)
     return { findings, derived: decoded === null ? null : derivedOf(decoded) }
   }
 

@@ -2,6 +2,7 @@
 // keys wins, types are strict. Used for the network config and for lease values. The package jsonc-parser reads the
 // text; this file builds a tree with offsets from its events, or reports the first error.
 import jsonc from 'jsonc-parser'
+import { repairJson } from '../base/json-repair.ts'
 
 /** A value with the offset of its first character. A number keeps its text: `24` and `24.0` are not the same to Go. */
 export type JsonNode =
@@ -42,7 +43,7 @@ export class JsonProblem extends Error {
 }
 
 export function positionOf(source: string, at: number): TextPosition {
-  const before = source.slice(0, at).split('\n')
+  const before = source.slice(0, at).split(/\r\n?|\n/)
   return { line: before.length, column: (before.at(-1)?.length ?? 0) + 1 }
 }
 
@@ -98,11 +99,42 @@ export function parseJson(source: string): JsonNode {
     onError: (code, at) => {
       const name = jsonc.printParseErrorCode(code)
       const closer = open.at(-1)?.kind === 'array' ? 'CloseBracketExpected' : 'CloseBraceExpected'
-      refuse(SENTENCES[name === 'CommaExpected' ? closer : name] ?? 'unexpected word or character', at)
+      const sentence = SENTENCES[name === 'CommaExpected' ? closer : name] ?? 'unexpected word or character'
+      refuse(...(causeOf(source, at) ?? [sentence, at]))
     },
   }
   jsonc.visit(source, visitor, { disallowComments: true })
   return root!
+}
+
+/** Mistakes that the text at the place of an error shows. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^['\u2018\u2019]/, 'a single quote, where JSON has double quotes'],
+  [/^\\"/, 'a backslash before a quote, left over from a shell'],
+  [/^(?:True|False|TRUE|FALSE|None|NULL)\b/, 'JSON writes true, false and null in lower case'],
+  [/^\ufffd/, 'a byte that is not UTF-8; save the text as UTF-8'],
+  [/^```/, 'a code fence of Markdown'],
+  [/^\/\*/, 'a comment that does not end'],
+]
+
+/** Returns the sentence and the offset of what an editor, a shell or a web page has done to the text, if that is known. */
+function causeOf(source: string, at: number): [string, number] | null {
+  if (source.trim() === '') return ['the document is empty', 0]
+  if (at <= 2 && /^.{0,3}(?:\0[^\0]){2}/s.test(source)) return ['the text is in UTF-16; save it as UTF-8', 0]
+  const [first] = repairJson(source).repairs
+  if (first !== undefined && first.at <= at) return [`${first.cause} is not allowed in JSON`, first.at]
+  if (/^(?:---|apiVersion:|kind:)/.test(source.slice(at))) return ['this is YAML, not JSON', at]
+  const mistake = MISTAKES.find(([pattern]) => pattern.test(source.slice(at)))
+  return mistake === undefined ? null : [mistake[1], at]
+}
+
+/** Returns the value of a local file of JSON, also one with the deviations that `repairJson` knows. @throws JsonProblem */
+export function parsePlainJson(source: string): unknown {
+  try {
+    return JSON.parse(source)
+  } catch {
+    return toPlain(parseJson(repairJson(source).text))
+  }
 }
 
 function literal(value: unknown, at: number, text: string): JsonNode {

@@ -2,8 +2,9 @@
 // defaults and the checks of flannel's etcd mode; subnet-range.ts derives fields, backend-config.ts decodes `Backend`.
 
 import type { Ipv6Prefix } from '../../dataplane/index.ts'
+import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'
 import { sanitize } from '../base/text.ts'
-import { asConfigError, type ConfigError, invalid } from './config-error.ts'
+import { asConfigError, ConfigError, invalid } from './config-error.ts'
 import { type JsonNode, parseJson } from './json-document.ts'
 import { type FieldKinds, type FieldValues, JsonFields } from './json-fields.ts'
 import { IPV4_RULES, IPV6_RULES, type SubnetRange, subnetRange } from './subnet-range.ts'
@@ -61,7 +62,14 @@ export interface ConfigNotice {
  * @throws FlanneletteError `config-invalid` with the field, or with line and column if the text is not valid JSON
  */
 export function parseNetworkConfig(text: string): NetworkConfig {
-  return asConfigError(() => readNetworkConfig(text, parseJson(text)))
+  return asConfigError(() => readNetworkConfig(text, parseConfigDocument(text)))
+}
+
+/** @throws JsonProblem, and ConfigError for a text past the limit */
+export function parseConfigDocument(text: string): JsonNode {
+  if (text.length <= INPUT_LIMITS.networkConfig.most) return parseJson(text)
+  const { why, remedy } = new InputTooLargeError('the network config', 'networkConfig')
+  throw new ConfigError('', why, remedy, null)
 }
 
 /**

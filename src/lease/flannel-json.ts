@@ -1,6 +1,7 @@
 // The form in which flannel writes leases: keys such as `10.5.52.0-24`, and values such as
 // `{"PublicIP":"192.168.64.3","PublicIPv6":null,"BackendType":"vxlan","BackendData":{"VNI":1,"VtepMAC":"c6:…"}}`.
 // No other file knows these names. Text is parsed here once; the functions of this file return values.
+
 import {
   formatAddress,
   formatIpv4,
@@ -13,6 +14,7 @@ import {
   parseMac,
   prefixAround,
 } from '../../dataplane/index.ts'
+import { refusePastLimit } from '../base/input-limits.ts'
 import { parseJson, toPlain } from '../config/json-document.ts'
 import { JsonFields } from '../config/json-fields.ts'
 import { addressFamily, type Lease, type LeaseAttributes, type LeaseKey, type Tunnel } from './lease.ts'
@@ -93,8 +95,9 @@ export function formatLeaseValue(attributes: LeaseAttributes): string {
   })
 }
 
-/** Reads a value by Go's rules. @throws JsonProblem with the position of the error */
+/** Reads a value by Go's rules. @throws JsonProblem with the position of the error, InputTooLargeError */
 export function parseLeaseValue(text: string): LeaseAttributes {
+  refusePastLimit('it', 'leaseValue', text.length)
   const fields = new JsonFields(text, parseJson(text), 'a lease')
   const publicIp = fields.get('PublicIP', 'ipv4')
   const publicIpv6 = fields.get('PublicIPv6', 'ipv6')

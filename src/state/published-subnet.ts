@@ -99,7 +99,7 @@ export function publishedFiles({ subnetFile, dockerOptsFile }: PublishedFiles): 
 /** Returns false also if a file is missing or invalid: any program may have written it. */
 function isDerived(dockerOptsFile: string, subnetFile: string): boolean {
   try {
-    return holdsAlready(dockerOptsFile, optionsFor(readOwnFile(subnetFile)))
+    return holdsAlready(dockerOptsFile, optionsFor(readOwnFile(subnetFile, 'subnetFile')))
   } catch {
     return false
   }

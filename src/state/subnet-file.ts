@@ -1,5 +1,6 @@
 // subnet.env: the file from which the CNI plugin and container engines read this node's subnets and MTU. Written byte
 // for byte as flannel writes it, read leniently, and removed as soon as its content is no longer true.
+
 import { rmSync, statSync } from 'node:fs'
 import {
   formatAddress,
@@ -13,6 +14,7 @@ import {
 } from '../../dataplane/index.ts'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { InputTooLargeError, refusePastLimit } from '../base/input-limits.ts'
 import { fileProblem, readOwnFile } from '../base/own-file.ts'
 
 /** The subnets of a node. */
@@ -93,16 +95,21 @@ export function unwritable(path: string, flag: string, why: string, cause?: unkn
 export function readSubnetFile(path: string): ReadSubnets | null {
   let text: string
   try {
-    text = readOwnFile(path)
+    text = readOwnFile(path, 'subnetFile')
   } catch {
     return null
   }
   return parseSubnetFile(text)
 }
 
-/** Reads the text of a subnet file. */
+/** Reads the text of a subnet file. A text past the limit names no subnets. */
 export function parseSubnetFile(text: string): ReadSubnets {
-  const values = parseDotenv(text)
+  let values = new Map<string, string>()
+  try {
+    values = parseDotenv(text)
+  } catch (error) {
+    if (!(error instanceof InputTooLargeError)) throw error
+  }
   return {
     network: prefixesIn(values.get(VARIABLES.network), parsePrefix),
     subnet: onlyPrefix(values.get(VARIABLES.subnet), parsePrefix),
@@ -137,18 +144,33 @@ function onlyPrefix<P extends Prefix>(value: string | undefined, parse: (text: s
   return prefixes.length === 1 ? prefixes[0]! : null
 }
 
-const ASSIGNMENT = /^\s*(?:export\s+)?([A-Za-z_][\w.]*)\s*[=:]\s*(.*)$/
+const ASSIGNMENT = /^\s*(?:export\s+)?([A-Za-z_][\w.]*)\s*[=:]\s*(.*)$/s
+/** Straight quotes, and the curly ones that a word processor makes of them. */
+const QUOTED = /^(?:'([^']*)'|\u2018([^\u2019]*)\u2019|"([^"]*)"|\u201c([^\u201d]*)\u201d)/
+/** Characters without width, which text copied from a web page may hold, and the end mark of DOS. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: matches Ctrl-Z
+const INVISIBLE = /[\u00ad\u200b-\u200f\u2060\ufeff\u001a]/g
 
-/** Dotenv syntax: comments, quotes, `export`, `$VAR` and `${VAR}`. Any other line is skipped. */
+/**
+ * Dotenv syntax: comments, quotes, `export`, `$VAR` and `${VAR}`. Any other line is skipped.
+ * @throws InputTooLargeError if the text with its variables expanded is past the limit: each line can double a value
+ */
 export function parseDotenv(text: string): Map<string, string> {
   const values = new Map<string, string>()
-  for (const line of text.split(/\r?\n/)) {
+  let size = text.length
+  refusePastLimit('the subnet file', 'subnetFile', size)
+  const expand = (_: string, braced?: string, bare?: string) => {
+    const value = values.get(braced ?? bare ?? '') ?? ''
+    size += value.length
+    refusePastLimit('the subnet file with its variables expanded', 'subnetFile', size)
+    return value
+  }
+  for (const line of text.replace(INVISIBLE, '').split(/[\r\n]/)) {
     const [, name, raw] = ASSIGNMENT.exec(line) ?? []
     if (name === undefined || raw === undefined) continue
-    const [, single, double] = /^(?:'([^']*)'|"([^"]*)")/.exec(raw) ?? []
-    const unquoted = single ?? double ?? raw.replace(/(^|\s)#.*$/, '').trim()
-    const expand = (_: string, braced?: string, bare?: string) => values.get(braced ?? bare ?? '') ?? ''
-    values.set(name, single ?? unquoted.replace(/\$(?:\{(\w+)\}|(\w+))/g, expand))
+    const [, single, curlySingle, double, curlyDouble] = QUOTED.exec(raw) ?? []
+    const unquoted = double ?? curlyDouble ?? raw.replace(/(^|\s)#.*$/s, '').trim()
+    values.set(name, single ?? curlySingle ?? unquoted.replace(/\$(?:\{(\w+)\}|(\w+))/g, expand))
   }
   return values
 }

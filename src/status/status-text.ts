@@ -1,7 +1,7 @@
 // A status report as text, on one screen; details only for items that need attention.
 import { table } from '../base/table.ts'
 import { mark, paint, shown, type Terminal } from '../base/terminal.ts'
-import { formatSpan, pluralize } from '../base/text.ts'
+import { formatSpan, pluralize, withEscapedStrings } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
@@ -15,7 +15,8 @@ const DROPS_SHOWN = 8
 const WARNINGS_SHOWN = 8
 
 /** `nowMs` is the wall clock; `wide` shows everything. */
-export function statusText(report: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
+export function statusText(given: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
+  const report = withEscapedStrings(given)
   const parts = [
     heading(report, terminal),
     facts(report, terminal, nowMs),

@@ -166,5 +166,5 @@ function labLine(lab: string, words: string): string {
 }
 
 function wrapped(text: string, label = ''): string {
-  return paragraph(text, terminalOf(process.stdout), label)
+  return paragraph(text.split('\n'), terminalOf(process.stdout), label)
 }

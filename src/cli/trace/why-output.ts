@@ -23,7 +23,7 @@ export function whyText(answer: WhyAnswer, terminal: Terminal): string {
     return `${paragraph(headingOf(leg), terminal)}${lines.join('')}\n`
   })
   const verdict = `${paint('bold', VERDICTS[answer.verdict], terminal)}  `
-  return legs.join('') + paragraph(conclusionOf(answer).join('\n'), terminal, verdict)
+  return legs.join('') + paragraph(conclusionOf(answer), terminal, verdict)
 }
 
 /** `ends` names both ends as the operator did. */

@@ -16,7 +16,7 @@ export function helpText(command: CliCommand, output: Terminal): string {
     paragraph(synopsis, terminal, `${paint('bold', 'Usage:', terminal)} `),
     paragraph(description, terminal),
     ...lists.map((list) => listText(list, terminal)),
-    ...notes.map((note) => paragraph(note, terminal)),
+    ...notes.map((note) => paragraph(note.split('\n'), terminal)),
     `${paint('bold', 'Examples:', terminal)}\n${examples.map((example) => exampleText(example, terminal)).join('')}`,
     listText(exits, terminal),
   ].join('\n')

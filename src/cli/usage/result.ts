@@ -1,6 +1,6 @@
 // The result of a command in the form that `-o` selects.
 import { createRequire } from 'node:module'
-import { jsonText } from '../../base/text.ts'
+import { hasControls, jsonText } from '../../base/text.ts'
 
 export type OutputForm = 'text' | 'json' | 'yaml'
 
@@ -24,5 +24,12 @@ export function resultText(form: OutputForm, data: ResultData, text = ''): strin
   // Loaded on demand, because it takes as long as the rest of a short command.
   const yaml = createRequire(import.meta.url)('yaml') as typeof import('yaml')
   // Readers of YAML 1.1 take an unquoted `on` for a boolean, and some MACs for numbers.
-  return yaml.stringify(document, { compat: 'yaml-1.1', aliasDuplicateObjects: false, lineWidth: 0, directives: true })
+  const tree = new yaml.Document(document, { compat: 'yaml-1.1', aliasDuplicateObjects: false })
+  yaml.visit(tree, {
+    Scalar(_, node) {
+      // Only between double quotes does the escape of a control character keep its meaning.
+      if (typeof node.value === 'string' && node.value.split('\n').some(hasControls)) node.type = 'QUOTE_DOUBLE'
+    },
+  })
+  return tree.toString({ lineWidth: 0, directives: true })
 }

@@ -8,12 +8,16 @@
 //
 // A reader needs no lock: each file is replaced as a whole. A file without a second line is a reservation that never
 // expires.
+
 import { existsSync, type FSWatcher, rmSync, statSync, watch } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../base/atomic-file.ts'
 import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { LockError, withFileLock } from '../../base/file-lock.ts'
-import { ForeignFileError, readOwnFile, readRegularFile } from '../../base/own-file.ts'
+import { InputTooLargeError } from '../../base/input-limits.ts'
+import { ForeignFileError, readOwnFile } from '../../base/own-file.ts'
+import { shellWord } from '../../base/text.ts'
+import { readNetworkConfigFile } from '../../config/config-file.ts'
 import { Allocations, type LeaseChange } from '../../lease/allocations.ts'
 import { leaseFor } from '../../lease/diff.ts'
 import type { Lease } from '../../lease/lease.ts'
@@ -48,11 +52,11 @@ export class FileStore implements LeaseStore {
     this.#requireDirectory()
     const path = `${this.#directory}/config`
     try {
-      return readRegularFile(path)
+      return readNetworkConfigFile(path)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw this.#asStoreError(error)
       const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
-      const remedy = `write one, for example: echo '${example}' > ${path}`
+      const remedy = `write one, for example: echo '${example}' > ${shellWord(path)}`
       throw new FlanneletteError('config-missing', `there is no network config at ${path}`, { remedy, retryable: true })
     }
   }
@@ -163,7 +167,7 @@ export class FileStore implements LeaseStore {
   /** Converts an error of the file system to a store error with a remedy; other errors are returned unchanged. */
   #asStoreError(error: unknown): unknown {
     const { code, message, path } = error as NodeJS.ErrnoException
-    if (error instanceof ForeignFileError || error instanceof LockError) {
+    if (error instanceof ForeignFileError || error instanceof LockError || error instanceof InputTooLargeError) {
       return this.#unreadable(message, error.remedy, error)
     }
     if (error instanceof FlanneletteError || code === undefined) return error

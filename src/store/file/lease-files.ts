@@ -1,8 +1,10 @@
 // The lease files of the file store. An unreadable file affects no other: snapshots list it, and the last good
 // content of that file stays valid until it expires or the file is gone.
+
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
+import { fileProblem, readRegularFile } from '../../base/own-file.ts'
 import { parseSubnetKey } from '../../lease/flannel-json.ts'
 import type { Lease } from '../../lease/lease.ts'
 import { type BootExpiry, formatLeaseFile, parseLeaseFile } from '../../lease/lease-file.ts'
@@ -68,14 +70,14 @@ export class LeaseFiles {
       if (!stat.isFile()) throw new Error('it is not a regular file')
       const present = `${stat.mtimeMs} ${stat.ino} ${stat.size}`
       if (before?.stamp === present) return before
-      const text = readFileSync(path, 'utf8')
+      const text = readRegularFile(path, 'leaseValue')
       stamp = present
       const key = parseSubnetKey(name)
       if (key === null) throw new Error('its name is not a lease key such as 10.244.1.0-24')
       return { stamp, ...parseLeaseFile(key, text), problem: null }
     } catch (error) {
-      const { code, message } = error as NodeJS.ErrnoException
-      if (code === 'ENOENT') return null // released between listing and reading
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null // released between listing and reading
+      const message = fileProblem(error)
       // An entry that cannot be opened (lost+found, a link that loops, a file of another user) is tried at every read.
       stamp ??= `unreadable: ${message}`
       const { lease = null, boot = null } = before ?? {}

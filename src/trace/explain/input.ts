@@ -1,6 +1,9 @@
 // Yields the packets of any input of `explain`: a capture as a stream, pasted text, or the raw bytes of one packet.
+
 import type { Layer } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
+import { INPUT_LIMITS, refusePastLimit } from '../../base/input-limits.ts'
+import { decodeText } from '../../base/text-input.ts'
 import { linkStart } from '../capture/link-layer.ts'
 import { type CapturedPacket, isCapture, readCapture } from '../capture/read-capture.ts'
 import type { Frame } from '../dissect/frame.ts'
@@ -19,8 +22,6 @@ export interface InputPacket {
 }
 
 const MAGIC_BYTES = 4
-/** Input other than a capture is read as a whole. */
-const MAX_PASTED_BYTES = 1 << 20
 const CONVERT = 'convert it: editcap FILE - | flannelette explain'
 /** Files that would otherwise be read as the raw bytes of one packet, by their first bytes in hex. */
 const OTHER_FORMATS = [
@@ -34,8 +35,6 @@ const OTHER_FORMATS = [
   ['736e6f6f', 'a capture of snoop', CONVERT],
   ['474d4255', 'a capture of Network Monitor', CONVERT],
 ] as const
-/** Windows PowerShell writes redirected text as UTF-16, with this byte order mark. */
-const UTF16_MARK = 'fffe'
 
 /**
  * @param name what error messages call the input
@@ -57,15 +56,11 @@ export async function* readPackets(
     for (const [magic, format, remedy] of OTHER_FORMATS) {
       if (head.toString('hex', 0, MAGIC_BYTES).startsWith(magic)) throw usageError(`${name} is ${format}`, remedy)
     }
-    const whole = await readAtLeast(chain([head], chunks), MAX_PASTED_BYTES + 1)
-    if (whole.length > MAX_PASTED_BYTES) {
-      throw usageError(
-        `${name} is larger than 1 MiB, and neither pcap nor pcapng`,
-        'convert it with editcap or text2pcap',
-      )
-    }
-    const text = whole.toString(whole.toString('hex', 0, 2) === UTF16_MARK ? 'utf16le' : 'utf8')
-    const { form, packets } = text.includes('\0') ? { form: 'raw bytes', packets: [whole] } : readPasted(text)
+    // Input other than a capture is read as a whole.
+    const whole = await readAtLeast(chain([head], chunks), INPUT_LIMITS.pastedText.most + 1)
+    refusePastLimit(name, 'pastedText', whole.length)
+    const text = textOf(whole)
+    const { form, packets } = text === null ? { form: 'raw bytes', packets: [whole] } : readPasted(text)
     for (const [index, bytes] of packets.entries()) {
       const start = startOf(bytes, first)
       yield { number: index + 1, form, frame: { bytes, first: start.layer }, start, captured: null }
@@ -73,6 +68,14 @@ export async function* readPackets(
   } finally {
     await chunks.return()
   }
+}
+
+/** Returns `null` for the bytes of a packet. Its MAC may begin like a byte order mark, but then no ASCII follows. */
+function textOf(bytes: Buffer): string | null {
+  const text = decodeText(bytes)
+  if (!bytes.includes(0)) return text
+  const isMostlyAscii = text.replace(/[\t-~]/g, '').length <= text.length / 4
+  return isMostlyAscii && !text.includes('\0') ? text : null
 }
 
 async function* chain(

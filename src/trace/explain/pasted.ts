@@ -15,9 +15,13 @@ const FORMS: Readonly<Record<string, (lines: readonly string[]) => Uint8Array[]>
 
 /** Returns at least one packet, and the name of the form. @throws FlanneletteError `usage` */
 export function readPasted(text: string): { readonly form: string; readonly packets: readonly Uint8Array[] } {
-  // Mail and Markdown add quotation marks and fences.
+  // Mail and Markdown add quotation marks and fences; web pages and word processors change blanks and quotes.
   const lines = stripVTControlCharacters(text)
-    .split('\n')
+    .replace(/[\u00a0\u202f]/g, ' ')
+    .replace(/[\u200b\ufeff]/g, '')
+    .replace(/[\u201c\u201d]/g, '"')
+    .replace(/[\u2018\u2019]/g, "'")
+    .split(/\r{0,2}\n|\r/)
     .map((line) => line.replace(/^[\s>|]*(?:```.*)?/, '').trimEnd())
   for (const [form, read] of Object.entries(FORMS)) {
     const packets = read(lines).filter(({ length }) => length > 0)

@@ -1,4 +1,5 @@
 // The subset of pcap-filter(7) that works on a host without libpcap. Its programs select the packets that libpcap's do.
+
 import {
   type BpfInstruction,
   type BpfProgram,
@@ -7,6 +8,7 @@ import {
   parseIpv6Prefix,
   parsePrefix,
 } from '../../../dataplane/index.ts'
+import { INPUT_LIMITS } from '../../base/input-limits.ts'
 
 export const BASIC_SYNTAX =
   "ip, ip6, icmp, icmp6, tcp, udp and [src|dst] host ADDRESS, net SUBNET or port NUMBER, with 'and' and 'not'"
@@ -68,8 +70,9 @@ const PROTOCOLS = new Map<string, Alternatives>([
   ['udp', [overIpv4(PROTOCOL.udp), overIpv6(PROTOCOL.udp), inFragment(PROTOCOL.udp)]],
 ])
 
-/** Returns null for an expression outside {@link BASIC_SYNTAX}. */
+/** Returns null for an expression outside {@link BASIC_SYNTAX}, or past the limit of a filter. */
 export function compileBasicExpression(expression: string): BpfProgram | null {
+  if (expression.length > INPUT_LIMITS.filter.most) return null
   const program: BpfInstruction[] = []
   for (const term of expression.trim().replace(/\s+/g, ' ').split(' and ')) {
     const alternatives = parsePrimitive(term.replace(/^not /, ''))

@@ -1,7 +1,9 @@
 // Compiles tcpdump's filter expressions (pcap-filter(7)) for packets that begin with their IP header.
+
 import { type BpfProgram, isBpfProgram } from '../../../dataplane/index.ts'
 import { compileWithLibpcap } from '../../../dataplane/linux.ts'
 import { usageError } from '../../base/errors.ts'
+import { refusePastLimit } from '../../base/input-limits.ts'
 import { escapeControls } from '../../base/text.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from './basic-expression.ts'
 
@@ -9,6 +11,7 @@ const EXAMPLE = "'tcp port 80 and host 10.244.2.3'"
 
 /** libpcap says "syntax error" for most mistakes. The first pattern that the expression matches gives the hint. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
+  [/[^\t-~]/, 'it has a character beyond ASCII, such as a curly quote or a no-break space; type it again'],
   [/\b(ip|ipv6|tcp|udp|icmp|eth|frame|vxlan)\.[a-z]/, `that is a Wireshark display filter, write it like ${EXAMPLE}`],
   [/\b(verdict|reason|peer)\b/, 'verdict, reason and peer are flags, such as --reason no-route'],
   [/\b(ether|vlan|arp|vxlan|vni|inbound|outbound)\b/, 'a filter sees a packet from its IP header on'],
@@ -18,10 +21,11 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 
 /**
  * Returns null for a blank expression, which selects every packet. Without libpcap, a subset of the syntax is accepted.
- * @throws FlanneletteError `usage` with the expression and a hint
+ * @throws FlanneletteError `usage` with the expression and a hint; InputTooLargeError
  */
 export async function compileExpression(expression: string, compile = compileWithLibpcap): Promise<BpfProgram | null> {
   if (expression.trim() === '') return null
+  refusePastLimit('the filter', 'filter', expression.length)
   const refusal = (cause: string, hint: string) =>
     usageError(escapeControls(`cannot use the filter '${expression}': ${cause}`), hint)
   const result = (await compile(expression)) ?? compileBasicExpression(expression)

@@ -1,8 +1,11 @@
 // Journeys from files that `trace -o json` wrote, on one node or on several. Each file is read twice, line by line: its
 // last line says for which time its nodes were traced.
+
 import { open, stat } from 'node:fs/promises'
 import { type FlanneletteError, usageError } from '../../base/errors.ts'
+import { repairJson } from '../../base/json-repair.ts'
 import { sanitize } from '../../base/text.ts'
+import { readLines } from '../../base/text-lines.ts'
 import { byStart, type Coverage, type Journey, type JourneySource, journeyOf } from './journey.ts'
 import { type LastLine, type PacketLine, type StartLine, tracesInLine } from './json-lines.ts'
 import { JourneyMatcher } from './matcher.ts'
@@ -113,18 +116,17 @@ async function* merged(files: readonly TraceFile[], matcher: JourneyMatcher): As
 /** Ignores a last line that is not JSON: the writer was killed within it. */
 async function* mapLines<T>(path: string, map: (line: StartLine | PacketLine | LastLine) => T[]): AsyncGenerator<T> {
   const handle = await openRegular(path)
-  let number = 0
   let failure: FlanneletteError | null = null
   try {
-    for await (const text of handle.readLines()) {
+    for await (const { number, text } of readLines(handle.createReadStream({ autoClose: false }), path, 'traceLine')) {
+      if (text.trim() === '') continue
       if (failure !== null) throw failure
-      number++
       try {
         const line = JSON.parse(text)
         if (line?.version !== 1) throw new Error('its version is not 1')
         yield* map(line)
       } catch (error) {
-        const cause = error instanceof SyntaxError ? 'it is not JSON' : sanitize((error as Error).message)
+        const cause = error instanceof SyntaxError ? whyNotJson(text) : sanitize((error as Error).message)
         failure = usageError(`line ${number} of ${path} is not part of a trace: ${cause}`, REMEDY)
         if (!(error instanceof SyntaxError)) throw failure
       }
@@ -132,6 +134,12 @@ async function* mapLines<T>(path: string, map: (line: StartLine | PacketLine | L
   } finally {
     await handle.close()
   }
+}
+
+function whyNotJson(text: string): string {
+  if (text.trim() === '{') return 'it is indented JSON, and a trace has one object in each line (jq -c)'
+  const [first] = repairJson(text).repairs
+  return first === undefined ? 'it is not JSON' : `it is not JSON, it has ${first.cause}`
 }
 
 async function openRegular(path: string) {

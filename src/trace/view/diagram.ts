@@ -1,6 +1,6 @@
 // Journeys as a sequence diagram: one lane for each pod and node, one row for each packet.
-import { shown, type Terminal } from '../../base/terminal.ts'
-import { escapeControls } from '../../base/text.ts'
+import { markupText, mermaidText } from '../../base/escape.ts'
+import { shownLine, type Terminal } from '../../base/terminal.ts'
 import { byStart, hasFailed, type Journey } from '../journey/journey.ts'
 import { icmpTitle, summarizePacket } from '../packet-summary.ts'
 import { type AddressNames, stepsOfKind } from '../packet-trace.ts'
@@ -91,22 +91,21 @@ export function diagramText({ lanes, rows }: Diagram, terminal: Terminal): strin
     return [`${cells.join('')}  ${label}`, ...(failure === null ? [] : [`${empty}    ${failure}`])]
   })
   const heading = lanes.map((name) => name.padEnd(width)).join('')
-  return shown([heading.trimEnd(), ...lines, ''].join('\n'), terminal)
+  return [heading.trimEnd(), ...lines].map((line) => `${shownLine(line, terminal)}\n`).join('')
 }
 
 /** Returns the source of a Mermaid sequence diagram; a dotted line is the tunnel. */
 export function diagramMermaid({ lanes, rows }: Diagram): string {
-  const quoted = (text: string) => escapeControls(text).replace(/[#;<>&%"]/g, (sign) => `#${sign.charCodeAt(0)};`)
   const idOf = (lane: string) => `p${lanes.indexOf(lane)}`
   const lines = rows.flatMap(({ label, arrows, failure }) =>
     arrows.flatMap(({ from, to, isTunnel }, index) => {
       const hasCross = failure !== null && index === arrows.length - 1
-      const text = index === 0 ? quoted(label) : isTunnel ? 'tunnel' : 'delivered'
+      const text = index === 0 ? mermaidText(label) : isTunnel ? 'tunnel' : 'delivered'
       const message = `${idOf(from)}${isTunnel ? '--' : '-'}${hasCross ? 'x' : '>>'}${idOf(to)}: ${text}`
-      return hasCross ? [message, `Note over ${idOf(to)}: ${quoted(failure)}`] : message
+      return hasCross ? [message, `Note over ${idOf(to)}: ${mermaidText(failure)}`] : message
     }),
   )
-  const participants = lanes.map((lane) => `participant ${idOf(lane)} as ${quoted(lane)}`)
+  const participants = lanes.map((lane) => `participant ${idOf(lane)} as ${mermaidText(lane)}`)
   return `${['sequenceDiagram', ...participants, ...lines].join('\n  ')}\n`
 }
 
@@ -120,7 +119,6 @@ const FAILED_COLOUR = '#b34700'
 /** Returns an SVG document; a thick line is the tunnel. */
 export function diagramSvg({ lanes, rows }: Diagram): string {
   const longest = (texts: readonly string[]) => Math.max(10, ...texts.map(({ length }) => length)) * CHARACTER_WIDTH
-  const quoted = (text: string) => escapeControls(text).replace(/[<>&]/g, (sign) => `&#${sign.charCodeAt(0)};`)
   const gap = longest(lanes) + 32
   const xOf = (lane: string) => (lanes.indexOf(lane) + 0.5) * gap
   const labels = rows.map(({ label, failure }) => (failure === null ? label : `${label}; ${failure}`))
@@ -128,7 +126,7 @@ export function diagramSvg({ lanes, rows }: Diagram): string {
   const width = labelX + longest(labels) + 16
   const height = (rows.length + 2) * ROW_HEIGHT
   const lifelines = lanes.flatMap((lane) => [
-    `<text x="${xOf(lane)}" y="20" text-anchor="middle" font-weight="bold">${quoted(lane)}</text>`,
+    `<text x="${xOf(lane)}" y="20" text-anchor="middle" font-weight="bold">${markupText(lane)}</text>`,
     `<path d="M${xOf(lane)} ${ROW_HEIGHT}V${height - 8}" stroke="#888"/>`,
   ])
   const messages = rows.flatMap(({ arrows, failure }, index) => {
@@ -145,7 +143,7 @@ export function diagramSvg({ lanes, rows }: Diagram): string {
       ]
     })
     const fill = failure === null ? '#000' : colour
-    return [...paths, `<text x="${labelX}" y="${y + 4}" fill="${fill}">${quoted(labels[index]!)}</text>`]
+    return [...paths, `<text x="${labelX}" y="${y + 4}" fill="${fill}">${markupText(labels[index]!)}</text>`]
   })
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img" font-family="monospace" font-size="13">`,

@@ -1,6 +1,6 @@
 // A journey on a terminal: as one line, or as a tree of nodes and steps.
 import { formatAddress } from '../../../dataplane/index.ts'
-import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
+import { mark, paint, shownLine, type Terminal } from '../../base/terminal.ts'
 import { pluralize, withPort } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { Frame } from '../dissect/frame.ts'
@@ -68,7 +68,8 @@ function markedVerdict(journey: Journey, names: AddressNames, terminal: Terminal
 /** Returns one line with its line feed, whatever the width of the terminal. */
 export function journeyLine(journey: Journey, names: AddressNames, terminal: Terminal): string {
   const time = isoMicroseconds(journey.traces[0].timeNs).split('T')[1]
-  return shown(`${time}  ${journeyTitle(journey, names)}  ${markedVerdict(journey, names, terminal)}\n`, terminal)
+  const line = `${time}  ${journeyTitle(journey, names)}  ${markedVerdict(journey, names, terminal)}`
+  return `${shownLine(line, terminal)}\n`
 }
 
 /** Returns the sender's trace, that of the first frame received, and that of the first frame dropped. */

@@ -1,5 +1,5 @@
 // A template tag for HTML that escapes every value. Pages show text from packets and from files of unknown origin.
-import { escapeControls } from '../../base/text.ts'
+import { markupText } from '../../base/escape.ts'
 
 /** HTML that needs no further escaping. */
 export interface Markup {
@@ -15,7 +15,5 @@ export function html(literals: TemplateStringsArray, ...values: Value[]): Markup
 
 function sourceOf(value: Value): string {
   if (typeof value === 'object') return 'source' in value ? value.source : value.map(sourceOf).join('')
-  return String(value)
-    .replace(/[^\n]+/g, escapeControls)
-    .replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`)
+  return String(value).replace(/[^\n]+/g, markupText)
 }

@@ -119,7 +119,7 @@ describe('JSON as Go reads it', () => {
   test.each([
     ['', 'line 1, column 1'],
     ['net: 10.3.0.0/16', 'line 1, column 1'],
-    ['{"Network": "10.3.0.0/16",\n}', 'line 2, column 1'],
+    ['{"Network": "10.3.0.0/16",\n}', 'line 1, column 26: a trailing comma'],
     ['{"Network": "10.3.0.0/16"} x', 'line 1, column 28'],
     ['{"Network": "10.3.0.0/16"', 'line 1, column 26'],
   ])('%j is no JSON, and the place is named', (text, place) => {

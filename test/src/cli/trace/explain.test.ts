@@ -170,7 +170,7 @@ test.each([
   ['is compressed; unpack it', () => [fileOf(gzipSync(CAPTURE))]],
   ['unpack it: zstdcat', () => [fileOf(patched(PING, 0, '28b52ffd'))]],
   ['a capture of snoop; convert it', () => [fileOf(Buffer.from('snoop\0\0\0'))]],
-  ['larger than 1 MiB', () => ['/dev/zero']],
+  ['has more than 1 MiB', () => ['/dev/zero']],
   ['give a filter with --inner', () => [fileOf(CAPTURE), 'icmp']],
   ['has no readable lease.json', () => [hexOf(PING), '--state-dir', temporaryDirectory()]],
 ])('refuses with "%s"', async (text, argv) => {

@@ -1,0 +1,49 @@
+// Reads a text of any length line by line, in the encodings of `text-input.ts` and with a limit for each line.
+import { StringDecoder } from 'node:string_decoder'
+import { type InputKind, refusePastLimit } from './input-limits.ts'
+import { encodingOf } from './text-input.ts'
+
+export interface TextLine {
+  /** Counted from 1. */
+  readonly number: number
+  /** Without its line end. */
+  readonly text: string
+}
+
+/**
+ * @param chunks of a regular file: the first decides the encoding, and all but the last have an even length
+ * @param name the input as the refusal names it
+ * @throws InputTooLargeError as soon as a line is past the limit, counted in characters
+ */
+export async function* readLines(
+  chunks: AsyncIterable<Buffer>,
+  name: string,
+  kind: InputKind,
+): AsyncGenerator<TextLine> {
+  let decode: ((chunk: Buffer) => string) | null = null
+  let number = 1
+  let text = ''
+  let endedInReturn = false
+  for await (const chunk of chunks) {
+    decode ??= decoderFor(chunk)
+    const decoded = decode(chunk)
+    const parts = decoded.slice(endedInReturn && decoded.startsWith('\n') ? 1 : 0).split(/\r\n?|\n/)
+    endedInReturn = decoded.endsWith('\r')
+    for (const [index, part] of parts.entries()) {
+      if (index > 0) {
+        yield { number: number++, text }
+        text = ''
+      }
+      text += text === '' ? part.replace(/^\ufeff/, '') : part
+      refusePastLimit(`line ${number} of ${name}`, kind, text.length)
+    }
+  }
+  if (text !== '') yield { number, text }
+}
+
+function decoderFor(head: Buffer): (chunk: Buffer) => string {
+  const encoding = encodingOf(head)
+  const decoder = new StringDecoder(encoding === 'UTF-16LE' || encoding === 'UTF-16BE' ? 'utf16le' : 'utf8')
+  if (encoding !== 'UTF-16BE') return (chunk) => decoder.write(chunk)
+  return (chunk) => decoder.write(Buffer.from(chunk.subarray(0, chunk.length - (chunk.length % 2))).swap16())
+}

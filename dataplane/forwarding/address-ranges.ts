@@ -1,6 +1,6 @@
 // Converts nested prefixes to ranges that do not overlap, each owned by the longest prefix that covers it: a longest-prefix
 // match becomes a binary search over the starts. One algorithm serves both families.
-import { type Ipv4Prefix, type Ipv6Prefix, lastAddress } from '../wire/prefix.ts'
+import { type Ipv4Prefix, type Ipv6Prefix, lastAddress, type Prefix } from '../wire/prefix.ts'
 
 /** The owner of addresses that no prefix covers. */
 export const NO_OWNER = -1
@@ -15,6 +15,18 @@ interface AddressRange<A extends number | bigint> {
 export interface OwnedPrefix<P> {
   readonly prefix: P
   readonly owner: number
+}
+
+export function isIpv4(prefix: Prefix): prefix is Ipv4Prefix {
+  return typeof prefix.address === 'number'
+}
+
+/** Splits prefixes by family, and keeps their order. */
+export function byFamily(prefixes: readonly OwnedPrefix<Prefix>[]) {
+  return {
+    ipv4: prefixes.filter((one): one is OwnedPrefix<Ipv4Prefix> => isIpv4(one.prefix)),
+    ipv6: prefixes.filter((one): one is OwnedPrefix<Ipv6Prefix> => !isIpv4(one.prefix)),
+  }
 }
 
 /** The address arithmetic of a family. */

@@ -26,3 +26,25 @@ export function lastAtMost(ascending: Uint32Array, value: number, from = 0, to =
   }
   return low - 1
 }
+
+/** As {@link lastAtMost}, for addresses of four words and the 16 bytes at `at`. */
+export function lastIpv6AtMost(ascending: Uint32Array, view: DataView, at: number, from: number, to: number): number {
+  let low = from
+  let high = to
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (isAtMost(ascending, middle * IPV6_WORDS, view, at)) low = middle + 1
+    else high = middle
+  }
+  return low - 1
+}
+
+/** Returns whether the four words at `index` are at most the 16 bytes at `at`, both as unsigned 128-bit numbers. */
+function isAtMost(starts: Uint32Array, index: number, view: DataView, at: number): boolean {
+  for (let word = 0; word < IPV6_WORDS; word++) {
+    const start = starts[index + word]!
+    const wanted = view.getUint32(at + word * 4)
+    if (start !== wanted) return start < wanted
+  }
+  return true
+}

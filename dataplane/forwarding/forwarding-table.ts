@@ -6,19 +6,21 @@
 // Entries hold peer IDs (peer-ids.ts); over IPv6 the table also holds the addresses behind them.
 import { sharedMemory } from '../memory/shared-memory.ts'
 import { formatAddress } from '../wire/address.ts'
-import { formatPrefix, type Ipv4Prefix, type Ipv6Prefix, type Prefix } from '../wire/prefix.ts'
-import { ipv4Ranges, ipv6Ranges, NO_OWNER, type OwnedPrefix } from './address-ranges.ts'
-import { IPV6_WORDS, ipv6FromWords, lastAtMost, wordsOfIpv6 } from './address-words.ts'
+import { formatPrefix, type Prefix } from '../wire/prefix.ts'
+import { byFamily, ipv4Ranges, ipv6Ranges, isIpv4, NO_OWNER } from './address-ranges.ts'
+import { IPV6_WORDS, ipv6FromWords, lastAtMost, lastIpv6AtMost, wordsOfIpv6 } from './address-words.ts'
+import { Admissions, encodeAdmissions } from './admissions.ts'
 import { PeerIds } from './peer-ids.ts'
 import { encodeIndex, indexWords, RangeIndex } from './range-index.ts'
-import type { ForwardingEntry, UnderlayAddress } from './remote-vtep.ts'
+import { type ForwardingEntry, NO_ADDITIONS, type UnderlayAddress } from './remote-vtep.ts'
 import { encodePeers, TablePeers } from './table-peers.ts'
 
 /** Returned by lookups when no entry covers the address. */
 export const NO_ENTRY = NO_OWNER
 
 // Layout in 32-bit words: header; entries; IPv4 ranges (starts, owners); IPv6 ranges (starts of four words, owners);
-// the index of each family; peers (table-peers.ts). An entry: family, prefix in four words, prefix length, then the VTEP.
+// the index of each family; admissions (admissions.ts); peers (table-peers.ts).
+// An entry: family, prefix in four words, prefix length, then the VTEP.
 const MAGIC = 0x464c4e54
 const HEADER_WORDS = 5
 const ENTRY_WORDS = 11
@@ -37,22 +39,23 @@ const VNI = 10
  * entries take about 0.1 s and 6 MB.
  */
 export function encodeForwardingTable(
-  entries: readonly ForwardingEntry[],
+  leased: readonly ForwardingEntry[],
   generation: number,
   peerIds = new PeerIds(),
+  additions = NO_ADDITIONS,
 ): SharedArrayBuffer {
-  const ipv4Prefixes: OwnedPrefix<Ipv4Prefix>[] = []
-  const ipv6Prefixes: OwnedPrefix<Ipv6Prefix>[] = []
-  for (const [owner, { prefix }] of entries.entries()) {
-    if (isIpv4(prefix)) ipv4Prefixes.push({ prefix, owner })
-    else ipv6Prefixes.push({ prefix, owner })
-  }
-  const ranges = ipv4Ranges(ipv4Prefixes)
-  const ipv6RangeList = ipv6Ranges(ipv6Prefixes)
+  const entries = leased.concat(additions.routes)
+  const prefixes = byFamily([
+    ...additions.unrouted.map((prefix) => ({ prefix, owner: NO_ENTRY })),
+    ...entries.map(({ prefix }, owner) => ({ prefix, owner })),
+  ])
+  const ranges = ipv4Ranges(prefixes.ipv4)
+  const ipv6RangeList = ipv6Ranges(prefixes.ipv6)
+  const admissions = encodeAdmissions(additions, entries)
   const peers = encodePeers(new Set(entries.map((entry) => entry.vtep.underlayAddress)), peerIds)
   const rangeWords = ranges.length * 2 + ipv6RangeList.length * (IPV6_WORDS + 1)
   const indexesWords = indexWords(ranges.length) + indexWords(ipv6RangeList.length)
-  const words = HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + indexesWords + peers.length
+  const words = HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + indexesWords + admissions.length + peers.length
   const buffer = sharedMemory(words * 4)
   const table = new Uint32Array(buffer)
   table.set([MAGIC, generation, entries.length, ranges.length, ipv6RangeList.length], 0)
@@ -72,12 +75,9 @@ export function encodeForwardingTable(
   for (const range of ipv6RangeList) table[at++] = range.owner
   table.set(ipv4Index, at)
   table.set(ipv6Index, at + ipv4Index.length)
-  table.set(peers, at + indexesWords)
+  table.set(admissions, at + indexesWords)
+  table.set(peers, at + indexesWords + admissions.length)
   return buffer
-}
-
-function isIpv4(prefix: Prefix): prefix is Ipv4Prefix {
-  return typeof prefix.address === 'number'
 }
 
 /** Word by word: an array for each of ten thousand entries would dominate the time. */
@@ -112,6 +112,7 @@ export class ForwardingTable {
   readonly #ipv6Owners: Int32Array
   readonly #ipv4Index: RangeIndex
   readonly #ipv6Index: RangeIndex
+  readonly admissions: Admissions
   readonly peers: TablePeers
 
   /** @throws Error when the buffer is not an encoded table */
@@ -126,7 +127,7 @@ export class ForwardingTable {
     const ipv6At = startsAt + ipv4Count * 2
     const ipv4IndexAt = ipv6At + ipv6Count * (IPV6_WORDS + 1)
     const ipv6IndexAt = ipv4IndexAt + indexWords(ipv4Count)
-    const peersAt = ipv6IndexAt + indexWords(ipv6Count)
+    const admissionsAt = ipv6IndexAt + indexWords(ipv6Count)
     this.#words = words
     this.#signed = new Int32Array(buffer)
     this.#ipv4Starts = words.subarray(startsAt, startsAt + ipv4Count)
@@ -134,8 +135,9 @@ export class ForwardingTable {
     this.#ipv6Starts = words.subarray(ipv6At, ipv6At + ipv6Count * IPV6_WORDS)
     this.#ipv6Owners = new Int32Array(buffer, (ipv6At + ipv6Count * IPV6_WORDS) * 4, ipv6Count)
     this.#ipv4Index = new RangeIndex(words.subarray(ipv4IndexAt, ipv6IndexAt))
-    this.#ipv6Index = new RangeIndex(words.subarray(ipv6IndexAt, peersAt))
-    this.peers = new TablePeers(words.subarray(peersAt))
+    this.#ipv6Index = new RangeIndex(words.subarray(ipv6IndexAt, admissionsAt))
+    this.admissions = new Admissions(words.subarray(admissionsAt))
+    this.peers = new TablePeers(words.subarray(admissionsAt + this.admissions.words))
   }
 
   /**
@@ -150,17 +152,9 @@ export class ForwardingTable {
 
   /** As {@link lookup}, for the IPv6 address at `at`. */
   lookupIpv6(view: DataView, at: number): number {
-    const starts = this.#ipv6Starts
     const { bounds } = this.#ipv6Index
     const bucket = this.#ipv6Index.bucketOf(view.getInt32(at), view.getInt32(at + Int32Array.BYTES_PER_ELEMENT))
-    let low = bounds[bucket]!
-    let high = bounds[bucket + 1]!
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (isAtMost(starts, middle * IPV6_WORDS, view, at)) low = middle + 1
-      else high = middle
-    }
-    return this.#ipv6Owners[low - 1]!
+    return this.#ipv6Owners[lastIpv6AtMost(this.#ipv6Starts, view, at, bounds[bucket]!, bounds[bucket + 1]!)]!
   }
 
   /** Signed peer ID of an entry. */
@@ -216,16 +210,6 @@ export function copiedEntry(words: Uint32Array, at: number, underlayAddress: Und
     : { address: words[at + PREFIX]!, length }
   const mac = words[at + MAC_HIGH]! * 2 ** 32 + words[at + MAC_LOW]!
   return { prefix, vtep: { underlayAddress, port: words[at + PORT]!, mac, vni: words[at + VNI]! } }
-}
-
-/** Returns whether the four words at `index` are at most the 16 bytes at `at`, both as unsigned 128-bit numbers. */
-function isAtMost(starts: Uint32Array, index: number, view: DataView, at: number): boolean {
-  for (let word = 0; word < IPV6_WORDS; word++) {
-    const start = starts[index + word]!
-    const wanted = view.getUint32(at + word * 4)
-    if (start !== wanted) return start < wanted
-  }
-  return true
 }
 
 /** An entry as text: `10.244.2.0/24 → 192.168.5.12`. */

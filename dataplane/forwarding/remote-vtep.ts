@@ -21,3 +21,24 @@ export interface ForwardingEntry {
   readonly prefix: Prefix
   readonly vtep: RemoteVtep
 }
+
+/** Inner sources that a peer may send from. */
+export interface AdmittedSource {
+  readonly prefix: Prefix
+  /** Underlay address of the peer; `null` if shorter prefixes are not to admit these addresses. */
+  readonly peer: UnderlayAddress | null
+}
+
+/** What a table holds besides the subnets of leases. */
+export interface TableAdditions {
+  /** Routes of the host through peers. A route wins over a lease with the same prefix. */
+  readonly routes: readonly ForwardingEntry[]
+  /** Destinations that a shorter route must not cover. */
+  readonly unrouted: readonly Prefix[]
+  /** A peer may also send from every address that is forwarded to it. */
+  readonly sources: readonly AdmittedSource[]
+  /** Inner destinations outside this node's subnet: the longest prefix decides, and the later of two equal ones. */
+  readonly destinations: readonly { readonly prefix: Prefix; readonly isAdmitted: boolean }[]
+}
+
+export const NO_ADDITIONS: TableAdditions = { routes: [], unrouted: [], sources: [], destinations: [] }

@@ -5,7 +5,7 @@ import { Counters } from '../engine/accounting/counters.ts'
 import { mergeTraffic, type PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import { encodeForwardingTable } from '../forwarding/forwarding-table.ts'
 import { PeerIds } from '../forwarding/peer-ids.ts'
-import type { ForwardingEntry, UnderlayAddress } from '../forwarding/remote-vtep.ts'
+import type { ForwardingEntry, TableAdditions, UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import type { PathFds } from '../io/linux/udp-open.ts'
 import type { SharedTap } from '../io/tap/tunnel-tap.ts'
 import { DataplaneWorker, type DataplaneWorkerOptions } from './dataplane-worker.ts'
@@ -56,9 +56,9 @@ export class WorkerGroup {
   }
 
   /** Hands over a new table. Resolves with its generation once all workers forward by it. */
-  async replaceTable(entries: readonly ForwardingEntry[]): Promise<number> {
+  async replaceTable(entries: readonly ForwardingEntry[], additions?: TableAdditions): Promise<number> {
     const generation = ++this.#generation
-    const encoded = encodeForwardingTable(entries, generation, this.#peerIds)
+    const encoded = encodeForwardingTable(entries, generation, this.#peerIds, additions)
     this.#peerIds.retain(entries)
     await Promise.all(this.workers.map((worker) => worker.replaceTable(encoded)))
     return generation

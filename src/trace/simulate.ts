@@ -18,6 +18,7 @@ import {
   type ReceiveSlots,
   type SendBatch,
   type Step,
+  type TableAdditions,
   UdpEncapsulation,
   type UnderlayAddress,
   type UnderlaySocket,
@@ -34,6 +35,8 @@ export interface EngineState {
   readonly port: number
   /** `forwardingEntries` (lease/peer-vtep.ts) derives them from leases. */
   readonly entries: readonly ForwardingEntry[]
+  /** `tableAdditions` (backend/routes/table-additions.ts) derives them from leases and routes. Default: none. */
+  readonly additions?: TableAdditions | undefined
   readonly generation: number
   /** The largest inner packet towards a peer, in bytes, where outer DF is set and the path is limited. Default: none. */
   readonly pathLimits?: readonly (readonly [peer: UnderlayAddress, bytes: number])[]
@@ -91,7 +94,7 @@ class Simulator implements UnderlaySocket {
   #sent: Datagram | null = null
   #written: Uint8Array | null = null
 
-  constructor({ settings, entries, generation, pathLimits = [] }: EngineState) {
+  constructor({ settings, entries, additions, generation, pathLimits = [] }: EngineState) {
     const encapsulation = settings.encapsulation === 'vxlan' ? new VxlanEncapsulation(settings) : new UdpEncapsulation()
     this.#payloadLimits = new Map(pathLimits.map(([peer, bytes]) => [peer, bytes + encapsulation.headerBytes]))
     this.#ipv6 = typeof settings.underlayAddress === 'bigint' ? new Ipv6PeerAddresses() : null
@@ -105,7 +108,7 @@ class Simulator implements UnderlaySocket {
       nowMs: () => this.#nowMs,
       ...(this.#ipv6 === null ? {} : { peerAddresses: this.#ipv6 }),
     })
-    this.#engine.replaceTable(encodeForwardingTable(entries, generation))
+    this.#engine.replaceTable(encodeForwardingTable(entries, generation, undefined, additions))
   }
 
   run(packet: SimulatedPacket): EngineResult {

@@ -1,0 +1,98 @@
+// What the source check admits besides packets between the subnets of leases: further inner sources of a peer, and inner
+// destinations behind this node. A section of the forwarding table, in shared memory.
+//
+// Several peers may send from one address, as two gateways to one range do. So each source is a row that links to the next
+// row around it, and a lookup follows these links from the longest prefix outwards.
+import { containsPrefix, type Prefix } from '../wire/prefix.ts'
+import { NO_OWNER } from './address-ranges.ts'
+import { encodePrefixMap, PrefixMap } from './prefix-map.ts'
+import type { AdmittedSource, ForwardingEntry, TableAdditions } from './remote-vtep.ts'
+
+// Layout in words: the map of destinations; the map from sources to rows; the number of rows; the rows.
+const ROW_WORDS = 3
+/** Index of a forwarding entry of the peer; `NO_OWNER` in a row that admits no peer. */
+const ENTRY = 0
+const PREFIX_LENGTH = 1
+const NEXT_ROW = 2
+const ADMITTED = 1
+
+/** Encodes a section. A source of a peer without an entry is left out. */
+export function encodeAdmissions(
+  { sources, destinations }: Pick<TableAdditions, 'sources' | 'destinations'>,
+  entries: readonly ForwardingEntry[],
+): Uint32Array {
+  const entryOf = new Map(sources.length === 0 ? [] : entries.map(({ vtep }, index) => [vtep.underlayAddress, index]))
+  const sorted = sources.filter(({ peer }) => peer === null || entryOf.has(peer)).sort(outermostFirst)
+  const rows = new Uint32Array(1 + sorted.length * ROW_WORDS)
+  rows[0] = sorted.length
+  const around: number[] = []
+  for (const [row, { prefix, peer }] of sorted.entries()) {
+    while (around.length > 0 && !containsPrefix(sorted[around.at(-1)!]!.prefix, prefix)) around.pop()
+    const at = 1 + row * ROW_WORDS
+    rows[at + ENTRY] = peer === null ? NO_OWNER : entryOf.get(peer)!
+    rows[at + PREFIX_LENGTH] = prefix.length
+    rows[at + NEXT_ROW] = peer === null ? NO_OWNER : (around.at(-1) ?? NO_OWNER)
+    around.push(row)
+  }
+  const ofDestinations = encodePrefixMap(
+    destinations.map(({ prefix, isAdmitted }) => ({ prefix, owner: isAdmitted ? ADMITTED : NO_OWNER })),
+  )
+  const ofSources = encodePrefixMap(sorted.map(({ prefix }, owner) => ({ prefix, owner })))
+  const words = new Uint32Array(ofDestinations.length + ofSources.length + rows.length)
+  words.set(ofDestinations)
+  words.set(ofSources, ofDestinations.length)
+  words.set(rows, words.length - rows.length)
+  return words
+}
+
+/** Of rows with one prefix, the one without a peer is the outermost: it must not hide the other rows. */
+function outermostFirst(a: AdmittedSource, b: AdmittedSource): number {
+  return byPrefix(a.prefix, b.prefix) || Number(a.peer !== null) - Number(b.peer !== null)
+}
+
+function byPrefix(a: Prefix, b: Prefix): number {
+  if (typeof a.address !== typeof b.address) return typeof a.address === 'number' ? -1 : 1
+  if (a.address !== b.address) return a.address < b.address ? -1 : 1
+  return a.length - b.length
+}
+
+/** A view on the section that these words begin with. Reads only; safe on any thread. */
+export class Admissions {
+  /** Length of the section. */
+  readonly words: number
+  readonly #destinations: PrefixMap
+  readonly #sources: PrefixMap
+  readonly #rows: Int32Array
+
+  constructor(words: Uint32Array) {
+    this.#destinations = new PrefixMap(words)
+    this.#sources = new PrefixMap(words.subarray(this.#destinations.words))
+    const countAt = this.#destinations.words + this.#sources.words
+    this.words = countAt + 1 + words[countAt]! * ROW_WORDS
+    this.#rows = new Int32Array(words.buffer, words.byteOffset, words.length).subarray(countAt + 1, this.words)
+  }
+
+  /** Returns whether peers may send to the address of that IP version at `at`. */
+  admitsDestination(view: DataView, version: number, at: number): boolean {
+    return this.#destinations.ownerOf(view, version, at) === ADMITTED
+  }
+
+  /** Returns the row with the longest prefix around the source at `at`, or `NO_OWNER`. */
+  firstRow(view: DataView, version: number, at: number): number {
+    return this.#sources.ownerOf(view, version, at)
+  }
+
+  /** Returns the next row whose prefix contains that of this row, or `NO_OWNER`. */
+  nextRow(row: number): number {
+    return this.#rows[row * ROW_WORDS + NEXT_ROW]!
+  }
+
+  /** Returns a forwarding entry of the peer that the row admits, or `NO_OWNER`. */
+  entry(row: number): number {
+    return this.#rows[row * ROW_WORDS + ENTRY]!
+  }
+
+  prefixLength(row: number): number {
+    return this.#rows[row * ROW_WORDS + PREFIX_LENGTH]!
+  }
+}

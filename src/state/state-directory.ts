@@ -1,7 +1,7 @@
 // The state directory: what survives a restart of the daemon. It contains the MACs of the VTEPs, the own lease with the
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
-// a file that was written for another store or key prefix.
+// a file that was written for another store or key prefix. A file of a newer version is named, and is never replaced.
 import { formatAddress, formatMac, parseIpAddress, parseMac } from '../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
@@ -24,6 +24,9 @@ export const WEB_URL_FILE = 'web-url'
 export const STATUS_FILE = 'status.json'
 /** Longest wait for a daemon that is stopping, milliseconds. */
 const CLAIM_TIMEOUT_MS = 2000
+
+/** `Version` of lease.json, leases.json and the journal of an extension; docs/formats.md. */
+export const STATE_VERSION = 1
 
 /** MACs by the family of the tunnel's underlay addresses. */
 const MAC_FILES: Readonly<Record<TunnelFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
@@ -56,6 +59,8 @@ export class StateDirectory {
   readonly #store: readonly string[] | undefined
   /** The last `readLease` found a lease of another store. */
   #hasForeignLease = false
+  /** Whether a file has a newer version, by the names of the files that were checked. */
+  readonly #isNewerFile = new Map<string, boolean>()
   /** The text of the status file at the time of the claim; `null` without one. */
   #previousStatus: string | null = null
 
@@ -125,6 +130,7 @@ export class StateDirectory {
   }
 
   readLease(): PersistedLease | null {
+    if (this.#isNewer('lease.json')) return null
     return this.#read('lease.json', (text) => {
       const { Store, Config, Lease, Annotated } = JSON.parse(text) as StateFile & {
         Config: unknown
@@ -142,14 +148,16 @@ export class StateDirectory {
   }
 
   writeLease({ lease, config, annotated }: PersistedLease): void {
+    if (this.#isNewer('lease.json')) return
     const Annotated = lease.nodeName &&
       annotated && { Local: annotated.local.map(formatAddress), Published: annotated.published.map(formatAddress) }
-    const content = { Version: 1, Store: this.#store, Config: config, Lease: toWritten(lease), Annotated }
+    const content = { Version: STATE_VERSION, Store: this.#store, Config: config, Lease: toWritten(lease), Annotated }
     this.#write('lease.json', `${JSON.stringify(content)}\n`)
   }
 
   /** The last set of leases, own one included; empty when there is none. */
   readLeases(): readonly Lease[] {
+    if (this.#isNewer('leases.json')) return []
     const leases = this.#read('leases.json', (text) => {
       const { Store, Leases } = JSON.parse(text) as StateFile & { Leases: readonly WrittenLease[] }
       return this.#isOwnStore(Store) ? Leases.map(fromWritten) : []
@@ -159,14 +167,23 @@ export class StateDirectory {
 
   /** Resolves when they are on disk, or a warning is written. Of several concurrent calls any may win. */
   async writeLeases(leases: readonly Lease[]): Promise<void> {
+    if (this.#isNewer('leases.json')) return
     const path = `${this.path}/leases.json`
     try {
-      const head = JSON.stringify({ Version: 1, Store: this.#store }).slice(0, -1)
+      const head = JSON.stringify({ Version: STATE_VERSION, Store: this.#store }).slice(0, -1)
       const content = `${head},"Leases":[${leases.map(textOf).join()}]}\n`
       await writeFileInBackground(path, content, { mode: 0o644, durable: true })
     } catch (error) {
       this.#warnUnwritable(path, error)
     }
+  }
+
+  /** Checks a file once, also before a write: the daemon does not read every file at every start. */
+  #isNewer(name: string): boolean {
+    const path = `${this.path}/${name}`
+    const isNewer = this.#isNewerFile.get(name) ?? warnIfNewer(path, () => readOwnFile(path), this.#log)
+    this.#isNewerFile.set(name, isNewer)
+    return isNewer
   }
 
   /** One shared location is enough: members join and leave a cluster. */
@@ -197,6 +214,22 @@ export class StateDirectory {
 
   #warnUnwritable(path: string, error: unknown): void {
     this.#log.warn('state-unwritable', `${path} cannot be written: ${fileProblem(error)}`)
+  }
+}
+
+/** Returns whether the JSON text of a state file has a newer `Version`. The reader of the file reports other problems. */
+export function warnIfNewer(path: string, text: () => string, log: Log): boolean {
+  try {
+    const { Version } = JSON.parse(text()) as { readonly Version?: unknown }
+    if (typeof Version !== 'number' || Version <= STATE_VERSION) return false
+    const problem = `${path} has version ${Version}, and this flannelette reads up to ${STATE_VERSION}`
+    log.warn(
+      'state-newer',
+      `${problem}: the file is neither used nor replaced; upgrade again, or delete it and restart`,
+    )
+    return true
+  } catch {
+    return false
   }
 }
 

@@ -1,20 +1,20 @@
 // The peers for which commands of the extension have run, in the state directory: peers that leave while no daemon runs are
 // removed at the next start. A journal, because a set of ten thousand peers is not written again for each of them: a line is
 // appended before the command of a peer runs, and another when the peer has been removed. A start replaces the file by the
-// current set. A line that cannot be read is ignored.
+// current set. A line that cannot be read is ignored. A journal of a newer version is neither used nor changed.
 import { join } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { Log } from '../../base/log.ts'
 import { fileProblem, readOwnFile, writeOwnFile } from '../../base/own-file.ts'
 import { pluralize } from '../../base/text.ts'
 import { type Lease, nameOf } from '../../lease/lease.ts'
-import { fromWritten, toWritten, type WrittenLease } from '../../state/state-directory.ts'
+import { fromWritten, STATE_VERSION, toWritten, type WrittenLease, warnIfNewer } from '../../state/state-directory.ts'
 
 export const JOURNAL_FILE = 'extension-peers.jsonl'
 
 /** Number of obsolete lines at which the file is rewritten. */
 const SPARE_LINES = 1000
-const FIRST_LINE = '{"Version":1}'
+const FIRST_LINE = JSON.stringify({ Version: STATE_VERSION })
 
 /** A line: a peer whose command is about to run, or the name of a peer that was removed. */
 type Line = { readonly Told: WrittenLease } | { readonly Gone: string }
@@ -25,6 +25,7 @@ export class ExtensionJournal {
   /** Lines of the current peers, by name. */
   readonly #current = new Map<string, string>()
   #lines = 0
+  #isNewer = false
 
   /** @param directory the state directory, which exists once the daemon has claimed it */
   constructor(directory: string, log: Log) {
@@ -78,7 +79,8 @@ export class ExtensionJournal {
     try {
       const lines = readOwnFile(this.#path).split('\n').filter(Boolean)
       this.#lines = lines.length
-      return lines
+      this.#isNewer = warnIfNewer(this.#path, () => lines[0] ?? '', this.#log)
+      return this.#isNewer ? [] : lines
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') {
         this.#log.warn('state-unreadable', `${this.#path} cannot be read and is ignored: ${fileProblem(error)}`)
@@ -102,6 +104,7 @@ export class ExtensionJournal {
 
   /** A full disk must not stop the commands of peers: then the next start knows fewer peers. */
   #write(work: () => void): void {
+    if (this.#isNewer) return
     try {
       work()
     } catch (error) {

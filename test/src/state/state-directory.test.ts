@@ -107,3 +107,23 @@ test.each([
   const found = [state.readLease(), state.readMac('ipv4'), ...state.readLeases()].filter((one) => one !== null)
   expect([found.length, log.of('state-of-another-store').length]).toEqual(counts ? [3, 0] : [0, 1])
 })
+
+test.each([true, false])(
+  'files of a newer version are named once and left untouched; read first: %s',
+  async (reads) => {
+    const { path, state, log } = make()
+    state.writeLease({ lease: LEASE, config: '{}' })
+    await state.writeLeases([LEASE])
+    const files = ['lease.json', 'leases.json'].map((name) => `${path}/${name}`)
+    for (const file of files) writeFileSync(file, readFileSync(file, 'utf8').replace('"Version":1', '"Version":2'))
+    const before = files.map((file) => readFileSync(file, 'utf8'))
+    const older = new StateDirectory(path, log)
+    if (reads) expect([older.readLease(), older.readLeases()]).toEqual([null, []])
+    older.writeLease({ lease: RESERVED, config: '{}' })
+    await older.writeLeases([RESERVED])
+    expect(files.map((file) => readFileSync(file, 'utf8'))).toEqual(before)
+    expect(log.lines).toMatchObject(
+      files.map((file) => ({ event: 'state-newer', message: expect.stringContaining(`${file} has version 2`) })),
+    )
+  },
+)

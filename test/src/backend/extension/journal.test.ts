@@ -89,3 +89,14 @@ test('the file does not grow with each peer that joins and leaves', () => {
   expect(readFileSync(path, 'utf8').split('\n').filter(Boolean).length).toBeLessThan(1100)
   expect([...run(directory).peers.keys()]).toEqual(['10.5.2.0/24'])
 })
+
+test('a journal of a newer version is named and left untouched', () => {
+  const { directory, path } = run()
+  const newer = '{"Version":2}\n{"Added":"10.5.2.0/24"}\n'
+  writeFileSync(path, newer)
+  const { journal, peers, log } = run(directory)
+  journal.add(lease(2))
+  journal.remove('10.5.2.0/24')
+  expect([peers.size, readFileSync(path, 'utf8')]).toEqual([0, newer])
+  expect(log.lines).toMatchObject([{ event: 'state-newer', message: expect.stringContaining('has version 2') }])
+})

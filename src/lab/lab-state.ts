@@ -51,8 +51,11 @@ export interface ExerciseState {
   readonly solutionShown: boolean
 }
 
+/** The version that this build writes. migration.ts describes version 1. */
+export const LAB_STATE_VERSION = 2
+
 export interface LabState {
-  readonly version: 1
+  readonly version: 1 | typeof LAB_STATE_VERSION
   readonly name: string
   readonly phase: 'starting' | 'up'
   /** The command that brings it up, or brought it up. */
@@ -121,16 +124,36 @@ export function claimLab(state: LabState): boolean {
 
 /** Returns `null` without a state, or with an unreadable one: such a lab is stale and is to be removed. */
 export function readLabState(name: string): LabState | null {
-  return readState(labFiles(name).state)
+  return readLabStateFile(labFiles(name).state)
 }
 
-function readState(path: string): LabState | null {
+/** Reads a state of any version up to that of this build; `null` for other content. */
+export function readLabStateFile(path: string): LabState | null {
+  const state = readAnyVersion(path)
+  return state?.version === 1 || state?.version === LAB_STATE_VERSION ? (state as LabState) : null
+}
+
+function readAnyVersion(path: string): { readonly version?: unknown } | null {
   try {
-    const state = JSON.parse(readOwnFile(path)) as LabState
-    return state.version === 1 ? state : null
+    return JSON.parse(readOwnFile(path))
   } catch {
     return null
   }
+}
+
+/** Returns a sentence if a later release wrote the state of this lab, else `null`. */
+export function newerLabProblem(name: string): string | null {
+  const version = readAnyVersion(labFiles(name).state)?.version
+  if (typeof version !== 'number' || version <= LAB_STATE_VERSION) return null
+  return `its state has version ${version}, and this flannelette reads up to ${LAB_STATE_VERSION}`
+}
+
+/** @throws FlanneletteError `lab-state` for the lab of a later release, which only `lab down` removes */
+export function refuseNewerLab(name: string): void {
+  const problem = newerLabProblem(name)
+  if (problem === null) return
+  const remedy = `use the flannelette that brought it up, or remove it: flannelette lab down --name ${name}`
+  throw new FlanneletteError('lab-state', `cannot open the lab "${name}": ${problem}`, { remedy })
 }
 
 /** Replaces the state as a whole. */
@@ -144,7 +167,7 @@ function removeStaleClaims(): void {
   for (const entry of readdirSync(LABS_DIRECTORY)) {
     const pid = /^\..*-(\d+)$/.exec(entry)?.[1]
     if (pid === undefined) continue
-    const claimer = readState(`${LABS_DIRECTORY}/${entry}/state.json`)?.starter ?? identify(Number(pid))
+    const claimer = readLabStateFile(`${LABS_DIRECTORY}/${entry}/state.json`)?.starter ?? identify(Number(pid))
     if (claimer === null || !isAlive(claimer)) rmSync(`${LABS_DIRECTORY}/${entry}`, { recursive: true, force: true })
   }
 }
@@ -171,6 +194,7 @@ export function labNames(): string[] {
 export function requireLabState(name: string): LabState {
   const state = readLabState(name)
   if (state?.phase === 'up') return state
+  refuseNewerLab(name)
   const others = labNames().filter((other) => other !== name)
   const remedy =
     others.length === 0

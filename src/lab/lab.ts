@@ -24,6 +24,7 @@ import { type IperfOptions, type IperfResult, iperf } from './iperf.ts'
 import {
   type ExerciseState,
   type Fault,
+  LAB_STATE_VERSION,
   type LabHost,
   type LabPod,
   type LabState,
@@ -32,6 +33,7 @@ import {
   writeLabState,
 } from './lab-state.ts'
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
+import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { type AddressFamily, type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
 
@@ -73,7 +75,7 @@ export class Lab {
     const plan = planLab(whole)
     requireRoot()
     const state: LabState = {
-      version: 1,
+      version: LAB_STATE_VERSION,
       name: whole.name,
       phase: 'starting',
       starter: identify(process.pid) ?? { pid: process.pid, startTicks: 0 },
@@ -217,6 +219,9 @@ export class Lab {
     checkFault(this.#target, fault, active)
     if (earlier?.kind === 'crash' && !this.host(earlier.host).alive) return
     if (earlier !== undefined) await this.#heal(earlier)
+    for (const host of affectsStore(fault) ? this.report().hosts : []) {
+      if (usesSharedStore(this.name, host)) await this.#replaceDaemon(host.name)
+    }
     // Saved first, so that `heal` finds the fault if this process is interrupted.
     this.#save({ ...this.#state, faults: [...active, fault] })
     try {
@@ -230,7 +235,8 @@ export class Lab {
   /** The faults with the packets that each has affected. Only root can read the counts: for other users they are empty. */
   async countedFaults(): Promise<CountedFault[]> {
     const { faults } = this.#state
-    return isRoot() ? countFaults(this.#target, faults) : faults.map((fault) => ({ ...fault, counts: [] }))
+    const canCount = isRoot() && !hasFirstLayout(this.#state)
+    return canCount ? countFaults(this.#target, faults) : faults.map((fault) => ({ ...fault, counts: [] }))
   }
 
   /** Returns a function that tells the packets which faults have dropped since this call, by link or host. */
@@ -312,6 +318,7 @@ export class Lab {
     }
     try {
       this.#state = requireLabState(this.name)
+      if (this.#state.version !== LAB_STATE_VERSION) this.#save(await migrateLab(this.#state, this.#target))
       await change()
     } finally {
       release()

@@ -20,7 +20,9 @@ import {
   labNames,
   linkStore,
   NAMESPACES,
+  newerLabProblem,
   readLabState,
+  refuseNewerLab,
   removeLabFiles,
   writeLabState,
 } from './lab-state.ts'
@@ -148,6 +150,7 @@ async function removeNamespaces(names: readonly string[]): Promise<void> {
 /** Takes the lab's name, after removing a stale lab of that name. @throws FlanneletteError `lab-state` if it is in use */
 export async function claimName(state: LabState, progress: UpContext['progress']): Promise<void> {
   const { name } = state
+  refuseNewerLab(name)
   const taken = (what: string, remedy: string) =>
     new FlanneletteError('lab-state', `the lab "${name}" ${what}`, { remedy: `${remedy}, or choose another --name` })
   const namespaces = new Set(existingNamespaces(name))
@@ -218,6 +221,8 @@ export function impliedLab(
 /** Returns why the parts under a name belong to no running lab; `null` if there are none, or the lab starts or runs. */
 function whyStale(name: string, state: LabState | null, namespaces: ReadonlySet<string>): string | null {
   if (state === null) {
+    const newer = newerLabProblem(name)
+    if (newer !== null) return newer
     if (namespaces.size > 0) return `${pluralize(namespaces.size, 'namespace')} without a state file`
     return labNames().includes(name) ? `files in ${labFiles(name).directory}` : null
   }

@@ -29,6 +29,8 @@ export interface PlannedEntry {
 /** For each setting by name, the entries that are up at the same time; the baseline is first. */
 export type BenchPlan = ReadonlyMap<string, readonly PlannedEntry[]>
 
+/** A contestant of `--match` that the standard set lacks. */
+const TWO_WORKERS: Contestant = { about: 'flannelette', daemonArguments: ['--workers=2'] }
 /** Measures of the standard set that have no target. */
 const WITHOUT_TARGET: readonly MeasureName[] = ['udp-512', 'udp-1400', 'udp-lossless', 'connections']
 const BETWEEN_HOSTS: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both', 'udp-64', 'rtt', 'rtt-bulk', 'connections']
@@ -50,7 +52,7 @@ export function planBench(selection: BenchSelection): BenchPlan {
   const isStandard = (contestant ?? variant ?? measure ?? underlay) === undefined
   const added: Record<string, Contestant> = { ...variant }
   for (const overlay of peer) added[overlay.name] = { about: overlay.name, backend: 'host-gw', overlay }
-  const known: Record<string, Contestant> = { ...CONTESTANTS, ...added }
+  const known: Record<string, Contestant> = { ...CONTESTANTS, 'two-workers': TWO_WORKERS, ...added }
   const names = [...(contestant ?? (isStandard ? Object.keys(CONTESTANTS) : ['kernel', 'ours'])), ...Object.keys(added)]
   const underlays = underlay ?? (isStandard ? (['wire', 'uso', 'veth'] as const) : (['wire'] as const))
   const settings = underlays.flatMap((underlay) =>

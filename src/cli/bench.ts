@@ -11,6 +11,7 @@ import { jsonText, shellWord, withPort } from '../base/text.ts'
 import { readTextFile } from '../base/text-input.ts'
 import { resultChart } from '../bench/chart.ts'
 import { CONTESTANTS, type Contestant } from '../bench/contestants.ts'
+import { isMatch, LOADS, MATCH_CONTESTANTS, type MatchFlags, matchFields, matchSettings } from '../bench/match.ts'
 import { MEASURE_NAMES } from '../bench/measures.ts'
 import { OTHER_OVERLAYS, type OtherOverlay } from '../bench/peers.ts'
 import { type BenchSelection, planBench } from '../bench/plan.ts'
@@ -35,7 +36,7 @@ import { type OutputForm, type ResultData, resultText, type Writers } from './us
 
 type Form = OutputForm | 'markdown'
 
-interface Flags extends BenchSelection {
+interface Flags extends BenchSelection, MatchFlags {
   readonly rounds: number
   /** Milliseconds. */
   readonly time: number
@@ -90,6 +91,9 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     )
     .option('--save <path>', 'write PATH.json, PATH.md and PATH.svg; by default bench-DATE')
     .option('--no-save', 'write no files')
+    .addOption(someOf('--load <loads>', 'as --measure', Object.keys(LOADS)).hideHelp().conflicts('measure'))
+    .addOption(new Option('--match <pair>').argParser(pair).hideHelp().conflicts(['contestant', 'between']))
+    .addOption(new Option('--seconds <seconds>').argParser(wholeNumber).hideHelp().conflicts('time'))
     .outputForms('markdown')
     .note(
       'Lists have commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
@@ -105,7 +109,9 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
       failed: 'a part could not be measured',
       notPermitted: 'not root',
     })
-    .action(async (flags: Flags) => exit(await measure(flags, output)))
+    .action(async (flags: Flags) =>
+      exit(await measure(isMatch(flags) ? { ...flags, ...matchSettings(flags) } : flags, output)),
+    )
 }
 
 async function measure(flags: Flags, output: Writers): Promise<number> {
@@ -123,7 +129,7 @@ async function measure(flags: Flags, output: Writers): Promise<number> {
   const result = await runBench(plan, { rounds, seconds, command, signal: interruption(), ...lines }).finally(clear)
   if (result.entries.length === 0) return EXIT.failed
   const sections = resultSections(result)
-  output.out(formatted(flags.output, result, sections))
+  output.out(formatted(flags.output, isMatch(flags) ? { ...result, ...matchFields(result) } : result, sections))
   if (save !== false) {
     const files = { json: jsonText(result), md: sectionsMarkdown(sections), svg: resultChart(result) }
     for (const [ending, content] of Object.entries(files)) {
@@ -228,6 +234,12 @@ function someOf(flags: string, about: string, known: readonly string[]): Option 
   return new Option(flags, `${about}: ${known.join(', ')}, or all`).argParser((text) =>
     text === 'all' ? known : parse(text),
   )
+}
+
+function pair(text: string): string[] {
+  const names = listOf((word) => oneOf(word, MATCH_CONTESTANTS))(text)
+  if (names.length === 2) return names
+  throw new InvalidArgumentError('It must be two different contestants, the baseline first.')
 }
 
 function peer(text: string): OtherOverlay {

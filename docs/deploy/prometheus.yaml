@@ -7,5 +7,4 @@ rule_files:
 scrape_configs:
   - job_name: flannelette
     static_configs:
-      # A node that is listed by a DNS name needs --http-allow-host with that name.
       - targets: ["192.0.2.1:9401", "192.0.2.2:9401"]

@@ -179,7 +179,7 @@ const PROBES = [
   own.list(
     'http-allow-host',
     'name',
-    'DNS name under which probes, metrics and the web page are served, besides localhost and the host name (repeatable)',
+    'DNS name under which the web page is served, besides localhost and the host name (repeatable)',
   ),
   own.integer(
     'peer-keepalive',

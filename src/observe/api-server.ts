@@ -7,6 +7,7 @@
 //   GET /counters           counters by name
 //   GET /health             checks and whether they passed
 //   GET /trace              the engine's steps, until the reader disconnects (src/trace/trace-protocol.ts)
+//   GET /trace?steps=200    so many steps as JSON lines (step-lines.ts)
 //   GET /drops              the last dropped packets; with ?follow the next ones
 //   GET /takeover           with an Upgrade header: the protocol of src/takeover/channel.ts
 import { once } from 'node:events'

@@ -1,7 +1,8 @@
 // Common part of the HTTP servers (probes, local socket, web page): no request, and no client that stops reading, may
 // end the daemon, fill its memory, or lock out other clients.
 import { createServer, type Server, type ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
+import { isIP, type Socket } from 'node:net'
+import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
 
 export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
@@ -103,6 +104,17 @@ function urlOf(target = '/'): URL | null {
   } catch {
     return null
   }
+}
+
+/**
+ * Prevents DNS rebinding: a web page whose name resolves to this host sends that name. An IP address cannot be rebound,
+ * and a client without the header, such as a load balancer with HTTP/1.0, is not a browser.
+ */
+export function isAllowedHost(header: string | undefined, allowed: readonly string[]): boolean {
+  if (header === undefined || header === '') return true
+  const [, bracketed, plain] = /^(?:\[(.+)\]|([^:]+?)\.?)(?::\d*)?$/.exec(header.toLowerCase()) ?? []
+  const name = bracketed ?? plain ?? ''
+  return isIP(name) !== 0 || ['localhost', hostname().toLowerCase(), ...allowed].includes(name)
 }
 
 export function refuseRequest(response: ServerResponse, status: number, why: string): void {

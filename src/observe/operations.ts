@@ -105,7 +105,6 @@ export class Operations {
     const health: ListenAddress | null = run.healthzPort === 0 ? null : { host: run.healthzIp, port: run.healthzPort }
     this.#probes = new ProbeServer({
       listeners: listenersOf(health, run.metricsAddress ?? null),
-      allowedHosts: run.httpAllowHosts,
       health: () => this.#health.check(),
       metrics: () => this.#metricsPage!(this.#metricSources()),
     })

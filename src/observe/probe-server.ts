@@ -1,10 +1,10 @@
 // HTTP server of a node: /healthz and /readyz as flannel answers them, and /metrics. Any method is accepted. The status
-// code is for programs; the body lists failed checks, all checks with ?verbose, JSON with ?format=json.
+// code is for programs; the body lists failed checks, all checks with ?verbose, JSON with ?format=json. Any Host
+// header is accepted, because Prometheus and load balancers send the DNS name of their target.
 
 import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
-import { type AddressInfo, isIP } from 'node:net'
-import { hostname } from 'node:os'
+import type { AddressInfo } from 'node:net'
 import { FlanneletteError } from '../base/errors.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import type { ListenAddress } from '../config/options.ts'
@@ -26,8 +26,6 @@ export function listenersOf(health: ListenAddress | null, metrics: ListenAddress
 
 export interface ProbeOptions {
   readonly listeners: readonly Listener[]
-  /** Names that a Host header may have besides the local ones; lower case, without a final dot. */
-  readonly allowedHosts: readonly string[]
   readonly health: () => Health
   readonly metrics: () => Promise<{ readonly type: string; readonly text: string }>
 }
@@ -69,10 +67,7 @@ export class ProbeServer {
   }
 
   async #answer(listener: Listener, url: URL, response: ServerResponse): Promise<void> {
-    if (!isAllowedHost(response.req.headers.host, this.#options.allowedHosts)) {
-      const remedy = 'use an IP address, or list the name with --http-allow-host'
-      response.writeHead(403, PLAIN_TEXT).end(`the name in the Host header is not allowed; ${remedy}\n`)
-    } else if (url.pathname === '/healthz') {
+    if (url.pathname === '/healthz') {
       const health = this.#options.health()
       sendHealth(url, response, health.live, health.live ? 'flanneld is running' : 'flanneld is stuck', health)
     } else if (url.pathname === '/readyz') {
@@ -86,17 +81,6 @@ export class ProbeServer {
       response.writeHead(404, PLAIN_TEXT).end(`not found; the paths are ${paths}\n`)
     }
   }
-}
-
-/**
- * Prevents DNS rebinding: a web page whose name resolves to this host sends that name. An IP address cannot be rebound,
- * and a client without the header, such as a load balancer with HTTP/1.0, is not a browser.
- */
-export function isAllowedHost(header: string | undefined, allowed: readonly string[]): boolean {
-  if (header === undefined || header === '') return true
-  const [, bracketed, plain] = /^(?:\[(.+)\]|([^:]+?)\.?)(?::\d*)?$/.exec(header.toLowerCase()) ?? []
-  const name = bracketed ?? plain ?? ''
-  return isIP(name) !== 0 || ['localhost', hostname().toLowerCase(), ...allowed].includes(name)
 }
 
 /** The first line is flannel's, for programs that read it. /readyz of a degraded node says why, also with 200. */
@@ -114,10 +98,22 @@ function sendHealth(url: URL, response: ServerResponse, good: boolean, summary: 
   response.writeHead(status, PLAIN_TEXT).end([`${summary}\n`, ...lines, ...notes].join(''))
 }
 
+/**
+ * Go, and so flanneld, serves both families on either wildcard address. Node clears IPV6_V6ONLY on a socket for `::`; a
+ * kernel without IPv6 refuses that socket.
+ */
+const WILDCARDS = ['::', '0.0.0.0']
+
 async function listen(server: Server, { host, port }: ListenAddress, [fd]: readonly number[]): Promise<void> {
-  server.listen(fd === undefined ? { host, port } : { fd })
-  await once(server, 'listening').catch((cause: Error) => {
-    const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
-    throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause.message}`, { remedy, cause })
-  })
+  const hosts = WILDCARDS.includes(host) ? WILDCARDS : [host]
+  let cause: Error | undefined
+  for (const address of fd === undefined ? hosts.map((one) => ({ host: one, port })) : [{ fd }]) {
+    try {
+      return void (await once(server.listen(address), 'listening'))
+    } catch (error) {
+      cause = error as Error
+    }
+  }
+  const remedy = 'choose another address with --healthz-ip, --healthz-port or --metrics-address'
+  throw new FlanneletteError('port-busy', `cannot listen on ${host}:${port}: ${cause?.message}`, { remedy, cause })
 }

@@ -12,6 +12,7 @@ import {
   WALL_OFFSET_HEADER,
 } from '../trace/trace-protocol.ts'
 import { refuseRequest } from './http-server.ts'
+import { parseStepCount, STEP_LINES_TYPE, stepLineWriter } from './step-lines.ts'
 
 /** Each reader of steps has a ring of 4 MiB in each worker, and as much may wait for its connection. */
 const MAX_READERS = 8
@@ -19,6 +20,13 @@ const MAX_READERS = 8
 const TAKE_MS = 10
 const LAZY_TAKE_MS = 1000
 const LAST_DROPS_PER_REASON = 16
+
+/** How the records of a recording are sent to a reader. */
+interface TraceForm {
+  readonly contentType: string
+  readonly isLazy: boolean
+  send(chunks: readonly RecordChunk[]): void
+}
 
 export class TraceServer {
   #readers = 0
@@ -34,17 +42,27 @@ export class TraceServer {
     if (!tracer.isStarted) return refuseRequest(response, 409, 'the node has not started to forward')
     if (pathname === '/drops' && !searchParams.has('follow')) return sendLastDrops(tracer, response)
     if (this.#readers === MAX_READERS) return refuseRequest(response, 429, `${MAX_READERS} traces run; end one of them`)
-    if (pathname === '/drops') return this.#stream(tracer, (worker) => worker.recordDrops(), response)
+    const records = {
+      contentType: recordsContentType(),
+      send: (all: readonly RecordChunk[]) => sendChunks(all, response),
+    }
+    if (pathname === '/drops')
+      return this.#stream(tracer, (worker) => worker.recordDrops(), response, { ...records, isLazy: false })
+    const count = searchParams.has('steps') ? parseStepCount(searchParams.get('steps')) : null
+    if (typeof count === 'string') return refuseRequest(response, 400, count)
+    searchParams.delete('steps')
     const options = parseRecordingQuery(searchParams)
     if (typeof options === 'string') return refuseRequest(response, 400, options)
-    return this.#stream(tracer, (worker) => worker.recordSteps(options), response, options.isLazy)
+    const form = count === null ? records : { contentType: STEP_LINES_TYPE, send: stepLineWriter(count, response) }
+    const isLazy = options.isLazy === true
+    return this.#stream(tracer, (worker) => worker.recordSteps(options), response, { ...form, isLazy })
   }
 
   async #stream(
     tracer: Tracer,
     record: (worker: WorkerTraces) => Recording,
     response: ServerResponse,
-    isLazy = false,
+    { contentType, isLazy, send }: TraceForm,
   ): Promise<void> {
     const recordings = new Recordings(tracer, record, isLazy)
     const take = (): RecordChunk[] => {
@@ -54,7 +72,7 @@ export class TraceServer {
     }
     const takeMs = isLazy ? LAZY_TAKE_MS : TAKE_MS
     const timer = setInterval(() => {
-      if (response.headersSent && !response.writableNeedDrain) sendChunks(take(), response)
+      if (response.headersSent && !response.writableNeedDrain && !response.writableEnded) send(take())
       recordings.followWorkers()
     }, takeMs)
     this.#readers += 1
@@ -65,7 +83,7 @@ export class TraceServer {
       recordings.close()
     })
     await recordings.started()
-    sendHeaders(response)
+    sendHeaders(response, contentType)
   }
 }
 
@@ -125,13 +143,13 @@ class Recordings {
 
 function sendLastDrops(tracer: Tracer, response: ServerResponse): void {
   const chunks = tracer.workers().map((traces, worker) => ({ worker, ...traces.lastDrops(LAST_DROPS_PER_REASON) }))
-  sendHeaders(response)
+  sendHeaders(response, recordsContentType())
   sendChunks(chunks, response)
   response.end()
 }
 
-function sendHeaders(response: ServerResponse): void {
-  response.writeHead(200, { 'content-type': recordsContentType(), [WALL_OFFSET_HEADER]: `${wallOffsetNs()}` })
+function sendHeaders(response: ServerResponse, contentType: string): void {
+  response.writeHead(200, { 'content-type': contentType, [WALL_OFFSET_HEADER]: `${wallOffsetNs()}` })
   response.flushHeaders()
 }
 

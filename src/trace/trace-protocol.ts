@@ -40,7 +40,7 @@ export function parseRecordingQuery(query: URLSearchParams): RecordingOptions | 
   const sampleOneIn = Number(query.get('sample') ?? 1)
   const filter = parseJson(query.get('filter') ?? 'null')
   if ([...query.keys()].some((name) => !['snap', 'sample', 'filter', 'lazy'].includes(name))) {
-    return 'the parameters are snap, sample, filter and lazy; for steps as JSON run flannelette trace'
+    return 'the parameters are steps, snap, sample, filter and lazy'
   }
   if (!isCount(snapBytes, MAX_SNAP_BYTES)) return `the snap length must be an integer from 1 to ${MAX_SNAP_BYTES}`
   if (!isCount(sampleOneIn, MAX_SAMPLE_ONE_IN)) return `the sample must be an integer from 1 to ${MAX_SAMPLE_ONE_IN}`

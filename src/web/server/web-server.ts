@@ -16,8 +16,14 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { ListenAddress } from '../../config/options.ts'
-import { createHttpServer, descriptorOf, drainServer, HTTP_LIMITS, refuseRequest } from '../../observe/http-server.ts'
-import { isAllowedHost } from '../../observe/probe-server.ts'
+import {
+  createHttpServer,
+  descriptorOf,
+  drainServer,
+  HTTP_LIMITS,
+  isAllowedHost,
+  refuseRequest,
+} from '../../observe/http-server.ts'
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'

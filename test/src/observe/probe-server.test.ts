@@ -1,7 +1,7 @@
 // /healthz, /readyz and /metrics: status codes and bodies, on the configured listeners.
 import { createServer } from 'node:http'
 import { connect } from 'node:net'
-import { hostname } from 'node:os'
+import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Listener, listenersOf, ProbeServer } from '../../../src/observe/probe-server.ts'
@@ -22,7 +22,6 @@ const STARTING: Health = {
 async function listen(health: Health, listener: Partial<Listener> = {}) {
   const server = new ProbeServer({
     listeners: [{ host: HERE, port: 0, metrics: true, ...listener }],
-    allowedHosts: ['node1.example.org'],
     health: () => health,
     metrics: async () => ({ type: 'text/plain; version=0.0.4', text: 'a 1\n' }),
   })
@@ -104,16 +103,29 @@ test('a port in use fails the start, with a remedy', async () => {
   })
 })
 
-test.each([
-  [403, ['evil.example', 'evil.example:80', 'localhost.evil.example', '127.0.0.1.evil.example', 'x:@localhost', ':80']],
-  [200, [null, 'localhost:8081', hostname(), '192.0.2.1:8081', '[fd00::1]:8081', '[::1]', 'Node1.example.org.:9401']],
-])('a Host header is refused unless it is an address, a local name or listed: %i', async (code, hosts) => {
-  const port = await listen(GOOD)
-  for (const host of hosts) {
+test.each([null, 'node1.example.org:9401', 'flannelette.kube-flannel.svc.', '192.0.2.1:8081', '[::1]'])(
+  'probes and metrics answer under the Host header %s',
+  async (host) => {
+    const port = await listen(GOOD)
     for (const path of ['/healthz', '/readyz', '/metrics']) {
       const socket = connect(port, HERE)
       socket.write(`GET ${path} HTTP/1.0\r\n${host === null ? '' : `Host: ${host}\r\n`}\r\n`)
-      expect(await text(socket), `${host}${path}`).toContain(`HTTP/1.1 ${code} `)
+      expect(await text(socket), path).toContain('HTTP/1.1 200 ')
     }
-  }
+  },
+)
+
+test.for(['0.0.0.0', '::'])('the wildcard address %s serves both families, as in flanneld', async (host, context) => {
+  if (!networkInterfaces().lo?.some(({ address }) => address === '::1')) context.skip('loopback has no IPv6 address')
+  const port = await listen(GOOD, { host })
+  for (const address of [HERE, '[::1]']) expect((await fetch(`http://${address}:${port}/healthz`)).status).toBe(200)
+})
+
+test('the wildcard address serves IPv4 where the IPv6 socket is refused', async (context) => {
+  if (!networkInterfaces().lo?.some(({ address }) => address === '::1')) context.skip('loopback has no IPv6 address')
+  const other = createServer()
+  await new Promise<void>((resolve) => other.listen(0, '::1', resolve))
+  onTestFinished(() => void other.close())
+  const { port } = other.address() as { port: number }
+  expect((await (await serve(GOOD, { host: '0.0.0.0', port }))('/healthz')).status).toBe(200)
 })

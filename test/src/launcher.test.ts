@@ -12,12 +12,14 @@ async function launch(
   version: string,
   platform = 'linux',
   program = 'export const start = () => console.log("started")',
+  arch = 'x64',
 ) {
   const directory = temporaryDirectory()
   const source = readFileSync(join(ROOT, 'src/launcher.cts'), 'utf8').replace('./main.ts', './main.mjs')
   const { code } = await transformWithOxc(source, 'launcher.ts', { target: 'es2018' })
   const pretence = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '${version}' } })
-    Object.defineProperty(process, 'platform', { value: '${platform}' })`
+    Object.defineProperty(process, 'platform', { value: '${platform}' })
+    Object.defineProperty(process, 'arch', { value: '${arch}' })`
   writeFileSync(join(directory, 'launcher.cjs'), code)
   writeFileSync(join(directory, 'main.mjs'), program)
   writeFileSync(join(directory, 'pretend.cjs'), pretence)
@@ -38,6 +40,21 @@ test.each(['darwin', 'win32', 'freebsd'])('%s is refused by name', async (platfo
 
 test.each(['20.19.0', '22.0.0', '26.1.0'])('Node %s is let through', async (version) => {
   expect(await launch(version)).toEqual({ status: 0, stdout: 'started\n', stderr: '' })
+})
+
+test.each([
+  ['ia32', '32-bit'],
+  ['arm', '32-bit'],
+  ['s390x', 'big-endian'],
+])('a Node for %s is refused before the program starts, because it is %s', async (arch, reason) => {
+  const stderr = expect.stringMatching(
+    new RegExp(`^flannelette: [^\\n]*${reason}[^\\n]*${arch}[^\\n]*; use [^\\n]*\\n$`),
+  )
+  expect(await launch('20.19.0', 'linux', undefined, arch)).toEqual({ status: 2, stdout: '', stderr })
+})
+
+test('a Node for arm64 is let through', async () => {
+  expect(await launch('20.19.0', 'linux', undefined, 'arm64')).toMatchObject({ status: 0, stdout: 'started\n' })
 })
 
 test('a program that is not whole is one line', async () => {

@@ -4,6 +4,9 @@
 import koffi from 'koffi'
 import { AF_UNIX, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOL_SOCKET } from './socket-constants.ts'
 
+// The launcher refuses such a Node earlier, but a user of the library does not pass through it.
+if (koffi.sizeof('void *') !== 8) throw new Error('the dataplane needs 64-bit pointers; use a 64-bit Node')
+
 const library = koffi.load('libc.so.6')
 
 const F_DUPFD_CLOEXEC = 1030

@@ -31,6 +31,7 @@ export type { AdmittedSource, ForwardingEntry, RemoteVtep, TableAdditions, Under
 export { gather, MemoryDevice, type WriteListener } from './io/memory/memory-device.ts'
 export { type MemorySocket, type MemorySocketOptions, MemoryUnderlay } from './io/memory/memory-socket.ts'
 export { samplePacket } from './io/memory/sample-packet.ts'
+export { hasWasmSimd } from './memory/kernels.ts'
 export { type AddressOf, PacketMemory } from './memory/packet-memory.ts'
 export {
   type DataplaneSettings,

@@ -5,7 +5,8 @@
  * `tun-tso`, `tun-uso`: super-packets of TCP and UDP are read from the TUN. `tun-gso-…`: super-packets are written to it.
  * `tun-short-tail`: also with a shorter last segment. `tun-checksum`: packets are written with a partial checksum.
  * `udp-gso`, `udp-gro`: datagrams are sent and received in batches of one call. `tunnel-gso`: super-packets are sent
- * whole; listed only if it was asked for.
+ * whole; listed only if it was asked for. `wasm-simd`: checksums use the vector instructions of the CPU; listed only if
+ * they are missing.
  */
 export type FeatureName =
   | 'tun-tso'
@@ -18,6 +19,7 @@ export type FeatureName =
   | 'udp-gso'
   | 'udp-gro'
   | 'tunnel-gso'
+  | 'wasm-simd'
 
 export interface Feature {
   readonly name: FeatureName

@@ -15,15 +15,15 @@ async function changedAt(path) {
   return found === null ? 0 : found.mtimeMs
 }
 
-/** Returns the module as base64. A module imports either shared or unshared memory, so there is one for each. */
-async function compile(...memoryFlags) {
+/** Returns the module as base64. */
+async function compile(...featureFlags) {
   const { default: asc } = await import('assemblyscript/asc')
   const folder = await mkdtemp(join(tmpdir(), 'flannelette-wasm-'))
   const output = join(folder, 'kernels.wasm')
   const { error, stderr } = await asc.main([
     ...sources,
     ...['--outFile', output, '-O3', '--runtime', 'stub', '--noAssert', '--use', 'abort='],
-    ...['--enable', 'simd', ...memoryFlags],
+    ...featureFlags,
     ...['--importMemory', '--initialMemory', '1', '--maximumMemory', '65536'],
   ])
   if (error !== null) {
@@ -35,9 +35,17 @@ async function compile(...memoryFlags) {
   return module
 }
 
+/** A module imports either shared or unshared memory, so there is one for each. */
+async function compileForMemories(...featureFlags) {
+  return {
+    shared: await compile(...featureFlags, '--enable', 'threads', '--sharedMemory'),
+    unshared: await compile(...featureFlags),
+  }
+}
+
 const newest = Math.max(...(await Promise.all([...sources, fileURLToPath(import.meta.url)].map(changedAt))))
 if ((await changedAt(target)) < newest) {
-  const modules = { shared: await compile('--enable', 'threads', '--sharedMemory'), unshared: await compile() }
+  const modules = { simd: await compileForMemories('--enable', 'simd'), scalar: await compileForMemories() }
   const text = `// Made by build-wasm.mjs from the kernels beside it.\nexport const KERNELS_WASM_BASE64 = ${JSON.stringify(modules)}\n`
   await writeFile(target, text)
 }

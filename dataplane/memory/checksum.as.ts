@@ -1,14 +1,42 @@
-// The Internet checksum (RFC 1071), compiled from AssemblyScript to WebAssembly with SIMD. It works on the packet memory,
-// so that nothing is copied. The reference implementation is dataplane/wire/internet-checksum.ts.
+// The Internet checksum (RFC 1071), compiled from AssemblyScript to WebAssembly with and without SIMD. It works on the
+// packet memory, so that nothing is copied.
+// The reference implementation is dataplane/wire/internet-checksum.ts.
 
 /**
  * One's-complement sum of `length` bytes at `at`, folded to 16 bits, in network byte order: the checksum before it is
  * complemented. An odd last byte counts as the upper byte of a word. `length` is at most 256 KiB.
  *
  * Words are added in the machine's (little-endian) order and the bytes swapped once at the end, which gives the same sum
- * (RFC 1071 §2 B). Each 32-bit lane grows by at most 2 × 0xffff per 16 bytes.
+ * (RFC 1071 §2 B).
  */
 export function sum(at: usize, length: u32): u32 {
+  let total: u64 = ASC_FEATURE_SIMD ? sumBlocksSimd(at, length) : sumBlocksScalar(at, length)
+  at += length & ~15
+  let left: u32 = length & 15
+  while (left >= 2) {
+    total += <u64>load<u16>(at)
+    at += 2
+    left -= 2
+  }
+  if (left != 0) total += <u64>load<u8>(at)
+  let folded: u32 = <u32>((total & 0xffff) + ((total >> 16) & 0xffff) + (total >> 32))
+  folded = (folded & 0xffff) + (folded >> 16)
+  folded = (folded & 0xffff) + (folded >> 16)
+  return ((folded & 0xff) << 8) | (folded >> 8)
+}
+
+/** Unfolded sum of the whole blocks of 16 bytes. 32-bit words fold to the same sum as 16-bit words (RFC 1071 §2 C). */
+function sumBlocksScalar(at: usize, length: u32): u64 {
+  let total: u64 = 0
+  for (const end: usize = at + (length & ~15); at < end; at += 16) {
+    total += <u64>load<u32>(at) + <u64>load<u32>(at, 4) + <u64>load<u32>(at, 8) + <u64>load<u32>(at, 12)
+  }
+  return total
+}
+
+/** Unfolded sum of the whole blocks of 16 bytes. Each 32-bit lane grows by at most 2 × 0xffff per block. */
+@inline
+function sumBlocksSimd(at: usize, length: u32): u64 {
   let lanes: v128 = i32x4.splat(0)
   const unrolledEnd: usize = at + (length & ~63)
   while (at < unrolledEnd) {
@@ -24,19 +52,10 @@ export function sum(at: usize, length: u32): u32 {
     at += 16
     left -= 16
   }
-  let total: u64 =
+  return (
     <u64>(<u32>i32x4.extract_lane(lanes, 0)) +
     <u64>(<u32>i32x4.extract_lane(lanes, 1)) +
     <u64>(<u32>i32x4.extract_lane(lanes, 2)) +
     <u64>(<u32>i32x4.extract_lane(lanes, 3))
-  while (left >= 2) {
-    total += <u64>load<u16>(at)
-    at += 2
-    left -= 2
-  }
-  if (left != 0) total += <u64>load<u8>(at)
-  let folded: u32 = <u32>((total & 0xffff) + ((total >> 16) & 0xffff) + (total >> 32))
-  folded = (folded & 0xffff) + (folded >> 16)
-  folded = (folded & 0xffff) + (folded >> 16)
-  return ((folded & 0xff) << 8) | (folded >> 8)
+  )
 }

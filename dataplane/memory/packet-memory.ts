@@ -1,7 +1,7 @@
 // The memory that holds packets: one fixed, shared WebAssembly memory per worker. The kernel reads and writes it through
 // the addresses in iovecs, WebAssembly functions (*.as.ts) work on it in place, and nothing on the hot path allocates.
 
-import { KERNELS_WASM_BASE64 } from './kernels.generated.ts'
+import { compileKernels } from './kernels.ts'
 import { CAN_SHARE_MEMORY } from './shared-memory.ts'
 
 const PAGE_BYTES = 65536
@@ -64,9 +64,7 @@ export class PacketMemory {
     this.words = new Uint32Array(memory.buffer)
     this.baseHigh = Math.floor(base / 2 ** 32)
     this.baseLow = base >>> 0
-    const code = atob(KERNELS_WASM_BASE64[CAN_SHARE_MEMORY ? 'shared' : 'unshared'])
-    const module = new WebAssembly.Module(Uint8Array.from(code, (character) => character.charCodeAt(0)))
-    const kernels = new WebAssembly.Instance(module, { env: { memory } }).exports
+    const kernels = new WebAssembly.Instance(compileKernels(), { env: { memory } }).exports
     this.sum = kernels.sum as PacketMemory['sum']
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
   }

@@ -1,6 +1,7 @@
 // The part of the WebAssembly JavaScript interface that the packet memory uses: neither Node's types nor the ECMAScript
 // library declare it, and the browser's library would add all of the DOM.
 declare namespace WebAssembly {
+  function validate(bytes: Uint8Array): boolean
   class Memory {
     constructor(limits: { initial: number; maximum: number; shared: boolean })
     readonly buffer: SharedArrayBuffer

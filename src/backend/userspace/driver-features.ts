@@ -1,6 +1,11 @@
 // Which offloads of the kernel a driver uses, and why it does not use the others.
 import { release } from 'node:os'
-import type { OperatorSettings, UnderlayAddress, WorkerDriver } from '../../../dataplane/index.ts'
+import {
+  hasWasmSimd,
+  type OperatorSettings,
+  type UnderlayAddress,
+  type WorkerDriver,
+} from '../../../dataplane/index.ts'
 import {
   chooseUnderlayFeatures,
   disabledFeature,
@@ -40,13 +45,24 @@ export async function findFeatures(
   { tun, receiving, underlayAddress }: OpenDescriptors,
 ): Promise<{ readonly maxSegments: number; readonly features: readonly Feature[] }> {
   const { driver, udpGso } = settings
-  const ofDevice = [...readingFeatures(settings, tun.features), ...coalescingFeatures(settings, release())]
+  const ofDevice = [
+    ...readingFeatures(settings, tun.features),
+    ...coalescingFeatures(settings, release()),
+    ...missingCpuFeatures(),
+  ]
   if (driver === 'offload') {
     const { maxSegments, features } = await chooseUnderlayFeatures(underlayAddress, receiving[0]!, udpGso)
     return { maxSegments, features: [...ofDevice, ...features] }
   }
   if (!receivesGroBatches(driver)) for (const { fd } of receiving) await receiveDatagramsOneByOne(fd)
   return { maxSegments: 1, features: [...ofDevice, ...socketFeatures(driver, receiving[0]!.receivesMerged)] }
+}
+
+function missingCpuFeatures(): Feature[] {
+  if (hasWasmSimd()) return []
+  const why =
+    'the CPU lacks vector instructions (x86-64: SSE4.1), so checksums are slower; give a virtual machine the CPU model "host"'
+  return [unsupportedFeature('wasm-simd', why)]
 }
 
 /** Whether packets of each kind are coalesced for the TUN. `kernelRelease` as `uname -r` prints it. */

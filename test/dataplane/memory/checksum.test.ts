@@ -1,24 +1,34 @@
 // The checksum kernel against the reference implementation: the same sum for the same bytes, at every offset and length.
 import fc from 'fast-check'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { complement, complementUdp, fold, PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import * as reference from '../../../dataplane/wire/internet-checksum.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 
 const MEMORY_BYTES = 512 * 1024
 const LONGEST = 256 * 1024
-const memory = new PacketMemory(MEMORY_BYTES)
-const base = memory.reserve(LONGEST + 64)
 
-function fillAtRandom(seed: number): void {
-  const random = seededRandom(seed)
-  for (let at = base; at < base + LONGEST + 64; at++) memory.bytes[at] = Math.floor(random() * 256)
+function memoryWithoutSimd(): PacketMemory {
+  const validate = vi.spyOn(WebAssembly, 'validate').mockReturnValue(false)
+  const memory = new PacketMemory(MEMORY_BYTES)
+  validate.mockRestore()
+  return memory
 }
 
-const referenceSum = (at: number, length: number): number =>
-  reference.fold(reference.sumWords(memory.bytes, at, at + length))
+describe.each([
+  ['with SIMD', new PacketMemory(MEMORY_BYTES)],
+  ['without SIMD', memoryWithoutSimd()],
+])('the checksum kernel %s', (_, memory) => {
+  const base = memory.reserve(LONGEST + 64)
 
-describe('the checksum kernel', () => {
+  function fillAtRandom(seed: number): void {
+    const random = seededRandom(seed)
+    for (let at = base; at < base + LONGEST + 64; at++) memory.bytes[at] = Math.floor(random() * 256)
+  }
+
+  const referenceSum = (at: number, length: number): number =>
+    reference.fold(reference.sumWords(memory.bytes, at, at + length))
+
   it('agrees with the reference implementation on every length up to 2100 and every offset in a cache line', () => {
     fillAtRandom(1)
     let compared = 0

@@ -1,0 +1,17 @@
+// Chooses among the builds of the WebAssembly functions (*.as.ts) the one that this machine runs. All give equal results.
+import { KERNELS_WASM_BASE64 } from './kernels.generated.ts'
+import { CAN_SHARE_MEMORY } from './shared-memory.ts'
+
+function codeOf(build: keyof typeof KERNELS_WASM_BASE64): Uint8Array {
+  const code = atob(KERNELS_WASM_BASE64[build][CAN_SHARE_MEMORY ? 'shared' : 'unshared'])
+  return Uint8Array.from(code, (character) => character.charCodeAt(0))
+}
+
+/** Returns whether WebAssembly has SIMD here. On x86-64 it needs SSE4.1, which QEMU's default CPU lacks. */
+export function hasWasmSimd(): boolean {
+  return WebAssembly.validate(codeOf('simd'))
+}
+
+export function compileKernels(): WebAssembly.Module {
+  return new WebAssembly.Module(codeOf(hasWasmSimd() ? 'simd' : 'scalar'))
+}

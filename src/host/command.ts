@@ -1,9 +1,10 @@
 // Runs programs of the host, with namespace, standard input and time limit, and converts their failures to errors. The
 // other files of this folder are thin wrappers around it.
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
+import { memoizeLast } from '../base/memoize.ts'
 
 export interface CommandOptions {
   /** Name of the network namespace (`ip netns`) to run in; default: that of this process. */
@@ -27,6 +28,9 @@ export interface CommandResult {
 }
 
 const DEFAULT_TIMEOUT_MS = 20_000
+
+/** BusyBox prints this line above its usage when an applet lacks an option. */
+const BUSYBOX_BANNER = /^BusyBox v\d.* multi-call binary/m
 
 /** Debian package of a program, for the remedy of a missing one. */
 const PACKAGES: Readonly<Record<string, string>> = {
@@ -68,9 +72,23 @@ export function inNamespace(namespace: string | undefined, argv: readonly string
   return namespace === undefined ? [...argv] : ['ip', 'netns', 'exec', namespace, ...argv]
 }
 
+/** BusyBox's setpriv and that of util-linux before 2.33 lack the option. The argument only keys the cache. */
+const hasParentDeathSignal = memoizeLast(
+  (_path: string | undefined) =>
+    spawnSync('setpriv', ['--help'], { encoding: 'utf8' }).stdout?.includes('--pdeathsig') === true,
+)
+
+/**
+ * The argument vector that runs a monitor which ends with this process, even after SIGKILL. Without a suitable `setpriv`
+ * the monitor ends later: by SIGPIPE, when it prints its next line.
+ */
+export function endingWithParent(argv: readonly [string, ...string[]]): readonly [string, ...string[]] {
+  return hasParentDeathSignal(process.env.PATH) ? ['setpriv', '--pdeathsig', 'KILL', ...argv] : argv
+}
+
 /**
  * Runs a program to its end and returns its exit code.
- * @throws FlanneletteError `host-command` when it cannot be started or exceeds the time limit
+ * @throws FlanneletteError `host-command` when it cannot be started, is an unsuitable applet of BusyBox, or exceeds the time limit
  */
 export function attempt(argv: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const [program = '', ...args] = inNamespace(options.namespace, argv)
@@ -96,6 +114,7 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     child.on('close', (code, signal) => {
       if (signal === 'SIGKILL' && child.killed)
         reject(failure(argv, 'did not end within the time limit', options.namespace))
+      else if (code !== 0 && BUSYBOX_BANNER.test(stderr) && program in PACKAGES) reject(new BusyBoxAppletError(program))
       else resolve({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]), stdout, stderr })
     })
     child.stdin?.end(options.input)
@@ -139,12 +158,32 @@ function startFailure(program: string, argv: readonly string[], cause: Error): F
 export class MissingProgramError extends FlanneletteError {
   readonly program: string
 
-  constructor(program: string) {
-    const debianPackage = PACKAGES[program]
-    const remedy = debianPackage === undefined ? {} : { remedy: `install it: apt-get install ${debianPackage}` }
-    super('host-command', `the program \`${program}\` is missing`, remedy)
+  constructor(program: string, predicate = 'is missing', remedy = installRemedy(program)) {
+    super('host-command', `the program \`${program}\` ${predicate}`, remedy === null ? {} : { remedy })
     this.program = program
   }
+}
+
+function installRemedy(program: string): string | null {
+  const debianPackage = PACKAGES[program]
+  return debianPackage === undefined ? null : `install it: apt-get install ${debianPackage}`
+}
+
+/** The program in PATH is BusyBox's reduced version, so the full one is missing. */
+class BusyBoxAppletError extends MissingProgramError {
+  constructor(program: string) {
+    const remedy = `install the package ${PACKAGES[program]}, and put its directory before BusyBox's in PATH`
+    super(program, "is BusyBox's, which lacks options that flannelette needs", remedy)
+  }
+}
+
+/** Parses the JSON of iproute2 or ethtool, which copy most control characters of names and aliases without escaping them. */
+export function parseToolJson<T>(text: string): T {
+  const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+  // Line feeds stand between values only. Older versions also write \' for an apostrophe, which JSON does not have.
+  return JSON.parse(
+    text.replace(/\\.|[^\P{Cc}\n]/gu, (found) => (found === "\\'" ? "'" : found.length === 1 ? escaped(found) : found)),
+  )
 }
 
 /** First line with a message, without the prefixes of the tools. */

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { formatAddress } from '../../dataplane/index.ts'
 import { memoizeForTurn } from '../base/memoize.ts'
-import { type InNamespace, run } from './command.ts'
+import { type InNamespace, parseToolJson, run } from './command.ts'
 
 /**
  * Returns whether an interface that is up has the address; default: any interface. True also where the list cannot be
@@ -50,7 +50,7 @@ export type Features = Readonly<Record<string, boolean>>
 /** Features of a device by their long names. @throws FlanneletteError `host-command` */
 export async function readFeatures(device: string, where: InNamespace = {}): Promise<Record<string, boolean>> {
   const text = await run(['ethtool', '--json', '-k', device], where)
-  const [entry] = JSON.parse(text) as Record<string, { active?: boolean } | string>[]
+  const [entry] = parseToolJson<Record<string, { active?: boolean } | string>[]>(text)
   const features: Record<string, boolean> = {}
   for (const [name, value] of Object.entries(entry ?? {})) {
     if (typeof value === 'object' && value.active !== undefined) features[name] = value.active

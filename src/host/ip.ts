@@ -1,5 +1,5 @@
 // Runs `ip` and `bridge` of iproute2: JSON answers, and batches of commands in one process. Callers decide what to do.
-import { attempt, commandFailure, firstLine, type InNamespace, run } from './command.ts'
+import { attempt, commandFailure, firstLine, type InNamespace, parseToolJson, run } from './command.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
 
 export type IpTool = 'ip' | 'bridge'
@@ -113,7 +113,7 @@ export interface FdbInfo {
 export async function showJson<T>(tool: IpTool, args: readonly string[], where: InNamespace = {}): Promise<T[]> {
   const argv = toolCommand(tool, ['-json', '-details', ...args], where)
   const text = await run(argv)
-  return text.trim() === '' ? [] : (JSON.parse(text) as T[])
+  return text.trim() === '' ? [] : parseToolJson<T[]>(text)
 }
 
 /** Flags of the families that the kernel has: `ip` shows one family at a time, and fails for a missing one. */
@@ -134,7 +134,7 @@ export async function readLink(name: string, where: InNamespace = {}): Promise<L
     if (/does not exist/.test(result.stderr)) return null
     throw commandFailure(argv, result)
   }
-  return (JSON.parse(result.stdout) as LinkInfo[]).find((link) => link.ifname === name) ?? null
+  return parseToolJson<LinkInfo[]>(result.stdout).find((link) => link.ifname === name) ?? null
 }
 
 /**

@@ -3,6 +3,7 @@
 // messages (ENOBUFS), and the program continues. A program that cannot run reports nothing: callers check periodically as well.
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { Watch } from '../base/reconciler.ts'
+import { endingWithParent } from './command.ts'
 
 /** Pause before a program that ended is started again, milliseconds: doubled each time, up to the longest. */
 const FIRST_RESTART_MS = 250
@@ -64,9 +65,9 @@ function monitor(objects: readonly string[], onLines: OnLines): Watch {
       pauseMs = FIRST_RESTART_MS
       onLines(null) // for changes before it listened
     })
-    const argv = ['--pdeathsig', 'KILL', 'ip', '-oneline', 'monitor', ...objects]
     try {
-      child = spawn('setpriv', argv, { stdio: ['ignore', 'pipe', 'pipe'] })
+      const [program, ...args] = endingWithParent(['ip', '-oneline', 'monitor', ...objects])
+      child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     } catch {
       return again() // as without memory for another process
     }

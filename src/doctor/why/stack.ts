@@ -1,5 +1,5 @@
 // One network stack on the path of a packet: a node, or a namespace of a lab. Reading it changes nothing.
-import { attempt, run } from '../../host/command.ts'
+import { attempt, parseToolJson, run } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type LinkInfo, type NeighborInfo, showJson } from '../../host/ip.ts'
@@ -33,7 +33,7 @@ export async function readStack(name: string, namespace: string | undefined, vie
   const [links, neighbours, qdiscs, rules, ruleset, engines, history] = await Promise.all([
     showJson<LinkInfo>('ip', ['address', 'show'], where),
     showJson<Stack['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'all'], where),
-    run(['tc', '-json', 'qdisc', 'show'], where).then((json): Stack['qdiscs'] => JSON.parse(json)),
+    run(['tc', '-json', 'qdisc', 'show'], where).then(parseToolJson<Stack['qdiscs']>),
     readPolicyRules(where),
     readRuleset(where),
     socket === null ? [] : askEngines(socket),

@@ -1,6 +1,7 @@
 // Reads what the choice of the underlay depends on from this host, and makes the choice.
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
 import type { UnderlayFamilies } from '../../config/backend-config.ts'
 import type { UnderlayOptions } from '../../config/options.ts'
 import { type LinkInfo, type NexthopInfo, type RouteInfo, showJson } from '../ip.ts'
@@ -32,11 +33,24 @@ export async function selectUnderlay(
     const awaited = mayWait ? facts.links.flatMap(tentativeAddresses) : []
     if (awaited.some((address) => request.previous.includes(address))) continue
     try {
-      return chooseUnderlay(facts, options, request)
+      return requireUsableName(chooseUnderlay(facts, options, request), facts)
     } catch (error) {
       if (awaited.length === 0) throw error
     }
   }
+}
+
+/** Bytes of a name that are not UTF-8 are read as U+FFFD, so no program can be given that name. */
+function requireUsableName(chosen: UnderlayInterface, { links }: UnderlayFacts): UnderlayInterface {
+  if (!chosen.name.includes('\ufffd')) return chosen
+  const index = links.find(({ ifname }) => ifname === chosen.name)?.ifindex
+  throw new FlanneletteError(
+    'interface-unsuitable',
+    `the name of the underlay interface with index ${index} is not UTF-8`,
+    {
+      remedy: `rename it (before Linux 6.2 only while it is down): ip link set dev if${index} name NAME`,
+    },
+  )
 }
 
 function tentativeAddresses({ addr_info = [] }: LinkInfo) {

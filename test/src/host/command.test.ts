@@ -4,7 +4,15 @@ import { readFile } from 'node:fs/promises'
 import { describe, expect, test } from 'vitest'
 import { runConfigured } from '../../../src/backend/extension/configured-command.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import { attempt, firstLine, hostFailureOf, inNamespace, run } from '../../../src/host/command.ts'
+import {
+  attempt,
+  endingWithParent,
+  firstLine,
+  hostFailureOf,
+  inNamespace,
+  parseToolJson,
+  run,
+} from '../../../src/host/command.ts'
 import { showJson } from '../../../src/host/ip.ts'
 import { exhaustFiles, temporaryPath } from '../../support/host/this-process.ts'
 
@@ -104,4 +112,14 @@ test('`ip netns exec` is used only with a namespace', () => {
 test('the first line of an error is the first with a message', () => {
   expect(firstLine('\nCommand failed -:1\nError: argument "x" is wrong\n')).toBe('argument "x" is wrong')
   expect(firstLine('')).toBe('')
+})
+
+test('JSON with raw control characters and the escapes of older iproute2 keeps every character', () => {
+  const text = '[\n{"ifalias":"\x1b\x01\x7f\\n\\\\\x02\\\\\'\\\'\\""}]\n'
+  expect(parseToolJson(text)).toEqual([{ ifalias: "\x1b\x01\x7f\n\\\x02\\''\"" }])
+})
+
+test('a monitor runs directly on a host without setpriv', () => {
+  temporaryPath()
+  expect(endingWithParent(['ip', 'monitor'])).toEqual(['ip', 'monitor'])
 })

@@ -17,6 +17,7 @@ class Program extends EventEmitter {
 const programs = vi.hoisted(() => [] as Program[])
 const kernel = vi.hoisted(() => ({ hasMemory: true }))
 vi.mock('node:child_process', () => ({
+  spawnSync: () => ({ stdout: '--pdeathsig' }),
   spawn: () => {
     if (!kernel.hasMemory) throw new Error('spawn ENOMEM')
     const program = new Program()

@@ -3,6 +3,7 @@
 // (`flags owner`, Linux 5.12), and that process ends with its input, so not even a killed caller leaves the table.
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { endingWithParent } from '../../command.ts'
 import { familyOf } from '../../packet.ts'
 
 /** `trace id 5c1e inet filter input rule udp dport 8472 drop (verdict drop)`, `trace id 5c1e ip filter INPUT policy drop` */
@@ -17,9 +18,8 @@ export async function traceDrop(peer: string, port: number, probe: () => Promise
   const table = `${header} flannelette-trace-${process.pid}`
   const chain = (hook: string, field: string) =>
     `chain ${hook} { type filter hook ${hook} priority -1000; ${header} ${field} ${peer} udp dport ${port} limit rate 20/second meta nftrace set 1; }`
-  const monitor = spawn('setpriv', ['--pdeathsig', 'KILL', 'nft', 'monitor', 'trace'], {
-    stdio: ['ignore', 'pipe', 'ignore'],
-  })
+  const [program, ...args] = endingWithParent(['nft', 'monitor', 'trace'])
+  const monitor = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
   // An interactive nft writes a history file into HOME.
   const owner = spawn('nft', ['--interactive'], {
     stdio: ['pipe', 'ignore', 'ignore'],

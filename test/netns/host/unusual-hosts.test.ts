@@ -1,0 +1,80 @@
+// Hosts that differ from the usual one: a CPU without vector instructions, odd names of links, reduced programs.
+import { execFileSync } from 'node:child_process'
+import { readFileSync, symlinkSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { attempt, isInstalled } from '../../../src/host/command.ts'
+import { execIn } from '../../support/host/own-namespace.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { answered } from '../../support/lab/answered.ts'
+import {
+  daemonArguments,
+  flannelette,
+  type Host,
+  RunningDaemon,
+  startDaemon,
+  twoHosts,
+} from '../../support/lab/daemon-under-test.ts'
+
+/** Returns the start of an argument vector that puts BusyBox's applet of that name first in PATH. */
+function withApplet(name: string): string[] {
+  const directory = temporaryDirectory()
+  symlinkSync(execFileSync('which', ['busybox'], { encoding: 'utf8' }).trim(), `${directory}/${name}`)
+  return ['env', `PATH=${directory}:${process.env.PATH}`]
+}
+
+/** Only a shell can pass bytes that are not UTF-8; `$odd` holds them in the script. */
+function withOddName({ namespace }: Host, script: string): void {
+  execIn(namespace, 'sh', '-ec', `odd=$(printf 'a\\033\\001\\377"\\\\'); ${script}`)
+}
+
+test('a CPU without SSE4.1 forwards with scalar checksums, and the status says so', async (context) => {
+  if (process.arch !== 'x64') context.skip('only V8 for x86-64 can switch SSE4.1 off')
+  const [a, b] = twoHosts()
+  const here = new RunningDaemon(a, daemonArguments(a).toSpliced(1, 0, '--no-enable-sse4-1'))
+  const other = startDaemon(b)
+  await Promise.all([here.ready(1), other.ready(1)])
+  expect(await answered(a.namespace, other.overlayAddress, 2)).toBe(2)
+  const notice = { code: 'feature-unused', severity: 'notice', message: expect.stringContaining('SSE4.1') }
+  expect(here.status?.conditions).toContainEqual(expect.objectContaining(notice))
+  expect(other.status?.features).not.toHaveProperty('wasm-simd')
+})
+
+test('control characters and invalid UTF-8 in names and aliases of links disturb neither daemon nor doctor', async () => {
+  const [a] = twoHosts()
+  withOddName(a, 'ip link add "$odd" up type bridge; ip address add 198.51.100.1/24 dev "$odd"')
+  withOddName(a, 'ip link set eth0 alias "$odd"; ip route add default via 198.51.100.2')
+  await startDaemon(a).ready(0)
+  const doctor = await attempt(flannelette('doctor', '--state-dir', a.stateDirectory, '-o', 'json'), a)
+  expect(doctor.stderr).toBe('')
+  expect(doctor.stdout).toContain('eth0')
+  expect(doctor.stdout).not.toMatch(/control character|in JSON/)
+})
+
+test('an underlay interface whose name is not UTF-8 is refused with the way to rename it', async () => {
+  const [a] = twoHosts()
+  withOddName(a, 'ip link set eth0 down; ip link set eth0 name "$odd" up')
+  const daemon = startDaemon(a, ['--iface', a.address])
+  expect(await daemon.exited()).not.toBe(0)
+  const [, rename] = /not UTF-8.*: (ip link set dev if\d+ name) NAME/.exec(daemon.messages.join('\n')) ?? []
+  execIn(a.namespace, 'sh', '-c', `${rename} eth0`)
+  await startDaemon(a).ready(0)
+})
+
+test("BusyBox's ip is named, with the package that replaces it", async (context) => {
+  if (!isInstalled('busybox')) context.skip('busybox is not installed')
+  const [a] = twoHosts()
+  const daemon = new RunningDaemon(a, [...withApplet('ip'), ...daemonArguments(a)])
+  expect(await daemon.exited()).not.toBe(0)
+  expect(daemon.messages).toEqual([expect.stringMatching(/`ip` is BusyBox's.*iproute2/)])
+})
+
+test('routes are monitored also with a setpriv that lacks --pdeathsig', async (context) => {
+  if (!isInstalled('busybox')) context.skip('busybox is not installed')
+  const [a] = twoHosts()
+  const daemon = new RunningDaemon(a, [...withApplet('setpriv'), ...daemonArguments(a)])
+  await daemon.ready(0)
+  const children = readFileSync(`/proc/${daemon.pid}/task/${daemon.pid}/children`, 'utf8').trim().split(' ')
+  const commands = await attempt(['ps', '-o', 'args=', '-p', children.join(',')])
+  expect(commands.stdout).toMatch(/^ip -oneline monitor/m)
+  await daemon.end('SIGTERM')
+})

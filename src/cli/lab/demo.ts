@@ -6,6 +6,7 @@ import { EXIT } from '../../base/errors.ts'
 import { table } from '../../base/table.ts'
 import { paint, type Terminal, terminalOf } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { isInstalled } from '../../host/command.ts'
 import { Lab } from '../../lab/lab.ts'
 import { labFiles } from '../../lab/lab-state.ts'
 import { labDaemons } from '../../lab/traced-daemons.ts'
@@ -108,6 +109,10 @@ async function pingEveryPair(lab: Lab, { terminal, show }: Screen): Promise<bool
 }
 
 async function measure(lab: Lab, { terminal, show }: Screen, signal: AbortSignal): Promise<boolean> {
+  if (!isInstalled('iperf3')) {
+    show(paragraph('not measured, because iperf3 is missing; to see this part: apt-get install iperf3', terminal))
+    return true
+  }
   let worked = true
   for (const [from, to] of [
     ['pod1.1', 'pod3.1'],

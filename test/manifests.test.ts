@@ -49,3 +49,8 @@ test.each(['kubernetes/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])('%s na
   )
   expect(new Set([...found].map(([, version]) => version))).toEqual(new Set([packageVersion()]))
 })
+
+test('the image has an nft that reads the named sets of a current host: that of Debian 13 or newer', () => {
+  const dockerfile = readFileSync(`${ROOT}/docs/deploy/Dockerfile`, 'utf8')
+  expect(Number(/^ARG BASE_IMAGE=.*debian:(\d+)/m.exec(dockerfile)?.[1])).toBeGreaterThanOrEqual(13)
+})

@@ -2,7 +2,8 @@
 #   docker build -f docs/deploy/Dockerfile -t flannelette:0.2.0 .
 # package-lock.json pins the npm packages, and the tag pins Node.js.
 ARG BUILD_IMAGE=docker.io/library/node:22.20.0-bookworm
-ARG BASE_IMAGE=docker.io/library/debian:12-slim
+# The image's nft reads the rules that the host's nft wrote. Debian 12's nft 1.0.6 crashes on named sets of nft 1.1.
+ARG BASE_IMAGE=docker.io/library/debian:13-slim
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /src
@@ -16,7 +17,7 @@ RUN npm run dist -- --out /release \
 FROM ${BASE_IMAGE}
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-    iproute2 iptables nftables ethtool iputils-ping conntrack libpcap0.8 \
+    iproute2 iptables nftables ethtool iputils-ping conntrack libpcap0.8t64 \
  && rm -rf /var/lib/apt/lists/* \
  && mkdir -p /opt/iptables-legacy \
  && for name in iptables ip6tables; do for verb in '' -save -restore; do \

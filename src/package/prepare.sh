@@ -3,9 +3,14 @@
 set -eu
 [ ! -e dist/web/playground/app.js ] || exit 0
 if [ ! -e node_modules/typescript ]; then
-  # A clone that is installed without the packages of development is built by other means.
+  # With --omit=dev nothing can be built.
   [ "${npm_config_global:-}" = true ] || [ "${npm_config_location:-}" = global ] || exit 0
-  # `npm install -g` hands its flag on to the installation in its temporary clone, which then gets no packages.
+  # `npm install -g URL` hands -g on to the installation in its temporary clone. That clone then gets no packages, and
+  # without --install-links it becomes the target of the global link.
+  if [ -n "${_PACOTE_NO_PREPARE_:-}" ] && [ "${npm_config_install_links:-}" != true ]; then
+    echo 'flannelette: npm would link a temporary clone; add a flag: npm install -g --install-links URL' >&2
+    exit 1
+  fi
   npm ci --global=false --location=project --include=dev --include=optional --ignore-scripts --no-audit --no-fund
 fi
 npm run --silent build

@@ -120,6 +120,13 @@ test.for([
   expect(await machine.inventory()).toEqual(fresh)
 })
 
+test('the demo runs from the .deb, on a machine without Node and iperf3', async (context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  const machine = await CleanMachine.boot(joinedNamespaces()[0], release)
+  await machine.run(step('Install'))
+  expect(await machine.run('flannelette lab demo --once')).toMatch(/iperf3 is missing.*delivered on host3/s)
+})
+
 test('a failed upgrade keeps the daemon, and a removal keeps the files of a running flanneld', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
   const { machine } = await machineInNetwork()

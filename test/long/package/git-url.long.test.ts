@@ -1,0 +1,44 @@
+// The package as npm installs it from a git URL: the last commit of this clone, with the packages in npm's cache.
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { ROOT, textOf } from '../../support/rules/source-tree.ts'
+
+const INSTALL = ['npm', 'install', '--offline', '--no-audit', '--no-fund', '--loglevel=error', `git+file://${ROOT}`]
+
+function emptyProject(context) {
+  if (!existsSync(join(ROOT, '.git'))) context.skip('this tree is not a git clone')
+  // Not below tmpdir(): Node searches the folders above for packages too, and /tmp may contain some.
+  const cwd = mkdtempSync('/var/tmp/flannelette-git-')
+  onTestFinished(() => rmSync(cwd, { recursive: true }))
+  const run = (program, ...words) => spawnSync(program, words, { cwd, encoding: 'utf8', timeout: 900_000 })
+  return { cwd, run }
+}
+
+/** The cache holds only the versions of the lock file. */
+function lockedVersions() {
+  const overrides = {}
+  for (const [path, { dev, version }] of Object.entries(JSON.parse(textOf('package-lock.json')).packages)) {
+    const [, name, nested] = path.split(/\/?node_modules\//)
+    if (name !== undefined && !dev) overrides[name] = { ...overrides[name], [nested ?? '.']: version }
+  }
+  return overrides
+}
+
+test('a git URL gives a library, and a command whose demo runs', (context) => {
+  const { cwd, run } = emptyProject(context)
+  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ overrides: lockedVersions() }))
+  expect(run(...INSTALL)).toMatchObject({ stderr: '', status: 0 })
+  const script = "import('flannelette/dataplane/linux').then(({ errno }) => console.log(String(errno.EIO)))"
+  expect(run('node', '-e', script)).toMatchObject({ stdout: '5\n', status: 0 })
+  const demo = run('node_modules/.bin/flannelette', 'lab', 'demo', '--once', '--name', 'fromgit')
+  expect(demo).toMatchObject({ stdout: expect.stringContaining('delivered on host3'), status: 0 })
+})
+
+test('a global installation names the flag that npm needs, and leaves nothing', (context) => {
+  const { cwd, run } = emptyProject(context)
+  const failed = run(...INSTALL, '--global', '--prefix', cwd)
+  expect(failed).toMatchObject({ stderr: expect.stringContaining('npm install -g --install-links'), status: 1 })
+  expect(run('find', '.', '!', '-type', 'd').stdout).toBe('')
+})

@@ -28,7 +28,7 @@ const PROJECTS: Record<string, TestUserConfig> = {
   },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },
-  // Ratios, garbage collections, deadlines of large tables: alone on the machine.
+  // Counts that a busy machine would disturb: garbage collections, wake-ups, lost packets. Alone on the machine.
   measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
   netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },

@@ -1,4 +1,4 @@
-// What a daemon costs while no packet moves: CPU time, wake-ups of its worker, timers.
+// What a daemon does while no packet moves: wake-ups and timers. `npm run bench:daemon` measures its CPU time.
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { expect, test, vi } from 'vitest'
@@ -13,7 +13,7 @@ const SECONDS = 10
 /** A timer of the daemon's clock is followed by short ones, until /proc/uptime has advanced as well. */
 const CLOCK_STEP_MS = 20
 
-test('after traffic, a worker needs at most 0.1 % of a core, a daemon 0.7 %, and no timer is faster than 1 Hz', async () => {
+test('after traffic, the daemon sleeps, its worker wakes less than twice a second, and no timer is faster than 1 Hz', async () => {
   const underlay = new Underlay()
   const first = underlay.host(1)
   const second = underlay.host(2)
@@ -30,11 +30,8 @@ test('after traffic, a worker needs at most 0.1 % of a core, a daemon 0.7 %, and
   const before = usageOf(daemon.pid)
   await pause(1000 * SECONDS)
   const after = usageOf(daemon.pid)
-  const percent = (part: 'daemonMs' | 'workerMs') => (after[part] - before[part]) / (10 * SECONDS)
-  console.log(`idle: daemon ${percent('daemonMs').toFixed(2)} %, worker ${percent('workerMs').toFixed(3)} % of a core`)
-  expect(percent('workerMs')).toBeLessThanOrEqual(0.1)
-  expect(percent('daemonMs')).toBeLessThanOrEqual(0.7)
-  expect(after.runs - before.runs).toBeLessThan(2 * SECONDS)
+  expect(after.workerWakeUps - before.workerWakeUps).toBeLessThan(2 * SECONDS)
+  await expect.poll(() => usageOf(daemon.pid).isAsleep).toBe(true)
 
   const delays = [...logging.output.slice(logged).matchAll(/^timer (\d+)$/gm)].map(([, ms]) => Number(ms))
   const periods = delays.filter((ms) => ms > CLOCK_STEP_MS)

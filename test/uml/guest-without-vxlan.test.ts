@@ -34,8 +34,6 @@ import {
 const MEBIBYTES = 64
 /** For tests in which each packet costs a call. */
 const FEWER_MEBIBYTES = 16
-/** Share of the speed without a tunnel. Below it packets are lost, and the connection waits for its timers. */
-const LEAST_RATIO = 0.03
 
 const SMALL_PACKETS_PORT = 5555
 const SMALL_PACKETS_SECONDS = 3
@@ -83,12 +81,11 @@ const FAULTS = [
 const OTHER_CONFIG = `sed 's/10[.]244/10.245/; s/:1}/:7,"Port":8473}/'`
 
 describe('a transfer with the right SHA-256 in both directions', () => {
-  test('reaches a part of the underlay’s speed, which is printed', async (context) => {
+  test('through the tunnel and beside it, with their rates printed', async (context) => {
     const { guest } = bootedHost(host, context)
     const tunnel = await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, MEBIBYTES)
     const bare = await expectIntact(guest, guest.outside, OUTSIDE, MEBIBYTES)
     console.log(`bulk: ${tunnel.toFixed(1)} of ${bare.toFixed(1)} MiB/s, ratio ${(tunnel / bare).toFixed(2)}`)
-    expect(tunnel / bare).toBeGreaterThan(LEAST_RATIO)
   })
 
   test.for(FAULTS)('although 1 %% of what the guest sends and gets is %s', async ([, netem, evidence], context) => {

@@ -8,7 +8,6 @@ import { digestScenarios } from '../../support/web/scenario-digest.ts'
 import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 
 const SCENARIOS = 1000
-const START_DEADLINE_MS = 2000
 const BROWSERS = { Chromium: chromiumTab, Firefox: firefoxTab }
 
 let inNode: ReturnType<typeof digestScenarios> | undefined
@@ -45,7 +44,7 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
     expect.poll(() => page.evaluate(`document.querySelector('${selector}').textContent`))
   const click = (selector: string) => page.evaluate(`document.querySelector('${selector}').click()`)
 
-  test('shows a first ping within 2 s, sends a packet, and opens every view', async () => {
+  test('shows a first ping, sends a packet, and opens every view', async () => {
     await page.goto(PLAYGROUND_URL)
     await expectText('main').toContain('echo reply seq 1')
     const startMs = Number(await page.evaluate('performance.now()'))
@@ -58,7 +57,6 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
       await expectText(`[aria-labelledby=tab-${view}]`).toContain('host1')
     }
     expect(page.complaints).toEqual([])
-    expect(startMs).toBeLessThan(3 * START_DEADLINE_MS)
   })
 
   test('gives the packets and steps of Node for 1,000 random scenarios, without shared memory', async () => {

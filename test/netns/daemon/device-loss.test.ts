@@ -1,9 +1,9 @@
 // Another process deletes the overlay device of a running daemon, sets it down, or deletes its route: the daemon restores it
-// within seconds, and a device that cannot be restored costs neither CPU nor log.
-import { readFileSync } from 'node:fs'
+// within seconds, and a device that cannot be restored causes few wake-ups and log lines.
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { untilAnswered } from '../../support/lab/answered.ts'
+import { usageOf } from '../../support/lab/daemon-usage.ts'
 import {
   eventsOf,
   eventually,
@@ -17,9 +17,8 @@ import {
 
 /** The device must be back within 5 s; the limit is three times that. */
 const LIMIT_MS = 3 * 5000
-/** USER_HZ (man 7 time). */
-const TICKS_PER_SECOND = 100
-const LARGEST_CPU_SHARE = 0.05
+/** A check runs a few programs. Checks without a back-off would wake the daemon thousands of times. */
+const MAX_WAKE_UPS = 600
 const BROKEN_MS = 4000
 
 const lab = labUnderTest({ name: 'loss', hosts: 2, pods: 1 })
@@ -123,7 +122,7 @@ test('after an underlay link was set down and up pods reach each other again', a
   await expectPodsBack(start)
 })
 
-test('a device that cannot be restored makes the node degraded, and costs little CPU and few log lines', async () => {
+test('a device that cannot be restored makes the node degraded, and costs few wake-ups and log lines', async () => {
   const { daemonPid } = lab().host('host1')
   await expectState(lab(), 'host1', 'ready') // earlier events are logged by then
   const lines = logOf(lab(), 'host1').length
@@ -132,23 +131,16 @@ test('a device that cannot be restored makes the node degraded, and costs little
   onHost1('link', 'add', 'flannel.1', 'type', 'bridge')
   process.kill(daemonPid!, 'SIGCONT')
   await expectState(lab(), 'host1', 'degraded')
-  const before = cpuSeconds(daemonPid!)
-  const since = performance.now()
+  const before = usageOf(daemonPid!)
   await pause(BROKEN_MS)
-  const share = (cpuSeconds(daemonPid!) - before) / ((performance.now() - since) / 1000)
+  const wakeUps = usageOf(daemonPid!).mainWakeUps - before.mainWakeUps
   const written = logOf(lab(), 'host1').slice(lines)
-  console.log(`broken: ${(100 * share).toFixed(1)} % CPU, ${written.length} lines`)
-  expect(share).toBeLessThan(LARGEST_CPU_SHARE)
+  console.log(`broken: ${wakeUps} wake-ups, ${written.length} lines`)
+  expect(wakeUps).toBeLessThan(MAX_WAKE_UPS)
+  await expect.poll(() => usageOf(daemonPid!).isAsleep).toBe(true)
   expect(written.length).toBeLessThanOrEqual(3)
   const start = performance.now()
   onHost1('link', 'delete', 'flannel.1')
   await expectPodsBack(start)
   expect(lab().host('host1').daemonPid).toBe(daemonPid)
 })
-
-/** User and system time of a process, proc_pid_stat(5), and of its children that have ended. */
-function cpuSeconds(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return [11, 12, 13, 14].reduce((sum, field) => sum + Number(fields[field]), 0) / TICKS_PER_SECOND
-}

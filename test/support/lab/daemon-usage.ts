@@ -1,17 +1,23 @@
-// CPU time and wake-ups of a daemon with one worker, without the programs that it has run.
+// What the threads of a daemon do, in counts that the load of the machine does not change.
 import { readdirSync, readFileSync } from 'node:fs'
 
-/** CPU time of each thread in milliseconds, and how often it was scheduled (sched-stats.rst of the kernel). */
 function threadsOf(pid: number) {
   return readdirSync(`/proc/${pid}/task`).map((id) => {
-    const [ns = 0, , runs = 0] = readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'utf8').split(' ').map(Number)
-    const isWorker = readFileSync(`/proc/${pid}/task/${id}/comm`, 'utf8') === 'dataplane\n'
-    return { isWorker, cpuMs: ns / 1e6, runs }
+    const status = readFileSync(`/proc/${pid}/task/${id}/status`, 'utf8')
+    return {
+      isWorker: status.startsWith('Name:\tdataplane\n'),
+      isAsleep: /^State:\tS/m.test(status),
+      wakeUps: Number(/^voluntary_ctxt_switches:\t(\d+)/m.exec(status)![1]),
+    }
   })
 }
 
+/** A thread that spins has no wake-ups, but it is never asleep. */
 export function usageOf(pid: number) {
   const threads = threadsOf(pid)
-  const worker = threads.find(({ isWorker }) => isWorker)!
-  return { daemonMs: threads.reduce((sum, { cpuMs }) => sum + cpuMs, 0), workerMs: worker.cpuMs, runs: worker.runs }
+  return {
+    mainWakeUps: threads[0]!.wakeUps,
+    workerWakeUps: threads.find(({ isWorker }) => isWorker)?.wakeUps ?? 0,
+    isAsleep: threads.every(({ isAsleep }) => isAsleep),
+  }
 }

@@ -65,8 +65,9 @@ export const FORWARDING_CASES: readonly ForwardingCase[] = [
 ]
 
 const PINGS = 10
-/** Bits per second. A tunnel that loses merged packets, or those with partial checksums, reaches a few Mbit/s. */
-const LEAST_TCP = 20e6
+/** TCP survives a tunnel that loses merged packets, or those with partial checksums, by sending most segments twice. */
+const MAX_RETRANSMITTED_SHARE = 0.2
+const SEGMENT_BYTES = 1400
 
 /** `seconds`: length of each measurement. */
 export function describeForwarding(
@@ -81,16 +82,19 @@ export function describeForwarding(
 
     test('answers every ping', () => expectPodsReachEachOther(lab(), PINGS, family))
 
-    test.each(BOTH_DIRECTIONS)('transfers 1 MiB unharmed from %s to %s, and TCP at speed', async (from, to) => {
-      await expectTransfer(lab().endpoint(from), lab().endpoint(to, family), 1)
-      const measure = async () => {
-        const { bitsPerSecond } = await lab().iperf(from, to, { seconds, family })
-        console.log(`${name} IPv${family} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`)
-        return bitsPerSecond
-      }
-      // On a busy machine a process may get no time during a measurement, which is then repeated.
-      await expect.poll(measure, { timeout: 30_000, interval: 0 }).toBeGreaterThan(LEAST_TCP)
-    })
+    test.each(BOTH_DIRECTIONS)(
+      'transfers 1 MiB unharmed from %s to %s, and TCP with few retransmissions',
+      async (from, to) => {
+        await expectTransfer(lab().endpoint(from), lab().endpoint(to, family), 1)
+        const measure = async () => {
+          const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, { seconds, family })
+          console.log(`${name} IPv${family} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`)
+          return (retransmits! * SEGMENT_BYTES) / bytes
+        }
+        // On a busy machine a process may get no time during a measurement, which is then repeated.
+        await expect.poll(measure, { timeout: 30_000, interval: 0 }).toBeLessThan(MAX_RETRANSMITTED_SHARE)
+      },
+    )
 
     for (const [sentence, check] of Object.entries(checks)) test(sentence, () => check(lab(), family))
 

@@ -2,7 +2,7 @@
 //
 //   1  receive    a batch of datagrams; a GRO batch is split into its frames
 //   2  decap      tunnel header: well-formed and for this node; inner IP header: lengths and IPv4 checksum
-//   3  source     the outer source must be the address of the lease in which the inner source lies
+//   3  source     the outer source must be the address of the peer behind which the inner source lies
 //   4  ecn        congestion marks of both headers are combined; then, in a tunnel that counts as a hop (plain UDP), TTL
 //                 or hop limit minus one: at zero the packet is dropped
 //   5  checksum   TCP and UDP checksums are verified; a partial one stays partial
@@ -185,7 +185,10 @@ export class Inbound {
       }
       frames = Math.ceil(length / segmentSize)
     }
-    if (passed > 0) this.#activity.received(slots.peer[slot]! | 0, passed, length - frames * this.#encapBytes)
+    if (passed > 0) {
+      const sender = this.#sourceCheck.senderOf(this.#view, this.#packet, slots.peer[slot]! | 0)
+      this.#activity.received(sender, passed, length - frames * this.#encapBytes)
+    }
     return Math.max(frames, passed)
   }
 

@@ -1,6 +1,9 @@
 // Step 2 outbound: a whole IP packet whose virtio-net header matches it, with a destination that a lease may cover.
 import type { DropReason } from '../drop-reason.ts'
+import { type ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
 import * as ipv4 from '../wire/ipv4.ts'
+import * as ipv6Fragment from '../wire/ipv6-fragment.ts'
+import * as udp from '../wire/udp.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import type { InnerPacket } from './inner/inner-packet.ts'
 import { MAX_HEADER_BYTES } from './offload/segment.ts'
@@ -46,6 +49,24 @@ export function gsoSizeOf(view: DataView, packet: InnerPacket, length: number): 
   if (gsoType !== (packet.protocol === ipv4.PROTOCOL_TCP ? gsoTcp : virtioNet.GSO_UDP_L4)) return 0
   if (packet.headerBytes === 0 || packet.headerBytes === length || packet.length !== length) return 0
   return virtioNet.getGsoSize(view, vnetOf(packet.at))
+}
+
+/**
+ * Returns whether the packet is a datagram of the tunnel itself. A route that leads a peer's public address into the device
+ * would have it encapsulated again without end; the kernel's VTEP refuses such a route as circular.
+ */
+export function isTunnelDatagram(view: DataView, packet: InnerPacket, table: ForwardingTable, entry: number): boolean {
+  const { at, ipBytes } = packet
+  if (packet.protocol !== ipv4.PROTOCOL_UDP && !packet.isFragment) return false
+  if (packet.isLaterFragment) return false
+  const hasFragmentHeader = packet.version === 6 && packet.isFragment
+  const header = at + ipBytes + (hasFragmentHeader ? ipv6Fragment.HEADER_LEN : 0)
+  if (header + udp.HEADER_LEN > at + packet.length || udp.getDestinationPort(view, header) !== table.port(entry))
+    return false
+  const to = destinationOf(packet)
+  return (
+    (packet.version === 4 ? table.peers.indexOf(view.getInt32(to)) : table.peers.indexOfIpv6(view, to)) !== NO_ENTRY
+  )
 }
 
 /** Offset of the destination address. */

@@ -45,7 +45,7 @@ import { completeChecksum } from './inner/transport-checksum.ts'
 import { decrementTtl } from './inner/ttl.ts'
 import { Segmenter } from './offload/segment.ts'
 import { type DirectionOptions, TURN_PACKETS } from './options.ts'
-import { checkOutbound, destinationOf, gsoSizeOf, vnetOf } from './outbound-check.ts'
+import { checkOutbound, destinationOf, gsoSizeOf, isTunnelDatagram, vnetOf } from './outbound-check.ts'
 import { partialChecksumOffset, sendTraced, traceRead } from './outbound-trace.ts'
 import { TunnelGso } from './outbound-tunnel-gso.ts'
 import { PathLimits } from './paths/path-limits.ts'
@@ -269,8 +269,9 @@ export class Outbound {
 
   /** Step 3. */
   #lookup(id: number): number {
-    const entry =
-      this.#packet.version === 4 ? this.#lookupIpv4() : this.#table.lookupIpv6(this.#view, destinationOf(this.#packet))
+    const packet = this.#packet
+    let entry = packet.version === 4 ? this.#lookupIpv4() : this.#table.lookupIpv6(this.#view, destinationOf(packet))
+    if (entry >= this.#table.leased && isTunnelDatagram(this.#view, packet, this.#table, entry)) entry = NO_ENTRY
     if (id === 0) return entry
     this.#sink?.step({
       kind: 'lookup',

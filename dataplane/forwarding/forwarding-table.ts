@@ -22,7 +22,7 @@ export const NO_ENTRY = NO_OWNER
 // the index of each family; admissions (admissions.ts); peers (table-peers.ts).
 // An entry: family, prefix in four words, prefix length, then the VTEP.
 const MAGIC = 0x464c4e54
-const HEADER_WORDS = 5
+const HEADER_WORDS = 6
 const ENTRY_WORDS = 11
 const FAMILY = 0
 const PREFIX = 1
@@ -55,10 +55,11 @@ export function encodeForwardingTable(
   const peers = encodePeers(new Set(entries.map((entry) => entry.vtep.underlayAddress)), peerIds)
   const rangeWords = ranges.length * 2 + ipv6RangeList.length * (IPV6_WORDS + 1)
   const indexesWords = indexWords(ranges.length) + indexWords(ipv6RangeList.length)
-  const words = HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + indexesWords + admissions.length + peers.length
+  const words =
+    HEADER_WORDS + entries.length * ENTRY_WORDS + rangeWords + indexesWords + admissions.length + peers.length
   const buffer = sharedMemory(words * 4)
   const table = new Uint32Array(buffer)
-  table.set([MAGIC, generation, entries.length, ranges.length, ipv6RangeList.length], 0)
+  table.set([MAGIC, generation, entries.length, ranges.length, ipv6RangeList.length, leased.length], 0)
   let at = HEADER_WORDS
   for (const entry of entries) {
     writeEntry(table, at, entry, peerIds)
@@ -101,6 +102,8 @@ function writeEntry(table: Uint32Array, at: number, { prefix, vtep }: Forwarding
 export class ForwardingTable {
   readonly generation: number
   readonly size: number
+  /** Number of entries for subnets of leases; the entries of routes follow them. */
+  readonly leased: number
   readonly #words: Uint32Array
   /**
    * The same words, signed: an unsigned number above 2^31 would be boxed for each packet.
@@ -121,6 +124,7 @@ export class ForwardingTable {
     if (words[0] !== MAGIC) throw new Error('not a forwarding table')
     this.generation = words[1]!
     this.size = words[2]!
+    this.leased = words[5]!
     const ipv4Count = words[3]!
     const ipv6Count = words[4]!
     const startsAt = HEADER_WORDS + this.size * ENTRY_WORDS

@@ -185,12 +185,14 @@ function planFamily(
   const address = wanted === null ? null : formatHost(wanted.address)
   const destination = wanted === null ? null : formatPrefix(wanted.network)
   if (address !== null && !addresses.includes(address)) plan.push(addAddress(address, name))
-  if (wanted !== null && destination !== null && findConflicting(routes, destination, name) === null) {
+  const present = routes.filter((route) => route.dst === destination && hasDefaultMetric(route))
+  // The operator may have changed our route, to give it an MTU or a congestion control: it is left alone.
+  const isTuned = present.some(({ dev, metrics }) => dev === name && metrics !== undefined)
+  if (wanted !== null && destination !== null && !isTuned && findConflicting(routes, destination, name) === null) {
     // Always replaced: the kernel deletes an IPv4 route together with its source address, without a message.
-    const isPresent = routes.some((route) => route.dst === destination && hasDefaultMetric(route))
     const scope = family === 'inet' ? ' scope link' : ''
     const entry = `${destination} dev ${name} proto ${ROUTE_PROTOCOL}${scope} src ${formatAddress(wanted.address)}`
-    plan.push(`route ${verbFor(isPresent)} ${entry}`)
+    plan.push(`route ${verbFor(present.length > 0)} ${entry}`)
   }
   for (const route of ownRoutes) if (route.dst !== destination) plan.push(deleteRoute(route))
   // Last: when the kernel deletes an address, it also deletes the routes that use it as source.

@@ -8,6 +8,7 @@ import type { ConditionAbout, ConditionLines, ConditionSeverity, Kind } from './
 import { NODE_CONDITIONS } from './conditions/node.ts'
 import { PEER_CONDITIONS } from './conditions/peers.ts'
 import { POD_CONDITIONS } from './conditions/pods.ts'
+import { ROUTE_CONDITIONS } from './conditions/routes.ts'
 import { STORE_CONDITIONS } from './conditions/store.ts'
 
 export type { HostUnreadable } from './conditions/host.ts'
@@ -18,6 +19,7 @@ export const CONDITIONS = {
   ...STORE_CONDITIONS,
   ...DEVICE_CONDITIONS,
   ...HOST_CONDITIONS,
+  ...ROUTE_CONDITIONS,
   ...POD_CONDITIONS,
   ...PEER_CONDITIONS,
 }

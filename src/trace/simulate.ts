@@ -35,7 +35,7 @@ export interface EngineState {
   readonly port: number
   /** `forwardingEntries` (lease/peer-vtep.ts) derives them from leases. */
   readonly entries: readonly ForwardingEntry[]
-  /** `tableAdditions` (backend/routes/table-additions.ts) derives them from leases and routes. Default: none. */
+  /** `planTable` (backend/routes/table-additions.ts) derives them from leases and routes. Default: none. */
   readonly additions?: TableAdditions | undefined
   readonly generation: number
   /** The largest inner packet towards a peer, in bytes, where outer DF is set and the path is limited. Default: none. */

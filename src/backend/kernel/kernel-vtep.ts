@@ -175,11 +175,11 @@ export class KernelVtep implements TunnelBackend {
    */
   async #repairDevice(node: LocalVtep, entries: VtepEntries): Promise<boolean> {
     try {
-      const { what, why } = await ensureKernelDevice(node, this.#options.udpChecksum ?? true, {})
+      const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, this.#options.udpChecksum ?? true, {})
       this.#setUnreadable(null)
       if (what === 'kept') return true
       const fields = { work: what, ...(why.length === 0 ? {} : { why: why.join('; ') }) }
-      this.#log.warn('device-restored', `another process changed ${node.deviceName}; restored`, fields)
+      this.#log.warn('device-restored', `another process changed ${node.deviceName}; restored${lostRoutes}`, fields)
       entries.forget()
       return true
     } catch (error) {
@@ -207,9 +207,9 @@ export class KernelVtep implements TunnelBackend {
   /** @throws FlanneletteError as ensureKernelDevice */
   async #ensureDevice(node: LocalVtep): Promise<void> {
     const { namespace, udpChecksum = true } = this.#options
-    const { what, why } = await ensureKernelDevice(node, udpChecksum, { namespace })
+    const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, udpChecksum, { namespace })
     if (what !== 'recreated') return
     const message = `created ${node.deviceName} again, it did not fit (${why.join('; ')}); packets are lost for a moment`
-    this.#log.warn('device-recreated', message)
+    this.#log.warn('device-recreated', message + lostRoutes)
   }
 }

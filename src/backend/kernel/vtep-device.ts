@@ -24,6 +24,7 @@ import {
   planNoLinkLocal,
 } from '../../host/overlay-link.ts'
 import { isNetworkAdmin, networkAdminMissing } from '../../host/process.ts'
+import { lostRoutesClause } from '../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../host/sysctl.ts'
 import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
@@ -189,6 +190,7 @@ export async function ensureKernelDevice(
   const name = local.deviceName
   let link = await readLink(name, where)
   const differences = requireUsable(link, local, udpChecksum)
+  const lostRoutes = differences.length > 0 ? await lostRoutesClause(name, where) : ''
   if (differences.length > 0) {
     await batch('ip', [`link delete dev ${name}`], where)
     link = null
@@ -205,7 +207,7 @@ export async function ensureKernelDevice(
     throw explainDeviceFailure(error, local)
   }
   await ignoreRouterAdvertisements(name, where)
-  if (differences.length > 0) return { what: 'recreated', why: differences }
+  if (differences.length > 0) return { what: 'recreated', why: differences, lostRoutes }
   if (link === null) return { what: 'created', why: [] }
   return plan.length === 0 ? { what: 'kept', why: [] } : { what: 'repaired', why: plan }
 }
@@ -214,6 +216,8 @@ export interface DeviceWork {
   readonly what: 'kept' | 'repaired' | 'created' | 'recreated'
   /** What did not fit, for a device that was created again; the commands, for a repaired one. */
   readonly why: readonly string[]
+  /** For a device that was created again: see `lostRoutesClause`. */
+  readonly lostRoutes?: string
 }
 
 /**

@@ -127,8 +127,10 @@ function isTheSame(route: RouteInfo, { gateway, device }: PeerRoute): boolean {
   return route.gateway === gateway && route.dev === device
 }
 
+/** A route with a source address, an MTU or the like is the operator's: flannel sets none of them. */
 function isLeftByFlannel(route: RouteInfo, wanted: PeerRoute): boolean {
-  return isUntagged(route) && isTheSame(route, wanted) && hasDefaultMetric(route)
+  const isPlain = route.prefsrc === undefined && route.metrics === undefined
+  return isPlain && isUntagged(route) && isTheSame(route, wanted) && hasDefaultMetric(route)
 }
 
 /** Command that deletes this route and no other to the same subnet. */

@@ -20,8 +20,8 @@ export interface RouteTools {
   readonly log: Log
   readonly clock: Clock
   readonly table: RouteTable
-  /** Calls `kick` when links, addresses or routes may have changed. */
-  readonly watch: (kick: () => void) => Watch
+  /** Calls `kick` when links, addresses or routes may have changed; `concerns` selects lines of `ip monitor`. */
+  readonly watch: (kick: () => void, concerns?: (line: string) => boolean) => Watch
 }
 
 /** Times of the checks of routes to peers, milliseconds; the interval is that of flannel. */

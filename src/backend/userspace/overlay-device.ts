@@ -24,6 +24,7 @@ import {
   removeOverlayLink,
 } from '../../host/overlay-link.ts'
 import { networkAdminMissing } from '../../host/process.ts'
+import { lostRoutesClause } from '../../host/routes/host-routing.ts'
 import { hasIpv6Address, hasRoute } from '../../host/routes/proc-route.ts'
 import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
@@ -65,7 +66,8 @@ async function openQueues(deviceName: string, settings: OperatorSettings, log: L
   const opened = await openOverlayDevice(deviceName, workers, options)
   if (!('step' in opened) || opened.step !== 'attach' || opened.errno !== errno.EINVAL) return opened
   const why = `${deviceName} was made ${workers > 1 ? 'for one worker' : 'for several workers'}`
-  log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment`)
+  const lost = await lostRoutesClause(deviceName)
+  log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment${lost}`)
   await removeOverlayLink(deviceName)
   return openOverlayDevice(deviceName, workers, options)
 }
@@ -166,6 +168,6 @@ export async function findOwnVtep(
 /** Deletes it, with its routes and entries. @throws FlanneletteError `host-command` */
 export async function removeOwnVtep(deviceName: string, log: Log): Promise<void> {
   const message = `replaced the kernel VTEP ${deviceName} by a TUN; packets are lost for a moment`
-  log.warn('device-recreated', message)
+  log.warn('device-recreated', message + (await lostRoutesClause(deviceName)))
   await batch('ip', [`link delete dev ${deviceName}`])
 }

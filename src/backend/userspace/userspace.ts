@@ -16,7 +16,6 @@ import { removeOverlayLink } from '../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../host/process.ts'
 import { refuseNetworkOverlap } from '../../host/routes/network-overlap.ts'
 import type { Lease } from '../../lease/lease.ts'
-import { forwardingEntries } from '../../lease/peer-vtep.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import { type Condition, condition } from '../../status/conditions.ts'
 import type { EngineState } from '../../trace/simulate.ts'
@@ -29,6 +28,7 @@ import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findFeatures } from './driver-features.ts'
 import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
+import { TableSupervisor } from './table-supervisor.ts'
 import { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
   adoptSockets,
@@ -67,6 +67,7 @@ export class UserspaceBackend implements TunnelBackend {
   readonly #counters: WorkerCounters
   readonly #rejections: RecentRejections
   readonly #device: DeviceSupervisor
+  readonly #table: TableSupervisor
   readonly #conflicts: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
   #node: LocalVtep | null = null
@@ -101,6 +102,7 @@ export class UserspaceBackend implements TunnelBackend {
     this.#counters = new WorkerCounters(log)
     this.#rejections = new RecentRejections(log)
     this.#device = new DeviceSupervisor(settings, log)
+    this.#table = new TableSupervisor(tools)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
   }
@@ -139,7 +141,8 @@ export class UserspaceBackend implements TunnelBackend {
     this.#node = node
     await configureDevice(node)
     if (this.#settings.tunnelGso) await this.#openTunnelGso(node)
-    const { maxSegments } = await this.#startWorkers(node, sockets)
+    // The first table has the routes that the device has kept, so that a restart or takeover loses none of their packets.
+    const [{ maxSegments }] = await Promise.all([this.#startWorkers(node, sockets), this.#table.read(node.deviceName)])
     await this.#device.keep(node)
     const { receivesMerged, receiveBufferBytes } = sockets.receiving[0]!
     this.#log.info('dataplane-started', `userspace dataplane on ${node.deviceName}`, {
@@ -152,6 +155,7 @@ export class UserspaceBackend implements TunnelBackend {
       receiveBufferBytes,
     })
     this.#startChecks()
+    this.#table.watch(node.deviceName, this.#queue, () => this.#handOverTable())
   }
 
   async #openTunnelGso(node: LocalVtep): Promise<void> {
@@ -264,13 +268,21 @@ export class UserspaceBackend implements TunnelBackend {
     if (this.#workers === null || this.#node === null) throw new Error('the backend is not started')
     this.#peers = peers
     this.#loop?.kick() // there may be routes that conflict with new peers
-    this.#generation = await this.#workers.replaceTable(forwardingEntries(peers, this.#node))
+    this.#table.plan(peers, this.#node)
+    await this.#handOverTable()
     await this.#tunnelGso?.recheck()
     return this.#generation
   }
 
+  async #handOverTable(): Promise<void> {
+    const { table } = this.#table
+    if (this.#workers === null || table === null) return
+    this.#generation = await this.#workers.replaceTable(table.entries, table.additions)
+  }
+
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     await this.#loop?.stop()
+    await this.#table.stop()
     await this.#queue.idle()
     await this.#stopWorkers()
     await this.#tunnelGso?.close()
@@ -284,7 +296,8 @@ export class UserspaceBackend implements TunnelBackend {
     const { driver, outerDf, sourceCheck } = this.#settings
     const node = this.#node
     const reason = this.#impairment()
-    const conditions = [reason, this.#device.unreadable, this.#conflicts.unreadable].filter((one) => one !== null)
+    const unreadable = [this.#device.unreadable, this.#conflicts.unreadable ?? this.#table.unreadable]
+    const conditions = [reason, ...unreadable, ...(this.#table.table?.conditions ?? [])].filter((one) => one !== null)
     return {
       dataplane: 'userspace',
       why: this.#options.why ?? null,
@@ -314,7 +327,8 @@ export class UserspaceBackend implements TunnelBackend {
     return {
       settings: { ...this.#settings, ...nodeSettings(node, this.#counters.features()) },
       port: node.port,
-      entries: forwardingEntries(this.#peers, node),
+      entries: this.#table.table?.entries ?? [],
+      additions: this.#table.table?.additions,
       generation: this.#generation,
       pathLimits: [...this.#counters.pathLimits()],
     }

@@ -1,14 +1,14 @@
 // The engines that `explain` simulates: those of the running daemon, or those that the leases in a state directory imply.
 import { DEFAULT_ENGINE_SETTINGS } from '../../../dataplane/index.ts'
+import { NO_ROUTING, planTable } from '../../backend/routes/table-additions.ts'
 import { usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
 import { decodeBackend } from '../../config/backend-config.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { askNodeView, type NodeView, socketOfView } from '../../doctor/node-view.ts'
-import type { Tunnel } from '../../lease/lease.ts'
+import { networkOf, type Tunnel } from '../../lease/lease.ts'
 import { selectPeers } from '../../lease/peer-selection.ts'
-import { forwardingEntries } from '../../lease/peer-vtep.ts'
 import { podNetworks } from '../../node/node-plan.ts'
 import { StateDirectory } from '../../state/state-directory.ts'
 import { askEngines } from '../../trace/daemon-tables.ts'
@@ -68,6 +68,15 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
       mtuBytes:
         device?.mtu ?? (mtuBytes ?? ASSUMED_UNDERLAY_MTU_BYTES) - overheadBytes(encapsulation, family === 'ipv6'),
     }
-    return [{ settings, port, generation: 1, entries: forwardingEntries(peers, { ...settings, networks, port }) }]
+    const carried = networks.map((one) => ({
+      ...one,
+      network: networkOf(podNetworks(config), one.family) ?? one.subnet,
+    }))
+    const { entries, additions } = planTable(
+      peers,
+      { ...settings, networks: carried, port, deviceName: '' },
+      NO_ROUTING,
+    )
+    return [{ settings, port, generation: 1, entries, additions }]
   })
 }

@@ -1,13 +1,13 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 import type { DropReason } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
-import { covers } from '../../host/routes/policy-rules.ts'
 import type { ConditionStatus } from '../../status/condition-status.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import { commandsOf } from '../../status/launch.ts'
 import { isSilent } from '../../status/peer-watch.ts'
+import { sourceAdvice } from '../../status/source-advice.ts'
 import { endInWords, isForwarding, stateInWords } from '../../status/status-line.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -240,25 +240,8 @@ function rejectedSources({ view }: Facts): Finding[] {
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {
     const message = `${packets} packets from ${outerSource} (inner source ${innerSource}) were rejected: ${reason}, last ${lastSeen}`
-    const remedy =
-      reason === 'unknown-peer'
-        ? unknownSourceAdvice(outerSource, innerSource, peers)
-        : `if ${outerSource} forwards packets of other hosts: --source-allow ${innerSource}/32 (or their CIDR)`
-    return warning(message, remedy)
+    return warning(message, sourceAdvice({ outerSource, innerSource, reason }, peers))
   })
-}
-
-function unknownSourceAdvice(outerSource: string, innerSource: string, peers: DaemonStatus['peers']): string {
-  const owner = peers.find(({ subnet, ipv6Subnet }) =>
-    [subnet, ipv6Subnet].some((one) => one && covers(one, innerSource)),
-  )
-  if (owner === undefined)
-    return `if ${outerSource} is a node, start it with this address as --public-ip; otherwise block it`
-  return [
-    `${innerSource} belongs to peer ${owner.publicIp}: ${outerSource} may be its address after NAT, or its second address`,
-    `check there with flannelette why ${innerSource} POD_IP`,
-    'correct the NAT rule or route, or start the peer with this address as --public-ip',
-  ].join('; ')
 }
 
 function duplicateIdentity(facts: Facts): Finding[] {

@@ -23,12 +23,14 @@ import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
 import { routeLookup } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
+import { tunnelRoutes } from './tunnel-routes.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
   { id: 'kernel-vtep', preflight: true, needsTunnel: true, judge: kernelVtep },
   { id: 'network-route', needsTunnel: true, judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
+  { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
   { id: 'route-lookup', judge: routeLookup },
   { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
 ]

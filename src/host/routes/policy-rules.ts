@@ -25,6 +25,8 @@ export interface PolicyRule extends Partial<Readonly<Record<`${Range}${'' | '_st
   readonly oif?: string
   readonly ipproto?: string
   readonly table?: string
+  /** Routes of the table with a prefix of at most this length are ignored. */
+  readonly suppress_prefixlen?: number
   readonly goto?: number
   /** `blackhole`, `unreachable` or `prohibit`. */
   readonly action?: string

@@ -2,10 +2,13 @@
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
 import { attempt, type InNamespace, parseToolJson } from '../command.ts'
 import { type BatchFailure, batchEach, ipFamilies, type RouteInfo, showJson, toolCommand } from '../ip.ts'
+import { type HostRouting, readHostRouting } from './host-routing.ts'
 
 export interface RouteTable {
   /** Routes of the main table into these networks. @throws FlanneletteError `host-command` */
   read(networks: readonly Prefix[]): Promise<readonly RouteInfo[]>
+  /** Routes of all tables, and the rules that may lead packets into the device. @throws FlanneletteError `host-command` */
+  readAll(device: string): Promise<HostRouting>
   /** Runs every command of `ip`, even after a failure. @throws FlanneletteError `host-command` */
   apply(commands: readonly string[]): Promise<readonly BatchFailure[]>
   /**
@@ -26,6 +29,7 @@ export function routeTable(where: InNamespace = {}): RouteTable {
       })
       return (await Promise.all(lists)).flat()
     },
+    readAll: (device) => readHostRouting(device, where),
     apply: (commands) => batchEach('ip', commands, where),
     routesTo: async (addresses) => {
       const unique = [...new Set(addresses)]

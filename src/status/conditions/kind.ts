@@ -18,6 +18,7 @@ export type ConditionAbout =
   | 'device'
   | 'underlay'
   | 'host'
+  | 'route'
   | 'peers'
   | 'peer'
   | 'source'

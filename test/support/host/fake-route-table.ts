@@ -2,6 +2,7 @@
 // exists, replaces a route with the same metric, and deletes a route that matches.
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { BatchFailure, RouteInfo } from '../../../src/host/ip.ts'
+import type { HostRouting } from '../../../src/host/routes/host-routing.ts'
 import { describeRoute } from '../../../src/host/routes/route-entry.ts'
 import type { RouteTable } from '../../../src/host/routes/route-table.ts'
 import { RecordingLog } from './recording-log.ts'
@@ -10,13 +11,13 @@ import { VirtualClock } from './virtual-clock.ts'
 /** The `RouteTools` of a backend. `changed` reports a change of the host to the watch, and lets `ms` pass. */
 export function routeTools() {
   const clock = new VirtualClock()
-  let kick = () => {}
+  const kicks: (() => void)[] = []
   const watch = (onChange: () => void) => {
-    kick = onChange
+    kicks.push(onChange)
     return { stop: () => {} }
   }
   const changed = (ms: number) => {
-    kick()
+    for (const kick of kicks) kick()
     return clock.advance(ms)
   }
   return { table: new FakeRouteTable(), log: new RecordingLog(), clock, watch, changed }
@@ -40,6 +41,11 @@ export class FakeRouteTable implements RouteTable {
     if (this.broken) throw new Error('no more memory')
     if (networks.length === 0) throw new Error('no networks')
     return [...this.routes]
+  }
+
+  async readAll(): Promise<HostRouting> {
+    if (this.broken) throw new Error('no more memory')
+    return { routes: [...this.routes], rules: [] }
   }
 
   async apply(commands: readonly string[]): Promise<readonly BatchFailure[]> {

@@ -1,0 +1,94 @@
+// The routes of all tables and the policy rules that select the tables: what decides which packets enter an overlay device,
+// and for which next hop.
+import { readFileSync } from 'node:fs'
+import type { InNamespace } from '../command.ts'
+import { ipFamilies, type RouteInfo, showJson } from '../ip.ts'
+import { type PolicyRule, readPolicyRules } from './policy-rules.ts'
+import { isOurRoute } from './route-entry.ts'
+
+type NextHop = Pick<RouteInfo, 'dev' | 'gateway' | 'via' | 'flags'>
+
+export interface TableRoute extends RouteInfo {
+  /** IPv6: the route applies to these sources only. */
+  readonly from?: string
+  /** IPv4: the route applies to this type of service only. */
+  readonly tos?: string
+  readonly nexthops?: readonly NextHop[]
+}
+
+export interface HostRouting {
+  /** A default route has its family in its text: `0.0.0.0/0`, `::/0`. */
+  readonly routes: readonly TableRoute[]
+  /** Empty unless another program has a route into the device. */
+  readonly rules: readonly PolicyRule[]
+}
+
+/** Bytes of a list in /proc/net from which a host counts as a router with routes of the internet: some 30,000 routes. */
+const LARGE_LIST_BYTES = 4 * 1024 * 1024
+/** Routes that one warning names; the rest is counted. */
+const NAMED_ROUTES = 20
+
+/**
+ * On a host with very many routes, only those into the device are read.
+ * @throws FlanneletteError `host-command`
+ */
+export async function readHostRouting(device: string, where: InNamespace = {}): Promise<HostRouting> {
+  const routes = await readRoutes(device, where)
+  const hasAdded = routes.some((route) => isAddedInto(device, route))
+  return { routes, rules: hasAdded ? await readPolicyRules(where) : [] }
+}
+
+async function readRoutes(device: string, where: InNamespace): Promise<TableRoute[]> {
+  const lists = ipFamilies().map(async (family) => {
+    const list = `/proc/thread-self/net/${family === '-4' ? 'route' : 'ipv6_route'}`
+    const isLarge = where.namespace === undefined && readFileSync(list).length > LARGE_LIST_BYTES
+    // With this filter `ip` omits the name of the device, and older versions omit multipath routes.
+    const filter = isLarge ? ['dev', device] : []
+    const routes = await showJson<TableRoute>('ip', [family, 'route', 'show', 'table', 'all', ...filter], where)
+    const everything = family === '-4' ? '0.0.0.0/0' : '::/0'
+    return routes.map((route) => ({
+      ...route,
+      ...(isLarge ? { dev: device } : {}),
+      dst: route.dst === 'default' ? everything : route.dst,
+    }))
+  })
+  return (await Promise.all(lists)).flat()
+}
+
+/** Returns the gateways of the route's next hops that lead into the device; `null` for a next hop without a gateway. */
+export function gatewaysInto(device: string, route: TableRoute): (string | null)[] {
+  if ((route.type ?? 'unicast') !== 'unicast') return []
+  const hops = (route.nexthops ?? [route]).filter(({ dev }) => dev === device)
+  return hops.map(({ gateway, via }) => gateway ?? via?.host ?? null)
+}
+
+/** Returns whether the operator or another program has added this route into the device. */
+export function isAddedInto(device: string, route: TableRoute): boolean {
+  return route.protocol !== 'kernel' && !isOurRoute(route.protocol) && gatewaysInto(device, route).length > 0
+}
+
+/** Returns the route with its next hops and its table, in the syntax of `ip route`. */
+export function describeTableRoute({ dst, from, nexthops, table = 'main', ...hop }: TableRoute): string {
+  const words = ({ gateway, via, dev = '' }: NextHop) => {
+    const next = via === undefined ? gateway : `inet6 ${via.host}`
+    return `${next === undefined ? '' : `via ${next} `}dev ${dev}`
+  }
+  const hops = nexthops?.map((one) => `nexthop ${words(one)}`).join(' ') ?? words(hop)
+  return [dst, from && `from ${from}`, table !== 'main' && `table ${table}`, hops].filter(Boolean).join(' ')
+}
+
+/**
+ * Returns a clause for the warning about a device that is about to be deleted: it names the routes that the kernel deletes
+ * with the device and that no daemon adds again. Empty without such routes. Never rejects.
+ */
+export async function lostRoutesClause(device: string, where: InNamespace = {}): Promise<string> {
+  const routes = await readRoutes(device, where).catch(() => [])
+  // The route of flanneld to a peer has the first address of the peer's subnet as its gateway.
+  const isOfFlannel = ({ dst, gateway, table = 'main' }: TableRoute) =>
+    table === 'main' && dst.startsWith(`${gateway}/`)
+  const lost = routes.filter((route) => isAddedInto(device, route) && !isOfFlannel(route)).map(describeTableRoute)
+  if (lost.length === 0) return ''
+  const more = lost.length > NAMED_ROUTES ? ` and ${lost.length - NAMED_ROUTES} more` : ''
+  const named = lost.slice(0, NAMED_ROUTES).join(', ')
+  return `; the kernel deletes the routes of other programs with it, add them again: ${named}${more}`
+}

@@ -1,5 +1,5 @@
 // How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
-// as well: measured (first, while the machine is at its quietest), uml, k8s and long.
+// as well: measured (first, while the machine is at its quietest), uml, k8s, compat and long.
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
@@ -9,7 +9,8 @@ const NETNS = 'test/netns/**/*.test.ts'
 const UML = 'test/uml/**/*.test.ts'
 const K8S = 'test/k8s/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
-const NOT_UNIT = [NETNS, UML, K8S, MEASURED, ...LONG]
+const COMPAT = 'test/compat/**/*.test.ts'
+const NOT_UNIT = [NETNS, UML, K8S, COMPAT, MEASURED, ...LONG]
 
 /** A file cannot share its process if it replaces modules or timers, or measures memory. */
 const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
@@ -36,6 +37,8 @@ const PROJECTS: Record<string, TestUserConfig> = {
   uml: { include: [UML], maxWorkers: 1, testTimeout: 240_000, hookTimeout: 120_000 },
   // A real API server for each file.
   k8s: { include: [K8S], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 180_000 },
+  // Against builds of the released commits.
+  compat: { include: [COMPAT], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 120_000 },
   // Minutes each: gigabytes, millions of packets, outages, whole matrices.
   long: { include: LONG, maxWorkers: 2, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.

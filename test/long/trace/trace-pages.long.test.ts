@@ -1,4 +1,4 @@
-// The output shown in README.md, docs/tracing.md and docs/packet-walk.md is that of a real lab. This test fails if it
+// The output shown in docs/tracing.md and docs/packet-walk.md is that of a real lab. This test fails if it
 // differs in more than times and random values; `npm run docs:trace` writes it again.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -85,7 +85,7 @@ test('the pages show what the commands print', async () => {
   await lab().fault({ kind: 'vni', host: 'host2' })
   await ping()
   outputs.drop = await traced('--last-drops icmp')
-  for (const page of ['README.md', 'docs/tracing.md', 'docs/packet-walk.md']) {
+  for (const page of ['docs/tracing.md', 'docs/packet-walk.md']) {
     const text = readFileSync(join(ROOT, page), 'utf8')
     const fresh = withOutputs(text, outputs)
     await expect(stable(fresh) === stable(text) ? text : fresh).toMatchFileSnapshot(join(ROOT, page))

@@ -13,7 +13,7 @@ import {
 import { type BenchResult, entryRatio, FIGURES, type Figure, isInSpread, isRate } from '../../../src/bench/result.ts'
 
 const HEADING = ['measure', 'kernel VXLAN', 'flannelette', 'ratio']
-const IN_README: readonly MeasureName[] = ['tcp', 'tcp-64', 'udp-64', 'udp-flows', 'sockperf', 'rtt-bulk']
+const IN_README: readonly MeasureName[] = ['tcp', 'udp-64', 'sockperf', 'rtt-bulk']
 
 /** One row for each setting. `slowdown` is above 1 if flannelette is worse by more than the spread. */
 function againstKernel(result: BenchResult, name: MeasureName, figure: Figure = MEASURES[name].figure) {
@@ -45,7 +45,8 @@ function profileSections({ profiles }: BenchResult): ReportSection[] {
 export function benchmarkBlocks(result: BenchResult): Record<string, string> {
   const sections = resultSections(result)
   const first = sections.filter(({ title }) => ['Run', 'Targets'].includes(title)).toReversed()
-  const rows = [HEADING, ...IN_README.flatMap((name) => againstKernel(result, name)).map(({ cells }) => cells)]
+  const headline = IN_README.flatMap((name) => againstKernel(result, name)).map(({ cells }) => cells)
+  const rows = [HEADING, ...headline.filter(([title]) => title!.startsWith('wire'))]
   const table = sectionsMarkdown([{ title: '', rows }]).replace(/^#.*\n\n/, '')
   return {
     summary: sectionsMarkdown([slowerSection(result), ...first]),

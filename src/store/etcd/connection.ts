@@ -1,8 +1,7 @@
 // Calls a cluster with npm's etcd3, by a list of endpoints. One endpoint is in use; if it does not answer, the next one
 // is used, and the old connection is closed with its sockets. A call tries each endpoint of the list once and then
-// fails. etcd3's own fault handling is switched off, and no other file uses etcd3's types.
-import { randomUUID } from 'node:crypto'
-import { Etcd3, type IKeyValue, type IOptions, type IRangeRequest, type ITxnRequest, type IWatchResponse } from 'etcd3'
+// fails. etcd3's own fault handling is switched off, and only this file and client.ts use etcd3's types.
+import type { Etcd3, IKeyValue, IRangeRequest, ITxnRequest, IWatchResponse } from 'etcd3'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
@@ -21,22 +20,14 @@ import {
   type WatchMessage,
   type WatchStream,
 } from './calls.ts'
-import { readTlsMaterial } from './credentials.ts'
+import { EtcdClient } from './client.ts'
 import { type EtcdFailure, failureOf, storeError } from './failure.ts'
-
-/** Milliseconds that one attempt at one endpoint may take. */
-const ATTEMPT_MS = 4000
-
-interface Link {
-  readonly endpoint: string
-  readonly client: Etcd3
-}
 
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
   readonly #log: Log
   #index = 0
-  #link: Link | null = null
+  #link: EtcdClient | null = null
   #withAuth = true
   #closed = false
 
@@ -91,7 +82,7 @@ export class EtcdConnection implements EtcdCalls {
       listener.onEnd(failure.kind === 'compacted' ? new CompactedError(0) : storeError([failure], error))
     }
     try {
-      const stream = await link.client.watchClient.watch()
+      const stream = await link.call(({ watchClient }) => watchClient.watch())
       stream.on('data', (response) => {
         if (!over) listener.onMessage(watchMessageOf(response))
       })
@@ -116,7 +107,7 @@ export class EtcdConnection implements EtcdCalls {
 
   close(): void {
     this.#closed = true
-    this.#link?.client.close()
+    this.#link?.close()
     this.#link = null
   }
 
@@ -127,7 +118,7 @@ export class EtcdConnection implements EtcdCalls {
     for (;;) {
       const link = this.#current()
       try {
-        return await perform(link.client)
+        return await link.call(perform)
       } catch (error) {
         const failure = failureOf(error, link.endpoint, this.#options)
         if (failure.kind === 'compacted') throw new CompactedError(0)
@@ -142,19 +133,19 @@ export class EtcdConnection implements EtcdCalls {
     }
   }
 
-  #current(): Link {
+  #current(): EtcdClient {
     if (this.#closed) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
     const endpoint = this.#options.endpoints[this.#index % this.#options.endpoints.length]!
-    this.#link ??= { endpoint, client: newClient(endpoint, this.#options, this.#withAuth) }
+    this.#link ??= new EtcdClient(endpoint, this.#withAuth ? this.#options : { ...this.#options, username: null })
     return this.#link
   }
 
   /** The next call uses another endpoint, and in any case another connection. */
-  #disconnect(link: Link): void {
+  #disconnect(link: EtcdClient): void {
     if (this.#link !== link) return
     this.#link = null
     this.#index++
-    link.client.close()
+    link.close()
   }
 
   /** As flannel does, user and password are left out if the server has authentication disabled. */
@@ -163,57 +154,6 @@ export class EtcdConnection implements EtcdCalls {
     const sentence = 'etcd has authentication switched off: user and password are not used'
     this.#log.info('etcd-auth-off', sentence)
   }
-}
-
-type Interceptor = NonNullable<Extract<IOptions['defaultCallOptions'], { deadline?: unknown }>['interceptors']>[number]
-
-/** Marks every call so that a member that has lost its cluster refuses the call instead of delaying it. */
-const withLeader: Interceptor = (options, nextCall) => {
-  const call = nextCall(options)
-  const start = call.start.bind(call)
-  call.start = (metadata, listener) => {
-    const marked = metadata.clone()
-    marked.set('hasleader', 'true')
-    start(marked, listener)
-  }
-  return call as ReturnType<Interceptor>
-}
-
-/** A retry policy of etcd3 that runs a call once. */
-const ONCE = { execute: <T>(call: (context: object) => T) => Promise.resolve().then(() => call({})) }
-
-/** A client with its own connection. */
-function newClient(endpoint: string, options: EtcdOptions, withAuth: boolean): Etcd3 {
-  const { username, password } = options
-  const policy = ONCE as unknown as NonNullable<NonNullable<IOptions['faultHandling']>['global']>
-  return new Etcd3({
-    hosts: endpoint,
-    ...(endpoint.startsWith('https:') ? { credentials: tlsCredentials(options) } : {}),
-    ...(withAuth && username !== null ? { auth: { username, password: password ?? '' } } : {}),
-    faultHandling: { host: () => policy, global: policy },
-    // A stream has no deadline: WatchSession checks that it is not silent.
-    defaultCallOptions: ({ isStream }) => ({
-      interceptors: [withLeader],
-      ...(isStream ? {} : { deadline: Date.now() + ATTEMPT_MS }),
-    }),
-    grpcOptions: {
-      'grpc.max_receive_message_length': -1,
-      'grpc.keepalive_time_ms': 10_000,
-      'grpc.keepalive_timeout_ms': 5000,
-      // Unique: gRPC shares a connection between clients with equal options, even a broken one.
-      'grpc.primary_user_agent': `flannelette/${randomUUID()}`,
-      'grpc.enable_retries': 0,
-      'grpc.enable_http_proxy': 0,
-    },
-  })
-}
-
-/** @throws FlanneletteError `usage` when a TLS file cannot be read */
-function tlsCredentials(options: EtcdOptions): NonNullable<IOptions['credentials']> {
-  // gRPC uses an IP address as server name, about which Node prints a warning to stderr, among the log lines.
-  Object.assign(process, { noDeprecation: true })
-  // `null` roots select gRPC's own list; etcd3's types do not allow it.
-  return readTlsMaterial(options) as NonNullable<IOptions['credentials']>
 }
 
 // --- conversion to and from the messages of etcd's rpc.proto and kv.proto ---

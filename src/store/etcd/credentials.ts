@@ -1,72 +1,59 @@
-// Reads the TLS files of a connection to etcd: key, certificate and CA, or the system's list of CAs.
+// Reads the TLS files of a connection to etcd: key, certificate and CA.
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { readTextFile } from '../../base/text-input.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { certificatesIn } from '../tls-trust.ts'
 
-/** Paths of the list of CAs on Debian, Fedora, SUSE and Alpine. */
-const SYSTEM_ROOTS = [
-  '/etc/ssl/certs/ca-certificates.crt',
-  '/etc/pki/tls/certs/ca-bundle.crt',
-  '/etc/ssl/ca-bundle.pem',
-  '/etc/ssl/cert.pem',
-]
-
+/** Texts in PEM form. */
 export interface TlsMaterial {
-  /** PEM; `null`: the CAs that come with Node. */
-  readonly rootCertificate: Buffer | null
-  readonly privateKey?: Buffer
-  readonly certChain?: Buffer
+  /** `null`: the CAs of the system. */
+  readonly ca: string | null
+  readonly key?: string
+  /** The client's certificate, then its intermediates. */
+  readonly cert?: string
 }
 
 /**
- * Reads the files again for each connection, since certificates are renewed in place.
- * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair
+ * Reads the files again for each connection, since certificates are renewed in place. They are checked here, since an
+ * error inside TLS would contain neither flag nor file.
+ * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair; `input-too-large`
  */
 export function readTlsMaterial({ keyFile, certFile, caFile }: EtcdOptions): TlsMaterial {
-  const rootFile = caFile ?? systemRoots()
-  const rootCertificate = rootFile === null ? null : readPem(rootFile, '--etcd-cafile')
-  if (caFile !== null) parse(CERTIFICATE, caFile, '--etcd-cafile', rootCertificate!)
-  if (keyFile === null || certFile === null) return { rootCertificate }
-  const privateKey = readPem(keyFile, '--etcd-keyfile')
-  const certChain = readPem(certFile, '--etcd-certfile')
-  const key = parse(KEY, keyFile, '--etcd-keyfile', privateKey)
-  if (!parse(CERTIFICATE, certFile, '--etcd-certfile', certChain).checkPrivateKey(key)) {
-    const message = `--etcd-keyfile ${keyFile} is not the key of the certificate in --etcd-certfile ${certFile}`
-    throw new FlanneletteError('usage', message, { remedy: 'give the key that belongs to it' })
-  }
-  return { rootCertificate, privateKey, certChain }
+  const ca = caFile === null ? null : readCertificates(caFile, '--etcd-cafile')
+  if (keyFile === null || certFile === null) return { ca }
+  const key = readPem(keyFile, '--etcd-keyfile')
+  const cert = readCertificates(certFile, '--etcd-certfile')
+  if (new X509Certificate(cert).checkPrivateKey(parseKey(key, keyFile))) return { ca, key, cert }
+  const message = `--etcd-keyfile ${keyFile} is not the key of the certificate in --etcd-certfile ${certFile}`
+  throw usageError(message, 'give the key that belongs to it')
 }
 
-interface Kind<T> {
-  readonly name: string
-  parse(pem: Buffer): T
+function readCertificates(path: string, flag: string): string {
+  const certificates = certificatesIn(readPem(path, flag))
+  if (certificates.length === 0) throw usageError(`${flag} ${path} contains no certificate`, 'give another file')
+  return `${certificates.join('\n')}\n`
 }
 
-const CERTIFICATE: Kind<X509Certificate> = { name: 'certificate', parse: (pem) => new X509Certificate(pem) }
-const KEY: Kind<KeyObject> = { name: 'private key without a passphrase', parse: (pem) => createPrivateKey(pem) }
-
-/** Checked here, since an error inside TLS would contain neither flag nor file. */
-function parse<T>({ name, parse: attempt }: Kind<T>, path: string, flag: string, pem: Buffer): T {
+function parseKey(pem: string, path: string): KeyObject {
   try {
-    return attempt(pem)
+    // Without a passphrase OpenSSL may ask for one on the terminal.
+    return createPrivateKey({ key: pem, passphrase: '' })
   } catch (cause) {
-    throw new FlanneletteError('usage', `${flag} ${path} contains no ${name}`, { remedy: 'give another file', cause })
+    const message = `--etcd-keyfile ${path} contains no private key without a passphrase`
+    throw new FlanneletteError('usage', message, { remedy: 'give another file', cause })
   }
 }
 
-function systemRoots(): string | null {
-  const named = process.env.SSL_CERT_FILE
-  return [named ?? '', ...SYSTEM_ROOTS].find((path) => path !== '' && existsSync(path)) ?? null
-}
-
-function readPem(path: string, flag: string): Buffer {
-  let content: Buffer
+function readPem(path: string, flag: string): string {
+  let text: string
   try {
-    content = readFileSync(path)
+    text = readTextFile(path, 'certificate')
   } catch (error) {
+    if (error instanceof FlanneletteError) throw error
     throw new FlanneletteError('usage', `${flag} ${path} cannot be read: ${(error as Error).message}`, { cause: error })
   }
-  if (content.includes('-----BEGIN ')) return content
-  throw new FlanneletteError('usage', `${flag} ${path} contains no PEM`, { remedy: 'give a file in PEM form' })
+  if (!text.includes('-----BEGIN ')) throw usageError(`${flag} ${path} contains no PEM`, 'give a file in PEM form')
+  // OpenSSL refuses the indentation of a block that was copied from YAML, and the byte order mark of an appended file.
+  return text.replace(/^[ \t\ufeff]+|\r(?=\n)/gm, '')
 }

@@ -34,7 +34,7 @@ type Base = Pick<EtcdFailure, 'endpoint' | 'why' | 'remedy'>
 
 function loginFailure(text: string, base: Base, { username, prefix }: EtcdOptions): EtcdFailure | null {
   const refused = { endpoint: base.endpoint, kind: 'refused', tryNext: false } as const
-  if (/authentication failed|invalid auth token|UNAUTHENTICATED/.test(text)) {
+  if (/authentication failed|UNAUTHENTICATED/.test(text)) {
     const why = `authentication failed for user "${username ?? ''}"`
     return { ...refused, why, remedy: 'check --etcd-username and --etcd-password' }
   }

@@ -1,14 +1,16 @@
 // Access to etcd: certificates, users, permissions, wrong addresses. Each failure names cause and remedy, and no message
 // contains a password.
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
 import type { EtcdOptions } from '../../../src/config/etcd-options.ts'
 import { openEtcdStore } from '../../../src/store/etcd/etcd-store.ts'
-import { type Certificates, makeCertificates } from '../../support/etcd/certificates.ts'
+import { type Certificates, makeCertificates, makeChain } from '../../support/etcd/certificates.ts'
 import { etcdOptionsFor } from '../../support/etcd/etcd-harness.ts'
+import { EtcdProxy } from '../../support/etcd/etcd-proxy.ts'
 import { EtcdServer, freePort } from '../../support/etcd/etcd-server.ts'
 import { request } from '../../support/etcd/store-harness.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
@@ -69,6 +71,16 @@ describe('TLS', () => {
     expect([code, oneLine]).toEqual(['store-refused', expect.stringMatching(remedy)])
   })
 
+  test("a CA file with only the intermediate, or with the server's own certificate, is enough", async () => {
+    const { server: tls, intermediate, leaf, sibling } = makeChain(directory)
+    const chained = await EtcdServer.inTest({ tls, trustsClients: false })
+    chained.ctl('put', `${PREFIX}/config`, CONFIG)
+    for (const caFile of [intermediate, leaf]) {
+      expect(await attempt(chained.url, { caFile })).toMatchObject({ config: CONFIG })
+    }
+    expect(await attempt(chained.url, { caFile: sibling })).toMatchObject({ code: 'store-refused' })
+  })
+
   test('plain HTTP to a TLS server is reported', async () => {
     const { code, oneLine } = await attempt(server.url.replace('https', 'http'))
     expect([code, oneLine]).toEqual(['store-unreadable', expect.stringContaining('if it speaks TLS, give https://')])
@@ -115,6 +127,24 @@ describe('users', () => {
     await store.release(lease)
     expect((await watch.next()).value).toMatchObject({ type: 'snapshot', leases: [] })
     await watch.return?.()
+  })
+
+  test('log in through the one connection of the calls, also again, and past http_proxy', async () => {
+    const proxy = await EtcdProxy.open(Number(new URL(server.url).port))
+    onTestFinished(() => proxy.cut())
+    vi.stubEnv('http_proxy', `http://127.0.0.1:${await freePort()}`)
+    vi.stubEnv('no_proxy', '')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const etcd = { ...etcdOptionsFor([proxy.url], PREFIX), username: 'flannel', password: SECRET }
+    const store = openEtcdStore(etcd, { clock: new VirtualClock(), log: new RecordingLog(), random: () => 0 })
+    onTestFinished(() => store.close())
+    expect(await store.readNetworkConfig()).toBe(CONFIG)
+    // A change of the password ends the tokens of the user.
+    const { url } = server
+    const passwd = ['--endpoints', url, '--user', `root:${SECRET}`, 'user', 'passwd', 'flannel', '--interactive=false']
+    execFileSync('etcdctl', passwd, { input: `${SECRET}\n` })
+    expect(await Promise.all([store.readNetworkConfig(), store.readNetworkConfig()])).toEqual([CONFIG, CONFIG])
+    expect(proxy.connections).toBe(1)
   })
 
   test.each([

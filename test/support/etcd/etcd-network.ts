@@ -160,6 +160,13 @@ export function dropEtcd(place: Place): () => void {
   )
 }
 
+/** Drops all packets of a place's present connections to etcd, as a firewall does that has lost its state. */
+export function forgetConnections(place: Place): void {
+  const lines = execIn(place.namespace, ...`ss -Htn state established dport = :${CLIENT_PORT}`.split(' '))
+  const ports = [...lines.matchAll(new RegExp(`${place.address}:(\\d+)\\s`, 'g'))].map(([, port]) => port).join(', ')
+  filter(place, BOTH_DIRECTIONS, `tcp dport { ${ports} } drop; tcp sport { ${ports} } drop`)
+}
+
 /** Both: a filter of answers alone would let the requests pass. */
 const BOTH_DIRECTIONS = ['input', 'output'] as const
 

@@ -41,6 +41,8 @@ export interface EtcdOptions {
   readonly tls?: TlsFiles
   /** Clients must show a certificate of the CA. */
   readonly clientAuth?: boolean
+  /** False: the server has no CA for clients, and asks for no certificate. */
+  readonly trustsClients?: boolean
   readonly more?: readonly string[]
 }
 
@@ -71,7 +73,8 @@ export class EtcdServer {
       `--listen-peer-urls=${peer}`,
       `--initial-advertise-peer-urls=${peer}`,
       `--initial-cluster=${options.cluster ?? `${this.name}=${peer}`}`,
-      ...(tls === undefined ? [] : ['--cert-file', tls.cert, '--key-file', tls.key, '--trusted-ca-file', tls.ca]),
+      ...(tls === undefined ? [] : ['--cert-file', tls.cert, '--key-file', tls.key]),
+      ...(tls === undefined || options.trustsClients === false ? [] : ['--trusted-ca-file', tls.ca]),
       ...(options.clientAuth === true ? ['--client-cert-auth'] : []),
       ...(options.more ?? []),
     ]

@@ -1,4 +1,5 @@
 // TLS files are checked before a connection is made; an error names flag and file.
+import { createPrivateKey } from 'node:crypto'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { beforeEach, expect, test } from 'vitest'
 import { isInstalled } from '../../../../src/host/command.ts'
@@ -21,12 +22,14 @@ function files() {
   return { client, unknown, broken, text }
 }
 
+const textOf = (path: string) => readFileSync(path, 'utf8')
+
 const read = (caFile: string, certFile: string, keyFile: string) =>
   readTlsMaterial({ ...etcdOptionsFor(['https://a:1'], '/x'), caFile, certFile, keyFile })
 
 test('key, certificate and CA that fit are handed on as they are', () => {
   const { ca, cert, key } = files().client
-  const material = { rootCertificate: readFileSync(ca), certChain: readFileSync(cert), privateKey: readFileSync(key) }
+  const material = { ca: textOf(ca), cert: textOf(cert), key: textOf(key) }
   expect(read(ca, cert, key)).toEqual(material)
 })
 
@@ -50,5 +53,30 @@ test('files that were renewed in place are read again', () => {
   read(client.ca, client.cert, client.key)
   copyFileSync(unknown.cert, client.cert)
   copyFileSync(unknown.key, client.key)
-  expect(read(client.ca, client.cert, client.key).certChain).toEqual(readFileSync(unknown.cert))
+  expect(read(client.ca, client.cert, client.key).cert).toEqual(textOf(unknown.cert))
+})
+
+test.each<[string, (text: string) => string | Buffer]>([
+  ['with a byte order mark', (text) => `\ufeff${text}`],
+  ['with CRLF', (text) => text.replaceAll('\n', '\r\n')],
+  ['in UTF-16LE with CRLF', (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le')],
+  ['in UTF-16BE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
+  ['with the indentation of YAML', (text) => text.replace(/^(?=.)/gm, '    ')],
+])('files saved %s give the same key and certificates', (_, save) => {
+  const { ca, cert, key } = files().client
+  const clean = read(ca, cert, key)
+  for (const path of [ca, cert, key]) writeFileSync(path, save(textOf(path)))
+  expect(read(ca, cert, key)).toEqual(clean)
+})
+
+test('a key with a passphrase is named', () => {
+  const { ca, cert, key } = files().client
+  const format = { type: 'pkcs8', format: 'pem', cipher: 'aes-128-cbc', passphrase: 'secret' } as const
+  writeFileSync(key, createPrivateKey(textOf(key)).export(format))
+  expect(() => read(ca, cert, key)).toThrow(/contains no private key without a passphrase/)
+})
+
+test('a file without an end is refused at the limit', () => {
+  const { cert, key } = files().client
+  expect(() => read('/dev/zero', cert, key)).toThrow(/^\/dev\/zero has more than 4 MiB/)
 })

@@ -29,7 +29,7 @@ type FamilyRange = SubnetRange<Prefix>
 export type NetworkRanges = Pick<NetworkConfig, 'ipv4' | 'ipv6'>
 
 export type SubnetChoice =
-  /** A lease has our public IP and still fits: take it over unchanged. */
+  /** A lease has our public IP, or our previous one, and still fits: take it over with its subnets. */
   | { readonly action: 'adopt'; readonly lease: Lease; readonly discard: readonly Lease[] }
   /** Create a lease for these subnets. `note` says why a remembered subnet was not taken, for the log. */
   | {
@@ -40,20 +40,21 @@ export type SubnetChoice =
     }
 
 /**
- * Returns the own lease by public IP; else for each family the previous subnet if no lease overlaps it, else a random
+ * Returns the own lease by public IP, else by `isPrevious`; else for each family the previous subnet if no lease overlaps it, else a random
  * free one. `discard` are own leases that no longer fit the network config and must be deleted; a subnet of them that
  * does fit is taken again, as when the network gained or lost IPv6. `blocked` are subnets that must not be assigned
  * although no readable lease holds them. `random` returns numbers in [0, 1).
  * @throws FlanneletteError `out-of-subnets` (retryable)
  */
 export function chooseSubnets(
-  request: Pick<AcquireRequest, 'network' | 'publicIp' | 'previousSubnets'>,
+  request: Pick<AcquireRequest, 'network' | 'publicIp' | 'previousSubnets' | 'isPrevious'>,
   leases: readonly Lease[],
   blocked: readonly Prefix[],
   random: () => number,
 ): SubnetChoice {
-  const { network, publicIp } = request
-  const own = leases.filter((lease) => identityOf(lease.attributes) === publicIp)
+  const { network, publicIp, isPrevious } = request
+  const present = leases.filter((lease) => identityOf(lease.attributes) === publicIp)
+  const own = present.length > 0 ? present : leases.filter((lease) => isPrevious?.(lease))
   const fitting = own.find((lease) => fitsNetwork(network, lease))
   const discard = own.filter((lease) => lease !== fitting && !fitsNetwork(network, lease))
   if (fitting !== undefined) return { action: 'adopt', lease: fitting, discard }

@@ -218,7 +218,7 @@ export class LeaseManager {
       if (!(error instanceof FlanneletteError) || error.code !== 'lease-conflict') throw error
       const seen = await this.#call(store.read(lease))
       // An outdated lease that this write could not replace is under another spelling of the key.
-      const isIrreplaceable = seen?.revision === lease.revision && lease.revision < this.lease.revision
+      const isIrreplaceable = seen?.revision === lease.revision && this.#isOutdated(seen)
       if (seen === null || isIrreplaceable) this.#lose(error)
       else await this.#validate(seen, null)
       return false
@@ -255,7 +255,7 @@ export class LeaseManager {
     }
   }
 
-  async #receive({ leases, revision, unreadable, restored, assigned }: Snapshot): Promise<void> {
+  async #receive({ leases, revision, unreadable, restored, assigned, outage }: Snapshot): Promise<void> {
     const { store, log } = this.#options
     this.#unreadable.replace(unreadable)
     if (restored !== undefined) {
@@ -275,7 +275,7 @@ export class LeaseManager {
     else if (seen === null && restored !== undefined) await this.#writeBack(this.lease)
     else await this.#validate(seen, revision)
     if (this.#done) return
-    this.#reportStore(null)
+    this.#reportStore(outage ?? null)
     this.#options.onLeases(leases)
   }
 
@@ -301,9 +301,9 @@ export class LeaseManager {
       await (this.lease.nodeName === undefined ? this.#writeBack(this.lease) : this.#writeBackSparingly())
       return
     }
-    const verdict = judgeOwnKey(seen, this.#own)
+    const verdict = judgeOwnKey(seen, this.#own, this.#store?.reachable === false)
     if (verdict === 'ours') this.#confirm(seen)
-    else if (verdict === 'outdated') await this.#writeBack({ ...this.lease, revision: seen.revision })
+    else if (verdict === 'outdated') await this.#replaceOutdated(seen)
     else if (verdict === 'overwritten') await this.#replaceOverwritten(storeRevision)
     else if (verdict !== 'same') this.#lose(verdict)
   }
@@ -325,6 +325,16 @@ export class LeaseManager {
       if (error instanceof FlanneletteError) this.#unpublished = error
       this.#failed(error)
     })
+  }
+
+  #isOutdated(seen: Lease): boolean {
+    return seen.revision < this.lease.revision || (seen.nodeName === undefined && !isUnchanged(seen, this.lease))
+  }
+
+  async #replaceOutdated({ revision }: Lease): Promise<void> {
+    const message = `own lease ${nameOf(this.lease)} has an earlier MAC or address in the store: writing it again`
+    this.#options.log.warn('lease-outdated', message, { revision })
+    await this.#writeBack({ ...this.lease, revision })
   }
 
   /** `before`: the last lease at the key, `null` if unknown. */

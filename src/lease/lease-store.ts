@@ -22,6 +22,8 @@ export interface AcquireRequest {
   readonly publicIp: UnderlayAddress
   /** Subnets from the state directory or subnet.env; the first of each family is taken if it is free or ours. */
   readonly previousSubnets: readonly Prefix[]
+  /** Returns whether a lease with another public IP is this node's, from before its address changed. Default: none is. */
+  readonly isPrevious?: ((lease: Lease) => boolean) | undefined
   /** Returns the attributes to write, given the existing lease of this node (its MAC may have to be kept). */
   attributes(existing: Lease | null): LeaseAttributes
 }
@@ -45,6 +47,8 @@ export type LeaseNews =
       readonly unreadable: readonly UnreadableEntry[]
       /** In the first snapshot of a store that was restored from a backup or replaced: the evidence, as a clause. */
       readonly restored?: string
+      /** Why changes cannot be watched although the leases were listed: the outage continues. */
+      readonly outage?: FlanneletteError
       /** The subnets that the cluster assigns to the node of the watch's own lease; absent without any. */
       readonly assigned?: LeaseKey | undefined
     }

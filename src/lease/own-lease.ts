@@ -16,6 +16,8 @@
 //                                  taken over; otherwise another host uses our address: lost
 //   ours, at an earlier revision   the store was restored from a backup: taken over, and written again if it has an
 //                                  earlier MAC or address of this node
+//   our address, another MAC       at our revision (the file was edited), or found on the return from an outage (a dump was
+//                                  loaded, with new revisions): written again. A host that has our address writes later, too
 //   of our Kubernetes Node         taken over if it is unchanged, otherwise written again: the name decides, not the address
 import { FlanneletteError } from '../base/errors.ts'
 import { isUnchanged, sameAttributes } from './diff.ts'
@@ -103,8 +105,8 @@ export function leaseState(own: OwnLease, nowMs: number): LeaseState {
  */
 export type OwnKeyVerdict = 'same' | 'ours' | 'outdated' | 'overwritten' | FlanneletteError
 
-/** Judges `seen`, the current lease at the own key. */
-export function judgeOwnKey(seen: Lease, own: ClaimedLease): OwnKeyVerdict {
+/** Judges `seen`, the current lease at the own key. `isReturning`: the store was unreachable until this read. */
+export function judgeOwnKey(seen: Lease, own: ClaimedLease, isReturning = false): OwnKeyVerdict {
   const { lease, kind, unanswered } = own
   const isConfirmed = kind === 'held' || kind === 'renewal-failed'
   const isEqual = isUnchanged(seen, lease)
@@ -114,7 +116,7 @@ export function judgeOwnKey(seen: Lease, own: ClaimedLease): OwnKeyVerdict {
   const attempted = unanswered?.attributes ?? null
   if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
   if (lease.nodeName !== undefined) return isEqual ? 'ours' : 'overwritten'
-  if (!isEqual && isEarlierLease(seen, lease)) return 'outdated'
+  if (!isEqual && isEarlierLease(seen, lease, isReturning || kind === 'unconfirmed')) return 'outdated'
   if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
   const mayBeOurWrite = kind === 'unconfirmed' || unanswered !== null
@@ -123,11 +125,13 @@ export function judgeOwnKey(seen: Lease, own: ClaimedLease): OwnKeyVerdict {
 }
 
 /** A node keeps its MAC when its address changes, and its address when it gets a new MAC. */
-function isEarlierLease(seen: Lease, own: Lease): boolean {
+function isEarlierLease(seen: Lease, own: Lease, isReturning: boolean): boolean {
+  if (!hasKey(seen, leaseKey(own))) return false
   const [{ vtepMac }] = own.tunnels
   const hasOwnMac = vtepMac !== null && vtepMac === seen.tunnels[0].vtepMac
-  const isThisNode = hasOwnMac || identityOf(seen.attributes) === identityOf(own.attributes)
-  return isThisNode && seen.revision < own.revision && hasKey(seen, leaseKey(own))
+  const hasOwnAddress = identityOf(seen.attributes) === identityOf(own.attributes)
+  // Our MAC with another address at a later revision is a host with a copy of our state, which has taken the lease along.
+  return seen.revision <= own.revision ? hasOwnMac || hasOwnAddress : hasOwnAddress && isReturning
 }
 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {

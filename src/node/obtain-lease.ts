@@ -17,6 +17,7 @@ import {
 import { type OnStore, withDeadline } from '../lease/lease-store.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease } from './inherited-node.ts'
+import { previousLeaseTest } from './previous-lease.ts'
 import { FIRST_RETRY_MS, isOutage, LONGEST_RETRY_MS, outageDelayMs } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
 
@@ -77,10 +78,12 @@ async function acquire(search: LeaseSearch) {
   const { store, clock, log } = options
   const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
   let isNew = true
+  const previousSubnets = [...persisted, ...plan.published]
   const request = {
     network: plan.config,
     publicIp: identityOf(plan.addresses),
-    previousSubnets: [...persisted, ...plan.published],
+    previousSubnets,
+    isPrevious: previousLeaseTest(previousSubnets, plan.underlay, options),
     attributes: (existing: Lease | null) => {
       isNew = existing === null
       return ownAttributes(search, existing)

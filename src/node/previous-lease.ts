@@ -1,12 +1,12 @@
 // The lease that this node had before its start. Its public address is the node's identity, which the choice of the underlay
-// keeps: with another address the node would get another subnet, and its pods would be cut off.
-import { samePrefix, type UnderlayAddress } from '../../dataplane/index.ts'
+// keeps: with another address the node may get another subnet, and its pods would be cut off.
+import { type Prefix, samePrefix, type UnderlayAddress } from '../../dataplane/index.ts'
 import { inOneLine } from '../base/errors.ts'
 import type { BackendConfig } from '../config/backend-config.ts'
 import type { NetworkConfig } from '../config/network-config.ts'
-import type { UnderlayRequest } from '../host/underlay/choice.ts'
+import type { UnderlayInterface, UnderlayRequest } from '../host/underlay/choice.ts'
 import type { AnnotatedAddresses } from '../lease/assignment.ts'
-import { type Lease, leaseKey } from '../lease/lease.ts'
+import { identityOf, type Lease, leaseKey } from '../lease/lease.ts'
 import { withDeadline } from '../lease/lease-store.ts'
 import type { PersistedLease } from '../state/state-directory.ts'
 import type { ReadSubnets } from '../state/subnet-file.ts'
@@ -65,6 +65,22 @@ async function readLeases({ store, clock, log }: StoreAccess): Promise<readonly 
   })
   done.abort()
   return leases
+}
+
+/**
+ * Returns the test for this node's lease from before `--public-ip` or `--iface` changed: it has an address of this host, a
+ * remembered subnet and the persisted MAC. The MAC alone proves nothing, since a clone of the host has it too.
+ */
+export function previousLeaseTest(
+  subnets: readonly Prefix[],
+  underlay: Pick<UnderlayInterface, 'addresses' | 'hostAddresses'>,
+  { state }: Pick<AgentOptions, 'state'>,
+): (lease: Lease) => boolean {
+  const addresses = underlay.hostAddresses ?? underlay.addresses
+  return ({ attributes, tunnels: [{ subnet, vtepMac }] }) =>
+    addresses.includes(identityOf(attributes)) &&
+    subnets.some((one) => samePrefix(one, subnet)) &&
+    (vtepMac === null || vtepMac === state.readMac('ipv4') || vtepMac === state.readMac('ipv6'))
 }
 
 /** What the choice of the underlay needs to know of the network config and of the previous lease. */

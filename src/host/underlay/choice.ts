@@ -39,6 +39,8 @@ export interface UnderlayInterface {
   readonly name: string
   /** Addresses that sockets bind to: one of each family that has tunnels, IPv4 first. IPv6 addresses are bigints. */
   readonly addresses: readonly [UnderlayAddress, ...UnderlayAddress[]]
+  /** The usable addresses of all interfaces of this host. Default: `addresses`. */
+  readonly hostAddresses?: readonly UnderlayAddress[]
   /** The loopback or dummy device that holds an address. Default: the interface has all of them. */
   readonly loopback?: string | undefined
   /** The VRF of the interface, if it is in one. */
@@ -240,10 +242,15 @@ class Choice {
       return [`${link.ifname} (${outcome.underlay.addresses.map(formatAddress).join(', ')})`]
     })
     const kinds = this.#families.map((family) => FAMILY_NAMES[family]).join(' and an ')
+    const isPublicAlone = this.#rulesOfFlags()[0]?.name.startsWith('--public-ip') === true
+    const flag = this.#annotated === undefined ? '--iface' : 'the annotation'
+    const advice = isPublicAlone
+      ? 'behind NAT, keep that flag and add the interface with --iface'
+      : `choose one with ${flag}`
     const remedy =
       usable.length === 0
         ? `add an ${kinds} address to an interface first, outside the pod network`
-        : `choose one with ${this.#annotated === undefined ? '--iface' : 'the annotation'}: ${usable.join(', ')}`
+        : `${advice}: ${usable.join(', ')}`
     return new FlanneletteError('interface-unsuitable', message, { remedy })
   }
 }

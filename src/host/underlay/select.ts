@@ -33,7 +33,8 @@ export async function selectUnderlay(
     const awaited = mayWait ? facts.links.flatMap(tentativeAddresses) : []
     if (awaited.some((address) => request.previous.includes(address))) continue
     try {
-      return requireUsableName(chooseUnderlay(facts, options, request), facts)
+      const hostAddresses = facts.links.flatMap(usableAddresses).map(addressOf)
+      return { ...requireUsableName(chooseUnderlay(facts, options, request), facts), hostAddresses }
     } catch (error) {
       if (awaited.length === 0) throw error
     }

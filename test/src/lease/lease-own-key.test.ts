@@ -233,6 +233,28 @@ describe('a store that was restored', () => {
     expect([losses, (await stored())?.value]).toEqual([[], formatLeaseValue({ ...OWN, ...change })])
   })
 
+  test.each([
+    ['the same revision', 1],
+    ['a later revision, as a dump that was loaded has it', 2],
+  ])('with an earlier MAC of this node at %s gets the present one', async (_, revision) => {
+    const { clock, etcd, log, losses, stored } = await holding()
+    etcd.restore(revision)
+    etcd.put(KEY, formatLeaseValue({ ...OWN, backendData: vxlanData(1, 0x0200_0000_0099) }), '7')
+    await clock.advance(5000)
+    expect([losses, (await stored())?.value]).toEqual([[], formatLeaseValue(OWN)])
+    expect(log.of('lease-outdated')).toHaveLength(1)
+  })
+
+  test('is no excuse for a host that writes its own MAC with our address afterwards', async () => {
+    const { clock, etcd, manager } = await holding()
+    etcd.breakStreams()
+    for (const state of ['held', 'lost']) {
+      etcd.put(KEY, formatLeaseValue({ ...OWN, backendData: vxlanData(1, 0x0200_0000_0099) }), '7')
+      await clock.advance(5000)
+      expect(manager.report().state).toBe(state)
+    }
+  })
+
   test('with another node at the own key and revision is a loss', async () => {
     const { clock, etcd, manager, stored } = await holding()
     etcd.restore(1)

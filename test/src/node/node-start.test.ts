@@ -170,12 +170,14 @@ describe('identity', () => {
     expect(host.shared.leases()[0]!.tunnels[0].vtepMac).toBe(0x0a_00_00_00_00_01)
   })
 
-  test('a start under another public address, or of a copied host, has its own MAC; a start under the previous address has the previous one', async () => {
+  test('a start of a copied host, which has another address, has its own MAC; a start under the previous address has the previous one', async () => {
     const host = makeHost()
     const addresses = ['192.0.2.1', '192.0.2.50', '192.0.2.1'].map((text) => parseIpv4(text)!)
     const macs: (number | null)[] = []
     for (const publicIp of addresses) {
-      const { agent, backend } = await started(host, { publicAddresses: [publicIp] })
+      const { agent, backend } = await started(host, {
+        selectUnderlay: async () => ({ ...ETH0, addresses: [publicIp] }),
+      })
       const own = host.shared.leases().find(({ attributes }) => attributes.publicIp === publicIp)!
       macs.push(own.tunnels[0].vtepMac)
       expect(backend.local!.tunnels[0].mac).toBe(macs.at(-1))

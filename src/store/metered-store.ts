@@ -84,7 +84,7 @@ export class MeteredStore implements LeaseStore {
 
   async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
     for await (const news of this.#store.watch(signal, own)) {
-      this.#note('watch', news.type === 'snapshot')
+      this.#note('watch', news.type === 'snapshot' && news.outage === undefined)
       yield news
     }
   }

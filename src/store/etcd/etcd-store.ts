@@ -89,15 +89,10 @@ export class EtcdStore implements LeaseStore {
 
   async awaitNetworkConfig(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options
-    const isPut = ({ events }: WatchMessage) => events.some(({ type }) => type === 'put')
     while (!signal.aborted) {
       const session = new WatchSession(clock, signal)
       try {
-        const { pairs, revision } = await this.#calls.range(this.#configKey)
-        if (pairs.length > 0) return
-        await session.open(this.#calls, this.#configKey, revision)
-        while (!(await session.next()).some(isPut));
-        return
+        return await this.#watchForConfig(session)
       } catch {
         // The caller reads the config from time to time, and reports the error then.
         await delay(clock, CONFIG_RETRY_MS, signal)
@@ -154,6 +149,21 @@ export class EtcdStore implements LeaseStore {
 
   async close(): Promise<void> {
     this.#calls.close()
+  }
+
+  /** Resolves when the config key exists. @throws the reason for which a read or the stream failed */
+  async #watchForConfig(session: WatchSession): Promise<void> {
+    const isPut = ({ events }: WatchMessage) => events.some(({ type }) => type === 'put')
+    const { pairs, revision } = await this.#calls.range(this.#configKey)
+    if (pairs.length > 0) return
+    await session.open(this.#calls, this.#configKey, revision)
+    for (;;) {
+      const messages = await session.next()
+      if (messages.some(isPut)) return
+      if (messages.length > 0) continue
+      if ((await this.#calls.range(this.#configKey)).pairs.length > 0) return
+      session.keepAlive()
+    }
   }
 
   /** The error contains what flanneld's does not: the key, the API, and a config under a similar key. */

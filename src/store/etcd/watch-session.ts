@@ -1,5 +1,6 @@
 // One watch stream and its received messages. Every wait is bounded: a stream that is not opened in time, or is silent
-// although a progress message was requested, fails like a stream that broke.
+// for too long, fails like a stream that broke. An idle stream is asked for a progress message. `etcd grpc-proxy` ignores
+// that request, so the caller is then told to read the keys, which shows whether the stream has missed a change.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { CompactedError, type EtcdCalls, type KeyRange, type WatchMessage, type WatchStream } from './calls.ts'
@@ -8,7 +9,7 @@ import { CompactedError, type EtcdCalls, type KeyRange, type WatchMessage, type 
 export const OPEN_LIMIT_MS = 5000
 /** Milliseconds of silence after which a progress message is requested. */
 export const PROGRESS_MS = 10_000
-/** Milliseconds of silence after which the stream has failed. */
+/** Milliseconds without a message or a read after which the stream has failed. */
 export const SILENCE_LIMIT_MS = 25_000
 /** Milliseconds between two checks by the clock that includes suspended time. */
 const CHECK_MS = 5000
@@ -18,11 +19,12 @@ const CHECK_MS = 5000
  * nothing before.
  */
 const CONFIRM_MS = 250
+/** Number of such requests without an answer after which the watch counts as open. */
+const CONFIRM_REQUESTS = 3
 
 export class WatchSession {
   readonly #clock: Clock
   readonly #signal: AbortSignal
-  #openedAtMs = 0
   /** The revision of the read that the stream continues. */
   #readRevision = 0
   #stream: WatchStream | null = null
@@ -31,8 +33,11 @@ export class WatchSession {
   #wake: () => void = () => {}
   #receivedAtMs = 0
   #created = false
-  /** True once the server has sent a message after it created the watch. */
+  /** True once the server has sent a message after it created the watch, or has had the time to cancel it. */
   #confirmed = false
+  /** Progress requests since the last message. */
+  #unanswered = 0
+  #isReadDue = false
   #timer: Timer | null = null
 
   /** The session is closed when `signal` aborts. */
@@ -43,12 +48,11 @@ export class WatchSession {
   }
 
   /**
-   * Opens a stream of the changes after `readRevision`. Resolves once the server has sent a message on it, which may be a
-   * progress message. @throws the reason of an earlier end
+   * Opens a stream of the changes after `readRevision`. Resolves once the server has sent a message on it, or has created
+   * it and not cancelled it for a second. @throws the reason of an earlier end
    */
   async open(calls: EtcdCalls, range: KeyRange, readRevision: number): Promise<void> {
     if (this.#failure !== null) throw this.#failure
-    this.#openedAtMs = this.#clock.bootMs()
     this.#readRevision = readRevision
     this.#arm(OPEN_LIMIT_MS)
     // Not from the next revision: etcd 3.7 answers no progress request of a watch that starts in the future.
@@ -60,10 +64,22 @@ export class WatchSession {
     while (!this.#confirmed) await this.#nextEvent()
   }
 
-  /** Returns the messages received since the last call, at least one. @throws the reason for which the stream ended */
+  /**
+   * Returns the messages received since the last call. None means that the server ignores progress requests: the caller
+   * reads the keys, and calls {@link keepAlive} if they are as it knows them.
+   * @throws the reason for which the stream ended
+   */
   async next(): Promise<readonly WatchMessage[]> {
-    while (this.#received.length === 0) await this.#nextEvent()
+    while (this.#received.length === 0 && !(this.#isReadDue && this.#failure === null)) await this.#nextEvent()
     return this.#received.splice(0)
+  }
+
+  /** Counts a read that found no change as a sign of life. */
+  keepAlive(): void {
+    if (this.#failure !== null) return
+    this.#receivedAtMs = this.#clock.bootMs()
+    this.#isReadDue = false
+    this.#arm(CHECK_MS)
   }
 
   readonly close = (): void => this.#fail(new FlanneletteError('interrupted', 'the watch was ended'))
@@ -86,6 +102,8 @@ export class WatchSession {
   #receive(message: WatchMessage): void {
     if (this.#failure !== null) return
     this.#receivedAtMs = this.#clock.bootMs()
+    this.#unanswered = 0
+    this.#isReadDue = false
     if (message.compactRevision !== 0) {
       this.#fail(new CompactedError(message.compactRevision))
     } else if (message.canceled) {
@@ -111,17 +129,25 @@ export class WatchSession {
 
   #check(): void {
     const silentMs = this.#clock.bootMs() - this.#receivedAtMs
-    if (!this.#created || (!this.#confirmed && this.#clock.bootMs() - this.#openedAtMs >= OPEN_LIMIT_MS)) {
+    if (!this.#created) {
       this.#fail(watchError(`no watch within ${OPEN_LIMIT_MS / 1000} s`))
-    } else if (!this.#confirmed) {
-      this.#stream?.requestProgress()
-      this.#arm(CONFIRM_MS)
     } else if (silentMs >= SILENCE_LIMIT_MS) {
       this.#fail(watchError(`the watch received no message for ${Math.round(silentMs / 1000)} s`))
+    } else if (!this.#confirmed && this.#unanswered < CONFIRM_REQUESTS) {
+      this.#arm(CONFIRM_MS)
+      this.#requestProgress()
     } else {
-      if (silentMs >= PROGRESS_MS) this.#stream?.requestProgress()
+      this.#confirmed = true
       this.#arm(CHECK_MS)
+      if (silentMs >= PROGRESS_MS && this.#unanswered > 0) this.#isReadDue = true
+      else if (silentMs >= PROGRESS_MS) this.#requestProgress()
+      this.#wake()
     }
+  }
+
+  #requestProgress(): void {
+    this.#unanswered++
+    this.#stream?.requestProgress()
   }
 
   /** Resolves at the next message or failure. @throws the reason for which the stream ended earlier */

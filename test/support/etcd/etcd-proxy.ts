@@ -15,7 +15,7 @@ export class EtcdProxy {
   #server: Server | null = null
   #port = 0
   #moved = false
-  #stalled = false
+  #stalled = new Set<Socket>()
   /** Connections made so far. */
   connections = 0
 
@@ -50,13 +50,12 @@ export class EtcdProxy {
   }
 
   join(): void {
-    this.#stalled = false
     if (this.#server === null) this.#listen()
   }
 
-  /** Passes no bytes, while connections stay open. */
+  /** Passes no more bytes on the present connections, which stay open. */
   stall(): void {
-    this.#stalled = true
+    this.#stalled = new Set(this.#sockets)
   }
 
   /** Resolves when no bytes have moved for a while. */
@@ -85,7 +84,7 @@ export class EtcdProxy {
     from.setNoDelay(true)
     from.on('data', (bytes) => {
       this.#moved = true
-      if (!this.#stalled) to.write(bytes)
+      if (!this.#stalled.has(from)) to.write(bytes)
     })
     from.on('error', () => {})
     from.on('close', () => {

@@ -103,6 +103,11 @@ export class StubEtcd implements EtcdCalls {
     for (const { listener } of watchers) listener.onEnd(this.#gone())
   }
 
+  /** The open streams stay open, and receive nothing more. */
+  stallStreams(): void {
+    this.#watchers.clear()
+  }
+
   /** Sends a message on all streams. */
   send(message: Partial<WatchMessage>): void {
     for (const { listener } of [...this.#watchers]) listener.onMessage(this.#message(message))

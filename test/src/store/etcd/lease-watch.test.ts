@@ -106,20 +106,53 @@ describe('compaction meanwhile', () => {
 })
 
 describe('a silent stream', () => {
-  test('is asked, then given up and opened again: what came meanwhile is there', async () => {
-    const { clock, etcd, news, subnets, put } = await following()
+  test('whose server ignores progress requests stays open, and reads prove its life', async () => {
+    const { clock, etcd, news, start, subnets, put } = follow()
     etcd.silent = true
-    const before = etcd.asked.length
-    await clock.advance(SILENCE_LIMIT_MS)
-    expect(news[1]).toMatchObject({
-      type: 'disconnected',
-      error: { message: expect.stringMatching(/received no message for 25 s/) },
-    })
+    start()
+    await clock.advance(600_000)
+    expect([etcd.count('watch'), news.map(({ type }) => type)]).toEqual([1, ['snapshot']])
+    expect(etcd.count('range')).toBeLessThanOrEqual(1 + 600_000 / PROGRESS_MS)
     put('10.244.2.0/24')
-    etcd.silent = false
-    await clock.advance(LONGEST_BACKOFF_MS)
-    expect(etcd.asked.slice(before)).toEqual(['range', 'watch from 2'])
+    await clock.advance(0)
+    expect(subnets()).toEqual(['10.244.2.0/24'])
+  })
+
+  test.each([
+    ['a new lease', '10.244.2.0/24', ['10.244.1.0/24', '10.244.2.0/24']],
+    ['a deletion', null, []],
+  ])('that misses %s is replaced, and the read reports the change', async (_, added, expected) => {
+    const { clock, etcd, news, subnets, put } = await following()
+    etcd.stallStreams()
+    if (added === null) etcd.delete(keyOf('10.244.1.0/24'))
+    else put(added)
+    await clock.advance(SILENCE_LIMIT_MS)
+    expect(subnets()).toEqual(expected)
+    expect([etcd.count('watch'), news.filter(({ type }) => type === 'disconnected')]).toEqual([2, []])
+  })
+
+  test('whose server answers no read either has failed', async () => {
+    const { clock, etcd, subnets } = await following()
+    etcd.silent = true
+    etcd.away = true
+    await clock.advance(SILENCE_LIMIT_MS)
+    expect(subnets()).toBe('disconnected')
+  })
+
+  test('that cannot be opened does not hold back the listings, and the outage continues', async () => {
+    const { clock, etcd, news, subnets, put } = await following()
+    etcd.mute = true
+    etcd.breakStreams()
+    await clock.advance(60_000)
+    const { length } = news
+    etcd.stallStreams()
+    put('10.244.2.0/24')
+    await clock.advance(120_000)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
+    expect(news.slice(length)).toMatchObject([{ outage: { message: 'etcd: no watch within 5 s' } }])
+    etcd.mute = false
+    await clock.advance(OPEN_LIMIT_MS + LONGEST_FLAP_BACKOFF_MS)
+    expect(news.slice(length + 1)).toEqual([expect.not.objectContaining({ outage: expect.anything() })])
   })
 
   test('that answers when it is asked stays', async () => {

@@ -3,6 +3,7 @@ import type { FlanneletteError } from '../base/errors.ts'
 import type { Log } from '../base/log.ts'
 import type { LeaseStore, OnStore } from '../lease/lease-store.ts'
 import { type Condition, condition } from '../status/conditions.ts'
+import { localStoreNote } from '../status/local-store.ts'
 import type { StoreReport } from './node-report.ts'
 
 export class StoreContact {
@@ -25,7 +26,9 @@ export class StoreContact {
   /** For the watch of a node that forwards. */
   readonly onWatch: OnStore = (isReachable, error) => {
     this.onCall(isReachable, error)
-    if (error === null) this.#log.info('store-connected', `store ${this.#store.name} answers`)
+    const { name } = this.#store
+    const note = localStoreNote(name)
+    if (error === null) this.#log.info('store-connected', `store ${name} answers${note === null ? '' : ` (${note})`}`)
     else this.#log.warn('store-disconnected', `forwarding continues without the store: ${error.oneLine}`)
   }
 

@@ -2,10 +2,12 @@
 // command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
 
 import { EXIT, withRemedy } from '../base/errors.ts'
+import { shellWord } from '../base/text.ts'
 import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
 import type { DaemonStatus, StatusFound } from './daemon-status.ts'
 import { type DropCount, dropCounts } from './drop-counts.ts'
 import { commandsOf } from './launch.ts'
+import { localStoreNote } from './local-store.ts'
 import { noticesOf } from './notices.ts'
 import { isWarned, pendingGroups, pendingSentences } from './peer-paths.ts'
 import { isSilent } from './peer-watch.ts'
@@ -37,7 +39,7 @@ export function reportOf({ isLive, status }: StatusFound, flags: readonly string
     drops: dropCounts(status.counters)
       .filter(({ packets }) => packets > 0)
       .sort((a, b) => b.packets - a.packets),
-    next: isLive ? [nextCommand(status), ...flags].join(' ') : nextCommandIfDead(status),
+    next: isLive ? command(nextArguments(status), flags) : nextCommandIfDead(status, flags),
     status,
   }
 }
@@ -81,21 +83,30 @@ function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): string
     .map(({ subnet, why, remedy = null }) => withRemedy(`${subnet} (${publicIp}): ${why}`, remedy))
 }
 
+function command(...parts: readonly (readonly string[])[]): string {
+  return ['flannelette', ...parts.flat().map(shellWord)].join(' ')
+}
+
 /** After an error the log comes first: a restarted daemon would fail again. */
-function nextCommandIfDead(status: DaemonStatus): string {
+function nextCommandIfDead(status: DaemonStatus, flags: readonly string[]): string {
+  const { launch } = status
   const end = endOf(status)
-  const { start, restart, log } = commandsOf(status.launch)
+  const { start, restart, log } = commandsOf(launch)
+  // Only the operator knows the command, environment and namespace of such a start, so a comment of the shell asks for it.
+  if (launch?.by === 'other') return `${launch.logFile === null ? command(['doctor'], flags) : log} # then ${start}`
   if (end === 'stopped') return start
   return end === null ? `${restart}; ${log}` : `${log}; ${start}`
 }
 
-function nextCommand(status: DaemonStatus): string {
-  const silent = status.peers.find(isSilent)
-  if (silent !== undefined) return `flannelette ping ${silent.nodeName ?? silent.publicIp}`
-  if (!isHealthy(status))
-    return status.state === 'starting' ? 'flannelette status --wait --for ready' : 'flannelette doctor'
-  const [peer] = status.peers
-  return peer === undefined
-    ? 'flannelette status --wait --for peers=1'
-    : `flannelette ping ${peer.nodeName ?? peer.publicIp}`
+/** A command that waits is suggested only if its event can come without the operator. */
+function nextArguments(status: DaemonStatus): string[] {
+  const { peers, state, store, dataplane } = status
+  const ping = ({ nodeName, publicIp }: DaemonStatus['peers'][number]) => ['ping', nodeName ?? publicIp]
+  const silent = peers.find(isSilent)
+  if (silent !== undefined) return ping(silent)
+  const isBlocked = status.conditions?.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true
+  if (state === 'starting' && !isBlocked) return ['status', '--wait', '--for', 'ready']
+  if (!isHealthy(status) || dataplane === 'none') return ['doctor']
+  if (peers[0] !== undefined) return ping(peers[0])
+  return localStoreNote(store.name) === null ? ['status', '--wait', '--for', 'peers=1'] : ['doctor']
 }

@@ -11,8 +11,9 @@ import {
 } from '../host/flows.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 import { familyOf } from '../host/packet.ts'
-import { bridgesIn } from '../host/pod-bridge.ts'
+import { bridgedPods } from '../host/pod-bridge.ts'
 import { readPolicyRules } from '../host/routes/policy-rules.ts'
+import type { Hop } from '../host/routes/route-lookup.ts'
 import { isLoopback } from '../host/underlay/topology.ts'
 import { type CarriedNetwork, carriedNetworks } from './family.ts'
 import type { NodeView } from './node-view.ts'
@@ -38,16 +39,14 @@ export function judgedPaths({ status, peers }: NodeView): Path[] {
 /** A pending path has no flows: the daemon reports its reason. */
 export function flowsAlong(paths: readonly Path[], view: NodeView, links: readonly LinkInfo[]): Flow[] {
   return carriedNetworks({ view }).flatMap((carried) => {
-    const pods = localPods(carried, links)
+    const bridges = podsOfBridges(carried, links)
     return paths
       .filter(({ family, isPending }) => family === carried.family && !isPending)
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
         const remote = { peer, subnet: subnetOf(subnet)! }
-        if (kind === 'route') return podFlows(pods, { device: local.underlayInterface, gateway: peer }, remote)
-        return [
-          ...tunnelFlowsOf(view, peer, links),
-          ...podFlows(pods, { device: carried.device, gateway: null }, remote),
-        ]
+        const ofPods = (hop: Hop) => bridges.flatMap((pods) => podFlows(pods, hop, remote))
+        if (kind === 'route') return ofPods({ device: local.underlayInterface, gateway: peer })
+        return [...tunnelFlowsOf(view, peer, links), ...ofPods({ device: carried.device, gateway: null })]
       })
   })
 }
@@ -72,6 +71,8 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
     )
 }
 
-export function localPods({ family, network, subnet }: CarriedNetwork, links: readonly LinkInfo[]): LocalPods {
-  return { family, network, subnet, bridge: subnet && bridgesIn([subnet], links)[0]?.ifname }
+/** Returns the pods of each bridge; before a pod has run, those of the bridge to come. */
+export function podsOfBridges({ family, network, subnet }: CarriedNetwork, links: readonly LinkInfo[]): LocalPods[] {
+  const bridged = subnet === undefined ? [] : bridgedPods(subnet, links)
+  return (bridged.length > 0 ? bridged : [{}]).map((pods) => ({ family, network, subnet, ...pods }))
 }

@@ -1,29 +1,31 @@
 // What stops flows on this host, as findings for `doctor` and `ping`: one for each rule or route, however many flows meet it.
 import { pluralize } from '../base/text.ts'
-import { acceptCommand } from '../host/firewall/verdict/remedy.ts'
-import { describeRule, type HostRuleset } from '../host/firewall/verdict/ruleset.ts'
-import { firewallVerdict } from '../host/firewall/verdict/verdict.ts'
+import { findObstacles, type Obstacle } from '../host/firewall/remedy/obstacles.ts'
+import type { HostRuleset } from '../host/firewall/verdict/ruleset.ts'
 import { type Flow, misroutingOf } from '../host/flows.ts'
-import { describePacket } from '../host/packet.ts'
 import { error, type Finding, note, unreadable, warning } from './finding.ts'
 
-/** Returns an error where the firewall stops packets, and a warning where that is not known. */
+/**
+ * Returns an error where the firewall stops packets, a warning where that is not known, and a note where a rule drops
+ * some packets on purpose.
+ */
 export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
   // The kernel chooses the source of a packet from this host to a pod: such a flow has only its route judged.
   const judged = flows.filter(({ kind, packet }) => kind === 'tunnel' || packet.direction === 'forward')
-  return onePerCause(judged, (flow) => {
-    const verdict = firewallVerdict(ruleset, flow.packet)
-    if (verdict.kind === 'accepted') return null
-    if (verdict.kind === 'unread') return [verdict.why, unreadable(`firewall: ${verdict.why}`)]
-    const rule = describeRule(verdict.rule)
-    const packet = describePacket(flow.packet)
-    const accept = acceptCommand(flow, verdict.rule, ruleset)
-    const key = `${verdict.kind} ${rule} ${accept}`
-    if (verdict.kind !== 'unknown') return [key, error(`${packet} is ${verdict.kind} by ${rule}`, accept)]
-    const test = flow.kind === 'tunnel' ? `flannelette ping ${flow.peer ?? 'NODE'}` : 'a connection from a pod'
-    const message = `it is not known whether the firewall accepts ${packet}: cannot decide ${rule}`
-    return [key, warning(message, `test it with ${test}, or accept these packets first: ${accept}`)]
-  })
+  return findObstacles(judged, ruleset).flatMap((obstacle) =>
+    onePerCause(obstacle.flows, () => ['', findingOf(obstacle)]),
+  )
+}
+
+function findingOf({ kind, cause, command, advice, flows: [flow] }: Obstacle): Finding {
+  if (kind === 'fault') return error(cause, command ?? advice)
+  if (kind === 'intended') return note(cause, advice)
+  if (kind === 'unread') return unreadable(`firewall: ${cause}`)
+  const test = flow!.kind === 'tunnel' ? `flannelette ping ${flow!.peer ?? 'NODE'}` : 'a connection from a pod'
+  return warning(
+    cause,
+    `test it with ${test}, or ${command === null ? advice : `accept these packets first: ${command}`}`,
+  )
 }
 
 /**

@@ -2,6 +2,7 @@
 // the kernel gives them. The daemon, `doctor` and `ping` judge the same flows.
 
 import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
+import { shellWord } from '../base/text.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
 import { type DescribedPacket, describePacket, type IpFamily } from './packet.ts'
@@ -26,6 +27,8 @@ export interface Flow {
   readonly peer?: string | undefined
   /** The pod network, text form; absent for a tunnel, or if it is not known. */
   readonly network?: string | undefined
+  /** The network in which the peer of a tunnel is expected, text form; only where `peer` is absent. */
+  readonly underlayNetwork?: string | undefined
   readonly packet: DescribedPacket
   /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */
   readonly expected?: Hop | undefined
@@ -102,6 +105,8 @@ export interface LocalPods {
   readonly subnet?: Prefix | undefined
   /** Name of their bridge; absent before a pod has run. */
   readonly bridge?: string | undefined
+  /** An address of a pod on that bridge; default: the first of the subnet. */
+  readonly pod?: string | undefined
 }
 
 /**
@@ -138,7 +143,7 @@ export function outsideFlow(pods: LocalPods, device: string): Flow {
 }
 
 function fromPod(
-  { family, subnet, bridge }: LocalPods,
+  { family, subnet, bridge, pod }: LocalPods,
   destination: string | undefined,
   outputDevice: string,
 ): DescribedPacket {
@@ -147,7 +152,7 @@ function fromPod(
     direction: 'forward',
     protocol: 'tcp',
     state: 'new',
-    source: subnet && firstPod(subnet),
+    source: pod ?? (subnet && firstPod(subnet)),
     destination,
     sourcePort: LOCAL_PORTS[0],
     destinationPort: POD_PORT,
@@ -155,6 +160,22 @@ function fromPod(
     outputDevice,
     hasReversePath: true,
   }
+}
+
+/** Returns the flows in both directions between the ends of a packet from pod to pod. */
+export function flowsBetween(packet: DescribedPacket, network: string): Flow[] {
+  const first = {
+    ...packet,
+    protocol: 'tcp',
+    state: 'new',
+    sourcePort: LOCAL_PORTS[0],
+    destinationPort: POD_PORT,
+  } as const
+  return [packet, ...variantsOf(first), ...variantsOf(reversed(first))].map((one) => ({
+    kind: 'pods',
+    network,
+    packet: one,
+  }))
 }
 
 function variantsOf(packet: DescribedPacket): DescribedPacket[] {
@@ -281,7 +302,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
       effect: 'lost',
       rule: reverse.rule,
       cause,
-      remedy: `correct the route of the reply, or: sysctl -w ${setting}=2`,
+      remedy: `correct the route of the reply, or: sysctl -w ${shellWord(`${setting}=2`)}`,
     }
   }
   if (hops.length === 0 && routing.route === null && rule === null && packet.direction === 'forward') {

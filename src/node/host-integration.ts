@@ -6,7 +6,7 @@ import { FlanneletteError, inOneLine } from '../base/errors.ts'
 import { Reconciler, type Watch } from '../base/reconciler.ts'
 import { SerialQueue } from '../base/serial-queue.ts'
 import type { RunOptions } from '../config/options.ts'
-import { FirewallRules } from '../host/firewall/firewall-rules.ts'
+import { FirewallRules, usableMode } from '../host/firewall/firewall-rules.ts'
 import { bridgeNetfilterProblem, droppingRules } from '../host/firewall/host-problems.ts'
 import type { FamilyNetworks, FirewallMode } from '../host/firewall/rules.ts'
 import { readRuleset } from '../host/firewall/verdict/read-ruleset.ts'
@@ -67,11 +67,13 @@ export class HostIntegration implements HostWork {
   }
 
   /** Resolves once rules and route are in place, or the reason is logged; later checks try again. */
-  async start(node: LocalNode, mode: FirewallMode): Promise<void> {
+  async start(node: LocalNode, configured: FirewallMode): Promise<void> {
     const { ipMasq, ipMasqExclude, ipMasqFullyRandom, iptablesForwardRules, log, instance } = this.#options
     const { blackholeRoute, iptablesResyncSeconds, clock } = this.#options
     const networks = networksOf(node)
     this.#networks = networks
+    const mode = usableMode(configured)
+    if (mode !== configured) log.info('firewall-mode', 'iptables is missing; writing firewall rules with nft')
     if (mode === 'iptables') {
       const missing = bridgeNetfilterProblem(networks.map(({ family }) => family))
       if (missing !== null) log.warn('bridge-netfilter-missing', `${missing.message}; ${missing.remedy}`)

@@ -19,7 +19,7 @@ import {
 } from '../host/flows.ts'
 import { type LinkInfo, showJson } from '../host/ip.ts'
 import { familyOf } from '../host/packet.ts'
-import { bridgesIn } from '../host/pod-bridge.ts'
+import { bridgedPods } from '../host/pod-bridge.ts'
 import { isOrdinary, readPolicyRules } from '../host/routes/policy-rules.ts'
 import { ConditionLog } from '../status/condition-log.ts'
 import { type Condition, condition } from '../status/conditions.ts'
@@ -106,7 +106,7 @@ function conditionsOf(flows: readonly Flow[]): Condition[] {
 
 /** Returns the pods of one of the node's networks. */
 export function podsIn({ family, network, subnet }: LocalNetwork, links: readonly LinkInfo[]): LocalPods {
-  return { family: family === 'ipv4' ? 'IPv4' : 'IPv6', network, subnet, bridge: bridgesIn([subnet], links)[0]?.ifname }
+  return { family: family === 'ipv4' ? 'IPv4' : 'IPv6', network, subnet, ...bridgedPods(subnet, links)[0] }
 }
 
 function flowsOf(

@@ -4,7 +4,7 @@ import { formatAddress, type OperatorSettings, type UnderlayAddress } from '../.
 import { tunnelOf } from '../../config/mtu.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
-import { firewallVerdict, routingMark } from '../../host/firewall/verdict/verdict.ts'
+import { judgePacket, routingMark } from '../../host/firewall/verdict/verdict.ts'
 import type { Features } from '../../host/interface.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { describeDecision, describeHop, lookUpRoutes, type RouteDecision } from '../../host/routes/route-lookup.ts'
@@ -74,10 +74,11 @@ function hopsOf({ hops }: RouteDecision): string {
 }
 
 function firewallObstacle(ruleset: HostRuleset, packet: DescribedPacket): string | null {
-  const verdict = firewallVerdict(ruleset, packet)
+  const { verdict, stop } = judgePacket(ruleset, packet)
   if (verdict.kind === 'accepted') return null
   if (verdict.kind === 'unread') return `the firewall cannot be read: ${verdict.why}`
-  const { program, table, chain } = verdict.rule
+  // Only the base chain is sure to serve no other hook.
+  const { program, table, chain } = stop?.place?.chain ?? verdict.rule
   const accept =
     program === 'nft'
       ? `nft 'insert rule ${table} ${chain} iifname "${TAP_PREFIX}*" accept'`

@@ -1,14 +1,15 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
-import { deleteCommand } from '../../host/firewall/verdict/remedy.ts'
+import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
+import { findMasquerading } from '../../host/firewall/remedy/masquerading.ts'
 import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
 import { type Flow, MOST_JUDGED_PEERS, outsideFlow, podFlows, tunnelFlows } from '../../host/flows.ts'
 import { describePacket, type IpFamily } from '../../host/packet.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
-import { type Finding, ok, unreadable, warning } from '../finding.ts'
-import { localPods, tunnelFlowsOf } from '../node-flows.ts'
+import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { podsOfBridges, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
@@ -25,22 +26,17 @@ export function forwardPolicy(facts: Facts): Finding[] {
 
 export function podsMasqueraded(facts: Facts): Finding[] {
   if (facts.view.status?.node == null) return []
-  return judgeFirewall(facts, 'no rule changes the source of packets between pods', (ruleset) =>
-    onePerCause(flowsOfPods(facts), ({ packet }) => {
-      const verdict = firewallVerdict(ruleset, packet)
-      if (verdict.kind === 'unread') return ['', unreadable(`firewall: ${verdict.why}`)]
-      if (verdict.kind !== 'accepted') return ['', unreadable('the source of packets between pods: see forward-policy')]
-      if (verdict.source.kind === 'kept') return null
-      const rule = describeRule(verdict.source.rule)
-      const what = describePacket(packet)
-      if (verdict.source.kind === 'unknown') {
-        const message = `it is not known whether ${what} keeps its source: cannot decide ${rule}`
-        return [rule, warning(message, `read the source of such packets: tcpdump -ni ${packet.outputDevice}`)]
-      }
-      const remedy = `start the container engine with --ip-masq=false if the rule belongs to it, else ${deleteCommand(verdict.source.rule)}`
-      return [rule, warning(`${what} is masqueraded by ${rule}: pods receive the host's address`, remedy)]
-    }),
-  )
+  return judgeFirewall(facts, 'no rule changes the source of packets between pods', (ruleset) => {
+    const flows = flowsOfPods(facts)
+    const found = findMasquerading(flows, ruleset).flatMap(({ cause, remedy, flows }) =>
+      onePerCause(flows, () => ['', warning(cause, remedy)]),
+    )
+    const obstacles = firewallObstacles(flows, ruleset).filter(({ severity }) => severity !== 'note')
+    if (obstacles.length === 0) return found
+    const unread = obstacles.filter(({ severity }) => severity === 'unseen')
+    const later = note('the source of packets between pods is checked once they pass: see forward-policy')
+    return [...found, ...(unread.length > 0 ? unread : [later])]
+  })
 }
 
 /** Only with `--ip-masq`: otherwise the operator decides how pods reach other networks. */
@@ -48,12 +44,9 @@ export function podsOutside(facts: Facts): Finding[] {
   const { subnetFile, view } = facts
   const node = view.status?.node
   if (node == null || !subnetFile.readable || !/^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? '')) return []
-  const flows = carriedNetworks(facts).map((carried) =>
-    outsideFlow(
-      localPods(carried, readableLinks(facts)),
-      defaultDevice(facts, carried.family) ?? node.underlayInterface,
-    ),
-  )
+  const flows = carriedNetworks(facts)
+    .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
+    .map((pods) => outsideFlow(pods, defaultDevice(facts, pods.family) ?? node.underlayInterface))
   return judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => [
     // The operator may have closed the outside on purpose.
     ...firewallObstacles(flows, ruleset).map(atMostWarning),
@@ -89,8 +82,10 @@ export function routeLookup(facts: Facts): Finding[] {
   if (flows.length === 0) return []
   const found = routeObstacles(flows, answersOf(facts))
   const rest = view.peers.length - MOST_JUDGED_PEERS
-  if (rest > 0)
-    found.push(unreadable(`routes and firewall for ${rest} more peers: flannelette ping NODE checks any peer`))
+  if (rest > 0 && facts.peerMatrix === null)
+    found.push(
+      note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),
+    )
   return found.length > 0 ? found : [ok('the kernel routes packets from and to peers as the daemon intends')]
 }
 
@@ -124,10 +119,23 @@ function flowsOfPeers({ hostFlows }: Facts, kind: Flow['kind']): Flow[] {
   return hostFlows.readable ? hostFlows.value.flows.filter((flow) => flow.kind === kind) : []
 }
 
-/** Without peers, those of any peer; before a daemon has run, with flannel's defaults. */
+/** Without peers, those of any peer on the link of the underlay. */
 function flowsOfTunnel(facts: Facts): Flow[] {
   const ofPeers = flowsOfPeers(facts, 'tunnel')
   if (ofPeers.length > 0) return ofPeers
+  const addresses = readableLinks(facts).flatMap(({ addr_info = [] }) => addr_info)
+  return flowsOfAnyTunnel(facts).map((flow) => {
+    const own = addresses.find(({ local }) => local === (flow.packet.source ?? flow.packet.destination))
+    const prefix = own && parseIpPrefix(`${own.local}/${own.prefixlen}`)
+    return {
+      ...flow,
+      underlayNetwork: prefix && prefix.length < (own.family === 'inet' ? 32 : 128) ? formatPrefix(prefix) : undefined,
+    }
+  })
+}
+
+/** Before a daemon has run, with flannel's defaults. */
+function flowsOfAnyTunnel(facts: Facts): Flow[] {
   if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
   const underlayInterface = defaultDevice(facts, 'IPv4')
   const addresses = readableLinks(facts).find(({ ifname }) => ifname === underlayInterface)?.addr_info
@@ -149,10 +157,9 @@ function flowsOfPods(facts: Facts): Flow[] {
   const node = facts.view.status?.node
   if (node == null) return podFlows({ family: 'IPv4' }, { device: overlayName(facts), gateway: null })
   return carriedNetworks(facts).flatMap((carried) =>
-    podFlows(localPods(carried, readableLinks(facts)), {
-      device: carried.device || node.underlayInterface,
-      gateway: null,
-    }),
+    podsOfBridges(carried, readableLinks(facts)).flatMap((pods) =>
+      podFlows(pods, { device: carried.device || node.underlayInterface, gateway: null }),
+    ),
   )
 }
 

@@ -32,9 +32,8 @@ function programs({ installed, root }: Facts): Finding[] {
   if (!root) return [unreadable('programs of the daemon: the PATH of this user may lack them; run doctor as root')]
   if (!installed.ip) return [error('the program ip is missing: a daemon cannot start', 'apt-get install iproute2')]
   if (installed.iptables) return [ok('ip and iptables are installed')]
+  if (installed.nft) return [note('iptables is missing: the daemon writes its firewall rules with nft')]
   const remedy = 'apt-get install iptables'
-  if (installed.nft)
-    return [note('iptables is missing: firewall rules need EnableNFTables in the network config', remedy)]
   return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
 }
 

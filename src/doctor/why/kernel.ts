@@ -1,7 +1,6 @@
 // What the kernel of one stack does with a packet: route, firewall, MTU, devices, and delivery to a socket.
 import { run } from '../../host/command.ts'
-import { acceptCommand, deleteCommand } from '../../host/firewall/verdict/remedy.ts'
-import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict, routingMark } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
@@ -15,6 +14,7 @@ import {
   type RouteDecision,
 } from '../../host/routes/route-lookup.ts'
 import { type Course, forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './course.ts'
+import { firewallAdvice } from './firewall-advice.ts'
 import { missingLease } from './leases.ts'
 import { linkNamed, linkWithAddress, type Stack, sysctlOf } from './stack.ts'
 
@@ -135,16 +135,7 @@ export function passFirewall(course: Course, stack: Stack, packet: DescribedPack
   if (verdict.kind === 'redirected') {
     return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
   }
-  return record.stop(`${what} is dropped by ${rule}`, { remedy: firewallRemedy(stack, packet, verdict.rule) })
-}
-
-function firewallRemedy({ view, ruleset }: Stack, packet: DescribedPacket, rule: RuleName): string {
-  const node = view?.status?.node
-  const network = packet.family === 'IPv4' ? node?.network : node?.ipv6Network
-  const isOfTunnel = packet.protocol === 'udp' && packet.destinationPort === node?.port
-  const isOfNode = packet.direction === 'forward' ? network != null : isOfTunnel
-  if (isOfNode) return acceptCommand({ packet, network: network ?? undefined }, rule, ruleset)
-  return rule.position === null ? `add a rule to ${rule.chain} that accepts the packet` : deleteCommand(rule)
+  return record.stop(`${what} is dropped by ${rule}`, firewallAdvice(stack, packet, verdict.rule))
 }
 
 /** Returns the packet, or its largest fragment. IPv6 routers never fragment (RFC 8200 §5). */

@@ -54,6 +54,11 @@ export interface SyncResult {
   readonly failures: readonly ProgramFailure[]
 }
 
+/** Returns the mode of the network config, or `nftables` on a host that has nft and no iptables. */
+export function usableMode(configured: FirewallMode): FirewallMode {
+  return !isInstalled('iptables') && isInstalled('nft') ? 'nftables' : configured
+}
+
 export class FirewallRules {
   readonly #options: FirewallOptions
   readonly #where: InNamespace

@@ -1,10 +1,10 @@
 // Problems of a host that make the rules of a node ineffective: a missing kernel module, and chains of other programs
 // that drop packets.
 import { existsSync } from 'node:fs'
+import type { Flow } from '../flows.ts'
+import { findObstacles } from './remedy/obstacles.ts'
 import type { Family } from './rules.ts'
-import { acceptCommand, type WantedPackets } from './verdict/remedy.ts'
-import { describeRule, type HostRuleset } from './verdict/ruleset.ts'
-import { firewallVerdict } from './verdict/verdict.ts'
+import type { HostRuleset } from './verdict/ruleset.ts'
 
 const BRIDGE_SETTINGS: Readonly<Record<Family, string>> = {
   ip: 'bridge-nf-call-iptables',
@@ -30,13 +30,9 @@ export function bridgeNetfilterProblem(
   }
 }
 
-/** Returns a warning for each rule or policy that drops one of the flows. */
-export function droppingRules(flows: readonly WantedPackets[], ruleset: HostRuleset): string[] {
-  const warnings = flows.flatMap((flow) => {
-    const verdict = firewallVerdict(ruleset, flow.packet)
-    if (verdict.kind !== 'dropped') return []
-    const remedy = acceptCommand(flow, verdict.rule, ruleset)
-    return [`${describeRule(verdict.rule)} drops forwarded packets of pods; accept them: ${remedy}`]
-  })
-  return [...new Set(warnings)]
+/** Returns a warning for each base chain that drops flows, unless it does so on purpose. */
+export function droppingRules(flows: readonly Flow[], ruleset: HostRuleset): string[] {
+  return findObstacles(flows, ruleset)
+    .filter(({ kind }) => kind === 'fault')
+    .map(({ cause, command, advice }) => `${cause}; ${command === null ? advice : `accept these packets: ${command}`}`)
 }

@@ -1,7 +1,7 @@
 // Reads and writes rules with iptables or ip6tables, of either variant: reads by `-S`, writes by iptables-restore,
 // which changes a table in one step and keeps all chains that are not in its input. It waits for the lock that all
 // users of these programs share.
-import { attempt, commandFailure, type InNamespace, run } from '../command.ts'
+import { attempt, type InNamespace } from '../command.ts'
 import {
   type Chain,
   type ChainListing,
@@ -14,6 +14,7 @@ import {
   printedForm,
   type Repair,
 } from './iptables-text.ts'
+import { programFailure, runProgram } from './program-failure.ts'
 import type { Family, Firewall, FirewallCommand, FirewallSettings, RuleSet, RuleSetName } from './rules.ts'
 
 /** Seconds to wait for the lock of another program that changes rules. */
@@ -26,14 +27,26 @@ export interface IptablesVersion {
   readonly variant: 'nft' | 'legacy'
   /** True if the program has `--random-fully` (1.6.2). */
   readonly randomFully: boolean
+  /** Options by which the program waits for the lock: `-w` since 1.4.20, with seconds since 1.6.0. */
+  readonly wait: readonly string[]
+  /** Options by which iptables-restore waits for the lock, which it takes since 1.6.2. */
+  readonly restoreWait: readonly string[]
 }
+
+const WAIT = ['-w', String(LOCK_WAIT_S)]
+const RESTORE_WAIT = [`--wait=${LOCK_WAIT_S}`]
 
 /** Parses the line of `iptables -V`: `iptables v1.8.9 (nf_tables)`. `null` for any other line. */
 export function parseIptablesVersion(line: string): IptablesVersion | null {
   const [, major, minor, patch = '0', variant] = /v(\d+)\.(\d+)(?:\.(\d+))?[^(]*(?:\((\w+)\))?/.exec(line) ?? []
   if (major === undefined || minor === undefined) return null
   const number = Number(major) * 1e6 + Number(minor) * 1e3 + Number(patch)
-  return { variant: variant === 'nf_tables' ? 'nft' : 'legacy', randomFully: number >= 1_006_002 }
+  return {
+    variant: variant === 'nf_tables' ? 'nft' : 'legacy',
+    randomFully: number >= 1_006_002,
+    wait: number >= 1_006_000 ? WAIT : number >= 1_004_020 ? ['-w'] : [],
+    restoreWait: number >= 1_006_002 ? RESTORE_WAIT : [],
+  }
 }
 
 export interface IptablesOptions extends FirewallSettings {
@@ -67,7 +80,7 @@ export class Iptables implements Firewall {
     const found = new Set([1])
     for (const table of ['nat', 'filter']) {
       if (!(await this.#mayList(table))) continue
-      const { stdout } = await attempt([this.program, '-w', String(LOCK_WAIT_S), '-t', table, '-S'], this.#where)
+      const { stdout } = await attempt(await this.#listCommand(table), this.#where)
       for (const instance of instancesInListing(stdout)) found.add(instance)
     }
     return [...found]
@@ -83,8 +96,8 @@ export class Iptables implements Firewall {
     const texts = new Map(wanted.map((set) => [set.name, chainText(set, randomFully, this.#chains)]))
     const repairs = await this.#repairs(this.#areUnwantedRemoved ? [...texts.keys()] : RULE_SETS, texts)
     if (repairs.length > 0) {
-      const { argv, input } = this.#command(repairs)
-      await run(argv, { ...this.#where, input })
+      const { argv, input } = await this.#command(repairs)
+      await runProgram(argv, { ...this.#where, input })
     }
     this.#areUnwantedRemoved = true
     await this.#notePrintedForms(repairs)
@@ -94,11 +107,11 @@ export class Iptables implements Firewall {
   /** Returns the commands that remove all rules of the instance; empty when there are none. Changes nothing. */
   async removal(): Promise<readonly FirewallCommand[]> {
     const repairs = await this.#repairs(RULE_SETS, new Map())
-    return repairs.length === 0 ? [] : [this.#command(repairs)]
+    return repairs.length === 0 ? [] : [await this.#command(repairs)]
   }
 
   async #identify(): Promise<IptablesVersion | null> {
-    this.#version ??= parseIptablesVersion(await run([this.program, '-V'], this.#where))
+    this.#version ??= parseIptablesVersion(await runProgram([this.program, '-V'], this.#where))
     return this.#version
   }
 
@@ -130,9 +143,14 @@ export class Iptables implements Firewall {
     return names.stdout.split('\n').includes(table)
   }
 
-  #command(repairs: readonly ChainRepair[]): Required<FirewallCommand> {
+  async #listCommand(table: string): Promise<string[]> {
+    return [this.program, ...((await this.#identify())?.wait ?? WAIT), '-t', table, '-S']
+  }
+
+  async #command(repairs: readonly ChainRepair[]): Promise<Required<FirewallCommand>> {
+    const wait = (await this.#identify())?.restoreWait ?? RESTORE_WAIT
     const tables = repairs.map(({ chain, lines }) => `*${chain.table}\n${lines.join('\n')}\nCOMMIT\n`)
-    return { argv: [`${this.program}-restore`, '--noflush', `--wait=${LOCK_WAIT_S}`], input: tables.join('') }
+    return { argv: [`${this.program}-restore`, '--noflush', ...wait], input: tables.join('') }
   }
 
   async #list({ table, hook, name }: Chain): Promise<ChainListing> {
@@ -141,10 +159,10 @@ export class Iptables implements Firewall {
 
   /** Returns the rules of a chain, `null` when there is no such chain. */
   async #rulesOf(table: string, chain: string): Promise<readonly string[] | null> {
-    const argv = [this.program, '-w', String(LOCK_WAIT_S), '-t', table, '-S', chain]
+    const argv = [...(await this.#listCommand(table)), chain]
     const result = await attempt(argv, this.#where)
     if (result.exitCode === NO_CHAIN) return null
-    if (result.exitCode !== 0) throw commandFailure(argv, result, this.#where.namespace)
+    if (result.exitCode !== 0) throw programFailure(argv, result, this.#where.namespace)
     return result.stdout.split('\n').filter((line) => line.startsWith('-A '))
   }
 }

@@ -1,5 +1,6 @@
 // Reads and writes rules with nft: one table of this daemon for each family, replaced as a whole in one transaction.
-import { attempt, commandFailure, type InNamespace, run } from '../command.ts'
+import { attempt, type InNamespace } from '../command.ts'
+import { programFailure, runProgram } from './program-failure.ts'
 import {
   type AddressMatch,
   type Family,
@@ -17,7 +18,7 @@ import {
  * @throws FlanneletteError `host-command` with nft's first error line
  */
 export async function loadRuleset(ruleset: string, where: InNamespace = {}): Promise<void> {
-  await run(['nft', '-f', '-'], { ...where, input: ruleset })
+  await runProgram(['nft', '-f', '-'], { ...where, input: ruleset })
 }
 
 /**
@@ -42,7 +43,7 @@ export async function tableRemovals(
   where: InNamespace,
   isRemoved: (instance: number) => boolean,
 ): Promise<FirewallCommand[]> {
-  const listing = await run(['nft', 'list', 'tables'], where)
+  const listing = await runProgram(['nft', 'list', 'tables'], where)
   return [...listing.matchAll(/^table (?:ip flannel-ipv4|ip6 flannel-ipv6)(?:-([2-9]|[1-9]\d+))?$/gm)]
     .filter(([, instance]) => isRemoved(Number(instance ?? 1)))
     .map(([table]) => ({ argv: ['nft', 'delete', ...table.split(' ')] }))
@@ -52,25 +53,40 @@ const CHAINS = {
   masquerade: {
     name: 'postrtg',
     hook: 'type nat hook postrouting priority srcnat; policy accept;',
+    numericHook: 'type nat hook postrouting priority 100; policy accept;',
     comment: 'chain to manage traffic masquerading by flannel',
   },
   forward: {
     name: 'forward',
     hook: 'type filter hook forward priority filter; policy accept;',
+    numericHook: 'type filter hook forward priority 0; policy accept;',
     comment: 'chain to accept flannel traffic',
   },
 } as const
 
+/** What this host's nft and kernel accept. */
+interface Dialect {
+  /** False before nft 0.9.7, which has no comments on tables and chains; the oldest versions have no named priorities. */
+  readonly isCurrent: boolean
+  readonly randomFully: boolean
+}
+
 /** Returns the lines of a family's table between its braces, in the order and spelling of `nft list` (nft(8)). */
-function tableBody(family: Family, table: string, sets: readonly RuleSet[], randomFully: boolean): string {
+function tableBody(
+  family: Family,
+  table: string,
+  sets: readonly RuleSet[],
+  { isCurrent, randomFully }: Dialect,
+): string {
   const chains = sets
     .filter((set) => set.family === family)
     .map(({ name, rules }) => {
-      const { name: chain, hook, comment } = CHAINS[name]
-      const lines = [`comment "${comment}"`, hook, ...rules.map((rule) => ruleText(family, rule, randomFully))]
+      const { name: chain, hook, numericHook, comment } = CHAINS[name]
+      const head = isCurrent ? [`comment "${comment}"`, hook] : [numericHook]
+      const lines = [...head, ...rules.map((rule) => ruleText(family, rule, randomFully))]
       return `\tchain ${chain} {\n${lines.map((line) => `\t\t${line}\n`).join('')}\t}`
     })
-  return [`\tcomment "rules for ${table}"`, ...chains].join('\n\n')
+  return (isCurrent ? [`\tcomment "rules for ${table}"`, ...chains] : chains).join('\n\n') || '\t'
 }
 
 function ruleText(family: Family, { marked, source, destination, verdict }: Rule, randomFully: boolean): string {
@@ -91,7 +107,7 @@ export class Nftables implements Firewall {
   readonly #where: InNamespace
   /** nft's listing of a table right after it was written: it may differ from the loaded text. */
   readonly #listed = new Map<Family, string>()
-  #randomFully: boolean | null = null
+  #dialect: Dialect | null = null
 
   constructor(options: FirewallSettings, where: InNamespace = {}) {
     this.#options = options
@@ -99,13 +115,16 @@ export class Nftables implements Firewall {
   }
 
   async sync(wanted: readonly RuleSet[]): Promise<readonly string[]> {
-    this.#randomFully ??= this.#options.randomFully === true && (await this.#knowsFullyRandom())
+    this.#dialect ??= {
+      isCurrent: !/ v0\.([0-8]\b|9(\.[0-6]\b|(?!\.)))/.test(await runProgram(['nft', '--version'], this.#where)),
+      randomFully: this.#options.randomFully === true && (await this.#knowsFullyRandom()),
+    }
     const faults: string[] = []
     const texts: string[] = []
     const families = kernelFamilies()
     for (const family of families) {
       const table = tableName(family, this.#options.instance)
-      const body = tableBody(family, table, wanted, this.#randomFully)
+      const body = tableBody(family, table, wanted, this.#dialect)
       const present = await this.#list(family)
       const right = this.#listed.get(family) ?? normalized(`table ${family} ${table} {\n${body}\n}`)
       if (present === right) continue
@@ -127,12 +146,12 @@ export class Nftables implements Firewall {
     const result = await attempt(argv, this.#where)
     if (result.exitCode === 0) return normalized(result.stdout)
     if (/No such file or directory/.test(result.stderr)) return null
-    throw commandFailure(argv, result, this.#where.namespace)
+    throw programFailure(argv, result, this.#where.namespace)
   }
 
   /** Tried with `--check`, which loads nothing. */
   async #knowsFullyRandom(): Promise<boolean> {
-    const chain = `chain masqueradeTest { ${CHAINS.masquerade.hook} masquerade fully-random; }`
+    const chain = `chain masqueradeTest { ${CHAINS.masquerade.numericHook} masquerade fully-random; }`
     const input = `table ip ${tableName('ip', this.#options.instance)} { ${chain}; }\n`
     return (await attempt(['nft', '--check', '-f', '-'], { ...this.#where, input })).exitCode === 0
   }

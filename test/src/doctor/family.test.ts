@@ -104,6 +104,8 @@ test('a fault of IPv6 is reported for IPv6 only', () => {
     examine(facts).flatMap(({ severity, remedy }) => (severity === 'error' || severity === 'warning' ? [remedy] : []))
   expect(bad(withIpv6(OFF))).toEqual([expect.stringContaining('net.ipv6.conf.all.forwarding=1')])
   expect(bad(withIpv6(ip6tables(':FORWARD DROP')))).toEqual([
-    'ip6tables -I FORWARD -s fd00:10:244::/48 -j ACCEPT; ip6tables -I FORWARD -d fd00:10:244::/48 -j ACCEPT',
+    ['-i cni0 -o flannel-v6.1', '-i flannel-v6.1 -o cni0']
+      .map((devices) => `ip6tables -A FORWARD ${devices} -s fd00:10:244::/48 -d fd00:10:244::/48 -j ACCEPT`)
+      .join('; '),
   ])
 })

@@ -18,6 +18,9 @@ export const ADDRESSES = {
 
 type Device = keyof typeof ADDRESSES.IPv4
 
+/** The links of a host, in the form of {@link ADDRESSES}. */
+export type Links = Readonly<Record<IpFamily, Readonly<Record<string, string>>>>
+
 /** The devices of arrival and departure. */
 export const COURSES = {
   'from a peer': ['eth0', undefined],
@@ -64,6 +67,8 @@ const recvfrom = libc.func('long recvfrom(int, void *, size_t, int, void *, void
 
 /** SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC */
 const RAW = 0x80803
+/** The sender writes the IP header (raw(7)). */
+const IPPROTO_RAW = 255
 /** A SYN with its IPv4 header. ICMP errors, which end with the packet that they quote, are longer. */
 const LONGEST_BYTES = 48
 /** Protocol numbers, and the place of the address in a sockaddr (ip(7), ipv6(7)). */
@@ -83,14 +88,21 @@ export class FirewallHost {
   readonly #arrived = new Map<string, Buffer>()
   #loaded: readonly RuleFile[] = []
   #serial = 0
+  readonly #links: Links
+
+  private constructor(links: Links) {
+    this.#links = links
+  }
 
   /** Builds the host, and moves this thread and the programs that it starts into it until the test ends. */
-  static async enter(): Promise<FirewallHost> {
-    const host = new FirewallHost()
-    for (const device of [undefined, ...Object.keys(ADDRESSES.IPv4)]) host.#namespaces.set(device, ownNamespace())
+  static async enter(links: Links = ADDRESSES): Promise<FirewallHost> {
+    const host = new FirewallHost(links)
+    for (const device of [undefined, ...Object.keys(links.IPv4)]) host.#namespaces.set(device, ownNamespace())
     onTestFinished(enterNetwork(host.#namespaces.get(undefined)!))
-    for (const [device, namespace] of host.#namespaces) if (device) await connect(device as Device, namespace)
+    for (const [device, namespace] of host.#namespaces) if (device) await connect(device, namespace, links)
     await host.load([])
+    for (const device of ['all', ...Object.keys(links.IPv4)])
+      writeFileSync(`/proc/sys/net/ipv4/conf/${device}/rp_filter`, '0')
     writeFileSync('/proc/sys/net/ipv4/ip_forward', '1')
     writeFileSync('/proc/sys/net/ipv6/conf/all/forwarding', '1')
     writeFileSync('/proc/sys/net/netfilter/nf_conntrack_udp_timeout', '3600')
@@ -107,17 +119,20 @@ export class FirewallHost {
     for (const { program, text } of files) if (program !== 'nft') await run([`${program}-restore`], { input: text })
   }
 
-  /** Sends a packet, whose source port must be new. The returned function reports its fate so far. */
+  /** Sends a packet, whose source port must be new; a neighbour may use any source address. The returned function reports its fate so far. */
   send(packet: DescribedPacket): () => Fate {
     const { domain, addressAt } = KERNEL[packet.family]
     const serial = String(++this.#serial).padStart(8, '0')
     const receiver = this.#socket(packet.outputDevice, packet)
     this.#receive(receiver)
-    const bytes = transportBytes(packet, serial)
+    const { family, inputDevice, source } = packet
+    const isForged = inputDevice !== undefined && source !== `${this.#links[family][inputDevice]}2`
+    const transport = transportBytes(packet, serial)
+    const bytes = isForged ? Buffer.concat([ipHeader(packet, transport.length), transport]) : transport
     const name = Buffer.alloc(28)
     name.writeUInt16LE(domain)
     bytesOf(packet.destination!).copy(name, addressAt)
-    sendto(this.#socket(packet.inputDevice, packet), bytes, bytes.length, 0, name, name.length)
+    sendto(this.#socket(inputDevice, packet, isForged), bytes, bytes.length, 0, name, name.length)
     return () => {
       this.#receive(receiver)
       const from = this.#arrived.get(`${receiver} ${serial}`)
@@ -137,12 +152,11 @@ export class FirewallHost {
     }
   }
 
-  #socket(device: string | undefined, { family, protocol }: DescribedPacket): number {
-    const key = `${device} ${family} ${protocol}`
+  #socket(device: string | undefined, { family, protocol }: DescribedPacket, writesHeader = false): number {
+    const number = writesHeader ? IPPROTO_RAW : KERNEL[family][protocol]
+    const key = `${device} ${family} ${number}`
     if (!this.#sockets.has(key)) {
-      const fd = inNetwork(this.#namespaces.get(device)!, () =>
-        socket(KERNEL[family].domain, RAW, KERNEL[family][protocol]),
-      )
+      const fd = inNetwork(this.#namespaces.get(device)!, () => socket(KERNEL[family].domain, RAW, number))
       closeAtEnd(fd)
       this.#sockets.set(key, fd)
     }
@@ -153,11 +167,11 @@ export class FirewallHost {
 const POLICIES = '*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n:OUTPUT ACCEPT [0:0]\nCOMMIT\n'
 
 /** Both ends have one MAC and no neighbour discovery, which rules would drop. */
-async function connect(device: Device, namespace: string): Promise<void> {
+async function connect(device: string, namespace: string, links: Links): Promise<void> {
   const setUp = (end: number) => [
     `link set ${device} address 02:00:00:00:00:01 arp off up`,
-    `address add ${ADDRESSES.IPv4[device]}${end}/24 dev ${device}`,
-    `address add ${ADDRESSES.IPv6[device]}${end}/64 dev ${device} nodad`,
+    `address add ${links.IPv4[device]}${end}/24 dev ${device}`,
+    `address add ${links.IPv6[device]}${end}/64 dev ${device} nodad`,
   ]
   await batch('ip', [`link add ${device} type veth peer name ${device} netns ${namespace}`, ...setUp(1)])
   await batch('ip', [...setUp(2), `route add 0.0.0.0/0 dev ${device}`, `route add ::/0 dev ${device}`], { namespace })
@@ -166,6 +180,14 @@ async function connect(device: Device, namespace: string): Promise<void> {
 function bytesOf(address: string): Buffer {
   const hex = parseIpv4(address)?.toString(16).padStart(8, '0') ?? parseIpv6(address)!.toString(16).padStart(32, '0')
   return Buffer.from(hex, 'hex')
+}
+
+/** The kernel fills in the length and the checksum of an IPv4 header. */
+function ipHeader({ family, protocol, source, destination }: DescribedPacket, payloadBytes: number): Buffer {
+  const number = KERNEL[family][protocol]
+  const start =
+    family === 'IPv4' ? [0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, number, 0, 0] : [0x60, 0, 0, 0, 0, payloadBytes, number, 64]
+  return Buffer.concat([Buffer.from(start), bytesOf(source!), bytesOf(destination!)])
 }
 
 /** Returns a datagram, a SYN or an echo request with a correct checksum, which connection tracking verifies. */

@@ -63,6 +63,12 @@ const NFT = {
   ],
 }
 
+/** The undecidable matches that give the same result for the same packet at any time. */
+const REPEATABLE = {
+  iptables: '-m [length --length 0:60|u32 --u32 0&0xff=0:50]',
+  nft: '[meta length < 60|@nh,64,8 64]',
+}
+
 /** A chain jumps only to later ones. */
 const USER_CHAINS = ['one', 'two', 'three', 'four']
 
@@ -70,11 +76,16 @@ export class RandomRules {
   readonly #random: () => number
   readonly #family: IpFamily
   readonly #values: Readonly<Record<string, readonly string[]>>
+  readonly #isRepeatable: boolean
   /** Number of undecidable matches written so far. */
   undecidable = 0
 
-  /** @param random numbers in [0, 1) */
-  constructor(random: () => number, family: IpFamily) {
+  /**
+   * @param random numbers in [0, 1)
+   * @param isRepeatable true for rules that depend on neither chance nor time
+   */
+  constructor(random: () => number, family: IpFamily, isRepeatable = false) {
+    this.#isRepeatable = isRepeatable
     this.#random = random
     this.#family = family
     const networks = Object.values(ADDRESSES[family])
@@ -114,7 +125,8 @@ export class RandomRules {
     const rules = [...hooks, ...USER_CHAINS].flatMap((chain) => {
       const isRefused = (match: string) =>
         (match.includes(']-i ') && /OUTPUT|POST/.test(chain)) || (match.includes(']-o ') && /INPUT|PRE/.test(chain))
-      const grammar = { ...IPTABLES, matches: IPTABLES.matches.filter((match) => !isRefused(match)) }
+      const undecidable = this.#isRepeatable ? REPEATABLE.iptables : IPTABLES.undecidable
+      const grammar = { ...IPTABLES, undecidable, matches: IPTABLES.matches.filter((match) => !isRefused(match)) }
       return this.#rules(chain, grammar, targets, '-[j|j|g]').map((rule) => `-A ${chain} ${rule}`)
     })
     return [`*${table}`, ...heads.map((head) => `${head} [0:0]`), ...rules, 'COMMIT\n'].join('\n')
@@ -124,7 +136,8 @@ export class RandomRules {
     const { type, hooks, priority, targets } = this.#pick(NFT.tables)
     const isIngress = hooks[0]!.startsWith('ingress')
     const rulesOf = (chain: string) => {
-      const rules = this.#rules(chain, NFT, targets, '[jump|jump|goto]')
+      const grammar = this.#isRepeatable ? { ...NFT, undecidable: REPEATABLE.nft } : NFT
+      const rules = this.#rules(chain, grammar, targets, '[jump|jump|goto]')
       return rules.filter((rule) => !isIngress || !/\b(ct|fib) /.test(rule)).join('\n')
     }
     const chains = hooks.map((hook, index) => {

@@ -1,5 +1,6 @@
 // The tables, chains and sets of nf_tables. nft lists all of them, those of iptables-nft included, but not the options of
 // iptables' extensions: these rules are taken from iptables-save.
+import { parseToolJson } from '../../command.ts'
 import type { IpFamily } from '../../packet.ts'
 import { parseIptablesRule } from './iptables-rule.ts'
 import type { SavedChain } from './iptables-save.ts'
@@ -50,7 +51,7 @@ const FAMILIES: Readonly<Record<string, readonly IpFamily[]>> = { ip: ['IPv4'], 
  * @throws SyntaxError
  */
 export function nftChains({ json, text }: NftListing, saved: readonly SavedChain[] = []): BaseChain[] {
-  const { nftables: items } = JSON.parse(json) as { nftables: readonly NftItem[] }
+  const { nftables: items } = parseToolJson<{ nftables: readonly NftItem[] }>(json)
   const texts = readText(text)
   const ofIptables = new Map(
     saved.map((one) => [`${one.family === 'IPv4' ? 'ip' : 'ip6'} ${one.name.table} ${one.name.chain}`, one]),

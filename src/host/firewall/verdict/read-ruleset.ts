@@ -1,22 +1,25 @@
 // Reads all firewall rules of a host: nf_tables and the legacy tables of both families, which the kernel applies side by
 // side whichever variant `iptables` is. Reading creates no table.
 import { existsSync, readFileSync } from 'node:fs'
-import { attempt, commandFailure, type InNamespace, run } from '../../command.ts'
+import { inOneLine } from '../../../base/errors.ts'
+import { attempt, type InNamespace, run } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
 import type { IpFamily } from '../../packet.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
+import { programFailure, runProgram } from '../program-failure.ts'
 import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
 import { nftChains } from './nft-listing.ts'
 import type { BaseChain, HostRuleset } from './ruleset.ts'
 
 const FAMILIES = ['IPv4', 'IPv6'] as const
 const PREFIXES = { IPv4: 'ip', IPv6: 'ip6' } as const
+const LIST_AS_JSON = ['nft', '--json', 'list', 'ruleset']
 
 /** Never rejects: what cannot be read is listed in `unread`. */
 export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset> {
   const unread: HostRuleset['unread'][number][] = []
   const failed = (error: Error, families: readonly IpFamily[] = FAMILIES) => {
-    unread.push(...families.map((family) => ({ family, why: error.message })))
+    unread.push(...families.map((family) => ({ family, why: inOneLine(error) })))
     return []
   }
   const lists = await Promise.all([
@@ -36,19 +39,29 @@ export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset>
 }
 
 async function readNfTables(where: InNamespace): Promise<BaseChain[]> {
-  const argv = ['nft', '--handle', '--stateless', '--terse', 'list', 'ruleset']
-  const result = await attempt(argv, where)
+  let argv = ['nft', '--handle', '--stateless', '--terse', 'list', 'ruleset']
+  let result = await attempt(argv, where)
+  // An old nft lacks this option, which only leaves out the elements of sets.
+  if (/unrecognized option .--terse/.test(result.stderr)) {
+    argv = argv.filter((word) => word !== '--terse')
+    result = await attempt(argv, where)
+  }
   if (/Protocol not supported/.test(result.stderr)) return [] // a kernel without nf_tables
-  if (result.exitCode !== 0) throw commandFailure(argv, result)
+  // nft exits with 0 after it has left out an expression that it does not know.
+  if (result.exitCode !== 0 || /\bError: /.test(result.stderr)) throw programFailure(argv, result)
   const text = result.stdout
   if (!text.includes(' hook ')) return []
   const hasIptables = (family: IpFamily) =>
     new RegExp(`^table ${PREFIXES[family]} (filter|nat|mangle|raw|security) `, 'm').test(text)
   const [json, saved] = await Promise.all([
-    run(['nft', '--json', 'list', 'ruleset'], where),
+    runProgram(LIST_AS_JSON, where),
     saveNfTables(FAMILIES.filter(hasIptables), where),
   ])
-  return nftChains({ json, text }, saved.flat())
+  try {
+    return nftChains({ json, text }, saved.flat())
+  } catch {
+    throw programFailure(LIST_AS_JSON, { exitCode: 0, stdout: json, stderr: 'its output is not a complete ruleset' })
+  }
 }
 
 /** Without iptables-save, nft still lists these rules, and their extensions are unknown matches. */
@@ -60,12 +73,16 @@ async function readLegacy(family: IpFamily, where: InNamespace): Promise<BaseCha
   const names = `/proc/thread-self/net/${PREFIXES[family]}_tables_names`
   if (!existsSync(names)) return []
   const tables = where.namespace === undefined ? readFileSync(names, 'latin1') : await run(['cat', names], where)
-  return tables === '' ? [] : iptablesChains(await save(family, 'legacy', where))
+  if (tables === '') return []
+  const saved = await save(family, 'legacy', where)
+  if (saved.length > 0) return iptablesChains(saved)
+  const stderr = 'it lists no table, although the kernel has legacy tables'
+  throw programFailure([`${PREFIXES[family]}tables-legacy-save`], { exitCode: 0, stdout: '', stderr })
 }
 
 /** Runs `iptables-save` if that is the wanted variant, else `iptables-nft-save` or `iptables-legacy-save`. */
 async function save(family: IpFamily, variant: IptablesVersion['variant'], where: InNamespace): Promise<SavedChain[]> {
   const plain = new Iptables(PREFIXES[family], {})
   const program = (await plain.variant().catch(() => null)) === variant ? plain.program : `${plain.program}-${variant}`
-  return parseIptablesSave(await run([`${program}-save`], where), program, family)
+  return parseIptablesSave(await runProgram([`${program}-save`], where), program, family)
 }

@@ -8,7 +8,7 @@ export interface HostRuleset {
   readonly chains: readonly BaseChain[]
   /** Names of the bridges whose packets also pass chains of the bridge family. */
   readonly bridges: readonly string[]
-  /** Families with rules that could not be read, each with the reason as a clause. */
+  /** Families with rules that could not be read, each with the reason and its remedy. */
   readonly unread: readonly { readonly family: IpFamily; readonly why: string }[]
 }
 

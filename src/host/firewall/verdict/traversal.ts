@@ -1,7 +1,7 @@
 // Runs a packet through a chain, rule by rule, with jumps of any depth. Where a statement has several possible effects,
 // the packet takes all of them as separate branches; branches in the same state merge again.
 import { CT_STATUS, type PacketFields } from './fields.ts'
-import type { BaseChain, Effect, ParsedRule, RuleName } from './ruleset.ts'
+import type { BaseChain, ChainName, Effect, ParsedRule, RuleName } from './ruleset.ts'
 
 /** One possible course of the packet. */
 export interface Branch {
@@ -14,6 +14,21 @@ export interface Branch {
   readonly translatedBy: RuleName | null
   /** The undecided rules on which this course depends, in order. */
   readonly choices: readonly Choice[]
+  /** The last rule of a base chain that the packet has entered. */
+  readonly place: Place | null
+  /** The place from which the packet reached `translatedBy`. */
+  readonly translatedAt: Place | null
+  /** Rules that are passed over, to find what else stops the packet. */
+  readonly skipped: ReadonlySet<RuleName>
+}
+
+/** A rule of a base chain, or its policy. */
+export interface Place {
+  readonly chain: ChainName
+  /** From 0; the number of rules for the policy. */
+  readonly index: number
+  /** Number of places that the packet has passed before. */
+  readonly depth: number
 }
 
 /** One of the possible effects of a rule; compared by identity. */
@@ -31,9 +46,15 @@ export function mergeBranches(branches: readonly Branch[], keyOf = branchState):
   for (const branch of branches) {
     const key = keyOf(branch)
     const first = merged.get(key) ?? branch
-    merged.set(key, { ...first, choices: first.choices.filter((choice) => branch.choices.includes(choice)) })
+    const kept = branch.at === 'drop' ? furthest([first, branch]) : first
+    merged.set(key, { ...kept, choices: first.choices.filter((choice) => branch.choices.includes(choice)) })
   }
   return [...merged.values()]
+}
+
+/** Returns the branch that ends last. Of several rules that may drop a packet, the last one drops what the others spare. */
+export function furthest(branches: readonly Branch[]): Branch {
+  return branches.reduce((last, branch) => ((branch.place?.depth ?? 0) >= (last.place?.depth ?? 0) ? branch : last))
 }
 
 /** Returns a text that is equal for branches that later rules cannot distinguish. */
@@ -52,7 +73,7 @@ export function runChain(
   { name, rules, policy }: Pick<BaseChain, 'name' | 'rules' | 'policy'>,
   start: Branch,
 ): Branch[] {
-  return runRules(rules, start).map((branch) => {
+  return runRules(rules, start, name).map((branch) => {
     if (branch.at === 'return' && policy === 'drop') {
       return { ...branch, at: 'drop', decidedBy: { ...name, position: null, text: 'policy drop' } }
     }
@@ -60,16 +81,22 @@ export function runChain(
   })
 }
 
-/** The kernel refuses rules with loops, so the recursion ends. */
-function runRules(rules: readonly ParsedRule[], start: Branch): readonly Branch[] {
+/**
+ * The kernel refuses rules with loops, so the recursion ends.
+ * @param base the chain of the rules, if it is a base chain
+ */
+function runRules(rules: readonly ParsedRule[], start: Branch, base?: ChainName): readonly Branch[] {
+  const placed = (branch: Branch, index: number): Branch =>
+    base === undefined ? branch : { ...branch, place: { chain: base, index, depth: (branch.place?.depth ?? 0) + 1 } }
   let branches: readonly Branch[] = [start]
-  for (const rule of rules) {
+  for (const [index, rule] of rules.entries()) {
     // Most rules of a large chain end at their first match.
     if (branches.every((branch) => branch.at !== 'next' || endsAtOnce(rule, branch))) continue
-    branches = advance(branches, (branch) => runRule(rule, branch))
-    if (branches.length > MOST_BRANCHES) return [{ ...start, at: 'unknown', decidedBy: rule.name }]
+    if (start.skipped.has(rule.name)) continue
+    branches = advance(branches, (branch) => runRule(rule, placed(branch, index)))
+    if (branches.length > MOST_BRANCHES) return [{ ...placed(start, index), at: 'unknown', decidedBy: rule.name }]
   }
-  return moved(branches, 'next', 'return')
+  return branches.map((branch) => (branch.at === 'next' ? { ...placed(branch, rules.length), at: 'return' } : branch))
 }
 
 function endsAtOnce({ statements: [first] }: ParsedRule, { fields }: Branch): boolean {
@@ -106,7 +133,8 @@ function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[
       return runRules(effect.rules, branch)
     case 'snat': {
       const changed = { source: undefined, sourcePort: undefined, sourceType: undefined, ctStatus: CT_STATUS.snat }
-      return [{ ...branch, at: 'accept', fields: { ...branch.fields, ...changed }, translatedBy: rule }]
+      const fields = { ...branch.fields, ...changed }
+      return [{ ...branch, at: 'accept', fields, translatedBy: rule, translatedAt: branch.place }]
     }
     default:
       return [{ ...branch, at: effect.kind, decidedBy: rule }]

@@ -4,7 +4,16 @@ import type { DescribedPacket } from '../../packet.ts'
 import { CT_STATES, fieldsOf, type PacketFields } from './fields.ts'
 import { natPriority } from './iptables-save.ts'
 import type { BaseChain, ChainName, HostRuleset, RuleName } from './ruleset.ts'
-import { advance, type Branch, branchState, choose, mergeBranches, runChain } from './traversal.ts'
+import {
+  advance,
+  type Branch,
+  branchState,
+  choose,
+  furthest,
+  mergeBranches,
+  type Place,
+  runChain,
+} from './traversal.ts'
 
 export type FirewallVerdict =
   /** `rule`: the last one that accepted the packet; `null` if only policies did. */
@@ -24,6 +33,36 @@ export function firewallVerdict(ruleset: HostRuleset, packet: DescribedPacket): 
   return verdictOf(runHooks(HOOKS[packet.direction], ruleset, packet), ruleset, packet)
 }
 
+/** A rule or a policy that acts on a packet. */
+export interface Action {
+  readonly rule: RuleName
+  /** The rule of a base chain that leads to it; `null` if that is not known. */
+  readonly place: Place | null
+}
+
+export interface Judgement {
+  readonly verdict: FirewallVerdict
+  /** What stops the packet, or may stop it; `null` if nothing does. */
+  readonly stop: Action | null
+  /** What changes its source, or may change it; `null` if nothing does. */
+  readonly translation: Action | null
+}
+
+/** Returns the verdict with the places at which it can be changed. The packet passes over the `skipped` rules. */
+export function judgePacket(ruleset: HostRuleset, packet: DescribedPacket, skipped = NO_RULES): Judgement {
+  const branches = runHooks(HOOKS[packet.direction], ruleset, packet, fieldsOf(packet), skipped)
+  const stopped = branches.filter(({ at }) => at !== 'next')
+  const last = stopped.length === 0 ? null : furthest(stopped)
+  const translated = branches.find(({ translatedBy }) => translatedBy !== null)
+  return {
+    verdict: verdictOf(branches, ruleset, packet),
+    stop: last && { rule: last.decidedBy!, place: last.place },
+    translation: translated ? { rule: translated.translatedBy!, place: translated.translatedAt } : null,
+  }
+}
+
+const NO_RULES: ReadonlySet<RuleName> = new Set()
+
 /**
  * Returns the verdict of the bridge family on a frame between two ports. The frame is judged with and without connection
  * tracking, and with an unknown mark: both depend on br_netfilter.
@@ -38,7 +77,7 @@ export function bridgeVerdict(ruleset: HostRuleset, packet: DescribedPacket): Fi
 function verdictOf(branches: readonly Branch[], ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
   const doubt = undecidedRule(branches, ({ at }) => at)
   if (doubt !== null) return { kind: 'unknown', rule: doubt }
-  const { at, decidedBy: rule } = branches[0]!
+  const { at, decidedBy: rule } = branches[0]!.at === 'next' ? branches[0]! : furthest(branches)
   if (at !== 'next') return { kind: at === 'drop' ? 'dropped' : 'redirected', rule: rule! }
   const unread = ruleset.unread.find(({ family }) => family === packet.family)
   return unread ? { kind: 'unread', why: unread.why } : { kind: 'accepted', rule, source: sourceVerdict(branches) }
@@ -89,8 +128,10 @@ function runHooks(
   ruleset: HostRuleset,
   packet: DescribedPacket,
   fields = fieldsOf(packet),
+  skipped = NO_RULES,
 ): readonly Branch[] {
-  let branches: readonly Branch[] = [{ at: 'next', fields, decidedBy: null, translatedBy: null, choices: [] }]
+  const untouched = { decidedBy: null, translatedBy: null, translatedAt: null, place: null, choices: [] }
+  let branches: readonly Branch[] = [{ ...untouched, at: 'next', fields, skipped }]
   for (const hook of hooks) {
     const isRouted = !HOOKS.input.includes(hook)
     const device = isRouted ? packet.outputDevice : packet.inputDevice
@@ -165,7 +206,7 @@ function runInAnyOrder(stages: readonly Stage[], start: Branch): readonly Branch
     return stages.reduce<readonly Branch[]>((branches, { run }) => advance(branches, run), [start])
   }
   const rule = { ...stages[0]!.name!, position: null, text: 'its order among chains of the same priority' }
-  if (stages.length > MOST_PERMUTED) return [{ ...start, at: 'unknown', decidedBy: rule }]
+  if (stages.length > MOST_PERMUTED) return [{ ...start, at: 'unknown', decidedBy: rule, place: null }]
   return stages.flatMap((first) => {
     const rest = stages.filter((stage) => stage !== first)
     return advance(first.run(choose(start, rule)), (branch) => runInAnyOrder(rest, branch))

@@ -6,6 +6,7 @@ import type { Flow } from '../../../../src/host/flows.ts'
 import type { RouteDecision } from '../../../../src/host/routes/route-lookup.ts'
 import { into } from '../../../support/commands/described-network.ts'
 import {
+  bridge,
   findingsOf,
   healthy,
   iptables,
@@ -65,6 +66,7 @@ const forwarding = (match: string) => iptables(':FORWARD DROP', `-A FORWARD ${ma
 testCheck('forward-policy', [
   ['the network', forwarding('-s 10.244.0.0/16'), 'ok', 'forwards'],
   ['one direction only', forwarding('-i cni0'), 'error', /^TCP from 10.244.2.2 to 10.244.1.2 /],
+  ['one pod', iptables('-A FORWARD -d 10.244.1.2/32 -j DROP'), 'note', 'only single pods'],
   ['TCP only', forwarding('-p tcp'), 'error', /^UDP /],
   ['no replies', forwarding('-m conntrack --ctstate NEW'), 'error', /^TCP reply /],
   ['before the first start', neverRun(iptables(':FORWARD DROP')), 'warning', 'policy drop'],
@@ -74,12 +76,46 @@ const nat = (...rules: string[]) =>
   iptables('*nat', ':POSTROUTING ACCEPT', ...rules.map((rule) => `-A POSTROUTING ${rule}`))
 
 test.each([
-  '-s 10.244.1.0/24 ! -o cni0 -j MASQUERADE',
-  '-o flannel.1 -j SNAT --to-source 192.0.2.1',
-  '-o cni0 -p udp -j MASQUERADE',
-])('the rule %s masquerades pods, and is reported with the command that deletes it', (rule) => {
-  expect(findingsOf('pods-masqueraded', healthy(nat(rule)))).toMatchObject([
-    { severity: 'warning', remedy: expect.stringContaining(`iptables -t nat -D POSTROUTING ${rule}`) },
+  ['-s 10.244.1.0/24 ! -o cni0 -j MASQUERADE', 'flannel.1'],
+  ['-o flannel.1 -j SNAT --to-source 192.0.2.1', 'flannel.1'],
+  ['-o cni0 -p udp -j MASQUERADE', 'cni0'],
+])('the rule %s masquerades pods, and gets an exception for them alone', (rule, device) => {
+  const remedy = `iptables -t nat -I POSTROUTING -o ${device} -s 10.244.0.0/16 -d 10.244.0.0/16 -j ACCEPT`
+  expect(findingsOf('pods-masqueraded', healthy(nat(rule)))).toMatchObject([{ severity: 'warning', remedy }])
+})
+
+test.each([
+  ['Docker', ['-A POSTROUTING -s 10.244.1.0/24 ! -o docker0 -j MASQUERADE'], /^start Docker with --ip-masq=false/],
+  [
+    'Podman',
+    [':NETAVARK-1D87 -', '-A POSTROUTING -s 10.244.1.0/25 -j NETAVARK-1D87', '-A NETAVARK-1D87 -j MASQUERADE'],
+    /podman network create --opt mode=unmanaged/,
+  ],
+  ['a CNI plugin', [':CNI-4f2a -', '-A POSTROUTING -j CNI-4f2a', '-A CNI-4f2a -j MASQUERADE'], /"ipMasq": false/],
+])('the masquerading of %s is ended by its own setting', (owner, lines, remedy) => {
+  expect(findingsOf('pods-masqueraded', healthy(iptables('*nat', ':POSTROUTING ACCEPT', ...lines)))).toMatchObject([
+    { message: expect.stringContaining(`a rule of ${owner}`), remedy: expect.stringMatching(remedy) },
+  ])
+})
+
+test.each([
+  [['podman1 10.244.1.129/25'], ['podman1 10.244.1.130']],
+  [
+    ['cni0 10.244.1.1/24', 'podman1 10.244.1.1/25'],
+    ['cni0 10.244.1.254', 'podman1 10.244.1.2'],
+  ],
+])('with the bridges %j the judged pods are on their bridges', (bridges, pods) => {
+  const { view } = healthy()
+  const links = bridges.map((one) => bridge(one.split(' ')[0]!, one.split(' ')[1]!))
+  const sent = flowsAlong(judgedPaths(view), view, links)
+    .map(({ packet }) => packet)
+    .filter(({ direction, outputDevice }) => direction === 'forward' && outputDevice === 'flannel.1')
+  expect([...new Set(sent.map(({ inputDevice, source }) => `${inputDevice} ${source}`))]).toEqual(pods)
+})
+
+test('without peers the port is opened to the link of the underlay only', () => {
+  expect(findingsOf('firewall-port', healthy({ ...withPeers(), ...iptables(REJECT) }))).toMatchObject([
+    { remedy: 'iptables -I INPUT -i eth0 -s 192.0.2.0/24 -d 192.0.2.1 -p udp --dport 8472 -j ACCEPT' },
   ])
 })
 

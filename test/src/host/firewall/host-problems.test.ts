@@ -27,6 +27,8 @@ test('a rule that drops packets of pods is reported once, a policy behind accept
   const accept = '-A FORWARD -s 10.244.0.0/16 -j ACCEPT'
   expect(droppingRules(flows, savedRules('IPv4', ':FORWARD DROP', accept))).toEqual([])
   expect(droppingRules(flows, savedRules('IPv4', '-A FORWARD -j REJECT', accept))).toEqual([
-    expect.stringMatching(/^iptables filter FORWARD rule 1 \(-j REJECT\) drops .*: iptables -I FORWARD -s 10.244.0.0/),
+    expect.stringMatching(
+      /dropped by iptables filter FORWARD rule 1 \(-j REJECT\); .*: iptables -I FORWARD -i cni0 -o flannel.1 /,
+    ),
   ])
 })

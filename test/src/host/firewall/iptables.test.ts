@@ -4,12 +4,16 @@ import { Iptables, parseIptablesVersion } from '../../../../src/host/firewall/ip
 import { Nftables, replaceTable } from '../../../../src/host/firewall/nftables.ts'
 import { temporaryPath } from '../../../support/host/this-process.ts'
 
+const CURRENT = { variant: 'legacy', randomFully: true, wait: ['-w', '5'], restoreWait: ['--wait=5'] }
+const OLD = { ...CURRENT, randomFully: false, restoreWait: [] }
+
 test.each([
-  ['iptables v1.8.9 (nf_tables)', { variant: 'nft', randomFully: true }],
-  ['ip6tables v1.8.11 (legacy)', { variant: 'legacy', randomFully: true }],
-  ['iptables v1.6.2', { variant: 'legacy', randomFully: true }],
-  ['iptables v1.6.1', { variant: 'legacy', randomFully: false }],
-  ['iptables v1.4.21', { variant: 'legacy', randomFully: false }],
+  ['iptables v1.8.9 (nf_tables)', { ...CURRENT, variant: 'nft' }],
+  ['ip6tables v1.8.11 (legacy)', CURRENT],
+  ['iptables v1.6.2', CURRENT],
+  ['iptables v1.6.1', OLD],
+  ['iptables v1.4.21', { ...OLD, wait: ['-w'] }],
+  ['iptables v1.4.7', { ...OLD, wait: [] }],
   ['sh: not found', null],
 ])('"%s"', (line, version) => {
   expect(parseIptablesVersion(line)).toEqual(version)

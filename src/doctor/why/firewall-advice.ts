@@ -1,0 +1,51 @@
+// What `why` advises where a firewall drops its packet: for traffic of the overlay the remedies of `doctor`, and for any
+// other packet no command.
+import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
+import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { type Flow, flowsBetween } from '../../host/flows.ts'
+import { type DescribedPacket, describePacket } from '../../host/packet.ts'
+import type { Stack } from './stack.ts'
+
+/** The notes name all obstacles between the ends of the packet on this host, and the remedy removes those that are faults. */
+export function firewallAdvice(
+  stack: Stack,
+  packet: DescribedPacket,
+  rule: RuleName,
+): { notes: string[]; remedy: string } {
+  const flows = overlayFlows(stack, packet)
+  const obstacles = findObstacles(flows, stack.ruleset).filter(
+    ({ kind, flows: stopped }) => kind === 'fault' || (kind === 'intended' && stopped.includes(flows[0]!)),
+  )
+  if (obstacles.length === 0) {
+    const owner = ownerOf(rule)
+    const whose = owner && `the rule belongs to ${owner.name}${owner.purpose ? `, which ${owner.purpose.meaning}` : ''}`
+    const remedy = `the overlay does not need this packet here; if it should pass, allow it in ${owner ? `the settings of ${owner.name}` : 'the firewall'}`
+    return { notes: whose ? [whose] : [], remedy: owner?.purpose?.advice ?? remedy }
+  }
+  const commands = obstacles.flatMap(({ command }) => command ?? [])
+  const notes = obstacles
+    .map(({ cause, command, advice }) => (command === null && commands.length > 0 ? `${cause}; ${advice}` : cause))
+    .filter((note) => note !== `${describePacket(packet)} is dropped by ${describeRule(rule)}`)
+  return { notes, remedy: (commands.length > 0 ? commands : obstacles.map(({ advice }) => advice)).join('; ') }
+}
+
+/** Returns the flows to which the packet belongs, beginning with its own; empty if the overlay does not need it. */
+function overlayFlows({ view }: Stack, packet: DescribedPacket): Flow[] {
+  const node = view?.status?.node
+  if (node == null) return []
+  if (packet.direction !== 'forward') {
+    const peer = packet.direction === 'input' ? packet.source : packet.destination
+    const isToPort = packet.protocol === 'udp' && packet.destinationPort === node.port
+    const isPeer = view!.peers.some(({ publicIp, publicIpv6 }) => peer === publicIp || peer === publicIpv6)
+    return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet }] : []
+  }
+  const network = packet.family === 'IPv4' ? node.network : (node.ipv6Network ?? node.network)
+  const prefix = parseIpPrefix(network)
+  const isPod = (text = '') => {
+    const address = parseIpAddress(text)
+    return prefix !== null && address !== null && containsAddress(prefix, address)
+  }
+  return isPod(packet.source) && isPod(packet.destination) ? flowsBetween(packet, network) : []
+}

@@ -1,0 +1,81 @@
+// Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
+// zones, so that a rule in them would open more.
+import { shellWord } from '../../../base/text.ts'
+import type { BaseChain } from '../verdict/ruleset.ts'
+import type { Passage } from './passage.ts'
+
+/** The place before the rule with this index. */
+export type Position = Pick<BaseChain, 'name' | 'hook' | 'type' | 'rules'> & { readonly index: number }
+
+const BEFORE_ROUTING = ['bridge-prerouting', 'bridge-input', 'ingress', 'prerouting']
+const WITHOUT_INPUT_DEVICE = ['egress', 'bridge-output', 'bridge-postrouting']
+/** iptables refuses `-i` in POSTROUTING, but not in a chain that is called from there. */
+const CALLED_CHAIN = 'POD-TRAFFIC'
+
+/** Returns `null` if no rule at this position can tell the passages from other packets. */
+export function acceptCommands(passages: readonly Passage[], position: Position): string[] | null {
+  const { name, hook, type } = position
+  const visible = passages.map((passage) => ({
+    ...passage,
+    // A nat chain admits nothing, and kernels before 5.5 do not show the input device after routing.
+    inputDevice: type === 'nat' && hook === 'postrouting' ? undefined : passage.inputDevice,
+    outputDevice: BEFORE_ROUTING.includes(hook) ? undefined : passage.outputDevice,
+  }))
+  if (!visible.every((passage) => isDistinct(passage, hook) && hasLiteralDevices(passage))) return null
+  if (name.program !== 'nft') return [...new Set(visible.flatMap((passage) => iptablesCommands(passage, position)))]
+  if (!/^\w+ [\w./-]+ [\w./-]+$/.test(`${name.table} ${name.chain}`)) return null
+  return [...new Set(visible.map((passage) => nftCommand(passage, position)))]
+}
+
+function isDistinct({ kind, sources }: Passage, hook: string): boolean {
+  if (kind === 'tunnel' || hook === 'forward') return true
+  return kind === 'pods' && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
+}
+
+/** The kernel allows names that the firewall programs read as a wildcard or as the end of a string. */
+export function hasLiteralDevices({ inputDevice = '', outputDevice = '' }: Passage): boolean {
+  return !/["\\+*]/.test(inputDevice + outputDevice)
+}
+
+function iptablesCommands(passage: Passage, { name, hook, rules, index }: Position): string[] {
+  const { inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
+  const option = (flag: string, value = '') => (value === '' ? [] : [flag, value])
+  const accept = [
+    ...option('-i', inputDevice),
+    ...option('-o', outputDevice),
+    ...option('-s', sources.join()),
+    ...option('-d', destinations.join()),
+    ...(udpPort === undefined ? [] : ['-p', 'udp', '--dport', String(udpPort)]),
+    ...(isReply ? ['-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED'] : []),
+    ...['-j', 'ACCEPT'],
+  ]
+  const command = (...words: string[]) =>
+    [name.program, ...(name.table === 'filter' ? [] : ['-t', name.table]), ...words].map(shellWord).join(' ')
+  const place =
+    index === rules.length ? ['-A', name.chain] : ['-I', name.chain, ...(index === 0 ? [] : [String(index + 1)])]
+  if (hook !== 'postrouting' || inputDevice === undefined) return [command(...place, ...accept)]
+  return [command('-N', CALLED_CHAIN), command('-A', CALLED_CHAIN, ...accept), command(...place, '-j', CALLED_CHAIN)]
+}
+
+function nftCommand(passage: Passage, { name, hook, rules, index }: Position): string {
+  const { family, inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
+  const isBridge = hook.startsWith('bridge-')
+  const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} "${value}"`])
+  const addresses = (field: string, all: readonly string[]) =>
+    all.length === 0
+      ? []
+      : [`${family === 'IPv4' ? 'ip' : 'ip6'} ${field} ${all.length === 1 ? all[0] : `{ ${all.join(', ')} }`}`]
+  const words = [
+    index === rules.length ? 'add' : 'insert',
+    `rule ${name.table} ${name.chain}`,
+    ...(index === 0 || index === rules.length ? [] : [`handle ${rules[index]!.name.position}`]),
+    ...device(isBridge ? 'meta ibrname' : 'iifname', inputDevice),
+    ...device(isBridge ? 'meta obrname' : 'oifname', outputDevice),
+    ...addresses('saddr', sources),
+    ...addresses('daddr', destinations),
+    ...(udpPort === undefined ? [] : [`udp dport ${udpPort}`]),
+    ...(isReply ? ['ct state established,related'] : []),
+    'accept',
+  ]
+  return `nft ${shellWord(words.join(' '))}`
+}

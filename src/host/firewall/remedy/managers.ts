@@ -1,0 +1,147 @@
+// Remedies for rules of programs that manage a firewall. These programs replace rules that they did not write, or have a
+// place for the rules of the operator.
+import { shellWord } from '../../../base/text.ts'
+import type { DescribedPacket } from '../../packet.ts'
+import { fieldsOf } from '../verdict/fields.ts'
+import type { RuleName } from '../verdict/ruleset.ts'
+import { acceptCommands, hasLiteralDevices, type Position } from './accept-rules.ts'
+import { guardedContainer, type Owner } from './owners.ts'
+import type { Passage } from './passage.ts'
+
+/** A rule that stops passages. */
+export interface Blockage {
+  readonly passages: readonly Passage[]
+  readonly rule: RuleName
+  /** The rule of the base chain that leads to it. */
+  readonly position: Position
+  /** One of the stopped packets. */
+  readonly packet: DescribedPacket
+}
+
+/** Returns the commands that open the passages in the manner of the rule's owner; `null` if there are none. */
+export function openingCommands(owner: Owner | undefined, blockage: Blockage): string[] | null {
+  const { passages, position } = blockage
+  if (owner?.name === 'Docker') return dockerCommands(blockage)
+  const commandsOf = MANAGERS[owner?.name ?? '']
+  if (commandsOf === undefined) return acceptCommands(passages, position)
+  const isFilter = position.type === 'filter' && passages.every(({ direction }) => direction === position.hook)
+  return isFilter && passages.every(hasLiteralDevices) ? commandsOf(blockage) : null
+}
+
+/** Returns whether the program replaces rules that another program adds to its chains. */
+export function isManager(owner: Owner | undefined): boolean {
+  return owner !== undefined && owner.name in MANAGERS
+}
+
+const MANAGERS: Readonly<Record<string, (blockage: Blockage) => string[] | null>> = {
+  fw4: fw4Commands,
+  firewalld: firewalldCommands,
+  ufw: ufwCommands,
+}
+
+const line = (...words: string[]) => words.map(shellWord).join(' ')
+
+/** fw4 puts a rule for any zone before the rules of all zones, and accepts replies by itself. */
+function fw4Commands({ passages }: Blockage): string[] {
+  const rules = passages
+    .filter(({ isReply }) => !isReply)
+    .flatMap((passage) => {
+      const { kind, family, direction, inputDevice, outputDevice, sources, destinations, udpPort } = passage
+      const isOutgoing = direction === 'output' || kind === 'outside'
+      const device = isOutgoing ? outputDevice : inputDevice
+      const section = `firewall.${['flannel', kind, direction, family, device].join('_').replace(/\W/g, '_')}`
+      const options = [
+        ...(direction === 'output' ? [] : ['src=*']),
+        ...(direction === 'input' ? [] : ['dest=*']),
+        ...(device === undefined ? [] : [`device=${device}`, ...(isOutgoing ? ['direction=out'] : [])]),
+        ...(udpPort === undefined ? ['proto=all'] : ['proto=udp', `dest_port=${udpPort}`]),
+        'target=ACCEPT',
+      ]
+      const lists = [...sources.map((one) => `src_ip=${one}`), ...destinations.map((one) => `dest_ip=${one}`)]
+      return [
+        line('uci', 'set', `${section}=rule`),
+        ...options.map((option) => line('uci', 'set', `${section}.${option}`)),
+        ...lists.map((option) => line('uci', 'add_list', `${section}.${option}`)),
+      ]
+    })
+  return [...rules, 'uci commit firewall', 'fw4 reload']
+}
+
+/** Pods get a zone that forwards only within itself; the zone `trusted` would also open this host to them. */
+function firewalldCommands({ passages, rule }: Blockage): string[] | null {
+  const permanent = (...words: string[]) => line('firewall-cmd', '--permanent', ...words)
+  if (passages.every(({ direction }) => direction === 'input')) {
+    const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(rule.chain)?.[1]
+    const rules = passages.flatMap(({ family, sources, udpPort }) =>
+      (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
+        (source) =>
+          `--add-rich-rule=rule priority=-1 family=${family.toLowerCase()}${source} port port=${udpPort} protocol=udp accept`,
+      ),
+    )
+    const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]
+    return [line('firewall-cmd', ...words), permanent(...words)]
+  }
+  // With direct routes one of the devices is that of the underlay, which must stay in its zone.
+  const isTunnelled = ({ kind, inputDevice, outputDevice }: Passage) =>
+    kind === 'pods' && [inputDevice, outputDevice].some((device) => device?.startsWith('flannel'))
+  if (!passages.every(isTunnelled)) return null
+  const devices = new Set(passages.flatMap(({ inputDevice, outputDevice }) => [inputDevice, outputDevice]))
+  return [
+    permanent('--new-zone=flannel'),
+    permanent('--zone=flannel', '--add-forward', ...[...devices].map((device) => `--add-interface=${device}`)),
+    'firewall-cmd --reload',
+  ]
+}
+
+/** The rules of the command `ufw` follow those of before.rules, which also accept replies. */
+function ufwCommands({ passages, rule }: Blockage): string[] | null {
+  if (/-(before|not-local)/.test(rule.chain)) return null
+  const orAny = (addresses: readonly string[]) => (addresses.length === 0 ? ['any'] : addresses)
+  return passages
+    .filter(({ isReply }) => !isReply)
+    .flatMap(({ direction, inputDevice, outputDevice, sources, destinations, udpPort }) => {
+      const start = [
+        ...(direction === 'forward' ? ['ufw', 'route'] : ['ufw']),
+        ...(rule.chain.includes('-user-') ? ['prepend', 'allow'] : ['allow']),
+        ...(inputDevice === undefined ? [] : ['in', 'on', inputDevice]),
+        ...(outputDevice === undefined ? (direction === 'output' ? ['out'] : []) : ['out', 'on', outputDevice]),
+      ]
+      const port = udpPort === undefined ? [] : ['port', String(udpPort), 'proto', 'udp']
+      return orAny(sources).flatMap((from) =>
+        orAny(destinations).map((to) => line(...start, 'from', from, 'to', to, ...port)),
+      )
+    })
+}
+
+/** Docker keeps DOCKER-USER for the operator, and calls it before its other chains. */
+function dockerCommands({ passages, rule, position, packet }: Blockage): string[] | null {
+  // Docker adds a rule for each container, in any order.
+  if (guardedContainer(rule) !== null) {
+    const index = position.rules.findIndex(({ name }) => guardedContainer(name) !== null)
+    return acceptCommands(passages, {
+      ...position,
+      index: index < 0 ? position.index : Math.min(index, position.index),
+    })
+  }
+  const earlier = position.rules.slice(0, position.index)
+  const jump = earlier.findLast(({ name }) => !/ DOCKER-(?!USER)/.test(name.text))
+  const [effect] = jump?.name.text === '-j DOCKER-USER' ? jump.statements.at(-1)!(fieldsOf(packet)) : []
+  if (effect?.kind !== 'jump') return acceptCommands(passages, position)
+  const { rules } = effect
+  const end = rules.findIndex(({ name }) => name.text.endsWith('-j RETURN'))
+  const name = { ...position.name, chain: 'DOCKER-USER' }
+  return acceptCommands(passages, { ...position, name, rules, index: end < 0 ? rules.length : end })
+}
+
+/** Returns what the operator should know about the owner's settings, as a clause; `null` if the commands say it all. */
+export function settingOf(owner: Owner | undefined, blockage: Blockage): string | null {
+  const { rule, packet } = blockage
+  if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldCommands(blockage) !== null) {
+    return 'in a zone of their own, pods reach only those services of this host that the zone allows'
+  }
+  if (owner?.name !== 'Docker') return null
+  if (guardedContainer(rule) !== null) {
+    return `Docker 28 drops routed packets to containers, unless their network has the option com.docker.network.bridge.trusted_host_interfaces=${packet.inputDevice}`
+  }
+  return `Docker admits only published ports, and leaves exceptions to ${rule.program === 'nft' ? 'its option --bridge-accept-fwmark' : 'the chain DOCKER-USER'}`
+}

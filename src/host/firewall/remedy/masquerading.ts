@@ -1,0 +1,50 @@
+// Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
+// other traffic may need.
+import { shellWord } from '../../../base/text.ts'
+import type { Flow } from '../../flows.ts'
+import { describePacket } from '../../packet.ts'
+import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
+import { type Action, judgePacket } from '../verdict/verdict.ts'
+import { acceptCommands } from './accept-rules.ts'
+import { isManager } from './managers.ts'
+import { ownerOf } from './owners.ts'
+import { passagesOf } from './passage.ts'
+
+export interface Masquerading {
+  /** What happens to the first of the flows, as a clause. */
+  readonly cause: string
+  readonly remedy: string
+  readonly flows: readonly Flow[]
+}
+
+/** Returns one entry for each rule. A pure function. */
+export function findMasquerading(flows: readonly Flow[], ruleset: HostRuleset): Masquerading[] {
+  const judged = flows.flatMap((flow) => {
+    const { verdict, translation } = judgePacket(ruleset, flow.packet)
+    if (verdict.kind !== 'accepted' || verdict.source.kind === 'kept') return []
+    const rule = describeRule(verdict.source.rule)
+    return { flow, rule, isCertain: verdict.source.kind === 'translated', translation: translation! }
+  })
+  return [...new Set(judged.map(({ rule }) => rule))].map((rule) => {
+    const same = judged.filter((one) => one.rule === rule)
+    const { flow, isCertain, translation } = same[0]!
+    const what = describePacket(flow.packet)
+    const flows = same.map((one) => one.flow)
+    if (!isCertain) {
+      const remedy = `read the source of such packets: tcpdump -ni ${shellWord(flow.packet.outputDevice ?? 'any')}`
+      return { cause: `it is not known whether ${what} keeps its source: cannot decide ${rule}`, remedy, flows }
+    }
+    const owner = ownerOf(translation.rule)
+    const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
+    const cause = `${what} is masqueraded by ${rule}${whose}: pods receive the host's address`
+    return { cause, remedy: owner?.withoutMasquerading ?? exemption(flows, translation, ruleset), flows }
+  })
+}
+
+function exemption(flows: readonly Flow[], { rule, place }: Action, { chains }: HostRuleset): string {
+  const owner = ownerOf(rule)
+  const advice = `exempt the destination ${flows[0]!.network ?? 'of pods'} from masquerading`
+  if (isManager(owner)) return `${advice} in the settings of ${owner!.name}`
+  const chain = chains.find(({ name }) => name === place?.chain)
+  return (chain && acceptCommands(passagesOf(flows), { ...chain, index: place!.index }))?.join('; ') ?? advice
+}

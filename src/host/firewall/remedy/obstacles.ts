@@ -1,0 +1,251 @@
+// Finds everything in a firewall that stops flows, each with its remedy. A remedy is applied to the model of the rules
+// and the flows are judged again, until all pass: one round of commands is then enough on the host.
+import type { Flow } from '../../flows.ts'
+import { describePacket, familyOf } from '../../packet.ts'
+import {
+  always,
+  type BaseChain,
+  describeRule,
+  type HostRuleset,
+  type ParsedRule,
+  type RuleName,
+} from '../verdict/ruleset.ts'
+import { type Action, type FirewallVerdict, judgePacket } from '../verdict/verdict.ts'
+import { isManager, openingCommands, settingOf } from './managers.ts'
+import { guardedContainer, type Owner, ownerOf } from './owners.ts'
+import { passageKey, passagesOf } from './passage.ts'
+import { dropsOnlyUnusual, similarPackets } from './selective-rules.ts'
+
+/** In the order of their weight. `intended`: a rule drops some packets on purpose, and the node works. */
+const KINDS = ['fault', 'doubt', 'unread', 'intended'] as const
+
+export interface Obstacle {
+  readonly kind: (typeof KINDS)[number]
+  /** What happens to the first of the flows, as a clause. */
+  readonly cause: string
+  /** A line for a shell that lets these flows pass, and nothing else; `null` if there is none. */
+  readonly command: string | null
+  /** What to do without a command; empty if the cause says it. */
+  readonly advice: string
+  readonly flows: readonly Flow[]
+}
+
+/** Each round passes one more rule; a host with more rules that may stop one packet needs another run. */
+const MOST_ROUNDS = 64
+
+/** Returns the obstacles, faults first. A pure function. */
+export function findObstacles(flows: readonly Flow[], ruleset: HostRuleset): Obstacle[] {
+  const search = new Search(ruleset)
+  const all = [...flows, ...toGuardedContainers(flows, ruleset)]
+  let rounds = 0
+  while (rounds < MOST_ROUNDS && search.round(all)) rounds++
+  return search.obstacles().sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
+}
+
+/** Docker's rules name each container, and the pod of the flows may not exist. */
+function toGuardedContainers(flows: readonly Flow[], { chains }: HostRuleset): Flow[] {
+  const containers = chains
+    .filter(({ hook }) => hook === 'prerouting')
+    .flatMap(({ rules }) => rules.flatMap(({ name }) => guardedContainer(name) ?? []))
+  return flows.flatMap((flow) => {
+    const { family, outputDevice } = flow.packet
+    const container = containers.find(({ address, bridge }) => bridge === outputDevice && familyOf(address) === family)
+    return flow.kind === 'pods' && container
+      ? { ...flow, packet: { ...flow.packet, destination: container.address } }
+      : []
+  })
+}
+
+type Stopping = Extract<FirewallVerdict, { kind: 'dropped' | 'redirected' | 'unknown' }>
+
+/** Rules that accept flows at one place of a base chain. */
+interface Opening {
+  readonly chain: BaseChain
+  readonly owner: Owner | undefined
+  /** The verdict on the first flow, and the rule that stops it. */
+  readonly verdict: Stopping
+  readonly rule: RuleName
+  index: number
+  readonly flows: Set<Flow>
+  /** The results of {@link coverageKey} for the flows. */
+  readonly covered: Set<string>
+}
+
+/** The rule for a tunnel names the peers; the rule for pods covers the whole network. */
+function coverageKey(flow: Flow): string {
+  return `${passageKey(flow)} ${flow.kind} ${flow.kind === 'tunnel' ? flow.peer : ''}`
+}
+
+class Search {
+  readonly #ruleset: HostRuleset
+  readonly #openings: Opening[] = []
+  /** Obstacles that get no command, by their cause without the packet. */
+  readonly #explained = new Map<string, Obstacle & { readonly flows: Flow[] }>()
+  /** The rules of explained obstacles, which the flow passes over from then on. */
+  readonly #skipped = new Map<Flow, Set<RuleName>>()
+
+  constructor(ruleset: HostRuleset) {
+    this.#ruleset = ruleset
+  }
+
+  /** Judges all flows under the remedies of earlier rounds. Returns whether there are new remedies. */
+  round(flows: readonly Flow[]): boolean {
+    const opened = new Map<string, HostRuleset>()
+    for (const key of new Set(flows.map(coverageKey))) opened.set(key, this.#withOpenings(key))
+    return flows.map((flow) => this.#judge(flow, opened.get(coverageKey(flow))!)).includes(true)
+  }
+
+  obstacles(): Obstacle[] {
+    return [...this.#openings.map(obstacleOf), ...this.#explained.values()]
+  }
+
+  #withOpenings(key: string): HostRuleset {
+    const chains = this.#ruleset.chains.map((chain) => {
+      const indexes = this.#openings.flatMap((one) => (one.chain === chain && one.covered.has(key) ? one.index : []))
+      if (indexes.length === 0) return chain
+      const accept: ParsedRule = {
+        name: { ...chain.name, position: null, text: 'accept' },
+        statements: [always('accept')],
+      }
+      return { ...chain, rules: [...chain.rules.slice(0, Math.min(...indexes)), accept] }
+    })
+    return { ...this.#ruleset, chains }
+  }
+
+  /** Returns whether the flow gets further in the next round. */
+  #judge(flow: Flow, ruleset: HostRuleset): boolean {
+    const skipped = this.#skipped.get(flow) ?? new Set()
+    const { verdict, stop } = judgePacket(ruleset, flow.packet, skipped)
+    if (verdict.kind === 'accepted') return false
+    if (verdict.kind === 'unread') {
+      this.#explain(verdict.why, flow, { kind: 'unread', cause: verdict.why, advice: '' })
+      return false
+    }
+    const { rule, place } = stop!
+    const chain = this.#ruleset.chains.find(({ name }) => name === place?.chain)
+    const owner = ownerOf(rule, chain)
+    const isSelective = () =>
+      flow.kind !== 'tunnel' &&
+      rule.position !== null &&
+      guardedContainer(rule) === null &&
+      similarPackets(flow.packet).every((packet) => !mayStop(rule, ruleset, packet, skipped))
+    const explanation = explanationOf(flow, verdict, stop!, owner, isSelective)
+    if (explanation === null && chain !== undefined)
+      return this.#open(flow, { chain, owner, verdict, rule, index: place!.index })
+    const cause = causeOf(flow, verdict, owner)
+    this.#explain(
+      describeRule(rule),
+      flow,
+      explanation ?? { kind: kindOf(verdict), cause, advice: adviceOf(owner, flow) },
+    )
+    this.#skipped.set(flow, skipped.add(rule))
+    return rule.position !== null
+  }
+
+  #explain(key: string, flow: Flow, explanation: Explanation): void {
+    const fullKey = `${explanation.kind} ${key}`
+    const obstacle = this.#explained.get(fullKey) ?? { ...explanation, command: null, flows: [] }
+    if (!obstacle.flows.includes(flow)) obstacle.flows.push(flow)
+    this.#explained.set(fullKey, obstacle)
+  }
+
+  /** The opening precedes the first rule that stops a flow, and no earlier one: those may enforce policies. */
+  #open(flow: Flow, found: Omit<Opening, 'flows' | 'covered'>): true {
+    let opening = this.#openings.find(
+      ({ chain, owner, verdict }) =>
+        chain === found.chain && owner === found.owner && kindOf(verdict) === kindOf(found.verdict),
+    )
+    if (opening === undefined) {
+      opening = { ...found, flows: new Set(), covered: new Set() }
+      this.#openings.push(opening)
+    }
+    opening.index = Math.min(opening.index, found.index)
+    opening.flows.add(flow)
+    opening.covered.add(coverageKey(flow))
+    return true
+  }
+}
+
+/** A rule is found even if other undecided rules follow it. */
+function mayStop(
+  rule: RuleName,
+  ruleset: HostRuleset,
+  packet: Flow['packet'],
+  skipped: ReadonlySet<RuleName>,
+): boolean {
+  const passed = new Set(skipped)
+  for (let round = 0; round < MOST_ROUNDS; round++) {
+    const found = judgePacket(ruleset, packet, passed).stop?.rule
+    if (found === undefined || found.position === null) return false
+    if (found === rule) return true
+    passed.add(found)
+  }
+  return true
+}
+
+type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice'>
+
+/** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
+function explanationOf(
+  flow: Flow,
+  verdict: Stopping,
+  { rule }: Action,
+  owner: Owner | undefined,
+  isSelective: () => boolean,
+): Explanation | null {
+  const isCertain = verdict.kind !== 'unknown'
+  const what = `${describePacket(flow.packet)} ${isCertain ? `is ${verdict.kind}` : 'may be stopped'} by ${describeRule(rule)}`
+  if (owner?.purpose !== undefined) {
+    const { meaning, advice, isPolicy } = owner.purpose
+    const isIntended = flow.kind !== 'tunnel' && (!isCertain || isPolicy || isSelective())
+    return {
+      kind: isIntended ? 'intended' : kindOf(verdict),
+      cause: `${what}, a rule of ${owner.name}, which ${meaning}`,
+      advice,
+    }
+  }
+  const advice = 'this is no fault of the node; change that rule if these packets should pass'
+  const whose = owner === undefined ? '' : `, a rule of ${owner.name}`
+  if (!isCertain && rule.position !== null && dropsOnlyUnusual(rule, verdict.rule)) {
+    return { kind: 'intended', cause: `${what}${whose}, which hits only floods or unusual packets`, advice }
+  }
+  return isSelective()
+    ? { kind: 'intended', cause: `${what}${whose}, which hits only single pods or ports`, advice }
+    : null
+}
+
+function kindOf({ kind }: Stopping): 'fault' | 'doubt' {
+  return kind === 'unknown' ? 'doubt' : 'fault'
+}
+
+function causeOf({ packet }: Flow, { kind, rule }: Stopping, owner: Owner | undefined): string {
+  const what = describePacket(packet)
+  if (kind === 'unknown')
+    return `it is not known whether the firewall accepts ${what}: cannot decide ${describeRule(rule)}`
+  return `${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
+}
+
+function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: Flow): string {
+  const packets = {
+    tunnel: `UDP port ${packet.destinationPort} between the nodes`,
+    pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
+    outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
+  }[kind]
+  return isManager(owner)
+    ? `allow ${packets} in the settings of ${owner!.name}`
+    : `change that rule so that it spares ${packets}`
+}
+
+function obstacleOf({ chain, owner, verdict, rule, index, flows: stopped }: Opening): Obstacle {
+  const flows = [...stopped]
+  const first = flows[0]!
+  const blockage = { passages: passagesOf(flows), rule, position: { ...chain, index }, packet: first.packet }
+  const setting = settingOf(owner, blockage)
+  return {
+    kind: kindOf(verdict),
+    cause: causeOf(first, verdict, owner) + (setting === null ? '' : `; ${setting}`),
+    command: openingCommands(owner, blockage)?.join('; ') ?? null,
+    advice: adviceOf(owner, first),
+    flows,
+  }
+}

@@ -1,0 +1,66 @@
+// The packets that a remedy lets through: those of the stopped flows, bound to their devices, and no others.
+import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
+import type { Flow } from '../../flows.ts'
+import type { IpFamily } from '../../packet.ts'
+
+/** Packets in one direction. A field that is absent or empty allows every value. */
+export interface Passage {
+  readonly kind: Flow['kind']
+  readonly family: IpFamily
+  readonly direction: Flow['packet']['direction']
+  readonly inputDevice: string | undefined
+  readonly outputDevice: string | undefined
+  /** Addresses or prefixes, text form. */
+  readonly sources: readonly string[]
+  readonly destinations: readonly string[]
+  readonly udpPort?: number | undefined
+  /** True for only the packets of connections that exist. */
+  readonly isReply?: true
+}
+
+/** Most peers that a command lists; more are covered by prefixes. */
+const MOST_LISTED = 16
+
+/** Returns a text that is equal for flows that take the same passage. */
+export function passageKey({ packet: { family, direction, inputDevice, outputDevice } }: Flow): string {
+  return [family, direction, direction !== 'output' && inputDevice, direction !== 'input' && outputDevice].join(' ')
+}
+
+export function passagesOf(flows: readonly Flow[]): Passage[] {
+  return [...new Set(flows.map(passageKey))].flatMap((key): Passage[] => {
+    const same = flows.filter((flow) => passageKey(flow) === key)
+    const { kind, network, packet } = same[0]!
+    const { family, direction } = packet
+    const inputDevice = direction === 'output' ? undefined : packet.inputDevice
+    const outputDevice = direction === 'input' ? undefined : packet.outputDevice
+    const path = { kind, family, direction, inputDevice, outputDevice }
+    if (kind === 'tunnel') {
+      const addresses = (end: 'source' | 'destination') =>
+        covering(same.flatMap((flow) => flow.packet[end] ?? flow.underlayNetwork ?? []))
+      return [
+        {
+          ...path,
+          sources: addresses('source'),
+          destinations: addresses('destination'),
+          udpPort: packet.destinationPort,
+        },
+      ]
+    }
+    const pods = network === undefined ? [] : [network]
+    if (kind === 'pods') return [{ ...path, sources: pods, destinations: pods }]
+    const back = { ...path, inputDevice: outputDevice, outputDevice: inputDevice }
+    return [
+      { ...path, sources: pods, destinations: [] },
+      { ...back, sources: [], destinations: pods, isReply: true },
+    ]
+  })
+}
+
+/** Returns the addresses, or the longest prefixes of which a command can list all that contain them. */
+function covering(addresses: readonly string[]): string[] {
+  let listed = [...new Set(addresses)]
+  for (let length = addresses[0]?.includes(':') ? 127 : 31; listed.length > MOST_LISTED; length--) {
+    listed = [...new Set(addresses.map((address) => formatPrefix(parseIpPrefix(`${address}/${length}`)!)))]
+  }
+  return listed
+}

@@ -1,0 +1,60 @@
+// The printed remedies against real packets, under a small sample of rule sets.
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { findObstacles } from '../../../src/host/firewall/remedy/obstacles.ts'
+import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
+import { flowsBetween } from '../../../src/host/flows.ts'
+import { ADDRESSES, FirewallHost, packetOn, type RuleFile } from '../../support/firewall/firewall-host.ts'
+import { compareRemedies } from '../../support/firewall/remedy-twin.ts'
+import { routerRules } from '../../support/firewall/typical-rules.ts'
+
+test.each([
+  ['router', 'IPv4', 3],
+  ['Docker', 'IPv4', 2],
+  ['k3s', 'IPv6', 2],
+  ['random', 'IPv4', 5],
+  ['random', 'IPv6', 5],
+] as const)(
+  'one round of remedies restores the overlay and opens nothing else: %s rules, %s',
+  async (shape, family, count) => {
+    const { restored, outsideProbesLost } = await compareRemedies(shape, family, count, 24)
+    expect(Math.min(restored, outsideProbesLost)).toBeGreaterThan(0)
+  },
+)
+
+/** Returns the commands for the tunnel and for pods under these rules. */
+async function commandsUnder(files: readonly RuleFile[]): Promise<string[][]> {
+  await (await FirewallHost.enter()).load(files)
+  const tunnel = { kind: 'tunnel', packet: packetOn('from a peer', 'IPv4') } as const
+  const flows = [tunnel, ...flowsBetween(packetOn('from a pod', 'IPv4'), '10.244.0.0/16')]
+  return findObstacles(flows, await readRuleset()).map(({ command }) => command?.split('; ') ?? [])
+}
+
+test('the table of firewalld gets a rich rule for the peer, and a zone that forwards only between pods', async () => {
+  const text = readFileSync('test/golden/firewall/firewalld.nft', 'utf8')
+  const rule =
+    "--zone=public '--add-rich-rule=rule priority=-1 family=ipv4 source address=192.0.2.2 port port=8472 protocol=udp accept'"
+  expect(await commandsUnder([{ program: 'nft', text }])).toEqual([
+    [`firewall-cmd ${rule}`, `firewall-cmd --permanent ${rule}`],
+    [
+      'firewall-cmd --permanent --new-zone=flannel',
+      'firewall-cmd --permanent --zone=flannel --add-forward --add-interface=cni0 --add-interface=flannel.1',
+      'firewall-cmd --reload',
+    ],
+  ])
+})
+
+test('the table of fw4 gets rules in its configuration, bound to devices and addresses', async () => {
+  const pick = <T>(...values: T[]) => values[0]!
+  const site = { family: 'IPv4', addresses: ADDRESSES.IPv4, network: '10.244.0.0/16', pick } as const
+  const [tunnel, pods] = await commandsUnder(routerRules(site, 'inet fw4'))
+  const options = (commands: string[] = []) =>
+    commands.map((one) => one.replace(/^uci \w+ '?firewall\.\w+\.?|'$/g, '')).join(' ')
+  const end = 'uci commit firewall fw4 reload'
+  const from = (device: string) =>
+    `=rule src=* dest=* device=${device} proto=all target=ACCEPT src_ip=10.244.0.0/16 dest_ip=10.244.0.0/16`
+  expect(options(tunnel)).toBe(
+    `=rule src=* device=eth0 proto=udp dest_port=8472 target=ACCEPT src_ip=192.0.2.2 dest_ip=192.0.2.1 ${end}`,
+  )
+  expect(options(pods)).toBe(`${from('cni0')} ${from('flannel.1')} ${end}`)
+})

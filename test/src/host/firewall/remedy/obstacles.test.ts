@@ -1,0 +1,116 @@
+// The obstacles in a firewall: whose rule each is, and the exact remedy.
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { parsePrefix } from '../../../../../dataplane/index.ts'
+import { findObstacles } from '../../../../../src/host/firewall/remedy/obstacles.ts'
+import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'
+import { savedRules } from '../../../../support/firewall/described-host.ts'
+
+const NETWORK = '-s 10.244.0.0/16 -d 10.244.0.0/16'
+
+function pods(bridge = 'cni0') {
+  const local = { network: parsePrefix('10.244.0.0/16')!, subnet: parsePrefix('10.244.1.0/24')!, bridge }
+  return podFlows({ ...local, family: 'IPv4' }, { device: 'flannel.1', gateway: null })
+}
+
+function tunnel(...peers: string[]) {
+  const ends = { family: 'IPv4', local: '192.0.2.1', port: 8472, underlayInterface: 'eth0', isBound: false } as const
+  return peers.flatMap((peer) => tunnelFlows({ ...ends, peer }))
+}
+
+const rules = (...lines: string[]) => savedRules('IPv4', ...lines)
+/** Returns a chain with one rule, and the jump to it. */
+const called = (hook: string, chain: string, rule: string) => [
+  `:${chain} -`,
+  `-A ${hook} -j ${chain}`,
+  `-A ${chain} ${rule}`,
+]
+
+test('the port is opened in the base chain, for the peers on the underlay, after earlier rules', () => {
+  const ruleset = rules('-A INPUT -s 203.0.113.0/24 -j DROP', ...called('INPUT', 'shared', '-j REJECT'))
+  expect(findObstacles(tunnel('192.0.2.2', '192.0.2.3'), ruleset)).toMatchObject([
+    { command: 'iptables -I INPUT 2 -i eth0 -s 192.0.2.2,192.0.2.3 -d 192.0.2.1 -p udp --dport 8472 -j ACCEPT' },
+  ])
+})
+
+test('many peers are covered by a few prefixes', () => {
+  const peers = Array.from({ length: 200 }, (_, index) => `198.51.100.${index}`)
+  const [obstacle] = findObstacles(tunnel(...peers, '203.0.113.9'), rules(':INPUT DROP'))
+  expect(obstacle!.command).toMatch(/ -s (198\.51\.100\.\d+\/28,){13}203\.0\.113\.0\/28 -d /)
+})
+
+test('both drops of Docker 28 are found in one run, whichever address the container has', () => {
+  const ruleset = rules(
+    ...called('FORWARD', 'DOCKER-USER', '-j RETURN'),
+    ...called('FORWARD', 'DOCKER', '! -i docker0 -o docker0 -j DROP'),
+    ...['*raw', ':PREROUTING ACCEPT', '-A PREROUTING -d 10.244.1.77/32 ! -i docker0 -j DROP'],
+  )
+  expect(findObstacles(pods('docker0'), ruleset)).toMatchObject([
+    {
+      kind: 'fault',
+      cause: expect.stringMatching(/a rule of Docker; .*DOCKER-USER/),
+      command: `iptables -I DOCKER-USER -i flannel.1 -o docker0 ${NETWORK} -j ACCEPT`,
+    },
+    {
+      kind: 'fault',
+      cause: expect.stringMatching(/a rule of Docker; .*trusted_host_interfaces=flannel\.1$/),
+      command: `iptables -t raw -I PREROUTING -i flannel.1 ${NETWORK} -j ACCEPT`,
+    },
+  ])
+})
+
+test('ufw gets its own commands, bound to devices and addresses', () => {
+  const ruleset = rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n'))
+  const between = 'from 10.244.0.0/16 to 10.244.0.0/16'
+  expect(findObstacles([...tunnel('192.0.2.2'), ...pods()], ruleset).map(({ command }) => command)).toEqual([
+    'ufw allow in on eth0 from 192.0.2.2 to 192.0.2.1 port 8472 proto udp',
+    `ufw route allow in on cni0 out on flannel.1 ${between}; ufw route allow in on flannel.1 out on cni0 ${between}`,
+  ])
+})
+
+test.each([
+  ['KUBE-POD-FW-4BDG', '-j REJECT', 'kube-router (k3s), which enforces a network policy'],
+  ['KUBE-NWPLCY-4BDG', '-m set --match-set KUBE-SRC-X src -j DROP', 'kube-router'],
+  ['cali-tw-cali0123', '-j DROP', 'Calico, which enforces'],
+  ['CILIUM_FORWARD', '-j DROP', 'Cilium'],
+  ['KUBE-SERVICES', '-d 10.244.1.2/32 -p tcp -j REJECT', 'kube-proxy, which implements Services'],
+  ['f2b-sshd', '-s 10.244.1.2/32 -j REJECT', 'fail2ban, which bans'],
+  ['own', '-s 10.244.1.2/32 -j DROP', 'only single pods or ports'],
+  ['own', '-p tcp -m tcp --dport 7777 -j DROP', 'only single pods or ports'],
+  ['own', '-m ttl --ttl-lt 2 -j DROP', 'unusual packets'],
+  ['own', '-m length --length 0:20 -j DROP', 'unusual packets'],
+  ['own', '-p tcp -m connlimit --connlimit-above 100 -j REJECT', 'floods'],
+])('%s %s is no fault of the node, gets no accept, and hides no later fault', (chain, rule, meaning) => {
+  const lines = called('FORWARD', chain, rule)
+  const intended = { kind: 'intended', cause: expect.stringContaining(meaning), command: null }
+  expect(findObstacles(pods(), rules(...lines))).toMatchObject([intended])
+  expect(findObstacles(pods(), rules(...lines, '-A FORWARD -j REJECT'))).toMatchObject([
+    { kind: 'fault', command: expect.stringMatching(/^iptables -I FORWARD 2 -i /) },
+    intended,
+  ])
+})
+
+test.each([
+  [
+    'a ban of a peer',
+    tunnel('192.0.2.2'),
+    called('INPUT', 'f2b-all', '-s 192.0.2.2/32 -j DROP'),
+    'fail2ban-client unban',
+  ],
+  ['a virtual network', pods(), called('FORWARD', 'LIBVIRT_FWI', '-o cni0 -j REJECT'), 'virsh net-edit'],
+  ['an edited before.rules', pods(), called('FORWARD', 'ufw-before-forward', '-j DROP'), 'settings of ufw'],
+  ['a device whose name is a wildcard', pods('br+'), [':FORWARD DROP'], 'change that rule'],
+])('%s is a fault without an accept', (_, flows, lines, advice) => {
+  expect(findObstacles(flows, rules(...lines))).toMatchObject([
+    { kind: 'fault', command: null, advice: expect.stringContaining(advice) },
+  ])
+})
+
+test('a rule for all pods of a peer, or for packets of ordinary size, is not passed over', () => {
+  expect(findObstacles(pods(), rules('-A FORWARD -d 10.244.0.0/24 -j DROP'))).toMatchObject([{ kind: 'fault' }])
+  expect(findObstacles(pods(), rules('-A FORWARD -m length --length 0:200 -j DROP'))).toMatchObject([{ kind: 'doubt' }])
+})
+
+test('the name of a device stays one word', () => {
+  expect(findObstacles(pods('a;b'), rules(':FORWARD DROP'))[0]!.command).toContain("-i 'a;b' -o flannel.1")
+})

@@ -18,9 +18,10 @@ export interface RepairedJson {
 const CURLY_QUOTES = '\\u201c-\\u201f'
 const TOKEN = new RegExp(
   [
-    // A string with an escape matches piece by piece: a repeated group would overflow the stack of the regex engine.
+    // Only the opening quote: a pattern for a whole string overflows the stack on a long one.
     `(?<quote>["${CURLY_QUOTES}])`,
     '(?<comment>(?://|#)[^\\r\\n]*|/\\*[^]*?(?:\\*/|(?<endless>$)))',
+    '(?<fence>```\\w*)',
     '(?<blank>[^\\S \\t\\r\\n]|[\\u00ad\\u200b-\\u200f\\u2060]|\\x1a(?=\\s*$))',
     '[^ \\t\\r\\n]',
   ].join('|'),
@@ -35,7 +36,7 @@ const BLANK_NAMES: Readonly<Record<string, string>> = {
   '\u202f': 'a no-break space',
 }
 
-/** Returns the text without comments, trailing commas, curly quotes and unusual blanks. Valid JSON stays as it is. */
+/** Returns the text without comments, fences, trailing commas, curly quotes and odd blanks. Valid JSON stays as it is. */
 export function repairJson(source: string): RepairedJson {
   const edits: { at: number; text: string; cause: string }[] = []
   const tokens = new RegExp(TOKEN)
@@ -44,11 +45,12 @@ export function repairJson(source: string): RepairedJson {
   let previous = ''
   for (let match = tokens.exec(source); match !== null; match = tokens.exec(source)) {
     const { 0: token, index: at } = match
-    const { quote, comment, endless, blank } = match.groups!
+    const { quote, comment, endless, fence, blank } = match.groups!
     if (endless !== undefined) break
     if (comment !== undefined) edits.push({ at, text: comment.replace(/[^\r\n]/g, ' '), cause: 'a comment' })
+    if (fence !== undefined) edits.push({ at, text: ' '.repeat(fence.length), cause: 'a code fence of Markdown' })
     if (blank !== undefined) edits.push({ at, text: ' ', cause: BLANK_NAMES[blank] ?? 'an invisible character' })
-    if ((comment ?? blank) !== undefined) continue
+    if ((comment ?? fence ?? blank) !== undefined) continue
     if (comma !== null && '}]'.includes(token)) edits.push({ at: comma, text: ' ', cause: 'a trailing comma' })
     comma = token === ',' && !'{[,:'.includes(previous) ? at : null
     previous = token

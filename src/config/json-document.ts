@@ -1,8 +1,10 @@
 // JSON as Go's decoder reads it, with positions: keys match field names regardless of case, the last of several equal
 // keys wins, types are strict. Used for the network config and for lease values. The package jsonc-parser reads the
 // text; this file builds a tree with offsets from its events, or reports the first error.
+
 import jsonc from 'jsonc-parser'
 import { repairJson } from '../base/json-repair.ts'
+import { sanitize } from '../base/text.ts'
 
 /** A value with the offset of its first character. A number keeps its text: `24` and `24.0` are not the same to Go. */
 export type JsonNode =
@@ -81,7 +83,7 @@ export function parseJson(source: string): JsonNode {
     else around.members.push({ ...keys.pop()!, value: node })
   }
   const refuse = (sentence: string, at: number) => {
-    const ended = at >= source.length ? 'the document ends here: ' : ''
+    const ended = at > 0 && at >= source.length ? 'the document ends here: ' : ''
     throw new JsonProblem(ended + sentence, source, at)
   }
   const begin = (container: Container) => {
@@ -99,12 +101,17 @@ export function parseJson(source: string): JsonNode {
     onError: (code, at) => {
       const name = jsonc.printParseErrorCode(code)
       const closer = open.at(-1)?.kind === 'array' ? 'CloseBracketExpected' : 'CloseBraceExpected'
-      const sentence = SENTENCES[name === 'CommaExpected' ? closer : name] ?? 'unexpected word or character'
+      const sentence =
+        SENTENCES[name === 'CommaExpected' ? closer : name] ?? `unexpected word or character: ${wordAt(source, at)}`
       refuse(...(causeOf(source, at) ?? [sentence, at]))
     },
   }
   jsonc.visit(source, visitor, { disallowComments: true })
   return root!
+}
+
+function wordAt(source: string, at: number): string {
+  return sanitize(source.slice(at, at + 40).split(/[\s,:"\]}]/)[0]!, 20)
 }
 
 /** Mistakes that the text at the place of an error shows. */
@@ -113,7 +120,6 @@ const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^\\"/, 'a backslash before a quote, left over from a shell'],
   [/^(?:True|False|TRUE|FALSE|None|NULL)\b/, 'JSON writes true, false and null in lower case'],
   [/^\ufffd/, 'a byte that is not UTF-8; save the text as UTF-8'],
-  [/^```/, 'a code fence of Markdown'],
   [/^\/\*/, 'a comment that does not end'],
 ]
 

@@ -19,7 +19,7 @@ type Variables = ReadonlyMap<string, string>
 
 const isPrefix = (value: string) => parsePrefix(value) !== null
 const isMtu = (value: string) => /^[1-9]\d*$/.test(value) && Number(value) >= 68 && Number(value) <= 65_536
-const isBoolean = (value: string) => value === 'true' || value === 'false'
+const isBoolean = (value: string) => /^(?:true|false)$/i.test(value)
 
 /**
  * Returns the file's text. As in a shell that has sourced subnet.env, variables of the environment with `DOCKER_OPT_` in
@@ -60,7 +60,10 @@ function ownOptions(variables: Variables, { ipMasq }: DockerOptionsWanted): [str
   options.push(['DOCKER_OPT_MTU', `--mtu=${checked(variables, 'FLANNEL_MTU', isMtu)}`])
   // Either the container engine masquerades or flannel does.
   if (ipMasq)
-    options.push(['DOCKER_OPT_IPMASQ', `--ip-masq=${checked(variables, 'FLANNEL_IPMASQ', isBoolean) === 'false'}`])
+    options.push([
+      'DOCKER_OPT_IPMASQ',
+      `--ip-masq=${checked(variables, 'FLANNEL_IPMASQ', isBoolean).toLowerCase() === 'false'}`,
+    ])
   return options
 }
 

@@ -138,7 +138,7 @@ async function* mapLines<T>(path: string, map: (line: StartLine | PacketLine | L
 
 function whyNotJson(text: string): string {
   if (text.trim() === '{') return 'it is indented JSON, and a trace has one object in each line (jq -c)'
-  const [first] = repairJson(text).repairs
+  const [first] = repairJson(text.slice(0, 1000)).repairs
   return first === undefined ? 'it is not JSON' : `it is not JSON, it has ${first.cause}`
 }
 

@@ -1,10 +1,12 @@
 // JSON lines follow their schema, and the files of two nodes give the journeys of a live trace.
+
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { STEPS } from '../../../../dataplane/index.ts'
 import { readJourneys } from '../../../../src/trace/journey/files.ts'
 import { byStart, type Journey, journeyOf } from '../../../../src/trace/journey/journey.ts'
 import { lastTraceLine, packetLine, startLine } from '../../../../src/trace/journey/json-lines.ts'
+import { SAVED_FORMS } from '../../../support/commands/saved-forms.ts'
 import { countingBytes, IPV6, icmpEcho, superFromTun, tcpPacket, udpPacket } from '../../../support/engine/packets.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 import { expectValidLine, NAMES, tracedPair } from '../../../support/trace/traced-pair.ts'
@@ -25,7 +27,7 @@ function fileOf({ coverage, traces }: typeof onA): string {
   return lines.map((line) => `${JSON.stringify(line)}\n`).join('')
 }
 
-async function read(...texts: string[]) {
+async function read(...texts: (string | Buffer)[]) {
   const directory = temporaryDirectory()
   const paths = texts.map((text, index) => {
     writeFileSync(`${directory}/${index}`, text)
@@ -71,4 +73,13 @@ test.each([
   [/node a is in several files/, [fileOf(onA), fileOf(onA)]],
 ])('refuses other content: %s', async (message, texts) => {
   await expect(read(...texts)).rejects.toMatchObject({ code: 'usage', message: expect.stringMatching(message) })
+})
+
+test.each(SAVED_FORMS)('a trace saved %s gives the same journeys', async (_, save) => {
+  expect(await read(save(fileOf(onA)))).toEqual(await read(fileOf(onA)))
+})
+
+test('an indented trace is refused with the command that undoes it', async () => {
+  const indented = JSON.stringify(JSON.parse(fileOf(onA).split('\n')[0]!), null, 2)
+  await expect(read(indented)).rejects.toThrow(/line 1 .* indented JSON.*jq -c/)
 })

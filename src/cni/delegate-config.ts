@@ -2,6 +2,7 @@
 import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { parseDotenv } from '../state/subnet-file.ts'
+import { shadowedKeys } from './go-fields.ts'
 import { CNI_CODE, CniError, isJsonObject, type JsonObject } from './protocol.ts'
 
 /** The content of subnet.env, with prefixes as text without host bits, IPv4 first. */
@@ -26,7 +27,7 @@ export function readSubnetEnv(path: string): SubnetEnv {
     )
   let values: ReadonlyMap<string, string>
   try {
-    values = parseDotenv(readRegularFile(path))
+    values = parseDotenv(readRegularFile(path, 'subnetFile'))
   } catch (error) {
     throw refusal(
       (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'is missing' : `cannot be read: ${fileProblem(error)}`,
@@ -83,6 +84,18 @@ export function delegateConfig(own: JsonObject, { networks, subnets, mtuBytes, i
       routes: [...routes, ...networks.map((dst) => ({ dst }))],
     },
   }
+}
+
+/**
+ * Returns a sentence for each key that the delegate will not read. flannel's plugin looks for its keys of `delegate` and
+ * `ipam` in one spelling, and adds its defaults beside other spellings. Pods keep that network with this plugin.
+ */
+export function ignoredKeys(config: JsonObject): string[] {
+  return Object.entries({ delegate: config, ipam: objectAt(config, 'ipam') }).flatMap(([name, object]) =>
+    shadowedKeys(object).map(
+      ({ key, by }) => `in "${name}", ${JSON.stringify(by)} overrides ${JSON.stringify(key)}; spell both alike`,
+    ),
+  )
 }
 
 /** Returns compact JSON with sorted keys, as Go writes a map. */

@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import { statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
+import { formatLimit, INPUT_LIMITS } from '../base/input-limits.ts'
 import { formatDelegateConfig, invalidConfig } from './delegate-config.ts'
 import {
   type Attachment,
@@ -24,6 +25,8 @@ const LOCK_WAIT_MS = 20_000
 const LOCK_POLL_MS = 20
 /** Characters of a name that fit into `sun_path` behind its prefix. */
 const LOCK_NAME_LENGTH = 90
+/** A result becomes part of the input of the next plugin. Bytes. */
+const LONGEST_OUTPUT = INPUT_LIMITS.cniInput.most
 
 /** Calls `operation` with the descriptors that a delegate is to inherit. */
 export async function withAttachmentLock<T>(
@@ -37,8 +40,14 @@ export async function withAttachmentLock<T>(
       () => null,
       (cause: NodeJS.ErrnoException) => cause,
     )
-    // Node has no public accessor for the descriptor of a server.
-    if (error === null) return operation([Reflect.get(server, '_handle').fd]).finally(() => server.close())
+    if (error === null) {
+      try {
+        // Node has no public accessor for the descriptor of a server.
+        return await operation([Reflect.get(server, '_handle').fd])
+      } finally {
+        server.close()
+      }
+    }
     if (error.code !== 'EADDRINUSE') break
     await pause(LOCK_POLL_MS)
   }
@@ -59,9 +68,16 @@ export async function runDelegate(
     detached: true,
   })
   const chunks: Buffer[] = []
-  child.stdout!.on('data', (chunk: Buffer) => chunks.push(chunk))
+  let length = 0
+  child.stdout!.on('data', (chunk: Buffer) => {
+    length += chunk.length
+    if (length <= LONGEST_OUTPUT) chunks.push(chunk)
+    else child.stdout!.destroy()
+  })
   child.stdin!.on('error', () => {}).end(formatDelegateConfig(config)) // a delegate may fail before it reads
   const [exitCode, signal] = await once(child, 'close')
+  if (length > LONGEST_OUTPUT)
+    throw new CniError(CNI_CODE.internal, `${type} printed more than ${formatLimit('cniInput')}`)
   const output = Buffer.concat(chunks).toString()
   if (exitCode === 0) return output
   const { code, msg, details } = parseJsonObject(output) ?? {}

@@ -1,9 +1,19 @@
 // The operations of the CNI plugin (CNI specification 1.1.0, section 2). Each one makes or finds the config of the delegate,
 // usually `bridge` with `host-local`, and runs it.
 import { isDeepStrictEqual } from 'node:util'
+import { InputTooLargeError } from '../base/input-limits.ts'
+import { repairJson } from '../base/json-repair.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from './delegate.ts'
-import { delegateConfig, invalidConfig, readSubnetEnv, type SubnetEnv, UNKNOWN_NETWORK } from './delegate-config.ts'
+import {
+  delegateConfig,
+  ignoredKeys,
+  invalidConfig,
+  readSubnetEnv,
+  type SubnetEnv,
+  UNKNOWN_NETWORK,
+} from './delegate-config.ts'
+import { goFields } from './go-fields.ts'
 import {
   type Attachment,
   attachmentOf,
@@ -17,9 +27,22 @@ import {
   requireVariable,
 } from './protocol.ts'
 import { SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'
+import { withUsedUpSubnet } from './used-up-subnet.ts'
 
 const DEFAULT_DATA_DIRECTORY = '/var/lib/cni/flannel'
 const VALID_ATTACHMENTS = 'cni.dev/valid-attachments'
+/** The keys of the plugin's own config that it reads. */
+const OWN_KEYS = [
+  'cniVersion',
+  'name',
+  'subnetFile',
+  'dataDir',
+  'delegate',
+  'ipam',
+  'runtimeConfig',
+  'prevResult',
+  VALID_ATTACHMENTS,
+]
 
 interface Invocation {
   readonly environment: CniEnvironment
@@ -27,6 +50,8 @@ interface Invocation {
   readonly own: JsonObject
   readonly subnetFile: string
   readonly saved: SavedConfigs
+  /** Receives sentences for standard error, which the runtime logs. */
+  readonly notices: string[]
 }
 
 /** By `CNI_COMMAND`, with the version that introduced it. `run` resolves with the output. */
@@ -42,23 +67,35 @@ const OPERATIONS = new Map<string, { readonly since: string; run(call: Invocatio
 export async function runPlugin(
   environment: CniEnvironment,
   readInput: () => string,
-): Promise<{ output: string; exitCode: number }> {
+): Promise<{ output: string; notices: readonly string[]; exitCode: number }> {
+  const notices: string[] = []
   let own: JsonObject | null = null
   const answer = (fields: JsonObject) =>
     `${JSON.stringify({ cniVersion: own?.cniVersion ?? CNI_VERSIONS.at(-1), ...fields })}\n`
   try {
-    own = parseJsonObject(readInput())
+    own = parseOwnConfig(readInput())
     if (environment.CNI_COMMAND === 'VERSION')
-      return { output: answer({ supportedVersions: CNI_VERSIONS }), exitCode: 0 }
-    return { output: await runOperation(environment, own), exitCode: 0 }
+      return { output: answer({ supportedVersions: CNI_VERSIONS }), notices, exitCode: 0 }
+    return { output: await runOperation(environment, own, notices), notices, exitCode: 0 }
   } catch (error) {
-    const { code, message, details } =
-      error instanceof CniError ? error : new CniError(CNI_CODE.internal, String(error))
-    return { output: answer({ code, msg: message, ...(details === '' ? {} : { details }) }), exitCode: 1 }
+    const { code, message, details } = asCniError(error)
+    return { output: answer({ code, msg: message, ...(details === '' ? {} : { details }) }), notices, exitCode: 1 }
   }
 }
 
-function runOperation(environment: CniEnvironment, own: JsonObject | null): Promise<string> {
+/** A runtime passes plain JSON. An operator who tries a config passes the file as an editor has saved it. */
+function parseOwnConfig(text: string): JsonObject | null {
+  const config = parseJsonObject(text) ?? parseJsonObject(repairJson(text).text)
+  return config === null ? null : goFields(config, OWN_KEYS)
+}
+
+function asCniError(error: unknown): CniError {
+  if (error instanceof CniError) return error
+  if (error instanceof InputTooLargeError) return new CniError(CNI_CODE.undecodable, error.message, error.remedy)
+  return new CniError(CNI_CODE.internal, String(error))
+}
+
+function runOperation(environment: CniEnvironment, own: JsonObject | null, notices: string[]): Promise<string> {
   const command = environment.CNI_COMMAND ?? ''
   const operation = OPERATIONS.get(command)
   if (operation === undefined)
@@ -75,7 +112,7 @@ function runOperation(environment: CniEnvironment, own: JsonObject | null): Prom
     )
   }
   const saved = new SavedConfigs(textAt(own, 'dataDir', DEFAULT_DATA_DIRECTORY))
-  return operation.run({ environment, own, saved, subnetFile: textAt(own, 'subnetFile', DEFAULT_SUBNET_FILE) })
+  return operation.run({ environment, own, saved, notices, subnetFile: textAt(own, 'subnetFile', DEFAULT_SUBNET_FILE) })
 }
 
 function textAt(config: JsonObject, key: string, standard: string): string {
@@ -85,14 +122,18 @@ function textAt(config: JsonObject, key: string, standard: string): string {
 }
 
 /** The saved config stays after a failure, for the DEL that follows. */
-function add({ environment, own, subnetFile, saved }: Invocation): Promise<string> {
+function add({ environment, own, subnetFile, saved, notices }: Invocation): Promise<string> {
   const attachment = attachmentOf(environment)
   requireVariable(environment, 'CNI_NETNS')
-  const config = delegateConfig(own, readSubnetEnv(subnetFile))
+  const network = readSubnetEnv(subnetFile)
+  const config = delegateConfig(own, network)
+  notices.push(...ignoredKeys(config))
   findPlugin(String(config.type), environment)
   return withAttachmentLock(attachment, (lock) => {
     saved.write(attachment, config)
-    return runDelegate(config, environment, lock)
+    return runDelegate(config, environment, lock).catch((error) => {
+      throw withUsedUpSubnet(error, config, network.subnets)
+    })
   })
 }
 
@@ -182,15 +223,16 @@ async function status({ environment, own, subnetFile }: Invocation): Promise<str
   return ''
 }
 
-/** Deletes the attachments of this network that the runtime does not list, continues after errors, and reports them all. */
+/**
+ * Deletes the attachments of this network that the runtime does not list, continues after errors, and reports them all.
+ * Without a list no attachment is known to be stale, and only the delegate runs.
+ */
 async function collectGarbage(call: Invocation): Promise<string> {
   const { environment, own, saved } = call
-  // Go writes an empty list as null.
-  const valid = own[VALID_ATTACHMENTS] === null ? [] : own[VALID_ATTACHMENTS]
-  if (!Array.isArray(valid) || !valid.every(isJsonObject))
-    throw invalidConfig(`"${VALID_ATTACHMENTS}" is not a list of attachments`)
+  const valid = validAttachments(own)
   // flannel's plugin saves the config of any interface under the name that means eth0 here.
   const isValid = ({ containerID, ifname }: Attachment) =>
+    valid === null ||
     valid.some((one) => one.containerID === containerID && (one.ifname === ifname || ifname === USUAL_INTERFACE))
   const failures: CniError[] = []
   const remember = (error: CniError) => void failures.push(error)
@@ -204,10 +246,23 @@ async function collectGarbage(call: Invocation): Promise<string> {
     await del({ ...call, environment: { ...environment, ...variables } }, stale).catch(remember)
   }
   const config = delegateConfig(own, orNull(() => readSubnetEnv(call.subnetFile)) ?? UNKNOWN_NETWORK)
-  await runDelegate({ ...config, [VALID_ATTACHMENTS]: valid }, environment).catch(remember)
+  await runDelegate(valid === null ? config : { ...config, [VALID_ATTACHMENTS]: valid }, environment).catch(remember)
   if (failures.length === 0) return ''
   throw new CniError(
     failures[0] instanceof CniError ? failures[0].code : CNI_CODE.internal,
     failures.map(({ message }) => message).join('; '),
   )
+}
+
+/** Returns `null` if the runtime has passed no list. @throws CniError `invalidConfig` */
+function validAttachments(own: JsonObject): JsonObject[] | null {
+  if (own[VALID_ATTACHMENTS] === undefined) return null
+  // Go writes an empty list as null.
+  const listed = own[VALID_ATTACHMENTS] ?? []
+  if (Array.isArray(listed) && listed.every(isJsonObject)) {
+    const valid = listed.map((one) => goFields(one, ['containerID', 'ifname']))
+    // An entry that is not understood may stand for any pod, so nothing is deleted.
+    if (valid.every(({ containerID }) => typeof containerID === 'string')) return valid
+  }
+  throw invalidConfig(`"${VALID_ATTACHMENTS}" is not a list of attachments`)
 }

@@ -1,6 +1,8 @@
 // The config that each attachment's delegate got, kept from before its ADD until its DEL has succeeded. The file of `eth0`
 // has the path and the content that flannel's plugin gives it, so that either plugin deletes the pods of the other.
 import { closeSync, existsSync, fsyncSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { formatDelegateConfig } from './delegate-config.ts'
 import { type Attachment, CNI_CODE, CniError, type JsonObject, parseJsonObject } from './protocol.ts'
@@ -18,11 +20,14 @@ export class SavedConfigs {
   write(attachment: Attachment, config: JsonObject): void {
     const path = this.#pathOf(attachment)
     try {
-      mkdirSync(this.#directory, { recursive: true, mode: 0o700 })
+      this.#makeDirectory()
       const fd = openOwnFile(path, 'overwrite', 0o600)
-      writeFileSync(fd, formatDelegateConfig(config))
-      fsyncSync(fd)
-      closeSync(fd)
+      try {
+        writeFileSync(fd, formatDelegateConfig(config))
+        fsyncSync(fd)
+      } finally {
+        closeSync(fd)
+      }
     } catch (error) {
       throw new CniError(
         CNI_CODE.ioFailure,
@@ -32,18 +37,23 @@ export class SavedConfigs {
     }
   }
 
-  /** Returns `null` if the file is missing, empty or cut off. */
+  /** Returns `null` if the file is missing, empty, cut off or past its limit. */
   read(attachment: Attachment): JsonObject | null {
     try {
-      const config = parseJsonObject(readOwnFile(this.#pathOf(attachment)))
+      const config = parseJsonObject(readOwnFile(this.#pathOf(attachment), 'cniData'))
       return typeof config?.type === 'string' ? config : null
     } catch {
       return null
     }
   }
 
+  /** As with flannel's plugin, a file that stays on a read-only disk does not keep a pod from being deleted. */
   remove(attachment: Attachment): void {
-    removeOwnFile(this.#pathOf(attachment))
+    try {
+      removeOwnFile(this.#pathOf(attachment))
+    } catch {
+      // A later GC removes it.
+    }
   }
 
   list(): Attachment[] {
@@ -51,6 +61,15 @@ export class SavedConfigs {
       const [, containerID = name, ifname = USUAL_INTERFACE] = /^([^@]+)@(.+)$/.exec(name) ?? []
       return { containerID, ifname }
     })
+  }
+
+  #makeDirectory(): void {
+    makeDirectory(dirname(this.#directory))
+    try {
+      mkdirSync(this.#directory, { mode: 0o700 })
+    } catch (error) {
+      if (!isDirectory(this.#directory)) throw error
+    }
   }
 
   #pathOf({ containerID, ifname }: Attachment): string {

@@ -1,8 +1,8 @@
 // The CNI plugin as a process, with the reference plugins bridge and host-local.
-import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { ip, linesOf, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { expectPing } from '../../support/kubernetes/cluster-network.ts'
@@ -104,4 +104,56 @@ test('the installed plugin needs no Node.js, and its DEL frees an address withou
   execFileSync('rm', ['-r', network.config.dataDir, network.config.subnetFile])
   await callPlugin({ ...call, command: 'DEL' })
   expect(network.leftovers()).toEqual([])
+})
+
+test.for(['full', 'read-only'])('an ADD ends with its error when dataDir is %s, and a DEL succeeds', async (fault) => {
+  const network = networkOn({ namespace: ownNamespace() })
+  const { dataDir } = network.config
+  mkdirSync(dataDir)
+  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=4k', 'tmpfs', dataDir])
+  onTestFinished(() => void execFileSync('umount', [dataDir]))
+  const first = { ...network, pod: ownNamespace() }
+  await addPod(first)
+  if (fault === 'read-only') execFileSync('mount', ['-o', 'remount,ro', dataDir])
+  await expect(addPod({ ...network, pod: ownNamespace() })).rejects.toThrow(/"code":5,"msg":"cannot write /)
+  await callPlugin({ ...first, command: 'DEL' })
+  expect(network.leftovers().filter((name) => /^(veth|10\.)/.test(name))).toEqual([])
+})
+
+test('a config in UTF-16 is read, and one past the limit is refused', async () => {
+  const network = networkOn({ namespace: ownNamespace() })
+  const call = { ...network, pod: ownNamespace() }
+  const text = JSON.stringify(network.config)
+  expect(await addPod({ ...call, config: Buffer.from(`\ufeff${text}\r\n`, 'utf16le') })).toBe('10.1.17.2')
+  await expect(addPod({ ...call, config: Buffer.from(text.padEnd(5 * 2 ** 20)) })).rejects.toThrow(
+    '"code":6,"msg":"standard input has more than 4 MiB',
+  )
+})
+
+test('an ADD in a used-up subnet compares reservations with pods, and names their folder', async () => {
+  const network = networkOn({ namespace: ownNamespace() })
+  writeFileSync(network.config.subnetFile, SUBNET_ENV.replace('/24', '/29'))
+  const folder = `${network.directory}/ipam/cbr0`
+  const add = () => addPod({ ...network, pod: ownNamespace() })
+  await add()
+  for (const last of [3, 4, 5, 6]) writeFileSync(`${folder}/10.1.17.${last}`, `gone${last}\r\neth0`)
+  await expect(add()).rejects.toThrow(
+    new RegExp(`${folder} reserves 5 of the 5 addresses of 10.1.17.0/29, and this node has 1 pod".*whose pod is gone`),
+  )
+  rmSync(`${folder}/10.1.17.4`)
+  expect(await add()).toBe('10.1.17.4')
+})
+
+test('a plugin that was copied without its hidden runtime names that file in a CNI error', () => {
+  const directory = temporaryDirectory()
+  const [program, ...words] = flannelette('install-cni', `${directory}/bin/flannel`)
+  execFileSync(program!, words)
+  const named = ['a %s', 'a"b', 'a\\b'].map((name) => {
+    mkdirSync(`${directory}/${name}`)
+    copyFileSync(`${directory}/bin/flannel`, `${directory}/${name}/flannel`)
+    const { status, stdout } = spawnSync(`${directory}/${name}/flannel`, { env: { CNI_COMMAND: 'ADD' } })
+    const { code, msg } = JSON.parse(String(stdout))
+    return [status, code, msg.split(',')[0]]
+  })
+  expect(named).toEqual([`${directory}/a %s/`, '', ''].map((path) => [1, 999, `${path}.flannelette-node`]))
 })

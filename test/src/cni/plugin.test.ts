@@ -29,8 +29,8 @@ function host(subnetEnv: string | null = SUBNET_ENV, script = `echo '{"ips":[]}'
       typeof more === 'string'
         ? more
         : JSON.stringify({ name: 'cni-flannel', type: 'flannel', subnetFile, dataDir, ...more })
-    const { output, exitCode } = await runPlugin(environment, () => input)
-    return { exitCode, ...JSON.parse(output || '{}') }
+    const { output, notices, exitCode } = await runPlugin(environment, () => input)
+    return { exitCode, ...(notices.length > 0 && { notices }), ...JSON.parse(output || '{}') }
   }
   const saved = () => (existsSync(dataDir) ? readdirSync(dataDir) : [])
   return { directory, subnetFile, dataDir, id, calls, run, saved }
@@ -71,6 +71,40 @@ describe('ADD', () => {
     })
   })
 
+  test('reads its keys in any case, and merges objects of one key as Go does', async () => {
+    const { run, calls, saved, subnetFile, dataDir, id } = host()
+    const config = {
+      CNIVersion: '0.3.1',
+      NAME: 'net',
+      subnetfile: subnetFile,
+      DataDir: dataDir,
+      Delegate: { isDefaultGateway: true, mtu: 1000 },
+      delegate: { mtu: 1200 },
+      IPAM: { routes: [{ dst: '10.96.0.0/12' }] },
+      runtimeconfig: { a: 1 },
+    }
+    expect([await run('ADD', JSON.stringify(config)), saved()]).toEqual([{ exitCode: 0, ips: [] }, [id]])
+    expect(calls()[0]!.config).toMatchObject({
+      cniVersion: '0.3.1',
+      name: 'net',
+      isDefaultGateway: true,
+      mtu: 1200,
+      runtimeConfig: { a: 1 },
+      ipam: { routes: [{ dst: '10.96.0.0/12' }, { dst: '10.1.0.0/16' }] },
+    })
+  })
+
+  test("names a key that a default overrides in the delegate, as it does with flannel's plugin", async () => {
+    const { notices } = await host().run('ADD', { delegate: { MTU: 1200, HairpinMode: true }, ipam: { Routes: [] } })
+    expect(notices).toEqual([expect.stringContaining('"mtu" overrides "MTU"'), expect.stringContaining('"Routes"')])
+  })
+
+  test('reads a config with a comment, curly quotes and a trailing comma', async () => {
+    const { run, calls, subnetFile, dataDir } = host()
+    await run('ADD', `{ // pods\n“name”:\u00a0“net”, "subnetFile": "${subnetFile}", "dataDir": "${dataDir}",}`)
+    expect(calls()[0]!.config.name).toBe('net')
+  })
+
   test('works without IPv4, and lets the delegate masquerade if the daemon does not', async () => {
     const { run, calls } = host(`${IPV6_LINES}FLANNEL_MTU=1430\nFLANNEL_IPMASQ=false\n`)
     await run('ADD')
@@ -103,6 +137,7 @@ describe('ADD', () => {
     [{ delegate: { ipam: {} } }, {}, 7],
     [{ delegate: { type: 'absent' } }, {}, 999],
     [{ dataDir: '/dev/null/x' }, {}, 5],
+    [{ dataDir: '/proc/absent/x' }, {}, 5],
     [{}, { CNI_CONTAINERID: '../x' }, 4],
     [{}, { CNI_IFNAME: 'a/b' }, 4],
     [{}, { CNI_NETNS: '' }, 4],
@@ -120,6 +155,7 @@ describe('ADD', () => {
 
   test.each([
     [FAIL, { code: 11, msg: 'bridge: busy', details: 'later' }],
+    ['yes 2>&-', { code: 999, msg: 'bridge printed more than 4 MiB' }],
     ['kill -9 $$', { code: 999, msg: 'bridge ended with SIGKILL' }],
   ])('reports the failure of the delegate, and keeps the config: %s', async (script, error) => {
     const { run, saved, id } = host(SUBNET_ENV, script)
@@ -203,11 +239,26 @@ describe('the other operations', () => {
     expect(await host(SUBNET_ENV, FAIL.replace('11', '51')).run('STATUS', NEWEST)).toMatchObject({ code: 51 })
   })
 
+  test('GC without a list of attachments deletes nothing, and is forwarded without one', async () => {
+    const { run, calls, saved, id } = host()
+    await run('ADD', NEWEST)
+    expect([await run('GC', NEWEST), saved()]).toEqual([{ exitCode: 0 }, [id]])
+    expect(calls().slice(1)).toMatchObject([{ command: 'GC', input: calls()[0]!.input }])
+  })
+
+  test('GC reads the attachments in any case', async () => {
+    const { run, saved, id } = host()
+    for (const CNI_CONTAINERID of [id, `${id}-stale`]) await run('ADD', NEWEST, { CNI_CONTAINERID, CNI_IFNAME: 'net1' })
+    await run('GC', { ...NEWEST, 'CNI.dev/Valid-Attachments': [{ ContainerID: id, IfName: 'net1' }] })
+    expect(saved()).toEqual([`${id}@net1`])
+  })
+
   test('GC deletes the attachments of its network that are not valid, continues after a failure, and is forwarded', async () => {
     const { run, calls, saved } = host(SUBNET_ENV, `[ "$CNI_COMMAND$CNI_CONTAINERID" != DELgc-busy ] || { ${FAIL}; }`)
     for (const CNI_CONTAINERID of ['gc-busy', 'gc-stale', 'gc-valid']) await run('ADD', NEWEST, { CNI_CONTAINERID })
     await run('ADD', { ...NEWEST, name: 'other' }, { CNI_CONTAINERID: 'gc-other' })
-    expect(await run('GC', NEWEST)).toMatchObject({ code: 7 })
+    for (const list of ['all', [{ id: 'gc-valid' }]])
+      expect(await run('GC', { ...NEWEST, 'cni.dev/valid-attachments': list })).toMatchObject({ code: 7 })
     const valid = { 'cni.dev/valid-attachments': [{ containerID: 'gc-valid', ifname: 'eth0' }] }
     expect(await run('GC', { ...NEWEST, ...valid }, { CNI_CONTAINERID: '', CNI_IFNAME: '' })).toMatchObject({
       code: 11,

@@ -18,7 +18,8 @@ export interface PluginCall {
   readonly command: string
   /** The pod's network namespace, whose name is also the ID of the container. */
   readonly pod: string
-  readonly config: ApiObject
+  /** A buffer is passed as it is. */
+  readonly config: ApiObject | Buffer
   /** Default: the built plugin, and the reference plugins as its delegates. */
   readonly plugin?: string
   readonly path?: string
@@ -37,7 +38,7 @@ export function startPlugin({ host, command, pod, config, plugin, path = REFEREN
     plugin === undefined ? [process.execPath, BUILT_PLUGIN] : [plugin],
   )
   const child = spawn(program!, words, { env: { ...process.env, ...variables }, stdio: ['pipe', 'pipe', 'ignore'] })
-  child.stdin.on('error', () => {}).end(JSON.stringify(config))
+  child.stdin.on('error', () => {}).end(Buffer.isBuffer(config) ? config : JSON.stringify(config))
   const done = Promise.all([text(child.stdout), once(child, 'exit')]).then(([output, [exitCode]]) => ({
     output,
     exitCode,

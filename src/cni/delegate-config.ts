@@ -52,7 +52,7 @@ export function readSubnetEnv(path: string): SubnetEnv {
     ],
     subnets: [...prefixes('FLANNEL_SUBNET', parsePrefix, 1), ...prefixes('FLANNEL_IPV6_SUBNET', parseIpv6Prefix, 1)],
     mtuBytes: Number(values.get('FLANNEL_MTU')),
-    ipMasq: values.get('FLANNEL_IPMASQ') === 'true',
+    ipMasq: values.get('FLANNEL_IPMASQ')!.toLowerCase() === 'true',
   }
 }
 

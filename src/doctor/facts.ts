@@ -9,6 +9,7 @@ import type { NodeView } from './node-view.ts'
 import type { PathOrigin } from './path.ts'
 import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
+import type { ReservationFolder } from './read-reservations.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
@@ -92,6 +93,8 @@ export interface Facts {
   readonly engineOptions: { readonly path: string; readonly text: string } | null
   /** In the order in which container runtimes read them; `null` without a CNI directory. */
   readonly cniConfigs: readonly CniConfig[] | null
+  /** The folders in which host-local reserves the addresses of pods. */
+  readonly reservations: Reading<readonly ReservationFolder[]>
 }
 
 /** Name of the overlay device: that of the status, else flannel's default. */

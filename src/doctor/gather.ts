@@ -19,6 +19,7 @@ import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
 import { askPeers } from './ping/peer-matrix.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
+import { readReservations } from './read-reservations.ts'
 
 interface GatherOptions {
   readonly stateDirectory: string
@@ -78,6 +79,7 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
     engineOptions: readEngineOptions(daemonArguments),
     cniConfigs: readCniConfigs(options.cniDirectory),
+    reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
   }
 }
 

@@ -6,10 +6,12 @@ import { error, type Finding, note, ok, unreadable, warning } from '../finding.t
 import { subnetOf } from '../path.ts'
 import { podsMasqueraded, podsOutside } from './flows.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
+import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
   { id: 'bridge-address', judge: bridgeAddress },
   { id: 'subnet-twice', judge: subnetTwice },
+  { id: 'reservations', judge: podReservations },
   { id: 'cni-order', preflight: true, judge: cniOrder },
   { id: 'engine-options', judge: engineOptions },
   { id: 'pods-masqueraded', judge: podsMasqueraded },

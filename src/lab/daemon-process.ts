@@ -1,8 +1,9 @@
 // Starts one daemon per host in the host's namespace, and waits until its status is ready.
 import { spawn } from 'node:child_process'
-import { closeSync, existsSync, mkdirSync, rmSync, statSync } from 'node:fs'
+import { closeSync, existsSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { makeDirectory } from '../base/directories.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { openOwnFile, readOwnFile } from '../base/own-file.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
@@ -39,7 +40,7 @@ export function withOwnProgram(words: readonly string[]): string[] {
 /** Writes a subnet file as an earlier run would have, so that a new daemon asks for the planned subnet. */
 export function suggestSubnet(plan: LabPlan, host: HostPlan): void {
   const files = hostFiles(plan.name, host.name)
-  mkdirSync(files.stateDirectory, { recursive: true })
+  makeDirectory(files.stateDirectory)
   const { network, ipv6Network } = plan
   const { subnet, ipv6Subnet } = host
   const subnets = { network, subnet, ipv6Network, ipv6Subnet }

@@ -1,11 +1,12 @@
 // Starts Wireshark on a trace, and installs its profile and the extcap program for the current user.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chownSync, existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { chownSync, existsSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import type { Writable } from 'node:stream'
 import { finished } from 'node:stream/promises'
+import { makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { shellWord } from '../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
@@ -86,7 +87,7 @@ function writeProfile(directory: string, nodes: readonly TracedNode[]): string[]
 
 function writeFile(path: string, text: string, mode: number): string {
   try {
-    mkdirSync(dirname(path), { recursive: true })
+    makeDirectory(dirname(path))
     writeFileSync(path, text, { mode })
     return path
   } catch (cause) {

@@ -33,9 +33,16 @@ export function kubernetesOptions(values: FlagValues): KubernetesOptions {
   }
 }
 
+/** As with kubectl, `host:port` means plain HTTP, also beside a CA. The scheme of the result is in lower case. */
+export function withScheme(text: string): string {
+  const scheme = /^[a-z][a-z0-9+.-]*:\/\//i
+  return scheme.test(text) ? text.replace(scheme, (found) => found.toLowerCase()) : `http://${text}`
+}
+
 /** The message does not repeat the value, which may contain a password. */
 function parseApiUrl({ text }: GivenValue): string {
-  const url = /^https?:\/\//.test(text) && URL.canParse(text) ? new URL(text) : null
+  const whole = withScheme(text)
+  const url = /^https?:\/\/[^/]/.test(whole) && URL.canParse(whole) ? new URL(whole) : null
   if (url !== null && url.username + url.password + url.search === '') return url.href.replace(/\/+$/, '')
   throw usageError('--kube-api-url is not the URL of a server', 'give one as https://192.0.2.10:6443')
 }

@@ -20,6 +20,8 @@ export interface Assignment {
   /** At most one of each family, IPv4 first. */
   readonly subnets: LeaseKey
   readonly addresses: AnnotatedAddresses
+  /** The `InternalIP` addresses of the Node. They select nothing. Default: none. */
+  readonly internalAddresses?: readonly UnderlayAddress[]
 }
 
 /** Returns the assigned subnet of each pod network. @throws FlanneletteError `config-invalid` if one has none */

@@ -16,6 +16,7 @@ import { StateDirectory } from '../state/state-directory.ts'
 import { readSubnetFile } from '../state/subnet-file.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, addsRoutes, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
+import { passedOverAddresses } from './passed-over-addresses.ts'
 import { requestOfStart } from './previous-lease.ts'
 
 export interface HostChoice {
@@ -70,6 +71,10 @@ export async function checkOnHost(
     how: underlay.how,
     underlayMtu: underlay.mtuBytes,
     overlayMtu: node.tunnels[0].mtuBytes,
-    warnings: [...underlay.passedOver, ...warnings],
+    warnings: [
+      ...underlay.passedOver,
+      ...passedOverAddresses(assignment ?? null, { underlay, flagged, networks: podNetworks(config) }),
+      ...warnings,
+    ],
   }
 }

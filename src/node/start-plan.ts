@@ -14,6 +14,7 @@ import { type KnownSubnets, readSubnetFile } from '../state/subnet-file.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
+import { passedOverAddresses } from './passed-over-addresses.ts'
 import { requestOfStart } from './previous-lease.ts'
 import { readConfig, type StartConfig } from './start-config.ts'
 
@@ -54,6 +55,9 @@ export async function planStart(options: AgentOptions, signal: AbortSignal, onSt
   const own = { publicAddresses, underlay }
   const addresses = addressesOfLease(own)
   logUnderlay(underlay, addresses, options)
+  for (const sentence of passedOverAddresses(assignment, { underlay, flagged: options.publicAddresses, networks })) {
+    log.warn('underlay-passed-over', sentence)
+  }
   refuseOtherGateway(backend, addressesOfLease({ ...options, underlay }), underlay)
   refusePodAddresses(networks, backend, own)
   const node = planNode(config, backend, underlay, log)

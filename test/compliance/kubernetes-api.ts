@@ -75,6 +75,11 @@ function watchRules(server: Server): void {
     expect(second.metadata.continue).toBeUndefined()
   })
 
+  test('a listing at resourceVersion 0 ignores the limit', async () => {
+    await server().create(...[1, 2, 3].map(flannelNode))
+    await expect.poll(async () => (await server().call('GET', 'nodes?limit=2&resourceVersion=0')).items).toHaveLength(3)
+  })
+
   test('a watch has the events of the selected Node after its resourceVersion, and ends after its timeout', async () => {
     await server().create(flannelNode(1))
     const from = await version()
@@ -146,6 +151,19 @@ function storeRules(server: Server): void {
     await server().create(flannelNode(3))
     await server().call('DELETE', 'nodes/node2')
     await expect.poll(() => subnetsOf(news.at(-1))).toEqual(['10.244.3.0/24'])
+    await stop()
+  })
+
+  test('reads a listing that is large enough for gzip, with the addresses of the Nodes', async () => {
+    const padded = (node: ApiObject) => ({
+      ...node,
+      metadata: { ...node.metadata, annotations: { ...node.metadata.annotations, padding: 'x'.repeat(100_000) } },
+      status: { addresses: [{ type: 'InternalIP', address: '198.51.100.7' }] },
+    })
+    await server().create(...[2, 3].map(flannelNode).map(padded))
+    await expect.poll(async () => (await server().call('GET', 'nodes?resourceVersion=0')).items).toHaveLength(2)
+    const { news, stop } = collectNews(openStore(server().kubeconfig()))
+    await expect.poll(() => news[0]).toMatchObject({ leases: Array(2).fill({ nodeAddresses: [0xc6336407] }) })
     await stop()
   })
 

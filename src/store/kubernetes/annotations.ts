@@ -5,17 +5,26 @@ import {
   formatIpv6,
   isUnicast,
   type Prefix,
+  parseIpAddress,
   parseIpPrefix,
   parseIpv4,
   parseIpv6,
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
-import { sanitize } from '../../base/text.ts'
+import { refusePastLimit } from '../../base/input-limits.ts'
+import { sanitize, shellWord } from '../../base/text.ts'
 import { parseJson, toPlain } from '../../config/json-document.ts'
 import type { AnnotatedAddresses } from '../../lease/assignment.ts'
 import { formatGoJson, makeLease } from '../../lease/flannel-json.ts'
-import { addressFamily, type Lease, type LeaseAttributes, type LeaseKey, type TunnelFamily } from '../../lease/lease.ts'
+import {
+  addressFamily,
+  type Lease,
+  type LeaseAttributes,
+  type LeaseKey,
+  MOST_NODE_ADDRESSES,
+  type TunnelFamily,
+} from '../../lease/lease.ts'
 import { LARGEST_REVISION } from '../../lease/lease-file.ts'
 import type { NodeObject } from './node-api.ts'
 
@@ -28,6 +37,8 @@ const WRITTEN = [
   'public-ip',
   'public-ipv6',
 ] as const
+/** The annotations by which the operator chooses the addresses of a node. A daemon reads them at its start. */
+const CHOSEN = ['node-public-ip', 'node-public-ipv6', 'public-ip-overwrite', 'public-ipv6-overwrite']
 type Written = Readonly<Partial<Record<(typeof WRITTEN)[number], string>>>
 
 export const BOTH_FAMILIES: readonly TunnelFamily[] = ['ipv4', 'ipv6']
@@ -40,6 +51,15 @@ export function podCidrsOf({ spec }: NodeObject, families = BOTH_FAMILIES): Leas
     (family) => prefixes.find(({ address }) => addressFamily(address) === family) ?? [],
   )
   return first === undefined ? null : [first, ...more]
+}
+
+/** Returns the addresses of these types that the kubelet or a cloud controller has reported, each once. */
+export function statusAddresses({ status }: NodeObject, types = ['InternalIP', 'ExternalIP']): UnderlayAddress[] {
+  const listed = (status?.addresses ?? []).filter(({ type }) => types.includes(type))
+  return [...new Set(listed.flatMap(({ address }) => parseIpAddress(address ?? '') ?? []))].slice(
+    0,
+    MOST_NODE_ADDRESSES,
+  )
 }
 
 /** The API server counts a resourceVersion up for all objects of a resource. */
@@ -62,6 +82,7 @@ export class Annotations {
       node.spec?.podCIDR,
       node.spec?.podCIDRs,
       WRITTEN.map((name) => this.#read(node, name)),
+      statusAddresses(node).map(String).sort(),
     ])
   }
 
@@ -75,9 +96,11 @@ export class Annotations {
     if (subnets === null) return 'it has no podCIDR of the pod network’s address family'
     try {
       const { name, resourceVersion } = node.metadata
+      const nodeAddresses = statusAddresses(node)
       return {
         ...makeLease(subnets, this.#attributesOf(node, families), null, revisionNumber(resourceVersion)),
         nodeName: name,
+        ...(nodeAddresses.length === 0 ? {} : { nodeAddresses }),
       }
     } catch (error) {
       return (error as Error).message
@@ -92,6 +115,18 @@ export class Annotations {
     const wanted = attributes === null ? {} : format(attributes)
     const changed = WRITTEN.filter((name) => wanted[name] !== this.#read(node, name))
     return Object.fromEntries(changed.map((name) => [this.#prefix + name, wanted[name] ?? null]))
+  }
+
+  /** Returns the annotations with a value that these attributes replace or delete, each as `name=value`. */
+  replaced(node: NodeObject, attributes: LeaseAttributes): string[] {
+    const wanted = format(attributes)
+    const lost = WRITTEN.filter((name) => ![wanted[name], undefined, '', 'null'].includes(this.#read(node, name)))
+    return lost.map((name) => this.#shown(node, name))
+  }
+
+  /** Returns the annotations that choose the addresses of the node, as `name=value`; empty without any. */
+  chosen(node: NodeObject): string {
+    return CHOSEN.flatMap((name) => (this.#read(node, name) ? this.#shown(node, name) : [])).join(', ')
   }
 
   /** Returns the addresses that the operator has set. @throws FlanneletteError `usage` */
@@ -109,7 +144,10 @@ export class Annotations {
       }
     } catch (error) {
       const { name } = node.metadata
-      throw usageError(`Node ${name}: ${(error as Error).message}`, `correct or remove it: kubectl edit node ${name}`)
+      throw usageError(
+        `Node ${name}: ${(error as Error).message}`,
+        `correct or remove it: kubectl edit node ${shellWord(name)}`,
+      )
     }
   }
 
@@ -141,11 +179,17 @@ export class Annotations {
   }
 
   #json(node: NodeObject, name: string): unknown {
+    const text = this.#read(node, name) || 'null'
+    refusePastLimit(`the annotation ${this.#prefix}${name}`, 'leaseValue', Buffer.byteLength(text))
     try {
-      return toPlain(parseJson(this.#read(node, name) || 'null'))
+      return toPlain(parseJson(text))
     } catch {
       throw new Error(`the annotation ${this.#prefix}${name} is not JSON`)
     }
+  }
+
+  #shown(node: NodeObject, name: string): string {
+    return `${name}=${sanitize(this.#read(node, name) ?? '')}`
   }
 
   #read({ metadata }: NodeObject, name: string): string | undefined {

@@ -9,18 +9,40 @@ export interface ApiAction {
   readonly resource: 'nodes' | 'nodes/status' | 'pods'
 }
 
+/** A request could not be made because of a setting: a file, a credential plugin, a proxy. The message is a clause. */
+export class AccessError extends Error {
+  readonly remedy: string
+
+  constructor(why: string, remedy: string) {
+    super(why)
+    this.remedy = remedy
+  }
+}
+
+export const TOO_MANY_REQUESTS = 429
+
 /** The server has answered with an error, in the status line or as an event of a watch. */
 export class ApiStatusError extends FlanneletteError {
   /** HTTP status code. */
   readonly status: number
+  /** Milliseconds for which the server has asked its client to wait; `null` if it has not. */
+  readonly retryAfterMs: number | null
 
   /** `answer`: the `message` of the server's Status object. */
-  constructor(server: string, { verb, resource }: ApiAction, status: number, answer: string) {
+  constructor(
+    server: string,
+    { verb, resource }: ApiAction,
+    status: number,
+    answer: string,
+    retryAfterMs: number | null = null,
+  ) {
     const isRefused = status >= 400 && status < 500 && ![408, 409, 410, 429].includes(status)
-    const what = `${isRefused ? 'refuses' : 'failed'} to ${verb} ${resource}`
+    const failed = status === TOO_MANY_REQUESTS ? 'is too busy' : 'failed'
+    const what = `${isRefused ? 'refuses' : failed} to ${verb} ${resource}`
     const remedies: Readonly<Record<number, string>> = {
       401: 'check the token or the client certificate, and the clocks of the control plane',
       403: `grant the verb ${verb} on ${resource} in the ClusterRole of the daemon`,
+      429: 'the daemon waits as long as the server asks; if this lasts, check its load and its FlowSchemas',
     }
     super(
       isRefused ? 'store-refused' : 'store-unreadable',
@@ -31,6 +53,7 @@ export class ApiStatusError extends FlanneletteError {
       },
     )
     this.status = status
+    this.retryAfterMs = retryAfterMs
   }
 }
 
@@ -52,7 +75,7 @@ const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: string]>> 
   ENOTFOUND: ['its name cannot be resolved', 'check the name and the name service'],
   EAI_AGAIN: ['its name cannot be resolved', 'check the name and the name service'],
   EPROTO: ['it does not speak TLS', 'check the scheme and the port of its URL'],
-  ENOENT: ['a file of the credentials is missing', 'check the files that the kubeconfig names'],
+  ERR_INVALID_CHAR: ['a token or a name contains a control character', 'correct the user of the kubeconfig'],
   CERT_NOT_YET_VALID: ['its certificate is not valid yet', CHECK_CLOCK],
   CERT_HAS_EXPIRED: ['its certificate has expired', CHECK_CLOCK],
 }
@@ -60,12 +83,21 @@ const CAUSES: Readonly<Record<string, readonly [why: string, remedy?: string]>> 
 /** Returns the error for a call without a usable answer. */
 export function connectionError(server: string, cause: unknown): FlanneletteError {
   if (cause instanceof FlanneletteError) return cause
-  const { code = '', message, path } = cause as NodeJS.ErrnoException
+  const { code = '', message } = cause as NodeJS.ErrnoException
   const isTls = /CERT|UNABLE_TO_VERIFY/.test(code)
   const other = isTls
     ? 'give the CA of its certificate in the kubeconfig, and a name that is in the certificate'
     : REACH_SERVER
-  const [why, remedy = other] = CAUSES[code] ?? [sanitize(message, 200)]
-  const text = `the API server ${server} cannot be reached (${why}${path === undefined ? '' : `: ${path}`})`
+  const [why, remedy = other] = ownCause(cause) ?? CAUSES[code] ?? [sanitize(message, 200)]
+  const text = `the API server ${server} cannot be reached (${why})`
   return new FlanneletteError('store-unreadable', text, { remedy, retryable: true, cause })
+}
+
+/** Returns reason and remedy if the fault lies in the settings of the daemon. */
+function ownCause(cause: unknown): readonly [why: string, remedy: string] | null {
+  if (cause instanceof AccessError) return [cause.message, cause.remedy]
+  const { code = '', message } = cause as NodeJS.ErrnoException
+  if (!code.startsWith('ERR_OSSL_')) return null
+  const remedy = 'give a certificate and its key in PEM format, without a passphrase'
+  return [`the client certificate cannot be used: ${sanitize(message, 200)}`, remedy]
 }

@@ -7,6 +7,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../base/errors.ts'
 import { Reconciler } from '../../base/reconciler.ts'
+import { sanitize } from '../../base/text.ts'
 import { DEFAULT_ANNOTATION_PREFIX } from '../../config/flag-table.ts'
 import type { KubernetesOptions } from '../../config/kubernetes-options.ts'
 import { type Assignment, assignedSubnets } from '../../lease/assignment.ts'
@@ -22,13 +23,14 @@ import {
   subnetsInWords,
 } from '../../lease/lease.ts'
 import type { AcquireRequest, LeaseNews, LeaseStore, StoreOptions } from '../../lease/lease-store.ts'
-import { Annotations, podCidrsOf, revisionNumber } from './annotations.ts'
+import { Annotations, podCidrsOf, revisionNumber, statusAddresses } from './annotations.ts'
 import { type ApiConnection, HttpConnection } from './connection.ts'
 import { hasStatus } from './failure.ts'
 import { NetConfFile } from './net-conf.ts'
 import { NodeApi, type NodeObject } from './node-api.ts'
+import { pollNode } from './node-poll.ts'
 import { NodeTable } from './node-table.ts'
-import { LONGEST_PAUSE_MS, NodeWatch } from './node-watch.ts'
+import { LONGEST_PAUSE_MS, type NodeCache, NodeWatch } from './node-watch.ts'
 
 /** Writes that may lose against another writer of the Node, such as the kubelet, before the call fails. */
 const WRITE_ATTEMPTS = 5
@@ -36,6 +38,9 @@ const WRITE_ATTEMPTS = 5
 const CONFIG_POLL_MS = 1000
 /** Milliseconds between two attempts to set the node condition. */
 const CONDITION_RETRY_MS = 30_000
+/** With `alloc`: milliseconds between two reads of the own Node, before it has a podCIDR and afterwards. */
+const UNASSIGNED_POLL_MS = 3000
+const ASSIGNED_POLL_MS = 60_000
 /** With flannel's reason and message, for which tools wait. */
 const NETWORK_IS_UP = {
   type: 'NetworkUnavailable',
@@ -46,7 +51,7 @@ const NETWORK_IS_UP = {
 
 /** @throws FlanneletteError `usage` without a server or a node name */
 export function openKubernetesStore(kubernetes: KubernetesOptions, options: StoreOptions): LeaseStore {
-  return new KubernetesStore(kubernetes, new HttpConnection(kubernetes), options)
+  return new KubernetesStore(kubernetes, new HttpConnection(kubernetes, options.clock), options)
 }
 
 export class KubernetesStore implements LeaseStore {
@@ -63,7 +68,10 @@ export class KubernetesStore implements LeaseStore {
   #node: NonNullable<KubernetesOptions['node']>
   /** Sets the node condition; `null` until the node forwards packets. */
   #conditionLoop: Reconciler | null = null
-  #hasWarnedOfPodCidr = false
+  /** The notices that were logged. */
+  readonly #notices = new Set<string>()
+  /** The annotations that chose the addresses of this node at its start, or at their last change; `null` before. */
+  #chosen: string | null = null
 
   constructor(kubernetes: KubernetesOptions, connection: ApiConnection, options: StoreOptions) {
     const { node, annotationPrefix: prefix } = kubernetes
@@ -94,14 +102,12 @@ export class KubernetesStore implements LeaseStore {
     const { node, subnets } = await this.#assignedNode()
     const { name: nodeName } = node.metadata
     const { podCIDR, podCIDRs: [first = podCIDR] = [] } = node.spec ?? {}
-    if (podCIDR && first !== podCIDR && !this.#hasWarnedOfPodCidr) {
-      this.#hasWarnedOfPodCidr = true
-      this.#options.log.warn(
-        'config-notice',
-        `ignored podCIDR ${podCIDR} of the Node ${nodeName}: its podCIDRs begin with ${first}`,
-      )
+    if (podCIDR && first !== podCIDR) {
+      this.#notice(`ignored podCIDR ${podCIDR} of the Node ${nodeName}: its podCIDRs begin with ${first}`)
     }
-    return { nodeName, subnets, addresses: this.#annotations.addressesOf(node) }
+    this.#chosen = this.#annotations.chosen(node)
+    const internalAddresses = statusAddresses(node, ['InternalIP'])
+    return { nodeName, subnets, addresses: this.#annotations.addressesOf(node), internalAddresses }
   }
 
   async awaitAssignment(signal: AbortSignal): Promise<void> {
@@ -110,21 +116,26 @@ export class KubernetesStore implements LeaseStore {
       own = node
       return true
     }
-    const watch = new NodeWatch({
-      ...this.#options,
-      api: this.#api,
-      cache: { names: () => [], set },
-      name: await this.#nodeName(),
-      signal,
-    })
-    for await (const _ of watch.run()) if (own !== null && podCidrsOf(own) !== null) return
+    const cache = { names: () => [], set }
+    const changes = this.#config.hasBackendAlloc()
+      ? this.#poll(cache, UNASSIGNED_POLL_MS, signal)
+      : new NodeWatch({ ...this.#options, api: this.#api, cache, name: await this.#nodeName(), signal }).run()
+    for await (const _ of changes) if (own !== null && podCidrsOf(own) !== null) return
   }
 
-  acquire(request: AcquireRequest): Promise<Lease> {
-    return this.#write((node, assigned) => {
+  async acquire(request: AcquireRequest): Promise<Lease> {
+    let replaced: readonly string[] = []
+    const lease = await this.#write((node, assigned) => {
       const subnets = assignedSubnets(request.network, { nodeName: node.metadata.name, subnets: assigned })
-      return { subnets, attributes: request.attributes(this.#leaseOf(node, subnets)) }
+      const attributes = request.attributes(this.#leaseOf(node, subnets))
+      replaced = this.#annotations.replaced(node, attributes)
+      return { subnets, attributes }
     })
+    if (replaced.length > 0) {
+      const remedy = 'the daemon owns them; to choose an address, set node-public-ip or public-ip-overwrite'
+      this.#notice(`replaced annotations of the Node ${lease.nodeName} (${replaced.join(', ')}): ${remedy}`)
+    }
+    return lease
   }
 
   /** A lease does not expire: this only restores its annotations. */
@@ -154,8 +165,16 @@ export class KubernetesStore implements LeaseStore {
   }
 
   async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
-    const cache = new NodeTable(this.#annotations, own, () => this.#conditionLoop?.kick())
-    for await (const news of new NodeWatch({ ...this.#options, api: this.#api, cache, signal }).run()) {
+    const cache = new NodeTable(this.#annotations, own, (node, isChanged) => {
+      if (isChanged) this.#conditionLoop?.kick()
+      if (node !== null) this.#noticeNewChoice(node)
+    })
+    // The file may have changed since the start. A lease with a backend type is not one of `alloc`.
+    const changes =
+      !own?.attributes.backendType && this.#config.hasBackendAlloc()
+        ? this.#poll(cache, ASSIGNED_POLL_MS, signal)
+        : new NodeWatch({ ...this.#options, api: this.#api, cache, signal }).run()
+    for await (const news of changes) {
       yield typeof news === 'string' ? cache.snapshot(news) : { type: 'disconnected', error: news }
     }
   }
@@ -177,6 +196,29 @@ export class KubernetesStore implements LeaseStore {
     this.#conditionLoop = null
     this.#api.close()
     await stopped
+  }
+
+  #poll(cache: NodeCache, intervalMs: number, signal: AbortSignal) {
+    const read = async () => {
+      const name = await this.#nodeName()
+      return { name, node: await this.#api.get(name) }
+    }
+    return pollNode({ ...this.#options, cache, read, intervalMs, signal })
+  }
+
+  /** Warns once of each thing on the Node that the daemon passes over or replaces. */
+  #notice(message: string): void {
+    if (!this.#notices.has(message)) this.#options.log.warn('config-notice', message)
+    this.#notices.add(message)
+  }
+
+  #noticeNewChoice(node: NodeObject): void {
+    const chosen = this.#annotations.chosen(node)
+    if (chosen !== (this.#chosen ?? chosen)) {
+      const what = `the annotations that choose the address of the Node ${node.metadata.name} have changed`
+      this.#notice(`${what} (${chosen || 'removed'}): restart the daemon to use them`)
+    }
+    this.#chosen = chosen
   }
 
   async #nodeName(): Promise<string> {
@@ -245,6 +287,12 @@ export class KubernetesStore implements LeaseStore {
       const now = new Date(clock.wallMs()).toISOString().replace(/\.\d+/, '')
       const conditions = [{ ...NETWORK_IS_UP, lastHeartbeatTime: now, lastTransitionTime: now }]
       await this.#api.patchStatus(node.metadata.name, { status: { conditions } })
+      if (present?.reason && present.reason !== NETWORK_IS_UP.reason) {
+        const before = sanitize(`${present.type}=${present.status} (${present.reason})`)
+        this.#notice(
+          `replaced the node condition ${before} of another program: --set-node-network-unavailable=false leaves it`,
+        )
+      }
       return true
     } catch (error) {
       if (this.#conditionLoop === null || hasStatus(error, 404)) return true

@@ -1,10 +1,13 @@
 // The network config of the Kubernetes store: a file, usually mounted from a ConfigMap.
 import jsonc from 'jsonc-parser'
 import { FlanneletteError } from '../../base/errors.ts'
+import { InputTooLargeError } from '../../base/input-limits.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeLast } from '../../base/memoize.ts'
-import { fileProblem, readRegularFile } from '../../base/own-file.ts'
+import { fileProblem } from '../../base/own-file.ts'
+import { readNetworkConfigFile } from '../../config/config-file.ts'
 import { parseJson } from '../../config/json-document.ts'
+import { parseNetworkConfig } from '../../config/network-config.ts'
 
 /** Keys that divide the network into subnets, which is the work of kube-controller-manager here. */
 const RANGE_KEY = /^(?:ipv6)?subnet(?:len|min|max)$/i
@@ -26,14 +29,29 @@ export class NetConfFile {
     this.#log = log
   }
 
-  /** Returns the text with zero for the keys without effect. @throws FlanneletteError `config-missing` (retryable) */
+  /**
+   * Returns the text with zero for the keys without effect.
+   * @throws FlanneletteError `config-missing` (retryable), `config-invalid` past the limit
+   */
   read(): string {
     try {
-      return this.#effective(readRegularFile(this.#path))
+      return this.#effective(readNetworkConfigFile(this.#path))
     } catch (cause) {
+      if (cause instanceof InputTooLargeError) {
+        throw new FlanneletteError('config-invalid', cause.message, { remedy: cause.remedy, cause })
+      }
       const remedy = 'mount the ConfigMap with net-conf.json there, or give --net-config-path'
       const message = `there is no network config at ${this.#path}: ${(cause as NodeJS.ErrnoException).code ?? fileProblem(cause)}`
       throw new FlanneletteError('config-missing', message, { remedy, retryable: true, cause })
+    }
+  }
+
+  /** Returns false also for a file that is missing or invalid. */
+  hasBackendAlloc(): boolean {
+    try {
+      return parseNetworkConfig(this.read()).backendType === 'alloc'
+    } catch {
+      return false
     }
   }
 

@@ -1,10 +1,18 @@
 // The calls of the Kubernetes API that the store makes, as "Kubernetes API Concepts" describes them: get, list in pages,
 // watch, patch. Every wait for the server has a deadline.
 import type { V1Node } from '@kubernetes/client-node'
-import type { Clock } from '../../base/clock.ts'
+import { type Clock, delay } from '../../base/clock.ts'
 import { withDeadline } from '../../lease/lease-store.ts'
 import type { ApiConnection, ApiRequest } from './connection.ts'
-import { type ApiAction, ApiStatusError, connectionError, hasStatus } from './failure.ts'
+import {
+  AccessError,
+  type ApiAction,
+  ApiStatusError,
+  connectionError,
+  hasStatus,
+  TOO_MANY_REQUESTS,
+} from './failure.ts'
+import { ListReader } from './list-reader.ts'
 
 /** A Node as JSON; the server always sets these two fields. */
 export type NodeObject = V1Node & { readonly metadata: { readonly name: string; readonly resourceVersion: string } }
@@ -15,9 +23,23 @@ export interface NodeEvent {
   readonly object: NodeObject
 }
 
-interface NodePage {
+/** A page of a listing as `ListReader` leaves it, with a 0 in place of each Node. */
+interface Envelope {
   readonly metadata: { readonly resourceVersion: string; readonly continue?: string }
-  readonly items: readonly NodeObject[]
+  readonly items: readonly unknown[] | null
+}
+
+/** The Nodes of a listing as they arrive. Only the last part has the resourceVersion. */
+interface ListingPart {
+  readonly nodes: readonly NodeObject[]
+  readonly resourceVersion?: string
+}
+
+interface Status {
+  readonly kind: string
+  readonly code: number
+  readonly message: string
+  readonly details?: { readonly retryAfterSeconds?: number }
 }
 
 export interface NodeScope {
@@ -32,16 +54,23 @@ const CALL_SILENCE_MS = 15_000
 export const WATCH_SECONDS = 60
 /** A stream that is silent for longer than the server may keep it open is dead, milliseconds. */
 export const WATCH_SILENCE_MS = 1000 * WATCH_SECONDS + CALL_SILENCE_MS
-/** A Node has up to some ten kilobytes, and a page is parsed as a whole. */
+/** A Node has up to some ten kilobytes, and the server holds a page in memory. */
 const PAGE_NODES = 250
-/** Most characters of a page or of an event. */
-const LONGEST_TEXT = 64 * 1024 * 1024
+/** Most characters of one object or event; etcd stores at most 1.5 MiB by default. */
+const LONGEST_TEXT = 16 * 1024 * 1024
+/** A call waits for a busy server for this long in all, and then fails. Milliseconds. */
+const CALL_PATIENCE_MS = 3000
+/** Bounds of the wait that a server may ask for, milliseconds. */
+const SHORTEST_WAIT_MS = 1000
+const LONGEST_WAIT_MS = 600_000
 
 export class NodeApi {
   readonly #connection: ApiConnection
   readonly #clock: Clock
   readonly #pending = new Set<AbortController>()
-  #isClosed = false
+  readonly #closed = new AbortController()
+  /** By verb: the boot-clock time before which the server wants no such request, and its answer that said so. */
+  readonly #holds = new Map<ApiAction['verb'], { readonly untilMs: number; readonly error: ApiStatusError }>()
 
   constructor(connection: ApiConnection, clock: Clock) {
     this.#connection = connection
@@ -68,16 +97,29 @@ export class NodeApi {
     return this.#call({ verb: 'patch', resource: 'nodes/status' }, { path: `${nodePath(name)}/status`, patch }, isNode)
   }
 
-  /** Yields the pages of the most recent state, all at one resourceVersion. */
-  async *list({ name, signal }: NodeScope): AsyncGenerator<NodePage> {
-    const isPage = (page: NodePage) => typeof page.metadata.resourceVersion === 'string' && page.items.every(isNode)
-    let token: string | undefined
-    do {
-      const path = nodesPath(name, { limit: String(PAGE_NODES), ...(token ? { continue: token } : {}) })
-      const page: NodePage = await this.#call({ verb: 'list', resource: 'nodes' }, { path }, isPage, signal)
-      yield page
-      token = page.metadata.continue
-    } while (token)
+  /**
+   * Yields all Nodes at one resourceVersion. That is the most recent one, unless `mayBeOld`: then the server answers from
+   * its cache, which spares etcd when many daemons start.
+   */
+  async *list({ name, signal }: NodeScope, mayBeOld: boolean): AsyncGenerator<ListingPart> {
+    const isEnvelope = ({ metadata, items }: Envelope) =>
+      typeof metadata.resourceVersion === 'string' && (items === null || items.every((item) => item === 0))
+    let position: Readonly<Record<string, string>> = mayBeOld ? { resourceVersion: '0' } : {}
+    try {
+      for (;;) {
+        const path = nodesPath(name, { limit: String(PAGE_NODES), ...position })
+        const reader = new ListReader()
+        for await (const chunk of this.#patientChunks({ verb: 'list', resource: 'nodes' }, { path }, signal)) {
+          yield { nodes: reader.push(chunk).map((item) => decode(item, isNode)) }
+          bounded(reader.envelope + reader.unfinished)
+        }
+        const { resourceVersion, continue: token } = decode(reader.envelope, isEnvelope).metadata
+        if (!token) return yield { nodes: [], resourceVersion }
+        position = { continue: token }
+      }
+    } catch (error) {
+      throw connectionError(this.#connection.server, error)
+    }
   }
 
   /**
@@ -109,15 +151,14 @@ export class NodeApi {
 
   /** Ends all calls, and fails later ones. */
   close(): void {
-    this.#isClosed = true
+    this.#closed.abort()
+    this.#connection.close?.()
     for (const call of this.#pending) call.abort()
   }
 
   /** An event of the type ERROR has a Status in place of a Node. */
   #eventOf(line: string, action: ApiAction): NodeEvent {
-    type Event =
-      | NodeEvent
-      | { readonly type: 'ERROR'; readonly object: { readonly code: number; readonly message: string } }
+    type Event = NodeEvent | { readonly type: 'ERROR'; readonly object: Status }
     const isEvent = ({ type, object }: Event) =>
       type === 'ERROR'
         ? object.code > 0
@@ -126,21 +167,35 @@ export class NodeApi {
           : isNode(object)
     const event = decode(line, isEvent)
     if (event.type !== 'ERROR') return event
-    throw new ApiStatusError(this.#connection.server, action, event.object.code, String(event.object.message))
+    const { code, message, details } = event.object
+    const waitMs = waitOf(code, String(details?.retryAfterSeconds ?? ''), this.#clock.wallMs())
+    throw new ApiStatusError(this.#connection.server, action, code, String(message), waitMs)
   }
 
-  async #call<T>(
-    action: ApiAction,
-    request: ApiRequest,
-    isValid: (answer: T) => boolean,
-    signal?: AbortSignal,
-  ): Promise<T> {
+  async #call<T>(action: ApiAction, request: ApiRequest, isValid: (answer: T) => boolean): Promise<T> {
     try {
       let text = ''
-      for await (const chunk of this.#chunks(action, request, signal)) text = bounded(text + chunk)
+      for await (const chunk of this.#patientChunks(action, request)) text = bounded(text + chunk)
       return decode(text, isValid)
     } catch (error) {
       throw connectionError(this.#connection.server, error)
+    }
+  }
+
+  /** As `#chunks`, but sends no request before the time that a busy server has named, and repeats it after a short wait. */
+  async *#patientChunks(action: ApiAction, request: ApiRequest, signal?: AbortSignal): AsyncGenerator<string> {
+    const giveUpAtMs = this.#clock.bootMs() + CALL_PATIENCE_MS
+    for (;;) {
+      const hold = this.#holds.get(action.verb)
+      if (hold !== undefined && hold.untilMs > giveUpAtMs) throw hold.error
+      const waitMs = (hold?.untilMs ?? 0) - this.#clock.bootMs()
+      if (waitMs > 0) await delay(this.#clock, waitMs, this.#closed.signal)
+      try {
+        return yield* this.#chunks(action, request, signal)
+      } catch (error) {
+        if (!(error instanceof ApiStatusError) || error.retryAfterMs === null) throw error
+        this.#holds.set(action.verb, { untilMs: this.#clock.bootMs() + error.retryAfterMs, error })
+      }
     }
   }
 
@@ -151,14 +206,13 @@ export class NodeApi {
     const end = () => call.abort()
     this.#pending.add(call)
     signal?.addEventListener('abort', end)
-    if (this.#isClosed || signal?.aborted) end()
+    if (this.#closed.signal.aborted || signal?.aborted) end()
     try {
-      const { status, body } = await withDeadline(
-        this.#clock,
-        this.#connection.send(request, call.signal),
-        server,
-        CALL_SILENCE_MS,
-      )
+      const {
+        status,
+        retryAfter = '',
+        body,
+      } = await withDeadline(this.#clock, this.#connection.send(request, call.signal), server, CALL_SILENCE_MS)
       const isAccepted = status === 200
       const silenceMs = isAccepted && action.verb === 'watch' ? WATCH_SILENCE_MS : CALL_SILENCE_MS
       const chunks = body[Symbol.asyncIterator]()
@@ -168,7 +222,8 @@ export class NodeApi {
         else refusal = bounded(refusal + chunk.value)
         chunk = await withDeadline(this.#clock, chunks.next(), server, silenceMs)
       }
-      if (!isAccepted) throw statusError(server, action, status, refusal)
+      if (!isAccepted)
+        throw statusError(server, action, status, refusal, waitOf(status, retryAfter, this.#clock.wallMs()))
     } finally {
       end()
       signal?.removeEventListener('abort', end)
@@ -206,12 +261,32 @@ function decode<T>(text: string, isValid: (value: T) => boolean): T {
   throw new Error('its answer is not an object of the Kubernetes API')
 }
 
-/** An answer without a Status comes from a proxy or from another server: its 404 does not mean that a Node is gone. */
-function statusError(server: string, action: ApiAction, status: number, body: string): Error {
+/**
+ * Returns the milliseconds that a Retry-After names in seconds or as a date (RFC 9110); `null` if the answer asks for no
+ * wait. As with client-go, it counts for 429 and for errors of the server.
+ */
+function waitOf(status: number, retryAfter: string, nowMs: number): number | null {
+  const namedMs = /^\d+$/.test(retryAfter) ? 1000 * Number(retryAfter) : Date.parse(retryAfter) - nowMs
+  if (status !== TOO_MANY_REQUESTS && (status < 500 || Number.isNaN(namedMs))) return null
+  return Math.min(Math.max(namedMs || 0, SHORTEST_WAIT_MS), LONGEST_WAIT_MS)
+}
+
+/**
+ * The server asks for a wait in plain text. Any other answer without a Status comes from a proxy or from another server: its
+ * 404 does not mean that a Node is gone.
+ */
+function statusError(server: string, action: ApiAction, status: number, body: string, waitMs: number | null): Error {
   try {
-    const { message } = decode(body, ({ kind }: { kind: string; message: string }) => kind === 'Status')
-    return new ApiStatusError(server, action, status, String(message))
+    const { message } = decode(body, ({ kind }: Status) => kind === 'Status')
+    return new ApiStatusError(server, action, status, String(message), waitMs)
   } catch {
+    if (waitMs !== null) return new ApiStatusError(server, action, status, body.trim(), waitMs)
+    if (status === 400 && /HTTP request .*to (an )?HTTPS/.test(body)) {
+      return new AccessError(
+        'it expects TLS',
+        'begin its URL with https://: host:port means plain HTTP, as with kubectl',
+      )
+    }
     return new Error(`HTTP status ${status} without a Status of the Kubernetes API`)
   }
 }

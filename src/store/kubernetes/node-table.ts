@@ -7,6 +7,9 @@ import { type Annotations, BOTH_FAMILIES, podCidrsOf, revisionNumber } from './a
 import type { NodeObject } from './node-api.ts'
 import type { NodeCache } from './node-watch.ts'
 
+/** `isChanged`: the Node was created, annotated with another lease, or deleted. */
+type OnOwnNode = (node: NodeObject | null, isChanged: boolean) => void
+
 interface Entry {
   readonly fingerprint: string
   /** For an unreadable Node its last lease, if that is for the same podCIDRs. */
@@ -18,14 +21,14 @@ export class NodeTable implements NodeCache {
   readonly #annotations: Annotations
   readonly #families: readonly TunnelFamily[]
   readonly #own: Lease | undefined
-  readonly #onOwnNode: () => void
+  readonly #onOwnNode: OnOwnNode
   #assigned: LeaseKey | undefined
   readonly #entries = new Map<string, Entry>()
   /** In address order. */
   readonly #leases: Lease[] = []
 
-  /** `own`: see `LeaseStore.watch`. `onOwnNode` is called when its Node is created, annotated or deleted. */
-  constructor(annotations: Annotations, own: Lease | undefined, onOwnNode: () => void) {
+  /** `own`: see `LeaseStore.watch`. `onOwnNode` is called with each state of its Node. */
+  constructor(annotations: Annotations, own: Lease | undefined, onOwnNode: OnOwnNode) {
     this.#onOwnNode = onOwnNode
     this.#annotations = annotations
     this.#families = own?.tunnels.map(({ family }) => family) ?? BOTH_FAMILIES
@@ -40,13 +43,13 @@ export class NodeTable implements NodeCache {
   set(name: string, node: NodeObject | null): boolean {
     const before = this.#entries.get(name)
     const entry = node === null ? undefined : this.#entryOf(node, before)
+    if (name === this.#own?.nodeName) this.#onOwnNode(node, entry !== before)
     if (entry === before) return false
     if (entry === undefined) this.#entries.delete(name)
     else this.#entries.set(name, entry)
     replaceLease(this.#leases, before?.lease ?? null, entry?.lease ?? null)
     if (name !== this.#own?.nodeName) return [before, entry].some((one) => one?.lease || one?.unreadable)
     this.#assigned = (node && (podCidrsOf(node, this.#families) ?? podCidrsOf(node))) ?? undefined
-    this.#onOwnNode()
     return true
   }
 

@@ -2,11 +2,12 @@
 //
 // Theory of operation. A listing fills the cache at a resourceVersion, and a stream delivers the later changes. The server
 // ends each stream within a minute; the next one continues at the resourceVersion of the last event or bookmark, without a
-// listing. After any error the next attempt lists: the events may be gone (410), or etcd may have been restored. The pause
-// between attempts grows until a stream has lasted.
+// listing. After any error the next attempt lists: the events may be gone (410), or etcd may have been restored. Only a server
+// that asks for a wait gets no listing, which would add to its load. The pause between attempts grows until a stream has
+// lasted, and is never shorter than the server has asked.
 import { type Clock, delay } from '../../base/clock.ts'
 import type { FlanneletteError } from '../../base/errors.ts'
-import { hasStatus } from './failure.ts'
+import { ApiStatusError, hasStatus } from './failure.ts'
 import { type NodeApi, type NodeObject, type NodeScope, WATCH_SECONDS } from './node-api.ts'
 
 export interface NodeCache {
@@ -45,10 +46,11 @@ export class NodeWatch {
 
   /** Yields the resourceVersion whenever the cache has changed, and each new reason for which it cannot be followed. */
   async *run(): AsyncGenerator<string | FlanneletteError> {
-    const { clock, signal } = this.#options
+    const { clock, random, signal } = this.#options
     let reported = ''
     while (!signal.aborted) {
       this.#openedAtMs = null
+      let askedMs = 0
       try {
         for await (const resourceVersion of this.#follow()) {
           reported = ''
@@ -56,16 +58,19 @@ export class NodeWatch {
         }
       } catch (error) {
         const { message } = error as FlanneletteError
-        this.#resourceVersion = null
-        // A 410 is routine, unless three attempts in a row have ended early before it.
-        const isRoutine = hasStatus(error, 410) && this.#pauseMs <= 4 * FIRST_PAUSE_MS
+        askedMs = (error instanceof ApiStatusError && error.retryAfterMs) || 0
+        // A 504 with a wait says that the server has not reached the resourceVersion, as after a restore.
+        if (askedMs === 0 || hasStatus(error, 504)) this.#resourceVersion = null
+        // A 410 and a short wait are routine, unless three attempts in a row have ended early before them.
+        const isBrief = hasStatus(error, 410) || (askedMs > 0 && askedMs <= LONGEST_PAUSE_MS)
+        const isRoutine = isBrief && this.#pauseMs <= 4 * FIRST_PAUSE_MS
         if (!signal.aborted && !isRoutine && message !== reported) {
           reported = message
           this.#hasNews = true
           yield error as FlanneletteError
         }
       }
-      await delay(clock, this.#nextPauseMs(), signal)
+      await delay(clock, Math.max(this.#nextPauseMs(), askedMs * (1 + random() / 8)), signal)
     }
   }
 
@@ -100,9 +105,10 @@ export class NodeWatch {
     const { api, cache } = this.#options
     const gone = new Set(cache.names())
     let resourceVersion = ''
-    for await (const { metadata, items } of api.list(this.#options)) {
-      resourceVersion = metadata.resourceVersion
-      for (const node of items) {
+    // A later listing must not be older than the cache.
+    for await (const part of api.list(this.#options, this.#isFirst)) {
+      resourceVersion = part.resourceVersion ?? resourceVersion
+      for (const node of part.nodes) {
         gone.delete(node.metadata.name)
         if (cache.set(node.metadata.name, node)) this.#hasNews = true
       }

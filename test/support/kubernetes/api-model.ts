@@ -137,7 +137,8 @@ export class ApiModel {
       items: all(),
       resourceVersion: String(this.#version),
     }
-    const limit = Number(query.get('limit') ?? items.length)
+    // The server's cache answers in one piece.
+    const limit = query.get('resourceVersion') === '0' ? items.length : Number(query.get('limit') ?? items.length)
     const token = items.length > limit ? `page-${this.#listings.size}` : undefined
     if (token !== undefined) this.#listings.set(token, { items: items.slice(limit), resourceVersion })
     return { kind: 'NodeList', metadata: { resourceVersion, continue: token }, items: items.slice(0, limit) }

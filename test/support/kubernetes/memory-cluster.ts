@@ -23,7 +23,7 @@ export class MemoryCluster {
   /** Of the stores, in their order. */
   readonly requests: ApiRequest[] = []
   /** Called with each request; answers in place of the model unless it returns `undefined`. */
-  intercept: (request: ApiRequest) => { status: number; body: PassThrough } | undefined = () => undefined
+  intercept: (request: ApiRequest) => (ApiResponse & { body: PassThrough }) | undefined = () => undefined
   /** For the pauses of the stores. */
   random = Math.random
   #isDown = false

@@ -7,7 +7,7 @@ import { EtcdServer } from '../etcd/etcd-server.ts'
 import { ADMIN_TOKEN, DAEMON_TOKEN } from './api-model.ts'
 import { type ApiServer, type ServerFiles, type ServerProcess, serverUnderTest } from './api-server.ts'
 
-const TOOLS = '/var/cache/flannelette-test/kubernetes/bin'
+export const TOOLS = '/var/cache/flannelette-test/kubernetes/bin'
 const RBAC = '/apis/rbac.authorization.k8s.io/v1'
 const PATIENT = { timeout: 120_000, interval: 100 }
 

@@ -1,16 +1,20 @@
 // Flags, variables and files from which the Kubernetes store learns its server and its Node.
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { truncateSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../../src/base/clock.ts'
 import { kubernetesOptions } from '../../../../src/config/kubernetes-options.ts'
 import { runOptions } from '../../../../src/config/options.ts'
 import { HttpConnection } from '../../../../src/store/kubernetes/connection.ts'
 import { connectionError } from '../../../../src/store/kubernetes/failure.ts'
+import { readKubeconfig } from '../../../../src/store/kubernetes/kubeconfig.ts'
+import { proxyOf } from '../../../../src/store/kubernetes/proxy-choice.ts'
 import { flagValues, refusalOf } from '../../../support/commands/operator-input.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
+import { httpProxy } from '../../../support/kubernetes/echo-server.ts'
 import { MemoryCluster } from '../../../support/kubernetes/memory-cluster.ts'
 
 const optionsOf = (flags: Record<string, string>, environment = {}) =>
@@ -18,7 +22,9 @@ const optionsOf = (flags: Record<string, string>, environment = {}) =>
     flagValues(Object.fromEntries(Object.entries(flags).map(([name, value]) => [name, [value]])), environment),
   )
 
-function kubeconfigOf(content: string): string {
+const connect = (flags: Record<string, string>) => new HttpConnection(optionsOf(flags), systemClock())
+
+function kubeconfigOf(content: string | Buffer): string {
   const path = `${temporaryDirectory()}/kubeconfig`
   writeFileSync(path, content)
   return path
@@ -37,21 +43,72 @@ test.each<[Record<string, string>, RegExp]>([
   [{ 'kube-annotation-prefix': 'org' }, /not a prefix of annotations/],
   [{ 'kube-annotation-prefix': 'Org.com' }, /not a prefix of annotations/],
   [{ 'kube-annotation-prefix': 'org.com/a/b' }, /not a prefix of annotations/],
-  [{ 'kube-api-url': '192.0.2.1:6443' }, /^--kube-api-url is not the URL of a server$/],
+  [{ 'kube-api-url': 'ftp://192.0.2.1:6443' }, /^--kube-api-url is not the URL of a server$/],
   [{ 'kube-api-url': 'https://user:secret@server' }, /^--kube-api-url is not the URL of a server$/],
   [{ 'kubeconfig-file': '/nowhere' }, /\/nowhere cannot be read/],
 ])('refuses %j', (flags, message) => {
-  expect(refusalOf(() => new HttpConnection(optionsOf(flags))).message).toMatch(message)
+  expect(refusalOf(() => connect(flags)).message).toMatch(message)
 })
 
 test.each(['', 'clusters: []', 'users:\n- token: secret\n  : ['])(
   'refuses the kubeconfig %j without quoting it',
   (content) => {
-    const { message } = refusalOf(() => new HttpConnection(optionsOf({ 'kubeconfig-file': kubeconfigOf(content) })))
+    const { message } = refusalOf(() => connect({ 'kubeconfig-file': kubeconfigOf(content) }))
     expect(message).toMatch(/cannot be read|has no server/)
     expect(message).not.toContain('secret')
   },
 )
+
+test.each([
+  ['', 'is empty'],
+  ['\ufeff\r\n# nothing yet\r\n', 'is empty'],
+  ['clusters: null', 'has no current-context'],
+  ['current-context: a', 'current-context "a" is not among its contexts'],
+  ['current-context: a\ncontexts: a', '"contexts" is not a list'],
+  ['secret', 'it is not a mapping'],
+  ['users:\n\t- token: secret', 'it is not YAML at line 2, column 1 (tab as indent)'],
+  ['current-context: *secret', 'it has an alias that cannot be resolved'],
+])('names the fault of the kubeconfig %j', (content, fault) => {
+  const { message } = refusalOf(() => connect({ 'kubeconfig-file': kubeconfigOf(content) }))
+  expect([message.includes(fault), message.includes('secret')], message).toEqual([true, false])
+})
+
+test('refuses a kubeconfig past its limit, also one without end', () => {
+  const path = kubeconfigOf('')
+  truncateSync(path, 700 * 2 ** 20)
+  for (const one of [path, '/dev/zero']) expect(refusalOf(() => readKubeconfig(one)).message).toContain('has more than')
+})
+
+test.each([
+  'current-context:\u00a0a\ncontexts:\n-\u00a0name: “a”\r\n\u00a0\u00a0context: {user: a}\nusers:\n- name: ‘a’\n  user:\n    password: a“b”\u00a0c',
+  '{“current-context”: "a", // pasted\n"contexts":[{"name":"a","context":{"user":"a"}},],"users":[{"name":"a","user":{"password":"a“b”\u00a0c"}}]}',
+])('reads a kubeconfig that was pasted from a page, and leaves its values as they are: %#', (content) => {
+  expect(readKubeconfig(kubeconfigOf(content))).toMatchObject({ user: { password: 'a“b”\u00a0c' } })
+})
+
+test.each([
+  ['https://api.example.org', 'example.org', true],
+  ['https://example.org', 'EXAMPLE.org:443', true],
+  ['https://example.org', '.example.org', false],
+  ['https://api.example.org', '*.example.org', true],
+  ['https://badexample.org', 'example.org', false],
+  ['https://[fd00::1]:6443', 'fd00::/8', true],
+  ['https://[fd00::1]:6443', '[fd00:0::1]:6443', true],
+  ['https://[fd00::1]:6443', '0.0.0.0/0,fd00::2,fd00::/999,', false],
+  ['https://[::1]', '', true],
+])('%s with NO_PROXY=%s is reached directly: %s', (server, no_proxy, isDirect) => {
+  expect(proxyOf({ server, proxyUrl: '' }, { HTTPS_PROXY: 'proxy:3128', no_proxy }) === null).toBe(isDirect)
+})
+
+test('a proxy that refuses is named without its password', async () => {
+  const { address } = await httpProxy(null, 407)
+  const file = kubeconfigOf(`
+    clusters: [{ name: a, cluster: { server: 'https://127.0.0.1:${address.split(':')[1]}', proxy-url: 'http://a:secret@${address}' } }]
+    contexts: [{ name: a, context: { cluster: a } }]
+    current-context: a`)
+  const sent = connect({ 'kubeconfig-file': file }).send({ path: '/api' }, new AbortController().signal)
+  await expect(sent).rejects.toMatchObject({ message: `the proxy ${address} answers with HTTP status 407` })
+})
 
 test('NODE_NAME precedes the pod, and without both the store does not open', () => {
   const pod = { POD_NAME: 'a', POD_NAMESPACE: 'b' }
@@ -91,7 +148,7 @@ test('--kube-api-url replaces the server of a kubeconfig, whose token is not sen
     contexts: [{ name: a, context: { cluster: a, user: a } }]
     current-context: a`)
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/proxy/`
-  const connection = new HttpConnection(optionsOf({ 'kubeconfig-file': file, 'kube-api-url': url }))
+  const connection = connect({ 'kubeconfig-file': file, 'kube-api-url': url })
   const { body } = await connection.send({ path: '/api' }, new AbortController().signal)
   expect(await text(body)).toBe('/proxy/api undefined')
 })

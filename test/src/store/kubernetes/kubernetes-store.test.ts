@@ -1,5 +1,5 @@
 // The Kubernetes store on the model of an API server: annotations, podCIDRs, the config file, the own Node.
-import { rmSync, writeFileSync } from 'node:fs'
+import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
@@ -116,6 +116,9 @@ describe('annotations', () => {
       { metadata: { annotations: prefixed({ 'public-ip': A, 'public-ipv6': null }), resourceVersion } },
     ])
     expect(cluster.annotationsOf('node1')).toEqual({ ...vxlanAnnotations(A, MAC), other: 'x' })
+    expect(cluster.log.messages('config-notice')).toEqual([
+      expect.stringContaining('(public-ip=192.0.2.9, public-ipv6=::1)'),
+    ])
   })
 
   test('under a prefix with a name give the MAC of the previous run', async () => {
@@ -235,6 +238,20 @@ describe('peers', () => {
     expect((await latest()).peers.map(({ nodeName }) => nodeName)).toEqual(['a', 'b'])
   })
 
+  test('carry the addresses of their Nodes, and a change of them is news', async () => {
+    const { cluster, latest, news } = await following(flannelNode(2))
+    const report = async (...listed: string[]) => {
+      const addresses = listed.map((one) => ({ type: one.split(' ')[0], address: one.split(' ')[1] }))
+      cluster.admin('PATCH', 'nodes/node2/status', { status: { addresses } })
+      return [(await latest()).peers[0]!.nodeAddresses?.map(formatAddress), news.length]
+    }
+    expect(await report('Hostname 192.0.2.7', 'InternalIP none')).toEqual([undefined, 1])
+    const both = ['InternalIP 198.51.100.2', 'ExternalIP 2001:db8::2']
+    expect(await report(...both, 'ExternalIP 198.51.100.2')).toEqual([['198.51.100.2', '2001:db8::2'], 2])
+    expect(await report(...both.reverse())).toEqual([['198.51.100.2', '2001:db8::2'], 2])
+    expect(await report()).toEqual([undefined, 3])
+  })
+
   test('leave with the annotation kube-subnet-manager; status reports and Nodes without it cause no news', async () => {
     const { cluster, latest, news } = await following(flannelNode(2))
     await latest()
@@ -250,7 +267,8 @@ describe('peers', () => {
     [{ 'public-ip': null }, /public-ip is missing/],
     [{ 'public-ip': '\u001b[2J' }, /public-ip is not an address of its family: "\\x1b/],
     [{ 'backend-data': '{' }, /backend-data is not JSON/],
-    [{ 'backend-data': `${'['.repeat(100_000)}${']'.repeat(100_000)}` }, /backend-data is not JSON/],
+    [{ 'backend-data': `${'['.repeat(30_000)}${']'.repeat(30_000)}` }, /backend-data is not JSON/],
+    [{ 'backend-data': `"${'x'.repeat(100_000)}"` }, /backend-data has more than 64 KiB/],
   ])('with broken annotations keep their last lease, and are named: %#', async (broken, why) => {
     const { cluster, latest } = await following(flannelNode(2))
     const { peers } = await latest()
@@ -348,9 +366,71 @@ describe('the own Node', () => {
     expect(cluster.admin('GET', 'nodes/node1').status.conditions).toHaveLength(1)
   })
 
+  test('gets one warning when an annotation chooses another address while the daemon runs', async () => {
+    const { cluster } = await running()
+    for (const change of [prefixed({ 'node-public-ip': '192.0.2.9' }), { other: 'x' }]) {
+      cluster.annotate('node1', change)
+      await cluster.clock.advance(0)
+    }
+    expect(cluster.log.messages('config-notice')).toEqual([
+      expect.stringContaining('(node-public-ip=192.0.2.9): restart'),
+    ])
+  })
+
+  test('gets one warning when the condition of another program is replaced', async () => {
+    const { cluster, store } = await running()
+    const conditions = [{ type: 'NetworkUnavailable', status: 'False', reason: 'RouteCreated' }]
+    cluster.admin('PATCH', 'nodes/node1/status', { status: { conditions } })
+    for (let round = 0; round < 2; round++) await store.publishReady()
+    expect(cluster.log.messages('config-notice')).toEqual([expect.stringContaining('(RouteCreated)')])
+  })
+
   test('gets no condition with --set-node-network-unavailable=false', async () => {
     const { cluster } = clusterWith()
     await cluster.open('node1', { setsNodeCondition: false }).publishReady()
     expect(cluster.requests).toEqual([])
   })
+})
+
+describe('the config file', () => {
+  test('is read in UTF-16 with a comment and a trailing comma', async () => {
+    const { cluster, store } = clusterWith()
+    writeFileSync(cluster.netConfigPath, '\ufeff{ // pods\r\n"Network":"10.244.0.0/16", "SubnetLen": 31,}', 'utf16le')
+    expect(JSON.parse(await store.readNetworkConfig())).toEqual({ Network: '10.244.0.0/16', SubnetLen: 0 })
+  })
+
+  test('past its limit is invalid, and not awaited', async () => {
+    const { cluster, store } = clusterWith()
+    truncateSync(cluster.netConfigPath, 700 * 2 ** 20)
+    await expect(store.readNetworkConfig()).rejects.toMatchObject({
+      code: 'config-invalid',
+      message: expect.stringContaining('more than 256 KiB'),
+    })
+  })
+})
+
+test('with the backend alloc no Node is listed or watched, and the own Node is still awaited and repaired', async () => {
+  const config = '{"Network":"10.244.0.0/16","Backend":{"Type":"alloc"}}'
+  const { cluster, store } = clusterWith([])
+  writeFileSync(cluster.netConfigPath, config)
+  cluster.create(flannelNode(2))
+  const assigned = store.awaitAssignment(new AbortController().signal)
+  await cluster.clock.advance(10_000)
+  cluster.admin('PATCH', 'nodes/node1', nodeObject('node1', [IPV4]))
+  await Promise.all([assigned, cluster.clock.advance(3000)])
+  const attributes = () => ({ publicIp: attributesOf(A).publicIp, publicIpv6: null, backendType: '' })
+  const lease = await store.acquire({ ...request(A, null, config), attributes })
+  const { losses } = startManager(lease, { store, clock: cluster.clock, log: cluster.log })
+  const written = cluster.annotationsOf('node1')
+  await cluster.clock.advance(1000)
+  cluster.annotate('node1', prefixed({ 'public-ip': '192.0.2.99' }))
+  await cluster.clock.advance(60_000)
+  expect([cluster.annotationsOf('node1'), losses]).toEqual([written, []])
+  const { news } = collectNews(store, lease)
+  cluster.setOutage(true)
+  await cluster.clock.advance(60_000)
+  cluster.setOutage(false)
+  await cluster.clock.advance(8000)
+  expect(news.map(({ type }) => type).slice(-2)).toEqual(['disconnected', 'snapshot'])
+  expect(cluster.requests.filter(({ path }) => !path.startsWith('/api/v1/nodes/node1'))).toEqual([])
 })

@@ -1,5 +1,6 @@
 // Reasons for which packets are dropped, in one table: the key is the counter, the traced verdict and the anchor in
-// docs/troubleshooting/dataplane.md. Every packet that was read is passed on or counted under exactly one of these.
+// docs/troubleshooting/dataplane.md. Every packet that was read is passed on or counted under exactly one of these;
+// a probe that ends here (engine/inner/probe.ts) is counted as a probe instead.
 
 export const DROP_REASONS = {
   // outbound: TUN → underlay
@@ -12,7 +13,7 @@ export const DROP_REASONS = {
   },
   'link-local-or-multicast': { where: 'outbound', about: 'multicast, broadcast or link-local packet of the host' },
   'tx-queue-full': { where: 'outbound', about: 'the send queue of the socket stayed full for longer than 10 ms' },
-  'tx-nobufs': { where: 'outbound', about: 'the kernel had no buffer for the datagram (ENOBUFS) after retries' },
+  'tx-nobufs': { where: 'outbound', about: 'the underlay interface or its full queue dropped the datagram (ENOBUFS)' },
   'tx-unreachable': { where: 'outbound', about: 'the underlay has no route to the peer, or refuses it' },
   'tx-too-big': { where: 'outbound', about: 'the underlay refused the size (EMSGSIZE)' },
   'tx-error': { where: 'outbound', about: 'the send failed with another errno' },
@@ -22,7 +23,7 @@ export const DROP_REASONS = {
   'rx-queue-full': { where: 'inbound', about: "the socket's receive queue overflowed (SO_RXQ_OVFL)" },
   'vxlan-short': {
     where: 'inbound',
-    about: 'too short for a VXLAN and an Ethernet header; doctor and ping send harmless probes of 0 bytes',
+    about: 'too short for a VXLAN and an Ethernet header',
   },
   'vxlan-no-vni': { where: 'inbound', about: 'the I flag is clear: the VNI is not valid' },
   'vxlan-reserved-bits': { where: 'inbound', about: 'reserved bits (or GBP bits without GBP) are set' },

@@ -72,6 +72,29 @@ const WRITE_REASONS = new Map<number, DropReason>([
   [EINVAL, 'tun-rejected'],
 ])
 
+const ENONET = 64
+const EPROTO = 71
+const ENOPROTOOPT = 92
+const EOPNOTSUPP = 95
+/** What the kernel makes of ICMP errors (icmp_err_convert, icmpv6_err_convert). */
+const ICMP_ERRNOS = new Set([
+  ENETUNREACH,
+  EHOSTUNREACH,
+  ECONNREFUSED,
+  EMSGSIZE,
+  EACCES,
+  PACKET_ERRNOS.EHOSTDOWN,
+  ENONET,
+  EPROTO,
+  ENOPROTOOPT,
+  EOPNOTSUPP,
+])
+
+/** Returns whether a call on a socket with IP_RECVERR may have failed for an ICMP error about an earlier datagram. */
+export function mayBeIcmpError(errno: number): boolean {
+  return ICMP_ERRNOS.has(errno)
+}
+
 /** The drop reason for packets of a failed send. */
 export function reasonForSendErrno(errno: number): DropReason {
   return SEND_REASONS.get(errno) ?? 'tx-error'

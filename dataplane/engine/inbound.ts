@@ -25,6 +25,7 @@ import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
+import { Answers } from './inner/answers.ts'
 import { decapsulateEcn, ECN_ILLEGAL, ECN_MASK } from './inner/ecn.ts'
 import { InnerPacket } from './inner/inner-packet.ts'
 import { OwnSubnets } from './inner/own-subnets.ts'
@@ -58,6 +59,7 @@ const READ_BYTES = cellOf('inbound.bytes.read')
 const RECEIVE_CALLS = cellOf('inbound.calls.receive')
 const PARTIAL = cellOf('inbound.checksum.partial')
 const BAD = cellOf('inbound.checksum.bad')
+const PROBES = cellOf('inbound.probes')
 const OVERFLOWED = cellOf('socket.overflowed')
 
 const VERDICTS = { [CHECKSUM_GOOD]: 'verified', [CHECKSUM_PARTIAL]: 'partial', [CHECKSUM_UNUSED]: 'unused' } as const
@@ -77,6 +79,9 @@ export class Inbound {
   readonly rejectedSources: RejectedSources
   readonly #peerAddresses: PeerAddresses
   readonly #activity: PeerActivity
+  readonly #answers: Answers
+  /** Answers among the frames of the present datagram. */
+  #answerCount = 0
   readonly #packet = new InnerPacket()
   #datagramSerial = 0
   #mtu: number
@@ -89,6 +94,7 @@ export class Inbound {
     this.#activity = options.activity
     this.#memory = memory
     this.#view = memory.view
+    this.#answers = new Answers(memory.view)
     this.#socket = options.socket
     this.#encapsulation = encapsulation
     this.#encapBytes = encapsulation.headerBytes
@@ -172,6 +178,12 @@ export class Inbound {
       this.#drop('rx-truncated', id, slot, at, length, segmentSize === 0 ? 1 : Math.ceil(length / segmentSize))
       return 1
     }
+    if (length === 0) {
+      // `flannelette ping` and `doctor` send an empty datagram to learn whether the port is refused.
+      this.#counters.add(PROBES, 1)
+      return 1
+    }
+    this.#answerCount = 0
     let passed = 0
     let frames = 1
     if (segmentSize === 0 || segmentSize >= length || this.#isOneFrame(at, length)) {
@@ -187,7 +199,7 @@ export class Inbound {
     }
     if (passed > 0) {
       const sender = this.#sourceCheck.senderOf(this.#view, this.#packet, slots.peer[slot]! | 0)
-      this.#activity.received(sender, passed, length - frames * this.#encapBytes)
+      this.#activity.received(sender, passed, length - frames * this.#encapBytes, this.#answerCount)
     }
     return Math.max(frames, passed)
   }
@@ -229,6 +241,7 @@ export class Inbound {
         this.#sourceCheck.check(id, this.#view, this.#packet, outerSource) ??
         this.#combineEcn(id, this.#slots.tos[slot]!) ??
         this.#decrementTtl()
+      if (reason === null && this.#answers.isAnswer(this.#packet, outerSource)) this.#answerCount += 1
     }
     if (reason === null) return this.#deliver(id, length, segmentSize)
     this.#drop(reason, id, slot, at, length, this.#packetsInRejected(inner, length - this.#encapBytes, segmentSize))

@@ -39,6 +39,7 @@ import { encapsulateEcn } from './inner/ecn.ts'
 import { InnerPacket } from './inner/inner-packet.ts'
 import { OwnSubnets } from './inner/own-subnets.ts'
 import { packetId } from './inner/packet-id.ts'
+import { isProbe } from './inner/probe.ts'
 import { readAddress } from './inner/read-address.ts'
 import { senderOf } from './inner/sender-of.ts'
 import { completeChecksum } from './inner/transport-checksum.ts'
@@ -66,6 +67,7 @@ const READ_BYTES_CELL = cellOf('outbound.bytes.read')
 const READ_CALLS = cellOf('outbound.calls.read')
 const SUPER_PACKETS = cellOf('outbound.super-packets')
 const FOREIGN_SOURCE = cellOf('outbound.foreign-source')
+const PROBES = cellOf('outbound.probes')
 const OVERSIZED = cellOf('outbound.oversized')
 
 type Refusal = 'no-route' | 'too-big' | 'ttl-expired'
@@ -110,6 +112,15 @@ export class Outbound {
   #segments = 0
   #sink: StepSink | null = null
   readonly #sendBatch = (): void => this.#send()
+  readonly #unsentPacket = new InnerPacket()
+  /** Returns whether a message of the batch is a single probe. */
+  readonly #isProbeMessage = (message: number): boolean => {
+    const batch = this.#batch
+    if (batch.packets[message] !== 1 || batch.iovecCount[message] !== 1) return false
+    const at = this.#memory.iovecAt(batch.iovecAt(message), 0) + this.#encapBytes
+    const flaw = this.#unsentPacket.read(this.#view, at, batch.bytes[message]! - this.#encapBytes)
+    return flaw === null && isProbe(this.#view, this.#unsentPacket)
+  }
 
   constructor(options: DirectionOptions) {
     const { memory, socket, encapsulation, settings, activity } = options
@@ -428,7 +439,7 @@ export class Outbound {
     batch.firstSerial = this.#messageSerial + 1
     if (this.#sink === null || this.#lastTracedMessage < batch.firstSerial) this.#socket.send(batch)
     else sendTraced(this.#sink, this.#socket, batch, this.#peerAddresses)
-    const hasFailed = countSent(this.#counters, batch, this.#encapBytes, this.#activity)
+    const hasFailed = countSent(this.#counters, batch, this.#encapBytes, this.#activity, this.#isProbeMessage)
     if (hasFailed) this.#drops.unsent(batch)
     if (this.#refusals?.handle(batch, this.#mtu)) this.#lastFlow.clear()
     this.#messageSerial += batch.count
@@ -448,21 +459,25 @@ export class Outbound {
   /** Drops the present packet, a read of `length` bytes, and answers it with ICMP. `size` and `limit` are those of step 4. */
   #refuse(reason: Refusal, id: number, length: number, entry: number, size: number, limit: number): void {
     const packet = this.#packet
-    const packets = this.#drop(reason, id, packet.at, length)
+    const endsProbe = isProbe(this.#view, packet)
+    const packets = this.#drop(reason, id, packet.at, length, endsProbe)
     if (reason === 'no-route') this.#icmp.networkUnreachable(id, packet)
     else if (reason === 'too-big') this.#icmp.tooBig(id, packet, this.#advertisedMtu(entry))
     else this.#icmp.timeExceeded(id, packet)
-    this.#drops.refused(reason, packet.at, length, packets, size, limit, this.#icmp.last)
+    if (!endsProbe) this.#drops.refused(reason, packet.at, length, packets, size, limit, this.#icmp.last)
   }
 
   /** A super-packet counts as the packets and bytes that its segmentation would have given. Returns these packets. */
-  #drop(reason: DropReason, id: number, at: number, length: number): number {
+  #drop(reason: DropReason, id: number, at: number, length: number, endsProbe = false): number {
     const packet = this.#packet
     const packets = packet.segments(gsoSizeOf(this.#view, packet, length))
     const bytes = length + (packets - 1) * packet.headerBytes
-    this.#counters.add(READ_PACKETS, packets)
-    this.#counters.add(READ_BYTES_CELL, bytes)
-    this.#counters.drop('outbound', reason, packets, bytes)
+    if (endsProbe) this.#counters.add(PROBES, packets)
+    else {
+      this.#counters.add(READ_PACKETS, packets)
+      this.#counters.add(READ_BYTES_CELL, bytes)
+      this.#counters.drop('outbound', reason, packets, bytes)
+    }
     if (id !== 0) this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length })
     return packets
   }

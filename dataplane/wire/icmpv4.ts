@@ -55,6 +55,11 @@ export const TOO_BIG_FIELDS = [
 
 export const HEADER_LEN = lengthOf(FIELDS)
 
+/** Fills the data of the echo requests of `flannelette ping` and `doctor`, in both families: `flnt` in ASCII. */
+export const PROBE_PATTERN = 0x666c6e74
+/** Identifier of a keepalive, which has no data. */
+export const KEEPALIVE_IDENTIFIER = PROBE_PATTERN >>> 16
+
 export const TYPE_ECHO_REPLY = 0
 export const TYPE_UNREACHABLE = 3
 const TYPE_SOURCE_QUENCH = 4

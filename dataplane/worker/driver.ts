@@ -6,6 +6,7 @@ import type { UnderlaySocket } from '../driver/underlay-socket.ts'
 import { HeaderlessDevice } from '../engine/offload/headerless-device.ts'
 import * as libc from '../io/linux/libc.ts'
 import { PollSet } from '../io/linux/poll-set.ts'
+import { SendErrors } from '../io/linux/send-errors.ts'
 import { Tun } from '../io/linux/tun.ts'
 import { UdpSocket } from '../io/linux/udp-socket.ts'
 import { DgramSocket } from '../io/node/dgram-socket.ts'
@@ -23,6 +24,8 @@ export interface OpenDriver {
   readonly socket: UnderlaySocket
   /** The descriptor to poll before receiving; -1 where the socket calls {@link DriverEvents.onReceivable}. */
   readonly receiveFd: number
+  /** Empties the error queue of `receiveFd`, which also sends where there is one source port. */
+  discardErrors(): void
   /** Returns whether the device must not be read now. */
   isFull(): boolean
   /** Datagrams that can be received without another event. */
@@ -55,22 +58,36 @@ export function openDriver(options: DriverOptions): OpenDriver {
   const { tunFd, socketFd, senderFds, pathFds, tap } = setup.descriptors
   const tun = new Tun(memory, tunFd)
   if (driver === 'dgram') return openDgram(tun, options)
-  if (driver === 'raw') return openRaw(tun, options)
+  const errors = new SendErrors(addresses === null ? 4 : 6)
+  if (driver === 'raw') return openRaw(tun, errors, options)
   const isPlain = driver === 'plain'
   const oneByOne = isPlain ? { messagesPerCall: 1 } : {}
   const tunnelGso = tap && ((ports: readonly number[]) => new TunnelTap(memory, tap, Number(underlayAddress), ports))
   return {
     tun,
     device: isPlain ? new HeaderlessDevice(memory, tun) : tun,
-    socket: new UdpSocket(memory, { fd: socketFd, senderFds, pathFds, maxSegments, addresses, tunnelGso, ...oneByOne }),
+    socket: new UdpSocket(memory, {
+      fd: socketFd,
+      senderFds,
+      pathFds,
+      maxSegments,
+      addresses,
+      tunnelGso,
+      errors,
+      ...oneByOne,
+    }),
     receiveFd: socketFd,
+    discardErrors: () => errors.discard(socketFd),
     isFull: () => false,
     waiting: () => 0,
     close: () => undefined,
   }
 }
 
-/** Node closes its descriptors: it gets duplicates, so that the sockets survive this thread. */
+/**
+ * Node closes its descriptors: it gets duplicates, so that the sockets survive this thread. They have no IP_RECVERR,
+ * because libuv would repeat a send that fails with ENOBUFS in a busy loop.
+ */
 function openDgram(tun: Tun, { memory, setup, events, addresses }: DriverOptions): OpenDriver {
   const { socketFd, senderFds } = setup.descriptors
   const socket = new DgramSocket(memory, {
@@ -86,6 +103,7 @@ function openDgram(tun: Tun, { memory, setup, events, addresses }: DriverOptions
     device: new GatedDevice(tun, isFull),
     socket,
     receiveFd: -1,
+    discardErrors: () => undefined,
     isFull,
     waiting: () => socket.waiting,
     close: () => socket.close(),
@@ -93,7 +111,7 @@ function openDgram(tun: Tun, { memory, setup, events, addresses }: DriverOptions
 }
 
 /** While the socket is full the device is not read, and the thread serves other events. */
-function openRaw(tun: Tun, { memory, setup, events, addresses }: DriverOptions): OpenDriver {
+function openRaw(tun: Tun, errors: SendErrors, { memory, setup, events, addresses }: DriverOptions): OpenDriver {
   const { underlayAddress, rawPorts } = setup.settings
   const { socketFd } = setup.descriptors
   const sender = openRawSender(addresses === null ? 4 : 6)
@@ -102,7 +120,7 @@ function openRaw(tun: Tun, { memory, setup, events, addresses }: DriverOptions):
   let retry: NodeJS.Timeout | undefined
   const socket = new RawSocket(memory, {
     sender,
-    udpSocket: new UdpSocket(memory, { fd: socketFd, maxSegments: 1, addresses }),
+    udpSocket: new UdpSocket(memory, { fd: socketFd, maxSegments: 1, addresses, errors }),
     addresses,
     address: underlayAddress,
     ...rawPorts,
@@ -120,6 +138,7 @@ function openRaw(tun: Tun, { memory, setup, events, addresses }: DriverOptions):
     device: new GatedDevice(tun, isFull),
     socket,
     receiveFd: socketFd,
+    discardErrors: () => errors.discard(socketFd),
     isFull,
     waiting: () => 0,
     close: () => {

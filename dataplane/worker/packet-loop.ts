@@ -10,7 +10,7 @@ import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
 import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
 import * as libc from '../io/linux/libc.ts'
-import { PollSet } from '../io/linux/poll-set.ts'
+import { POLLERR, PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
 import { heartbeatCell } from '../trace/record-ring.ts'
 import { joinSinks, RingSink } from '../trace/ring-sink.ts'
@@ -192,6 +192,7 @@ export class PacketLoop {
       this.#socketRestsUntilMs = 0
       waits.setDescriptor(SOCKET, this.driver.receiveFd)
     }
+    if ((waits.ready(SOCKET) & POLLERR) !== 0) this.driver.discardErrors()
     if (waits.ready(SOCKET) !== 0) this.#inbound()
     if (waits.ready(TUN) !== 0 && !this.#stalls.isPaused) this.#outbound()
   }

@@ -11,7 +11,7 @@ import type { DaemonStatus, PeerStatus } from '../status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../status/lease-status.ts'
 
 /** A peer in the status; a persisted lease has fewer fields. */
-export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic'>>
+export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic' | 'vni'>>
 
 export interface NodeView {
   readonly stateDirectory: string

@@ -29,6 +29,8 @@ export interface EchoOptions {
   readonly source?: string | undefined
   /** TTL or hop limit, 1 to 255; default: the kernel's. */
   readonly ttl?: number
+  /** Four bytes that fill the data; default: ping's own. */
+  readonly pattern?: number
   readonly signal?: AbortSignal | undefined
 }
 
@@ -76,6 +78,7 @@ async function sendSeries(address: string, options: EchoOptions, where: InNamesp
     ...(dontFragment === undefined ? [] : ['-M', dontFragment ? 'do' : 'dont']),
     ...(options.source === undefined ? [] : ['-I', options.source]),
     ...(options.ttl === undefined ? [] : ['-t', String(options.ttl)]),
+    ...(options.pattern === undefined ? [] : ['-p', options.pattern.toString(16).padStart(8, '0')]),
     address,
   ]
   const timeoutMs = count * intervalMs + waitMs + 10_000

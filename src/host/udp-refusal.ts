@@ -1,5 +1,5 @@
 // Checks if another host refuses a UDP port: sends an empty datagram and waits for an ICMP error. A listening tunnel
-// drops it (our engine counts it as `vxlan-short`), so silence proves nothing, but an ICMP error proves that no program
+// drops it (our engine counts it as a probe), so silence proves nothing, but an ICMP error proves that no program
 // listens.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'

@@ -115,6 +115,13 @@ const METRICS: readonly Metric[] = [
     rows: drops,
   },
   {
+    name: 'probes_total',
+    help: 'Probes of ping, doctor and keepalives that ended in this dataplane; they are not counted as drops.',
+    labelNames: ['direction'],
+    rows: ({ status }) =>
+      ['outbound', 'inbound'].flatMap((direction) => counterRow(status, `${direction}.probes`, { direction })),
+  },
+  {
     name: 'io_calls_total',
     help: 'System calls that moved packets.',
     labelNames: ['call'],

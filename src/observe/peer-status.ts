@@ -1,6 +1,8 @@
 // Peers as the status document has them: lease, state, traffic, the paths to their subnets, and pending subnets.
 import { monotonicClock, type PeerTraffic, sumTraffic, type UnderlayAddress } from '../../dataplane/index.ts'
 import type { Clock } from '../base/clock.ts'
+import { memoizeByObject } from '../base/memoize.ts'
+import { vniIn } from '../lease/flannel-json.ts'
 import { addressFamily, type Lease, subnetTexts, type TunnelFamily } from '../lease/lease.ts'
 import type { NodeReport } from '../node/node-report.ts'
 import type { PeerStatus, TrafficStatus, WayStatus } from '../status/daemon-status.ts'
@@ -9,6 +11,11 @@ import { type PeerPaths, reasonStatus } from '../status/peer-paths.ts'
 import { PEER_STATES, type PeerWatch, type TunnelSample } from '../status/peer-watch.ts'
 
 const monotonicMs = monotonicClock()
+
+/** Memoized by lease, which is immutable: the status is computed every second. */
+const vniOf = memoizeByObject(
+  ({ attributes }: Lease) => vniIn(attributes.backendData) ?? vniIn(attributes.backendV6Data),
+)
 
 /** Returns the status of each peer of the forwarding table, in address order. */
 export function peerStatuses(
@@ -52,10 +59,21 @@ export function peerStatuses(
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
     const name = lease.nodeName === undefined ? null : { nodeName: lease.nodeName }
-    return Object.assign(fields, name, { state, traffic: inTraffic, pathMtu, ways })
+    return Object.assign(fields, name, differingVni(lease, node?.vni ?? 0), {
+      state,
+      traffic: inTraffic,
+      pathMtu,
+      ways,
+    })
   })
   watch.prune(nowMs)
   return statuses
+}
+
+/** `ownVni` is 0 for a backend without VXLAN. */
+function differingVni(lease: Lease, ownVni: number): Pick<PeerStatus, 'vni'> | null {
+  const vni = vniOf(lease)
+  return vni === null || ownVni === 0 || vni === ownVni ? null : { vni }
 }
 
 function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {

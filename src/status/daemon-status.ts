@@ -132,6 +132,8 @@ export interface WayStatus {
 }
 
 export interface PeerStatus extends LeaseStatus {
+  /** The VNI of its lease; present if it differs from that of this node. */
+  readonly vni?: number
   /** `null` if nothing is known: a direct route, or the kernel dataplane without keepalives. */
   readonly state: PeerState | null
   /**

@@ -1,7 +1,7 @@
 // Notices, derived from counters and lists of a status: peers that do not answer or are not used, unreadable leases,
 // rejected packets, unused features. A notice never makes a node degraded.
 import { type Condition, condition } from './conditions.ts'
-import type { DaemonStatus } from './daemon-status.ts'
+import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { isSilent } from './peer-watch.ts'
 import { unreadableCondition } from './unreadable-leases.ts'
 
@@ -11,12 +11,14 @@ export function noticesOf(status: DaemonStatus): Condition[] {
   const [rejected] = status.offenders
   const ports = counters['downgrade.source-ports'] ?? 0
   const restarts = counters['worker.restarts'] ?? 0
-  const silent = peers.filter(isSilent)
+  // Another VNI explains the silence of a peer.
+  const silent = peers.filter((peer) => isSilent(peer) && peer.vni === undefined)
   const unused = Object.entries(features).filter(
     ([name, feature]) => feature?.on === false && (counters[`downgrade.${name}`] ?? 0) > 0,
   )
   return [
     ...(unreadable === null ? [] : [unreadable]),
+    ...peers.flatMap((peer) => vniNotice(peer, status) ?? []),
     ...silent.map(({ publicIp, subnet, state }) =>
       condition(state === 'no-answer' ? 'peer-silent' : 'peer-never-answered', subnet, { publicIp }),
     ),
@@ -26,6 +28,15 @@ export function noticesOf(status: DaemonStatus): Condition[] {
     ...unused.map(([name, feature]) => condition('feature-unused', name, { cause: feature!.why })),
     ...(ports > 0 ? [condition('source-ports-missing', 'source ports', { count: ports })] : []),
   ]
+}
+
+/** Returns `null` unless the lease of the peer has another VNI than this node. */
+export function vniNotice(
+  { subnet, publicIp, vni }: Pick<PeerStatus, 'subnet' | 'publicIp' | 'vni'>,
+  { node }: Pick<DaemonStatus, 'node'>,
+): Condition | null {
+  if (vni === undefined || node === null) return null
+  return condition('peer-vni-differs', subnet, { publicIp, vni, ownVni: node.vni })
 }
 
 function sourceRefused({ outerSource, innerSource, reason }: DaemonStatus['offenders'][number]): Condition {

@@ -6,10 +6,11 @@ import { addressFamily } from '../lease/lease.ts'
 /**
  * By descending priority: of two tunnels to a peer the one that fails is reported.
  * `pending`: this node cannot send to the peer. `no-answer`: it keeps sending and receives nothing. `never-answered`: it
- * has sent, and has never received anything. `active`: an answer arrived recently. `sending`: packets were sent recently,
+ * has sent, and has never received anything. `active`: an answer arrived recently. `receiving`: packets arrived
+ * recently, but none proves that the peer receives those of this node. `sending`: packets were sent recently,
  * and an answer may follow. `idle`: no packets recently, which proves nothing.
  */
-export const PEER_STATES = ['pending', 'no-answer', 'never-answered', 'active', 'sending', 'idle'] as const
+export const PEER_STATES = ['pending', 'no-answer', 'never-answered', 'active', 'receiving', 'sending', 'idle'] as const
 export type PeerState = (typeof PEER_STATES)[number]
 
 /** Returns whether this node has sent to the peer and lacks an answer. */
@@ -93,7 +94,7 @@ export class PeerWatch {
   }
 }
 
-/** An answer is a packet of a pod, or the reply to a keepalive. */
+/** An answer is the reply to a keepalive, or a packet that the dataplane counts as one: an echo reply, progress of TCP. */
 class TunnelHistory {
   // The last sample is copied: keeping ten thousand new objects each second is expensive for the garbage collector.
   overlayAddress: UnderlayAddress = 0
@@ -103,6 +104,8 @@ class TunnelHistory {
   readonly #keepaliveMs: number
   readonly #addedMs: number
   #answeredMs = NEVER
+  /** The last packet of a pod, answer or not. */
+  #receivedMs = NEVER
   /** The first packet of a pod that was ever sent. */
   #firstSentMs = Number.POSITIVE_INFINITY
   /** Packets of pods that were sent since the last answer, without a pause of {@link RECENT_MS}. */
@@ -120,12 +123,13 @@ class TunnelHistory {
 
   update(sample: TunnelSample, nowMs: number): void {
     const { sent, received } = podPackets(this.#traffic, sample)
+    const isAnswered = (sample.traffic?.answers ?? 0) > (this.#traffic?.answers ?? 0)
     this.overlayAddress = sample.overlayAddress
     this.isUsed = sample.isUsed
     this.updatedMs = nowMs
     this.#traffic = sample.traffic
     if (nowMs - (this.#unanswered?.lastMs ?? nowMs) >= RECENT_MS) this.#unanswered = null
-    if (received > 0) this.#countReceived(nowMs)
+    if (received > 0) this.#countReceived(isAnswered, nowMs)
     else if (sent > 0) this.#countSent(sent, nowMs)
     if (!sample.isUsed) this.#stopWaiting()
   }
@@ -137,12 +141,13 @@ class TunnelHistory {
     if (packets >= UNANSWERED_PACKETS && nowMs - sinceMs >= UNANSWERED_MS) return 'no-answer'
     if (missesKeepalives && this.#hasReplied) return 'no-answer'
     const wasAsked = missesKeepalives || nowMs - this.#firstSentMs >= UNANSWERED_MS
-    if (wasAsked && this.#answeredMs === NEVER) return 'never-answered'
+    if (wasAsked && this.#answeredMs === NEVER && this.#receivedMs === NEVER) return 'never-answered'
     if (nowMs - this.#answeredMs < RECENT_MS + this.#keepaliveMs) return 'active'
+    if (nowMs - this.#receivedMs < RECENT_MS) return 'receiving'
     return packets > 0 ? 'sending' : 'idle'
   }
 
-  /** Time of the next keepalive. A busy peer gets only the first one, which shows whether it replies at all. */
+  /** Time of the next keepalive. A peer that keeps answering gets only the first one, which shows whether it replies at all. */
   get dueMs(): number {
     if (this.#keepaliveSentMs === NEVER) return this.#addedMs + REPLY_MS
     if (this.#isAwaitingReply) return Number.POSITIVE_INFINITY
@@ -170,7 +175,11 @@ class TunnelHistory {
     }
   }
 
-  #countReceived(nowMs: number): void {
+  #countReceived(isAnswer: boolean, nowMs: number): void {
+    this.#receivedMs = nowMs
+    this.#unanswered = null
+    // Requests also arrive from a peer that receives nothing, so they do not replace a keepalive.
+    if (!isAnswer) return
     if (this.#missedKeepalives >= MISSED_KEEPALIVES) {
       // The peer is back, or filters ICMP: the next keepalive decides.
       this.#hasReplied = false

@@ -139,7 +139,7 @@ const FAILED_STATES: Readonly<Partial<Record<PeerState, string>>> = {
   'never-answered': 'never answered',
 }
 
-/** Only a peer that answers has a check mark: `idle` and `sending` prove nothing. */
+/** Only a peer that answers has a check mark: `idle`, `sending` and `receiving` prove nothing. */
 function stateOf({ state }: PeerStatus, terminal: Terminal): string {
   if (state === null) return 'not counted'
   const failed = FAILED_STATES[state]

@@ -58,6 +58,9 @@ const NAMES = [
   'path-mtu.raised',
   'path-mtu.ignored',
   'socket.overflowed',
+  // probes of ping, doctor and keepalives that ended here: counted neither as read nor as dropped
+  'outbound.probes',
+  'inbound.probes',
   // written by the main thread: threads that ended with an error and were replaced
   'worker.restarts',
   // offloads disabled because the kernel refused them in use

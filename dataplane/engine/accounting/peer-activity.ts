@@ -13,7 +13,8 @@ const RECEIVED_PACKETS = 3
 const RECEIVED_BYTES = 4
 const LAST_RECEIVED = 5
 const PATH_LIMIT = 6
-const CELLS = 7
+const ANSWERS = 7
+const CELLS = 8
 /** Result of a lookup for an ID that belongs to no peer. */
 const NONE = -1
 
@@ -26,6 +27,8 @@ export interface PeerTraffic {
   readonly receivedPackets: number
   readonly receivedBytes: number
   readonly lastReceivedMs: number
+  /** Grows with received packets that prove that the peer receives ours (inner/answers.ts); absent while there are none. */
+  readonly answers?: number
 }
 
 /** Memory for the cells of a table's peers. */
@@ -74,13 +77,14 @@ export class PeerActivity {
     cells[cell + LAST_SENT] = this.#now
   }
 
-  received(peer: number, packets: number, bytes: number): void {
+  received(peer: number, packets: number, bytes: number, answers = 0): void {
     const cell = this.#cellOf(peer)
     if (cell === NONE) return
     const cells = this.#cells
     cells[cell + RECEIVED_PACKETS]! += packets
     cells[cell + RECEIVED_BYTES]! += bytes
     cells[cell + LAST_RECEIVED] = this.#now
+    cells[cell + ANSWERS]! += answers
   }
 
   /** Sets the largest inner packet of the path to the peer, bytes; 0 for no limit. */
@@ -157,7 +161,12 @@ function trafficAt(cells: Float64Array, at: number): PeerTraffic {
     receivedPackets: cells[at + RECEIVED_PACKETS]!,
     receivedBytes: cells[at + RECEIVED_BYTES]!,
     lastReceivedMs: cells[at + LAST_RECEIVED]!,
+    ...answersField(cells[at + ANSWERS]!),
   }
+}
+
+function answersField(answers: number): Pick<PeerTraffic, 'answers'> | null {
+  return answers === 0 ? null : { answers }
 }
 
 function add(total: Map<UnderlayAddress, PeerTraffic>, address: UnderlayAddress, more: PeerTraffic): void {
@@ -175,5 +184,6 @@ export function sumTraffic(one: PeerTraffic, other: PeerTraffic): PeerTraffic {
     receivedPackets: one.receivedPackets + other.receivedPackets,
     receivedBytes: one.receivedBytes + other.receivedBytes,
     lastReceivedMs: Math.max(one.lastReceivedMs, other.lastReceivedMs),
+    ...answersField((one.answers ?? 0) + (other.answers ?? 0)),
   }
 }

@@ -14,17 +14,20 @@ const SEND_CALLS = cellOf('outbound.calls.send')
 const MESSAGES_PACKETS = cellOf('outbound.messages.packets')
 const MESSAGES_SENT = cellOf('outbound.messages.sent')
 const MESSAGES_RESENT = cellOf('outbound.messages.resent')
+const PROBES = cellOf('outbound.probes')
 const UDP_GSO_DISABLED = cellOf('downgrade.udp-gso')
 
 /**
  * Counts a batch after its send. `encapBytes` is the tunnel header of each frame, which is not counted. `activity` counts
- * the traffic of each peer; it counts a pending send as sent. Returns whether a message has failed.
+ * the traffic of each peer; it counts a pending send as sent. `isProbe` is asked about failed messages. Returns
+ * whether a message has been dropped.
  */
 export function countSent(
   counters: Counters,
   batch: SendBatch,
   encapBytes: number,
   activity: PeerActivity | null = null,
+  isProbe: ((message: number) => boolean) | null = null,
 ): boolean {
   let hasFailed = false
   counters.add(SEND_CALLS, 1)
@@ -36,6 +39,10 @@ export function countSent(
     counters.add(MESSAGES_PACKETS, packets)
     if (errno === 0 || errno === EINPROGRESS) activity?.sent(batch.peer[message]! | 0, packets, bytes)
     if (errno === EINPROGRESS) continue
+    if (errno !== 0 && isProbe?.(message)) {
+      counters.add(PROBES, packets)
+      continue
+    }
     counters.add(READ_PACKETS, packets)
     counters.add(READ_BYTES, bytes)
     if (errno === 0) {

@@ -38,7 +38,7 @@ export function openEcho(family: keyof typeof FAMILIES): EchoSocket | number {
   const { domain, protocol, icmp, findIcmp } = FAMILIES[family]
   const fd = libc.socket(domain, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol)
   if (fd < 0) return -fd
-  const identifierAndSequence = randomInt(2 ** 32)
+  const identifierAndSequence = icmpv4.KEEPALIVE_IDENTIFIER * 2 ** 16 + randomInt(2 ** 16)
   // Without the filter, the replies to other programs could fill the queue.
   const attached = libc.attachFilter(fd, [
     [findIcmp, 0, 0, 0],

@@ -7,6 +7,7 @@ const EVENTS = 4
 const REVENTS = 6
 const POLLIN = 0x1
 export const POLLOUT = 0x4
+export const POLLERR = 0x8
 
 export class PollSet {
   readonly #view: DataView

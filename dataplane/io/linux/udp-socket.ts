@@ -1,6 +1,6 @@
 // The underlay socket: opened by the main thread (udp-open.ts), used by a worker. sendmmsg(2) with UDP_SEGMENT,
 // recvmmsg(2) with UDP_GRO (udp(7)).
-import { EAGAIN, ECONNREFUSED, EINTR, EINVAL, EIO, EMSGSIZE, ENOBUFS } from '../../driver/errno.ts'
+import { EAGAIN, ECONNREFUSED, EINTR, EINVAL, EIO, EMSGSIZE, mayBeIcmpError } from '../../driver/errno.ts'
 import { type ReceiveSlots, SLOT_BYTES } from '../../driver/receive-slots.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
@@ -11,6 +11,7 @@ import * as libc from './libc.ts'
 import { MessageHeaders, type ReceivedControl } from './message-header.ts'
 import { PathProbe } from './path-probe.ts'
 import { POLLOUT, PollSet } from './poll-set.ts'
+import type { SendErrors } from './send-errors.ts'
 import { SenderOrder } from './sender-order.ts'
 import { SingleSends } from './single-sends.ts'
 import { MSG_DONTWAIT } from './socket-constants.ts'
@@ -21,7 +22,6 @@ const MSG_CTRUNC = 0x8
 
 /** How long a send may wait for room, milliseconds. */
 const SEND_WAIT_MS = 10
-const NOBUFS_RETRIES = 3
 /** Messages of one sendmmsg(2), as many as a SendBatch holds. */
 const MESSAGES = 64
 /** Segmented sends refused with EINVAL before they are disabled. */
@@ -38,6 +38,8 @@ interface UdpSocketOptions {
   readonly pathFds?: PathFds | null
   /** Makes the device for tunnel GSO, with the port of each sender. */
   readonly tunnelGso?: ((sourcePorts: readonly number[]) => TunnelGsoDevice) | undefined
+  /** Makes sends fail whose datagram the queue of the interface drops; without it they count as sent. */
+  readonly errors?: SendErrors
   /** For IPv6 sockets. */
   readonly addresses?: SocketAddresses | null
 }
@@ -64,6 +66,8 @@ export class UdpSocket implements UnderlaySocket {
   #segments = true
   #refusals = 0
   readonly #singles: SingleSends
+  readonly #errors: SendErrors | null
+  #hasSent = false
   /** Local ports by descriptor, read when a trace first needs them. */
   readonly #ports: number[] = []
 
@@ -71,6 +75,7 @@ export class UdpSocket implements UnderlaySocket {
     this.maxSegments = options.maxSegments
     this.#messagesPerCall = options.messagesPerCall ?? MESSAGES
     this.#fd = options.fd
+    this.#errors = options.errors ?? null
     // Without sending sockets, everything leaves from the service port.
     this.#senderFds = options.senderFds?.length ? options.senderFds : [options.fd]
     this.senders = this.#senderFds.length
@@ -100,7 +105,9 @@ export class UdpSocket implements UnderlaySocket {
     if (received < 0 && received !== -EAGAIN) {
       received = libc.recvmmsg(this.#fd, headers.addressOf(first), most, MSG_DONTWAIT)
     }
-    if (received < 0) return received === -EAGAIN || received === -EINTR ? 0 : received
+    if (received === -EAGAIN || received === -EINTR) return 0
+    // Any number of ICMP errors may follow each other, and none is a failure of the socket.
+    if (received < 0) return this.#errors !== null && mayBeIcmpError(-received) ? 0 : received
     const control = this.#control
     for (let slot = first; slot < first + received; slot++) {
       control.segmentSize = 0
@@ -127,6 +134,7 @@ export class UdpSocket implements UnderlaySocket {
   }
 
   send(batch: SendBatch): void {
+    if (!this.#hasSent) this.#beginSending()
     const headers = this.#sendHeaders
     const order = this.#order.of(batch)
     for (let place = 0; place < batch.count; place++) {
@@ -148,6 +156,12 @@ export class UdpSocket implements UnderlaySocket {
   forgetRefusals(): void {
     this.#segments = true
     this.#refusals = 0
+  }
+
+  /** Not before the first send: until then the sockets may belong to a predecessor that does not expect the option. */
+  #beginSending(): void {
+    this.#hasSent = true
+    for (const fd of [...this.#senderFds, this.#fragmentingFd]) if (fd >= 0) this.#errors?.report(fd)
   }
 
   /**
@@ -195,8 +209,24 @@ export class UdpSocket implements UnderlaySocket {
     for (let retries = 0; ; ) {
       const sent = libc.sendmmsg(fd, headers.addressOf(first), count, 0)
       if (sent >= 0) return sent
+      if (this.#errors !== null && mayBeIcmpError(-sent))
+        return this.#sendAgain(this.#errors, fd, headers.addressOf(first))
       if (sent !== -EINTR && !this.#mayRetry(fd, -sent, retries++)) return sent
     }
+  }
+
+  /**
+   * Sends one message whose failure may be that of an earlier datagram, to any peer. Returns 1 or -errno. The last try
+   * runs without IP_RECVERR, so that its result is that of this message however fast ICMP errors arrive.
+   */
+  #sendAgain(errors: SendErrors, fd: number, header: number): number {
+    errors.discard(fd)
+    const sent = libc.sendmmsg(fd, header, 1, 0)
+    if (sent >= 0 || !mayBeIcmpError(-sent)) return sent
+    errors.ignore(fd)
+    const last = libc.sendmmsg(fd, header, 1, 0)
+    errors.report(fd)
+    return last
   }
 
   /**
@@ -240,16 +270,19 @@ export class UdpSocket implements UnderlaySocket {
     return batch.sentPackets[message]! > 0
   }
 
-  /** Returns whether to retry after this errno; waits for room first, at most SEND_WAIT_MS. */
+  /**
+   * Returns whether to retry after this errno; waits for room first, at most SEND_WAIT_MS. ENOBUFS is final: the queue
+   * has dropped the message on purpose, and some of its segments or fragments may have left.
+   */
   #mayRetry(fd: number, errno: number, retries: number): boolean {
     if (errno === EAGAIN && retries === 0) {
+      this.#errors?.discard(fd) // a queued error would end the wait at once
       this.#writable.setDescriptor(0, fd)
       // A failed wait says nothing about room.
       return this.#writable.wait(SEND_WAIT_MS) !== 0
     }
     // The error of an earlier datagram, reported once: this message has not been sent yet.
-    if (errno === ECONNREFUSED) return retries === 0
-    return errno === ENOBUFS && retries < NOBUFS_RETRIES
+    return errno === ECONNREFUSED && retries === 0
   }
 }
 

@@ -2,7 +2,7 @@
 // works on libuv's default loop only: on another thread than the main thread it kills the process by a signal.
 import { createRequire } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
-import { SOL_SOCKET } from '../linux/socket-constants.ts'
+import { RECVERR, SOL_SOCKET } from '../linux/socket-constants.ts'
 
 const PACKAGE = 'raw-socket'
 /** raw(7): packets are sent with their IP header; nothing is received. */
@@ -50,6 +50,7 @@ export function openRawSender(family: 4 | 6 = 4): RawSender | RawFailure {
     const sender = loaded.createSocket({ protocol: IPPROTO_RAW, addressFamily: ADDRESS_FAMILY[family] })
     sender.pauseRecv()
     enlarge(sender)
+    reportQueueDrops(sender, family)
     return sender
   } catch (error) {
     return { kind: 'refused', why: firstLine(error) }
@@ -63,6 +64,14 @@ function enlarge(sender: RawSender): void {
   } catch {
     // Only speed depends on it.
   }
+}
+
+/**
+ * Sets IP_RECVERR again (see send-errors.ts), which also empties the error queue. No ICMP error matches this socket, but a
+ * send that is too large queues an error, for which the package would close the socket.
+ */
+export function reportQueueDrops(sender: RawSender, family: 4 | 6): void {
+  for (const value of [0, 1]) sender.setOption(RECVERR[family].level, RECVERR[family].name, value)
 }
 
 /** Checks that the raw driver can work here by opening a socket and closing it; returns the failure or `null`. */

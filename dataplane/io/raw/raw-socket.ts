@@ -22,14 +22,13 @@ import * as ipv4 from '../../wire/ipv4.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
 import * as udp from '../../wire/udp.ts'
 import { Ipv4OuterHeader, Ipv6OuterHeader, type OuterHeader } from './outer-header.ts'
-import type { RawSender } from './raw-package.ts'
+import { type RawSender, reportQueueDrops } from './raw-package.ts'
 
 const MAX_HEADER_BYTES = ipv6.HEADER_LEN + udp.HEADER_LEN
 /** Tries of a send without room, a millisecond apart: the other sockets wait 10 ms too. */
 const ROOM_TRIES = 10
 /** Pauses of all sends together until {@link RawSocket.tryAgain}: the thread serves other events as well. */
 const MAX_PAUSES = 50
-const NOBUFS_TRIES = 3
 
 /** The package reports errors as the text of strerror(3). */
 const ERRNOS = new Map<string, number>([
@@ -129,7 +128,9 @@ export class RawSocket implements UnderlaySocket {
     this.#header.write(udp.HEADER_LEN + length, to, batch.tos[message]!)
     this.#writeUdp(udp.HEADER_LEN + length, this.#sourcePorts[message], batch.port[message]!)
     const errno = this.#sendPacket(this.#headerBytes + length, this.#header.textOf(to))
-    return errno === EMSGSIZE ? this.#sendFragmented(batch, message) : errno
+    if (errno !== EMSGSIZE) return errno
+    reportQueueDrops(this.#options.sender, typeof this.#options.address === 'number' ? 4 : 6)
+    return this.#sendFragmented(batch, message)
   }
 
   /** Sends the packet, with bounded retries. */
@@ -139,8 +140,8 @@ export class RawSocket implements UnderlaySocket {
       sender.send(this.#buffer, 0, length, address, this.#done)
       sender.onSendReady()
       const errno = this.#errno
-      if (errno === EAGAIN && tries < ROOM_TRIES && this.#pausesLeft > 0) this.#pause()
-      else if (errno !== ENOBUFS || tries >= NOBUFS_TRIES) return errno
+      if (errno !== EAGAIN || tries >= ROOM_TRIES || this.#pausesLeft === 0) return errno
+      this.#pause()
     }
   }
 

@@ -6,6 +6,7 @@ import { type Condition, type ConditionCode, condition, messageOf, remedyOf } fr
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import { commandsOf } from '../../status/launch.ts'
+import { vniNotice } from '../../status/notices.ts'
 import { isSilent } from '../../status/peer-watch.ts'
 import { sourceAdvice } from '../../status/source-advice.ts'
 import { endInWords, isForwarding, stateInWords } from '../../status/status-line.ts'
@@ -139,6 +140,7 @@ const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
   'no-route': 'pods send to a subnet that no node holds: flannelette status -o wide lists existing subnets',
   'too-big': 'pods have a larger MTU than the overlay: compare FLANNEL_MTU in subnet.env with ip link show in a pod',
   'tx-unreachable': 'the underlay has no route to a peer: flannelette doctor --peers shows the peer',
+  'tx-nobufs': 'the underlay interface is slower than the pods, or drops frames: tc -s qdisc; ip -s link',
   'tx-too-big':
     'the underlay passes less than its MTU: flannelette doctor --peers shows the peer, ping NODE measures the size',
   'tun-queue-full': 'pods send more than this host forwards: see docs/troubleshooting/dataplane.md#low-throughput',
@@ -222,7 +224,9 @@ function peers({ view }: Facts): Finding[] {
     warningOf(condition('leases-conflict', '', { count: 1, example })),
   )
   const pending = condition('peers-pending', '', { count: status.pendingPeers })
+  const otherVnis = status.peers.flatMap((peer) => vniNotice(peer, status) ?? [])
   const all = [
+    ...shortened(otherVnis.map((one) => error(messageOf(one), remedyOf(one) ?? ''))),
     ...shortened(leftOut),
     ...shortened(conflicts),
     ...(status.pendingPeers === 0 ? [] : [warningOf(pending)]),

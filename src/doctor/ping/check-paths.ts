@@ -2,7 +2,9 @@
 // the first one that fails shows where the fault is.
 import { memoizeByObject } from '../../base/memoize.ts'
 import { formatSpan } from '../../base/text.ts'
+import { messageOf, remedyOf } from '../../status/conditions.ts'
 import { commandsOf } from '../../status/launch.ts'
+import { vniNotice } from '../../status/notices.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
 import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
@@ -119,6 +121,8 @@ function storeStep(target: Target, view: NodeView, now: number): Outcome {
   }
   const until = left === null ? 'never expires' : `for ${formatSpan(left)} more`
   if (view.status === null) return outcome('warning', `${what}, as a previous daemon stored it (${until})`, see)
+  const otherVni = vniNotice(lease, view.status)
+  if (otherVni !== null) return outcome('bad', messageOf(otherVni), remedyOf(otherVni))
   const since = `${what}, as of ${view.status.since}`
   if (!view.alive) return outcome('warning', `${since}: the daemon does not run`, see)
   if (view.answers === false) return outcome('warning', `${since}: the daemon runs, but does not answer`, see)

@@ -34,7 +34,7 @@ export function probeLargePackets(
 }
 
 /** Peers from which packets were received recently first, silent ones last: they may answer again. */
-const ORDER = ['active', 'sending', null, 'idle', 'no-answer', 'never-answered'] as const
+const ORDER = ['active', 'receiving', 'sending', null, 'idle', 'no-answer', 'never-answered'] as const
 
 function peersToAsk(peers: readonly PeerView[]): PeerView[] {
   const inOrder = ORDER.flatMap((state) => peers.filter((peer) => (peer.state ?? null) === state))

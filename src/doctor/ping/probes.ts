@@ -1,5 +1,6 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
+import { icmpv4 } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../host/echo.ts'
 import { traceDrop } from '../../host/firewall/verdict/nft-trace.ts'
@@ -73,7 +74,12 @@ export function networkProbes(view: NodeView): Probes {
   const hosts = new Set(peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6]))
   return {
     // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
-    echo: (address, options) => echo(address, { ...options, source: hosts.has(address) ? ownFor(address) : undefined }),
+    echo: (address, options) =>
+      echo(address, {
+        ...options,
+        pattern: icmpv4.PROBE_PATTERN,
+        source: hosts.has(address) ? ownFor(address) : undefined,
+      }),
     askUdpPort: async (address, port) => {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'

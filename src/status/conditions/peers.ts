@@ -19,6 +19,15 @@ const conflictingRoute = ({ route }: Route, subnet: string): ConditionLines => (
   ends: ['foreign-route-gone', `no conflicting route to ${subnet} is left`],
 })
 
+/** Windows accepts no smaller VNI, and no other port (flannel, Documentation/backends.md). */
+const WINDOWS = { leastVni: 4096, port: 4789 }
+
+function sameVniRemedy({ vni }: { readonly vni: number }): string {
+  const all = 'give all nodes one network config and restart their daemons'
+  if (vni < WINDOWS.leastVni) return all
+  return `${all}; Windows nodes need Backend.VNI ${WINDOWS.leastVni} or more and Backend.Port ${WINDOWS.port}: "Backend": {"Type": "vxlan", "VNI": ${vni}, "Port": ${WINDOWS.port}}`
+}
+
 export const PEER_CONDITIONS = {
   'table-missing': kind<NoData>({
     severity: 'not-ready',
@@ -190,6 +199,14 @@ export const PEER_CONDITIONS = {
     example: [SUBNET, { publicIp: '192.0.2.2' }],
     message: ({ publicIp }, subnet) => `${publicIp} (${subnet}) has never answered`,
     remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+  }),
+  'peer-vni-differs': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2', vni: 4096, ownVni: 1 }],
+    message: ({ publicIp, vni, ownVni }, subnet) =>
+      `the lease of ${publicIp} (${subnet}) has VNI ${vni}, and this node has VNI ${ownVni}: each drops the packets of the other`,
+    remedy: sameVniRemedy,
   }),
   'peer-left-out': kind({
     severity: 'notice',

@@ -60,6 +60,8 @@ function receive({ bytes }: Frame, headers: readonly Header[], ip: Header, engin
   // The kernel ignores the reserved flag of IPv4.
   const wrong = [...ip.fields, ...udp.fields].find(({ name, problem }) => problem !== undefined && name !== 'flags')
   if (wrong !== undefined) return kernelDrop(`outer ${wrong.layer} ${wrong.name}: ${wrong.problem}`)
+  if (number(udp, 'length') === udp.length)
+    return notSimulated('an empty datagram is counted as a probe of ping or doctor')
   return run(engine, {
     direction: 'inbound',
     bytes: bytes.subarray(udp.at + udp.length, udp.at + number(udp, 'length')),

@@ -50,8 +50,13 @@ describe('a tunnel header that is not for this node', () => {
     expectInboundDrop(vxlanFrame(ping, options), reason)
   })
 
-  it('is refused when it is not whole, down to the empty datagram', () => {
-    for (let length = 0; length < ENCAP_BYTES; length++) {
+  it('is counted as a probe, neither read nor dropped, when the datagram is empty', () => {
+    const counters = receiveDatagrams([new Uint8Array(0)]).b.counters.snapshot()
+    expect(counters).toMatchObject({ 'inbound.probes': 1, 'inbound.packets.read': 0, 'inbound.dropped.vxlan-short': 0 })
+  })
+
+  it('is refused when it is not whole, down to one byte', () => {
+    for (let length = 1; length < ENCAP_BYTES; length++) {
       expectInboundDrop(vxlanFrame(ping).slice(0, length), 'vxlan-short')
     }
   })

@@ -145,7 +145,6 @@ describe('a datagram that is not a packet for this node', () => {
   const damaged = icmpEcho()
   damaged[10]! ^= 1
   it.each<[DropReason, Uint8Array, string?]>([
-    ['truncated', new Uint8Array(0)],
     ['truncated', icmpEcho().slice(0, 19)],
     ['truncated', icmpEcho().slice(0, 83)],
     ['truncated', icmpEcho(IPV6).slice(0, 39)],

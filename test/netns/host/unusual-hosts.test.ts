@@ -50,7 +50,7 @@ test('control characters and invalid UTF-8 in names and aliases of links disturb
   expect(doctor.stdout).not.toMatch(/control character|in JSON/)
 })
 
-test('an underlay interface whose name is not UTF-8 is refused with the way to rename it', async () => {
+test('an underlay interface whose name is not UTF-8 is refused with the command that renames it', async () => {
   const [a] = twoHosts()
   withOddName(a, 'ip link set eth0 down; ip link set eth0 name "$odd" up')
   const daemon = startDaemon(a, ['--iface', a.address])

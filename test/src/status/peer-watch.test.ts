@@ -6,7 +6,10 @@ import { type PeerState, PeerWatch } from '../../../src/status/peer-watch.ts'
 interface Load {
   /** Packets of pods. */
   readonly sent?: number
+  /** Answers of pods. */
   readonly received?: number
+  /** Packets of pods that prove nothing. */
+  readonly requests?: number
   /** The peer replies to keepalives. */
   readonly replies?: boolean
   /** The peer sends a keepalive, to which this host responds with so many bytes. */
@@ -25,6 +28,7 @@ function peerWith(keepaliveSeconds: number, { isCounted = true, address = 2 as n
     receivedPackets: 0,
     receivedBytes: 0,
     lastReceivedMs: 0,
+    answers: 0,
   }
   const count = (direction: 'sent' | 'received', packets: number, bytes: number) => {
     traffic[`${direction}Packets`] += packets
@@ -34,14 +38,15 @@ function peerWith(keepaliveSeconds: number, { isCounted = true, address = 2 as n
   let replied = new Set<number | bigint>()
   return (
     seconds: number,
-    { sent = 0, received = 0, replies = false, responseBytes = 0, isUsed = true }: Load = {},
+    { sent = 0, received = 0, requests = 0, replies = false, responseBytes = 0, isUsed = true }: Load = {},
   ) => {
     const states: (PeerState | null)[] = []
     let keepalives = 0
     for (let second = 0; second < seconds; second++) {
       nowMs += 1000
       count('sent', sent, 84)
-      count('received', received, 84)
+      count('received', received + requests, 84)
+      traffic.answers += received
       count('received', Math.sign(responseBytes), emptyBytes)
       count('sent', Math.sign(responseBytes), responseBytes)
       const sample = { publicAddress: address, overlayAddress: address, isUsed }
@@ -70,6 +75,14 @@ describe('without keepalives', () => {
       'active',
       'idle',
     ])
+  })
+
+  test('requests of a peer are not its answers', () => {
+    const pass = peerWith(0)
+    expect(pass(60, { sent: 9, requests: 9 }).states).toEqual(['receiving'])
+    expect(pass(1, BUSY).states).toEqual(['active'])
+    expect(pass(60, { sent: 9, requests: 9 }).states).toEqual(['active', 'receiving'])
+    expect(pass(60).states).toEqual(['receiving', 'idle'])
   })
 
   test('a peer that has never answered does not become idle', () => {
@@ -139,6 +152,12 @@ describe('keepalives', () => {
   test('are not sent to a busy peer after the first', () => {
     expect(peerWith(5)(600, BUSY).keepalives).toBe(1)
     expect(peerWith(5)(600, { ...BUSY, replies: false })).toEqual({ states: ['active'], keepalives: 1 })
+  })
+
+  test('decide about a peer that only sends requests', () => {
+    const pass = peerWith(5)
+    expect(pass(60, { sent: 9, requests: 9, replies: true }).states).toEqual(['receiving', 'active'])
+    expect(pass(600, { sent: 9, requests: 9 }).states).toEqual(['active', 'no-answer'])
   })
 
   test('distinguish a one-way flow from a silent peer', () => {

@@ -150,11 +150,8 @@ const SEND_ROWS: readonly ErrorRow[] = [
       expect(scripted.made).toEqual(['sendmmsg', 'poll', 'sendmmsg'])
     },
   ),
-  ...rowsOf('sendmmsg', 'once', { ENOBUFS }, 'is tried three times more', (error) => {
-    expect(send(1, 1, -error, -error, -error, 1).passed).toBe(1)
-  }),
-  ...rowsOf('sendmmsg', 'persistent', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
-    const { passed, dropped } = send(2, 1, -error, -error, -error, -error, 1)
+  ...rowsOf('sendmmsg', 'a full queue', { ENOBUFS }, 'tx-nobufs for that message, and the next is offered', (error) => {
+    const { passed, dropped } = send(2, 1, -error, 1)
     expect([passed, dropped('tx-nobufs')]).toEqual([1, 1])
   }),
   ...rowsOf('sendmmsg', 'an earlier datagram', { ECONNREFUSED }, 'is tried again', (error) => {

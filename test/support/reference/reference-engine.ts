@@ -153,6 +153,7 @@ export interface Arriving {
 /** The results of node B for a datagram, one for each frame in it. Its only peer is node A. */
 export function referenceInbound(datagram: Arriving, encapsulation: EncapsulationName): Outcome[] {
   const { bytes, segmentSize } = datagram
+  if (bytes.length === 0) return [] // a probe
   const inner = inspect(bytes.subarray(headersOf(encapsulation)))
   const fills = typeof inner !== 'string' && inner.length === bytes.length - headersOf(encapsulation)
   if (segmentSize === 0 || segmentSize >= bytes.length || fills) return [frameOutcome(datagram, encapsulation)]

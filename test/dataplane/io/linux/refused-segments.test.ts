@@ -267,7 +267,7 @@ describe('errors of a segmented send that are not a refusal', () => {
   test.each([
     ['EPERM', EPERM, [-EPERM], 'tx-unreachable'],
     ['EHOSTUNREACH', EHOSTUNREACH, [-EHOSTUNREACH], 'tx-unreachable'],
-    ['ENOBUFS', ENOBUFS, [-ENOBUFS, -ENOBUFS, -ENOBUFS, -ENOBUFS], 'tx-nobufs'],
+    ['ENOBUFS', ENOBUFS, [-ENOBUFS], 'tx-nobufs'],
   ] as const)('%s drops the message as a whole', (_, errno, results, reason) => {
     message(1, 'parts')
     scripted.give('sendmmsg', ...results)

@@ -1,7 +1,7 @@
 // Sends of a UDP socket that the error rows do not cover: several ports, and tries counted per message. The reactions to
 // each errno: injected-errors.test.ts.
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import { EAGAIN, EINTR, ENOBUFS, EPERM } from '../../../../dataplane/driver/errno.ts'
+import { EAGAIN, ECONNREFUSED, EINTR, EPERM } from '../../../../dataplane/driver/errno.ts'
 import { SendBatch } from '../../../../dataplane/driver/send-batch.ts'
 import { UdpSocket } from '../../../../dataplane/io/linux/udp-socket.ts'
 import { PacketMemory } from '../../../../dataplane/memory/packet-memory.ts'
@@ -74,7 +74,7 @@ describe('sending', () => {
   })
 
   test('counts its tries for each message', () => {
-    scripted.give('sendmmsg', -ENOBUFS, -ENOBUFS, -ENOBUFS, 1, -ENOBUFS, -ENOBUFS, -ENOBUFS, 1)
+    scripted.give('sendmmsg', -ECONNREFUSED, 1, -ECONNREFUSED, 1)
     expect(send(socket, [0, 0])).toEqual([0, 0])
   })
 

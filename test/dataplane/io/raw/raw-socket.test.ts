@@ -95,11 +95,9 @@ describe('a refused send', () => {
     expect(pauses()).toBeGreaterThan(50)
   })
 
-  test('for lack of a buffer is tried again at once, three times in all', () => {
-    const recovered = refusing(...times(2, NO_BUFFER))
-    expect(recovered.send(countingBytes(50))).toEqual(['sent'])
-    const lost = refusing(...times(3, NO_BUFFER))
-    expect(lost.send(countingBytes(50))).toEqual(['tx-nobufs'])
+  test('by a full queue is final, and the next one is sent', () => {
+    const lost = refusing(NO_BUFFER)
+    expect(lost.send(countingBytes(50), countingBytes(60))).toEqual(['tx-nobufs', 'sent'])
     expect(lost.pauses()).toBe(0)
   })
 

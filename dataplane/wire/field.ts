@@ -29,6 +29,8 @@ export interface FieldNote {
   readonly about: string
   /** Why the bytes are wrong: truncated, a wrong checksum, a reserved bit. */
   readonly problem?: string
+  /** A length of 0 that stands for all bytes up to the end of the frame, as BIG TCP writes it. */
+  readonly omitted?: true
 }
 
 type NameOf<F extends readonly Field[]> = F[number]['name']

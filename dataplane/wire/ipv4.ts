@@ -193,14 +193,22 @@ const OPTION_NAMES: Readonly<Record<number, OptionName>> = {
   148: { name: 'routerAlert', about: 'routers must examine the packet (RFC 2113)' },
 }
 
-/** With `partial` the packet is the quote in an ICMP error, whose end may be missing. */
-export function describe(buf: Uint8Array, at: number, end: number, partial = false): FieldNote[] {
+/**
+ * With `partial` the packet is the quote in an ICMP error, whose end may be missing. With `omitsLength` the total length
+ * is not checked.
+ */
+export function describe(buf: Uint8Array, at: number, end: number, partial = false, omitsLength = false): FieldNote[] {
   const limit = limitOf(buf, end)
   if (limit - at < HEADER_LEN) return describeFields('IPv4', FIELDS, buf, at, end)
   const fields = readFields(FIELDS, buf, at)
   const headerEnd = at + fields.headerWords * 4
   const bytes = buf.subarray(0, limit)
-  const problems = problemsOf(fields, bytes, at, partial ? Infinity : limit)
+  const problems = problemsOf(
+    omitsLength ? { ...fields, totalLength: headerEnd - at } : fields,
+    bytes,
+    at,
+    partial ? Infinity : limit,
+  )
   const notes = describeFields('IPv4', FIELDS, buf, at, end, problems)
   return headerEnd <= at + HEADER_LEN
     ? notes

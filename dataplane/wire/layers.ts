@@ -33,7 +33,11 @@ interface Stretch {
    * The end is missing, and that is not an error: the quote in an ICMP error, or the first of several fragments.
    */
   readonly mayEndEarly: boolean
+  /** The IP packet around these bytes has no length in its header. */
+  readonly omitsLength?: boolean
   readonly vxlanPort: number
+  /** Most headers of the walk, and most extension headers of one IPv6 packet. */
+  readonly mostHeaders: number
 }
 
 /** The notes of a layer, and the layer behind it (`null`: unknown bytes). */
@@ -47,6 +51,7 @@ interface Described {
  * Describes all layers of `buf[at, end)`, starting with `first`, and the payload and padding behind them. It knows
  * Ethernet → ARP, IPv4, IPv6 (with its extension headers) → ICMP (with the packet it quotes), TCP, UDP → VXLAN
  * (on `vxlanPort`) → Ethernet → … With `mayEndEarly` a snap length has removed the end, which is then not a problem.
+ * The bytes behind `mostHeaders` headers are payload.
  */
 export function describeLayers(
   buf: Uint8Array,
@@ -55,12 +60,22 @@ export function describeLayers(
   first: Layer,
   vxlanPort: number = VXLAN_PORT,
   mayEndEarly = false,
+  mostHeaders = Number.POSITIVE_INFINITY,
 ): FieldNote[] {
   const view = new DataView(buf.buffer, buf.byteOffset, buf.byteLength)
   const notes: FieldNote[] = []
   let layer: Layer | null = first
-  let stretch: Stretch = { buf, view, at, end: limitOf(buf, end), ipContext: undefined, mayEndEarly, vxlanPort }
-  while (layer !== null) {
+  let stretch: Stretch = {
+    buf,
+    view,
+    at,
+    end: limitOf(buf, end),
+    ipContext: undefined,
+    mayEndEarly,
+    vxlanPort,
+    mostHeaders,
+  }
+  for (let count = 0; layer !== null && count < mostHeaders; count++) {
     const described: Described = LAYERS[layer](stretch)
     notes.push(...described.notes.filter((note) => !(stretch.mayEndEarly && note.problem === 'truncated')))
     layer = described.next
@@ -81,6 +96,7 @@ const LAYERS = {
   vlan: walkLinkHeader('VLAN', link.VLAN_FIELDS),
   sll: walkLinkHeader('Linux cooked', link.SLL_FIELDS),
   sll2: walkLinkHeader('Linux cooked v2', link.SLL2_FIELDS),
+  nflog: walkVarying(link.describeNflog),
   arp: walkArp,
   ipv4: walkIpv4,
   ipv6: walkIpv6,
@@ -89,6 +105,11 @@ const LAYERS = {
   udp: walkUdp,
   tcp: walkTcp,
   vxlan: walkVxlan,
+  'vxlan-gpe': walkVarying(link.describeGpe),
+  geneve: walkVarying(link.describeGeneve),
+  gre: walkVarying(link.describeGre),
+  /** Bytes of an unknown format. */
+  data: (stretch: Stretch): Described => ({ notes: [], next: null, rest: stretch }),
 } as const satisfies Readonly<Record<string, (stretch: Stretch) => Described>>
 
 /** Returns whether a whole minimal header is available. */
@@ -128,6 +149,15 @@ function walkLinkHeader(name: string, fields: readonly Field[]): (stretch: Stret
   }
 }
 
+function walkVarying(describe: link.DescribeVarying): (stretch: Stretch) => Described {
+  return (stretch) => {
+    const { notes, length, etherType = 0 } = describe(stretch.buf, stretch.at, stretch.end)
+    const carried = etherType === link.ETHERTYPE_ETHERNET ? 'ethernet' : LAYER_OF_ETHERTYPE[etherType]
+    const rest = { ...behind(stretch, length), ipContext: undefined }
+    return { notes, next: holds(stretch, length) ? (carried ?? null) : null, rest }
+  }
+}
+
 function walkArp(stretch: Stretch): Described {
   const { buf, at, end } = stretch
   const rest = behind(stretch, arp.HEADER_LEN)
@@ -156,13 +186,39 @@ function layerOf(protocol: number, foreign: Layer): Layer | null {
   return layer === foreign ? null : layer
 }
 
+/** Largest value of a length field. */
+const MOST_LENGTH = 0xffff
+
+/**
+ * Returns whether a length of 0 stands for the rest of the frame. Linux writes it into packets above 64 KiB (BIG TCP),
+ * Windows into every TCP packet that the network card segments.
+ */
+function mayOmitLength({ at, end, mayEndEarly }: Stretch, protocol: number): boolean {
+  return protocol === ipv4.PROTOCOL_TCP || mayEndEarly || end - at > MOST_LENGTH
+}
+
+/** Marks the length field among the notes of a header, if the header omits its length. */
+function markLength(notes: FieldNote[], name: string, omitsLength: boolean): FieldNote[] {
+  if (!omitsLength) return notes
+  const about = '0 in a packet that is not segmented yet: it ends with the frame'
+  return notes.map((note) => {
+    return note.name === name
+      ? { layer: note.layer, name, at: note.at, length: note.length, value: note.value, about, omitted: true }
+      : note
+  })
+}
+
 function walkIpv4(stretch: Stretch): Described {
   const { buf, view, at, end, mayEndEarly } = stretch
-  const notes = ipv4.describe(buf, at, end, mayEndEarly)
+  const omitsLength =
+    holds(stretch, ipv4.HEADER_LEN) &&
+    ipv4.getTotalLength(view, at) === 0 &&
+    mayOmitLength(stretch, ipv4.getProtocol(view, at))
+  const notes = markLength(ipv4.describe(buf, at, end, mayEndEarly, omitsLength), 'totalLength', omitsLength)
   const lost = { notes, next: null, rest: behind(stretch, ipv4.HEADER_LEN) }
   if (!holds(stretch, ipv4.HEADER_LEN)) return lost
   const headerBytes = ipv4.getHeaderBytes(view, at)
-  const totalLength = ipv4.getTotalLength(view, at)
+  const totalLength = omitsLength ? end - at : ipv4.getTotalLength(view, at)
   if (ipv4.getVersion(view, at) !== 4 || headerBytes < ipv4.HEADER_LEN || totalLength < headerBytes) return lost
   const packetEnd = Math.min(end, at + totalLength)
   const word = ipv4.getFragmentWord(view, at)
@@ -170,7 +226,7 @@ function walkIpv4(stretch: Stretch): Described {
   const ipContext = {
     source: ipv4.getSource(view, at),
     destination: ipv4.getDestination(view, at),
-    partial: fragment || mayEndEarly || packetEnd < at + totalLength,
+    partial: fragment || mayEndEarly || omitsLength || packetEnd < at + totalLength,
     pending: stretch.ipContext?.pending === true,
   }
   // A later fragment has no transport header: its first bytes are payload.
@@ -178,7 +234,12 @@ function walkIpv4(stretch: Stretch): Described {
   return {
     notes: [...notes, ...describeRest(packetEnd, end, 'padding', 'bytes behind the end of the IPv4 packet')],
     next: later ? null : layerOf(ipv4.getProtocol(view, at), 'icmpv6'),
-    rest: { ...behind({ ...stretch, end: packetEnd }, headerBytes), ipContext, mayEndEarly: mayEndEarly || fragment },
+    rest: {
+      ...behind({ ...stretch, end: packetEnd }, headerBytes),
+      ipContext,
+      omitsLength,
+      mayEndEarly: mayEndEarly || fragment,
+    },
   }
 }
 
@@ -195,27 +256,30 @@ function walkIpv6(stretch: Stretch): Described {
   const notes = ipv6.describe(buf, at, end, mayEndEarly)
   let rest = behind(stretch, ipv6.HEADER_LEN)
   if (!holds(stretch, ipv6.HEADER_LEN) || ipv6.getVersion(view, at) !== 6) return { notes, next: null, rest }
-  const announced = rest.at + ipv6.getPayloadLength(view, at)
+  const nextHeader = ipv6.getNextHeader(view, at)
+  const isEmpty = nextHeader === extension.NO_NEXT_HEADER || rest.at === end
+  const omitsLength = ipv6.getPayloadLength(view, at) === 0 && !isEmpty && mayOmitLength(stretch, nextHeader)
+  const announced = omitsLength ? end : rest.at + ipv6.getPayloadLength(view, at)
   rest = { ...rest, end: Math.min(end, announced) }
-  const inside = walkExtensions(rest, ipv6.getNextHeader(view, at))
+  const inside = walkExtensions(rest, nextHeader)
   const ipContext = {
     source: ipv6.getSource(view, at),
     destination: ipv6.getDestination(view, at),
-    partial: mayEndEarly || inside.fragment || inside.routed || rest.end < announced,
+    partial: mayEndEarly || omitsLength || inside.fragment || inside.routed || rest.end < announced,
     pending: stretch.ipContext?.pending === true,
   }
   const padding = describeRest(rest.end, end, 'padding', 'bytes behind the end of the IPv6 packet')
   return {
-    notes: [...notes, ...inside.notes, ...padding],
+    notes: [...markLength(notes, 'payloadLength', omitsLength), ...inside.notes, ...padding],
     next: inside.later ? null : layerOf(inside.protocol, 'icmpv4'),
-    rest: { ...rest, at: inside.at, ipContext, mayEndEarly: mayEndEarly || inside.fragment },
+    rest: { ...rest, at: inside.at, ipContext, omitsLength, mayEndEarly: mayEndEarly || inside.fragment },
   }
 }
 
 /** Describes the extension headers at the beginning of a stretch and returns what they imply for the rest. */
-function walkExtensions({ buf, view, at, end, mayEndEarly }: Stretch, first: number) {
+function walkExtensions({ buf, view, at, end, mayEndEarly, mostHeaders }: Stretch, first: number) {
   const inside = { notes: [] as FieldNote[], at, protocol: first, fragment: false, later: false, routed: false }
-  while (extension.isExtension(inside.protocol)) {
+  for (let count = 0; extension.isExtension(inside.protocol) && count < mostHeaders; count++) {
     const kind = inside.protocol
     inside.notes.push(...extension.describe(buf, inside.at, end, kind, mayEndEarly))
     const bytes = extension.bytesAt(view, inside.at, end, kind)
@@ -252,9 +316,12 @@ function walkTcp(stretch: Stretch): Described {
 
 function walkUdp(stretch: Stretch): Described {
   const { buf, view, at, end, vxlanPort } = stretch
-  const notes = udp.describe(buf, at, end, stretch.ipContext)
+  const omitsLength = stretch.omitsLength === true && holds(stretch, udp.HEADER_LEN) && udp.getLength(view, at) === 0
+  const notes = markLength(udp.describe(buf, at, end, stretch.ipContext), 'length', omitsLength)
   const tunnel = holds(stretch, udp.HEADER_LEN) && udp.getDestinationPort(view, at) === vxlanPort
-  return { notes, next: tunnel ? 'vxlan' : null, rest: behind(stretch, udp.HEADER_LEN) }
+  const rest = behind(stretch, udp.HEADER_LEN)
+  if (!tunnel) return { notes, next: null, rest }
+  return { notes, next: holds(rest, vxlan.HEADER_LEN) && link.isGpe(buf, rest.at) ? 'vxlan-gpe' : 'vxlan', rest }
 }
 
 function walkVxlan(stretch: Stretch): Described {

@@ -9,7 +9,12 @@ export const LINKTYPE_ETHERNET = 1
 export const IP_ETHERTYPES: Readonly<Record<number, number>> = { 4: 0x0800, 6: 0x86dd }
 
 /** Link types whose header is dissected. */
-const LINK_LAYERS: Readonly<Record<number, Layer>> = { [LINKTYPE_ETHERNET]: 'ethernet', 113: 'sll', 276: 'sll2' }
+const LINK_LAYERS: Readonly<Record<number, Layer>> = {
+  [LINKTYPE_ETHERNET]: 'ethernet',
+  113: 'sll',
+  239: 'nflog',
+  276: 'sll2',
+}
 
 /** Offset of the IP header in the other link types, in bytes. */
 const IP_OFFSETS: Readonly<Record<number, number>> = {

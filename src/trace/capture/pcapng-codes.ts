@@ -10,6 +10,9 @@ export const BLOCK_TYPE = {
   enhancedPacket: 6,
 } as const
 
+/** Blocks that hold no packet and still get a number in Wireshark: journal entries, Sysdig events, custom blocks. */
+export const NUMBERED_BLOCK_TYPES: readonly number[] = [0x9, 0x204, 0x216, 0x221, 0xbad, 0x40000bad]
+
 /** Named as in the draft: the prefix says in which block a code has this meaning. */
 export const OPTION_CODE = {
   endOfOptions: 0,

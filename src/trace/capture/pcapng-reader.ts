@@ -6,6 +6,7 @@ import {
   BLOCK_TYPE,
   BYTE_ORDER_MAGIC,
   FLAG_DIRECTIONS,
+  NUMBERED_BLOCK_TYPES,
   OPTION_CODE,
   PCAPNG_MAJOR_VERSION,
   paddingAfter,
@@ -32,6 +33,8 @@ export class PcapngReader implements CaptureFormat {
   #littleEndian = true
   #interfaces: DescribedInterface[] = []
   #names: CapturedPacket['names']
+  /** Blocks so far that have a number and no packet. */
+  #numberedBlocks = 0
 
   /** Returns a reader if the first four bytes begin a section. */
   static forMagic(start: Uint8Array): PcapngReader | null {
@@ -48,7 +51,8 @@ export class PcapngReader implements CaptureFormat {
     return length
   }
 
-  read(record: Uint8Array, number: number): CapturedPacket | null {
+  read(record: Uint8Array, position: number): CapturedPacket | null {
+    const number = position + this.#numberedBlocks
     const block = new FieldReader(record, this.#littleEndian)
     const type = block.uint32()
     const body = new FieldReader(block.bytes(block.uint32() - BLOCK_FRAME_BYTES), this.#littleEndian)
@@ -70,6 +74,7 @@ export class PcapngReader implements CaptureFormat {
       case BLOCK_TYPE.simplePacket:
         return simplePacket(this.#interface(0), body, number)
       default:
+        if (NUMBERED_BLOCK_TYPES.includes(type)) this.#numberedBlocks += 1
         return null
     }
   }

@@ -28,7 +28,7 @@ export type ByteWriter = keyof typeof WRITERS
 export interface Header {
   /** `Ethernet`, `IPv4`, `VXLAN`, … */
   readonly layer: string
-  /** `null` in a frame without a tunnel, and for VXLAN itself; `quoted` inside an ICMP error. */
+  /** `null` in a frame without a tunnel, and for the header of the outermost tunnel; `quoted` inside an ICMP error. */
   readonly side: 'outer' | 'inner' | 'quoted' | null
   /** Offset in the frame, in bytes. */
   readonly at: number
@@ -43,10 +43,24 @@ export interface DissectedField extends FieldNote {
   readonly partial?: true
 }
 
-type Fields = Pick<Header, 'layer' | 'fields'>
+export type Fields = Pick<Header, 'layer' | 'fields'>
 
 export function isIpHeader({ layer }: Fields): boolean {
   return layer === 'IPv4' || layer === 'IPv6'
+}
+
+export function isTunnelHeader({ layer }: Pick<Header, 'layer'>): boolean {
+  return ['VXLAN', 'VXLAN-GPE', 'Geneve', 'GRE'].includes(layer)
+}
+
+/** Returns whether `header` begins a packet in a tunnel that has no header: IP directly in UDP or in IP. */
+export function isBareInnerIp(header: Fields, previous: Fields | undefined): boolean {
+  return isIpHeader(header) && previous !== undefined && /^(UDP|IPv)/.test(previous.layer)
+}
+
+/** Returns whether a length field of the header is 0 because the packet is not segmented yet. */
+export function omitsLength({ fields }: Fields): boolean {
+  return fields.some(({ omitted }) => omitted)
 }
 
 /** Returns the value of a field as text; empty if the header lacks it. */
@@ -67,7 +81,7 @@ export function announcedLength(ip: Header): number {
 }
 
 /** Returns whether the header marks its packet as one of several fragments. */
-export function marksFragment(header: Header): boolean {
+export function marksFragment(header: Fields): boolean {
   const more = header.layer === 'IPv4' ? fieldValue(header, 'flags') : fieldValue(header, 'moreFragments')
   return Number(more) % 2 === 1 || Number(fieldValue(header, 'fragmentOffset')) > 0
 }

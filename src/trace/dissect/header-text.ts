@@ -2,7 +2,15 @@
 import type { FieldNote } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
 import { icmpName, tcpFlagNames } from '../packet-summary.ts'
-import { fieldValue, fieldWriter, type Header, isIpHeader, marksFragment } from './frame.ts'
+import {
+  fieldValue,
+  fieldWriter,
+  type Header,
+  isBareInnerIp,
+  isIpHeader,
+  isTunnelHeader,
+  marksFragment,
+} from './frame.ts'
 
 /** `outer IPv4`, `VXLAN`. */
 export function headerTitle({ side, layer }: Header): string {
@@ -24,7 +32,11 @@ export function headerSummary(header: Header): string {
     case 'TCP':
       return `${ports()} [${tcpFlagNames(Number(value('flags'))).join(' ')}]`
     case 'VXLAN':
+    case 'VXLAN-GPE':
+    case 'Geneve':
       return `VNI ${value('vni')}`
+    case 'NFLOG':
+      return `group ${value('group')} ${fieldValue(header, 'prefix')}`.trimEnd()
     case 'VLAN':
       return `ID ${value('id')}`
     case 'ARP':
@@ -39,14 +51,25 @@ export function headerSummary(header: Header): string {
 
 /** `10.244.1.2 → 10.244.2.2 ICMP echo request in 192.0.2.1 → 192.0.2.2 VXLAN VNI 1`. */
 export function frameSummary(headers: readonly Header[]): string {
-  const sideText = (...sides: Header['side'][]) => {
-    const own = headers.filter(({ side, layer }) => sides.includes(side) && layer !== 'payload' && layer !== 'padding')
+  const packetText = (own: readonly Header[]) => {
     const ip = own.find(isIpHeader)
     const last = own.findLast((header) => header === ip || !marksFragment(header))
     const words = [ip && headerSummary(ip), last && last !== ip && `${last.layer} ${headerSummary(last)}`]
     return [...words, own.some(marksFragment) && '(fragment)'].filter(Boolean).join(' ')
   }
-  return [sideText('inner'), sideText('outer', null)].filter(Boolean).join(' in ')
+  return nestedPackets(headers).map(packetText).filter(Boolean).reverse().join(' in ')
+}
+
+/** Returns the headers of each packet, the outermost first; a tunnel header belongs to the packet around it. */
+function nestedPackets(all: readonly Header[]): Header[][] {
+  const packets: Header[][] = [[]]
+  const headers = all.filter(({ side, layer }) => side !== 'quoted' && layer !== 'payload' && layer !== 'padding')
+  for (const [index, header] of headers.entries()) {
+    const previous = headers[index - 1]
+    if (previous !== undefined && (isTunnelHeader(previous) || isBareInnerIp(header, previous))) packets.push([])
+    packets.at(-1)!.push(header)
+  }
+  return packets
 }
 
 /** What a field is for, and who rewrites it. */

@@ -4,6 +4,7 @@ import { mark, markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { recordedFields } from '../capture/captured-packet.ts'
+import { linkStart } from '../capture/link-layer.ts'
 import { dissectFrame } from '../dissect/dissect.ts'
 import { fieldWriter, type Header } from '../dissect/frame.ts'
 import { frameSummary, headerTitle } from '../dissect/header-text.ts'
@@ -31,6 +32,7 @@ const MAX_COMMENT_LENGTH = 400
 
 /** Accepts any bytes. Without `engines` there is no prediction. */
 export function explainPacket(packet: InputPacket, engines: readonly EngineState[]): Explanation {
+  if (hasUnknownFormat(packet)) return undecoded(packet, engines)
   const headers = dissectFrame(packet.frame)
   const problems = headers.flatMap((header) =>
     header.fields
@@ -52,6 +54,20 @@ export function explainPacket(packet: InputPacket, engines: readonly EngineState
     hints,
     prediction,
   }
+}
+
+/** A guess is not enough to decode a link type that is known to be something else. */
+function hasUnknownFormat({ captured, start }: InputPacket): boolean {
+  return captured !== null && linkStart(captured) === null && start.certainty !== 'given' && start.certainty !== 'sure'
+}
+
+function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explanation {
+  const frame = { ...packet.frame, first: 'data' } as const
+  const summary = `link type ${packet.captured?.linkType}`
+  const problems = [`${summary} is not decoded; read it with Wireshark, or name the first header with --layer`]
+  const prediction = engines.length === 0 ? null : predict(frame, [], engines)
+  const start = { layer: frame.first, certainty: 'given', evidence: [] } as const
+  return { ...packet, frame, start, headers: dissectFrame(frame), summary, problems, hints: [], prediction }
 }
 
 /** One line with its line feed; a terminal wraps it. */

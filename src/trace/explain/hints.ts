@@ -1,6 +1,5 @@
 // Sentences about what readers of a capture often misread.
 import { VXLAN_PORT } from '../../../dataplane/index.ts'
-import { IANA_VXLAN_PORT } from '../dissect/dissect.ts'
 import {
   announcedLength,
   type Frame,
@@ -8,8 +7,11 @@ import {
   type Header,
   hasValid,
   isIpHeader,
+  isTunnelHeader,
   marksFragment,
+  omitsLength,
 } from '../dissect/frame.ts'
+import { IANA_VXLAN_PORT } from '../dissect/tunnels.ts'
 
 const ETHERNET_BYTES = 14
 const ETHERNET_MTU_BYTES = 1500
@@ -29,6 +31,10 @@ export function hintsFor({ bytes, wireLength = 0 }: Frame, all: readonly Header[
       hasValid(ip, 'version') &&
       announcedLength(ip) > ETHERNET_MTU_BYTES &&
       `More than ${ETHERNET_MTU_BYTES} bytes: a jumbo frame, or several packets that were captured before segmentation (GSO) or after coalescing (GRO).`,
+    headers.some(omitsLength) &&
+      'A length of 0 marks a packet that was captured before segmentation or after coalescing: BIG TCP above 64 KiB, or the offload of Windows. It is not on the wire like this, and its transport checksum is not checked.',
+    headers.some(({ layer }) => layer === 'NFLOG') &&
+      'NFLOG shows a packet as a rule of the firewall saw it, once for each rule that logs it. A later rule may drop it.',
     headers.some(({ layer }) => layer.startsWith('Linux cooked')) &&
       'tcpdump -i any replaces the link header, and shows a packet once for each interface that it crosses.',
   ]
@@ -40,7 +46,10 @@ function tunnelHints(headers: readonly Header[]): (string | false)[] {
   if (udp === undefined) return []
   const [outer, inner] = headers.filter(isIpHeader)
   const port = Number(fieldValue(udp, 'destinationPort'))
-  const isVxlan = headers.some(({ layer }) => layer === 'VXLAN')
+  const tunnel = headers[headers.indexOf(udp) + 1]!
+  const isVxlan = tunnel.layer === 'VXLAN'
+  if (!isVxlan && isTunnelHeader(tunnel))
+    return [`${tunnel.layer} is the tunnel of another overlay: flannel neither sends nor accepts it.`]
   const isFragment = headers.some((header) => header.side === 'outer' && marksFragment(header))
   return [
     !isVxlan && "An IP packet directly inside UDP is the format of flannel's udp backend.",
@@ -54,7 +63,11 @@ function tunnelHints(headers: readonly Header[]): (string | false)[] {
         ? 'An outer UDP checksum of zero is illegal over IPv6 unless the tunnel allows it (udp6zerocsumrx); flannelette does not.'
         : 'An outer UDP checksum of zero means that the sender computed none, which IPv4 allows.'),
     isFragment && 'An outer fragment: the rest of the inner packet is not available. Check the MTU of the underlay.',
-    !isFragment && inner !== undefined && hasValid(inner, 'version', 'destination') && lengthsText(outer!, udp, inner),
+    !isFragment &&
+      inner !== undefined &&
+      !omitsLength(inner) &&
+      hasValid(inner, 'version', 'destination') &&
+      lengthsText(outer!, udp, inner),
   ]
 }
 

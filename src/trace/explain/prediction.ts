@@ -8,6 +8,7 @@ import {
   hasValid,
   isIpHeader,
   marksFragment,
+  omitsLength,
 } from '../dissect/frame.ts'
 import { type EngineState, type SimulatedPacket, simulate } from '../simulate.ts'
 import { dropSentence, explainGap, explainStep } from '../view/step-text.ts'
@@ -26,17 +27,25 @@ export function predict(frame: Frame, headers: readonly Header[], engines: reado
   const [ip, inner] = headers.filter((header) => isIpHeader(header) && header.side !== 'quoted')
   if ((frame.wireLength ?? 0) > frame.bytes.length) return notSimulated('the capture lacks the end of the packet')
   if (ip === undefined || !hasValid(ip, 'destination')) return notSimulated('the frame has no complete IP header')
+  if (headers.some(omitsLength)) return notSimulated('the kernel segments the packet first')
   if (ip.side === 'inner') return notSimulated('the outer IP header is missing')
   const engineAt = (field: string) => engines.find(({ settings }) => settings.underlayAddress === addressIn(ip, field))
   const receiver = engineAt('destination')
   if (receiver !== undefined) return receive(frame, headers, ip, receiver)
   if (ip.side === null) return engineAt('source') ? notSimulated(NOT_TUNNELLED) : send(frame, ip, engines)
   if (engineAt('source') === undefined) return notSimulated('neither outer address belongs to this node')
+  if (!isOwnTunnel(headers)) return notSimulated('the tunnel is that of another program')
   if (inner === undefined || isOuterFragment(headers)) return notSimulated('the frame holds no whole inner IP packet')
   return send(frame, inner, engines)
 }
 
 const NOT_TUNNELLED = 'underlay traffic without a tunnel header'
+
+/** Returns whether the outermost tunnel is VXLAN or plain UDP. */
+function isOwnTunnel(headers: readonly Header[]): boolean {
+  const last = headers.findLastIndex(({ side }) => side === 'outer')
+  return headers[last]?.layer === 'UDP' && !['Geneve', 'VXLAN-GPE'].includes(headers[last + 1]?.layer ?? '')
+}
 
 function send({ bytes }: Frame, ip: Header, engines: readonly EngineState[]): Prediction {
   const subnetOf = ({ settings }: EngineState) => (ip.layer === 'IPv4' ? settings.subnet : settings.ipv6Subnet)

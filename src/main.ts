@@ -1,11 +1,11 @@
 #!/usr/bin/env node
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
 import { systemClock } from './base/clock.ts'
 import { EXIT, FlanneletteError } from './base/errors.ts'
 import { readerOf } from './base/log-line.ts'
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { escapeWrites } from './base/standard-streams.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
@@ -15,7 +15,7 @@ import { candidatesCommand, completionCommand } from './cli/completion/commands.
 import { configCommand } from './cli/config.ts'
 import { dockerOptsCommand } from './cli/docker-opts.ts'
 import { doctorCommand } from './cli/doctor.ts'
-import { type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
+import { classifyFailure, type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
 import { installCniCommand } from './cli/install-cni.ts'
 import { drain, interrupt, interruption, outputLoss } from './cli/interruption.ts'
 import { labCommand } from './cli/lab/lab.ts'
@@ -127,7 +127,8 @@ export function normalizeFlags(argv: readonly string[]): string[] {
   return [...argv.slice(0, commands), ...fromGoFlags(argv.slice(commands))]
 }
 
-function report(error: unknown, output: Output): number {
+function report(thrown: unknown, output: Output): number {
+  const error = classifyFailure(thrown)
   // Commander has already written its line; a request for help or the version is not a failure.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage
   if (error instanceof FlanneletteError) {

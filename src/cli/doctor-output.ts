@@ -1,10 +1,10 @@
 // Renders doctor's report: as text, short if there are no problems, or as data.
 import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
-import { pluralize } from '../base/text.ts'
+import { escapeControls, pluralize, shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { BundledFile } from '../doctor/bundle.ts'
-import { GROUPS, type ReportedFinding, type Severity } from '../doctor/finding.ts'
+import type { ReportedFinding, Severity } from '../doctor/finding.ts'
 import type { MatrixRow, TunnelRow } from '../doctor/ping/peer-matrix.ts'
 
 export interface DoctorReport {
@@ -18,13 +18,16 @@ export interface DoctorReport {
 }
 
 /**
- * Counts findings by severity. `healthy`: no error, and with `strict` no warning either; it determines the exit code.
+ * Counts findings by severity. `healthy`: every check ran and found no error, and with `strict` no warning either; it
+ * determines the exit code.
  */
 export function summaryOf({ findings, strict }: DoctorReport) {
   const count = (severity: Severity) => findings.filter((one) => one.severity === severity).length
   const errors = count('error')
   const warnings = count('warning')
-  return { healthy: errors === 0 && (!strict || warnings === 0), errors, warnings, unseen: count('unseen') }
+  const notChecked = count('unseen')
+  const healthy = errors + notChecked === 0 && (!strict || warnings === 0)
+  return { healthy, errors, warnings, unseen: notChecked }
 }
 
 /** The fields of `-o json`. */
@@ -33,24 +36,49 @@ export function doctorData(report: DoctorReport) {
   return { at, ...summaryOf(report), findings, peers }
 }
 
-const PROBLEMS: readonly Severity[] = ['error', 'warning']
+/** In the order of the output. */
+const PROBLEMS: readonly Severity[] = ['error', 'unseen', 'warning']
 
 export function doctorText(report: DoctorReport, terminal: Terminal, verbose: boolean): string {
-  const wanted = report.findings.filter(({ severity }) => verbose || PROBLEMS.includes(severity))
-  const groups = GROUPS.flatMap((group) => {
-    const inGroup = wanted.filter((finding) => finding.group === group)
-    if (inGroup.length === 0) return []
-    return [`${paint('bold', group, terminal)}\n${inGroup.map((one) => findingText(one, terminal)).join('')}`]
+  const findings = inOrder(verbose ? report.findings : problemsOf(report.findings))
+  const lines = findings.map((finding, index) => {
+    const text = findingText(finding, terminal, verbose)
+    if (findings[index - 1]?.group === finding.group) return text
+    return `${index === 0 ? '' : '\n'}${paint('bold', finding.group, terminal)}\n${text}`
   })
   const matrix = report.peers === null ? [] : [matrixText(report.peers, terminal)]
-  return [...groups, ...matrix, paragraph(closingLine(report, verbose), terminal)].join('\n')
+  return [lines.join(''), ...matrix, paragraph(closingLine(report), terminal)].filter(Boolean).join('\n')
 }
 
-function findingText({ severity, message, remedy, docs }: ReportedFinding, terminal: Terminal): string {
-  const line = paragraph(message, terminal, `  ${markColumn(SIGNS[severity], terminal)} `)
-  const more = remedy === null ? '' : paragraph(remedy, terminal, '       → ')
-  const see = PROBLEMS.includes(severity) ? `       ${paint('dim', docs, terminal)}\n` : ''
-  return line + more + see
+/** Several checks may lack the same fact: its reason is printed once. */
+function problemsOf(findings: readonly ReportedFinding[]): ReportedFinding[] {
+  const problems = findings.filter(({ severity }) => PROBLEMS.includes(severity))
+  return problems.filter(({ severity, message, explainedBy }, index) => {
+    if (severity !== 'unseen') return true
+    return explainedBy === undefined && problems.findIndex((other) => other.message === message) === index
+  })
+}
+
+/** Causes, the errors that follow from them, what could not be checked, warnings, the rest; each group by group. */
+function inOrder(findings: readonly ReportedFinding[]): ReportedFinding[] {
+  const rank = ({ severity, explainedBy }: ReportedFinding) => {
+    if (!PROBLEMS.includes(severity)) return 2 * PROBLEMS.length
+    return 2 * PROBLEMS.indexOf(severity) + (explainedBy === undefined ? 0 : 1)
+  }
+  return findings.toSorted((a, b) => rank(a) - rank(b))
+}
+
+function findingText(finding: ReportedFinding, terminal: Terminal, verbose: boolean): string {
+  const { severity, message, remedy, guesses = [], explainedBy, docs } = finding
+  const text = severity === 'unseen' ? `not checked: ${message}` : message
+  const line = paragraph(text, terminal, `  ${markColumn(SIGNS[severity], terminal)} `)
+  const arrow = (sentence: string) => paragraph(sentence, terminal, '       → ')
+  const cause = explainedBy === undefined ? '' : arrow(`probably follows from the error of ${explainedBy}`)
+  if (cause !== '' && !verbose) return line + cause
+  const advice = remedy === null ? '' : arrow(guesses.length === 0 ? remedy : `${remedy}; other causes:`)
+  const list = guesses.map((guess) => paragraph(guess, terminal, '         - ')).join('')
+  const see = severity === 'error' || severity === 'warning' ? `       ${paint('dim', docs, terminal)}\n` : ''
+  return line + cause + advice + list + see
 }
 
 const SIGNS = { ok: 'good', error: 'bad', warning: '!', note: 'i', unseen: '?' } as const
@@ -81,20 +109,19 @@ function matrixText(peers: readonly MatrixRow[], terminal: Terminal): string {
   )
 }
 
-function closingLine(report: DoctorReport, verbose: boolean): string {
-  const summary = summaryOf(report)
-  const { errors, warnings } = summary
-  const checks = new Set(report.findings.map(({ check }) => check)).size
-  const notChecked =
-    summary.unseen === 0 || verbose
-      ? ''
-      : `; ${pluralize(summary.unseen, 'thing')} could not be checked (-v says which and why)`
-  if (errors + warnings === 0) return `nothing wrong found in ${checks} checks${notChecked}`
-  return `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')} in ${checks} checks${notChecked}`
+function closingLine(report: DoctorReport): string {
+  const { errors, warnings } = summaryOf(report)
+  const namesOf = (findings: readonly ReportedFinding[]) => new Set(findings.map(({ check }) => check))
+  const checks = namesOf(report.findings).size
+  const failed = namesOf(report.findings.filter(({ severity }) => severity === 'unseen')).size
+  const counts = `${pluralize(errors, 'error')}, ${pluralize(warnings, 'warning')}`
+  if (failed > 0) return `incomplete: ${failed} of ${checks} checks could not run; ${counts} in the others`
+  return errors + warnings === 0 ? `nothing wrong found in ${checks} checks` : `${counts} in ${checks} checks`
 }
 
-/** The contents of a bundle, so that the operator can read it before sending it. */
-export function bundleText(path: string, files: readonly BundledFile[]): string {
-  const rows = files.map(({ name, bytes }) => `  ${String(bytes).padStart(9)}  ${name}\n`).join('')
-  return `\n${path} contains, with secrets masked:\n${rows}read it before you send it: tar -xOzf ${path} | less\n`
+/** The contents of a bundle, so that the operator can read it before sending it. `path`: `null` for standard output. */
+export function bundleText(path: string | null, files: readonly BundledFile[]): string {
+  const rows = files.map(({ name, bytes }) => `  ${String(bytes).padStart(9)}  ${escapeControls(name)}\n`).join('')
+  const read = `read it before you send it: tar -xOzf ${path === null ? 'FILE' : escapeControls(shellWord(path))} | less`
+  return `\n${escapeControls(path ?? 'the bundle')} contains, with secrets masked:\n${rows}${read}\n`
 }

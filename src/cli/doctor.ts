@@ -1,13 +1,17 @@
 // `flannelette doctor`: checks this host, reports problems with their remedies, and changes nothing.
 import { EXIT, usageError } from '../base/errors.ts'
 import { terminalOf } from '../base/terminal.ts'
-import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
+import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, FLAGS } from '../config/flag-table.ts'
+import type { GivenFlags } from '../config/flag-values.ts'
 import { writeBundle } from '../doctor/bundle.ts'
 import { examine } from '../doctor/checks/all.ts'
 import { DEFAULT_CNI_DIRECTORY, gatherFacts } from '../doctor/gather.ts'
+import type { StartRequest } from '../doctor/start-facts.ts'
 import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
+import { addRunFlags, givenFlags } from './run.ts'
+import { DEFAULT_ENVIRONMENT_FILE, startRequestOf } from './start-flags.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
 
@@ -21,36 +25,83 @@ interface Flags {
   readonly stateDir?: string
   readonly subnetFile?: string
   readonly cniDir: string
+  readonly envFile?: string
   readonly output: OutputForm
 }
 
+/** The flags of `run` that `--preflight` takes: those of store, underlay and listeners. */
+const START_FLAGS = FLAGS.map(({ name }) => name).filter((name) =>
+  /^(store$|etcd-|kube|net-config-path|iface|public-ip|healthz-|metrics-address|web-listen)/.test(name),
+)
+
+/** Names of `--bundle` for standard output. */
+const STANDARD_OUTPUT = ['-', '/dev/stdout']
+
 /** `exit` receives the code. */
 export function doctorCommand(exit: (code: number) => void): CliCommand {
-  return new CliCommand('doctor')
+  const command = new CliCommand('doctor')
     .description('check this host: kernel, daemon, lease, underlay, routes, firewall, pods; nothing is changed')
     .example('flannelette doctor', 'find what is wrong on this host, and what to do')
-    .example('flannelette doctor --preflight', 'check a host before the first start')
+    .example(
+      'flannelette doctor --preflight --etcd-endpoints http://192.0.2.10:2379',
+      'check a host before the first start',
+    )
     .example(
       'flannelette doctor --peers --bundle trouble.tar.gz',
       'probe every peer, and pack a report without secrets',
     )
-    .exitCodes({ ok: 'nothing is wrong', failed: 'an error was found; with --strict also a warning' })
-    .option('-v, --verbose', 'also print checks that passed, and those that could not be done', false)
+    .exitCodes({
+      ok: 'nothing is wrong',
+      failed: 'an error was found, or a check could not run; with --strict also a warning',
+    })
+    .option('-v, --verbose', 'also print checks that passed, notes, and what an error explains', false)
     .option('--strict', 'exit code 1 also for warnings', false)
-    .option('--preflight', 'check only what a start needs from this host; needs no daemon', false)
+    .option(
+      '--preflight',
+      'check only what a start needs: this host, and the store of the flags below; needs no daemon',
+      false,
+    )
     .option('--peers', 'probe every peer through the underlay and the tunnel', false)
-    .option('--bundle <file>', 'pack report, state, logs and dumps into a .tar.gz; secrets are masked')
+    .option(
+      '--bundle <file>',
+      'pack report, state, logs and dumps into a .tar.gz, - for standard output; secrets are masked',
+    )
     .option('--log-file <file>', "the daemon's log, for the bundle, when journalctl does not have it")
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .option('--subnet-file <path>', `subnet file that CNI plugins read (default: ${DEFAULT_SUBNET_FILE})`)
     .option('--cni-dir <path>', 'directory of the CNI configs', DEFAULT_CNI_DIRECTORY)
+    .option(
+      '--env-file <path>',
+      `for --preflight: file with the flags of the unit (default: ${DEFAULT_ENVIRONMENT_FILE})`,
+    )
     .outputForms()
-    .action(async (flags: Flags) => exit(await doctor(flags)))
+  return addRunFlags(command, START_FLAGS).action(async (flags: Flags) => {
+    const given = new Map([...givenFlags(command)].filter(([name]) => START_FLAGS.includes(name)))
+    refuseContradictions(flags, given)
+    exit(await doctor(flags, given))
+  })
 }
 
-async function doctor(flags: Flags): Promise<number> {
+/** @throws FlanneletteError `usage` */
+function refuseContradictions({ preflight, peers, envFile, bundle = '' }: Flags, given: GivenFlags): void {
+  if (preflight && peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
+  const [unused] = preflight ? [] : [...given.keys(), ...(envFile === undefined ? [] : ['env-file'])]
+  if (unused !== undefined) throw usageError(`--${unused} has no effect without --preflight`, 'add --preflight')
+  if (STANDARD_OUTPUT.includes(bundle) && process.stdout.isTTY) {
+    throw usageError(`--bundle ${bundle} would write an archive to the terminal`, 'redirect the output, or name a file')
+  }
+}
+
+/** Returns the flags of the next start; `null` if none are named and a daemon runs, which has its own. */
+function nextStartOf(flags: Flags, given: GivenFlags, isRunning: boolean): StartRequest | null {
+  if (!flags.preflight || (isRunning && given.size === 0 && flags.envFile === undefined)) return null
+  const { options, origin } = startRequestOf(given, flags.envFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
+  const { stateDir: stateDirectory = options.stateDirectory, subnetFile = options.subnetFile } = flags
+  return { options: { ...options, stateDirectory, subnetFile }, origin }
+}
+
+async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
   const { preflight } = flags
-  if (preflight && flags.peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
   const labHost = currentLabHost()
   const selected = flags.stateDir === undefined && labHost === null ? await selectDaemon() : null
   if (selected !== null && selected.notice !== '') process.stderr.write(`${selected.notice}\n`)
@@ -60,6 +111,7 @@ async function doctor(flags: Flags): Promise<number> {
     cniDirectory: flags.cniDir,
     askEveryPeer: flags.peers,
     preflight,
+    startRequest: (isRunning) => nextStartOf(flags, given, isRunning),
   })
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),
@@ -67,11 +119,13 @@ async function doctor(flags: Flags): Promise<number> {
     peers: flags.peers ? (facts.peerMatrix?.rows ?? []) : null,
     strict: flags.strict,
   }
-  const terminal = terminalOf(process.stdout)
-  process.stdout.write(resultText(flags.output, doctorData(report), doctorText(report, terminal, flags.verbose)))
+  const isPiped = STANDARD_OUTPUT.includes(flags.bundle ?? '')
+  const stream = isPiped ? process.stderr : process.stdout
+  stream.write(resultText(flags.output, doctorData(report), doctorText(report, terminalOf(stream), flags.verbose)))
   if (flags.bundle !== undefined) {
     const files = await writeBundle({
-      path: flags.bundle,
+      path: isPiped ? 'bundle' : flags.bundle,
+      write: isPiped ? (archive) => void process.stdout.write(archive) : undefined,
       facts,
       report: {
         text: doctorText(report, { colour: false, unicode: true }, true),
@@ -80,7 +134,7 @@ async function doctor(flags: Flags): Promise<number> {
       logFile: flags.logFile ?? labHost?.log,
       cniDirectory: flags.cniDir,
     })
-    process.stderr.write(bundleText(flags.bundle, files))
+    process.stderr.write(bundleText(isPiped ? null : flags.bundle, files))
   }
   return summaryOf(report).healthy ? EXIT.ok : EXIT.failed
 }

@@ -1,6 +1,6 @@
 // The last line of a command that failed. `run` writes it in the format of its log if a program reads standard error,
 // so that the stream has one format.
-import { type ErrorCode, withRemedy } from '../base/errors.ts'
+import { type ErrorCode, FlanneletteError, withRemedy } from '../base/errors.ts'
 import { klogLine, type LogFormat, type LogReader, logFormOf } from '../base/log-line.ts'
 import { escapeControls } from '../base/text.ts'
 import { flagOf, variablesOf } from '../config/flag-table.ts'
@@ -12,6 +12,35 @@ export interface Failure {
   readonly message: string
   /** The remedy as a second clause; may be empty. */
   readonly remedy: string
+}
+
+const NOT_PERMITTED = ['EACCES', 'EPERM']
+
+/** Remedies for refusals of the operating system that are no defect of this program, by errno(3). */
+const SYSTEM_REMEDIES: Readonly<Record<string, string>> = {
+  ENOSPC: 'make room on that file system',
+  EDQUOT: 'make room on that file system, or raise the quota',
+  EROFS: 'mount it writable, or choose another path',
+  EMFILE: 'raise the limit of open files: ulimit -n',
+  ENFILE: 'raise fs.file-max',
+  EIO: 'check the disk: dmesg',
+}
+
+/** Returns a refusal of the operating system as an error with its exit code and remedy; any other error as it is. */
+export function classifyFailure(error: unknown): unknown {
+  const isOurs = error instanceof FlanneletteError
+  const { code = '', syscall } = ((isOurs ? error.cause : error) ?? {}) as NodeJS.ErrnoException
+  if (syscall === undefined || (isOurs && error.code === 'not-permitted')) return error
+  const { message } = error as Error
+  // Root lacks no right that another user could give it: the remedy of our error is the better one then.
+  if (NOT_PERMITTED.includes(code) && !(isOurs && process.geteuid?.() === 0)) {
+    const remedy = isOurs && error.remedy ? `run the command as root, or ${error.remedy}` : 'run the command as root'
+    return new FlanneletteError('not-permitted', message, { remedy, cause: error })
+  }
+  const remedy = SYSTEM_REMEDIES[code]
+  return isOurs || remedy === undefined
+    ? error
+    : new FlanneletteError('host-command', message, { remedy, cause: error })
 }
 
 export type FailureForm = 'plain' | 'json' | 'klog'

@@ -90,7 +90,7 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
 function otherNamespace(word: string, pid: number, stateDirectory: string): FlanneletteError {
   return usageError(
     `the daemon (pid ${pid}) runs in another network namespace`,
-    `run it there: nsenter -t ${pid} -n flannelette ping ${word} --state-dir ${stateDirectory}`,
+    `run it there: nsenter -t ${pid} -n flannelette ping ${shellWord(word)} --state-dir ${shellWord(stateDirectory)}`,
   )
 }
 

@@ -19,6 +19,8 @@ import { socketOfView } from './node-view.ts'
 interface BundleOptions {
   /** Path of the archive; mode 0600. Only a regular file is replaced. */
   readonly path: string
+  /** Receives the archive in place of a file; `path` then only names the folder inside it. */
+  readonly write?: ((archive: Buffer) => void) | undefined
   readonly facts: Facts
   /** The report of doctor, as text and as JSON. */
   readonly report: { readonly text: string; readonly json: string }
@@ -65,7 +67,8 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
     }
     const archive = `${root}.packed`
     await run(['tar', '-C', directory, '-czf', archive, '--', basename(root)], { timeoutMs: 60_000 })
-    writeFileAtomically(options.path, readFileSync(archive), { mode: 0o600, durable: false })
+    if (options.write !== undefined) options.write(readFileSync(archive))
+    else writeFileAtomically(options.path, readFileSync(archive), { mode: 0o600, durable: false })
     return files
   } catch (cause) {
     if (cause instanceof FlanneletteError) throw cause

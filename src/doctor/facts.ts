@@ -1,6 +1,7 @@
 // The facts about a host that doctor judges. Gathering (gather.ts) and judging (checks/) are separate, so that every
 // check is a function of plain data.
 
+import type { Prefix } from '../../dataplane/index.ts'
 import type { HostFlows } from '../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../host/ip.ts'
 import type { IpFamily } from '../host/packet.ts'
@@ -9,7 +10,9 @@ import type { NodeView } from './node-view.ts'
 import type { PathOrigin } from './path.ts'
 import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
+import type { PeerStep } from './ping/peer-steps.ts'
 import type { ReservationFolder } from './read-reservations.ts'
+import type { StartFacts } from './start-facts.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
@@ -76,8 +79,8 @@ export interface Facts {
   readonly routes: Readonly<Record<IpFamily, Reading<readonly RouteInfo[]>>>
   /** By path below /proc/sys; absent: no such setting, or not readable. */
   readonly settings: ReadonlyMap<string, string>
-  /** Offloads of the underlay interface by ethtool's long names. */
-  readonly offloads: Reading<Readonly<Record<string, boolean>>>
+  /** Offloads of the underlay interface by ethtool's long names; `null` without ethtool. */
+  readonly offloads: Reading<Readonly<Record<string, boolean>>> | null
   readonly udpPorts: Reading<readonly PortSocket[]>
   /** The firewall, and the packets from and to peers with their routes. */
   readonly hostFlows: Reading<HostFlows>
@@ -86,6 +89,14 @@ export interface Facts {
   readonly largePackets: Reading<readonly LargePacketProbe[]> | null
   /** The answers of all peers; `null` when they were not probed. */
   readonly peerMatrix: { readonly rows: readonly MatrixRow[]; readonly local: PathOrigin } | null
+  /** The steps of `ping` that did not pass; absent when the peers were not probed. */
+  readonly peerSteps?: readonly PeerStep[]
+  /** What the next start would meet; absent without `--preflight`, or when the running daemon is judged. */
+  readonly start?: StartFacts
+  /** By check: why facts that only this check needs could not be read. */
+  readonly failures?: ReadonlyMap<string, string>
+  /** The pod networks of the other daemons of this host. */
+  readonly foreignNetworks?: readonly Prefix[]
   readonly subnetFilePath: string
   /** Text of subnet.env, `null` when there is none. */
   readonly subnetFile: Reading<string | null>
@@ -108,9 +119,9 @@ export function overlayNames(facts: Facts): string[] {
   return [overlayName(facts), ...(second ? [second.device] : [])]
 }
 
-/** The UDP port of the tunnel; flannel's default before a daemon has reported it. */
-export function tunnelPort({ view }: Facts): number {
-  return view.status?.node?.port ?? 8472
+/** The UDP port of the tunnel; flannel's default before a daemon or the store has reported it. */
+export function tunnelPort({ view, start }: Facts): number {
+  return view.status?.node?.port ?? start?.network?.port ?? 8472
 }
 
 /** The interfaces; empty if they could not be read, which their own checks report. */
@@ -122,8 +133,10 @@ export function readableLinks({ links }: Facts): readonly LinkInfo[] {
 export interface Check {
   /** Kebab-case; `docs/troubleshooting/doctor.md#doctor-<id>`. */
   readonly id: string
-  /** True if the check is about what a start needs from the host, and so part of `--preflight`. */
-  readonly preflight?: true
+  /** True if the check is about what a start needs from the host, and so part of `--preflight`; `only`: of no other run. */
+  readonly preflight?: true | 'only'
+  /** Checks whose errors explain the findings of this one. */
+  readonly causes?: readonly string[]
   /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
   readonly needsTunnel?: true
   /** A pure function; returns no finding when the check does not apply to this host. */

@@ -2,7 +2,7 @@
 
 /**
  * `ok`: checked and fine. `note`: worth knowing, nothing to do. `unseen`: could not be checked; the sentence says why.
- * The default output shows warnings and errors, and counts those that could not be checked.
+ * The default output shows errors, what could not be checked, and warnings. The first two make the exit code 1.
  */
 export type Severity = 'error' | 'warning' | 'note' | 'unseen' | 'ok'
 
@@ -16,6 +16,10 @@ export interface Finding {
   readonly message: string
   /** The remedy or command; `null` when there is nothing to do. */
   readonly remedy: string | null
+  /** Possible causes that doctor cannot tell apart, the likeliest first, each with its test. */
+  readonly guesses?: readonly string[]
+  /** Checks whose errors explain this finding; explain.ts replaces them by `explainedBy`. */
+  readonly causes?: readonly string[]
 }
 
 /** A finding with the name of its check. */
@@ -24,10 +28,45 @@ export interface ReportedFinding extends Finding {
   readonly group: Group
   /** Anchor of the explanation in the docs. */
   readonly docs: string
+  /** The check whose error is the likely cause. */
+  readonly explainedBy?: string
 }
 
 export const ok = (message: string): Finding => ({ severity: 'ok', message, remedy: null })
 export const note = (message: string, remedy: string | null = null): Finding => ({ severity: 'note', message, remedy })
-export const unreadable = (message: string): Finding => ({ severity: 'unseen', message, remedy: null })
+export const unreadable = (message: string, remedy: string | null = null): Finding => ({
+  severity: 'unseen',
+  message,
+  remedy,
+})
 export const warning = (message: string, remedy: string): Finding => ({ severity: 'warning', message, remedy })
 export const error = (message: string, remedy: string): Finding => ({ severity: 'error', message, remedy })
+
+/** A finding about one peer. */
+export interface PeerFinding {
+  /** Findings with the same key say the same of their peers. */
+  readonly key: string
+  readonly peer: string
+  readonly finding: Finding
+}
+
+/** Most peers that a finding names besides the first. */
+const MOST_NAMED = 4
+
+/** Returns one finding for each key: that of the first peer, with the names of the others. */
+export function oneForAllPeers(all: readonly PeerFinding[]): Finding[] {
+  const groups = new Map<string, { readonly first: PeerFinding; readonly others: Set<string> }>()
+  for (const one of all) {
+    const group = groups.get(one.key) ?? { first: one, others: new Set<string>() }
+    if (one.peer !== group.first.peer) group.others.add(one.peer)
+    groups.set(one.key, group)
+  }
+  return [...groups.values()].map(({ first: { finding }, others }) => {
+    if (others.size === 0) return finding
+    const more = others.size > MOST_NAMED ? ` and ${others.size - MOST_NAMED} more` : ''
+    return {
+      ...finding,
+      message: `${finding.message}; the same for ${[...others].slice(0, MOST_NAMED).join(', ')}${more}`,
+    }
+  })
+}

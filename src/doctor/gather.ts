@@ -5,21 +5,26 @@ import { createRequire } from 'node:module'
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Prefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
-import { attempt, firstLine, isInstalled, run } from '../host/command.ts'
+import { attempt, firstLine, isInstalled, MissingProgramError, run } from '../host/command.ts'
 import { readFeatures } from '../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { mayConfigureNetwork, sharesNetwork } from '../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../instances/daemon-arguments.ts'
+import { inUseBy, listInstances } from '../instances/registry.ts'
 import { droppedPackets } from '../status/drop-counts.ts'
 import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
 import { readHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
+import { pathOriginOf, pathsTo } from './path.ts'
 import { probeLargePackets } from './ping/large-packets.ts'
 import { askPeers } from './ping/peer-matrix.ts'
+import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
 import { readReservations } from './read-reservations.ts'
+import { readStartFacts, type StartRequest } from './start-facts.ts'
 
 interface GatherOptions {
   readonly stateDirectory: string
@@ -29,6 +34,8 @@ interface GatherOptions {
   readonly askEveryPeer: boolean
   /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
   readonly preflight?: boolean
+  /** For `preflight`: returns the flags of the next start, or `null` if those of a running daemon count. */
+  readonly startRequest?: (isRunning: boolean) => StartRequest | null
 }
 
 export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
@@ -41,7 +48,7 @@ const PROGRAM_MS = 5000
 /** Reads a fact of the daemon's network. */
 type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
 
-/** @throws FlanneletteError `host-command`, `not-permitted` when every peer is to be probed and ping itself fails */
+/** Never fails because of the host. */
 export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const known = await askNodeView(options.stateDirectory)
   const view = options.preflight && !known.alive ? { ...known, status: null, peers: [] } : known
@@ -55,11 +62,14 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
   const daemonArguments =
     pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(async () => wordsOf(pid))
   const { network, system, apiAnswers, laterCounters } = await awaitAll({
-    network: readNetwork(view, readHere),
+    network: readNetwork(view, readHere, options.askEveryPeer),
     system: readSystem(pid),
     apiAnswers: attemptRead(() => socketAnswers(apiSocket)),
     laterCounters: sampleAgain(view),
   })
+  const failures = new Map<string, string>()
+  const readFor = readerFor(failures)
+  const probesAll = options.askEveryPeer && !inOtherNamespace
   return {
     ...system,
     ...network,
@@ -70,17 +80,41 @@ export async function gatherFacts(options: GatherOptions): Promise<Facts> {
     apiSocket,
     apiAnswers,
     laterCounters,
-    stateProblem: system.root ? storageProblem(options.stateDirectory) : null,
+    stateProblem: storageProblem(options.stateDirectory, system.root),
     settings: inOtherNamespace ? new Map() : readSettings(network.links),
     // After the counters were read: otherwise these packets would count as traffic of pods.
     largePackets: probesSomePeers ? await readHere(() => askForLargePackets(view)) : null,
-    peerMatrix: options.askEveryPeer && !inOtherNamespace ? await askForMatrix(view) : null,
+    peerMatrix: null,
+    ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
+    ...(await readFor('start', 'the next start', () => readStart(options, view))),
+    foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
     subnetFilePath: options.subnetFile,
     subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
-    engineOptions: readEngineOptions(daemonArguments),
-    cniConfigs: readCniConfigs(options.cniDirectory),
+    engineOptions: await readFor('engine-options', 'engine options', async () => readEngineOptions(daemonArguments)),
+    cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
     reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
+    failures,
   }
+}
+
+/** Returns a function that reads the facts of one check; if that fails it records why, and resolves with `null`. */
+function readerFor(failures: Map<string, string>) {
+  return async <T>(check: string, what: string, read: () => Promise<T>): Promise<T | null> => {
+    const reading = await attemptRead(read)
+    if (reading.readable) return reading.value
+    failures.set(check, `${what}: ${reading.why}`)
+    return null
+  }
+}
+
+async function readStart({ startRequest }: GatherOptions, { alive }: NodeView): Promise<Pick<Facts, 'start'>> {
+  const request = startRequest?.(alive) ?? null
+  return request === null ? {} : { start: await readStartFacts(request, alive) }
+}
+
+async function readForeignNetworks(daemon: number | null): Promise<readonly Prefix[]> {
+  const others = (await listInstances()).filter(({ pid, resources }) => pid !== daemon && resources !== null)
+  return inUseBy(others)?.networks ?? []
 }
 
 function unread<T>(why: string): Reading<T> {
@@ -100,9 +134,16 @@ async function askForLargePackets(view: NodeView) {
   return local === null ? [] : probeLargePackets(view, local, networkProbes(view))
 }
 
-async function askForMatrix(view: NodeView): Promise<Facts['peerMatrix']> {
+async function askEveryPeer(
+  view: NodeView,
+  hostFlows: Facts['hostFlows'],
+): Promise<Pick<Facts, 'peerMatrix' | 'peerSteps'>> {
   const local = await readPathOrigin(view.status)
-  return local === null ? null : { rows: await askPeers(view, local, networkProbes(view)), local }
+  if (local === null) return { peerMatrix: null }
+  const probes = networkProbes(view)
+  const peerMatrix = { rows: await askPeers(view, local, probes), local }
+  if (!hostFlows.readable) return { peerMatrix }
+  return { peerMatrix, peerSteps: await askPeerSteps(view, peerMatrix, withFlows(probes, hostFlows.value)) }
 }
 
 /** Counters are read again after this time, milliseconds: the status is rewritten once a second. */
@@ -160,16 +201,16 @@ function tunProblem(): string | null {
 /** Free space, bytes, below which a state directory counts as full. */
 const LEAST_FREE = 1024 * 1024
 
-/** The reason for which a directory is not writable, as far as its file system shows it. */
-function storageProblem(directory: string): string | null {
+/** The reason for which the daemon cannot write to a directory, as far as its file system shows it. */
+function storageProblem(directory: string, root: boolean): string | null {
   try {
-    accessSync(directory, constants.W_OK)
+    if (root) accessSync(directory, constants.W_OK)
     const { bavail, bsize, ffree, files } = statfsSync(directory)
     if (bavail * bsize < LEAST_FREE) return 'its disk is full'
     return files > 0 && ffree === 0 ? 'its file system has no inode left' : null
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') return null
+    if (code === 'ENOENT' || (code === 'EACCES' && !root)) return null
     return code === 'EROFS' ? 'it is on a read-only file system' : `it is not writable (${code})`
   }
 }
@@ -189,16 +230,19 @@ function vxlanSupport(kernelRelease: string): Facts['vxlan'] {
 
 // Devices, routes, filters and ports.
 
-async function readNetwork(view: NodeView, readHere: ReadHere) {
+async function readNetwork(view: NodeView, readHere: ReadHere, judgesAllPeers: boolean) {
   const underlay = view.status?.node?.underlayInterface
   const showRoutes = (option: '-4' | '-6') => readHere(() => showJson<RouteInfo>('ip', [option, 'route', 'show']))
   const noUnderlay = unread<Record<string, boolean>>('no daemon has reported an underlay interface')
+  const readOffloads = (name: string) => (isInstalled('ethtool') ? readHere(() => readFeatures(name)) : null)
+  const local = judgesAllPeers ? pathOriginOf(view.status, null) : null
+  const paths = local === null ? undefined : view.peers.flatMap((peer) => pathsTo(peer, local))
   return awaitAll({
     links: readHere(() => showJson<LinkInfo>('ip', ['address', 'show'])),
     routes: awaitAll({ IPv4: showRoutes('-4'), IPv6: showRoutes('-6') }),
-    offloads: underlay === undefined ? noUnderlay : readHere(() => readFeatures(underlay)),
+    offloads: underlay === undefined ? noUnderlay : readOffloads(underlay),
     udpPorts: readHere(async () => parsePorts(await run(['ss', '-Hulnp'], { timeoutMs: PROGRAM_MS }))),
-    hostFlows: readHere(() => readHostFlows(view)),
+    hostFlows: readHere(() => readHostFlows(view, paths)),
     managed: readHere(readManaged),
   })
 }
@@ -212,16 +256,20 @@ async function awaitAll<T extends object>(promises: T): Promise<{ [Key in keyof 
 /** A network manager that is not installed, or does not run, manages no devices. */
 async function readManaged(): Promise<ManagedDevice[]> {
   const [manager, networkd] = await Promise.all([
-    textOf(['nmcli', '-t', '-f', 'DEVICE,STATE', 'device']),
-    textOf(['networkctl', 'list', '--no-legend', '--no-pager']),
+    askManager('/run/NetworkManager', ['nmcli', '-t', '-f', 'DEVICE,STATE', 'device']),
+    askManager('/run/systemd/netif/state', ['networkctl', 'list', '--no-legend', '--no-pager']),
   ])
   return parseManaged(manager, networkd)
 }
 
-/** Returns empty text if the program cannot run or fails. */
-async function textOf(argv: readonly string[]): Promise<string> {
-  const output = await attemptRead(() => run(argv, { timeoutMs: PROGRAM_MS }))
-  return output.readable ? output.value : ''
+/** `runtimePath` exists while the manager runs. @throws FlanneletteError if it runs and its client fails */
+async function askManager(runtimePath: string, argv: readonly string[]): Promise<string> {
+  try {
+    return await run(argv, { timeoutMs: PROGRAM_MS })
+  } catch (error) {
+    if (error instanceof MissingProgramError || !existsSync(runtimePath)) return ''
+    throw error
+  }
 }
 
 /** `ss -Hulnp`: one line per socket, with `users:(("node",pid=123,fd=20))` if doctor may read it. */
@@ -253,6 +301,7 @@ export function parseManaged(nmcli: string, networkctl: string): ManagedDevice[]
 const SETTINGS = ['net/ipv4/ip_forward', 'net/bridge/bridge-nf-call-iptables', 'net/ipv6/conf/all/forwarding']
 /** Settings of each device, and of `all`. */
 const DEVICE_SETTINGS = [
+  'net/ipv6/conf/*/force_forwarding',
   'net/ipv4/conf/*/rp_filter',
   'net/ipv4/conf/*/forwarding',
   'net/ipv6/conf/*/forwarding',
@@ -286,7 +335,7 @@ function readOrNull(path: string, quiet = false): string | null {
 function readEngineOptions(daemonArguments: Facts['daemonArguments']): Facts['engineOptions'] {
   const named = daemonArguments.readable ? optionOf(daemonArguments.value, 'docker-opts-file') : null
   for (const path of named === null ? ENGINE_OPTION_FILES : [named]) {
-    const text = readOrNull(path, true)
+    const text = readOrNull(path)
     if (text !== null) return { path, text }
   }
   return null
@@ -295,9 +344,10 @@ function readEngineOptions(daemonArguments: Facts['daemonArguments']): Facts['en
 function readCniConfigs(directory: string): CniConfig[] | null {
   try {
     const files = readdirSync(directory).filter((name) => /\.(conf|conflist|json)$/.test(name))
-    return files.sort().map((file) => ({ file, types: pluginTypes(readOrNull(join(directory, file), true) ?? '') }))
-  } catch {
-    return null
+    return files.sort().map((file) => ({ file, types: pluginTypes(readOrNull(join(directory, file)) ?? '') }))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
   }
 }
 

@@ -5,7 +5,8 @@ import { readFileSync } from 'node:fs'
 import { getFromSocket, isSocketDenied } from '../base/local-socket.ts'
 import { silentLog } from '../base/log.ts'
 import { apiSocketOf } from '../instances/daemon-arguments.ts'
-import { askStatus, readStatusFile, StatusProblem } from '../instances/status-source.ts'
+import { instanceOf } from '../instances/registry.ts'
+import { askStatus, locateSocket, readStatusFile, StatusProblem } from '../instances/status-source.ts'
 import { StateDirectory } from '../state/state-directory.ts'
 import type { DaemonStatus, PeerStatus } from '../status/daemon-status.ts'
 import { type LeaseStatus, leaseStatus } from '../status/lease-status.ts'
@@ -30,16 +31,20 @@ export interface NodeView {
 /** A slower daemon is judged by its file, milliseconds. On a busy machine a healthy daemon may take two seconds. */
 const ANSWER_LIMIT_MS = 3000
 
-/** Prefers the daemon's answer: on a full disk its file is out of date. Never fails. */
+/** Prefers the daemon's answer: on a full disk the file is out of date, or that of an earlier daemon. Never fails. */
 export async function askNodeView(stateDirectory: string): Promise<NodeView> {
   const view = readNodeView(stateDirectory)
-  if (view.status !== null && !view.alive) return view
   try {
-    const status = await askStatus(socketOfView(view), ANSWER_LIMIT_MS)
-    return { stateDirectory, status, statusProblem: null, alive: true, answers: true, peers: status.peers }
+    const status = await askStatus(await locateSocket(stateDirectory, view.status?.pid ?? null), ANSWER_LIMIT_MS)
+    const alive = status.state !== 'stopping'
+    return { stateDirectory, status, statusProblem: null, alive, answers: true, peers: status.peers }
   } catch (error) {
     if (error instanceof StatusProblem) return view // a daemon of another version: its file has that version, too
-    return view.alive && !isSocketDenied(error) ? { ...view, answers: false } : view
+    if (view.alive) return isSocketDenied(error) ? view : { ...view, answers: false }
+    const running = await instanceOf(stateDirectory)
+    if (running === undefined || running.pid === view.status?.pid || view.statusProblem !== null) return view
+    const statusProblem = `the running daemon (pid ${running.pid}) has not written it, and its socket fails: ${(error as Error).message}`
+    return { ...view, status: null, statusProblem }
   }
 }
 

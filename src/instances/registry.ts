@@ -3,6 +3,7 @@
 // resources, so that no other daemon uses them; the lock shows if the daemon still runs, even after it was killed.
 // Claims are made under one more lock, the guard; src/instances/own-instance.ts makes them.
 import { closeSync, existsSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { parseIpPrefix } from '../../dataplane/index.ts'
 import { isDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -199,6 +200,15 @@ export function inUseBy(instances: readonly Instance[]): InUse | null {
     devices: new Set(known.flatMap(({ devices }) => devices)),
     networks: known.flatMap(({ networks }) => networks.flatMap((text) => parseIpPrefix(text) ?? [])),
   }
+}
+
+/** Returns the daemon that runs with a state directory, in any network namespace. */
+export async function instanceOf(
+  stateDirectory: string,
+  directory = REGISTRY_DIRECTORY,
+): Promise<Instance | undefined> {
+  const path = resolve(stateDirectory)
+  return (await readRecords(directory)).find((one) => one.stateDirectory === path && !hasEnded(one.pid))
 }
 
 export interface SelectedDaemon {

@@ -8,6 +8,7 @@ import { sanitize } from '../base/text.ts'
 import { STATUS_FILE } from '../state/state-directory.ts'
 import type { DaemonStatus, StatusFound } from '../status/daemon-status.ts'
 import { apiSocketOf } from './daemon-arguments.ts'
+import { instanceOf } from './registry.ts'
 
 /** Milliseconds without an answer after which a daemon counts as dead. */
 const ANSWER_LIMIT_MS = 5000
@@ -21,7 +22,7 @@ export interface StatusLocation {
 /** @throws FlanneletteError `daemon-unreachable` if there is neither a daemon nor a status file */
 export async function findStatus(location: StatusLocation): Promise<StatusFound> {
   const last = lastStatus(location.stateDirectory)
-  const socket = location.apiSocket ?? apiSocketOf(last?.pid ?? null, location.stateDirectory)
+  const socket = location.apiSocket ?? (await locateSocket(location.stateDirectory, last?.pid ?? null))
   try {
     return { isLive: true, status: await askStatus(socket) }
   } catch (error) {
@@ -35,6 +36,11 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
     const remedy = 'start it (flannelette run), or give its directory with --state-dir'
     throw new FlanneletteError('daemon-unreachable', message, { remedy, retryable: true, cause: error })
   }
+}
+
+/** The registry comes first: on a full disk the status file, and so `lastPid`, is that of an earlier daemon. */
+export async function locateSocket(stateDirectory: string, lastPid: number | null): Promise<string> {
+  return (await instanceOf(stateDirectory))?.apiSocket ?? apiSocketOf(lastPid, stateDirectory)
 }
 
 /**

@@ -155,7 +155,7 @@ describe('without vxlan and without a userspace daemon', () => {
     const unreadable = await doctorIn(guest, filesInGuest('/run/nowhere'))
     const findingIn = ({ report }: typeof unreadable) => report.findings.find(({ check }) => check === 'vxlan-module')
     expect(findingIn(unreadable)).toMatchObject({
-      severity: 'unseen',
+      severity: 'note',
       message: expect.stringMatching(
         /cannot be read here.*it has none if .*"operation not supported".*userspace dataplane/,
       ),

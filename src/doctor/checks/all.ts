@@ -1,6 +1,8 @@
 // Every check of `flannelette doctor`.
+
+import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
-import { GROUPS, type Group, type ReportedFinding } from '../finding.ts'
+import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { HOST_CHECKS } from './host.ts'
 import { LEASE_CHECKS } from './lease.ts'
@@ -23,18 +25,31 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
 
 /** All findings, group by group; with `preflight` only those about what a start needs from the host. */
 export function examine(facts: Facts, { preflight = false } = {}): ReportedFinding[] {
-  const hasTunnel = facts.view.status?.node?.device !== ''
-  return GROUPS.flatMap((group) =>
+  const hasTunnel = facts.view.status?.node?.device !== '' && facts.start?.network?.port !== 0
+  const findings = GROUPS.flatMap((group) =>
     CHECKS[group]
-      .filter((check) => !preflight || check.preflight)
+      .filter((check) => (preflight ? check.preflight !== undefined : check.preflight !== 'only'))
       .filter(({ needsTunnel }) => hasTunnel || needsTunnel === undefined)
-      .flatMap(({ id, judge }) =>
-        judge(facts).map((finding) => ({
-          check: id,
+      .flatMap((check) =>
+        findingsOf(check, facts).map((finding) => ({
+          check: check.id,
           group,
           ...finding,
-          docs: `docs/troubleshooting/doctor.md#doctor-${id}`,
+          causes: [...(finding.causes ?? []), ...(check.causes ?? [])],
+          docs: `docs/troubleshooting/doctor.md#doctor-${check.id}`,
         })),
       ),
   )
+  return explain(findings)
+}
+
+/** A check that lacks its facts, or fails on them, has not passed; the other checks still run. */
+function findingsOf({ id, judge }: Check, facts: Facts): readonly Finding[] {
+  const failure = facts.failures?.get(id)
+  if (failure !== undefined) return [unreadable(failure)]
+  try {
+    return judge(facts)
+  } catch (cause) {
+    return [unreadable(`the check ${id} failed: ${(cause as Error).message}`, 'please report it with doctor --bundle')]
+  }
 }

@@ -1,6 +1,6 @@
 // Checks of the daemon by its status: running, drops, unused peers.
 import type { DropReason } from '../../../dataplane/index.ts'
-import { pluralize } from '../../base/text.ts'
+import { pluralize, shellWord } from '../../base/text.ts'
 import type { ConditionStatus } from '../../status/condition-status.ts'
 import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../status/conditions.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
@@ -10,10 +10,11 @@ import { vniNotice } from '../../status/notices.ts'
 import { isSilent } from '../../status/peer-watch.ts'
 import { sourceAdvice } from '../../status/source-advice.ts'
 import { endInWords, isForwarding, stateInWords } from '../../status/status-line.ts'
+import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import type { PeerView } from '../node-view.ts'
-import { silenceAdvice } from './peers.ts'
+import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'daemon', judge: daemon },
@@ -22,7 +23,7 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'api-socket', judge: apiSocket },
   { id: 'state-directory', preflight: true, judge: stateDirectory },
   { id: 'drops', needsTunnel: true, judge: drops },
-  { id: 'silence', needsTunnel: true, judge: silence },
+  { id: 'silence', needsTunnel: true, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
   { id: 'peers', judge: peers },
   { id: 'offenders', needsTunnel: true, judge: rejectedSources },
   { id: 'duplicate-identity', judge: duplicateIdentity },
@@ -33,10 +34,11 @@ function daemon({ view }: Facts): Finding[] {
   if (status === null) {
     if (view.statusProblem !== null) {
       const remedy = 'run doctor as root, or with the --state-dir of the daemon'
-      return [warning(`${stateDirectory}/status.json cannot be used: ${view.statusProblem}`, remedy)]
+      return [unreadable(`${stateDirectory}/status.json cannot be used: ${view.statusProblem}`, remedy)]
     }
-    const remedy = 'start it: flannelette run …; or give its --state-dir'
-    return [warning(`there is no status of a daemon in ${stateDirectory}`, remedy)]
+    const remedy =
+      'start it: flannelette run …; or give its --state-dir; before a start: flannelette doctor --preflight'
+    return [unreadable(`there is no status of a daemon in ${stateDirectory}`, remedy)]
   }
   const { start, log } = commandsOf(status.launch)
   if (!view.alive) {
@@ -44,11 +46,37 @@ function daemon({ view }: Facts): Finding[] {
     const remedy = `its log says why it ended: ${log}; then ${start}`
     return [error(`the daemon ${left}; its last status is of ${status.since}`, remedy)]
   }
+  if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]
   if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
   const why = reasonsOf(status)
   const remedy = `see the other findings, then its log: ${log}`
-  if (status.state === 'degraded' && isForwarding(status)) return [warning(`the daemon is degraded${why}`, remedy)]
-  return [error(`the daemon is ${stateInWords(status)}${why}`, remedy)]
+  const causes = checksThatExplain(status)
+  if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
+  return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
+}
+
+/** The check that finds the fault behind a condition. */
+const FOUND_BY: Partial<Readonly<Record<ConditionCode, string>>> = {
+  'forwarding-off': 'ip-forward',
+  'pod-bridge-stale': 'bridge-address',
+  'pod-bridge-unusable': 'bridge-address',
+  'policy-rule-conflict': 'route-lookup',
+  'underlay-gone': 'underlay-interface',
+  'underlay-missing': 'underlay-interface',
+  'device-lost': 'overlay-device',
+  'device-incomplete': 'overlay-device',
+  'network-route-conflict': 'network-route',
+  'published-file-wrong': 'subnet-file',
+  'lease-unpublished': 'lease',
+  'lease-expired': 'lease',
+  'peers-pending': 'peer-routes',
+}
+
+/** Empty if only the daemon knows one of its faults: its finding must then be read. */
+function checksThatExplain({ conditions = [] }: DaemonStatus): string[] {
+  const faults = conditions.filter(({ severity, about }) => severity !== 'notice' && about !== 'peer')
+  const checks = faults.flatMap(({ code }) => FOUND_BY[code] ?? [])
+  return checks.length === faults.length ? checks : []
 }
 
 /** Conditions that another check reports in full, each as a short phrase. */
@@ -92,7 +120,7 @@ function networkNamespace({ view, inOtherNamespace }: Facts): Finding[] {
   if (!inOtherNamespace) return [ok('doctor and daemon are in the same network namespace')]
   const pid = view.status?.pid ?? 'PID'
   const message = `the daemon (pid ${pid}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
-  return [error(message, `nsenter -t ${pid} -n flannelette doctor --state-dir ${view.stateDirectory}`)]
+  return [error(message, `nsenter -t ${pid} -n flannelette doctor --state-dir ${shellWord(view.stateDirectory)}`)]
 }
 
 function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
@@ -100,14 +128,15 @@ function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
   if (!apiAnswers.readable) return [unreadable(`the daemon's local socket: ${apiAnswers.why}`)]
   if (apiAnswers.value) return [ok('the daemon answers on its local socket')]
   const message = `the daemon does not answer on ${path}`
-  return [warning(message, 'if it is still starting, wait; else restart it and keep its log')]
+  return [error(message, 'if it is still starting, wait; else restart it and keep its log')]
 }
 
 function stateDirectory({ view, stateProblem }: Facts): Finding[] {
   const { stateDirectory: path } = view
   if (stateProblem === null) return view.status === null ? [] : [ok(`${path} is writable`)]
+  const word = shellWord(path)
   const message = `${path}: ${stateProblem}: the daemon cannot persist its lease, and status.json is out of date`
-  return [error(message, `make room, or choose another --state-dir: df -h ${path}; df -i ${path}; findmnt -T ${path}`)]
+  return [error(message, `make room, or choose another --state-dir: df -h ${word}; df -i ${word}; findmnt -T ${word}`)]
 }
 
 function drops({ view, laterCounters }: Facts): Finding[] {
@@ -125,14 +154,27 @@ function drops({ view, laterCounters }: Facts): Finding[] {
   if (grown.length === 0) {
     const total = now.reduce((sum, { packets }) => sum + packets, 0)
     if (total === 0) return [ok('no packets were dropped')]
-    const since = laterCounters === null ? 'the counters could not be read again' : 'none just now'
     const reasons = now.filter(({ packets }) => packets > 0).map(({ reason, packets }) => `${packets} ${reason}`)
-    return [note(`${total} packets were dropped earlier (${reasons.join(', ')}), ${since}`)]
+    const earlier = `${total} packets were dropped earlier (${reasons.join(', ')})`
+    return [
+      laterCounters === null
+        ? unreadable(`${earlier}, the counters could not be read again`)
+        : note(`${earlier}, none just now`),
+    ]
   }
   return grown.map(({ what, reason, packets, more }) => {
     const message = `packets are being dropped: ${what}, ${more} in the last second, ${packets} in all`
-    return warning(message, dropRemedy(reason))
+    return { ...warning(message, dropRemedy(reason)), causes: DROP_CAUSES[reason as DropReason] ?? [] }
   })
+}
+
+/** The checks whose errors explain dropped packets. */
+const DROP_CAUSES: Readonly<Partial<Record<DropReason, readonly string[]>>> = {
+  'tx-unreachable': PATH_CHECKS,
+  'tx-error': PATH_CHECKS,
+  'no-route': ['bridge-address'],
+  'too-big': ['mtu'],
+  'tx-too-big': ['mtu', 'large-packets', 'peer-matrix'],
 }
 
 /** Remedies for dropped packets, for the reasons whose cause lies outside the daemon. */
@@ -180,15 +222,16 @@ function silence(facts: Facts): Finding[] {
     if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
     if (received > 0) return [ok('packets are sent and received')]
     if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
-    return [warning(`${sent} packets were sent to peers and none received`, silenceAdvice(port, peers[0]!.publicIp))]
+    return [silentTunnel('warning', `${sent} packets were sent to peers and none received`, port, peers[0]!.publicIp)]
   }
-  return silent.map((peer) => {
+  const each = silent.map((peer) => {
     const since = peer.traffic?.lastReceived ?? 'it was added'
     const message = status.keepaliveSeconds
       ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
       : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
-    return warning(message, silenceAdvice(port, peer.publicIp))
+    return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, port, peer.publicIp) }
   })
+  return oneForAllPeers(each)
 }
 
 /** Returns whether the last packets to the peer had no answer for a long time, even if it is idle now. */
@@ -229,7 +272,7 @@ function peers({ view }: Facts): Finding[] {
     ...shortened(otherVnis.map((one) => error(messageOf(one), remedyOf(one) ?? ''))),
     ...shortened(leftOut),
     ...shortened(conflicts),
-    ...(status.pendingPeers === 0 ? [] : [warningOf(pending)]),
+    ...(status.pendingPeers === 0 ? [] : [{ ...warningOf(pending), causes: ['peer-routes'] }]),
   ]
   return all.length === 0 ? [ok(`${pluralize(status.peers.length, 'peer')}, all in use`)] : all
 }
@@ -274,7 +317,7 @@ function macTaken({ view, links }: Facts): Finding[] {
   if (!links.readable || node === null || node.mac === NO_MAC) return []
   const same = links.value.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
   return same.map(({ ifname }) => {
-    const remedy = `ip link set ${ifname} address another, or delete it`
+    const remedy = `ip link set ${shellWord(ifname)} address another, or delete it`
     return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
   })
 }

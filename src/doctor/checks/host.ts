@@ -1,7 +1,8 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
+import { shellWord } from '../../base/text.ts'
+import { closedSettings } from '../../host/forwarding.ts'
 import type { IpFamily } from '../../host/packet.ts'
-import { deviceSysctl } from '../../host/sysctl.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -18,28 +19,33 @@ export const HOST_CHECKS: readonly Check[] = [
 ]
 
 function ipForward(facts: Facts): Finding[] {
-  const families = carriedNetworks(facts).map(({ family }) => family)
-  return (families.length === 0 ? ['IPv4' as const] : families).flatMap((family) => judgeForwarding(family, facts))
+  const carried = carriedNetworks(facts).map(({ family }) => family)
+  const families = carried.length > 0 ? carried : (facts.start?.network?.families ?? ['IPv4' as const])
+  return families.flatMap((family) => judgeForwarding(family, facts))
 }
 
 function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
-  const { settings } = facts
   const { forwarding, forwardingIsOn } = FAMILY_TOOLS[family]
-  const value = settings.get(forwarding.replaceAll('.', '/'))
-  if (value === undefined) return [unreadable(`${forwarding} is not readable`)]
-  if (value === '0') {
-    const message = `${forwarding} is 0: packets of pods are not forwarded`
-    const changes = [...(family === 'IPv6' ? settingsBeforeForwarding(facts) : []), `${forwarding}=1`]
-    return [error(message, `sysctl -w ${changes.join(' ')}, and in /etc/sysctl.d for the next boot`)]
-  }
-  // Only IPv4 has a forwarding setting per device.
-  const names = family === 'IPv4' ? podDevices(facts) : []
-  const closed = names.filter((name) => settings.get(`net/ipv4/conf/${name}/forwarding`) === '0')
+  const ingress = { fromPeers: devicesFromPeers(family, facts), bridges: podBridges(facts).map(({ ifname }) => ifname) }
+  const closed = closedSettings(family, ingress, (path) => facts.settings.get(path))
+  if (closed === null) return [unreadable(`${forwarding} is not readable`)]
   if (closed.length === 0) return [ok(forwardingIsOn)]
-  return closed.map((name) => {
-    const remedy = `sysctl -w ${deviceSysctl('ipv4', name, 'forwarding')}=1`
-    return error(`${name} does not forward although ip_forward is 1`, remedy)
+  return closed.map(({ setting, device }) => {
+    const change = shellWord(`${setting}=1`)
+    if (device !== null) return error(`${device} does not forward although ip_forward is 1`, `sysctl -w ${change}`)
+    const changes = [...(family === 'IPv6' ? settingsBeforeForwarding(facts) : []), change]
+    const remedy = `sysctl -w ${changes.join(' ')}, and in /etc/sysctl.d for the next boot`
+    return error(`${setting} is 0: packets of pods are not forwarded`, remedy)
   })
+}
+
+/** Packets of peers that are reached without a tunnel enter by the underlay interface. */
+function devicesFromPeers(family: IpFamily, facts: Facts): string[] {
+  const { status, peers } = facts.view
+  if (status?.node == null) return overlayNames(facts)
+  const devices = carriedNetworks(facts).flatMap((one) => (one.family === family && one.device ? [one.device] : []))
+  const isRouted = status.dataplane === 'routes' || peers.some(({ ways }) => ways?.some(({ way }) => way === 'direct'))
+  return isRouted ? [...devices, status.node.underlayInterface] : devices
 }
 
 /** The devices that carry packets of pods. */

@@ -13,8 +13,10 @@ import { type Check, type Facts, readableLinks } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { subnetOf } from '../path.ts'
+import { nextStart } from './start.ts'
 
 export const LEASE_CHECKS: readonly Check[] = [
+  { id: 'start', preflight: 'only', judge: nextStart },
   { id: 'store', judge: store },
   { id: 'lease', judge: lease },
   { id: 'unreadable-leases', judge: unreadableLeases },
@@ -123,7 +125,7 @@ function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Fact
   }
   if (!view.alive) {
     const message = `${path} is missing, and no daemon runs that would write it: pods cannot be created`
-    return warning(message, 'start the daemon; the directory is empty after each boot')
+    return { ...warning(message, 'start the daemon; the directory is empty after each boot'), causes: ['daemon'] }
   }
   const { status } = view
   if (status?.lease == null) {

@@ -8,6 +8,7 @@ import {
   parsePrefix,
   samePrefix,
 } from '../../../dataplane/index.ts'
+import { shellWord } from '../../base/text.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import { judgeOverlayDevice } from '../../host/overlay-link.ts'
 import { findNetworkOverlap, parseDestination } from '../../host/routes/network-overlap.ts'
@@ -28,10 +29,10 @@ import { tunnelRoutes } from './tunnel-routes.ts'
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
   { id: 'kernel-vtep', preflight: true, needsTunnel: true, judge: kernelVtep },
-  { id: 'network-route', needsTunnel: true, judge: networkRoute },
+  { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
-  { id: 'route-lookup', judge: routeLookup },
+  { id: 'route-lookup', causes: ['underlay-interface', 'overlay-device', 'bridge-address'], judge: routeLookup },
   { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
 ]
 
@@ -48,7 +49,7 @@ function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }
     if (!alive) return note(`${name} does not exist: the daemon creates it at its start`)
     return error(`the overlay device ${name} is gone`, 'the daemon creates it again within seconds; else restart it')
   }
-  if (!link.flags.includes('UP')) return error(`${name} is down`, `ip link set ${name} up`)
+  if (!link.flags.includes('UP')) return error(`${name} is down`, `ip link set ${shellWord(name)} up`)
   if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
     return error(message, commandsOf(status.launch).start)
@@ -69,7 +70,7 @@ function kernelVtep(facts: Facts): Finding[] {
   return found.map(({ ifname, linkinfo }) => {
     const { id, port: itsPort } = linkinfo?.info_data ?? {}
     const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses our port or our name`
-    const remedy = `stop flanneld if it is still running; ip link delete ${ifname}`
+    const remedy = `stop flanneld if it is still running; ip link delete ${shellWord(ifname)}`
     return isKernel || !view.alive ? warning(message, remedy) : error(message, remedy)
   })
 }
@@ -85,7 +86,8 @@ function networkRoute(facts: Facts): Finding[] {
   return carriedNetworks(facts).flatMap((one) => judgeNetworkRoute(one, facts))
 }
 
-function judgeNetworkRoute(carried: CarriedNetwork, { view, routes: all }: Facts): Finding[] {
+function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
+  const { view, routes: all } = facts
   const { family, network, device: deviceName, underlayAddress } = carried
   const routes = all[family]
   if (!routes.readable) return [unreadable(`routes of ${family}: ${routes.why}`)]
@@ -103,7 +105,7 @@ function judgeNetworkRoute(carried: CarriedNetwork, { view, routes: all }: Facts
       error(message, 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'),
     )
   }
-  found.push(...partialRoutes(routes.value, carried, view))
+  found.push(...partialRoutes(routes.value, carried, facts))
   return found.length === 0 ? [ok(`${text} leads into ${deviceName}`)] : found
 }
 
@@ -118,8 +120,10 @@ function hasNetworkRoute(routes: readonly RouteInfo[], network: Prefix, device: 
 function partialRoutes(
   routes: readonly RouteInfo[],
   { family, network, device }: CarriedNetwork,
-  { status, peers }: NodeView,
+  facts: Facts,
 ): Finding[] {
+  const { status, peers } = facts.view
+  const bridges = podBridges(facts).map(({ ifname }) => ifname)
   const own = status?.lease ? leaseSubnets(status.lease) : []
   return routes.flatMap((route) => {
     const { dst, dev, gateway, type } = route
@@ -133,8 +137,10 @@ function partialRoutes(
     const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
     const remedy = `give another range to the program that added the route, such as a container engine: see ${FAMILY_TOOLS[family].showRoutes} ${dst}`
     const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => overlaps(subnet, prefix)))
-    if (hit.length === 0) return [warning(message, remedy)]
-    return [error(`${message}: pods of ${hit.map(({ publicIp }) => publicIp).join(', ')} are unreachable`, remedy)]
+    const causes = bridges.includes(dev ?? '') ? ['bridge-address'] : []
+    if (hit.length === 0) return [{ ...warning(message, remedy), causes }]
+    const cutOff = hit.map(({ publicIp }) => publicIp).join(', ')
+    return [{ ...error(`${message}: pods of ${cutOff} are unreachable`, remedy), causes }]
   })
 }
 
@@ -176,7 +182,7 @@ function rpFilter(facts: Facts): Finding[] {
   if (isStrict && !isRouted && view.status?.dataplane === 'userspace') {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
     const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
-    return [error(message, `sysctl -w ${setting}=2, and see network-route`)]
+    return [error(message, `sysctl -w ${shellWord(`${setting}=2`)}, and see network-route`)]
   }
   return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
 }

@@ -1,27 +1,49 @@
-// The check of the answers to `doctor --peers`: one finding for each tunnel with a problem.
+// The checks of the answers to `doctor --peers`: one finding for each problem, however many peers have it.
+import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
-import { error, type Finding, note, warning } from '../finding.ts'
+import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import type { PathOrigin, TunnelDevice } from '../path.ts'
 import type { MatrixRow, TunnelRow } from '../ping/peer-matrix.ts'
 import { DIRECTION_ADVICE, holeAdvice, sizeRange } from '../ping/sizes.ts'
 
-export const PEER_CHECKS: readonly Check[] = [{ id: 'peer-matrix', judge: peerMatrix }]
+export const PEER_CHECKS: readonly Check[] = [
+  { id: 'peer-matrix', judge: peerMatrix },
+  { id: 'peer-steps', judge: peerSteps },
+]
 
 function peerMatrix(facts: Facts): Finding[] {
   if (facts.peerMatrix === null) return []
   const { rows, local } = facts.peerMatrix
-  return rows.flatMap((row) => judgePeer(row, local, tunnelPort(facts)))
+  return oneForAllPeers(rows.flatMap((row) => judgePeer(row, local, tunnelPort(facts))))
 }
 
-function judgePeer(row: MatrixRow, local: PathOrigin, port: number): Finding[] {
+function peerSteps({ peerSteps: steps = [] }: Facts): Finding[] {
+  const each = steps.map(({ publicIp, subnet, name, verdict, text, next, obstacle }): PeerFinding => {
+    const finding = verdict === 'bad' ? error : warning
+    const message = `${publicIp} (${subnet}), step ${name} of ping: ${text}`
+    const key = obstacle === 'traced' ? `${next}` : `${name} ${verdict}`
+    return { key, peer: publicIp, finding: finding(message, next ?? `flannelette ping ${publicIp}`) }
+  })
+  return oneForAllPeers(each)
+}
+
+/** The messages of the matrix begin with the peer; the rest of a message says what is wrong. */
+function about({ publicIp, subnet }: TunnelRow, findings: readonly Finding[]): PeerFinding[] {
+  const rest = `${publicIp} (${subnet})`.length
+  return findings.map((finding) => ({ key: finding.message.slice(rest), peer: publicIp, finding }))
+}
+
+function judgePeer(row: MatrixRow, local: PathOrigin, port: number): PeerFinding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
-  const found = judgeTunnel(row, local.tunnels.IPv4, local, port)
+  const found = about(row, judgeTunnel(row, local.tunnels.IPv4, local, port))
   if (ipv6Tunnel !== undefined) {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    return [...found, ...judgeTunnel(ipv6Tunnel, local.tunnels.IPv6, local, port)]
+    return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.IPv6, local, port))]
   }
   if (vtepMs === null || ipv6Ms !== null) return found
-  return [error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, `flannelette ping ${publicIp}`)]
+  return about(row, [
+    error(`${publicIp} (${subnet}) is reached by IPv4, but not by IPv6`, `flannelette ping ${publicIp}`),
+  ])
 }
 
 /** The host is down, or no program listens there. */
@@ -37,15 +59,16 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, po
     return [error(`${name} refuses UDP: no program listens there`, remedy)]
   }
   if (row.direct && row.vtepMs === null) {
-    return [error(`${name} does not answer on its direct route`, `flannelette ping ${publicIp}`)]
-  }
-  if (isGone(row)) {
     return [
-      error(`${name} answers neither ICMP nor through the tunnel`, `check that it is up: flannelette ping ${publicIp}`),
+      { ...error(`${name} does not answer on its direct route`, `flannelette ping ${publicIp}`), causes: PATH_CHECKS },
     ]
   }
+  if (isGone(row)) {
+    const remedy = `check that it is up: flannelette ping ${publicIp}`
+    return [{ ...error(`${name} answers neither ICMP nor through the tunnel`, remedy), causes: PATH_CHECKS }]
+  }
   if (row.vtepMs === null) {
-    return [error(`${name} answers ICMP, but not through the tunnel`, silenceAdvice(port, publicIp))]
+    return [silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, port, publicIp)]
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {
@@ -76,13 +99,13 @@ function judgeSmallPath(
   return error(message, `${DIRECTION_ADVICE}; ${holeAdvice(tunnel, local, largest)}; ${ping}`)
 }
 
-/** The usual reasons for a tunnel without an answer, and how to distinguish them. */
-export function silenceAdvice(port: number, peer: string): string {
-  return [
-    `firewall: on ${peer} tcpdump -ni any udp port ${port} shows nothing (a firewall on the path), or flannelette doctor there shows the rule (the peer's own)`,
-    `hypervisor that uses UDP ${port} for its own VXLAN: plain bytes (echo x | nc -u ${peer} ${port}) arrive there, VXLAN does not; choose another Backend.Port`,
-    `another port or VNI there: flannelette doctor on ${peer}`,
-    `NAT that changes the tunnel's addresses: flannelette why POD_IP PEER_POD_IP on both nodes shows their own rules`,
-    `MTU: flannelette ping ${peer}`,
-  ].join('; ')
+/** Returns the finding of a tunnel without an answer: its usual reasons, and how to tell them apart. */
+export function silentTunnel(severity: 'error' | 'warning', message: string, port: number, peer: string): Finding {
+  const guesses = [
+    `a firewall on the path: tcpdump -ni any udp port ${port} there shows nothing`,
+    `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | nc -u ${peer} ${port})`,
+    'NAT: flannelette why POD_IP PEER_POD_IP on both nodes',
+  ]
+  const remedy = `flannelette doctor on ${peer} checks its firewall, port and VNI`
+  return { severity, message, remedy, guesses, causes: PATH_CHECKS }
 }

@@ -1,11 +1,13 @@
 // Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
 import { formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix, samePrefix } from '../../../dataplane/index.ts'
+import { bridgeFaults } from '../../host/bridge-faults.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
+import { carriedNetworks } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { subnetOf } from '../path.ts'
 import { podsMasqueraded, podsOutside } from './flows.ts'
-import { ownSubnets, podBridges } from './pod-bridges.ts'
+import { ownSubnets } from './pod-bridges.ts'
 import { podReservations } from './reservations.ts'
 
 export const POD_CHECKS: readonly Check[] = [
@@ -47,16 +49,15 @@ function bridgeAddress(facts: Facts): Finding[] {
   const subnets = ownSubnets(facts)
   if (subnets.length === 0) return []
   if (!links.readable) return [unreadable(`bridges: ${links.why}`)]
-  const found = subnets.flatMap((subnet) =>
-    wrongAddresses(podBridges(facts), subnet).map(({ ifname, text }) => {
-      const message = `${ifname} has ${text}, but the subnet of this node is ${formatPrefix(subnet)}: new pods cannot be created`
-      return error(
-        message,
-        `drain the node, then: ip link delete ${ifname} (the CNI plugin or container engine creates it again)`,
-      )
-    }),
-  )
-  return found.length > 0 ? found : [ok("the bridge of the pods is in this node's subnet, or not created yet")]
+  const carried = carriedNetworks(facts)
+  const networkOf = (subnet: Prefix) => carried.find(({ network }) => overlaps(network, subnet))?.network
+  // The daemon remembers a bridge of any name that has lost its address.
+  const conditions = facts.view.alive ? (facts.view.status?.conditions ?? []) : []
+  const known = conditions.filter(({ code }) => code.startsWith('pod-bridge-')).map(({ subject }) => subject)
+  const own = subnets.map((subnet) => ({ subnet, network: networkOf(subnet) }))
+  const faults = bridgeFaults(own, links.value, { known, foreign: facts.foreignNetworks ?? [] })
+  if (faults.length > 0) return faults.map(({ cause, remedy }) => error(cause, remedy))
+  return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
 }
 
 function subnetTwice(facts: Facts): Finding[] {
@@ -66,11 +67,15 @@ function subnetTwice(facts: Facts): Finding[] {
   if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
   const others = links.value.filter(({ ifname }) => !overlayNames(facts).includes(ifname))
   const found = subnets.flatMap((subnet) => {
-    const covering = addressesOf(others, subnet).filter(
+    const inSubnet = addressesOf(others, subnet).filter(
       ({ prefix }) => lastAddress(prefix) > prefix.address && overlaps(prefix, subnet),
     )
-    const names = [...new Set(covering.map(({ ifname }) => ifname))]
-    if (names.length < 2) return []
+    // The kernel prefers the longer prefix: an interface with a part of the subnet gets its packets.
+    const covering = inSubnet.filter(
+      ({ prefix }) =>
+        prefix.length <= subnet.length || inSubnet.filter((other) => samePrefix(other.prefix, prefix)).length > 1,
+    )
+    if (new Set(covering.map(({ ifname }) => ifname)).size < 2) return []
     const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
     const remedy = `find the one without pods: bridge link show; then delete it: ip link delete NAME`
     return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]

@@ -1,7 +1,7 @@
 // IPv6 forwarding on a host that depends on router advertisements. With forwarding on, the kernel ignores them unless
 // accept_ra is 2 (ip-sysctl.rst): it deletes their default routes at once, and their addresses expire.
 
-import { formatSpan } from '../../base/text.ts'
+import { formatSpan, shellWord } from '../../base/text.ts'
 import { deviceSysctl } from '../../host/sysctl.ts'
 import type { Facts } from '../facts.ts'
 import { tunnelFamilies } from '../family.ts'
@@ -20,7 +20,7 @@ function dependentInterfaces({ links, routes, settings }: Facts) {
 }
 
 function acceptSetting(name: string): string {
-  return `${deviceSysctl('ipv6', name, 'accept_ra')}=2`
+  return shellWord(`${deviceSysctl('ipv6', name, 'accept_ra')}=2`)
 }
 
 /** The arguments of sysctl(8) that must precede the one which turns on IPv6 forwarding. */

@@ -58,7 +58,7 @@ function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
   if (vxlan === 'unknown') {
     const where = `the modules of kernel ${kernelRelease} cannot be read here`
     const otherwise = `it has none if ${sign}, and the userspace dataplane does not need it`
-    return [unreadable(`whether the kernel has vxlan: ${where}; ${otherwise}`)]
+    return [note(`it is not known whether the kernel has vxlan: ${where}; ${otherwise}`)]
   }
   const message = `kernel ${kernelRelease} has no vxlan module: ${sign}`
   const remedy = 'run with --dataplane userspace (the default), which needs only /dev/net/tun'

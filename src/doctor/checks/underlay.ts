@@ -1,12 +1,15 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 import { formatAddress } from '../../../dataplane/index.ts'
+import { shellWord } from '../../base/text.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { familyOf } from '../../host/packet.ts'
 import { chooseUnderlay } from '../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../host/underlay/topology.ts'
 import type { DaemonStatus } from '../../status/daemon-status.ts'
-import { type Check, type Facts, type PortSocket, tunnelPort } from '../facts.ts'
-import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { isSilent } from '../../status/peer-watch.ts'
+import { PATH_CHECKS } from '../explain.ts'
+import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
+import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { overheadOf } from '../path.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { DIRECTION_ADVICE, icmpAdvice } from '../ping/sizes.ts'
@@ -24,10 +27,15 @@ export const UNDERLAY_CHECKS: readonly Check[] = [
 
 type Node = NonNullable<DaemonStatus['node']>
 
-function underlayInterface({ view, links, routes }: Facts): Finding[] {
+function underlayInterface({ view, links, routes, start }: Facts): Finding[] {
   if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
   const node = view.status?.node ?? null
-  return [node === null ? likelyUnderlay(links.value, routes.IPv4) : judgeUnderlayInterface(node, links.value)]
+  if (node !== null) return [judgeUnderlayInterface(node, links.value)]
+  const chosen = start?.underlay
+  if (chosen)
+    return [ok(`the underlay would be ${chosen.interface} (${chosen.addresses.join(', ')}, by ${chosen.how})`)]
+  // The check of the start says why the flags lead to no interface.
+  return start?.namesInterface ? [] : [likelyUnderlay(links.value, routes.IPv4)]
 }
 
 /** The interface that a daemon would choose. */
@@ -49,7 +57,8 @@ function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding
   if (link === undefined) {
     return error(`the underlay interface ${name} is gone`, 'restore it, or restart with another --iface')
   }
-  if (!link.flags.includes('UP')) return error(`the underlay interface ${name} is down`, `ip link set ${name} up`)
+  if (!link.flags.includes('UP'))
+    return error(`the underlay interface ${name} is down`, `ip link set ${shellWord(name)} up`)
   if (!link.flags.includes('LOWER_UP')) {
     return error(`the underlay interface ${name} has no carrier`, 'check cable or hypervisor')
   }
@@ -76,7 +85,9 @@ function mtu(facts: Facts): Finding[] {
   for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
     const has = mtuOf(device)
     if (has === undefined || has === set) continue
-    found.push(warning(`${device} has MTU ${has}, the daemon set ${set}`, `ip link set ${device} mtu ${set}`))
+    found.push(
+      warning(`${device} has MTU ${has}, the daemon set ${set}`, `ip link set ${shellWord(device)} mtu ${set}`),
+    )
   }
   const sum = `underlay ${underlay} − overhead ${overhead}`
   if (underlay !== undefined && node.mtu + overhead > underlay) {
@@ -88,7 +99,9 @@ function mtu(facts: Facts): Finding[] {
   for (const { ifname, mtu: has } of podBridges(facts)) {
     if (has <= node.mtu) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
-    found.push(warning(message, `ip link set ${ifname} mtu ${node.mtu}; new pods get FLANNEL_MTU of subnet.env`))
+    found.push(
+      warning(message, `ip link set ${shellWord(ifname)} mtu ${node.mtu}; new pods get FLANNEL_MTU of subnet.env`),
+    )
   }
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
     if (pathMtu == null) continue
@@ -99,12 +112,13 @@ function mtu(facts: Facts): Finding[] {
 }
 
 /** Reports MTU black holes. The remedy names the slower commands that measure the size that passes. */
-function largePackets({ view, largePackets: probes }: Facts): Finding[] {
+function largePackets(facts: Facts): Finding[] {
+  const { view, largePackets: probes } = facts
   if (probes === null) return []
   if (!probes.readable) return [unreadable(`large packets: ${probes.why}`)]
   if (probes.value.length === 0) return []
   const answering = probes.value.filter(({ smallPasses }) => smallPasses)
-  const silent = silentPeers(probes.value)
+  const silent = silentPeers(probes.value, facts)
   const holes = answering.filter(isBlackHole)
   if (holes.length + silent.length === 0) {
     const peers = answering.map(({ publicIp }) => publicIp).join(', ')
@@ -116,34 +130,36 @@ function largePackets({ view, largePackets: probes }: Facts): Finding[] {
     const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
     const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf })
     const repair = 'repair the path, or else set Backend.MTU on all nodes to the size that the underlay passes'
-    return error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`)
+    const finding = { ...error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`), causes: ['mtu'] }
+    return { key: `${bytes}`, peer: publicIp, finding }
   })
-  return [...lost, ...silent]
+  return [...oneForAllPeers(lost), ...silent]
 }
 
-function silentPeers(probes: readonly LargePacketProbe[]): Finding[] {
+/** The check of silence warns of the peers that the daemon knows to be silent. */
+function silentPeers(probes: readonly LargePacketProbe[], { view }: Facts): Finding[] {
   const peers = probes.filter(({ smallPasses }) => !smallPasses).map(({ publicIp }) => publicIp)
   if (peers.length === 0) return []
-  return [
-    warning(
-      `even small probes to ${peers.join(', ')} are lost`,
-      `flannelette ping ${peers[0]} finds the step that fails`,
-    ),
-  ]
+  const known = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
+  const finding = peers.every((peer) => known.includes(peer)) ? note : warning
+  const remedy = `flannelette ping ${peers[0]} finds the step that fails`
+  return [{ ...finding(`even small probes to ${peers.join(', ')} are lost`, remedy), causes: PATH_CHECKS }]
 }
 
 function offloads({ offloads: reading, view }: Facts): Finding[] {
   if (view.status?.node == null) return []
+  // No packet depends on this check: the kernel turns large-receive-offload off where it forwards.
+  if (reading === null) return [note('offloads are not listed: ethtool is not installed', 'apt-get install ethtool')]
   if (!reading.readable) return [unreadable(`offloads: ${reading.why}`)]
   const name = view.status.node.underlayInterface
   const found: Finding[] = []
   if (reading.value['large-receive-offload'] === true) {
     const message = `${name} has large-receive-offload on, which damages forwarded packets`
-    found.push(warning(message, `ethtool -K ${name} lro off`))
+    found.push(warning(message, `ethtool -K ${shellWord(name)} lro off`))
   }
   if (reading.value['generic-receive-offload'] === false) {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
-    found.push(note(message, `ethtool -K ${name} gro on`))
+    found.push(note(message, `ethtool -K ${shellWord(name)} gro on`))
   }
   if (reading.value['tx-udp-segmentation'] === false) {
     found.push(note(`${name} has tx-udp-segmentation off: the kernel segments GSO batches in software`))
@@ -153,6 +169,10 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
 
 function holdersOf({ holders }: PortSocket): string {
   return holders.map(({ program, pid }) => `${program} (pid ${pid})`).join(', ')
+}
+
+function isOverlayVtep({ ifname, linkinfo }: LinkInfo, facts: Facts): boolean {
+  return /^flannel(-v6)?\./.test(ifname) && linkinfo?.info_data?.port === tunnelPort(facts)
 }
 
 function portOwner(facts: Facts): Finding[] {
@@ -165,7 +185,11 @@ function portOwner(facts: Facts): Finding[] {
     const [first] = sockets
     if (first === undefined) return [ok(`UDP port ${port} is free`)]
     const message = `UDP port ${port} is held by ${holdersOf(first) || 'the kernel or another user'}: a daemon cannot start`
-    return [warning(message, `ss -lunp sport = :${port}; ip -d link show type vxlan`)]
+    const remedy = `ss -lunp sport = :${port}; ip -d link show type vxlan`
+    // The holder may be a daemon whose status is not known, or the device that a start takes over.
+    if (view.statusProblem !== null) return [unreadable(`the holder of UDP port ${port} may be the daemon`, remedy)]
+    const isKept = first.holders.length === 0 && readableLinks(facts).some((link) => isOverlayVtep(link, facts))
+    return [isKept ? warning(message, remedy) : error(message, remedy)]
   }
   // A program that the daemon starts also holds the daemon's sockets for a moment.
   const isOurs = ({ holders }: PortSocket) => holders.some(({ pid }) => pid === daemon)

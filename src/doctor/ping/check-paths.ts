@@ -1,7 +1,7 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
 import { memoizeByObject } from '../../base/memoize.ts'
-import { formatSpan } from '../../base/text.ts'
+import { formatSpan, shellWord } from '../../base/text.ts'
 import { messageOf, remedyOf } from '../../status/conditions.ts'
 import { commandsOf } from '../../status/launch.ts'
 import { vniNotice } from '../../status/notices.ts'
@@ -100,7 +100,7 @@ function askWithRetry({ probes, count, signal }: CheckOptions): Ask {
 
 /** Checks that the node has a lease that this node uses, according to the daemon's status. */
 function storeStep(target: Target, view: NodeView, now: number): Outcome {
-  const see = `flannelette doctor --state-dir ${view.stateDirectory}`
+  const see = `flannelette doctor --state-dir ${shellWord(view.stateDirectory)}`
   if (target.kind === 'left-out') {
     return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, see)
   }

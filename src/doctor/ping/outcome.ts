@@ -14,6 +14,8 @@ export interface Outcome {
   readonly averageMs: number | null
   /** The command to type or the place to look at next; `null` for a step that passed. */
   readonly next: string | null
+  /** Set if the cause is on this host: `judged` from its rules and routes, or `traced` by the kernel. */
+  readonly obstacle?: 'judged' | 'traced'
 }
 
 export type StepName = 'store' | `${StepKind}${Path['suffix']}`

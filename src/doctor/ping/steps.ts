@@ -1,5 +1,6 @@
 // The steps that check a path to a peer, one function each: underlay, VTEP or route, sizes, pod side. Each probes the
 // network and interprets the answer or its absence. check-paths.ts runs them in order.
+import { shellWord } from '../../base/text.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../host/echo.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
@@ -44,17 +45,17 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.kind === 'route' || judged.averageMs !== null) return judged
   if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
-  const capture = `tcpdump -ni ${await egressDevice(path, run)} 'host ${publicIp} and (${icmp} or udp port ${port})'`
+  const capture = `tcpdump -ni ${shellWord(await egressDevice(path, run))} 'host ${publicIp} and (${icmp} or udp port ${port})'`
   const advice = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
   const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
   return { ...judged, verdict: 'bad', next: withObstacle(obstacle, advice) }
 }
 
-/** Returns what stops, or may stop, these flows of a path on this host; certain obstacles first. */
+/** Returns what stops, or may stop, these flows of a path on this host; certain obstacles first, unread rules last. */
 async function obstaclesOn(path: Path, { probes }: PingRun, selects: (flow: Flow) => boolean): Promise<Finding[]> {
   const { flows, ruleset } = await probes.flowsAlong(path)
   const found = [...routeObstacles(flows.filter(selects)), ...firewallObstacles(flows.filter(selects), ruleset)]
-  return ['error', 'warning'].flatMap((wanted) => found.filter(({ severity }) => severity === wanted))
+  return ['error', 'warning', 'unseen'].flatMap((wanted) => found.filter(({ severity }) => severity === wanted))
 }
 
 /** A certain obstacle replaces the advice, a possible one precedes it. */
@@ -113,9 +114,10 @@ async function vtepStep(path: Path, run: PingRun): Promise<Outcome> {
   const [obstacle] = await obstaclesOn(path, run, ({ kind, packet }) =>
     kind === 'tunnel' ? !isReported : packet.direction === 'output',
   )
-  const next =
-    (await tracedDrop(path, run)) ?? withObstacle(obstacle, await silentTunnelAdvice(path, run, isUnderlayBad))
-  return outcome('bad', text + silent(result), next)
+  const traced = await tracedDrop(path, run)
+  if (traced !== null) return { ...outcome('bad', text + silent(result), traced), obstacle: 'traced' }
+  const advice = await silentTunnelAdvice(path, run, isUnderlayBad)
+  return outcome('bad', text + silent(result), withObstacle(obstacle, advice))
 }
 
 /** Long enough for nft to start on a busy host. */
@@ -138,7 +140,7 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
   const { beside, publicIp, port, tunnel } = path
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'
-    const here = `(here: tcpdump -ni ${await egressDevice(path, run)} udp port ${port})`
+    const here = `(here: tcpdump -ni ${shellWord(await egressDevice(path, run))} udp port ${port})`
     return `on ${publicIp}: tcpdump -ni any udp port ${port}; nothing seen there: a firewall or a hypervisor drops UDP ${port} ${here}; seen: its own firewall, VNI, VTEP MAC, source check (flannelette doctor there)`
   }
   const isRoute = beside.kind === 'route'
@@ -149,7 +151,7 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
     return `${seeFirst}${ipv4}, that over IPv6 does not pass: ping ${publicIp}; ${capture} ip6 and udp port ${port}`
   }
   if (isRoute) return `IPv4 does not use the tunnel, and IPv6 needs it: ${capture} udp port ${port}`
-  return `IPv4 passes, so look at IPv6 on ${publicIp}: ip -6 address show ${tunnel.device}; ip6tables -S INPUT`
+  return `IPv4 passes, so look at IPv6 on ${publicIp}: ip -6 address show ${shellWord(tunnel.device)}; ip6tables -S INPUT`
 }
 
 /** Checks that this host sends packets for the peer's pods directly to the peer, without the tunnel. */
@@ -157,7 +159,7 @@ async function routeStep(path: Path, { probes }: PingRun): Promise<Outcome> {
   if (path.isPending) return pending(path)
   const { subnet, publicIp, why, local } = path
   const obstacle = routeObstacles((await probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
-  if (obstacle !== undefined) return outcome('bad', obstacle.message, obstacle.remedy)
+  if (obstacle !== undefined) return { ...outcome('bad', obstacle.message, obstacle.remedy), obstacle: 'judged' }
   const reason = why === '' ? '' : ` (${why})`
   return outcome('good', `${subnet} via ${publicIp} on ${local.underlayInterface}, without a tunnel${reason}`)
 }
@@ -204,13 +206,15 @@ async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
     paths.map((one) => obstaclesOn(one, run, ({ packet }) => packet.direction === 'forward')),
   )
   const certain = lists.flat().find(({ severity }) => severity === 'error')
-  if (certain !== undefined) return outcome('bad', `on this host ${certain.message}`, certain.remedy)
+  if (certain !== undefined)
+    return { ...outcome('bad', `on this host ${certain.message}`, certain.remedy), obstacle: 'judged' }
   const [possible] = lists.flat()
   const probed = await askBridge(path, run)
   if (possible === undefined || probed.verdict === 'bad') return probed
   return {
     ...probed,
-    verdict: 'warning',
+    verdict: possible.severity === 'unseen' ? 'unproven' : 'warning',
+    obstacle: 'judged',
     text: `${probed.text}; on this host ${possible.message}`,
     next: possible.remedy,
   }
@@ -263,6 +267,6 @@ async function silentHostAdvice(path: Path, run: PingRun): Promise<string> {
   if (path.kind === 'tunnel' || (await run.underlay(path)).verdict !== 'unproven') return ''
   const { publicIp, local } = path
   const [filter, protocol] = publicIp.includes(':') ? ['ip6tables', 'icmp6'] : ['iptables', 'icmp']
-  const capture = `tcpdump -ni ${local.underlayInterface} 'host ${publicIp} and ${protocol}'`
+  const capture = `tcpdump -ni ${shellWord(local.underlayInterface)} 'host ${publicIp} and ${protocol}'`
   return `the host has not answered either: check that it is up: ip neigh show to ${publicIp}; find what drops ICMP: ${capture}; ${filter} -S INPUT there; `
 }

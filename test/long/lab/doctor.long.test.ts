@@ -46,7 +46,7 @@ describe('doctor', () => {
     expect(exitCode).toBe(0)
   })
 
-  test('works for an unprivileged user, and reports what it could not read', async () => {
+  test('works for an unprivileged user, and fails for what it could not read', async () => {
     const user = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups']
     const { exitCode, stdout } = await lab().exec('host1', [...user, ...flannelette('doctor', '-o', 'json')])
     const { findings, errors } = JSON.parse(stdout) as {
@@ -55,7 +55,7 @@ describe('doctor', () => {
     }
     const unreadable = findings.filter(({ severity }) => severity === 'unseen').map(({ check }) => check)
     expect(unreadable).toEqual(expect.arrayContaining(['tun-device', 'api-socket', 'port-owner', 'forward-policy']))
-    expect({ exitCode, errors }).toEqual({ exitCode: 0, errors: 0 })
+    expect({ exitCode, errors }).toEqual({ exitCode: 1, errors: 0 })
   })
 
   test('reports the peer behind a cut path', async () => {

@@ -93,7 +93,7 @@ test.for([
   expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
   expect(await machine.attempt('flannelette doctor --preflight')).toMatchObject({
     exitCode: 1,
-    stdout: expect.stringMatching(/ip_forward is 0.*1 error, 0 warnings/s),
+    stdout: expect.stringMatching(/a start with no flags.*ip_forward is 0.*2 errors, 0 warnings/s),
   })
   expect(await machine.run(step('Configure', 1))).toContain('nothing wrong found')
 

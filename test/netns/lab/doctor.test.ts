@@ -89,7 +89,7 @@ describe('doctor', () => {
     const state = () => shell('ip address; ip route; ip neigh | wc -l; nft -s list ruleset; sysctl net.ipv4.conf')
     const before = await state()
     const { exitCode, failed } = await askDoctor(lab(), 'host1')
-    expect(failed).toEqual(['mtu', 'large-packets', 'firewall-port', 'network-route', 'ip-forward', 'forward-policy'])
+    expect(failed).toEqual(['mtu', 'firewall-port', 'network-route', 'ip-forward', 'forward-policy'])
     expect(exitCode).toBe(1)
     expect(await state()).toBe(before)
   })

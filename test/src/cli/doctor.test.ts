@@ -23,23 +23,42 @@ const BAD = finding('host', 'ip-forward', error('ip_forward is 0 − off', 'sysc
 describe("doctor's report", () => {
   test('is one line when all is well', () => {
     expect(doctorText(report([GOOD, NOTE]), TERMINAL, false)).toBe('nothing wrong found in 2 checks\n')
-    expect(doctorText(report([GOOD, UNREADABLE]), TERMINAL, false)).toBe(
-      'nothing wrong found in 2 checks; 1 thing could not be checked (-v says which and why)\n',
+  })
+
+  test('says once what could not be checked, and does not call the host well', () => {
+    expect(doctorText(report([GOOD, UNREADABLE, { ...UNREADABLE, check: 'pods-outside' }]), TERMINAL, false)).toBe(
+      [
+        'host',
+        '  ?    not checked: firewall: not permitted',
+        '',
+        'incomplete: 2 of 3 checks could not run; 0 errors, 0 warnings in the others',
+        '',
+      ].join('\n'),
     )
   })
 
-  test('groups what is wrong, each with remedy and docs', () => {
+  test('prints a cause before the error that follows from it, and guesses as a list', () => {
+    const silent = finding('daemon', 'silence', { ...error('no answer', 'look there'), guesses: ['NAT', 'a firewall'] })
+    expect(doctorText(report([silent]), TERMINAL, false)).toContain(
+      '       → look there; other causes:\n         - NAT\n         - a firewall\n',
+    )
+    expect(doctorText(report([{ ...silent, explainedBy: 'ip-forward' }, BAD]), TERMINAL, false)).toMatch(
+      /ip_forward is 0.*no answer\n {7}→ probably follows from the error of ip-forward\n\n2 errors/s,
+    )
+  })
+
+  test('prints errors before warnings, each with group, remedy and docs', () => {
     expect(doctorText(report([GOOD, WARNING, BAD]), TERMINAL, false)).toBe(
       [
-        'lease',
-        '  !    the store is away',
-        '       → start it',
-        '       docs/troubleshooting/doctor.md#doctor-store',
-        '',
         'host',
         '  ✗    ip_forward is 0 − off',
         '       → sysctl -w net.ipv4.ip_forward=1',
         '       docs/troubleshooting/doctor.md#doctor-ip-forward',
+        '',
+        'lease',
+        '  !    the store is away',
+        '       → start it',
+        '       docs/troubleshooting/doctor.md#doctor-store',
         '',
         '1 error, 1 warning in 3 checks',
         '',
@@ -51,7 +70,7 @@ describe("doctor's report", () => {
     const text = doctorText(report([GOOD, NOTE, UNREADABLE, BAD]), ASCII, true)
     expect(text).toMatch(/^ {2}OK {3}the koffi/m)
     expect(text).toMatch(/^ {2}i {4}GRO is off\n {7}-> turn it on$/m)
-    expect(text).toMatch(/^ {2}\? {4}firewall: not permitted$/m)
+    expect(text).toMatch(/^ {2}\? {4}not checked: firewall: not permitted$/m)
     expect(text).toMatch(/^ {2}FAIL ip_forward is 0 - off$/m)
   })
 
@@ -72,7 +91,8 @@ describe("doctor's report", () => {
   })
 
   test.each([
-    [[GOOD, NOTE, UNREADABLE], false, true],
+    [[GOOD, NOTE], false, true],
+    [[GOOD, UNREADABLE], false, false],
     [[WARNING], false, true],
     [[WARNING], true, false],
     [[BAD], false, false],

@@ -11,7 +11,7 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const findings = examine(healthy())
   expect(findings.filter(({ severity }) => severity !== 'ok')).toEqual([])
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
-  expect(silent).toEqual(['pods-outside', 'peer-matrix']) // only with --ip-masq, and with --peers
+  expect(silent).toEqual(['start', 'pods-outside', 'peer-matrix', 'peer-steps']) // only with --preflight, --ip-masq, --peers
 })
 
 test('skips the checks of device and port for a backend without a tunnel', () => {
@@ -50,7 +50,7 @@ test.each<[string, Partial<Facts>, string[]]>([
   ['without ip', { installed: { ip: false, iptables: true, nft: true } }, ['error programs']],
   ['without TUN', { tunProblem: 'ENOENT' }, ['error tun-device']],
   ['with a full disk', { stateProblem: 'its disk is full' }, ['error state-directory']],
-  ['whose port is taken', { udpPorts: readable([{ port: 8472, address: '*', holders: [] }]) }, ['warning port-owner']],
+  ['whose port is taken', { udpPorts: readable([{ port: 8472, address: '*', holders: [] }]) }, ['error port-owner']],
 ])('the preflight of a fresh host %s', (_, facts, problems) => {
   const fresh = neverRun({ udpPorts: readable([]), subnetFile: readable(null), ...facts })
   const found = examine(fresh, { preflight: true }).map(({ severity, check }) => `${severity} ${check}`)

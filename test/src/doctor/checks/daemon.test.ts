@@ -64,7 +64,7 @@ testCheck('daemon', [
     'error',
     /^the daemon is starting: this node has no lease yet$/,
   ],
-  ['no status', neverRun(), 'warning', /there is no status of a daemon/],
+  ['no status', neverRun(), 'unseen', /there is no status of a daemon/],
   ['gone', withoutDaemon(), 'error', /is gone; its last status is of 2026/],
   ['stopped', ended({ state: 'stopping' }), 'error', /the daemon was stopped; its last/],
   ['not started', ended({ state: 'stopping', lease: null }), 'error', /ended before it had a lease; its last/],
@@ -110,7 +110,7 @@ testCheck('host-view', [
 ])
 
 testCheck('api-socket', [
-  ['silent', { apiAnswers: readable(false) }, 'warning', /does not answer/],
+  ['silent', { apiAnswers: readable(false) }, 'error', /does not answer/],
   ['not for users', { apiAnswers: UNREADABLE }, 'unseen', /not permitted/],
 ])
 
@@ -131,7 +131,7 @@ testCheck('drops', [
   ['not counted', withStatus({ counters: {} }), 'unseen', /does not count/],
   ['by the kernel', later('outbound.dropped', 3, 9), 'warning', /outbound kernel, 6 in .* 9 in all/],
   ['none by the kernel', withStatus({ counters: { 'inbound.errors': 0 } }), 'ok', /no packets/],
-  ['not read again', withStatus({ counters: { 'inbound.dropped': 3 } }), 'note', /3 .* could not be read again/],
+  ['not read again', withStatus({ counters: { 'inbound.dropped': 3 } }), 'unseen', /3 .* could not be read again/],
   ['of packets that every host sends', later('outbound.dropped.link-local-or-multicast', 3, 9), 'ok', /no packets/],
 ])
 
@@ -201,11 +201,14 @@ test('whether a daemon of an earlier version can read its host is not known', ()
   expect(findingsOf('host-view', withStatus(OF_EARLIER_VERSION))).toEqual([])
 })
 
-test('each cause of silence comes with a way to tell it apart (firewall, hypervisor, port, NAT, MTU)', () => {
+test('each cause of silence is an item of a short list, with a way to tell it apart', () => {
   const [finding] = findingsOf('silence', withStatus({ counters: passed(200, 0) }))
-  expect(finding?.remedy).toMatch(
-    /firewall: .*tcpdump.*; hypervisor .*nc -u 192\.0\.2\.2 8472.*; another port.*; NAT .*flannelette why .*; MTU: flannelette ping/,
-  )
+  expect(finding).toMatchObject({
+    remedy: 'flannelette doctor on 192.0.2.2 checks its firewall, port and VNI',
+    guesses: [/firewall .*tcpdump/, /hypervisor .*nc -u 192\.0\.2\.2 8472/, /NAT: flannelette why/].map((one) =>
+      expect.stringMatching(one),
+    ),
+  })
 })
 
 test.each([

@@ -1,8 +1,10 @@
 // What doctor finds between subnet.env and the pods: bridges, CNI, and a container engine.
 import { describe } from 'vitest'
+import type { LinkInfo } from '../../../../src/host/ip.ts'
 import {
   bridge,
   iptables,
+  link,
   links,
   readable,
   sysctl,
@@ -22,7 +24,18 @@ testCheck('bridge-address', [
   ],
 ])
 
+const withPod = (more: Partial<LinkInfo>) =>
+  links({ ...bridge('cni0', '10.244.1.1/24'), ...more }, link('veth1', { master: 'cni0' }))
+const PODMAN = links(bridge('podman1', '10.244.1.129/25'))
+
+testCheck('bridge-address', [
+  ['down', withPod({ flags: [] }), 'error', 'cni0, the bridge of the pods, is down'],
+  ['without its address', withPod({ addr_info: [] }), 'error', 'has no address in 10.244.1.0/24'],
+  ['a container engine with a part of the subnet', PODMAN, 'ok', "in this node's subnet"],
+])
+
 testCheck('subnet-twice', [
+  ['a container engine with a part of the subnet', PODMAN, 'ok', 'one interface at most'],
   ['two bridges', links(bridge('docker0', '10.244.1.1/24')), 'error', /two interfaces cover .* cni0 .* docker0/],
 ])
 

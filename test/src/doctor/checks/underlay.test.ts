@@ -60,6 +60,7 @@ testCheck('offloads', [
   ['LRO', offload('large-receive-offload', true), 'warning', /large-receive-offload/],
   ['no GRO', offload('generic-receive-offload', false), 'note', /one by one/],
   ['no USO', offload('tx-udp-segmentation', false), 'note', /segments GSO batches/],
+  ['without ethtool', { offloads: null }, 'note', /ethtool is not installed/],
   ['unreadable', { offloads: UNREADABLE }, 'unseen', /not permitted/],
 ])
 
@@ -81,7 +82,14 @@ testCheck('port-owner', [
   ['its own kernel VTEP', withStatus({ dataplane: 'kernel' }, ports(socket())), 'ok', /kernel's VTEP/],
   ['no process', ports(), 'error', /no process listens/],
   ['free while the start waits', withStatus({ state: 'starting' }, ports()), 'ok', /is free/],
-  ['taken before the start', neverRun(ports(socket(holder(9, 'flanneld')))), 'warning', /held by flanneld/],
+  ['taken before the start', neverRun(ports(socket(holder(9, 'flanneld')))), 'error', /held by flanneld/],
+  ['taken by the kernel before the start', neverRun(ports(socket())), 'error', /held by the kernel/],
+  [
+    'taken by the device of an earlier start',
+    neverRun({ ...ports(socket()), ...tun({ linkinfo: { info_kind: 'vxlan', info_data: { port: 8472 } } }) }),
+    'warning',
+    /held by the kernel/,
+  ],
   ['free before the start', neverRun(ports()), 'ok', /is free/],
 ])
 

@@ -1,0 +1,54 @@
+// The flags with which the daemon of this host would start, for `doctor --preflight`: those on doctor's command line, else
+// those in the environment file of the systemd unit. Variables count as they do for `run`.
+import { usageError } from '../base/errors.ts'
+import { readRegularFile } from '../base/own-file.ts'
+import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
+import { runOptions } from '../config/options.ts'
+import type { StartRequest } from '../doctor/start-facts.ts'
+import { parseDotenv } from '../state/subnet-file.ts'
+import { addRunFlags, givenFlags } from './run.ts'
+import { CliCommand } from './usage/command.ts'
+
+export const DEFAULT_ENVIRONMENT_FILE = '/etc/default/flannelette'
+
+/** The variables of that file which the unit passes as arguments. */
+const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
+
+/** @throws FlanneletteError `usage` for flags that a start would refuse; Error if the file cannot be read */
+export function startRequestOf(given: GivenFlags, file: string, environment: Environment): StartRequest {
+  const variables = given.size > 0 ? new Map<string, string>() : readVariables(file)
+  const words = FLAG_VARIABLES.flatMap((name) => wordsIn(variables.get(name) ?? ''))
+  const flags = given.size > 0 ? given : parseFlags(words, file)
+  const options = runOptions(new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) }))
+  if (given.size > 0) return { options, origin: 'these flags' }
+  const isSet = [...variables.values()].some(Boolean)
+  return { options, origin: isSet ? `the flags of ${file}` : `no flags (${file} sets none)` }
+}
+
+/** A missing file sets nothing, as for the unit. */
+function readVariables(file: string): Map<string, string> {
+  try {
+    return parseDotenv(readRegularFile(file))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT' && file === DEFAULT_ENVIRONMENT_FILE) return new Map()
+    throw error
+  }
+}
+
+/** Splits as systemd splits `$VARIABLE` in a command line: at blanks outside quotes. */
+function wordsIn(text: string): string[] {
+  return (text.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? []).map((word) => word.replace(/'([^']*)'|"([^"]*)"/g, '$1$2'))
+}
+
+function parseFlags(words: readonly string[], file: string): GivenFlags {
+  const command = addRunFlags(new CliCommand('run'))
+    .exitOverride()
+    .configureOutput({ outputError: () => {} })
+  try {
+    command.parse(fromGoFlags(words), { from: 'user' })
+  } catch (error) {
+    const why = (error as Error).message.replace(/^error: /, '').replace(/\s*\n\s*/g, ' ')
+    throw usageError(`${file}: ${why}`, 'correct it; see flannelette run --help')
+  }
+  return givenFlags(command)
+}

@@ -1,0 +1,29 @@
+// Where `doctor --preflight` finds the flags of the next start.
+import { writeFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { startRequestOf } from '../../../src/cli/start-flags.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+function requestOf(text: string, given: ReadonlyMap<string, string[]> = new Map()) {
+  const file = `${temporaryDirectory()}/flannelette`
+  writeFileSync(file, text)
+  return startRequestOf(given, file, {})
+}
+
+test.each([
+  'FLANNELETTE_OPTS=--store=file:/a --ip-masq',
+  'FLANNELETTE_OPTS="-store \'file:/a\'"',
+  'FLANNELLETTE_OPTS=--store=file:/a',
+  'FLANNELETTE_OPTS=\n# a comment\nFLANNELETTE_STORE=file:/a',
+])('the environment file %j names the store', (text) => {
+  expect(requestOf(text).options.store).toBe('file:/a')
+})
+
+test('flags on the command line replace the file', () => {
+  const { options, origin } = requestOf('FLANNELETTE_OPTS=--store=file:/a', new Map([['store', ['file:/b']]]))
+  expect([options.store, origin]).toEqual(['file:/b', 'these flags'])
+})
+
+test('a flag that a start would refuse is named with its file', () => {
+  expect(() => requestOf('FLANNELETTE_OPTS=--etcd-endpoint=x')).toThrow(/flannelette: unknown option '--etcd-endpoint'/)
+})

@@ -199,7 +199,11 @@ const SETTINGS: readonly (readonly [string, string])[] = [
   ['net/ipv4/conf/cni0/forwarding', '1'],
 ]
 
-export const sysctl = (path: string, value: string) => ({ settings: new Map(SETTINGS).set(path, value) })
+/** Changes a setting; as in the kernel, ip_forward also sets the forwarding of each device. */
+export function sysctl(path: string, value: string) {
+  const follows = (other: string) => path === 'net/ipv4/ip_forward' && /^net\/ipv4\/conf\/.*\/forwarding$/.test(other)
+  return { settings: new Map(SETTINGS.map(([other, old]) => [other, follows(other) ? value : old])).set(path, value) }
+}
 
 /** Replaces the routes of one family. */
 export function routesOf(family: IpFamily, reading: Facts['routes'][IpFamily]): Partial<Facts> {

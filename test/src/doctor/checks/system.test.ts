@@ -36,7 +36,7 @@ testCheck('vxlan-module', [
     /"operation not supported"/,
   ],
   ['no vxlan, no daemon yet', neverRun({ vxlan: 'absent' }), 'note', /"operation not supported"/],
-  ['unreadable modules', neverRun({ vxlan: 'unknown' }), 'unseen', /cannot be read here/],
+  ['unreadable modules', neverRun({ vxlan: 'unknown' }), 'note', /cannot be read here/],
 ])
 
 testCheck('dataplane', [

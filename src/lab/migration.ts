@@ -34,7 +34,7 @@ export async function migrateLab(state: LabState, lab: FaultTarget): Promise<Lab
 /** Returns whether a daemon runs as the first layout started it. A store fault cannot reach such a daemon. */
 export function usesSharedStore(lab: string, { daemon }: LabHost): boolean {
   try {
-    return readFileSync(`/proc/${daemon?.pid}/cmdline`, 'utf8').includes(`--store=file:${labFiles(lab).store}\0`)
+    return readFileSync(`/proc/${daemon?.pid}/cmdline`, 'utf8').includes(`\0file:${labFiles(lab).store}\0`)
   } catch {
     return false
   }

@@ -135,6 +135,7 @@ export const PROMISED: readonly { readonly text: RegExp; readonly why: string }[
     text: /(?<=["'`]|(?:warn|info) )foreign-route(?:-gone)?(?=["'`:])|(?<=["'`])device-unseen(?=["'`])/g,
     why: 'events of the log',
   },
+  { text: /`(?:seat-unguarded|kernel-device-anew|peer-way)`/g, why: 'events of version 0.1.0, in the upgrade steps' },
   { text: /\/run\/flannelette\/seats\b/g, why: 'directory that daemons of every version share' },
 ]
 

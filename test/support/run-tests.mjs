@@ -38,7 +38,7 @@ function parse(argv) {
       minutes: { type: 'string' },
     },
   })
-  const usual = values.all ? [...UNIT, 'measured', 'netns', 'uml', 'k8s', 'long'] : [...UNIT, 'netns']
+  const usual = values.all ? [...UNIT, 'measured', 'netns', 'uml', 'k8s', 'compat', 'long'] : [...UNIT, 'netns']
   return {
     filters: positionals,
     root: values.root,

@@ -3,7 +3,8 @@
 # `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
 # Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
 # all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
-# `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge.
+# `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge, `npm run test:compat` mode compat: as
+# test, with builds of the released commits.
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
@@ -15,7 +16,7 @@ TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
-LONG_COMMANDS='sockperf:sockperf nebula:nebula wireguard-go:wireguard-go wg:wireguard-tools'
+LONG_COMMANDS='git:git sockperf:sockperf nebula:nebula wireguard-go:wireguard-go wg:wireguard-tools'
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots this root and never writes to it.
@@ -182,9 +183,10 @@ case $MODE in
   test | uml) commands=$TEST_COMMANDS ;;
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
+  compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
   pictures) commands="$TEST_COMMANDS chromium:chromium pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | package | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | compat | package | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
@@ -200,6 +202,7 @@ install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | all) make_clean_root ;; esac
+case $MODE in compat | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
 case $MODE in k8s | all) install_from_conda kubernetes kube-apiserver $KUBERNETES ;; esac
 if [ "$MODE" = all ]; then

@@ -1,0 +1,48 @@
+// A program that was written against a release works with this build: both builds run the same script.
+import { describe, expect, test } from 'vitest'
+import { run } from '../../src/host/command.ts'
+import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
+import { offeredBy } from '../support/compat/offered.ts'
+import { FIRST_RELEASE, RELEASES, recorded, recordOnce, requireBuild, runBuild } from '../support/compat/releases.ts'
+import { brokenPromises } from '../support/compat/upgrade-steps.ts'
+import { ROOT } from '../support/rules/source-tree.ts'
+
+describe.each(RELEASES)('version $version', (release) => {
+  test('offers what is recorded of it for the quick test', async (context) => {
+    const facts = `${(await offeredBy(requireBuild(release, context))).join('\n')}\n`
+    recordOnce(release, 'offered.txt', facts)
+    expect(recorded(release, 'offered.txt')).toBe(facts)
+  })
+
+  test('has a script whose exit codes, JSON fields, routes and metrics are the same with this build', async (context) => {
+    const root = requireBuild(release, context)
+    const [promised, offered] = await Promise.all([runScript(release, root, 'then'), runScript(release, ROOT, 'now')])
+    expect(promised).toEqual(
+      expect.arrayContaining([
+        'status -o json: .status.peers[].publicIp is a string',
+        'status --state-dir TMP: exit code 4',
+        'GET /metrics: flannelette_packets_total has the label direction',
+        'GET socket /status: 200 application/json',
+      ]),
+    )
+    expect(brokenPromises(release, promised, offered)).toEqual([])
+  })
+})
+
+test('the benchmark takes the flags of version 0.1.0, and prints its fields', async (context) => {
+  const root = requireBuild(FIRST_RELEASE, context)
+  const words = '--match ours,two-workers --load small-packets --underlay veth --rounds 1 --seconds 1 -o json'.split(
+    ' ',
+  )
+  const promised = await run([process.execPath, `${root}/dist/bench/netns/main.js`, ...words], { timeoutMs: 120_000 })
+  const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
+  expect(exitCode, stderr).toBe(0)
+  expect(stderr).not.toContain('wrote')
+  expect(brokenPromises(FIRST_RELEASE, jsonFacts(promised), jsonFacts(stdout))).toEqual([])
+  const { seconds, comparisons, entries } = JSON.parse(stdout)
+  const median = entries[1].measures['udp-64'].kiloPacketsPerSecond.median * 1000
+  expect([seconds, entries[1].about]).toEqual([1, 'flannelette --workers=2'])
+  expect(comparisons).toMatchObject([
+    { baseline: 'ours', challenger: 'two-workers', load: 'small-packets', unit: 'packets/s', challenge: { median } },
+  ])
+})

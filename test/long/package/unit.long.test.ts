@@ -1,0 +1,65 @@
+// The unit and the drop-in under a real systemd that has just booted. In place of the daemon a script notes its arguments,
+// and changes a rule with the real iptables-legacy.
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, existsSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+import { expect, type TestContext, test } from 'vitest'
+import { ownNamespace } from '../../support/host/own-namespace.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { CLEAN_ROOT, CleanMachine } from '../../support/package/clean-machine.ts'
+import { textOf } from '../../support/rules/source-tree.ts'
+
+const IPTABLES = '/usr/sbin/xtables-legacy-multi'
+const RESULT = '/var/lib/flannelette/result'
+const STAND_IN = `#!/bin/sh
+/mnt/ld-linux* --library-path /mnt /mnt/${basename(IPTABLES)} iptables -w -P FORWARD ACCEPT
+echo "$* iptables=$?" >${RESULT}
+exec sleep 600
+`
+/** A hardened unit of flanneld. */
+const FLANNELD_UNIT = '[Service]\nProtectSystem=strict\nEnvironment=FLANNEL_OPTIONS=--ip-masq\nExecStart=/bin/false\n'
+
+async function bootedMachine(context: TestContext): Promise<CleanMachine> {
+  if (!existsSync(CLEAN_ROOT)) context.skip(`${CLEAN_ROOT} is missing; npm run test:package installs it`)
+  const shared = temporaryDirectory()
+  const libraries = execFileSync('ldd', [IPTABLES], { encoding: 'utf8' }).match(/\/\S+/g)!
+  for (const path of [IPTABLES, ...libraries]) copyFileSync(path, join(shared, basename(path)))
+  writeFileSync(join(shared, 'flannelette'), STAND_IN)
+  writeFileSync(join(shared, 'flanneld.service'), FLANNELD_UNIT)
+  for (const path of ['flannelette.service', 'flanneld.service.d/flannelette.conf']) {
+    writeFileSync(join(shared, basename(path)), textOf(`docs/deploy/${path}`))
+  }
+  const machine = await CleanMachine.boot(ownNamespace(), shared)
+  await machine.run(`
+    install flannelette /usr/local/bin
+    cp *.service /etc/systemd/system
+    install -D -m 644 -t /etc/systemd/system/flanneld.service.d flannelette.conf
+    systemctl daemon-reload
+    test ! -e /run/xtables.lock`)
+  return machine
+}
+
+/** Starts a unit, and returns what the script has noted. */
+function resultOf(machine: CleanMachine, unit: string): Promise<string> {
+  return machine.run(`
+    rm -f ${RESULT}
+    systemctl start --no-block ${unit}
+    timeout 60 sh -c 'until test -s ${RESULT}; do sleep 0.1; done'
+    systemctl stop ${unit}
+    cat ${RESULT}`)
+}
+
+test('the unit passes the flags in both spellings, and lets iptables-legacy take its lock', async (context) => {
+  const machine = await bootedMachine(context)
+  expect(await resultOf(machine, 'flannelette')).toBe('run iptables=0')
+  // Any user who can open the lock can block every change of rules.
+  expect(await machine.run('stat -c %a /run/xtables.lock')).toBe('600')
+  for (const variable of ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']) {
+    await machine.run(`echo '${variable}=--iface=eth1 --ip-masq' >/etc/default/flannelette`)
+    expect(await resultOf(machine, 'flannelette')).toBe('run --iface=eth1 --ip-masq iptables=0')
+  }
+})
+
+test('the drop-in lets iptables-legacy take its lock in a unit with a read-only /run', async (context) => {
+  expect(await resultOf(await bootedMachine(context), 'flanneld')).toBe('run --ip-masq iptables=0')
+})

@@ -1,0 +1,48 @@
+// The quick form of test/compat: this build against what is recorded of each release in test/golden/releases.
+import { readdirSync } from 'node:fs'
+import { describe, expect, test } from 'vitest'
+import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
+import { STATE_VERSION } from '../src/state/state-directory.ts'
+import { offeredByThisTree } from './support/compat/offered.ts'
+import { FIRST_RELEASE, LAST_RELEASE, RELEASES, recorded } from './support/compat/releases.ts'
+import { expectOpens, STORED_FORMATS, sampleName } from './support/compat/stored.ts'
+import { brokenPromises } from './support/compat/upgrade-steps.ts'
+import { ROOT, textOf } from './support/rules/source-tree.ts'
+
+/** The formats of version 0.1.0 are the first of the list. */
+const FIRST_FORMATS = STORED_FORMATS.slice(0, STORED_FORMATS.indexOf('CNI data'))
+
+test('this build has the commands, flags, variables, exports, fields, metrics and alerts of every release', async () => {
+  const offered = await offeredByThisTree()
+  for (const release of RELEASES) {
+    const promised = recorded(release, 'offered.txt').trimEnd().split('\n')
+    expect(brokenPromises(release, promised, offered), release.version).toEqual([])
+  }
+})
+
+test('only an upgrade step excuses a missing fact, and only one of the first release', () => {
+  const facts = ['alert FlanneletteStoreAway', 'alert FlannelettePlanted', 'flag flannelette ping -n VALUE']
+  expect(brokenPromises(FIRST_RELEASE, facts, [])).toEqual(facts.slice(1))
+  expect(brokenPromises(LAST_RELEASE, facts, [])).toEqual(facts)
+})
+
+describe.each(RELEASES)('this build opens what version $version has stored', (release) => {
+  test.each(release === FIRST_RELEASE ? FIRST_FORMATS : STORED_FORMATS)('%s', (format) =>
+    expectOpens(format, JSON.parse(recorded(release, sampleName(format)))),
+  )
+})
+
+test('each release has a folder of recordings, by which it is built', () => {
+  expect(readdirSync(`${ROOT}/test/golden/releases`).sort()).toEqual(RELEASES.map(({ commit }) => commit).sort())
+})
+
+test('the manual lists each stored format with its version', () => {
+  const rows = [...textOf('docs/formats.md').matchAll(/^\| ([^|]+) \|[^|]+\| ([^|]+) \|/gm)]
+  const versions = Object.fromEntries(rows.map(([, format, version]) => [format, version]))
+  expect(Object.keys(versions)).toEqual(expect.arrayContaining(STORED_FORMATS))
+  expect(versions).toMatchObject({
+    'state directory': `${STATE_VERSION}`,
+    'extension journal': `${STATE_VERSION}`,
+    'lab state': `${LAB_STATE_VERSION}`,
+  })
+})

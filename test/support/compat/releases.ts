@@ -1,0 +1,58 @@
+// The released commits, their builds, and what test/golden/releases holds of them.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { TestContext } from 'vitest'
+import { attempt, type CommandOptions } from '../../../src/host/command.ts'
+import { ROOT } from '../rules/source-tree.ts'
+
+export interface Release {
+  readonly version: string
+  readonly commit: string
+}
+
+export const FIRST_RELEASE: Release = { version: '0.1.0', commit: 'eccc24e' }
+export const LAST_RELEASE: Release = { version: '0.2.0', commit: 'fb2bf816' }
+/** Oldest first. */
+export const RELEASES: readonly Release[] = [FIRST_RELEASE, LAST_RELEASE]
+
+/** build-releases.sh fills this folder. */
+const BUILDS = '/var/cache/flannelette-test/releases'
+
+/** Returns the root of a release's build, with `dist` in it; `null` if it is not built. */
+export function releaseBuild({ commit }: Release = LAST_RELEASE): string | null {
+  const root = join(BUILDS, commit)
+  return existsSync(programOf(root)) ? root : null
+}
+
+/** As `releaseBuild`; skips the test without a build. */
+export function requireBuild(release: Release, context: TestContext): string {
+  const reason = `${release.commit} is not built; npm run test:compat builds it in a clone with the whole history`
+  return releaseBuild(release) ?? context.skip(reason)
+}
+
+export function programOf(root: string): string {
+  return join(root, 'dist/src/main.js')
+}
+
+/** Runs the command line of a build to its end. */
+export function runBuild(root: string, words: readonly string[], options: CommandOptions = {}) {
+  return attempt([process.execPath, programOf(root), ...words], { timeoutMs: 120_000, ...options })
+}
+
+/** As `runBuild`, and returns the output. @throws Error unless the exit code is 0 */
+export async function outputOfBuild(root: string, ...words: string[]): Promise<string> {
+  const { exitCode, stdout, stderr } = await runBuild(root, words)
+  if (exitCode !== 0) throw new Error(`${words.join(' ')}: exit code ${exitCode}\n${stdout}${stderr}`)
+  return stdout
+}
+
+/** Returns a recording of test/golden/releases. */
+export function recorded({ commit }: Release, name: string): string {
+  return readFileSync(join(ROOT, 'test/golden/releases', commit, name), 'utf8')
+}
+
+/** Writes a recording that does not exist yet, as those of a new release. A release never changes, so neither do they. */
+export function recordOnce({ commit }: Release, name: string, text: string): void {
+  const path = join(ROOT, 'test/golden/releases', commit, name)
+  if (!existsSync(path)) writeFileSync(path, text)
+}

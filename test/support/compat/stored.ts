@@ -1,0 +1,138 @@
+// What a release has stored, and the checks that this build opens it whole. test/compat/stored.test.ts applies them to
+// files that a release has just written, test/releases.test.ts to a recording of those.
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { expect } from 'vitest'
+import { formatMac } from '../../../dataplane/index.ts'
+import { ExtensionJournal, JOURNAL_FILE } from '../../../src/backend/extension/journal.ts'
+import { readStatusFile } from '../../../src/instances/status-source.ts'
+import { describeFault } from '../../../src/lab/faults/table.ts'
+import { readLabStateFile } from '../../../src/lab/lab-state.ts'
+import { parseSubnetKey } from '../../../src/lease/flannel-json.ts'
+import { formatLeaseFile, parseLeaseFile } from '../../../src/lease/lease-file.ts'
+import { parseScenario } from '../../../src/simulation/parse-scenario.ts'
+import { Simulation } from '../../../src/simulation/simulation.ts'
+import { StateDirectory, toWritten } from '../../../src/state/state-directory.ts'
+import { RecordingLog } from '../host/recording-log.ts'
+import { temporaryDirectory } from '../host/temporary-directory.ts'
+import { SUBNET_ENV, stubDelegate } from '../kubernetes/cni-runtime.ts'
+import { ROOT } from '../rules/source-tree.ts'
+import { outputOfBuild } from './releases.ts'
+
+/** Contents by relative path. */
+export type Files = Readonly<Record<string, string>>
+
+/** Each check gets the files of its format, and a directory that holds them. */
+const CHECKS = {
+  'state directory': (files, directory) => {
+    const log = new RecordingLog()
+    const state = new StateDirectory(directory, log)
+    const { lease, config } = state.readLease()!
+    expect(JSON.parse(files['lease.json']!)).toMatchObject({ Config: config, Lease: toWritten(lease) })
+    expect(state.readLeases().map(toWritten)).toEqual(JSON.parse(files['leases.json']!).Leases)
+    expect(`${formatMac(state.readMac('ipv4')!)}\n`).toBe(files.mac)
+    expect(readStatusFile(directory)).toMatchObject(JSON.parse(files['status.json']!))
+    expect(log.lines).toEqual([])
+  },
+  'file store': async (files, directory) => {
+    const leases = Object.entries(files).filter(([path]) => path.startsWith('subnets/'))
+    expect(leases).toHaveLength(2)
+    for (const [path, text] of leases) {
+      const { lease, boot } = parseLeaseFile(parseSubnetKey(basename(path))!, text)
+      expect(formatLeaseFile(lease, boot)).toBe(text)
+    }
+    expect(await outputOfBuild(ROOT, 'config', 'check', join(directory, 'config'))).toContain('10.244.0.0/16')
+  },
+  'extension journal': (files, directory) => {
+    const log = new RecordingLog()
+    const peers = new ExtensionJournal(directory, log).read()
+    const stored = jsonLines(files[JOURNAL_FILE]!).flatMap(({ Told }) => Told ?? [])
+    expect([[...peers.values()].map(toWritten), peers.size, log.lines]).toEqual([stored, 1, []])
+  },
+  'lab state': (files, directory) => {
+    const state = readLabStateFile(join(directory, 'state.json'))
+    expect(state).toEqual(JSON.parse(files['state.json']!))
+    expect(state!.faults.map(describeFault)).toEqual(['1 % loss'])
+  },
+  'CNI data': (files, directory) => {
+    const calls = callPluginOf(ROOT, 'DEL', directory)
+    expect(calls).toMatchObject([{ command: 'DEL', config: JSON.parse(files.pod1!) }])
+    expect(existsSync(join(directory, 'pod1'))).toBe(false)
+  },
+  'trace file': async (files, directory) => {
+    const packets = (text: string) => jsonLines(text).filter(({ type }) => type === 'packet')
+    const read = await outputOfBuild(ROOT, 'trace', '--read', join(directory, 'trace.jsonl'), '-o', 'json')
+    expect(packets(read)).toMatchObject(packets(files['trace.jsonl']!))
+    expect(packets(read).length).toBeGreaterThan(0)
+  },
+  'bench result': async (files, directory) => {
+    const path = join(directory, 'result.json')
+    const compared = JSON.parse(await outputOfBuild(ROOT, 'bench', 'compare', path, path, '-o', 'json'))
+    expect(compared).toMatchObject(JSON.parse(files['compared.json']!))
+  },
+  'playground link': (files) => {
+    const { scenario, position } = linkContent(files.hash!)
+    expect(parseScenario(scenario)).toEqual(scenario)
+    const simulation = new Simulation(scenario)
+    simulation.load(scenario, position)
+    expect([simulation.scenario, simulation.position]).toEqual([scenario, scenario.actions.length])
+  },
+} satisfies Record<string, (files: Files, directory: string) => void | Promise<void>>
+
+export type StoredFormat = keyof typeof CHECKS
+
+/** Fails unless this build opens the files whole. Call inside a test. */
+export async function expectOpens(format: StoredFormat, files: Files): Promise<void> {
+  const directory = temporaryDirectory()
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, path)), { recursive: true })
+    writeFileSync(join(directory, path), text)
+  }
+  await CHECKS[format](files, directory)
+}
+
+/** The name of a format's recording. */
+export function sampleName(format: string): string {
+  return `${format.toLowerCase().replaceAll(' ', '-')}.sample`
+}
+
+export const STORED_FORMATS = Object.keys(CHECKS) as StoredFormat[]
+
+export function filesIn(directory: string, paths: readonly string[]): Files {
+  return Object.fromEntries(paths.map((path) => [path, readFileSync(join(directory, path), 'utf8')]))
+}
+
+export function linkContent(hash: string) {
+  const text = new URLSearchParams(hash.slice(1)).get('scenario')!
+  return JSON.parse(Buffer.from(text, 'base64url').toString())
+}
+
+/** Calls the CNI plugin of a build for the container `pod1`, and returns the calls of its delegate. */
+export function callPluginOf(root: string, command: 'ADD' | 'DEL', dataDir: string) {
+  const directory = temporaryDirectory()
+  const calls = stubDelegate(directory, 'stub', command === 'ADD' ? `echo '{"cniVersion":"1.0.0"}'` : '')
+  const subnetFile = join(directory, 'subnet.env')
+  // DEL must work from the stored data alone.
+  if (command === 'ADD') writeFileSync(subnetFile, SUBNET_ENV)
+  const config = {
+    cniVersion: '1.0.0',
+    name: 'cbr0',
+    type: 'flannelette',
+    dataDir,
+    subnetFile,
+    delegate: { type: 'stub' },
+  }
+  const call = { CNI_COMMAND: command, CNI_CONTAINERID: 'pod1', CNI_NETNS: '/run/netns/pod1', CNI_IFNAME: 'eth0' }
+  const { status, stdout } = spawnSync(process.execPath, [join(root, 'dist/src/flannelette-cni.cjs')], {
+    env: { ...process.env, ...call, CNI_PATH: directory },
+    input: JSON.stringify(config),
+    encoding: 'utf8',
+  })
+  expect(status, stdout).toBe(0)
+  return calls()
+}
+
+function jsonLines(text: string): Record<string, unknown>[] {
+  return text.split('\n').flatMap((line) => (line === '' ? [] : JSON.parse(line)))
+}

@@ -1,0 +1,20 @@
+// Where the releases contradict each other, the later one stands. Each such fact of version 0.1.0 is listed here with the
+// words by which the upgrade steps of the changelog name it.
+import { textOf } from '../rules/source-tree.ts'
+import { FIRST_RELEASE, type Release } from './releases.ts'
+
+/** `$1` in the words is the first group of the pattern. */
+const SUPERSEDED: readonly (readonly [fact: RegExp, words: string])[] = [
+  [/^(?:alert|log-event) (\S+)$/, '`$1`'],
+  [/^(lab (?:ping|heal)) .*-o json: (?:\[\]| is a list).*/, '`$1 -o json`'],
+]
+
+/** Returns the facts of a release that are missing in `offered`, and that no upgrade step explains. */
+export function brokenPromises(release: Release, promised: readonly string[], offered: readonly string[]): string[] {
+  const steps = /^## Upgrade steps$([\s\S]*?)^## /m.exec(textOf('CHANGELOG.md'))?.[1] ?? ''
+  const isExplained = (fact: string) =>
+    release === FIRST_RELEASE &&
+    SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))
+  const present = new Set(offered)
+  return promised.filter((fact) => !present.has(fact) && !isExplained(fact))
+}

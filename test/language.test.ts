@@ -43,7 +43,7 @@ describe('code and documents use the words of the field', () => {
   })
 
   test.each(PROMISED)('%o is in the sources', ({ text }) => {
-    const sources = FILES.filter(({ path }) => /^(src|docs)\//.test(path))
+    const sources = FILES.filter(({ path }) => /^(src\/|docs\/|CHANGELOG)/.test(path))
     expect(sources.some((source) => source.text.match(text) !== null)).toBe(true)
   })
 

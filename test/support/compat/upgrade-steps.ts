@@ -1,5 +1,6 @@
 // Where the releases contradict each other, the later one stands. Each such fact of version 0.1.0 is listed here with the
 // words by which the upgrade steps of the changelog name it.
+import { UPGRADE_STEPS } from '../docs/docs-rules.ts'
 import { textOf } from '../rules/source-tree.ts'
 import { FIRST_RELEASE, type Release } from './releases.ts'
 
@@ -11,7 +12,7 @@ const SUPERSEDED: readonly (readonly [fact: RegExp, words: string])[] = [
 
 /** Returns the facts of a release that are missing in `offered`, and that no upgrade step explains. */
 export function brokenPromises(release: Release, promised: readonly string[], offered: readonly string[]): string[] {
-  const steps = /^## Upgrade steps$([\s\S]*?)^## /m.exec(textOf('CHANGELOG.md'))?.[1] ?? ''
+  const steps = UPGRADE_STEPS.exec(textOf('CHANGELOG.md'))?.[0] ?? ''
   const isExplained = (fact: string) =>
     release === FIRST_RELEASE &&
     SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))

@@ -78,6 +78,8 @@ export function deadLinks(files: readonly SourceFile[]): string[] {
 }
 
 const NAME_IN_CODE = /`(?:--)?([a-z]+(?:-[a-z]+)+|[a-z]+[A-Z][A-Za-z]*)`/g
+/** This section of the changelog also names what earlier releases had. */
+export const UPGRADE_STEPS = /^## Upgrade steps$[\s\S]*?(?=^## )/m
 const DEFINES_NAMES = /^(src|dataplane|bench)\/|^package\.json$/
 
 /** Names in pages of docs, as `lease-lost`, `--ip-masq` or `pendingPeers`, that no source defines or uses. */
@@ -86,7 +88,7 @@ export function unknownNames(files: readonly SourceFile[]): string[] {
   return documents(files)
     .filter(({ path }) => !path.startsWith('docs/decisions/'))
     .flatMap(({ path, text }) =>
-      [...text.matchAll(NAME_IN_CODE)]
+      [...text.replace(UPGRADE_STEPS, '').matchAll(NAME_IN_CODE)]
         .map(([, name = '']) => name)
         .filter((name) => !sources.some((source) => source.includes(name)))
         .map((name) => `${path}: ${name}`),

@@ -18,13 +18,16 @@ export function sourceAdvice({ outerSource, innerSource, reason }: Rejection, pe
     const allow = `--source-allow ${innerSource}/${innerSource.includes(':') ? 128 : 32} (or their CIDR)`
     return `if ${outerSource} has this address too, or forwards packets of other hosts, run this node with ${allow}; a route to them through that peer admits them as well`
   }
+  const isIpv6 = outerSource.includes(':')
+  const flag = isIpv6 ? '--public-ipv6' : '--public-ip'
   if (owner === undefined) {
-    return `if ${outerSource} is a node, start it with this address as --public-ip; otherwise block it`
+    return `if ${outerSource} is a node, start it with ${flag} ${outerSource} and its own address as --iface; otherwise block it`
   }
+  const own = (isIpv6 ? owner.publicIpv6 : null) ?? owner.publicIp
   return [
     `${innerSource} belongs to peer ${owner.publicIp}: ${outerSource} may be its address after NAT, or its second address`,
     WITHOUT_CHECK,
     `else check there with flannelette why ${innerSource} POD_IP`,
-    'correct the NAT rule or route, or start the peer with this address as --public-ip',
+    `correct the NAT rule or route, or start the peer with ${flag} ${outerSource} --iface ${own}`,
   ].join('; ')
 }

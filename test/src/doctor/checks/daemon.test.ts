@@ -212,7 +212,7 @@ test('each cause of silence is an item of a short list, with a way to tell it ap
 })
 
 test.each([
-  ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2: .* NAT.*--public-ip$/],
+  ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2: .* NAT.*--public-ip \S+ --iface 192.0.2.2$/],
   ['10.9.0.1', /block it$/],
 ])('an unknown source that carries packets of %s: %s', (innerSource, remedy) => {
   const source = { outerSource: '192.0.2.99', innerSource, reason: 'unknown-peer', packets: 5, lastSeen: 'now' }

@@ -32,7 +32,11 @@ export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
-  { id: 'route-lookup', causes: ['underlay-interface', 'overlay-device', 'bridge-address'], judge: routeLookup },
+  {
+    id: 'route-lookup',
+    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address'],
+    judge: routeLookup,
+  },
   { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
 ]
 

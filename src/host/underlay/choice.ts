@@ -50,6 +50,8 @@ export interface UnderlayInterface {
   readonly how: string
   /** Reasons why earlier flags were not usable, a sentence each. */
   readonly passedOver: readonly string[]
+  /** True if a flag or an annotation has selected the interface. Default: false. */
+  readonly isChosenByOperator?: boolean
 }
 
 /** What the node knows beside its flags. */
@@ -112,28 +114,43 @@ class Choice {
     const passedOver: string[] = []
     for (const rule of rules) {
       const outcome = this.#bestOf(rule)
-      if (typeof outcome !== 'string') return { ...outcome.underlay, passedOver }
+      if (typeof outcome !== 'string') {
+        passedOver.push(...this.#overruledFlags(rule, outcome.underlay))
+        return { ...outcome.underlay, passedOver, isChosenByOperator: flagged.length > 0 }
+      }
       passedOver.push(flagged.length === 0 ? outcome : `${outcome} (${rule.name})`)
     }
     throw this.#unsuitable(passedOver.join('; '))
   }
 
   #rulesOfFlags(): UnderlayRule[] {
-    const { ifaces, ifaceRegexes, ifaceCanReach } = this.#options
-    const { previous } = this.#request
     const annotated = this.#annotated
     if (annotated !== undefined) {
       const name = typeof annotated === 'number' ? 'node-public-ip' : 'node-public-ipv6'
       return [byLocalAddress(annotated, `annotation ${name} ${formatAddress(annotated)}`, this.#facts)]
     }
-    const rules = [
+    const rules = this.#rulesOfInterfaceFlags()
+    const [address] = this.#published
+    if (rules.length > 0 || address === undefined) return rules
+    return [byLocalAddress(address, `${publicAddressFlag(address)} ${formatAddress(address)}`, this.#facts)]
+  }
+
+  #rulesOfInterfaceFlags(): UnderlayRule[] {
+    const { ifaces, ifaceRegexes, ifaceCanReach } = this.#options
+    const { previous } = this.#request
+    return [
       ...ifaces.map((word) => byWord(word, this.#facts, previous)),
       ...ifaceRegexes.map((pattern) => byPattern(pattern, this.#families, this.#facts, previous)),
       ...(ifaceCanReach === undefined ? [] : [byReach(ifaceCanReach, this.#facts)]),
     ]
-    const [address] = this.#published
-    if (rules.length > 0 || address === undefined) return rules
-    return [byLocalAddress(address, `${publicAddressFlag(address)} ${formatAddress(address)}`, this.#facts)]
+  }
+
+  /** One sentence if an annotation has selected an interface that the flags do not propose. */
+  #overruledFlags(applied: UnderlayRule, { name, loopback }: UnderlayInterface): string[] {
+    const rules = this.#annotated === undefined ? [] : this.#rulesOfInterfaceFlags()
+    const proposed = rules.flatMap(({ proposals }) => proposals.map(({ link }) => link.ifname))
+    if (rules.length === 0 || proposed.includes(name) || proposed.includes(loopback ?? name)) return []
+    return [`${rules[0]!.name} has no effect: the ${applied.name} selects ${name}`]
   }
 
   /** The first annotated address that no flag overrules. */

@@ -27,6 +27,8 @@ export class ClusterNetwork {
   readonly kubeconfig: string
   /** Each request of a daemon is one connection. */
   connections = 0
+  /** The value of `--iface` for the daemons that start later; `null` leaves the flag out. */
+  iface: string | null = 'eth0'
   /** New connections wait for this promise. */
   admission: Promise<unknown> = Promise.resolve()
   readonly #server: ApiServer
@@ -67,7 +69,7 @@ export class ClusterNetwork {
       `--net-config-path=${this.netConfigPath}`,
       `--subnet-file=${subnetFile}`,
     ]
-    return ['--kube-subnet-mgr', '--iface=eth0', ...files]
+    return ['--kube-subnet-mgr', ...(this.iface === null ? [] : [`--iface=${this.iface}`]), ...files]
   }
 
   start(host: ClusterHost, more: readonly string[] = [], variables: readonly string[] = []): RunningDaemon {

@@ -92,22 +92,45 @@ export function addressScenarios(server: Server): void {
     await expectPing(host, KERNEL_OVERLAY)
   })
 
+  test("a default route that passes over the Node's InternalIP gets one warning, and --iface none", async () => {
+    const network = await ClusterNetwork.around(server())
+    const host = await network.host(1)
+    const addresses = [{ type: 'InternalIP', address: '198.51.100.1' }]
+    await server().call('PATCH', 'nodes/node1/status', { status: { addresses } })
+    ip('-n', host.namespace, ...'route replace default dev eth0'.split(' '))
+    const warningsWith = async (iface: string | null) => {
+      network.iface = iface
+      const daemon = network.start(host)
+      await daemon.ready(0)
+      await daemon.end('SIGTERM')
+      return daemon.messages.filter((message) => message.includes('InternalIP 198.51.100.1')).length
+    }
+    expect([await warningsWith(null), await warningsWith('eth0')]).toEqual([1, 0])
+  })
+
   test('a flag precedes node-public-ip, which selects the address; public-ip-overwrite is only published', async () => {
     const network = await ClusterNetwork.around(server())
     const host = await network.host(1)
     for (const last of [11, 12]) ip('-n', host.namespace, 'address', 'add', `192.0.2.${last}/24`, 'dev', 'eth0')
+    let warnings = ''
     const addresses = async (...flags: string[]) => {
       const daemon = network.start(host, flags)
       await daemon.ready(0)
       const bound = daemon.status!.node!.underlayAddress
       await daemon.end('SIGTERM')
+      warnings = daemon.output
       return [bound, (await server().annotationsOf('node1'))['flannel.alpha.coreos.com/public-ip']]
     }
     await server().annotate('node1', prefixed({ 'public-ip-overwrite': '203.0.113.5' }))
     expect([await addresses(), await addresses()]).toEqual(Array(2).fill(['192.0.2.1', '203.0.113.5']))
     await server().annotate('node1', prefixed({ 'public-ip-overwrite': null, 'node-public-ip': '192.0.2.11' }))
+    network.iface = 'lo'
     expect(await addresses()).toEqual(['192.0.2.11', '192.0.2.11'])
+    expect(warnings).toContain('--iface lo has no effect: the annotation node-public-ip 192.0.2.11 selects eth0')
+    expect(warnings).toContain('replaced annotations of the Node node1 (public-ip=203.0.113.5')
+    network.iface = 'eth0'
     expect(await addresses('--public-ip=192.0.2.12')).toEqual(['192.0.2.12', '192.0.2.12'])
+    expect(warnings).toContain('the annotation node-public-ip 192.0.2.11 has no effect')
     await server().annotate('node1', prefixed({ 'node-public-ip': '198.51.100.1' }))
     const refused = network.start(host)
     expect([await refused.exited(), refused.messages.at(-1)]).toEqual([

@@ -7,6 +7,7 @@ const COMMAND_STARTS = [
   'ip (?:link|address|route|rule|netns) ',
   "nft '?(?:add|insert|delete|list|monitor) ",
   '(?:etcdctl|systemctl|modprobe|apt-get) ',
+  'uci (?:set|add_list|commit) |ufw (?:route|prepend|allow) ',
   'flannelette (?:run|status|ping|trace|doctor|why|history|explain|cleanup|config|lab)\\b',
 ]
 const QUOTED = `'[^']*'|"[^"]*"`

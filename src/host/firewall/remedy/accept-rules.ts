@@ -60,7 +60,7 @@ function iptablesCommands(passage: Passage, { name, hook, rules, index }: Positi
 function nftCommand(passage: Passage, { name, hook, rules, index }: Position): string {
   const { family, inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
   const isBridge = hook.startsWith('bridge-')
-  const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} "${value}"`])
+  const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} ${nftString(value)}`])
   const addresses = (field: string, all: readonly string[]) =>
     all.length === 0
       ? []
@@ -77,5 +77,11 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: Position): s
     ...(isReply ? ['ct state established,related'] : []),
     'accept',
   ]
-  return `nft ${shellWord(words.join(' '))}`
+  const command = words.join(' ')
+  return `nft ${command.split(' ').every((word) => shellWord(word) === word) ? command : shellWord(command)}`
+}
+
+/** Leaves out the quotes where the name cannot be a keyword: a log in JSON would escape them, and spoil the command. */
+function nftString(name: string): string {
+  return /^(flannel|cni|docker|podman|br-|(eth|en[ops]|bond|wlan|wan|lan)\d)[\w.-]*$/.test(name) ? name : `"${name}"`
 }

@@ -38,7 +38,8 @@ test('the table of firewalld gets a rich rule for the peer, and a zone that forw
     [`firewall-cmd ${rule}`, `firewall-cmd --permanent ${rule}`],
     [
       'firewall-cmd --permanent --new-zone=flannel',
-      'firewall-cmd --permanent --zone=flannel --add-forward --add-interface=cni0 --add-interface=flannel.1',
+      'firewall-cmd --permanent --zone=flannel --add-forward',
+      'firewall-cmd --permanent --zone=flannel --add-interface=cni0 --add-interface=flannel.1',
       'firewall-cmd --reload',
     ],
   ])

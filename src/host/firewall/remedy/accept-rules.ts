@@ -14,11 +14,9 @@ const CALLED_CHAIN = 'POD-TRAFFIC'
 
 /** Returns `null` if no rule at this position can tell the passages from other packets. */
 export function acceptCommands(passages: readonly Passage[], position: Position): string[] | null {
-  const { name, hook, type } = position
+  const { name, hook } = position
   const visible = passages.map((passage) => ({
     ...passage,
-    // A nat chain admits nothing, and kernels before 5.5 do not show the input device after routing.
-    inputDevice: type === 'nat' && hook === 'postrouting' ? undefined : passage.inputDevice,
     outputDevice: BEFORE_ROUTING.includes(hook) ? undefined : passage.outputDevice,
   }))
   if (!visible.every((passage) => isDistinct(passage, hook) && hasLiteralDevices(passage))) return null

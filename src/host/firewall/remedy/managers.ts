@@ -88,7 +88,8 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
   const devices = new Set(passages.flatMap(({ inputDevice, outputDevice }) => [inputDevice, outputDevice]))
   return [
     permanent('--new-zone=flannel'),
-    permanent('--zone=flannel', '--add-forward', ...[...devices].map((device) => `--add-interface=${device}`)),
+    permanent('--zone=flannel', '--add-forward'),
+    permanent('--zone=flannel', ...[...devices].map((device) => `--add-interface=${device}`)),
     'firewall-cmd --reload',
   ]
 }

@@ -46,5 +46,7 @@ function exemption(flows: readonly Flow[], { rule, place }: Action, { chains }: 
   const advice = `exempt the destination ${flows[0]!.network ?? 'of pods'} from masquerading`
   if (isManager(owner)) return `${advice} in the settings of ${owner!.name}`
   const chain = chains.find(({ name }) => name === place?.chain)
-  return (chain && acceptCommands(passagesOf(flows), { ...chain, index: place!.index }))?.join('; ') ?? advice
+  // The packets pass already, and kernels before 5.5 do not show their input device after routing.
+  const passages = passagesOf(flows).map((passage) => ({ ...passage, inputDevice: undefined }))
+  return (chain && acceptCommands(passages, { ...chain, index: place!.index }))?.join('; ') ?? advice
 }

@@ -178,13 +178,17 @@ export function flowsBetween(packet: DescribedPacket, network: string): Flow[] {
   }))
 }
 
+/** Returns a first packet and a reply of each protocol, all in the direction of the packet. */
 function variantsOf(packet: DescribedPacket): DescribedPacket[] {
-  return [
+  const firsts: DescribedPacket[] = [
     packet,
     { ...packet, protocol: 'udp' },
     { ...packet, protocol: 'icmp', sourcePort: undefined, destinationPort: undefined },
-    { ...packet, state: 'established', sourcePort: packet.destinationPort, destinationPort: packet.sourcePort },
   ]
+  const replies = firsts.map((first): DescribedPacket => {
+    return { ...first, state: 'established', sourcePort: first.destinationPort, destinationPort: first.sourcePort }
+  })
+  return [...firsts, ...replies]
 }
 
 /** Returns the packet that the receiver would send in the opposite direction, to the same port. */

@@ -68,6 +68,7 @@ testCheck('forward-policy', [
   ['one direction only', forwarding('-i cni0'), 'error', /^TCP from 10.244.2.2 to 10.244.1.2 /],
   ['one pod', iptables('-A FORWARD -d 10.244.1.2/32 -j DROP'), 'note', 'only single pods'],
   ['TCP only', forwarding('-p tcp'), 'error', /^UDP /],
+  ['no replies to UDP', iptables('-A FORWARD -p udp -m conntrack ! --ctstate NEW -j DROP'), 'error', /^UDP reply /],
   ['no replies', forwarding('-m conntrack --ctstate NEW'), 'error', /^TCP reply /],
   ['before the first start', neverRun(iptables(':FORWARD DROP')), 'warning', 'policy drop'],
 ])

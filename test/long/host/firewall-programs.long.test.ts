@@ -102,9 +102,9 @@ test('a firewall program that crashes or cannot list is named with its remedy, a
     ['iptables-legacy-save', 'exit 0', 'lists no table.*; use a current iptables'],
   ] as const) {
     const { exitCode, findings } = await doctorOn(host, withScripts({ [program]: script }))
-    const unseen = { severity: 'unseen', message: expect.stringMatching(cause) }
+    const unreadable = { severity: 'unseen', message: expect.stringMatching(cause) }
     const ofFirewall = findings.filter(({ check }) => /^(firewall-port|forward-policy|pods-masqueraded)$/.test(check))
-    expect(ofFirewall).toMatchObject([unseen, unseen, unseen])
+    expect(ofFirewall).toMatchObject([unreadable, unreadable, unreadable])
     expect(exitCode).toBe(1)
   }
 })

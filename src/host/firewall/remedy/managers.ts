@@ -138,7 +138,7 @@ function dockerCommands({ passages, rule, position, packet }: Blockage): string[
 export function settingOf(owner: Owner | undefined, blockage: Blockage): string | null {
   const { rule, packet } = blockage
   if (owner?.name === 'firewalld' && packet.direction === 'forward' && firewalldCommands(blockage) !== null) {
-    return 'in a zone of their own, pods reach only those services of this host that the zone allows'
+    return 'in a separate zone, pods reach only those services of this host that the zone allows'
   }
   if (owner?.name !== 'Docker') return null
   if (guardedContainer(rule) !== null) {

@@ -21,7 +21,7 @@ export function statusText(given: StatusReport, terminal: Terminal, nowMs: numbe
     heading(report, terminal),
     facts(report, terminal, nowMs),
     peersText(report, terminal, nowMs, wide),
-    dropsText(report, terminal, wide),
+    dropsText(report, terminal, wide) + probesText(report),
     wide ? featuresText(report, terminal) : '',
     warningsText(report, terminal, wide),
     paragraph(report.next, terminal, `${paint('bold', 'next', terminal)}: `),
@@ -161,6 +161,11 @@ function dropsText({ drops, status }: StatusReport, terminal: Terminal, wide: bo
   const rest = drops.length - rows.length
   const text = table(['DROPPED', 'DIRECTION', 'REASON', { title: 'MEANING', wrap: true }], rows, terminal)
   return `${text}${rest > 0 ? `and ${rest} more reasons: -o wide\n` : ''}`
+}
+
+function probesText({ status: { counters } }: StatusReport): string {
+  const probes = (counters['inbound.probes'] ?? 0) + (counters['outbound.probes'] ?? 0)
+  return probes === 0 ? '' : `${pluralize(probes, 'probe')} of ping, doctor or keepalives ended here\n`
 }
 
 function featuresText({ status }: StatusReport, terminal: Terminal): string {

@@ -43,9 +43,9 @@ export interface DissectedField extends FieldNote {
   readonly partial?: true
 }
 
-export type Fields = Pick<Header, 'layer' | 'fields'>
+export type HeaderFields = Pick<Header, 'layer' | 'fields'>
 
-export function isIpHeader({ layer }: Fields): boolean {
+export function isIpHeader({ layer }: HeaderFields): boolean {
   return layer === 'IPv4' || layer === 'IPv6'
 }
 
@@ -54,22 +54,22 @@ export function isTunnelHeader({ layer }: Pick<Header, 'layer'>): boolean {
 }
 
 /** Returns whether `header` begins a packet in a tunnel that has no header: IP directly in UDP or in IP. */
-export function isBareInnerIp(header: Fields, previous: Fields | undefined): boolean {
+export function isBareInnerIp(header: HeaderFields, previous: HeaderFields | undefined): boolean {
   return isIpHeader(header) && previous !== undefined && /^(UDP|IPv)/.test(previous.layer)
 }
 
 /** Returns whether a length field of the header is 0 because the packet is not segmented yet. */
-export function omitsLength({ fields }: Fields): boolean {
+export function omitsLength({ fields }: HeaderFields): boolean {
   return fields.some(({ omitted }) => omitted)
 }
 
 /** Returns the value of a field as text; empty if the header lacks it. */
-export function fieldValue({ fields }: Fields, name: string): string {
+export function fieldValue({ fields }: HeaderFields, name: string): string {
   return fields.find((field) => field.name === name)?.value ?? ''
 }
 
 /** Returns whether the header has all these fields, each without a problem. */
-export function hasValid({ fields }: Fields, ...names: string[]): boolean {
+export function hasValid({ fields }: HeaderFields, ...names: string[]): boolean {
   return names.every((name) => fields.some((field) => field.name === name && field.problem === undefined))
 }
 
@@ -81,7 +81,7 @@ export function announcedLength(ip: Header): number {
 }
 
 /** Returns whether the header marks its packet as one of several fragments. */
-export function marksFragment(header: Fields): boolean {
+export function marksFragment(header: HeaderFields): boolean {
   const more = header.layer === 'IPv4' ? fieldValue(header, 'flags') : fieldValue(header, 'moreFragments')
   return Number(more) % 2 === 1 || Number(fieldValue(header, 'fragmentOffset')) > 0
 }

@@ -1,6 +1,6 @@
 // Decides whether the payload of a UDP or IP header is a tunnel, and of which kind.
 import type { Layer } from '../../../dataplane/index.ts'
-import { type Fields, fieldValue, hasValid, isIpHeader } from './frame.ts'
+import { fieldValue, type HeaderFields, hasValid, isIpHeader } from './frame.ts'
 
 /** RFC 7348 §5. */
 export const IANA_VXLAN_PORT = 4789
@@ -12,7 +12,10 @@ const GENEVE_PORT = 6081
 const IP_TUNNELS: Readonly<Record<string, Layer>> = { 4: 'ipv4', 41: 'ipv6', 47: 'gre' }
 
 /** Returns the headers of the tunnel behind `carrier`, or `null`. `walk` reads the payload from a given header on. */
-export function tunnelBehind<Group extends Fields>(carrier: Fields, walk: (first: Layer) => Group[]): Group[] | null {
+export function tunnelBehind<Group extends HeaderFields>(
+  carrier: HeaderFields,
+  walk: (first: Layer) => Group[],
+): Group[] | null {
   if (carrier.layer === 'UDP') return udpTunnel(Number(fieldValue(carrier, 'destinationPort')), walk)
   const first = IP_TUNNELS[fieldValue(carrier, 'protocol') || fieldValue(carrier, 'nextHeader')]
   const isIntact = !isIpHeader(carrier) || hasValid(carrier, 'version')
@@ -21,7 +24,7 @@ export function tunnelBehind<Group extends Fields>(carrier: Fields, walk: (first
 }
 
 /** The port of a tunnel is configurable, so a payload on any port counts as a tunnel if its headers are valid. */
-function udpTunnel<Group extends Fields>(port: number, walk: (first: Layer) => Group[]): Group[] | null {
+function udpTunnel<Group extends HeaderFields>(port: number, walk: (first: Layer) => Group[]): Group[] | null {
   const vxlan = walk('vxlan')
   const carriesFrame = vxlan[2] !== undefined && vxlan[2].layer !== 'payload'
   if (carriesFrame && hasValid(vxlan[0]!, 'flags', 'reserved1')) return vxlan
@@ -37,16 +40,16 @@ function udpTunnel<Group extends Fields>(port: number, walk: (first: Layer) => G
   return begins(bare, 'version', 'headerWords', 'checksum', 'destination') ? bare : null
 }
 
-function begins([first]: readonly Fields[], ...validFields: string[]): boolean {
+function begins([first]: readonly HeaderFields[], ...validFields: string[]): boolean {
   return first !== undefined && hasValid(first, ...validFields)
 }
 
-function carriesIp(groups: readonly Fields[]): boolean {
+function carriesIp(groups: readonly HeaderFields[]): boolean {
   const ip = groups.find(isIpHeader)
   return ip !== undefined && hasValid(ip, 'version', 'destination', ip.layer === 'IPv4' ? 'checksum' : 'payloadLength')
 }
 
 /** Returns `null` if a snap length has left no field of the first header. */
-function decoded<Group extends Fields>(groups: Group[]): Group[] | null {
+function decoded<Group extends HeaderFields>(groups: Group[]): Group[] | null {
   return groups[0] === undefined || groups[0].layer === 'payload' ? null : groups
 }

@@ -28,9 +28,13 @@ export function annotatedHexdump(
       return `${indent}  ${paint('dim', offsetText(at), terminal)}  ${hex.padEnd(FIELD_BYTES_PER_LINE * 3)}`
     }
     const meaning = meanings ? `  ${paint('dim', fieldMeaning(header, field), terminal)}` : ''
-    const problem = field.problem === undefined ? '' : `\n${mark(false, terminal)} ${field.problem}`
-    const value = (field.value.replace(/[\da-f]{32}(?=.)/g, '$& ').padEnd(valueColumns) + meaning + problem).trim()
-    let text = paragraph(value, terminal, `${bytesAt(field.at)}${field.name.padEnd(15)} `)
+    const problem = field.problem === undefined ? [] : [`${mark(false, terminal)} ${field.problem}`]
+    const value = (field.value.replace(/[\da-f]{32}(?=.)/g, '$& ').padEnd(valueColumns) + meaning).trim()
+    let text = paragraph(
+      value === '' && problem.length > 0 ? problem : [value, ...problem],
+      terminal,
+      `${bytesAt(field.at)}${field.name.padEnd(15)} `,
+    )
     for (let at = field.at + FIELD_BYTES_PER_LINE; at < end; at += FIELD_BYTES_PER_LINE) {
       text += `${bytesAt(at).trimEnd()}\n`
     }

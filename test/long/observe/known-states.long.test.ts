@@ -50,6 +50,7 @@ test('the probes of ping and doctor are counted as probes on both nodes, and non
   await expect.poll(() => other.status?.counters['inbound.probes'], POLL).toBe(2)
   await expect.poll(() => here.status?.counters['outbound.probes'], POLL).toBeGreaterThan(0)
   expect([dropsOf(here), dropsOf(other)]).toEqual([[], []])
+  expect((await commandOn(b, 'status')).stdout).toMatch(/\d+ probes of ping, doctor or keepalives ended here/)
 }, 120_000)
 
 test('a keepalive that cannot leave is a probe, and a ping of the host is a drop', async () => {

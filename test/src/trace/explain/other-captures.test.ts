@@ -1,4 +1,4 @@
-// Captures from other hosts and overlays, with tshark as the referee for headers, addresses and packet numbers.
+// Captures from other hosts and overlays, compared with tshark in headers, addresses and packet numbers.
 import { beforeEach, expect, test } from 'vitest'
 import { fieldValue, isIpHeader } from '../../../../src/trace/dissect/frame.ts'
 import { type Explanation, explainPacket, explanationText } from '../../../../src/trace/explain/explanation.ts'
@@ -50,6 +50,7 @@ function bigTcp(version: 4 | 6, extension = ''): Uint8Array {
   return joined('4500 0000 0000 4000 4006 21fa 0af40102 0af40215', segment)
 }
 
+/** tshark does not list VXLAN-GPE among the protocols of a frame, so both kinds of VXLAN are compared by their VNIs. */
 const NAMES: Readonly<Record<string, string>> = {
   eth: 'Ethernet',
   ip: 'IPv4',
@@ -58,8 +59,6 @@ const NAMES: Readonly<Record<string, string>> = {
   tcp: 'TCP',
   icmp: 'ICMP',
   icmpv6: 'ICMPv6',
-  vxlan: 'VXLAN',
-  vxlan_gpe: 'VXLAN-GPE',
   geneve: 'Geneve',
   gre: 'GRE',
   nflog: 'NFLOG',
@@ -94,20 +93,20 @@ async function expectAsTshark(file: Uint8Array): Promise<Explanation[]> {
   const ours = await explained(file)
   const theirs = tsharkFields(
     ['-r', captureFile(file), '-d', 'udp.port==8472,vxlan'],
-    ['frame.number', 'frame.protocols', 'ip.src'],
+    ['frame.number', 'frame.protocols', 'ip.src', 'vxlan.vni'],
   )
-  const sources = ({ headers }: Explanation) =>
+  const values = ({ headers }: Explanation, layerStart: string, name: string) =>
     headers
-      .filter(({ layer }) => layer === 'IPv4')
-      .map((header) => fieldValue(header, 'source'))
+      .filter(({ layer }) => layer.startsWith(layerStart))
+      .map((header) => fieldValue(header, name))
       .join('|')
   const packets = theirs.map(
-    ([number, protocols, source]) =>
-      [Number(number), protocols!.split(':').flatMap((name) => NAMES[name] ?? []), source] as const,
+    ([number, protocols, ...fields]) =>
+      [Number(number), protocols!.split(':').flatMap((name) => NAMES[name] ?? []), ...fields] as const,
   )
-  expect(ours.map((one) => [one.number, layersOf(one), sources(one)])).toEqual(
-    packets.filter(([, layers]) => layers.length > 0),
-  )
+  expect(
+    ours.map((one) => [one.number, layersOf(one), values(one, 'IPv4', 'source'), values(one, 'VXLAN', 'vni')]),
+  ).toEqual(packets.filter(([, layers]) => layers.length > 0))
   expect(ours.flatMap(({ problems }) => problems)).toEqual([])
   return ours
 }

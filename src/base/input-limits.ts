@@ -8,7 +8,7 @@ interface InputLimit {
   /** The kind of input with its article, as messages name it. */
   readonly noun: string
   readonly most: number
-  readonly unit: 'bytes' | 'characters' | 'headers'
+  readonly unit: 'bytes' | 'characters' | 'terms' | 'headers'
   /** What to do about an input past the limit. */
   readonly remedy: string
 }
@@ -33,6 +33,8 @@ export const INPUT_LIMITS = {
   pastedText: ofBytes('input that is neither pcap nor pcapng', MIB, 'convert it with editcap or text2pcap'),
   benchResult: ofBytes('a bench result', 4 * MIB),
   filter: { noun: 'a filter', most: 4096, unit: 'characters', remedy: 'name a range with `net` instead of many hosts' },
+  // The optimiser of libpcap takes half a second for 128 ports, and minutes for as many as 4096 characters hold.
+  filterTerms: { noun: 'a filter', most: 128, unit: 'terms', remedy: 'name ranges with `net` and `portrange`' },
   packetHeaders: { noun: 'a packet', most: 64, unit: 'headers', remedy: 'read the rest of it with Wireshark' },
 } as const satisfies Record<string, InputLimit>
 

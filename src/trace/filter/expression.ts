@@ -4,7 +4,7 @@ import { type BpfProgram, isBpfProgram } from '../../../dataplane/index.ts'
 import { compileWithLibpcap } from '../../../dataplane/linux.ts'
 import { usageError } from '../../base/errors.ts'
 import { refusePastLimit } from '../../base/input-limits.ts'
-import { escapeControls } from '../../base/text.ts'
+import { escapeControls, sanitize } from '../../base/text.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from './basic-expression.ts'
 
 const EXAMPLE = "'tcp port 80 and host 10.244.2.3'"
@@ -26,8 +26,9 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 export async function compileExpression(expression: string, compile = compileWithLibpcap): Promise<BpfProgram | null> {
   if (expression.trim() === '') return null
   refusePastLimit('the filter', 'filter', expression.length)
+  refusePastLimit('the filter', 'filterTerms', expression.split(/\b(?:and|or)\b|&&|\|\|/).length)
   const refusal = (cause: string, hint: string) =>
-    usageError(escapeControls(`cannot use the filter '${expression}': ${cause}`), hint)
+    usageError(`cannot use the filter '${sanitize(expression, 200)}': ${escapeControls(cause)}`, hint)
   const result = (await compile(expression)) ?? compileBasicExpression(expression)
   if (result === null) {
     throw refusal('libpcap is not installed', `install it (it comes with tcpdump), or use only ${BASIC_SYNTAX}`)

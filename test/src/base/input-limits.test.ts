@@ -43,6 +43,7 @@ describe('with a heap of 64 MiB', () => {
   const huge = () => fileWith('{', HUGE_BYTES)
   const doubling = () => fileWith(`A=0123456789\n${'A=$A$A\n'.repeat(28)}`)
   const hosts = Array.from({ length: 3000 }, (_, n) => `host 10.0.${n >> 8}.${n & 255}`).join(' or ')
+  const ports = `port ${Array.from({ length: 600 }, (_, n) => n).join('||')}`
 
   test.each<[string, InputKind, () => string[]]>([
     ['a config of 700 MB', 'networkConfig', () => ['config', 'check', huge()]],
@@ -53,6 +54,7 @@ describe('with a heap of 64 MiB', () => {
     ['a trace line of 700 MB', 'traceLine', () => ['trace', '-r', huge()]],
     ['a bench result of 700 MB', 'benchResult', () => ['bench', 'compare', huge(), huge()]],
     ['a filter of 3,000 hosts', 'filter', () => ['explain', '/dev/null', '--inner', hosts]],
+    ['a filter of 600 ports', 'filterTerms', () => ['explain', '/dev/null', '--inner', ports]],
   ])('%s is refused in one line', async (_, kind, words) => {
     const { exitCode, stderr } = await capped('yes 2>/dev/null | "$@"', ...words())
     const { noun, remedy } = INPUT_LIMITS[kind]

@@ -32,7 +32,7 @@ export function isMatch({ match, load, seconds }: MatchFlags): boolean {
   return (match ?? load ?? seconds) !== undefined
 }
 
-/** Returns the flags of `bench run` for a match, with the defaults of version 0.1.0. `time` is in milliseconds. */
+/** Returns the flags of a match: all underlays, both loads and no files by default. `time` is in milliseconds. */
 export function matchSettings(flags: MatchFlags & BenchSelection & { time: number; save?: string | false }) {
   const { match = ['kernel', 'ours'], load = LOAD_NAMES, seconds } = flags
   return {

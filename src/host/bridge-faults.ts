@@ -83,8 +83,8 @@ function unusableFault({ ifname, flags }: LinkInfo, missing: readonly Prefix[]):
   if (!isDown && missing.length === 0) return null
   const name = shellWord(ifname)
   const commands = [
-    ...(isDown ? [`ip link set ${name} up`] : []),
-    ...missing.map((subnet) => `ip address add ${gatewayOf(subnet)} dev ${name}`),
+    ...(isDown ? [`ip link set ${shellWord(name)} up`] : []),
+    ...missing.map((subnet) => `ip address add ${gatewayOf(subnet)} dev ${shellWord(name)}`),
   ]
   const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`
   const cause = `${ifname}, the bridge of the pods, ${state}: its pods are cut off`

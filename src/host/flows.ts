@@ -315,7 +315,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
       effect: 'lost',
       rule,
       cause: `the kernel does not forward ${what}`,
-      remedy: `check forwarding and the route: sysctl ${setting}; ${ask}`,
+      remedy: `check forwarding and the route: sysctl ${shellWord(setting)}; ${ask}`,
     }
   }
   const leavesHost = kind === 'tunnel' && packet.direction === 'output' && hops.length > 0

@@ -1,5 +1,6 @@
 // The overlay device of the userspace dataplane: addresses, MTU, and one route for each family that leads the whole
 // network into the device. dataplane/io opens the TUN; this file inspects, configures and removes it.
+
 import {
   containsAddress,
   formatAddress,
@@ -10,6 +11,7 @@ import {
   parseIpv6,
 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { shellWord } from '../base/text.ts'
 import type { InNamespace } from './command.ts'
 import { type AddressInfo, batch, type LinkInfo, type RouteInfo, readLink, showFamilies } from './ip.ts'
 import {
@@ -84,7 +86,7 @@ export function judgeOverlayDevice(name: string, link: LinkInfo | null): Overlay
   if (kind === 'tun' && mode === 'tun' && link.ifalias === DEVICE_ALIAS) return { kind: 'ours', link }
   const type = kind === 'tun' ? String(mode ?? 'tun') : (kind ?? 'physical')
   const alias = kind === 'tun' && mode === 'tun' ? ` without the alias "${DEVICE_ALIAS}"` : ''
-  return { kind: 'foreign', what: `a ${type} device${alias}`, removeCommand: `ip link delete dev ${name}` }
+  return { kind: 'foreign', what: `a ${type} device${alias}`, removeCommand: `ip link delete dev ${shellWord(name)}` }
 }
 
 /**

@@ -10,7 +10,7 @@ import { openLocked } from '../base/file-lock.ts'
 import type { Log } from '../base/log.ts'
 import { ForeignFileError, isForeignFile, removeOwnFile } from '../base/own-file.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
-import { withPort } from '../base/text.ts'
+import { shellWord, withPort } from '../base/text.ts'
 import { networkNamespaceOf } from '../host/process.ts'
 import {
   CHECK_TIMEOUT_MS,
@@ -259,6 +259,6 @@ function sharedAddress(one: NetworkResources['tunnel'], other: NetworkResources[
 }
 
 function busy(code: 'device-busy' | 'port-busy' | 'network-overlap', what: string, other: Instance, remedy: string) {
-  const who = `another daemon of this host (pid ${other.pid}, --state-dir ${other.stateDirectory})`
+  const who = `another daemon of this host (pid ${other.pid}, --state-dir ${shellWord(other.stateDirectory)})`
   return new FlanneletteError(code, `${what} ${who}`, { remedy })
 }

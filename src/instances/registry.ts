@@ -2,6 +2,7 @@
 // NAMESPACE-NUMBER, the number being the smallest free one in its network namespace. The record contains the daemon's
 // resources, so that no other daemon uses them; the lock shows if the daemon still runs, even after it was killed.
 // Claims are made under one more lock, the guard; src/instances/own-instance.ts makes them.
+
 import { closeSync, existsSync, readdirSync, readlinkSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseIpPrefix } from '../../dataplane/index.ts'
@@ -9,6 +10,7 @@ import { isDirectory, removeEmptyDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { holdFileLock, openLockedWithDirectory } from '../base/file-lock.ts'
 import { isForeignFile, kindAt, readOwnFile, writeOwnFile } from '../base/own-file.ts'
+import { shellWord } from '../base/text.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { hasEnded, networkNamespaceOf } from '../host/process.ts'
 import type { InUse } from '../host/stale-entries.ts'
@@ -230,7 +232,8 @@ export async function selectDaemon(
   const running = (await listInstances(directory)).filter(({ pid }) => pid !== UNREADABLE.pid)
   const known = running.find(({ stateDirectory }) => stateDirectory === usual)
   const selected = known ?? (existsSync(usual) || running.length !== 1 ? undefined : running[0])
-  const flagsOf = (some: readonly Instance[]) => some.map(({ stateDirectory }) => `--state-dir ${stateDirectory}`)
+  const flagsOf = (some: readonly Instance[]) =>
+    some.map(({ stateDirectory }) => `--state-dir ${shellWord(stateDirectory)}`)
   if (selected === undefined && running.length > 1 && !existsSync(usual)) {
     throw new FlanneletteError('usage', `${running.length} daemons run on this host`, {
       remedy: `select one with ${flagsOf(running).join(', or ')}`,

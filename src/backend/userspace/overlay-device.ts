@@ -1,6 +1,7 @@
 // The overlay device of the userspace dataplane: opens its queues, configures address, MTU and routes, and checks them. A kernel
 // VTEP of an earlier run forwards without a daemon and holds name and port until it is deleted: it is deleted only when
 // everything else has succeeded.
+
 import { readFileSync } from 'node:fs'
 import type { OperatorSettings } from '../../../dataplane/index.ts'
 import {
@@ -14,6 +15,7 @@ import {
 } from '../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
+import { shellWord } from '../../base/text.ts'
 import { deviceColumns } from '../../host/interface.ts'
 import { batch, type LinkInfo, showJson } from '../../host/ip.ts'
 import {
@@ -124,7 +126,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
     'tun-unavailable',
     `${name} cannot be created (${failure.step}, errno ${failure.errno})`,
     {
-      remedy: `remove a left-over device with "ip link delete ${name}"`,
+      remedy: `remove a left-over device with "ip link delete ${shellWord(name)}"`,
     },
   )
 }

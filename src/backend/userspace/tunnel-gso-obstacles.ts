@@ -1,6 +1,8 @@
 // Reasons against tunnel GSO, each as a clause for the status, or `null`. The kernel drops a forwarded packet without an
 // error to the writer, so firewall and routes are judged before the TAP is used (decision 0057).
+
 import { formatAddress, type OperatorSettings, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { shellWord } from '../../base/text.ts'
 import { tunnelOf } from '../../config/mtu.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
@@ -81,8 +83,8 @@ function firewallObstacle(ruleset: HostRuleset, packet: DescribedPacket): string
   const { program, table, chain } = stop?.place?.chain ?? verdict.rule
   const accept =
     program === 'nft'
-      ? `nft 'insert rule ${table} ${chain} iifname "${TAP_PREFIX}*" accept'`
-      : `${program} -t ${table} -I ${chain} -i ${TAP_PREFIX}+ -j ACCEPT`
+      ? `nft ${shellWord(`insert rule ${table} ${chain} iifname "${TAP_PREFIX}*" accept`)}`
+      : `${program} -t ${table} -I ${shellWord(chain)} -i ${TAP_PREFIX}+ -j ACCEPT`
   const stops = verdict.kind === 'unknown' ? 'may stop' : 'stops'
   return `${describeRule(verdict.rule)} ${stops} its packets; accept them: ${accept}`
 }

@@ -139,7 +139,7 @@ function showLeases(lab: Lab, { terminal, show }: Screen): boolean {
   if (first === undefined || status === null) return false
   const file = join(labFiles(lab.name).store, 'subnets', first.subnet.replace('/', '-'))
   const [value] = readFileSync(file, 'utf8').split('\n')
-  show(paragraph(`in the store, as flannel writes it: ${first.subnet} ${value}\n`, terminal))
+  show(paragraph([`in the store, as flannel writes it: ${first.subnet} ${value}`, ''], terminal))
   const rows = status.peers.map((peer) => [peer.subnet, peer.publicIp, peer.vtepMac ?? ''])
   show(`${table(['TO', 'UNDERLAY', 'VTEP MAC'], rows, terminal)}${first.name}, table generation ${status.generation}\n`)
   return status.peers.length === lab.hosts.length - 1

@@ -1,6 +1,6 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
 import { containsPrefix, formatPrefix, samePrefix } from '../../../dataplane/index.ts'
-import { formatSpan, sanitize } from '../../base/text.ts'
+import { formatSpan, sanitize, shellWord } from '../../base/text.ts'
 import { optionOf } from '../../instances/daemon-arguments.ts'
 import { parseDotenv, parseSubnetFile } from '../../state/subnet-file.ts'
 import { messageOf } from '../../status/conditions.ts'
@@ -195,7 +195,7 @@ function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], k
     return `look at it: kubectl describe ${isPlain ? key : 'nodes'}; the daemon of a Node writes its annotations again`
   }
   const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
-  if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v '${key}'` : ' with cat -v'}; ${owner}`
+  if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v ${shellWord(key)}` : ' with cat -v'}; ${owner}`
   if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`
   return `look at it: ${client} get -w fields --prefix PREFIX/subnets/; ${owner}`
 }

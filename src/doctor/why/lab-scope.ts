@@ -1,5 +1,6 @@
 // A whole lab: pods, hosts, and the bridges between them are read from their namespaces. Only the faults of links are
 // taken from the lab's state, because their rules depend on chance and on lengths.
+import { shellWord } from '../../base/text.ts'
 import { type ChainName, describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../../host/ip.ts'
@@ -58,7 +59,7 @@ export class LabScope implements Scope {
     const input = linkWithAddress(next, nextHop)!
     const { lladdr: mac = input.address, state } = neighbourEntry(stack, link.ifname, nextHop) ?? {}
     if (mac !== input.address) {
-      const remedy = `ip neighbour delete ${nextHop} dev ${link.ifname}`
+      const remedy = `ip neighbour delete ${nextHop} dev ${shellWord(link.ifname)}`
       // The kernel corrects a dynamic entry after some lost packets.
       const report = state?.includes('PERMANENT') ? record.stop : record.mayStop
       report(`the entry for ${nextHop} has ${mac}, but ${next.name} has ${input.address}`, { remedy })

@@ -105,7 +105,7 @@ test.each([
   ],
   ['etcd', "/net/subnets/x'; reboot '", 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/;'],
   ['etcd', '/net/subnets/x\\x1b[2J', 'etcdctl --endpoints e:1 get -w fields --prefix PREFIX/subnets/;'],
-  ['file:/store', '/store/subnets/10.244.2.0-24', "cat -v '/store/subnets/10.244.2.0-24';"],
+  ['file:/store', '/store/subnets/10.244.2.0-24', 'cat -v /store/subnets/10.244.2.0-24;'],
   ['file:/store', '/store/subnets/$(reboot)', 'look at it with cat -v;'],
 ])('the command for an unreadable lease in %s at %s is safe to paste', (store, key, command) => {
   const [finding] = findingsOf('unreadable-leases', unreadableIn(store, key))

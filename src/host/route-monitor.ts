@@ -115,3 +115,8 @@ export function isRoute(line: string): boolean {
 export function isRouting(line: string): boolean {
   return /\d+:\s+(not )?from /.test(line) || (isRoute(line) && !/ table local |fe80::\/64 /.test(line))
 }
+
+/** Whether a line is about the route to an address of this host, other than the link-local one of a pod's link. */
+export function isLocalRoute(line: string): boolean {
+  return /^(?:Deleted )?local (?!fe80:)/.test(line)
+}

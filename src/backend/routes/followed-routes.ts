@@ -130,13 +130,21 @@ class RouteFollower {
     const subject = describeTableRoute(route)
     const vteps = this.#vtepsOf(route)
     if (NOT_TUNNELLED.some((special) => containsPrefix(special, prefix))) {
-      this.#raise(condition('route-not-followed', subject, { flaw: 'not-unicast', gateway: '' }))
+      this.#raise(
+        condition('route-not-followed', subject, {
+          destination: formatPrefix(prefix),
+          flaw: 'not-unicast',
+          gateway: '',
+        }),
+      )
       return undefined
     }
     if (vteps.length === 0) {
       const [gateway = null] = gateways
       const flaw = gateway === null ? 'no-gateway' : 'unknown-gateway'
-      this.#raise(condition('route-not-followed', subject, { flaw, gateway: gateway ?? '' }))
+      this.#raise(
+        condition('route-not-followed', subject, { destination: formatPrefix(prefix), flaw, gateway: gateway ?? '' }),
+      )
     }
     if (new Set(vteps).size > 1) this.#raise(condition('route-single-path', subject, {}))
     if (route.nhid !== undefined) this.#raise(condition('route-nexthop-object', subject, { id: route.nhid }))

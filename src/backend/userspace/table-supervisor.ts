@@ -5,7 +5,7 @@ import { inOneLine } from '../../base/errors.ts'
 import { Reconciler } from '../../base/reconciler.ts'
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import { pluralize } from '../../base/text.ts'
-import { isRouting } from '../../host/route-monitor.ts'
+import { isLocalRoute, isRouting } from '../../host/route-monitor.ts'
 import type { Lease } from '../../lease/lease.ts'
 import { ConditionLog } from '../../status/condition-log.ts'
 import type { Condition } from '../../status/conditions.ts'
@@ -69,7 +69,7 @@ export class TableSupervisor {
   watch(device: string, queue: SerialQueue, replaceTable: () => Promise<unknown>): void {
     const { clock, watch } = this.#tools
     // The kernel deletes IPv4 routes without a message when their device goes down or loses its address.
-    const concerns = (line: string) => isRouting(line) || line.includes(` ${device}`)
+    const concerns = (line: string) => isRouting(line) || isLocalRoute(line) || line.includes(` ${device}`)
     const check = () => this.#check(device, replaceTable)
     this.#loop = new Reconciler({ ...CHECKS, clock, queue, check, watch: (kick) => watch(kick, concerns) })
     if (this.#unreadable !== null) this.#loop.kick()

@@ -15,7 +15,7 @@ import {
 } from '../../host/routes/route-lookup.ts'
 import { type Course, forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './course.ts'
 import { firewallAdvice } from './firewall-advice.ts'
-import { missingLease } from './leases.ts'
+import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease } from './leases.ts'
 import { linkNamed, linkWithAddress, type Stack, sysctlOf } from './stack.ts'
 
 /** A packet in a stack, before it is routed. */
@@ -51,11 +51,14 @@ export async function passKernel(course: Course, position: Position): Promise<De
   // Destination NAT precedes routing, so the route of the original address decides nothing.
   if (firewallVerdict(stack.ruleset, routed).kind === 'redirected') return passFirewall(course, stack, routed)
   if (direction === 'forward') await checkForwarding(course, position)
+  if (!isLocal) checkPodRoute(course, stack, packet.destination, decision)
   const hop = checkRoute(course, stack, { ...decision, query, reverse })
   if (hop === null) return null
   const missing = missingLease(stack, packet.destination)
   const link = linkNamed(stack, hop.device)!
-  if (missing !== undefined && link.linkinfo?.info_kind !== 'tun' && !isLocal) {
+  // Another program may route a part of the pod network that has no lease.
+  const isRouted = isInPodNetwork(stack, decision.route?.split(/[ /]/)[0] ?? '')
+  if (missing !== undefined && link.linkinfo?.info_kind !== 'tun' && !isLocal && !isRouted) {
     course.at(stack.name, 'lease').mayStop(`no lease covers ${packet.destination}`, missing)
   }
   passFirewall(course, stack, routed)
@@ -67,6 +70,18 @@ export async function passKernel(course: Course, position: Position): Promise<De
   const fitted = fitMtu(course, position, link, routeMtu ?? link.mtu)
   const leaving = direction === 'forward' ? forwarded(fitted) : fitted
   return course.hasEnded ? null : { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
+}
+
+/** Ends the course if the address lies in this node's subnet, and no route leads to the pods there. */
+export function checkPodRoute(course: Course, stack: Stack, address: string, { hops }: RouteDecision): void {
+  const [hop] = hops
+  const isOverlay = linkNamed(stack, hop?.device)?.linkinfo?.info_kind === 'tun' && hop?.gateway === null
+  if (!isInOwnSubnet(stack, address) || (hop !== undefined && hop.gateway === null && !isOverlay)) return
+  const fault = bridgeFaultFor(stack, address)
+  const record = course.at(stack.name, 'route')
+  const text = `${address} lies in the subnet of this node, but no route leads to its pods`
+  if (fault !== undefined) record.stop(`${text}: ${fault.cause}`, { remedy: fault.remedy })
+  else if (isOverlay) record.stop(text, { remedy: 'start a pod: the CNI plugin creates the bridge with the first one' })
 }
 
 /** Returns the route from this stack to the source of a packet. */

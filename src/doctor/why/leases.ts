@@ -1,11 +1,12 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
-import { lastAddress } from '../../../dataplane/index.ts'
+import { containsAddress, lastAddress } from '../../../dataplane/index.ts'
+import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
 import { familyOf } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { LeaseStatus } from '../../status/lease-status.ts'
 import { historyOfAddress } from '../../trace/history.ts'
 import type { PeerView } from '../node-view.ts'
-import { subnetOf } from '../path.ts'
+import { leaseSubnets, subnetOf } from '../path.ts'
 import { addressValue, type Decision } from './course.ts'
 import type { Stack } from './stack.ts'
 
@@ -22,10 +23,22 @@ export function isInOwnSubnet({ view }: Stack, address: string): boolean {
   return lease != null && holds(lease, address)
 }
 
+export function isInPodNetwork({ view }: Stack, address: string): boolean {
+  const node = view?.status?.node
+  return [node?.network, node?.ipv6Network].some((one) => one && covers(one, address))
+}
+
+/** Returns the fault of the pods' bridge, if there is one and the address lies in this node's subnet. */
+export function bridgeFaultFor(stack: Stack, address: string): BridgeFault | undefined {
+  const subnets = stack.view?.status?.lease == null ? [] : leaseSubnets(stack.view.status.lease)
+  const subnet = subnets.find((one) => containsAddress(one, addressValue(address)))
+  return subnet && bridgeFaults([{ subnet }], stack.links)[0]
+}
+
 /** Returns `undefined` unless the address lies in the pod network and in no lease that the node uses. */
 export function missingLease(stack: Stack, address: string): Pick<Decision, 'notes' | 'remedy'> | undefined {
   const status = stack.view?.status
-  const isOfPods = [status?.node?.network, status?.node?.ipv6Network].some((one) => one && covers(one, address))
+  const isOfPods = isInPodNetwork(stack, address)
   if (!status || !isOfPods || isInOwnSubnet(stack, address) || peerHolding(stack, address)) return undefined
   const leftOut = status.leftOut.filter(({ subnet }) => covers(subnet, address))
   const notes = [

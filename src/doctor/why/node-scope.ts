@@ -1,9 +1,12 @@
 // One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
+import { formatAddress } from '../../../dataplane/index.ts'
+import { familyOf } from '../../host/packet.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { isSilent } from '../../status/peer-watch.ts'
+import { leaseSubnets } from '../path.ts'
 import { type Course, forwarded, type ImaginedPacket } from './course.ts'
-import { checkDevice, type Departure, type Position, passKernel, routeBack } from './kernel.ts'
-import { missingLease, peerHolding } from './leases.ts'
+import { checkDevice, checkPodRoute, type Departure, type Position, passKernel, routeBack } from './kernel.ts'
+import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
 import { isOverlayDevice, leaveTunnel, sentByPeer } from './tunnel.ts'
 import type { Scope } from './walk.ts'
@@ -16,7 +19,9 @@ export function nodeScope(stack: Stack): Scope {
 async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOuter = false): Promise<Position | null> {
   const { source } = packet
   if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
-  const back = await routeBack(stack, packet)
+  const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
+  const back = await routeBack(stack, { ...packet, source: behind })
+  checkPodRoute(course, stack, source, back)
   const [hop] = back.hops
   if (hop === undefined) {
     const text = `a reply to ${source} ${describeDecision(back)}`
@@ -28,12 +33,24 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
     checkDevice(course, stack, link)
     return { stack, packet, inputDevice: hop.device }
   }
-  // The source is taken to be a pod, whose node has forwarded the packet.
-  const sent = await sentByPeer(course, { stack, packet: forwarded(packet), link, nextHop: hop.gateway ?? source })
+  // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
+  const inner = behind === source ? forwarded(packet) : packet
+  const sent = await sentByPeer(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
   const outer = sent && (await arrive(course, stack, sent.outer, true))
   if (sent === null || outer === null) return null
   if ((await passKernel(course, outer)) === 'local') return leaveTunnel(course, stack, sent)
   return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
+}
+
+/**
+ * Returns the VTEP address of the peer that sends from its public address to a pod of this node: its route to the pod leads
+ * into the tunnel, although this node reaches that address without one.
+ */
+function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPacket): string | undefined {
+  const peer = stack.view?.peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(source))
+  if (peer === undefined || !isInOwnSubnet(stack, destination)) return undefined
+  const subnet = leaseSubnets(peer).find(({ address }) => familyOf(formatAddress(address)) === family)
+  return subnet && formatAddress(subnet.address)
 }
 
 function leave(course: Course, { stack, packet, link, nextHop }: Departure): null {

@@ -10,7 +10,7 @@ import { askNodeView } from '../node-view.ts'
 import { headerBytesOf, type ImaginedPacket } from './course.ts'
 import { routeDetails } from './kernel.ts'
 import { LabScope } from './lab-scope.ts'
-import { isInOwnSubnet } from './leases.ts'
+import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { linkWithAddress, readStack } from './stack.ts'
 import { answerWhy, type WhyAnswer } from './walk.ts'
@@ -84,7 +84,10 @@ export async function askNode(
     throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
   }
   const stack = await readStack('this node', undefined, view)
-  if (![packet.source, packet.destination].some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
+  const ends = [packet.source, packet.destination]
+  // This node may be the gateway between the pod of a peer and an address outside the pod network.
+  const mayForward = ends.some((one) => peerHolding(stack, one)) && ends.some((one) => !isInPodNetwork(stack, one))
+  if (!mayForward && !ends.some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
     const remedy = `run the command on the node of one of them; this node has ${status.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }

@@ -12,12 +12,22 @@ import {
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
 import { familyOf } from '../../host/packet.ts'
 import { commandsOf } from '../../status/launch.ts'
+import { sourceAdvice } from '../../status/source-advice.ts'
 import { type EngineResult, type EngineState, simulate } from '../../trace/simulate.ts'
 import { stepSentence } from '../../trace/view/step-text.ts'
-import { addressValue, Course, headerBytesOf, type ImaginedPacket, imaginedBytes, replyTo } from './course.ts'
+import {
+  addressValue,
+  Course,
+  type Decision,
+  headerBytesOf,
+  type ImaginedPacket,
+  imaginedBytes,
+  replyTo,
+} from './course.ts'
 import { DECIDED_BY, recordSteps } from './engine-steps.ts'
 import { checkDevice, type Departure, type Position } from './kernel.ts'
 import { lastChange, missingLease } from './leases.ts'
+import { checkGateway, routeAdvice } from './routes.ts'
 import { neighbourEntry, type Stack } from './stack.ts'
 
 /** An encapsulated packet. */
@@ -54,7 +64,8 @@ function engineOf({ view, engines }: Stack, link: LinkInfo): EngineState | undef
 }
 
 function withOnlyPeer(engine: EngineState, vtep: RemoteVtep): EngineState {
-  return { ...engine, entries: [0, 0n].map((zero) => ({ prefix: prefixAround(zero, 0), vtep })), pathLimits: [] }
+  const entries = [0, 0n].map((zero) => ({ prefix: prefixAround(zero, 0), vtep }))
+  return { ...engine, entries, additions: undefined, pathLimits: [] }
 }
 
 function send(engine: EngineState, packet: ImaginedPacket): EngineResult {
@@ -91,6 +102,7 @@ export async function enterTunnel(course: Course, departure: Departure): Promise
   if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
   if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner: packet })
   const sent = tunnelled(course, engine, packet, simulation)!
+  if (!isKernelVtep(link)) checkGateway(course, departure, engine, sent.outer.destination)
   const mayFragment = stack.view?.status?.outerDf !== 'set' || (packet.mayFragment && packet.family === 'IPv4')
   const boundDevice = link.linkinfo?.info_data?.link as string | undefined
   return { ...sent, outer: { ...sent.outer, mayFragment }, boundDevice }
@@ -111,18 +123,23 @@ async function kernelEntries(course: Course, departure: Departure, own: EngineSt
   return { underlayAddress: addressValue(dst), mac: parseMac(mac)!, port, vni }
 }
 
-/** Returns what the peer behind `nextHop` sends for the packet, if it agrees with this node's tables. */
-export async function sentByPeer(course: Course, arrival: Departure): Promise<Tunnelled | null> {
+/**
+ * Returns what a peer sends for the packet, if it agrees with this node's tables.
+ * @param behind an address that is routed through that peer
+ */
+export async function sentByPeer(course: Course, arrival: Departure, behind: string): Promise<Tunnelled | null> {
   const { stack, link, packet } = arrival
   const engine = engineOf(stack, link)
   if (engine === undefined) return withoutEngine(course, stack)
   const back = await enterTunnel(new Course(), {
     ...arrival,
-    packet: { ...replyTo(packet), sizeBytes: headerBytesOf(packet) },
+    packet: { ...replyTo(packet), destination: behind, sizeBytes: headerBytesOf(packet) },
   })
   if (back === null) {
     const text = `${link.ifname} has no peer for the source ${packet.source}`
-    return course.at(stack.name, 'lease').stop(text, missingLease(stack, packet.source))
+    return course
+      .at(stack.name, 'lease')
+      .stop(text, routeAdvice(stack, replyTo(packet)) ?? missingLease(stack, packet.source))
   }
   const { underlayAddress, mac, vni, mtuBytes } = engine.settings
   const settings = { ...engine.settings, underlayAddress: back.vtep.underlayAddress, mac: back.vtep.mac }
@@ -140,7 +157,7 @@ export function leaveTunnel(course: Course, stack: Stack, { inner, outer, bytes,
     const datagram = { bytes, address: addressValue(outer.source), port: vtep.port, tos: 0 }
     const simulation = simulate(engine, { direction: 'inbound', ...datagram })
     if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
-    if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner, vtep })
+    if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner, outer, vtep })
     if (isKernelVtep(link)) course.at(stack.name, 'decap').pass(`${link.ifname} accepts the VNI and the VTEP MAC`)
     checkDevice(course, stack, link)
     return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
@@ -165,6 +182,8 @@ interface Drop {
   readonly engine: EngineState
   readonly simulation: EngineResult
   readonly inner: ImaginedPacket
+  /** Absent for an outbound drop. */
+  readonly outer?: ImaginedPacket
   /** The entry that the sender has used; absent for an outbound drop. */
   readonly vtep?: RemoteVtep
 }
@@ -179,14 +198,17 @@ function recordDrop(course: Course, drop: Drop): null {
   return record.stop(`${reason}: ${about}`, { reason, notes: [...steps.map(stepSentence), ...notes], remedy })
 }
 
-function adviceFor({ stack, engine, simulation, inner, vtep }: Drop): { notes?: readonly string[]; remedy?: string } {
+function adviceFor({ stack, engine, simulation, inner, outer, vtep }: Drop): Pick<Decision, 'notes' | 'remedy'> {
   const { vni, mac } = engine.settings
   switch (simulation.dropped) {
     case 'no-route': {
       const missing = missingLease(stack, inner.destination)
       const kernel = "flannel with the kernel's VTEP has no route either: the packet would follow the default route"
-      return { ...missing, notes: [...(missing?.notes ?? []), kernel] }
+      const ofLease = missing && { ...missing, notes: [...(missing.notes ?? []), kernel] }
+      return routeAdvice(stack, inner) ?? ofLease ?? {}
     }
+    case 'link-local-or-multicast':
+      return routeAdvice(stack, inner) ?? {}
     case 'too-big':
       return { remedy: `send at most ${simulation.steps.find((step) => step.kind === 'fit')?.mtuBytes} bytes` }
     case 'vni-unknown':
@@ -200,10 +222,13 @@ function adviceFor({ stack, engine, simulation, inner, vtep }: Drop): { notes?: 
         remedy: `the lease of ${stack.name} must have its MAC; check that both nodes reach the store`,
       }
     case 'unknown-peer':
+    case 'inner-destination-foreign':
     case 'inner-source-spoofed': {
       const missing = missingLease(stack, inner.source)
       const kernel = "the kernel's VTEP checks no sources, and would accept the packet"
-      return { ...missing, notes: [...(missing?.notes ?? lastChange(stack, inner.source)), kernel] }
+      const rejection = { outerSource: outer!.source, innerSource: inner.source, reason: simulation.dropped }
+      const remedy = missing?.remedy ?? sourceAdvice(rejection, stack.view?.status?.peers ?? [])
+      return { remedy, notes: [...(missing?.notes ?? lastChange(stack, inner.source)), kernel] }
     }
     default:
       return {}

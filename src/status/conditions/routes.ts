@@ -9,13 +9,15 @@ const KERNEL = 'run this node with --dataplane kernel'
 const ONE_GATEWAY = `lead all routes to these destinations through one peer, or ${KERNEL}`
 
 interface Unfollowed {
+  readonly destination: string
   readonly flaw: 'no-gateway' | 'unknown-gateway' | 'not-unicast'
   readonly gateway: string
 }
 
 function unfollowedCause({ flaw, gateway }: Unfollowed): string {
   if (flaw === 'no-gateway') return 'it has no gateway, and a TUN has no neighbour entries'
-  if (flaw === 'unknown-gateway') return `its gateway ${gateway} is not the VTEP address of a peer`
+  if (flaw === 'unknown-gateway')
+    return `its gateway ${gateway} is not the VTEP address of a peer, so the kernel's VTEP would not follow it either`
   return 'the userspace dataplane carries no link-local, multicast or reserved destinations'
 }
 
@@ -44,7 +46,7 @@ export const ROUTE_CONDITIONS = {
   'route-not-followed': kind<Unfollowed>({
     severity: 'notice',
     about: 'route',
-    example: [ROUTE, { flaw: 'unknown-gateway', gateway: '10.244.2.0' }],
+    example: [ROUTE, { destination: '198.51.100.0/24', flaw: 'unknown-gateway', gateway: '10.244.2.0' }],
     message: (data, route) => `the route "${route}" is not followed: ${unfollowedCause(data)}`,
     remedy: unfollowedRemedy,
     log: (data, route, message) => lines('route-not-followed', route, withRemedy(message, unfollowedRemedy(data))),

@@ -183,7 +183,7 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
   if (packet.version === 4 && fold(sumWords(behind, 0, packet.optionsEnd)) !== 0xffff) return refuse('bad-checksum')
   if (!isOfB(packet.version, packet.destination)) return refuse('inner-destination-foreign')
   if (from !== NODE_A.underlay) return refuse('unknown-peer')
-  if (!isOfA(packet.version, packet.source)) return refuse('inner-source-spoofed')
+  if (!isOfA(packet.version, packet.source) && !isErrorAboutA(behind, packet)) return refuse('inner-source-spoofed')
   let whole = marked(behind.subarray(0, packet.length), packet, tos & 3)
   if (whole === null) return refuse('ecn-illegal')
   if (encapsulation === 'udp') {
@@ -193,6 +193,17 @@ function frameOutcome({ bytes, from, tos, segmentSize }: Arriving, encapsulation
   const checksum = packet.headerBytes === 0 ? 'unused' : checksumOf(whole, packet)
   const out = checksum === 'partial' ? finished(whole, packet, segmentSize, mtuOf(encapsulation)) : [whole]
   return { reason: null, packets: out.length, bytes: bytes.length, out, checksum }
+}
+
+/** Returns whether the packet is an ICMP error, not a redirect, that quotes the IP header of a packet to node A. */
+function isErrorAboutA(bytes: Uint8Array, { version, protocol, ipBytes, length }: Inspected): boolean {
+  const icmp = bytes.subarray(ipBytes, length)
+  const quoted = icmp.subarray(8)
+  if (quoted.length < (version === 4 ? 20 : 40) || quoted[0]! >> 4 !== version) return false
+  const view = viewOf(quoted)
+  if (version === 6) return protocol === 58 && icmp[0]! < 128 && isOfA(6, view.getBigUint64(24) << 64n)
+  const isFragment = (viewOf(bytes).getUint16(6) & ~ipv4.DONT_FRAGMENT) !== 0
+  return protocol === 1 && !isFragment && [3, 4, 11, 12].includes(icmp[0]!) && isOfA(4, BigInt(view.getUint32(16)))
 }
 
 function faultOfVxlan(bytes: Uint8Array): DropReason | null {

@@ -27,7 +27,13 @@ export {
 } from './engine/source-check/rejected-sources.ts'
 export { encodeForwardingTable, ForwardingTable, formatEntry } from './forwarding/forwarding-table.ts'
 export { PeerIds } from './forwarding/peer-ids.ts'
-export type { AdmittedSource, ForwardingEntry, RemoteVtep, TableAdditions, UnderlayAddress } from './forwarding/remote-vtep.ts'
+export type {
+  AdmittedSource,
+  ForwardingEntry,
+  RemoteVtep,
+  TableAdditions,
+  UnderlayAddress,
+} from './forwarding/remote-vtep.ts'
 export { gather, MemoryDevice, type WriteListener } from './io/memory/memory-device.ts'
 export { type MemorySocket, type MemorySocketOptions, MemoryUnderlay } from './io/memory/memory-socket.ts'
 export { samplePacket } from './io/memory/sample-packet.ts'

@@ -51,7 +51,7 @@ export function planTable(peers: readonly Lease[], local: TableOwner, routing: H
     // Packets to a part of the pod network that leads nowhere show an outdated lease.
     ...[...NOT_TUNNELLED, ...networks].map((prefix) => ({ prefix, isAdmitted: false })),
     ...entries.map(({ prefix }) => admitted(prefix)),
-    ...routedParts(routing, local).map(admitted),
+    ...routedInside(routing, local).map(admitted),
   ]
   return { entries, additions: { routes, unrouted, sources, destinations }, conditions }
 }
@@ -67,7 +67,7 @@ function hostSources(lease: Lease, local: OwnTunnel, networks: readonly Prefix[]
 }
 
 /** Returns the parts of the pod networks, outside this node's subnets, for which another program has added a route. */
-function routedParts({ routes }: HostRouting, { networks }: TableOwner): Prefix[] {
+function routedInside({ routes }: HostRouting, { networks }: TableOwner): Prefix[] {
   return routes.flatMap(({ dst, type = 'unicast', protocol }) => {
     const prefix = isOurRoute(protocol) || !['unicast', 'local'].includes(type) ? null : parseDestination(dst)
     const isPart = ({ network, subnet }: TableOwner['networks'][number]) =>

@@ -1,4 +1,4 @@
-// The same traffic over the kernel's VTEP, which is the referee, and over the userspace dataplane. host2 is a gateway:
+// The same traffic over the kernel's VTEP and over the userspace dataplane. host2 is a gateway:
 //
 //   pod1.1 ─ host1 ═ tunnel ═ host2 ─ router ─(MTU 1300)─ server
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -258,20 +258,23 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
   })
 })
 
-describe.each(['strict', 'off'])('behind a port forwarder that replaces the outer source, with the check %s', (mode) => {
-  const lab = labUnderTest({ name: 'same', hosts: 2, pods: 1, daemonArguments: ['--source-check', mode] })
-  beforeAll(async () => {
-    const chain = 'type nat hook input priority 90; udp dport 8472 snat to 192.168.56.200'
-    await outputOn(lab(), 'host1', 'nft', `table ip forwarder { chain one { ${chain}; }; }`)
-  })
+describe.each(['strict', 'off'])(
+  'behind a port forwarder that replaces the outer source, with the check %s',
+  (mode) => {
+    const lab = labUnderTest({ name: 'same', hosts: 2, pods: 1, daemonArguments: ['--source-check', mode] })
+    beforeAll(async () => {
+      const chain = 'type nat hook input priority 90; udp dport 8472 snat to 192.168.56.200'
+      await outputOn(lab(), 'host1', 'nft', `table ip forwarder { chain one { ${chain}; }; }`)
+    })
 
-  test('packets pass and count for their peer, or doctor names the flag and its cost', async () => {
-    if (mode === 'off') {
-      await expectPing(lab(), 'pod1.1', '10.244.2.2')
-      return eventually(() => expect(statusOf(lab(), 'host1').peers[0]?.traffic?.receivedPackets).toBeGreaterThan(0))
-    }
-    await expectPing(lab(), 'pod1.1', '10.244.2.2', / 0 received/)
-    await eventually(() => expect(statusOf(lab(), 'host1').offenders[0]?.outerSource).toBe('192.168.56.200'))
-    expect(await doctorOn(lab(), 'host1')).toMatch(/--source-check off: then every host that reaches its UDP port/)
-  })
-})
+    test('packets pass and count for their peer, or doctor names the flag and its cost', async () => {
+      if (mode === 'off') {
+        await expectPing(lab(), 'pod1.1', '10.244.2.2')
+        return eventually(() => expect(statusOf(lab(), 'host1').peers[0]?.traffic?.receivedPackets).toBeGreaterThan(0))
+      }
+      await expectPing(lab(), 'pod1.1', '10.244.2.2', / 0 received/)
+      await eventually(() => expect(statusOf(lab(), 'host1').offenders[0]?.outerSource).toBe('192.168.56.200'))
+      expect(await doctorOn(lab(), 'host1')).toMatch(/--source-check off: then every host that reaches its UDP port/)
+    })
+  },
+)

@@ -1,4 +1,4 @@
-// Random routes and policy rules on the real kernel, which is the referee: unless a condition says otherwise, the table sends a
+// Random routes and policy rules on the real kernel: unless a condition says otherwise, the table sends a
 // packet to the peer whose VTEP address the kernel has chosen as its gateway.
 import { expect, test } from 'vitest'
 import { encodeForwardingTable, ForwardingTable, parseIpv4 } from '../../../dataplane/index.ts'
@@ -44,7 +44,9 @@ test('the table chooses the peer that the kernel chooses, or a condition is rais
   const devices = ['flannel.1', 'other'].flatMap((name) => [`tuntap add ${name} mode tun`, `link set ${name} up`])
   expect(await batchEach('ip', [...devices, 'address add 10.244.1.0/32 dev flannel.1'], where)).toEqual([])
   const random = seededRandom(1)
-  const packets = DESTINATIONS.map((destination) => ({ family: 'IPv4', protocol: 'icmp', state: 'new', direction: 'output', destination }) as const)
+  const packets = DESTINATIONS.map(
+    (destination) => ({ family: 'IPv4', protocol: 'icmp', state: 'new', direction: 'output', destination }) as const,
+  )
   const queries = [0, 1].flatMap((mark) => packets.map((packet) => ({ packet, mark })))
   let compared = 0
   for (let round = 0; round < ROUNDS; round++) {

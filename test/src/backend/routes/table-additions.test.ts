@@ -4,9 +4,9 @@ import { DEFAULT_ENGINE_SETTINGS, formatAddress, parseIpAddress } from '../../..
 import { planTable } from '../../../../src/backend/routes/table-additions.ts'
 import type { TableRoute } from '../../../../src/host/routes/host-routing.ts'
 import type { PolicyRule } from '../../../../src/host/routes/policy-rules.ts'
-import { formatLeaseFile, parseLeaseFile } from '../../../../src/lease/lease-file.ts'
-import { leaseKey } from '../../../../src/lease/lease.ts'
 import { diffLeases } from '../../../../src/lease/diff.ts'
+import { leaseKey } from '../../../../src/lease/lease.ts'
+import { formatLeaseFile, parseLeaseFile } from '../../../../src/lease/lease-file.ts'
 import { messageOf, remedyOf } from '../../../../src/status/conditions.ts'
 import { simulate } from '../../../../src/trace/simulate.ts'
 import { ipPacket, udpPacket } from '../../../support/engine/packets.ts'
@@ -51,15 +51,24 @@ function nodeWith(routes: readonly TableRoute[], rules: readonly PolicyRule[] = 
     send,
     receive,
     to: (destination: string) => send(udpPacket({ source: podFor(destination), destination })),
-    from: (host: number, source: string, destination = podFor(source)) => receive(host, udpPacket({ source, destination })),
+    from: (host: number, source: string, destination = podFor(source)) =>
+      receive(host, udpPacket({ source, destination })),
   }
 }
 
 describe('the addresses of a peer', () => {
-  test.each(['192.0.2.2', '172.16.0.2', '2001:db8:9::2'])('%s is admitted from that peer only, and is not routed', (source) => {
-    const { from, to } = nodeWith([])
-    expect([from(2, source), from(3, source), from(9, source), to(source)]).toEqual(['passed', 'inner-source-spoofed', 'unknown-peer', 'no-route'])
-  })
+  test.each(['192.0.2.2', '172.16.0.2', '2001:db8:9::2'])(
+    '%s is admitted from that peer only, and is not routed',
+    (source) => {
+      const { from, to } = nodeWith([])
+      expect([from(2, source), from(3, source), from(9, source), to(source)]).toEqual([
+        'passed',
+        'inner-source-spoofed',
+        'unknown-peer',
+        'no-route',
+      ])
+    },
+  )
 
   test.each(['10.244.3.9', '127.0.0.1'])('a Node cannot claim %s', (source) => {
     expect(nodeWith([]).from(2, source)).toBe('inner-source-spoofed')
@@ -91,13 +100,19 @@ describe('a route through a peer', () => {
   ])('to %s carries packets to that peer, and admits its answers', (range, inside, outside) => {
     const { to, from, conditions } = nodeWith([via(range, 2)])
     expect([to(inside), from(2, inside), conditions]).toEqual(['192.0.2.2', 'passed', []])
-    expect([to(outside), from(2, outside), from(3, inside)]).toEqual(['no-route', 'inner-source-spoofed', 'inner-source-spoofed'])
+    expect([to(outside), from(2, outside), from(3, inside)]).toEqual([
+      'no-route',
+      'inner-source-spoofed',
+      'inner-source-spoofed',
+    ])
   })
 
   test('to all addresses takes none of the pod network, and admits none', () => {
     const { to, from } = nodeWith([via('0.0.0.0/0', 2, { table: '7' })], [rule(1, '7')])
     expect([SERVER, '10.244.3.2', '10.244.9.2'].map(to)).toEqual(['192.0.2.2', '192.0.2.3', 'no-route'])
-    expect(['10.244.1.7', '10.244.3.2', '10.244.9.2'].map((source) => from(2, source))).toEqual(Array(3).fill('inner-source-spoofed'))
+    expect(['10.244.1.7', '10.244.3.2', '10.244.9.2'].map((source) => from(2, source))).toEqual(
+      Array(3).fill('inner-source-spoofed'),
+    )
     expect(from(3, '192.0.2.3')).toBe('passed')
   })
 
@@ -124,8 +139,26 @@ describe('a route through a peer', () => {
 })
 
 describe.each([
-  { range: RANGE, pod: POD, router: '203.0.113.2', behind: SERVER, other: '10.244.3.2', protocol: 1, types: [3, 11], harmful: [5, 8] },
-  { range: '2001:db8:2::/64', pod: POD6, router: '2001:db8:1::2', behind: '2001:db8:2::7', other: 'fd00:10:244:3::2', protocol: 58, types: [1, 2, 3], harmful: [128, 137] },
+  {
+    range: RANGE,
+    pod: POD,
+    router: '203.0.113.2',
+    behind: SERVER,
+    other: '10.244.3.2',
+    protocol: 1,
+    types: [3, 11],
+    harmful: [5, 8],
+  },
+  {
+    range: '2001:db8:2::/64',
+    pod: POD6,
+    router: '2001:db8:1::2',
+    behind: '2001:db8:2::7',
+    other: 'fd00:10:244:3::2',
+    protocol: 58,
+    types: [1, 2, 3],
+    harmful: [128, 137],
+  },
 ])('an ICMP message of the router $router', ({ range, pod, router, behind, other, protocol, types, harmful }) => {
   const { receive, from } = nodeWith([via(range, 2)])
   const message = (type: number, destination: string, bytes = 48) => {
@@ -145,12 +178,33 @@ describe.each([
 })
 
 test.each<[string, string, TableRoute[], RegExp, PolicyRule[]?]>([
-  ['route-ambiguous', '192.0.2.2', [via(RANGE, 2), via(RANGE, 3, { table: '7' })], /table 7 via 10.244.3.0 .*--dataplane kernel/, [rule(1, '7', { fwmark: '0x1' })]],
-  ['route-ambiguous', '192.0.2.2', [via(RANGE, 3, { tos: '0x10' }), via(RANGE, 2)], /via 10.244.3.0 .*--dataplane kernel/],
-  ['route-not-followed', 'no-route', [{ dst: RANGE, dev: 'flannel.1' }], /has no gateway.*first address of a peer's subnet/],
+  [
+    'route-ambiguous',
+    '192.0.2.2',
+    [via(RANGE, 2), via(RANGE, 3, { table: '7' })],
+    /table 7 via 10.244.3.0 .*--dataplane kernel/,
+    [rule(1, '7', { fwmark: '0x1' })],
+  ],
+  [
+    'route-ambiguous',
+    '192.0.2.2',
+    [via(RANGE, 3, { tos: '0x10' }), via(RANGE, 2)],
+    /via 10.244.3.0 .*--dataplane kernel/,
+  ],
+  [
+    'route-not-followed',
+    'no-route',
+    [{ dst: RANGE, dev: 'flannel.1' }],
+    /has no gateway.*first address of a peer's subnet/,
+  ],
   ['route-not-followed', 'no-route', [via(RANGE, 2, { gateway: '10.244.2.2' })], /10.244.2.2 is not the VTEP address/],
   ['route-not-followed', 'no-route', [via('169.254.7.0/24', 2)], /no link-local.*--dataplane kernel/],
-  ['route-single-path', '192.0.2.3', [{ dst: RANGE, nexthops: [via(RANGE, 9), via(RANGE, 3), via(RANGE, 2)] }], /first of its gateways/],
+  [
+    'route-single-path',
+    '192.0.2.3',
+    [{ dst: RANGE, nexthops: [via(RANGE, 9), via(RANGE, 3), via(RANGE, 2)] }],
+    /first of its gateways/,
+  ],
   ['route-nexthop-object', '192.0.2.2', [via(RANGE, 2, { nhid: 5 })], /nexthop object 5.*gateway into the route/],
 ])('%s names the route and the cure; packets: %s', (code, result, routes, text, rules) => {
   const { conditions, to } = nodeWith(routes, rules)

@@ -21,8 +21,8 @@ export type UdpGsoMode = 'auto' | 'on' | 'off'
 export type OuterDf = 'clear' | 'set'
 
 /**
- * `strict`: the outer source must be the address of the lease in which the inner source lies. `peer`: it must be the
- * address of some lease. `off`: any source is accepted, as by the kernel's VXLAN.
+ * `strict`: the outer source must be the address of the peer behind which the inner source lies. `peer`: it must be
+ * the address of some lease. `off`: any source is accepted, as by the kernel's VXLAN.
  */
 export type SourceCheckMode = 'strict' | 'peer' | 'off'
 

@@ -5,7 +5,7 @@ import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } fro
 import { shellWord } from '../base/text.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
-import { type DescribedPacket, describePacket, type IpFamily } from './packet.ts'
+import { type DescribedPacket, describePacket, type IpFamily, type NeededPacket } from './packet.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
 import {
   describeDecision,
@@ -20,16 +20,7 @@ import { deviceSysctl } from './sysctl.ts'
 /** Most peers whose flows are judged: each flow passes all rules, of which a host may have tens of thousands. */
 export const MOST_JUDGED_PEERS = 256
 
-export interface Flow {
-  /** `outside`: from a pod to an address outside the pod network. */
-  readonly kind: 'tunnel' | 'pods' | 'outside'
-  /** Public address of the peer; absent where the flow stands for any peer. */
-  readonly peer?: string | undefined
-  /** The pod network, text form; absent for a tunnel, or if it is not known. */
-  readonly network?: string | undefined
-  /** The network in which the peer of a tunnel is expected, text form; only where `peer` is absent. */
-  readonly underlayNetwork?: string | undefined
-  readonly packet: DescribedPacket
+export interface Flow extends NeededPacket {
   /** Where the kernel should send the packet; absent if the kernel cannot be asked, as for a device that does not exist yet. */
   readonly expected?: Hop | undefined
   readonly boundDevice?: string | undefined

@@ -26,6 +26,19 @@ export interface DescribedPacket {
   readonly hasReversePath?: boolean | undefined
 }
 
+/** A packet that a node must pass to work. */
+export interface NeededPacket {
+  /** `outside`: from a pod to an address outside the pod network. */
+  readonly kind: 'tunnel' | 'pods' | 'outside'
+  /** Public address of the peer; absent where the flow stands for any peer. */
+  readonly peer?: string | undefined
+  /** The pod network, text form; absent for a tunnel, or if it is not known. */
+  readonly network?: string | undefined
+  /** The network in which the peer of a tunnel is expected, text form; only where `peer` is absent. */
+  readonly underlayNetwork?: string | undefined
+  readonly packet: DescribedPacket
+}
+
 /** Returns the family of an address or a prefix in text form. */
 export function familyOf(address: string): IpFamily {
   return address.includes(':') ? 'IPv6' : 'IPv4'

@@ -3,9 +3,9 @@
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { findObstacles } from '../../host/firewall/remedy/obstacles.ts'
 import { ownerOf } from '../../host/firewall/remedy/owners.ts'
-import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import type { RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, flowsBetween } from '../../host/flows.ts'
-import { type DescribedPacket, describePacket } from '../../host/packet.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 import type { Stack } from './stack.ts'
 
 /** The notes name all obstacles between the ends of the packet on this host, and the remedy removes those that are faults. */
@@ -25,9 +25,11 @@ export function firewallAdvice(
     return { notes: whose ? [whose] : [], remedy: owner?.purpose?.advice ?? remedy }
   }
   const commands = obstacles.flatMap(({ command }) => command ?? [])
-  const notes = obstacles
-    .map(({ cause, command, advice }) => (command === null && commands.length > 0 ? `${cause}; ${advice}` : cause))
-    .filter((note) => note !== `${describePacket(packet)} is dropped by ${describeRule(rule)}`)
+  // The step itself names the rule that drops the packet.
+  const isNamed = obstacles.length === 1 && commands.length === 1 && ownerOf(rule) === undefined
+  const notes = (isNamed ? [] : obstacles).map(({ cause, command, advice }) =>
+    command === null && commands.length > 0 ? `${cause}; ${advice}` : cause,
+  )
   return { notes, remedy: (commands.length > 0 ? commands : obstacles.map(({ advice }) => advice)).join('; ') }
 }
 

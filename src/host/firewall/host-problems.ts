@@ -1,7 +1,7 @@
 // Problems of a host that make the rules of a node ineffective: a missing kernel module, and chains of other programs
 // that drop packets.
 import { existsSync } from 'node:fs'
-import type { Flow } from '../flows.ts'
+import type { NeededPacket } from '../packet.ts'
 import { findObstacles } from './remedy/obstacles.ts'
 import type { Family } from './rules.ts'
 import type { HostRuleset } from './verdict/ruleset.ts'
@@ -31,7 +31,7 @@ export function bridgeNetfilterProblem(
 }
 
 /** Returns a warning for each base chain that drops flows, unless it does so on purpose. */
-export function droppingRules(flows: readonly Flow[], ruleset: HostRuleset): string[] {
+export function droppingRules(flows: readonly NeededPacket[], ruleset: HostRuleset): string[] {
   return findObstacles(flows, ruleset)
     .filter(({ kind }) => kind === 'fault')
     .map(({ cause, command, advice }) => `${cause}; ${command === null ? advice : `accept these packets: ${command}`}`)

@@ -131,7 +131,8 @@ function addContainer({ namespace }: Host, bridge: string, gateway: string, addr
 /** Returns two hosts with daemons, and the addresses in the subnet of the first. */
 async function twoNodes() {
   const [host, peer] = twoHosts()
-  const [daemon, other] = [startDaemon(host), startDaemon(peer)]
+  const daemon = startDaemon(host)
+  const other = startDaemon(peer)
   await Promise.all([daemon.ready(1), other.ready(1)])
   const addressOf = (number: number) => daemon.overlayAddress.replace(/\d+$/, String(number))
   const answers = async (address: string, from = other.overlayAddress) =>

@@ -98,7 +98,8 @@ class Twin {
     await this.#host.load(files)
     const probes = [...this.#outsideProbes(), ...(hasPolicy ? [this.#toClosedPort()] : [])]
     const packets = this.#overlayPackets()
-    const [probesBefore, packetsBefore] = [this.#send(probes), this.#send(packets)]
+    const probesBefore = this.#send(probes)
+    const packetsBefore = this.#send(packets)
     const ruleset = await readRuleset()
     const findings = this.#checks.flatMap((flows) => firewallObstacles(flows, ruleset))
     const commands = findings.flatMap(({ severity, remedy }) => {
@@ -109,7 +110,8 @@ class Twin {
       ...files.map(({ program, text }) => `# ${program}\n${text}`),
       JSON.stringify(findings, null, 1),
     ].join('\n')
-    const [before, arrivedBefore] = [probesBefore(), packetsBefore()]
+    const before = probesBefore()
+    const arrivedBefore = packetsBefore()
     if (commands.length > 0) {
       const { stderr } = await attempt(['sh', '-c', commands.join('\n')])
       expect(stderr.replace(/.*Chain already exists.*\n/g, ''), message).toBe('')

@@ -5,7 +5,7 @@ import type { BaseChain } from '../verdict/ruleset.ts'
 import type { Passage } from './passage.ts'
 
 /** The place before the rule with this index. */
-export type Position = Pick<BaseChain, 'name' | 'hook' | 'type' | 'rules'> & { readonly index: number }
+export type RulePosition = Pick<BaseChain, 'name' | 'hook' | 'type' | 'rules'> & { readonly index: number }
 
 const BEFORE_ROUTING = ['bridge-prerouting', 'bridge-input', 'ingress', 'prerouting']
 const WITHOUT_INPUT_DEVICE = ['egress', 'bridge-output', 'bridge-postrouting']
@@ -13,7 +13,7 @@ const WITHOUT_INPUT_DEVICE = ['egress', 'bridge-output', 'bridge-postrouting']
 const CALLED_CHAIN = 'POD-TRAFFIC'
 
 /** Returns `null` if no rule at this position can tell the passages from other packets. */
-export function acceptCommands(passages: readonly Passage[], position: Position): string[] | null {
+export function acceptCommands(passages: readonly Passage[], position: RulePosition): string[] | null {
   const { name, hook } = position
   const visible = passages.map((passage) => ({
     ...passage,
@@ -35,7 +35,7 @@ export function hasLiteralDevices({ inputDevice = '', outputDevice = '' }: Passa
   return !/["\\+*]/.test(inputDevice + outputDevice)
 }
 
-function iptablesCommands(passage: Passage, { name, hook, rules, index }: Position): string[] {
+function iptablesCommands(passage: Passage, { name, hook, rules, index }: RulePosition): string[] {
   const { inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
   const option = (flag: string, value = '') => (value === '' ? [] : [flag, value])
   const accept = [
@@ -55,7 +55,7 @@ function iptablesCommands(passage: Passage, { name, hook, rules, index }: Positi
   return [command('-N', CALLED_CHAIN), command('-A', CALLED_CHAIN, ...accept), command(...place, '-j', CALLED_CHAIN)]
 }
 
-function nftCommand(passage: Passage, { name, hook, rules, index }: Position): string {
+function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition): string {
   const { family, inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
   const isBridge = hook.startsWith('bridge-')
   const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} ${nftString(value)}`])

@@ -4,7 +4,7 @@ import { shellWord } from '../../../base/text.ts'
 import type { DescribedPacket } from '../../packet.ts'
 import { fieldsOf } from '../verdict/fields.ts'
 import type { RuleName } from '../verdict/ruleset.ts'
-import { acceptCommands, hasLiteralDevices, type Position } from './accept-rules.ts'
+import { acceptCommands, hasLiteralDevices, type RulePosition } from './accept-rules.ts'
 import { guardedContainer, type Owner } from './owners.ts'
 import type { Passage } from './passage.ts'
 
@@ -13,7 +13,7 @@ export interface Blockage {
   readonly passages: readonly Passage[]
   readonly rule: RuleName
   /** The rule of the base chain that leads to it. */
-  readonly position: Position
+  readonly position: RulePosition
   /** One of the stopped packets. */
   readonly packet: DescribedPacket
 }

@@ -1,10 +1,9 @@
 // Finds the rules that change the source of packets between pods, each with its remedy. No remedy deletes a rule, which
 // other traffic may need.
 import { shellWord } from '../../../base/text.ts'
-import type { Flow } from '../../flows.ts'
-import { describePacket } from '../../packet.ts'
+import { describePacket, type NeededPacket } from '../../packet.ts'
 import { describeRule, type HostRuleset } from '../verdict/ruleset.ts'
-import { type Action, judgePacket } from '../verdict/verdict.ts'
+import { judgePacket, type RuleAction } from '../verdict/verdict.ts'
 import { acceptCommands } from './accept-rules.ts'
 import { isManager } from './managers.ts'
 import { ownerOf } from './owners.ts'
@@ -14,11 +13,11 @@ export interface Masquerading {
   /** What happens to the first of the flows, as a clause. */
   readonly cause: string
   readonly remedy: string
-  readonly flows: readonly Flow[]
+  readonly flows: readonly NeededPacket[]
 }
 
 /** Returns one entry for each rule. A pure function. */
-export function findMasquerading(flows: readonly Flow[], ruleset: HostRuleset): Masquerading[] {
+export function findMasquerading(flows: readonly NeededPacket[], ruleset: HostRuleset): Masquerading[] {
   const judged = flows.flatMap((flow) => {
     const { verdict, translation } = judgePacket(ruleset, flow.packet)
     if (verdict.kind !== 'accepted' || verdict.source.kind === 'kept') return []
@@ -41,7 +40,7 @@ export function findMasquerading(flows: readonly Flow[], ruleset: HostRuleset): 
   })
 }
 
-function exemption(flows: readonly Flow[], { rule, place }: Action, { chains }: HostRuleset): string {
+function exemption(flows: readonly NeededPacket[], { rule, place }: RuleAction, { chains }: HostRuleset): string {
   const owner = ownerOf(rule)
   const advice = `exempt the destination ${flows[0]!.network ?? 'of pods'} from masquerading`
   if (isManager(owner)) return `${advice} in the settings of ${owner!.name}`

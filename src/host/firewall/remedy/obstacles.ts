@@ -1,7 +1,6 @@
 // Finds everything in a firewall that stops flows, each with its remedy. A remedy is applied to the model of the rules
 // and the flows are judged again, until all pass: one round of commands is then enough on the host.
-import type { Flow } from '../../flows.ts'
-import { describePacket, familyOf } from '../../packet.ts'
+import { describePacket, familyOf, type NeededPacket } from '../../packet.ts'
 import {
   always,
   type BaseChain,
@@ -10,7 +9,7 @@ import {
   type ParsedRule,
   type RuleName,
 } from '../verdict/ruleset.ts'
-import { type Action, type FirewallVerdict, judgePacket } from '../verdict/verdict.ts'
+import { type FirewallVerdict, judgePacket, type RuleAction } from '../verdict/verdict.ts'
 import { isManager, openingCommands, settingOf } from './managers.ts'
 import { guardedContainer, type Owner, ownerOf } from './owners.ts'
 import { passageKey, passagesOf } from './passage.ts'
@@ -27,14 +26,14 @@ export interface Obstacle {
   readonly command: string | null
   /** What to do without a command; empty if the cause says it. */
   readonly advice: string
-  readonly flows: readonly Flow[]
+  readonly flows: readonly NeededPacket[]
 }
 
 /** Each round passes one more rule; a host with more rules that may stop one packet needs another run. */
 const MOST_ROUNDS = 64
 
 /** Returns the obstacles, faults first. A pure function. */
-export function findObstacles(flows: readonly Flow[], ruleset: HostRuleset): Obstacle[] {
+export function findObstacles(flows: readonly NeededPacket[], ruleset: HostRuleset): Obstacle[] {
   const search = new Search(ruleset)
   const all = [...flows, ...toGuardedContainers(flows, ruleset)]
   let rounds = 0
@@ -43,7 +42,7 @@ export function findObstacles(flows: readonly Flow[], ruleset: HostRuleset): Obs
 }
 
 /** Docker's rules name each container, and the pod of the flows may not exist. */
-function toGuardedContainers(flows: readonly Flow[], { chains }: HostRuleset): Flow[] {
+function toGuardedContainers(flows: readonly NeededPacket[], { chains }: HostRuleset): NeededPacket[] {
   const containers = chains
     .filter(({ hook }) => hook === 'prerouting')
     .flatMap(({ rules }) => rules.flatMap(({ name }) => guardedContainer(name) ?? []))
@@ -66,13 +65,13 @@ interface Opening {
   readonly verdict: Stopping
   readonly rule: RuleName
   index: number
-  readonly flows: Set<Flow>
+  readonly flows: Set<NeededPacket>
   /** The results of {@link coverageKey} for the flows. */
   readonly covered: Set<string>
 }
 
 /** The rule for a tunnel names the peers; the rule for pods covers the whole network. */
-function coverageKey(flow: Flow): string {
+function coverageKey(flow: NeededPacket): string {
   return `${passageKey(flow)} ${flow.kind} ${flow.kind === 'tunnel' ? flow.peer : ''}`
 }
 
@@ -80,16 +79,16 @@ class Search {
   readonly #ruleset: HostRuleset
   readonly #openings: Opening[] = []
   /** Obstacles that get no command, by their cause without the packet. */
-  readonly #explained = new Map<string, Obstacle & { readonly flows: Flow[] }>()
+  readonly #explained = new Map<string, Obstacle & { readonly flows: NeededPacket[] }>()
   /** The rules of explained obstacles, which the flow passes over from then on. */
-  readonly #skipped = new Map<Flow, Set<RuleName>>()
+  readonly #skipped = new Map<NeededPacket, Set<RuleName>>()
 
   constructor(ruleset: HostRuleset) {
     this.#ruleset = ruleset
   }
 
   /** Judges all flows under the remedies of earlier rounds. Returns whether there are new remedies. */
-  round(flows: readonly Flow[]): boolean {
+  round(flows: readonly NeededPacket[]): boolean {
     const opened = new Map<string, HostRuleset>()
     for (const key of new Set(flows.map(coverageKey))) opened.set(key, this.#withOpenings(key))
     return flows.map((flow) => this.#judge(flow, opened.get(coverageKey(flow))!)).includes(true)
@@ -113,7 +112,7 @@ class Search {
   }
 
   /** Returns whether the flow gets further in the next round. */
-  #judge(flow: Flow, ruleset: HostRuleset): boolean {
+  #judge(flow: NeededPacket, ruleset: HostRuleset): boolean {
     const skipped = this.#skipped.get(flow) ?? new Set()
     const { verdict, stop } = judgePacket(ruleset, flow.packet, skipped)
     if (verdict.kind === 'accepted') return false
@@ -142,7 +141,7 @@ class Search {
     return rule.position !== null
   }
 
-  #explain(key: string, flow: Flow, explanation: Explanation): void {
+  #explain(key: string, flow: NeededPacket, explanation: Explanation): void {
     const fullKey = `${explanation.kind} ${key}`
     const obstacle = this.#explained.get(fullKey) ?? { ...explanation, command: null, flows: [] }
     if (!obstacle.flows.includes(flow)) obstacle.flows.push(flow)
@@ -150,7 +149,7 @@ class Search {
   }
 
   /** The opening precedes the first rule that stops a flow, and no earlier one: those may enforce policies. */
-  #open(flow: Flow, found: Omit<Opening, 'flows' | 'covered'>): true {
+  #open(flow: NeededPacket, found: Omit<Opening, 'flows' | 'covered'>): true {
     let opening = this.#openings.find(
       ({ chain, owner, verdict }) =>
         chain === found.chain && owner === found.owner && kindOf(verdict) === kindOf(found.verdict),
@@ -170,7 +169,7 @@ class Search {
 function mayStop(
   rule: RuleName,
   ruleset: HostRuleset,
-  packet: Flow['packet'],
+  packet: NeededPacket['packet'],
   skipped: ReadonlySet<RuleName>,
 ): boolean {
   const passed = new Set(skipped)
@@ -187,9 +186,9 @@ type Explanation = Pick<Obstacle, 'kind' | 'cause' | 'advice'>
 
 /** Returns `null` unless the rule drops on purpose, so that no remedy may accept its packets. */
 function explanationOf(
-  flow: Flow,
+  flow: NeededPacket,
   verdict: Stopping,
-  { rule }: Action,
+  { rule }: RuleAction,
   owner: Owner | undefined,
   isSelective: () => boolean,
 ): Explanation | null {
@@ -218,14 +217,14 @@ function kindOf({ kind }: Stopping): 'fault' | 'doubt' {
   return kind === 'unknown' ? 'doubt' : 'fault'
 }
 
-function causeOf({ packet }: Flow, { kind, rule }: Stopping, owner: Owner | undefined): string {
+function causeOf({ packet }: NeededPacket, { kind, rule }: Stopping, owner: Owner | undefined): string {
   const what = describePacket(packet)
   if (kind === 'unknown')
     return `it is not known whether the firewall accepts ${what}: cannot decide ${describeRule(rule)}`
   return `${what} is ${kind} by ${describeRule(rule)}${owner === undefined ? '' : `, a rule of ${owner.name}`}`
 }
 
-function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: Flow): string {
+function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: NeededPacket): string {
   const packets = {
     tunnel: `UDP port ${packet.destinationPort} between the nodes`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,

@@ -1,13 +1,12 @@
 // The packets that a remedy lets through: those of the stopped flows, bound to their devices, and no others.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
-import type { Flow } from '../../flows.ts'
-import type { IpFamily } from '../../packet.ts'
+import type { IpFamily, NeededPacket } from '../../packet.ts'
 
 /** Packets in one direction. A field that is absent or empty allows every value. */
 export interface Passage {
-  readonly kind: Flow['kind']
+  readonly kind: NeededPacket['kind']
   readonly family: IpFamily
-  readonly direction: Flow['packet']['direction']
+  readonly direction: NeededPacket['packet']['direction']
   readonly inputDevice: string | undefined
   readonly outputDevice: string | undefined
   /** Addresses or prefixes, text form. */
@@ -22,11 +21,11 @@ export interface Passage {
 const MOST_LISTED = 16
 
 /** Returns a text that is equal for flows that take the same passage. */
-export function passageKey({ packet: { family, direction, inputDevice, outputDevice } }: Flow): string {
+export function passageKey({ packet: { family, direction, inputDevice, outputDevice } }: NeededPacket): string {
   return [family, direction, direction !== 'output' && inputDevice, direction !== 'input' && outputDevice].join(' ')
 }
 
-export function passagesOf(flows: readonly Flow[]): Passage[] {
+export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
   return [...new Set(flows.map(passageKey))].flatMap((key): Passage[] => {
     const same = flows.filter((flow) => passageKey(flow) === key)
     const { kind, network, packet } = same[0]!

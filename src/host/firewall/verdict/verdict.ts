@@ -34,7 +34,7 @@ export function firewallVerdict(ruleset: HostRuleset, packet: DescribedPacket): 
 }
 
 /** A rule or a policy that acts on a packet. */
-export interface Action {
+export interface RuleAction {
   readonly rule: RuleName
   /** The rule of a base chain that leads to it; `null` if that is not known. */
   readonly place: Place | null
@@ -43,9 +43,9 @@ export interface Action {
 export interface Judgement {
   readonly verdict: FirewallVerdict
   /** What stops the packet, or may stop it; `null` if nothing does. */
-  readonly stop: Action | null
+  readonly stop: RuleAction | null
   /** What changes its source, or may change it; `null` if nothing does. */
-  readonly translation: Action | null
+  readonly translation: RuleAction | null
 }
 
 /** Returns the verdict with the places at which it can be changed. The packet passes over the `skipped` rules. */

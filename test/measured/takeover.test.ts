@@ -1,11 +1,12 @@
 // What pods notice when the daemon of their node is replaced: by takeovers under load, and by restarts. For upgrade and roll
-// back, OLDER_BUILD names the dist directory of an earlier version. docs/install.md has the figures.
+// back, the latest release is used, or the dist directory in OLDER_BUILD. docs/install.md has the figures.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { mainProgram } from '../../src/lab/daemon-process.ts'
+import { programOf, releaseBuild } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { daemonArguments, type Host, RunningDaemon, readyDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
@@ -50,7 +51,8 @@ test(`${TAKEOVERS} takeovers under load lose at most 1 ping in 1000, and a TCP s
 })
 
 const THIS = mainProgram()
-const OLDER = process.env.OLDER_BUILD === undefined ? null : `${process.env.OLDER_BUILD}/src/main.js`
+const RELEASED = releaseBuild() && programOf(releaseBuild()!)
+const OLDER = process.env.OLDER_BUILD === undefined ? RELEASED : `${process.env.OLDER_BUILD}/src/main.js`
 
 test.for([
   ['restart', 'userspace', THIS, THIS],
@@ -58,7 +60,7 @@ test.for([
   ['upgrade', 'userspace', OLDER, THIS],
   ['roll back', 'userspace', THIS, OLDER],
 ] as const)('%s with the %s dataplane keeps the node', async ([what, dataplane, before, after], context) => {
-  if (before === null || after === null) return context.skip('OLDER_BUILD does not name the dist of an earlier version')
+  if (before === null || after === null) return context.skip('no release is built; npm run test:compat builds them')
   const [host, peer] = twoHosts()
   await readyDaemon(peer, 0)
   const run = async (program: string) => {

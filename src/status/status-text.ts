@@ -5,6 +5,7 @@ import { formatSpan, pluralize, withEscapedStrings } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
+import { localStoreNote } from './local-store.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
 import { endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
@@ -84,7 +85,10 @@ function publicText({ publicIp, publicIpv6 }: NonNullable<DaemonStatus['lease']>
 }
 
 function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
-  if (status.peers.length === 0) return 'no peers\n'
+  if (status.peers.length === 0) {
+    const note = localStoreNote(status.store.name)
+    return note === null ? 'no peers\n' : paragraph(note, terminal, 'no peers: ')
+  }
   const isPending = ({ ways }: PeerStatus) => (ways ?? []).some(({ way }) => way === 'none')
   const rank = (peer: PeerStatus) => (isSilent(peer) || isPending(peer) ? 0 : 1)
   const sorted = [...status.peers].sort((a, b) => rank(a) - rank(b))

@@ -73,6 +73,12 @@ test.each([
   expect(textOf({ peers: [{ ...PEER, state }] })).toContain(`  ${cell}  `)
 })
 
+test('a node without peers on a directory says that a directory serves one machine', () => {
+  const on = (name: string) => textOf({ peers: [], store: { name, reachable: true, why: '' } })
+  expect(on('file:/run/store')).toContain('\nno peers: a directory serves one machine; for several, use')
+  expect(on('etcd:http://a:1/x')).toContain('\nno peers\n')
+})
+
 describe('where the daemon is found', () => {
   test('is part of the suggested command, unless it is the default', async () => {
     const directory = await daemonWith(() => HEALTHY)

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { FlanneletteError } from '../../../src/base/errors.ts'
 import type { LeaseNews } from '../../../src/lease/lease-store.ts'
 import { outageInWords } from '../../../src/status/status-line.ts'
-import { remote, started, stopped } from '../../support/host/agent-host.ts'
+import { makeHost, remote, started, stopped } from '../../support/host/agent-host.ts'
 
 test.each([
   ['store-refused', 'store-refused', 'not accessible: why', 'do this'],
@@ -24,3 +24,9 @@ test.each([
     expect(host.log.messages('store-disconnected')).toEqual(['forwarding continues without the store: why; do this'])
   },
 )
+
+test('the log says that a directory serves one machine', async () => {
+  const host = makeHost()
+  await started(host, { store: { ...host.shared.open(), name: 'file:/run/store' } })
+  expect(host.log.messages('store-connected')).toEqual([expect.stringContaining('a directory serves one machine')])
+})

@@ -93,7 +93,12 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .option('--no-save', 'write no files')
     .addOption(someOf('--load <loads>', 'as --measure', Object.keys(LOADS)).hideHelp().conflicts('measure'))
     .addOption(new Option('--match <pair>').argParser(pair).hideHelp().conflicts(['contestant', 'between']))
-    .addOption(new Option('--seconds <seconds>').argParser(wholeNumber).hideHelp().conflicts('time'))
+    .addOption(
+      new Option('--seconds <seconds>')
+        .argParser((text) => parseDuration(text) / 1000)
+        .hideHelp()
+        .conflicts('time'),
+    )
     .outputForms('markdown')
     .note(
       'Lists have commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',

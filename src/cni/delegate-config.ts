@@ -93,7 +93,7 @@ export function delegateConfig(own: JsonObject, { networks, subnets, mtuBytes, i
 export function ignoredKeys(config: JsonObject): string[] {
   return Object.entries({ delegate: config, ipam: objectAt(config, 'ipam') }).flatMap(([name, object]) =>
     shadowedKeys(object).map(
-      ({ key, by }) => `in "${name}", ${JSON.stringify(by)} overrides ${JSON.stringify(key)}; spell both alike`,
+      ({ key, by }) => `in "${name}", ${JSON.stringify(by)} overrides ${JSON.stringify(key)}; use one spelling`,
     ),
   )
 }

@@ -15,6 +15,7 @@ import { mayConfigureNetwork, sharesNetwork } from '../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../instances/registry.ts'
 import { droppedPackets } from '../status/drop-counts.ts'
+import { pluginsIn } from './cni-config.ts'
 import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
 import { readHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
@@ -352,10 +353,5 @@ function readCniConfigs(directory: string): CniConfig[] | null {
 }
 
 function pluginTypes(text: string): string[] {
-  try {
-    const config = JSON.parse(text) as { type?: string; plugins?: readonly { type?: string }[] }
-    return (config.plugins ?? [config]).flatMap(({ type }) => type ?? [])
-  } catch {
-    return []
-  }
+  return pluginsIn(text).flatMap(({ type }) => (typeof type === 'string' ? type : []))
 }

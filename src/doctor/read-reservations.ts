@@ -1,10 +1,9 @@
 // Reads which addresses host-local has reserved: in its default directory, and where a CNI config of the flannel plugin says.
 import { join } from 'node:path'
-import { repairJson } from '../base/json-repair.ts'
 import { readRegularFile } from '../base/own-file.ts'
-import { goFields } from '../cni/go-fields.ts'
-import { isJsonObject, type JsonObject, parseJsonObject } from '../cni/protocol.ts'
+import { isJsonObject } from '../cni/protocol.ts'
 import { bridgeOf, HOST_LOCAL_DIRECTORY, namesIn, reservationFolder } from '../cni/reservations.ts'
+import { pluginsIn } from './cni-config.ts'
 
 export interface ReservationFolder {
   readonly path: string
@@ -18,10 +17,7 @@ export interface ReservationFolder {
 export function readReservations(cniDirectory: string, standard = HOST_LOCAL_DIRECTORY): ReservationFolder[] {
   const usesBridge = new Map(namesIn(standard).map((name) => [join(standard, name), true]))
   for (const file of namesIn(cniDirectory).filter((name) => /\.(conf|conflist|json)$/.test(name))) {
-    const config = readConfig(join(cniDirectory, file))
-    const { name, plugins } = goFields(config, ['name', 'plugins'])
-    for (const plugin of (Array.isArray(plugins) ? plugins : [config]).filter(isJsonObject)) {
-      const { type, ipam, delegate } = goFields(plugin, ['type', 'ipam', 'delegate'])
+    for (const { name, type, ipam, delegate } of pluginsIn(readConfig(join(cniDirectory, file)))) {
       const path = type === 'flannel' || type === 'flannelette-cni' ? reservationFolder(String(name), ipam) : null
       if (path !== null) usesBridge.set(path, bridgeOf(isJsonObject(delegate) ? delegate : {}) !== null)
     }
@@ -30,10 +26,10 @@ export function readReservations(cniDirectory: string, standard = HOST_LOCAL_DIR
 }
 
 /** The check `cni-order` reports a config that cannot be read. */
-function readConfig(path: string): JsonObject {
+function readConfig(path: string): string {
   try {
-    return parseJsonObject(repairJson(readRegularFile(path, 'cniInput')).text) ?? {}
+    return readRegularFile(path, 'cniInput')
   } catch {
-    return {}
+    return ''
   }
 }

@@ -8,7 +8,7 @@ import { temporaryDirectory } from '../support/host/temporary-directory.ts'
 import type { ApiObject } from '../support/kubernetes/api-model.ts'
 import { echoServer, httpProxy, socksProxy } from '../support/kubernetes/echo-server.ts'
 
-/** Gets `/echo` with a kubeconfig, and with a server in place of its own; resolves with the body. */
+/** Gets `/echo` with a kubeconfig, and with `server` if that is given; resolves with the body. */
 export type KubeClient = (kubeconfig: string, server?: string) => Promise<string>
 
 interface Form {
@@ -17,7 +17,7 @@ interface Form {
   /** Files beside the kubeconfig; all are executable. */
   readonly files?: Readonly<Record<string, string>>
   readonly server?: string
-  /** Turns the YAML into the content of the file. */
+  /** Returns the content of the file for this YAML. */
   readonly saved?: (yaml: string) => string | Buffer
 }
 

@@ -1,4 +1,4 @@
-// kubectl as the referee of the suite that the store's connection passes.
+// kubectl runs the suite that the store's connection passes.
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'

@@ -94,7 +94,8 @@ export class CredentialPlugin {
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     })
-    await once(child, 'spawn')
+    // Without a pid the start has failed, and this rejects with the reason.
+    if (child.pid === undefined) await once(child, 'spawn')
     const chunks: Buffer[] = []
     let length = 0
     let errors = ''

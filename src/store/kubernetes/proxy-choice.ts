@@ -21,7 +21,7 @@ export function proxyOf(
   return read(variable) === '' || isDirect ? null : parseProxy(read(variable), variable)
 }
 
-export function portOf({ port, protocol }: URL): string {
+export function portOfUrl({ port, protocol }: URL): string {
   return port || (protocol === 'https:' ? '443' : '80')
 }
 
@@ -36,9 +36,9 @@ function parseProxy(text: string, source: string): URL {
 function covers(entry: string, target: URL): boolean {
   const host = target.hostname.replace(/^\[|\]$/g, '')
   if (entry === '*') return true
-  const [, name = entry, port = portOf(target)] =
+  const [, name = entry, port = portOfUrl(target)] =
     /^\[(.*)\](?::(\d+))?$/.exec(entry) ?? /^([^:]*):(\d+)$/.exec(entry) ?? []
-  if (name === '' || port !== portOf(target)) return false
+  if (name === '' || port !== portOfUrl(target)) return false
   if (isIP(host) !== 0) return isInRange(host, name)
   const domain = name.replace(/^\*\./, '.')
   return domain.startsWith('.') ? host.endsWith(domain) : host === domain || host.endsWith(`.${domain}`)

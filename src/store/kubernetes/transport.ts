@@ -7,7 +7,7 @@ import { unescape as percentDecode } from 'node:querystring'
 import { sanitize } from '../../base/text.ts'
 import { tlsTrust } from '../tls-trust.ts'
 import { AccessError } from './failure.ts'
-import { portOf } from './proxy-choice.ts'
+import { portOfUrl } from './proxy-choice.ts'
 
 /** Silence after which TCP probes the server, milliseconds. Node gives up after ten probes, one second apart. */
 const KEEPALIVE_MS = 10_000
@@ -57,7 +57,7 @@ function openAtProxy(proxy: URL, { method, path, headers, signal, ca }: Options)
 
 /** RFC 9110, section 9.3.6. The proxy gets no credentials of the cluster. */
 async function openTunnel(url: URL, proxy: URL, { signal, ca }: Options): Promise<Socket> {
-  const target = `${url.hostname}:${portOf(url)}`
+  const target = `${url.hostname}:${portOfUrl(url)}`
   const request = openAtProxy(proxy, { method: 'CONNECT', path: target, headers: { host: target }, signal, ca })
   try {
     const [{ statusCode }, socket] = (await once(request.end(), 'connect')) as [IncomingMessage, Socket]

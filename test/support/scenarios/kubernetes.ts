@@ -103,7 +103,7 @@ export function addressScenarios(server: Server): void {
       const daemon = network.start(host)
       await daemon.ready(0)
       await daemon.end('SIGTERM')
-      return daemon.messages.filter((message) => message.includes('InternalIP 198.51.100.1')).length
+      return daemon.warnings.filter((line) => line.includes('InternalIP 198.51.100.1')).length
     }
     expect([await warningsWith(null), await warningsWith('eth0')]).toEqual([1, 0])
   })

@@ -1,8 +1,8 @@
-// Turns JSON as people type and paste it into JSON of RFC 8259, wherever the meaning is sure. Each character is replaced
+// Converts JSON as people type and paste it to RFC 8259, wherever the meaning is sure. Each character is replaced
 // by one character, so that positions in errors are those of the file.
 
 /** The first place with one kind of deviation from JSON. */
-export interface JsonRepair {
+interface JsonRepair {
   /** Offset in the text. */
   readonly at: number
   /** A noun with its article: `a comment`. */

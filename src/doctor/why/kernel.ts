@@ -1,4 +1,5 @@
 // What the kernel of one stack does with a packet: route, firewall, MTU, devices, and delivery to a socket.
+import { shellWord } from '../../base/text.ts'
 import { run } from '../../host/command.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict, routingMark } from '../../host/firewall/verdict/verdict.ts'
@@ -103,7 +104,7 @@ async function checkForwarding(course: Course, { stack, packet, inputDevice }: P
   const paths = packet.family === 'IPv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
   for (const path of paths) if ((await sysctlOf(stack, path)) !== 0) return
   const isOffForAll = packet.family === 'IPv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
-  const remedy = `sysctl -w ${isOffForAll ? 'net.ipv4.ip_forward' : paths[0]}=1`
+  const remedy = `sysctl -w ${isOffForAll ? 'net.ipv4.ip_forward' : shellWord(paths[0]!)}=1`
   course.at(stack.name, 'route').stop(`${packet.family} forwarding is off for ${inputDevice}`, { remedy })
 }
 
@@ -124,7 +125,9 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
   if (hops.length === 0) {
     const missing = missingLease(stack, packet.destination)
     if (missing !== undefined) return record.stop(`${text}: no lease covers it`, missing)
-    return record.stop(text, { remedy: `correct the route; check it with: ip route get ${queryWords(query)}` })
+    return record.stop(text, {
+      remedy: `correct the route; check it with: ip route get ${queryWords(query).split(' ').map(shellWord).join(' ')}`,
+    })
   }
   if (hops.length > 1) record.mayStop(`${text}; only the first of these paths is followed`)
   else if (packet.direction !== 'input') record.pass(text)
@@ -172,7 +175,7 @@ function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: 
 /** Checks that a device passes packets. A TUN without its daemon has no carrier, which tunnel.ts explains. */
 export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, linkinfo }: LinkInfo): void {
   const record = course.at(stack.name, 'device')
-  if (!flags.includes('UP')) record.stop(`${ifname} is down`, { remedy: `ip link set ${ifname} up` })
+  if (!flags.includes('UP')) record.stop(`${ifname} is down`, { remedy: `ip link set ${shellWord(ifname)} up` })
   if (!flags.includes('LOWER_UP') && linkinfo?.info_kind !== 'tun') {
     record.stop(`${ifname} has no carrier`, { remedy: 'bring up the other end of its link' })
   }
@@ -182,7 +185,7 @@ export function checkDevice(course: Course, stack: Stack, { ifname, flags, xdp, 
       ([key, value]) => /^(loss|corrupt)/.test(key) || (key === 'limit' && !value),
     )
     if (!loses && !['ingress', 'clsact', 'blackhole'].includes(kind)) continue
-    const remedy = `read its counters: tc -s qdisc show dev ${ifname}`
+    const remedy = `read its counters: tc -s qdisc show dev ${shellWord(ifname)}`
     record.mayStop(`the ${kind} qdisc of ${ifname} may drop the packet`, { remedy })
   }
 }
@@ -195,7 +198,7 @@ export async function checkReceiver(course: Course, { stack, packet }: Position)
   if (protocol === 'icmp') {
     const path = family === 'IPv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
     if ((await sysctlOf(stack, path)) === 0) return record.pass('the kernel answers the echo request')
-    return record.stop('the kernel ignores echo requests', { remedy: `sysctl -w ${path}=0` })
+    return record.stop('the kernel ignores echo requests', { remedy: `sysctl -w ${shellWord(path)}=0` })
   }
   const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], stack)
   const bound = listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])

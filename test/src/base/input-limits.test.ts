@@ -64,7 +64,7 @@ describe('with a heap of 64 MiB', () => {
     expect(exitCode).toBe(2)
   })
 
-  test('a config that comes through a pipe in many pieces is read whole', async () => {
+  test('a config that comes through a pipe in many parts is read whole', async () => {
     const path = fileWith(`{${' '.repeat(200_000)}"Network": "10.244.0.0/16"}`)
     expect((await capped(`cat ${path} | "$@"`, 'config', 'check', '-')).stdout).toContain('10.244.0.0/16')
   })

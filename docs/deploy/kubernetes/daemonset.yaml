@@ -134,6 +134,9 @@ spec:
             - name: cni
               mountPath: /etc/cni/net.d
               readOnly: true
+            - name: reservations
+              mountPath: /var/lib/cni/networks
+              readOnly: true
       volumes:
         - name: run
           hostPath:
@@ -163,6 +166,10 @@ spec:
         - name: cni
           hostPath:
             path: /etc/cni/net.d
+            type: DirectoryOrCreate
+        - name: reservations
+          hostPath:
+            path: /var/lib/cni/networks
             type: DirectoryOrCreate
         - name: flannel-cfg
           configMap:

@@ -21,7 +21,7 @@ export function podReservations(facts: Facts): Finding[] {
   )
   const found = uses.filter(({ reserved }) => reserved > 0).map(judgeUse)
   if (found.length > 0) return found
-  // The pod of the daemon does not have the folders of its host.
+  // The pod of the daemon has only the default folder of its host.
   if (ports && facts.view.status?.lease?.nodeName !== undefined) {
     return [
       unreadable(

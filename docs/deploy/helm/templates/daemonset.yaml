@@ -140,6 +140,9 @@ spec:
             - name: cni
               mountPath: /etc/cni/net.d
               readOnly: true
+            - name: reservations
+              mountPath: /var/lib/cni/networks
+              readOnly: true
       volumes:
         - name: run
           hostPath:
@@ -168,6 +171,10 @@ spec:
         - name: cni
           hostPath:
             path: {{ .Values.cni.confDir }}
+            type: DirectoryOrCreate
+        - name: reservations
+          hostPath:
+            path: /var/lib/cni/networks
             type: DirectoryOrCreate
         - name: flannel-cfg
           configMap:

@@ -47,7 +47,7 @@ const WARM_UP_SLICES = 100
 const ROUNDS = 60
 const SLICES = 3
 
-export type TraceVariant = keyof typeof VARIANTS
+type TraceVariant = keyof typeof VARIANTS
 
 export interface TraceCost {
   readonly variant: TraceVariant

@@ -28,7 +28,7 @@ export interface BridgeHints {
 }
 
 /** Returns whether the name is one that CNI's bridge plugin gets by default. */
-export function isCniBridgeName(name: string): boolean {
+function isCniBridgeName(name: string): boolean {
   return /^cni\d/.test(name)
 }
 

@@ -54,7 +54,7 @@ export const kind = <Data>(row: Kind<Data>): Kind<Data> => row
 
 export type NoData = Readonly<Record<string, never>>
 /** An answer of another program, or a message of the operating system. */
-export interface Caused {
+interface Caused {
   readonly cause: string
 }
 /** An error that has its remedy. */

@@ -19,6 +19,10 @@ test.each([
   ],
   [{ peers: [...HEALTHY.peers, SILENT_PEER] }, condition('peer-silent', '10.244.3.0/24', { publicIp: '192.0.2.3' })],
   [
+    { peers: [{ ...HEALTHY.peers[0]!, vni: 4096 }] },
+    condition('peer-vni-differs', '10.244.2.0/24', { publicIp: '192.0.2.2', vni: 4096, ownVni: 1 }),
+  ],
+  [
     { leftOut: [{ subnet: '10.244.4.0/24', publicIp: '192.0.2.4', reason: 'no-mac', detail: 'it names no MAC' }] },
     condition('peer-left-out', '10.244.4.0/24', { publicIp: '192.0.2.4', reason: 'no-mac', detail: 'it names no MAC' }),
   ],

@@ -19,10 +19,18 @@ export function startRequestOf(given: GivenFlags, file: string, environment: Env
   const variables = given.size > 0 ? new Map<string, string>() : readVariables(file)
   const words = FLAG_VARIABLES.flatMap((name) => wordsIn(variables.get(name) ?? ''))
   const flags = given.size > 0 ? given : parseFlags(words, file)
-  const options = runOptions(new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) }))
-  if (given.size > 0) return { options, origin: 'these flags' }
-  const isSet = [...variables.values()].some(Boolean)
-  return { options, origin: isSet ? `the flags of ${file}` : `no flags (${file} sets none)` }
+  const values = new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) })
+  const options = runOptions(values)
+  // The unit does not see the variables of this shell, so the verdict names those on which it depends.
+  const ofShell = values.settings
+    .filter(({ origin, source }) => origin === 'environment' && !variables.has(source))
+    .map(({ source }) => source)
+  const origins = [
+    ...(given.size > 0 ? ['these flags'] : []),
+    ...([...variables.values()].some(Boolean) ? [`the flags of ${file}`] : []),
+    ...(ofShell.length > 0 ? [`${ofShell.join(', ')} of this environment`] : []),
+  ]
+  return { options, origin: origins.join(' and ') || `no flags (${file} sets none)` }
 }
 
 /** A missing file sets nothing, as for the unit. */

@@ -4,10 +4,10 @@ import { expect, test } from 'vitest'
 import { startRequestOf } from '../../../src/cli/start-flags.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
-function requestOf(text: string, given: ReadonlyMap<string, string[]> = new Map()) {
+function requestOf(text: string, given: ReadonlyMap<string, string[]> = new Map(), environment = {}) {
   const file = `${temporaryDirectory()}/flannelette`
   writeFileSync(file, text)
-  return startRequestOf(given, file, {})
+  return startRequestOf(given, file, environment)
 }
 
 test.each([
@@ -22,6 +22,14 @@ test.each([
 test('flags on the command line replace the file', () => {
   const { options, origin } = requestOf('FLANNELETTE_OPTS=--store=file:/a', new Map([['store', ['file:/b']]]))
   expect([options.store, origin]).toEqual(['file:/b', 'these flags'])
+})
+
+test.each([
+  ['', /^FLANNELETTE_STORE of this environment$/],
+  ['FLANNELETTE_OPTS=--ip-masq', /^the flags of \S+ and FLANNELETTE_STORE of this environment$/],
+  ['FLANNELETTE_STORE=file:/a', /^the flags of \S+$/],
+])('beside the file %j a variable of the shell is named if it counts', (text, origin) => {
+  expect(requestOf(text, new Map(), { FLANNELETTE_STORE: 'file:/b' }).origin).toMatch(origin)
 })
 
 test('a flag that a start would refuse is named with its file', () => {

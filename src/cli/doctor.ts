@@ -25,7 +25,7 @@ interface Flags {
   readonly stateDir?: string
   readonly subnetFile?: string
   readonly cniDir: string
-  readonly envFile?: string
+  readonly environmentFile?: string
   readonly output: OutputForm
 }
 
@@ -71,7 +71,8 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
     .option('--subnet-file <path>', `subnet file that CNI plugins read (default: ${DEFAULT_SUBNET_FILE})`)
     .option('--cni-dir <path>', 'directory of the CNI configs', DEFAULT_CNI_DIRECTORY)
     .option(
-      '--env-file <path>',
+      // Node takes `--env-file` for itself, also behind the name of the script.
+      '--environment-file <path>',
       `for --preflight: file with the flags of the unit (default: ${DEFAULT_ENVIRONMENT_FILE})`,
     )
     .outputForms()
@@ -83,9 +84,9 @@ export function doctorCommand(exit: (code: number) => void): CliCommand {
 }
 
 /** @throws FlanneletteError `usage` */
-function refuseContradictions({ preflight, peers, envFile, bundle = '' }: Flags, given: GivenFlags): void {
+function refuseContradictions({ preflight, peers, environmentFile, bundle = '' }: Flags, given: GivenFlags): void {
   if (preflight && peers) throw usageError('--preflight probes no peers', 'leave out --preflight or --peers')
-  const [unused] = preflight ? [] : [...given.keys(), ...(envFile === undefined ? [] : ['env-file'])]
+  const [unused] = preflight ? [] : [...given.keys(), ...(environmentFile === undefined ? [] : ['environment-file'])]
   if (unused !== undefined) throw usageError(`--${unused} has no effect without --preflight`, 'add --preflight')
   if (STANDARD_OUTPUT.includes(bundle) && process.stdout.isTTY) {
     throw usageError(`--bundle ${bundle} would write an archive to the terminal`, 'redirect the output, or name a file')
@@ -94,8 +95,8 @@ function refuseContradictions({ preflight, peers, envFile, bundle = '' }: Flags,
 
 /** Returns the flags of the next start; `null` if none are named and a daemon runs, which has its own. */
 function nextStartOf(flags: Flags, given: GivenFlags, isRunning: boolean): StartRequest | null {
-  if (!flags.preflight || (isRunning && given.size === 0 && flags.envFile === undefined)) return null
-  const { options, origin } = startRequestOf(given, flags.envFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
+  if (!flags.preflight || (isRunning && given.size === 0 && flags.environmentFile === undefined)) return null
+  const { options, origin } = startRequestOf(given, flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
   const { stateDir: stateDirectory = options.stateDirectory, subnetFile = options.subnetFile } = flags
   return { options: { ...options, stateDirectory, subnetFile }, origin }
 }

@@ -2,7 +2,9 @@
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { startRequestOf } from '../../../src/cli/start-flags.ts'
+import { attempt } from '../../../src/host/command.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
 function requestOf(text: string, given: ReadonlyMap<string, string[]> = new Map(), environment = {}) {
   const file = `${temporaryDirectory()}/flannelette`
@@ -34,4 +36,12 @@ test.each([
 
 test('a flag that a start would refuse is named with its file', () => {
   expect(() => requestOf('FLANNELETTE_OPTS=--etcd-endpoint=x')).toThrow(/flannelette: unknown option '--etcd-endpoint'/)
+})
+
+test('the flag for the environment file reaches the command, and Node does not read the file', async () => {
+  const { exitCode, stderr } = await attempt(
+    flannelette('doctor', '--environment-file', `${temporaryDirectory()}/none`),
+  )
+  expect(stderr).toContain('--environment-file has no effect without --preflight')
+  expect(exitCode).toBe(2)
 })

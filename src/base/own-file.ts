@@ -88,9 +88,9 @@ export function readRegularFile(path: string, kind: InputKind = 'stateFile'): st
 export function readFileEnd(path: string, bytes: number): string {
   return closing(openRegular(path, O_RDONLY), (fd) => {
     const start = fstatSync(fd).size - bytes
-    if (start <= 0) return readFileSync(fd, 'utf8')
+    if (start <= 0) return decodeText(readFileSync(fd))
     const buffer = Buffer.alloc(bytes)
-    return buffer.toString('utf8', 0, readSync(fd, buffer, 0, bytes, start))
+    return decodeText(buffer.subarray(0, readSync(fd, buffer, 0, bytes, start)))
   })
 }
 

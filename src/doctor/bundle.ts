@@ -8,6 +8,8 @@ import { isDirectory } from '../base/directories.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readFileEnd, readOwnFile } from '../base/own-file.ts'
 import { maskSecrets, maskWords } from '../base/secrets.ts'
+import { escapeForTerminal } from '../base/terminal.ts'
+import { escapeControls } from '../base/text.ts'
 import { attempt, run } from '../host/command.ts'
 import { wordsOf } from '../instances/daemon-arguments.ts'
 import { askHistory } from '../trace/daemon-tables.ts'
@@ -60,8 +62,10 @@ export async function writeBundle(options: BundleOptions): Promise<BundledFile[]
     const root = join(directory, basename(options.path).replace(/\.(tar\.gz|tgz)$/, '') || 'bundle')
     mkdirSync(root)
     const files: BundledFile[] = []
-    for (const [name, content] of await contents(options)) {
-      const masked = maskSecrets(content)
+    for (const [given, content] of await contents(options)) {
+      // The receiver lists the files and prints them on a terminal.
+      const name = escapeControls(given)
+      const masked = escapeForTerminal(maskSecrets(content).replaceAll('\r\n', '\n'), false)
       writeFileSync(join(root, name), masked, { mode: 0o600 })
       files.push({ name, bytes: Buffer.byteLength(masked) })
     }

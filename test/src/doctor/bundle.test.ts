@@ -92,3 +92,18 @@ test('a bundle has the end of a log that is too long for a string', async () => 
   const packed = readFileSync(`${directory}/out/daemon.log`, 'utf8')
   expect(packed).toMatch(/^\(\d+ bytes before this are left out\)\n.*\nthe end\n$/)
 })
+
+test('a bundle has no control characters, and masks the secrets of a file in UTF-16', async () => {
+  const directory = temporaryDirectory()
+  const host = plant(directory, 4_194_305)
+  const config = `\ufeff{"name": "wide",\r\n"plugins": [{"type": "flannel", "token": "${SECRET}"}]}`
+  writeFileSync(`${host.cniDirectory}/20-\u001b[2J.conflist`, config, 'utf16le')
+  const path = `${directory}/out.tar.gz`
+  const report = { text: 'a\u001b[2Jb\n', json: '{}\n' }
+  const files = await writeBundle({ path, facts: await gatherFacts(host), report, cniDirectory: host.cniDirectory })
+  expect(files.map(({ name }) => name)).toContain('cni-20-\\x1b[2J.conflist')
+  const text = await run(['tar', '-xOzf', path])
+  expect(text).toContain('a\\x1b[2Jb\n')
+  expect(text).toContain('{"name": "wide",\n')
+  expect(text).not.toContain(SECRET)
+})

@@ -8,11 +8,12 @@ interface InputLimit {
   /** The kind of input with its article, as messages name it. */
   readonly noun: string
   readonly most: number
-  readonly unit: 'bytes' | 'characters' | 'terms' | 'headers'
+  readonly unit: 'bytes' | 'characters' | 'terms' | 'tokens' | 'headers'
   /** What to do about an input past the limit. */
   readonly remedy: string
 }
 
+const ONE_CONTEXT = 'extract one context with `kubectl config view --minify --flatten`'
 const WRONG_FILE = 'check that this is the right file'
 
 function ofBytes(noun: string, most: number, remedy = WRONG_FILE): InputLimit {
@@ -23,7 +24,9 @@ export const INPUT_LIMITS = {
   networkConfig: ofBytes('a network config', 256 * KIB),
   leaseValue: ofBytes('a lease value', 64 * KIB, 'delete the lease, or restart the node that holds it'),
   subnetFile: ofBytes('a subnet.env', 64 * KIB),
-  kubeconfig: ofBytes('a kubeconfig', 4 * MIB, 'extract one context with `kubectl config view --minify --flatten`'),
+  kubeconfig: ofBytes('a kubeconfig', 4 * MIB, ONE_CONTEXT),
+  // The parser of YAML keeps objects for each token, and 4 MiB hold millions of them.
+  kubeconfigTokens: { noun: 'a kubeconfig', most: 200_000, unit: 'tokens', remedy: ONE_CONTEXT },
   certificate: ofBytes('a certificate or key file', 4 * MIB),
   secret: ofBytes('a token or password file', 64 * KIB),
   cniInput: ofBytes('the input of the CNI plugin', 4 * MIB, 'check the network configuration of the container runtime'),

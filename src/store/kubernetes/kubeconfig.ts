@@ -1,8 +1,8 @@
 // Reads the cluster and the user of the current context from a kubeconfig, with the keys and the rules of kubectl.
 import { dirname, resolve } from 'node:path'
-import { type Document, parseAllDocuments } from 'yaml'
+import { type Document, Lexer, LineCounter, parseAllDocuments } from 'yaml'
 import { usageError } from '../../base/errors.ts'
-import { InputTooLargeError } from '../../base/input-limits.ts'
+import { InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
 import { repairJson } from '../../base/json-repair.ts'
 import { sanitize } from '../../base/text.ts'
 import { decodeText, readTextFile } from '../../base/text-input.ts'
@@ -73,13 +73,18 @@ export function readKubeconfig(path: string): KubeContext | string {
 /** No error quotes the text, which holds secrets. */
 function parseContent(saved: string): unknown {
   const text = saved.trimStart().startsWith('{') ? asJsonOrYaml(saved) : withPlainPunctuation(saved)
+  let tokens = 0
+  for (const _ of new Lexer().lex(text)) refusePastLimit('the kubeconfig', 'kubeconfigTokens', ++tokens)
+  // A pretty error copies its line, which takes minutes for a long line with many errors.
+  const lineCounter = new LineCounter()
+  const reporting = { lineCounter, prettyErrors: false, logLevel: 'silent' } as const
   // kubectl follows merge keys, and lets the last of two equal keys count.
-  const [document] = parseAllDocuments(text, { merge: true, uniqueKeys: false, logLevel: 'silent' }).filter(
+  const [document] = parseAllDocuments(text, { merge: true, uniqueKeys: false, ...reporting }).filter(
     ({ contents }) => contents?.range[0] !== contents?.range[1],
   )
   const [error] = document?.errors ?? []
   if (error === undefined) return document === undefined ? null : plainValue(document)
-  const { line, col } = error.linePos?.[0] ?? { line: 1, col: 1 }
+  const { line, col } = lineCounter.linePos(error.pos[0])
   throw new Error(`it is not YAML at line ${line}, column ${col} (${error.code.toLowerCase().replaceAll('_', ' ')})`)
 }
 
@@ -100,9 +105,11 @@ function asJsonOrYaml(text: string): string {
   }
 }
 
-/** Replaces what web pages and word processors put around keys and values. Characters inside a value stay. */
+/** Replaces what editors, web pages and word processors put around keys and values. Characters inside a value stay. */
 function withPlainPunctuation(text: string): string {
   return text
+    .replace(/\r(?!\n)/g, '\n')
+    .replace(/^```\w*$/gm, '')
     .replace(/^[ \u00a0-]*(?:[\w-]+:[ \u00a0]+)?/gm, (start) => start.replaceAll('\u00a0', ' '))
     .replace(/(?<=[:-] +)[“‘]([^“”‘’'\n]*)[”’](?=\s*$)/gm, "'$1'")
 }

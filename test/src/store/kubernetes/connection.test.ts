@@ -67,10 +67,17 @@ test.each([
   ['current-context: a\ncontexts: a', '"contexts" is not a list'],
   ['secret', 'it is not a mapping'],
   ['users:\n\t- token: secret', 'it is not YAML at line 2, column 1 (tab as indent)'],
+  ['clusters: []\rcurrent-context: a\r', 'current-context "a" is not among its contexts'],
+  ['```yaml\r\ncurrent-context: a\r\n```\r\n', 'current-context "a" is not among its contexts'],
   ['current-context: *secret', 'it has an alias that cannot be resolved'],
 ])('names the fault of the kubeconfig %j', (content, fault) => {
   const { message } = refusalOf(() => connect({ 'kubeconfig-file': kubeconfigOf(content) }))
   expect([message.includes(fault), message.includes('secret')], message).toEqual([true, false])
+})
+
+test.each(['[', '- a\n'])('refuses a kubeconfig of a million times %j before it is parsed', (part) => {
+  const { message } = refusalOf(() => readKubeconfig(kubeconfigOf(part.repeat(1_000_000))))
+  expect(message).toContain('it has more than 200000 tokens, the limit for a kubeconfig')
 })
 
 test('refuses a kubeconfig past its limit, also one without end', () => {

@@ -74,7 +74,7 @@ export async function* readPackets(
 function textOf(bytes: Buffer): string | null {
   const text = decodeText(bytes)
   if (!bytes.includes(0)) return text
-  const isMostlyAscii = text.replace(/[\t-~]/g, '').length <= text.length / 4
+  const isMostlyAscii = text.replace(/[\t-~\u00a0\u202f]/g, '').length <= text.length / 4
   return isMostlyAscii && !text.includes('\0') ? text : null
 }
 

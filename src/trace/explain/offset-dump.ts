@@ -15,6 +15,8 @@ interface Row {
 /** Any prefix may precede an offset with a colon: the time of a log, the name of a driver. */
 const OFFSET_WITH_COLON = /(?:^|\s)(?:0x)?([\da-f]{4,16}):\s+(?=(?:[\da-f]{2})+(?:\s|$))/i
 const BARE_OFFSET = /^([\da-f]{4,8})(?:\s+(?=(?:[\da-f]{2}){1,2}(?:\s|$))|$)/i
+/** A spreadsheet saves the indent of a line as empty cells, and may put the rest in quotes. */
+const CELL = /^(?:""|[\s,;])*(?:"(.*)"$)?/
 /** Limits what lines with `*` add to a whole dump. */
 const MAX_REPEATED_BYTES = 1 << 20
 const MIN_PACKET_BYTES = 20
@@ -25,7 +27,9 @@ export function readOffsetDump(lines: readonly string[]): Uint8Array[] {
   for (const [index, text] of lines.entries()) {
     const rows = packets.at(-1)
     if (text === '*' && rows !== undefined) rows.at(-1)!.repeats = true
-    const row = /skb (?:head|tail)room:/.test(text) ? null : rowOf(text, index + 1, rows === undefined)
+    const row = /skb (?:head|tail)room:/.test(text)
+      ? null
+      : rowOf(text.replace(CELL, '$1'), index + 1, rows === undefined)
     if (row === null) continue
     if (rows === undefined || /^0+$/.test(row.offset)) packets.push([row])
     else rows.push(row)

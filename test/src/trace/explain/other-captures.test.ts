@@ -194,3 +194,9 @@ test.each([
   expect(ours!.headers).toHaveLength(65)
   expect(ours!.problems).toEqual([expect.stringContaining('more than 64 headers')])
 })
+
+test('hex digits in UTF-16 with no-break spaces between them are text', async () => {
+  const digits = Array.from(tcpPacket(), (byte) => byte.toString(16).padStart(2, '0')).join('\u00a0')
+  const { value } = await readPackets([Buffer.from(`\ufeff${digits}`, 'utf16le')], 'the text').next()
+  expect(value).toMatchObject({ form: 'hex digits', frame: { bytes: { length: tcpPacket().length } } })
+})

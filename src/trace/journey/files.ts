@@ -143,6 +143,7 @@ function whyNotJson(text: string): string {
 }
 
 async function openRegular(path: string) {
+  if (path === '-') throw usageError('a trace is read twice, so not from standard input', 'save it, and name the file')
   try {
     if (!(await stat(path)).isFile()) throw new Error('it is not a regular file')
     return await open(path)

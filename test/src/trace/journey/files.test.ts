@@ -83,3 +83,7 @@ test('an indented trace is refused with the command that undoes it', async () =>
   const indented = JSON.stringify(JSON.parse(fileOf(onA).split('\n')[0]!), null, 2)
   await expect(read(indented)).rejects.toThrow(/line 1 .* indented JSON.*jq -c/)
 })
+
+test('standard input is refused with the reason', async () => {
+  await expect(readJourneys(['-'], 1000, () => {})).rejects.toThrow('a trace is read twice')
+})

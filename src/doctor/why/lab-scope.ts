@@ -149,7 +149,7 @@ async function crossBridge(
     if (state !== 'forwarding') return record.stop(`the port ${port.ifname} of ${bridge.ifname} is ${state}`)
   }
   const listing = ({ table }: ChainName) => ({
-    remedy: `read the rules: flannelette lab exec ${owner.name} -- nft list table ${table}`,
+    remedy: `read the rules: flannelette lab exec ${owner.name} -- nft list table ${table.split(' ').map(shellWord).join(' ')}`,
   })
   const chain = owner.ruleset.chains.find(({ devices }) => devices?.some((device) => names.includes(device)))?.name
   if (chain !== undefined)

@@ -1,6 +1,7 @@
 // The rules that propose underlay interfaces: one for each flag, and those that apply without flags. choice.ts judges
 // the proposals.
 import { formatAddress, parseIpAddress, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { shellWord } from '../../base/text.ts'
 import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { addressOf, carries, usableAddresses } from './addresses.ts'
 import { defaultRoutes, hopsOf, isLoopback, isPort, type UnderlayFacts } from './topology.ts'
@@ -30,7 +31,7 @@ export interface UnderlayRule {
 
 /** `--iface`: an address, a name, an alternative name, or the label of an address. */
 export function byWord(word: string, facts: UnderlayFacts, previous: readonly UnderlayAddress[]): UnderlayRule {
-  const name = `--iface ${word}`
+  const name = `--iface ${shellWord(word)}`
   const address = parseIpAddress(word)
   if (address !== null) return byLocalAddress(address, name, facts)
   return { name, proposals: withName((one) => one === word, facts, previous), whyNone: `there is no interface ${word}` }

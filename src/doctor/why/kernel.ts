@@ -88,8 +88,25 @@ export function checkPodRoute(course: Course, stack: Stack, address: string, { h
 /** Returns the route from this stack to the source of a packet. */
 export async function routeBack(stack: Stack, packet: ImaginedPacket): Promise<RouteDecision> {
   const source = linkWithAddress(stack, packet.destination) && packet.destination
-  const query = { packet: { ...replyTo(packet), source, direction: 'output' } } as const
-  return (await lookUpRoutes([query], stack.rules, stack))[0]!
+  const forwarded = source === undefined ? await routeOfForwardedReply(stack, packet) : undefined
+  return forwarded ?? routeOf(stack, { ...replyTo(packet), source, direction: 'output' })
+}
+
+/**
+ * Returns the route that a policy rule chooses for the reply by its source or input device; `undefined` if there is none.
+ * The kernel looks up a source of another host only together with the device on which the packet arrives.
+ */
+async function routeOfForwardedReply(stack: Stack, packet: ImaginedPacket): Promise<RouteDecision | undefined> {
+  const rules = stack.rules.filter(({ family }) => family === packet.family)
+  if (rules.every(({ src, iif }) => src === 'all' && iif === undefined)) return undefined
+  const [onward] = (await routeOf(stack, { ...packet, source: undefined, direction: 'output' })).hops
+  if (onward === undefined) return undefined
+  const back = await routeOf(stack, { ...replyTo(packet), direction: 'forward', inputDevice: onward.device })
+  return back.hops.length > 0 ? back : undefined
+}
+
+async function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<RouteDecision> {
+  return (await lookUpRoutes([{ packet }], stack.rules, stack))[0]!
 }
 
 /** Returns the route with its source address and MTU; `undefined` if the kernel refuses the packet. */

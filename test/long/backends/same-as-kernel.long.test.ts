@@ -146,6 +146,11 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
         await addRule('host2', SNAT, 'oifname out masquerade')
         await expectPing(lab(), 'pod1.1', server)
         await expectPing(lab(), 'pod1.1', overlay(3, 2))
+        const { verdict, legs } = await whyOn(lab(), 'host1', pod, server)
+        expect([verdict, legs[1]?.decisions.map(({ step }) => step)]).toEqual([
+          'not-here',
+          expect.arrayContaining(['decap']),
+        ])
         expect(routeConditions()).toEqual([])
       })
 

@@ -7,6 +7,7 @@ import type { RuleName } from '../verdict/ruleset.ts'
 const UNUSUAL = [
   /limit rate over |--hashlimit-above |--connlimit-above |ct count over |--hitcount /,
   /ip frag-off & \S+ != 0|ip hdrlength (>|!=) 5\b|(exthdr|ip option) \S+ exists|-m ipv4options /,
+  /(?<!! )(?<!\S)-f /,
   /tcp option maxseg size |-m tcpmss |-m string --(hex-)?string /,
   /(?<!! )--(ttl|hl)-(lt|eq) 1?\d |(ip ttl|ip6 hoplimit) (<=? )?1?\d /,
   /(?<!! )--length (0:[12]?\d|[1-9]\d{4}(:\d+)?) |length (<=? [12]?\d|>=? [1-9]\d{4}) /,

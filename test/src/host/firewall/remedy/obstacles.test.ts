@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { parsePrefix } from '../../../../../dataplane/index.ts'
 import { findObstacles } from '../../../../../src/host/firewall/remedy/obstacles.ts'
+import { dropsOnlyUnusual } from '../../../../../src/host/firewall/remedy/selective-rules.ts'
 import { podFlows, tunnelFlows } from '../../../../../src/host/flows.ts'
 import { savedRules } from '../../../../support/firewall/described-host.ts'
 
@@ -109,6 +110,12 @@ test.each([
 test('a rule for all pods of a peer, or for packets of ordinary size, is not passed over', () => {
   expect(findObstacles(pods(), rules('-A FORWARD -d 10.244.0.0/24 -j DROP'))).toMatchObject([{ kind: 'fault' }])
   expect(findObstacles(pods(), rules('-A FORWARD -m length --length 0:200 -j DROP'))).toMatchObject([{ kind: 'doubt' }])
+})
+
+test('a drop of fragments by iptables-nft hits only unusual packets', () => {
+  const rule = (text: string) => ({ program: 'iptables', table: 'filter', chain: 'FORWARD', position: 1, text })
+  const texts = ['-f -j DROP', '-i cni0 -f -j DROP', '! -f -j DROP', '-i br-f -j DROP']
+  expect(texts.map((text) => dropsOnlyUnusual(rule(text), rule(text)))).toEqual([true, true, false, false])
 })
 
 test('the name of a device stays one word', () => {

@@ -34,7 +34,7 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
     const change = shellWord(`${setting}=1`)
     if (device !== null) return error(`${device} does not forward although ip_forward is 1`, `sysctl -w ${change}`)
     const changes = [...(family === 'IPv6' ? settingsBeforeForwarding(facts) : []), change]
-    const remedy = `sysctl -w ${changes.join(' ')}, and in /etc/sysctl.d for the next boot`
+    const remedy = `sysctl -w ${changes.join(' ')} # and in /etc/sysctl.d for the next boot`
     return error(`${setting} is 0: packets of pods are not forwarded`, remedy)
   })
 }

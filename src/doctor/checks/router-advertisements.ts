@@ -39,6 +39,6 @@ export function routerAdvertisements(facts: Facts): Finding[] {
   return ignoring.map(({ name, what, seconds }) => {
     const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
     const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
-    return finding(message, `sysctl -w ${acceptSetting(name)}, and in /etc/sysctl.d for the next boot`)
+    return finding(message, `sysctl -w ${acceptSetting(name)} # and in /etc/sysctl.d for the next boot`)
   })
 }

@@ -100,7 +100,7 @@ function mtu(facts: Facts): Finding[] {
     if (has <= node.mtu) continue
     const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
     found.push(
-      warning(message, `ip link set ${shellWord(ifname)} mtu ${node.mtu}; new pods get FLANNEL_MTU of subnet.env`),
+      warning(message, `ip link set ${shellWord(ifname)} mtu ${node.mtu} # new pods get FLANNEL_MTU of subnet.env`),
     )
   }
   for (const { publicIp, pathMtu } of view.status?.peers ?? []) {

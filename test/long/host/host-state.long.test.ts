@@ -48,7 +48,7 @@ describe('on a host with pods of both families', () => {
     const { stdout, exitCode } = await lab().exec('host1', flannelette('doctor'), { timeoutMs: 60_000 })
     expect([/#doctor-(.*)/.exec(stdout)?.[1], exitCode]).toEqual([check, 1])
     expect(stdout).toContain(' 0 warnings')
-    await shell(/(?:→|->) ([^,\n]*)/.exec(stdout)![1]!)
+    await shell(/(?:→|->) (.*)/.exec(stdout)![1]!)
     expect(await waitHealthy('30s')).toBe(0)
     await expect.poll(() => podsAnswer(1000), POLL).toBe(true)
   })

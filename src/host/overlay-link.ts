@@ -94,9 +94,10 @@ export function judgeOverlayDevice(name: string, link: LinkInfo | null): Overlay
  * ours. Skips settings that are already right, so a persistent device forwards in the meantime. The routes exist before
  * this returns: strict reverse-path filters of the host then accept packets from the tunnel. A conflicting route stays,
  * and everything except our route to that network is configured.
+ * @returns the addresses that it has removed
  * @throws RouteConflictError; FlanneletteError `host-command`, `not-permitted`
  */
-export async function configureOverlayLink(overlay: OverlayLink, where: InNamespace = {}): Promise<void> {
+export async function configureOverlayLink(overlay: OverlayLink, where: InNamespace = {}): Promise<string[]> {
   const [link, routes] = await Promise.all([
     readLink(overlay.name, where),
     showFamilies<RouteInfo>(['route', 'show'], where),
@@ -106,13 +107,15 @@ export async function configureOverlayLink(overlay: OverlayLink, where: InNamesp
       await batch('ip', [`link set dev ${overlay.name} mtu ${overlay.mtuBytes}`], where)
     await allowIpv6(overlay.name, where)
   }
-  await batch('ip', planOverlayLink(overlay, link, routes, kernelHasIpv6()), where)
+  const plan = planOverlayLink(overlay, link, routes, kernelHasIpv6())
+  await batch('ip', plan, where)
   await ignoreRouterAdvertisements(overlay.name, where)
   await acceptLocalSources(overlay.name, where)
   for (const { network } of overlay.networks) {
     const conflicting = findConflicting(routes, formatPrefix(network), overlay.name)
     if (conflicting !== null) throw new RouteConflictError(formatPrefix(network), conflicting)
   }
+  return addressesDeletedBy(plan)
 }
 
 /**
@@ -214,6 +217,11 @@ export function formatHost(address: number | bigint): string {
 /** Command for an address with its length. No other node has the address: IPv6 needs no duplicate address detection. */
 export function addAddress(address: string, device: string): string {
   return `address add ${address} dev ${device}${address.includes(':') ? ' nodad' : ''}`
+}
+
+/** Returns the addresses, with their lengths, that these commands delete. */
+export function addressesDeletedBy(plan: readonly string[]): string[] {
+  return plan.flatMap((command) => /^address delete (\S+)/.exec(command)?.[1] ?? [])
 }
 
 /** Source addresses of our routes into the device, which may be those of an earlier network config. */

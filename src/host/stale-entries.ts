@@ -6,6 +6,7 @@ import { firewallRemovals, type Removals } from './firewall/firewall-rules.ts'
 import type { FirewallCommand } from './firewall/rules.ts'
 import { type AddressInfo, batch, batchEach, type LinkInfo, type RouteInfo, showFamilies, showJson } from './ip.ts'
 import { deleteBlackhole } from './routes/blackhole-route.ts'
+import { lostRoutesClause } from './routes/host-routing.ts'
 import { liesWithin } from './routes/network-overlap.ts'
 import { DEVICE_ALIAS, deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from './routes/route-entry.ts'
 
@@ -51,16 +52,19 @@ export async function runRemoval({ argv, input }: FirewallCommand, where: InName
 }
 
 /**
- * Removes our devices except these, such as those of an earlier VNI or backend; resolves with their names. `inUse` must
- * contain the devices of every daemon of the host, which look the same.
+ * Removes our devices except these, such as those of an earlier VNI or backend; resolves with their names and
+ * `lostRoutesClause`. `inUse` must contain the devices of every daemon of the host, which look the same.
  * @throws FlanneletteError `host-command`
  */
-export async function removeStaleDevices(inUse: readonly string[]): Promise<readonly string[]> {
+export async function removeStaleDevices(inUse: readonly string[]): Promise<{ name: string; lostRoutes: string }[]> {
   const links = await showJson<LinkInfo>('ip', ['link', 'show'])
   const stale = links.filter(({ ifalias, ifname }) => ifalias === DEVICE_ALIAS && !inUse.includes(ifname))
+  const removed = await Promise.all(
+    stale.map(async ({ ifname: name }) => ({ name, lostRoutes: await lostRoutesClause(name) })),
+  )
   const commands = stale.map(({ ifname }) => `link delete dev ${ifname}`)
   await batch('ip', commands)
-  return stale.map(({ ifname }) => ifname)
+  return removed
 }
 
 /**

@@ -235,8 +235,9 @@ export class HostIntegration implements HostWork {
       await this.#removeStaleRules(rules, new Set(others.map(({ number }) => number)))
       // Without a registry another daemon may run unnoticed.
       if (inUse === null || !instance.isRegistered) return
-      for (const name of await removeStaleDevices([...devices, ...inUse.devices])) {
-        log.info('device-leftover-removed', `removed ${name}, the device of an earlier start`)
+      for (const { name, lostRoutes } of await removeStaleDevices([...devices, ...inUse.devices])) {
+        const level = lostRoutes === '' ? 'info' : 'warn'
+        log[level]('device-leftover-removed', `removed ${name}, the device of an earlier start${lostRoutes}`)
       }
       const networks = [...this.#networks.map(({ network }) => network), ...inUse.networks]
       for (const subnet of await removeStaleRoutes(networks)) {

@@ -8,6 +8,7 @@ import { Reconciler } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { carriesAddress } from '../../host/interface.ts'
 import { batchEach } from '../../host/ip.ts'
+import { addressesDeletedBy } from '../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../host/process.ts'
 import { isElsewhere, sharedMonitor } from '../../host/route-monitor.ts'
 import { refuseNetworkOverlap } from '../../host/routes/network-overlap.ts'
@@ -18,6 +19,7 @@ import { pendingPaths } from '../../status/peer-paths.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { hostUnreadable, underlayGone } from '../host-conditions.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
+import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { emptyReport } from '../report.ts'
 import { deviceCounters, kernelTables } from './kernel-tables.ts'
 import { ensureKernelDevice, lowerDevice, probeKernelDevice, underlayArguments } from './vtep-device.ts'
@@ -208,6 +210,7 @@ export class KernelVtep implements TunnelBackend {
   async #ensureDevice(node: LocalVtep): Promise<void> {
     const { namespace, udpChecksum = true } = this.#options
     const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, udpChecksum, { namespace })
+    if (what === 'repaired') warnOfRemovedAddresses(addressesDeletedBy(why), node, this.#log)
     if (what !== 'recreated') return
     const message = `created ${node.deviceName} again, it did not fit (${why.join('; ')}); packets are lost for a moment`
     this.#log.warn('device-recreated', message + lostRoutes)

@@ -119,7 +119,7 @@ export class DeviceSupervisor {
     const lost = this.#queues
     const opened = await openDevice(local.deviceName, this.#settings, this.#log)
     try {
-      await configureDevice(local)
+      await configureDevice(local, this.#log)
       await persistOverlayDevice(opened[0]!.fd, outlivesDaemon(local))
     } catch (error) {
       await closeAll(opened)
@@ -132,7 +132,7 @@ export class DeviceSupervisor {
   }
 
   async #configureAgain(local: LocalVtep): Promise<void> {
-    await configureDevice(local)
+    await configureDevice(local, this.#log)
     // Unless a worker has reported in the meantime that the device is gone.
     if (!this.#isLost) this.#broken = null
   }

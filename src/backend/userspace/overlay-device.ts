@@ -30,6 +30,7 @@ import { lostRoutesClause } from '../../host/routes/host-routing.ts'
 import { hasIpv6Address, hasRoute } from '../../host/routes/proc-route.ts'
 import { DEVICE_ALIAS } from '../../host/routes/route-entry.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
+import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 
 /** Creates or opens the device. @throws FlanneletteError device-foreign, device-busy, tun-unavailable, not-permitted */
 export async function openDevice(
@@ -80,9 +81,10 @@ export async function closeAll(tuns: readonly OpenTun[]): Promise<void> {
 }
 
 /** Sets addresses, MTU and routes. */
-export function configureDevice(local: LocalVtep): Promise<void> {
+export async function configureDevice(local: LocalVtep, log: Log): Promise<void> {
   const networks = local.networks.map(({ network, subnet }) => ({ network, address: subnet.address }))
-  return configureOverlayLink({ name: local.deviceName, mtuBytes: local.mtuBytes, networks })
+  const removed = await configureOverlayLink({ name: local.deviceName, mtuBytes: local.mtuBytes, networks })
+  warnOfRemovedAddresses(removed, local, log)
 }
 
 /** Whether the device is configured, by a check that is cheap enough to run often. */

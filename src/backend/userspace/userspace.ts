@@ -139,7 +139,7 @@ export class UserspaceBackend implements TunnelBackend {
     const [tun] = this.#device.queues
     if (tun === undefined || sockets === null) throw new Error('the backend is not prepared')
     this.#node = node
-    await configureDevice(node)
+    await configureDevice(node, this.#log)
     if (this.#settings.tunnelGso) await this.#openTunnelGso(node)
     // The first table has the routes that the device has kept, so that a restart or takeover loses none of their packets.
     const [{ maxSegments }] = await Promise.all([this.#startWorkers(node, sockets), this.#table.read(node.deviceName)])
@@ -236,7 +236,7 @@ export class UserspaceBackend implements TunnelBackend {
     const workers = this.#workers
     if (workers === null) throw new Error('the backend is not started')
     if (node.mtuBytes > previousBytes) await workers.setMtu(node.mtuBytes)
-    await configureDevice(node)
+    await configureDevice(node, this.#log)
     await workers.setMtu(node.mtuBytes)
     this.#node = node
     this.#counters.tryAgain()

@@ -3,6 +3,7 @@
 //   pod1.1 ─ host1 ═ tunnel ═ host2 ─ router ─(MTU 1300)─ server
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { WhyAnswer } from '../../../src/doctor/why/walk.ts'
+import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
@@ -251,12 +252,26 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
     ])
   })
 
+  test('a start names the addresses and routes of other programs that it removes, and keeps the rest', async () => {
+    const script = `ip address add 10.244.1.77/32 dev flannel.1; ip address add 203.0.113.77/32 dev flannel.1
+      ip tuntap add flannel.9 mode tun; ip link set flannel.9 up alias ${DEVICE_ALIAS}
+      ip route add 203.0.113.128/25 via 10.244.2.0 dev flannel.9 onlink`
+    await outputOn(lab(), 'host1', 'sh', '-ec', script)
+    await lab().stopAndStart('host1')
+    await eventually(() => {
+      const warnings = JSON.stringify(warningsOf(lab(), 'host1'))
+      expect(warnings).toMatch(/(removed|address delete) 10\.244\.1\.77\/32/)
+      expect(warnings).toMatch(/removed flannel\.9.*203\.0\.113\.128\/25 via 10\.244\.2\.0/)
+    })
+    await outputOn(lab(), 'host1', ...'ip address delete 203.0.113.77/32 dev flannel.1'.split(' '))
+  })
+
   test('routes survive a restart, and one warning names them when the device is replaced', async () => {
     await outputOn(lab(), 'host1', ...'ip route add 198.51.100.0/24 via 10.244.2.0 dev flannel.1 onlink'.split(' '))
     await lab().stopAndStart('host1')
     await expectPing(lab(), 'pod1.1', '198.51.100.7')
     await lab().setDataplane('host1', isKernel ? 'userspace' : 'kernel')
-    const naming = warningsOf(lab(), 'host1').filter((line) => JSON.stringify(line).includes('add them again'))
+    const naming = warningsOf(lab(), 'host1').filter((line) => JSON.stringify(line).includes('again: 198.51.100'))
     expect(naming.map((line) => JSON.stringify(line))).toEqual([
       expect.stringContaining('add them again: 198.51.100.0/24 via 10.244.2.0 dev flannel.1"'),
     ])

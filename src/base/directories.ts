@@ -2,20 +2,24 @@
 import { existsSync, mkdirSync, rmdirSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 
+const MAX_ATTEMPTS = 20
+
 /**
  * Creates a directory, mode 0755 less the umask, unless it exists. `mkdirSync` with `recursive` is not used: it never
  * returns if the parent exists but no directory can be created in it, as below /proc.
  * @throws Error of mkdir(2)
  */
 export function makeDirectory(path: string): void {
-  if (isDirectory(path)) return
   const parent = dirname(path)
-  if (parent !== path) makeDirectory(parent)
-  try {
-    mkdirSync(path, { mode: 0o755 })
-  } catch (error) {
-    // Another process may have created it in the meantime.
-    if (!isDirectory(path)) throw error
+  for (let attempt = 1; !isDirectory(path); attempt++) {
+    if (parent !== path) makeDirectory(parent)
+    try {
+      mkdirSync(path, { mode: 0o755 })
+      return
+    } catch (error) {
+      // In the meantime another process may have created it, or removed its empty parent.
+      if (attempt >= MAX_ATTEMPTS && !isDirectory(path)) throw error
+    }
   }
 }
 

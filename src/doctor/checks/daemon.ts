@@ -6,6 +6,7 @@ import { type Condition, type ConditionCode, condition, messageOf, remedyOf } fr
 import type { DaemonStatus } from '../../status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
 import { commandsOf } from '../../status/launch.ts'
+import { localStoreNote } from '../../status/local-store.ts'
 import { vniNotice } from '../../status/notices.ts'
 import { isSilent } from '../../status/peer-watch.ts'
 import { sourceAdvice } from '../../status/source-advice.ts'
@@ -274,7 +275,9 @@ function peers({ view }: Facts): Finding[] {
     ...shortened(conflicts),
     ...(status.pendingPeers === 0 ? [] : [{ ...warningOf(pending), causes: ['peer-routes'] }]),
   ]
-  return all.length === 0 ? [ok(`${pluralize(status.peers.length, 'peer')}, all in use`)] : all
+  if (all.length > 0) return all
+  const alone = status.peers.length === 0 ? localStoreNote(status.store.name) : null
+  return [alone === null ? ok(`${pluralize(status.peers.length, 'peer')}, all in use`) : note(`no peers: ${alone}`)]
 }
 
 function rejectedSources({ view }: Facts): Finding[] {
@@ -286,7 +289,7 @@ function rejectedSources({ view }: Facts): Finding[] {
   }
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {
-    const message = `${packets} packets from ${outerSource} (inner source ${innerSource}) were rejected: ${reason}, last ${lastSeen}`
+    const message = `${pluralize(packets, 'packet')} from ${outerSource} (inner source ${innerSource}) ${packets === 1 ? 'was' : 'were'} rejected: ${reason}, last ${lastSeen}`
     return warning(message, sourceAdvice({ outerSource, innerSource, reason }, peers))
   })
 }

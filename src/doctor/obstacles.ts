@@ -11,7 +11,7 @@ import { error, type Finding, note, unreadable, warning } from './finding.ts'
  */
 export function firewallObstacles(flows: readonly Flow[], ruleset: HostRuleset): Finding[] {
   // The kernel chooses the source of a packet from this host to a pod: such a flow has only its route judged.
-  const judged = flows.filter(({ kind, packet }) => kind === 'tunnel' || packet.direction === 'forward')
+  const judged = flows.filter(({ kind, packet }) => kind !== 'pods' || packet.direction === 'forward')
   return findObstacles(judged, ruleset).flatMap((obstacle) =>
     onePerCause(obstacle.flows, () => ['', findingOf(obstacle)]),
   )

@@ -124,6 +124,26 @@ export function podFlows(
   return [...flows, { ...flow, packet: ofHost, expected: hop }]
 }
 
+/** Returns the messages by which an IPv6 pod and its bridge find each other. Unlike ARP, they pass the firewall. */
+export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow[] {
+  if (family !== 'IPv6' || subnet === undefined || bridge === undefined) return []
+  const ofPod: DescribedPacket = {
+    family,
+    direction: 'input',
+    protocol: 'icmp',
+    state: 'new',
+    source: pod ?? firstPod(subnet),
+    destination: formatAddress(BigInt(subnet.address) + 1n),
+    inputDevice: bridge,
+    hasReversePath: true,
+  }
+  return [ofPod, reversed(ofPod)].flatMap((packet) =>
+    (['solicit', 'advert'] as const).map(
+      (neighbour): Flow => ({ kind: 'neighbours', packet: { ...packet, neighbour } }),
+    ),
+  )
+}
+
 /** Addresses for documentation (RFC 5737, RFC 3849) stand for the internet. */
 const OUTSIDE = { IPv4: '203.0.113.77', IPv6: '2001:db8:ffff::77' } as const
 

@@ -10,6 +10,8 @@ export interface DescribedPacket {
   readonly direction: 'input' | 'forward' | 'output'
   /** `icmp` is an echo message of the packet's family. */
   readonly protocol: 'tcp' | 'udp' | 'icmp'
+  /** Makes `icmp` over IPv6 this message of neighbour discovery, which connection tracking leaves untracked. */
+  readonly neighbour?: 'solicit' | 'advert' | undefined
   /** `new`: the first packet of a connection. `established`: the first reply. */
   readonly state: 'new' | 'established'
   /** Source address, text form. */
@@ -28,8 +30,8 @@ export interface DescribedPacket {
 
 /** A packet that a node must pass to work. */
 export interface NeededPacket {
-  /** `outside`: from a pod to an address outside the pod network. */
-  readonly kind: 'tunnel' | 'pods' | 'outside'
+  /** `outside`: from a pod to an address outside the pod network. `neighbours`: between a pod and its bridge. */
+  readonly kind: 'tunnel' | 'pods' | 'outside' | 'neighbours'
   /** Public address of the peer; absent where the flow stands for any peer. */
   readonly peer?: string | undefined
   /** The pod network, text form; absent for a tunnel, or if it is not known. */
@@ -45,7 +47,9 @@ export function familyOf(address: string): IpFamily {
 }
 
 /** Returns `UDP from 192.0.2.2 to 192.0.2.1 port 8472`. */
-export function describePacket({ protocol, state, source, destination, destinationPort }: DescribedPacket): string {
+export function describePacket(packet: DescribedPacket): string {
+  const { protocol, state, source, destination, destinationPort, neighbour } = packet
+  if (neighbour !== undefined) return `IPv6 neighbour discovery on ${packet.inputDevice ?? packet.outputDevice}`
   return [
     protocol.toUpperCase(),
     ...(state === 'established' ? ['reply'] : []),

@@ -4,7 +4,7 @@ import { formatPrefix, parseIpPrefix } from '../../../dataplane/index.ts'
 import { findMasquerading } from '../../host/firewall/remedy/masquerading.ts'
 import { describeRule, type HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
-import { type Flow, MOST_JUDGED_PEERS, outsideFlow, podFlows, tunnelFlows } from '../../host/flows.ts'
+import { type Flow, MOST_JUDGED_PEERS, neighbourFlows, outsideFlow, podFlows, tunnelFlows } from '../../host/flows.ts'
 import { describePacket, type IpFamily } from '../../host/packet.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
@@ -20,8 +20,17 @@ export function firewallPort(facts: Facts): Finding[] {
 
 export function forwardPolicy(facts: Facts): Finding[] {
   return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (ruleset) => {
-    return firewallObstacles(flowsOfPods(facts), ruleset)
+    return [...firewallObstacles(flowsOfPods(facts), ruleset), ...neighbourObstacles(facts, ruleset)]
   })
+}
+
+/** Common rules for these messages read the hop limit, which leaves a doubt on a healthy host. */
+function neighbourObstacles(facts: Facts, ruleset: HostRuleset): Finding[] {
+  if (ruleset.unread.length > 0) return []
+  const flows = carriedNetworks(facts)
+    .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
+    .flatMap(neighbourFlows)
+  return firewallObstacles(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
 }
 
 export function podsMasqueraded(facts: Facts): Finding[] {

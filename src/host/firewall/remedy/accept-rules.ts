@@ -1,6 +1,7 @@
 // Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
 // zones, so that a rule in them would open more.
 import { shellWord } from '../../../base/text.ts'
+import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
 import type { BaseChain } from '../verdict/ruleset.ts'
 import type { Passage } from './passage.ts'
 
@@ -26,7 +27,7 @@ export function acceptCommands(passages: readonly Passage[], position: RulePosit
 }
 
 function isDistinct({ kind, sources }: Passage, hook: string): boolean {
-  if (kind === 'tunnel' || hook === 'forward') return true
+  if (kind === 'tunnel' || kind === 'neighbours' || hook === 'forward') return true
   return kind === 'pods' && sources.length > 0 && !WITHOUT_INPUT_DEVICE.includes(hook)
 }
 
@@ -35,7 +36,14 @@ export function hasLiteralDevices({ inputDevice = '', outputDevice = '' }: Passa
   return !/["\\+*]/.test(inputDevice + outputDevice)
 }
 
-function iptablesCommands(passage: Passage, { name, hook, rules, index }: RulePosition): string[] {
+function iptablesCommands(passage: Passage, position: RulePosition): string[] {
+  if (passage.kind !== 'neighbours') return iptablesRule(passage, position, [])
+  return Object.values(NEIGHBOUR_TYPES).flatMap((type) =>
+    iptablesRule(passage, position, ['-p', 'ipv6-icmp', '--icmpv6-type', String(type)]),
+  )
+}
+
+function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePosition, matches: string[]): string[] {
   const { inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
   const option = (flag: string, value = '') => (value === '' ? [] : [flag, value])
   const accept = [
@@ -45,6 +53,7 @@ function iptablesCommands(passage: Passage, { name, hook, rules, index }: RulePo
     ...option('-d', destinations.join()),
     ...(udpPort === undefined ? [] : ['-p', 'udp', '--dport', String(udpPort)]),
     ...(isReply ? ['-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED'] : []),
+    ...matches,
     ...['-j', 'ACCEPT'],
   ]
   const command = (...words: string[]) =>
@@ -72,6 +81,7 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     ...addresses('saddr', sources),
     ...addresses('daddr', destinations),
     ...(udpPort === undefined ? [] : [`udp dport ${udpPort}`]),
+    ...(passage.kind === 'neighbours' ? [`icmpv6 type { ${Object.keys(NEIGHBOUR_TYPES).join(', ')} }`] : []),
     ...(isReply ? ['ct state established,related'] : []),
     'accept',
   ]

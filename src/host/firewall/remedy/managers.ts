@@ -24,6 +24,8 @@ export function openingCommands(owner: Owner | undefined, blockage: Blockage): s
   if (owner?.name === 'Docker') return dockerCommands(blockage)
   const commandsOf = MANAGERS[owner?.name ?? '']
   if (commandsOf === undefined) return acceptCommands(passages, position)
+  // The settings of a manager would open more than two types of ICMPv6, or differ between its versions.
+  if (passages.some(({ kind }) => kind === 'neighbours')) return null
   const isFilter = position.type === 'filter' && passages.every(({ direction }) => direction === position.hook)
   return isFilter && passages.every(hasLiteralDevices) ? commandsOf(blockage) : null
 }

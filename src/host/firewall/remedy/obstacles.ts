@@ -228,6 +228,7 @@ function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network',
   const packets = {
     tunnel: `UDP port ${packet.destinationPort} between the nodes`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
+    neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,
   }[kind]
   return isManager(owner)

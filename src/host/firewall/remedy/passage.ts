@@ -45,6 +45,7 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
         },
       ]
     }
+    if (kind === 'neighbours') return [{ ...path, sources: [], destinations: [] }]
     const pods = network === undefined ? [] : [network]
     if (kind === 'pods') return [{ ...path, sources: pods, destinations: pods }]
     const back = { ...path, inputDevice: outputDevice, outputDevice: inputDevice }

@@ -38,6 +38,8 @@ export const ECHO_TYPES = {
   IPv4: { 'echo-request': 8n, 'echo-reply': 0n },
   IPv6: { 'echo-request': 128n, 'echo-reply': 129n },
 } as const
+/** RFC 4861 §4.3, §4.4. */
+export const NEIGHBOUR_TYPES = { 'nd-neighbor-solicit': 135n, 'nd-neighbor-advert': 136n } as const
 
 export interface PacketFields {
   readonly family: bigint
@@ -65,8 +67,9 @@ export interface PacketFields {
 
 /** Returns the fields of a packet before the first hook. */
 export function fieldsOf(packet: DescribedPacket): PacketFields {
-  const { family, direction, protocol, sourcePort, destinationPort } = packet
+  const { family, direction, protocol, sourcePort, destinationPort, neighbour } = packet
   const isNew = packet.state === 'new'
+  const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
   return {
     family: NETFILTER_FAMILIES[family === 'IPv4' ? 'ipv4' : 'ipv6'],
     protocol: PROTOCOLS[protocol === 'icmp' && family === 'IPv6' ? 'icmpv6' : protocol],
@@ -77,12 +80,12 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     sourcePort: sourcePort === undefined ? undefined : BigInt(sourcePort),
     destinationPort: destinationPort === undefined ? undefined : BigInt(destinationPort),
     tcpFlags: isNew ? TCP_FLAGS.syn : TCP_FLAGS.syn | TCP_FLAGS.ack,
-    icmpType: ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply'],
+    icmpType: neighbour === undefined ? echoType : NEIGHBOUR_TYPES[`nd-neighbor-${neighbour}`],
     inputDevice: direction === 'output' ? '' : packet.inputDevice,
     outputDevice: direction === 'output' ? packet.outputDevice : '',
     hasReversePath: packet.hasReversePath,
     mark: 0n,
-    ctState: CT_STATES.invalid,
+    ctState: neighbour === undefined ? CT_STATES.invalid : CT_STATES.untracked,
     ctStatus: 0n,
     ctMark: isNew ? 0n : undefined,
   }

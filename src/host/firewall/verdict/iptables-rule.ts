@@ -141,7 +141,7 @@ const tcpFlags: ParseTest = (...lists) => {
   return (fields) => hasBits(fields.tcpFlags, mask, wanted)
 }
 
-/** `8`, `3/4`; echo messages have code 0. */
+/** `8`, `3/4`; the described messages have code 0. */
 const icmpType: ParseTest = (text) => (fields) =>
   text === 'any' || text === `${fields.icmpType}` || text === `${fields.icmpType}/0`
 

@@ -39,8 +39,8 @@ const PROJECTS: Record<string, TestUserConfig> = {
   k8s: { include: [K8S], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 180_000 },
   // Against builds of the released commits.
   compat: { include: [COMPAT], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 120_000 },
-  // Minutes each: gigabytes, millions of packets, outages, whole matrices.
-  long: { include: LONG, maxWorkers: 2, testTimeout: 1_200_000, hookTimeout: 120_000 },
+  // Minutes each: gigabytes, millions of packets, outages, whole matrices. Many of them wait for timers.
+  long: { include: LONG, maxWorkers: 3, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.
   pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }

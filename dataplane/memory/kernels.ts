@@ -2,7 +2,7 @@
 import { KERNELS_WASM_BASE64 } from './kernels.generated.ts'
 import { CAN_SHARE_MEMORY } from './shared-memory.ts'
 
-function codeOf(build: keyof typeof KERNELS_WASM_BASE64): Uint8Array {
+function codeOf(build: keyof typeof KERNELS_WASM_BASE64): Uint8Array<ArrayBuffer> {
   const code = atob(KERNELS_WASM_BASE64[build][CAN_SHARE_MEMORY ? 'shared' : 'unshared'])
   return Uint8Array.from(code, (character) => character.charCodeAt(0))
 }

@@ -55,7 +55,10 @@ const command = (line: string) => flannelette(...line.split(' '))
 
 test('no command is missing here', () => {
   const names = commandTree()
-    .filter(({ options, parent }) => options.some(({ short }) => short === '-o') && parent?.name() !== 'fault')
+    .filter(
+      ({ options, parent }) =>
+        options.some(({ short, hidden }) => short === '-o' && !hidden) && parent?.name() !== 'fault',
+    )
     .map(({ path }) => path.slice(1).join(' '))
   // A trace is a stream: test/long/trace/trace-command.long.test.ts has its forms and a stalled reader.
   // test/long/lab/bench.long.test.ts has the results of bench.

@@ -117,7 +117,8 @@ test.for([
   execIn(peer.namespace, 'ping', '-c1', '-w30', overlayAddress)
 
   await machine.run(step('Remove', block))
-  expect(await machine.inventory()).toEqual(fresh)
+  // Every user of iptables-legacy shares this lock, so no package may remove it. It is gone after a boot.
+  expect(await machine.inventory()).toEqual([...fresh, '/run/xtables.lock f 600 0:0'].sort())
 })
 
 test('the demo runs from the .deb, on a machine without Node and iperf3', async (context) => {

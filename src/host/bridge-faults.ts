@@ -81,10 +81,9 @@ function staleFault({ ifname, addr_info = [] }: LinkInfo, subnets: readonly PodS
 function unusableFault({ ifname, flags }: LinkInfo, missing: readonly Prefix[]): BridgeFault | null {
   const isDown = !flags.includes('UP')
   if (!isDown && missing.length === 0) return null
-  const name = shellWord(ifname)
   const commands = [
-    ...(isDown ? [`ip link set ${shellWord(name)} up`] : []),
-    ...missing.map((subnet) => `ip address add ${gatewayOf(subnet)} dev ${shellWord(name)}`),
+    ...(isDown ? [`ip link set ${shellWord(ifname)} up`] : []),
+    ...missing.map((subnet) => `ip address add ${gatewayOf(subnet)} dev ${shellWord(ifname)}`),
   ]
   const state = isDown ? 'is down' : `has no address in ${missing.map(formatPrefix).join(' and ')}`
   const cause = `${ifname}, the bridge of the pods, ${state}: its pods are cut off`

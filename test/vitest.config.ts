@@ -34,9 +34,9 @@ const PROJECTS: Record<string, TestUserConfig> = {
   // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
   netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
   // A second kernel as a process, which is slow.
-  uml: { include: [UML], maxWorkers: 1, testTimeout: 240_000, hookTimeout: 120_000 },
+  uml: { include: [UML], maxWorkers: 2, testTimeout: 240_000, hookTimeout: 120_000 },
   // A real API server for each file.
-  k8s: { include: [K8S], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 180_000 },
+  k8s: { include: [K8S], maxWorkers: 2, testTimeout: 300_000, hookTimeout: 180_000 },
   // Against builds of the released commits.
   compat: { include: [COMPAT], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 120_000 },
   // Minutes each: gigabytes, millions of packets, outages, whole matrices. Many of them wait for timers.

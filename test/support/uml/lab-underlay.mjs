@@ -2,7 +2,7 @@
 // start several daemons in time.
 const built = (path) => import(new URL(`../../../dist/src/${path}.js`, import.meta.url))
 const { batch } = await built('host/ip')
-const { writeLabState } = await built('lab/lab-state')
+const { LAB_STATE_VERSION, writeLabState } = await built('lab/lab-state')
 const { buildUnderlay } = await built('lab/network')
 const { LAB_DEFAULTS, planLab } = await built('lab/plan')
 
@@ -15,4 +15,4 @@ await batch(
 )
 await buildUnderlay(plan, options.underlay)
 const hosts = plan.hosts.map((host) => ({ ...host, subnet: '', daemon: null }))
-writeLabState({ ...plan, version: 1, phase: 'up', options, hosts, faults: [] })
+writeLabState({ ...plan, version: LAB_STATE_VERSION, phase: 'up', options, hosts, faults: [] })

@@ -11,6 +11,8 @@ const { dependencies, optionalDependencies } = JSON.parse(readFileSync(`${DIRECT
 /** npm installs and updates these. Of the Kubernetes client only what is used is bundled (decision 0060). */
 const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies })
 
+const packageOf = (specifier) => specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
+
 /** Keeps `import.meta.url` of each module, by which the program finds its worker script and package.json. */
 const keepModuleUrls = {
   name: 'keep-module-urls',
@@ -21,7 +23,7 @@ const keepModuleUrls = {
 const { output } = await build({
   input: MAIN,
   platform: 'node',
-  external: (name, importer) => !importer?.includes('/node_modules/') && INSTALLED.includes(name.split('/')[0]),
+  external: (name, importer) => !importer?.includes('/node_modules/') && INSTALLED.includes(packageOf(name)),
   treeshake: { moduleSideEffects: [{ test: /client-node\/dist\/gen\//, sideEffects: false }] },
   plugins: [keepModuleUrls],
   output: { dir: DIRECTORY, chunkFileNames: 'main-[name].js' },

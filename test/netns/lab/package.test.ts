@@ -85,6 +85,13 @@ test('it contains the program and its pages, and nothing that only development n
   expect(packed).toContain('dist/dataplane/memory/kernels.generated.js')
 })
 
+test('its bundle holds no second copy of a package that npm installs', () => {
+  const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const licenses = readFileSync(join(prefix, 'node_modules/flannelette/dist/src/BUNDLED-LICENSES'), 'utf8')
+  expect(licenses).toMatch(/^@kubernetes\/client-node /m)
+  expect(Object.keys(dependencies).filter((name) => new RegExp(`^${name} \\d`, 'm').test(licenses))).toEqual([])
+})
+
 test('the Kubernetes store and the CNI plugin run without the packages of development', () => {
   const { stderr } = flannelette('run', '--kube-subnet-mgr', '--kubeconfig-file=/nowhere')
   expect(stderr).toContain('--kubeconfig-file /nowhere cannot be read')

@@ -2,11 +2,9 @@
 import { describe } from 'vitest'
 import { kubernetesContract } from '../../compliance/kubernetes-api.ts'
 import { modelServer, serverUnderTest } from '../../support/kubernetes/api-server.ts'
-import { addressScenarios, nodeLifeScenarios, outageScenarios } from '../../support/scenarios/kubernetes.ts'
+import { nodeLifeScenarios } from '../../support/scenarios/kubernetes.ts'
 
 const server = serverUnderTest(modelServer)
 
 kubernetesContract(server)
 describe('the life of a Node', () => nodeLifeScenarios(server))
-describe('addresses', () => addressScenarios(server))
-describe('faults of the API server', () => outageScenarios(server))

@@ -1,5 +1,5 @@
 // The steps of packets, as data. The engine emits steps into a sink, which is null while nothing is traced. Readers of
-// steps (src/trace) render them as text.
+// steps (src/tools/trace) render them as text.
 //
 // A packet ID is a hash of inner fields that encapsulation leaves alone, so that it is equal at every capture point and on
 // every host. A super-packet has an ID, and so has each of its segments. Offsets (`at`) point into the worker's packet

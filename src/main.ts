@@ -33,8 +33,8 @@ import { manPagesCommand } from './cli/usage/man-pages.ts'
 import type { Writers } from './cli/usage/result.ts'
 import { versionCommand } from './cli/version.ts'
 import { fromGoFlags } from './config/flag-values.ts'
-import { runDaemon } from './daemon.ts'
-import type { ServePage } from './observe/operations.ts'
+import { runDaemon } from './daemon/daemon.ts'
+import type { ServePage } from './daemon/observe/operations.ts'
 
 /** Milliseconds for which a daemon, or an interrupted command, waits for a reader that has stalled. */
 const DRAIN_LIMIT_MS = 1000

@@ -1,6 +1,6 @@
 // docs/conditions.md says what the table of conditions says, and every code is raised and tested.
 import { describe, expect, it } from 'vitest'
-import { CONDITION_CODES } from '../src/status/conditions.ts'
+import { CONDITION_CODES } from '../src/model/status/conditions.ts'
 import { conditionsPage, unusedConditions } from './support/docs/conditions-page.ts'
 import { projectFiles, textOf } from './support/rules/source-tree.ts'
 

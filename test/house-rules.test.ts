@@ -100,7 +100,7 @@ holds(
     imports('src/cli/run.ts', '../store/file/file-store.ts'),
     imports('src/host/overlay-link.ts', '../daemon.ts'),
     imports('src/config/flag-table.ts', '../state/state-directory.ts'),
-    imports('src/observe/health.ts', '../doctor/facts.ts'),
+    imports('src/daemon/observe/health.ts', '../doctor/facts.ts'),
     imports('src/cli/run.ts', '../../test/support/builders.ts'),
     file('src/cli/lazy.ts', "const a = await import('../../dataplane/wire/udp.ts')"),
     file('dataplane/wire/again.ts', "export * from '../engine/engine.ts'"),
@@ -108,7 +108,7 @@ holds(
   [
     imports('dataplane/engine/engine.ts', '../wire/udp.ts'),
     imports('dataplane/io/linux/libc.ts', 'koffi'),
-    imports('src/daemon.ts', './store/file/file-store.ts'),
+    imports('src/daemon/daemon.ts', './store/file/file-store.ts'),
     imports('src/cli/run.ts', '../../dataplane/index.ts'),
     imports('src/cli/run.ts', '../../dataplane/linux.ts'),
     imports('test/dataplane/engine/engine.test.ts', '../../../dataplane/engine/engine.ts'),
@@ -167,7 +167,7 @@ holds(
   [
     file('dataplane/engine/a.ts', 'const ttl = view.getUint8(at + 8)'),
     file('dataplane/encap/a.ts', 'this.#view.setUint16(at + IPV4_AT + 4, 1)'),
-    file('src/trace/a.ts', 'const vni = bytes[at + 4]'),
+    file('src/tools/trace/a.ts', 'const vni = bytes[at + 4]'),
     file('dataplane/engine/b.ts', 'bytes[9] = 17'),
   ],
   [
@@ -191,14 +191,14 @@ holds(
     'const isGone = detail === `it is gone`',
     "switch (about) { case 'none yet': break }",
     "const isBehind = peer?.why === 'its address is behind a router'",
-  ].map((line) => file('src/status/a.ts', line)),
+  ].map((line) => file('src/model/status/a.ts', line)),
   [
-    file('src/status/a.ts', "const isConflict = one.code === 'route-conflict'"),
-    file('src/status/a.ts', "const shown = why === '' ? 'it is well' : why"),
-    file('src/status/a.ts', "const isUnknown = reason === 'unknown-peer'"),
-    file('src/status/a.ts', 'const isSame = before.message === now.message'),
+    file('src/model/status/a.ts', "const isConflict = one.code === 'route-conflict'"),
+    file('src/model/status/a.ts', "const shown = why === '' ? 'it is well' : why"),
+    file('src/model/status/a.ts', "const isUnknown = reason === 'unknown-peer'"),
+    file('src/model/status/a.ts', 'const isSame = before.message === now.message'),
     file('src/host/command.ts', 'const isMissing = /No such file/.test(cause)'),
-    file('test/src/status/a.test.ts', "expect(why.startsWith('a route')).toBe(true)"),
+    file('test/src/model/status/a.test.ts', "expect(why.startsWith('a route')).toBe(true)"),
   ],
 )
 
@@ -302,7 +302,7 @@ describe('the documents agree with the code', () => {
   })
 
   test('paths of sources in documents exist', () => {
-    const planted = file('docs/a.md', '`src/base/log.ts`, `src/backend/`, `src/planted.ts`, src/elsewhere.ts')
+    const planted = file('docs/a.md', '`src/base/log.ts`, `src/daemon/backend/`, `src/planted.ts`, src/elsewhere.ts')
     expect(deadPaths([planted])).toEqual(['docs/a.md: src/planted.ts'])
     expect(deadPaths(FILES)).toEqual([])
   })

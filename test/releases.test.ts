@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
 import { LAB_STATE_VERSION } from '../src/lab/lab-state.ts'
-import { STATE_VERSION } from '../src/state/state-directory.ts'
+import { STATE_VERSION } from '../src/model/state/state-directory.ts'
 import { offeredByThisTree } from './support/compat/offered.ts'
 import { FIRST_RELEASE, LAST_RELEASE, RELEASES, recorded } from './support/compat/releases.ts'
 import { expectOpens, STORED_FORMATS, sampleName } from './support/compat/stored.ts'

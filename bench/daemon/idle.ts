@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { watchCpu } from '../../src/bench/machine.ts'
+import { watchCpu } from '../../src/lab/bench/machine.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { hostFiles } from '../../src/lab/lab-state.ts'
-import { WEB_URL_FILE } from '../../src/state/state-directory.ts'
+import { WEB_URL_FILE } from '../../src/model/state/state-directory.ts'
 import { LAB_NAME, ROUNDS, summary } from './rounds.ts'
 
 /** V8 compacts the heap of the start within this time. */

@@ -1,7 +1,8 @@
 // The rate of a TCP stream through daemons that have just started, as a share of its later rate; with and without
 // `--warm-up` in turns.
-import { LOAD_PORTS, startResponder } from '../../src/bench/responders.ts'
+
 import { run } from '../../src/host/command.ts'
+import { LOAD_PORTS, startResponder } from '../../src/lab/bench/responders.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { LAB_NAME, median, ROUNDS, summary } from './rounds.ts'
 

@@ -2,9 +2,9 @@
 // overlaps and no core sleeps, so CPU times add up to the round trip. What it takes longer on all cores is their wake-up.
 import { readdirSync, readFileSync } from 'node:fs'
 import type { RequestsResult } from '../../dataplane/io/linux/load/requests.ts'
-import { CONTESTANTS, type OpenContestant, openInLab } from '../../src/bench/contestants.ts'
-import { LOAD_PORTS, loadProgram } from '../../src/bench/responders.ts'
 import { run } from '../../src/host/command.ts'
+import { CONTESTANTS, type OpenContestant, openInLab } from '../../src/lab/bench/contestants.ts'
+import { LOAD_PORTS, loadProgram } from '../../src/lab/bench/responders.ts'
 
 const ROUNDS = 5
 const SECONDS = 1.5

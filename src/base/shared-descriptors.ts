@@ -1,6 +1,6 @@
 // The file descriptors that pass from a daemon to its successor, by name: locks, listeners, TUN queues, UDP sockets. Their
 // owner takes the inherited ones in place of opening new ones, and offers those that it uses. Names are part of the protocol
-// between versions (src/takeover/channel.ts).
+// between versions (src/daemon/takeover/channel.ts).
 import { closeSync } from 'node:fs'
 
 export type NamedDescriptors = ReadonlyMap<string, readonly number[]>

@@ -9,13 +9,15 @@ import { eraseLine } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { jsonText, shellWord, withPort } from '../base/text.ts'
 import { readTextFile } from '../base/text-input.ts'
-import { resultChart } from '../bench/chart.ts'
-import { CONTESTANTS, type Contestant } from '../bench/contestants.ts'
-import { isMatch, LOADS, MATCH_CONTESTANTS, type MatchFlags, matchFields, matchSettings } from '../bench/match.ts'
-import { MEASURE_NAMES } from '../bench/measures.ts'
-import { OTHER_OVERLAYS, type OtherOverlay } from '../bench/peers.ts'
-import { type BenchSelection, planBench } from '../bench/plan.ts'
-import { type BenchServer, serveBench } from '../bench/remote.ts'
+import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
+import { isInstalled, MissingProgramError } from '../host/command.ts'
+import { resultChart } from '../lab/bench/chart.ts'
+import { CONTESTANTS, type Contestant } from '../lab/bench/contestants.ts'
+import { isMatch, LOADS, MATCH_CONTESTANTS, type MatchFlags, matchFields, matchSettings } from '../lab/bench/match.ts'
+import { MEASURE_NAMES } from '../lab/bench/measures.ts'
+import { OTHER_OVERLAYS, type OtherOverlay } from '../lab/bench/peers.ts'
+import { type BenchSelection, planBench } from '../lab/bench/plan.ts'
+import { type BenchServer, serveBench } from '../lab/bench/remote.ts'
 import {
   compareResults,
   comparisonSections,
@@ -23,11 +25,9 @@ import {
   resultSections,
   sectionsMarkdown,
   sectionsText,
-} from '../bench/report.ts'
-import type { BenchResult } from '../bench/result.ts'
-import { runBench } from '../bench/run.ts'
-import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
-import { isInstalled, MissingProgramError } from '../host/command.ts'
+} from '../lab/bench/report.ts'
+import type { BenchResult } from '../lab/bench/result.ts'
+import { runBench } from '../lab/bench/run.ts'
 import { checkCount, UNDERLAY_KINDS } from '../lab/plan.ts'
 import { interruption } from './interruption.ts'
 import { parseDuration, wholeNumber } from './option-values.ts'

@@ -10,7 +10,7 @@ import {
   planCleanup,
   runCleanup,
   stepText,
-} from '../node/cleanup.ts'
+} from '../daemon/node/cleanup.ts'
 import { nodeFile } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'

@@ -3,9 +3,9 @@ import { table } from '../base/table.ts'
 import { mark, markColumn, paint, type Terminal } from '../base/terminal.ts'
 import { escapeControls, pluralize, shellWord } from '../base/text.ts'
 import { paragraph } from '../base/wrap.ts'
-import type { BundledFile } from '../doctor/bundle.ts'
-import type { ReportedFinding, Severity } from '../doctor/finding.ts'
-import type { MatrixRow, TunnelRow } from '../doctor/ping/peer-matrix.ts'
+import type { BundledFile } from '../tools/doctor/bundle.ts'
+import type { ReportedFinding, Severity } from '../tools/doctor/finding.ts'
+import type { MatrixRow, TunnelRow } from '../tools/doctor/ping/peer-matrix.ts'
 
 export interface DoctorReport {
   /** ISO 8601. */

@@ -1,8 +1,8 @@
 // Options of several commands.
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { durationMs } from '../base/duration.ts'
-import { selectDaemon } from '../instances/registry.ts'
 import { currentLabHost, type LabContext } from '../lab/lab-state.ts'
+import { selectDaemon } from '../model/instances/registry.ts'
 
 /** Returns an option whose default is the first of its choices. */
 export function choiceOption(flags: string, about: string, choices: readonly string[]): Option {

@@ -1,7 +1,7 @@
 // The config of the delegate, made of the plugin's own config and subnet.env as flannel's plugin makes it.
 import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
-import { parseDotenv } from '../state/subnet-file.ts'
+import { parseDotenv } from '../model/state/subnet-file.ts'
 import { shadowedKeys } from './go-fields.ts'
 import { CNI_CODE, CniError, isJsonObject, type JsonObject } from './protocol.ts'
 

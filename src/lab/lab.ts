@@ -6,7 +6,7 @@ import { FlanneletteError, usageError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
-import type { DaemonStatus } from '../status/daemon-status.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { readStatus, runningDaemon, startDaemon, waitReady } from './daemon-process.ts'
 import { type FaultTarget, faultName } from './faults/fault.ts'
 import {

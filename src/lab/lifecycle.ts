@@ -7,8 +7,8 @@ import { pluralize } from '../base/text.ts'
 import { attempt } from '../host/command.ts'
 import { batch, batchEach } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
-import { sweepRegistry } from '../instances/registry.ts'
-import { readSubnetFile } from '../state/subnet-file.ts'
+import { sweepRegistry } from '../model/instances/registry.ts'
+import { readSubnetFile } from '../model/state/subnet-file.ts'
 import { runningDaemon, startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
 import {
   claimLab,

@@ -1,8 +1,8 @@
 // One identical packet through both dataplanes. One host sends it twice, first with the userspace dataplane and then with
 // the kernel's VTEP, so that addresses and MACs are equal; its peer captures both frames on the underlay.
 import { describeLayers, type FieldNote } from '../../dataplane/index.ts'
-import { vxlanObstacle } from '../backend/kernel/vtep-device.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { vxlanObstacle } from '../daemon/backend/kernel/vtep-device.ts'
 import { run } from '../host/command.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
 import { Lab } from './lab.ts'

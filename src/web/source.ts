@@ -1,8 +1,9 @@
 // The interface between the views of the page and what they show. live/ implements it over HTTP, playground/ over a simulation.
-import type { WhyAnswer } from '../doctor/why/walk.ts'
-import type { ClusterSnapshot, HostTables, WhyQuestion } from '../trace/cluster.ts'
-import type { Journey } from '../trace/journey/journey.ts'
-import type { Sample } from '../trace/traffic-rates.ts'
+
+import type { Journey } from '../tools/trace/journey/journey.ts'
+import type { WhyAnswer } from '../tools/why/walk.ts'
+import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
+import type { Sample } from './traffic-rates.ts'
 
 /** Each `watch…` returns the function that ends it. Promises reject with an Error whose message is shown. */
 export interface ClusterSource {

@@ -3,9 +3,9 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { JOURNAL_FILE } from '../../src/backend/extension/journal.ts'
+import { JOURNAL_FILE } from '../../src/daemon/backend/extension/journal.ts'
 import { hostFiles, labFiles } from '../../src/lab/lab-state.ts'
-import type { Action } from '../../src/simulation/scenario.ts'
+import type { Action } from '../../src/web/simulation/scenario.ts'
 import { labOfBuild, whilePinging } from '../support/compat/lab-script.ts'
 import {
   LAST_RELEASE,

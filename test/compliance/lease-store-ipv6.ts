@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest'
 import { parseIpv6 } from '../../dataplane/wire/address.ts'
 import { parseNetworkConfig } from '../../src/config/network-config.ts'
-import { identityOf, nameOf, subnetTexts } from '../../src/lease/lease.ts'
-import type { AcquireRequest, LeaseNews } from '../../src/lease/lease-store.ts'
+import { identityOf, nameOf, subnetTexts } from '../../src/model/lease/lease.ts'
+import type { AcquireRequest, LeaseNews } from '../../src/model/lease/lease-store.ts'
 import type { Make } from '../support/etcd/store-harness.ts'
 import { alteredLease, ipv6Lease, prefixes } from '../support/host/peer-lease.ts'
 

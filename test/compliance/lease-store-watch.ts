@@ -1,8 +1,8 @@
 // Watching, and an unreachable store: part of lease-store.ts.
 import { expect, test } from 'vitest'
 import { LONGEST_TIMER_MS } from '../../src/base/clock.ts'
-import { LEASE_TTL_MS } from '../../src/lease/allocations.ts'
-import type { LeaseStore } from '../../src/lease/lease-store.ts'
+import { LEASE_TTL_MS } from '../../src/model/lease/allocations.ts'
+import type { LeaseStore } from '../../src/model/lease/lease-store.ts'
 import { A, attributesOf, B, collectNews, type Make, request, subnetsOf } from '../support/etcd/store-harness.ts'
 import { settle, type VirtualClock } from '../support/host/virtual-clock.ts'
 

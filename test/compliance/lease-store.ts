@@ -1,8 +1,8 @@
 // What every lease store must do. Each implementation runs this suite from its own test file.
 import { describe, expect, test, vi } from 'vitest'
 import { LONGEST_TIMER_MS } from '../../src/base/clock.ts'
-import { LEASE_TTL_MS } from '../../src/lease/allocations.ts'
-import { type Lease, nameOf, subnetTexts } from '../../src/lease/lease.ts'
+import { LEASE_TTL_MS } from '../../src/model/lease/allocations.ts'
+import { type Lease, nameOf, subnetTexts } from '../../src/model/lease/lease.ts'
 import {
   A,
   attributesOf,

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { WATCH_SILENCE_MS } from '../../src/store/kubernetes/node-api.ts'
+import { WATCH_SILENCE_MS } from '../../src/daemon/store/kubernetes/node-api.ts'
 import { stateOf } from '../support/etcd/etcd-network.ts'
 import { ClusterNetwork } from '../support/kubernetes/cluster-network.ts'
 import { flannelNode, nodeObject, vxlanAnnotations } from '../support/kubernetes/objects.ts'

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
-import type { EtcdConnection } from '../../src/store/etcd/connection.ts'
+import type { EtcdConnection } from '../../src/daemon/store/etcd/connection.ts'
 import { flannelValue, PREFIX, startOnEtcd, Underlay } from '../support/etcd/etcd-network.ts'
 import type { RunningDaemon } from '../support/lab/daemon-under-test.ts'
 

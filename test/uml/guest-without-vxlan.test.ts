@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { isKernelAtLeast } from '../../dataplane/io/kernel-release.ts'
 import type { BlastResult } from '../../dataplane/linux.ts'
-import { loadProgram } from '../../src/bench/responders.ts'
+import { loadProgram } from '../../src/lab/bench/responders.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import {
   expectIntact,

@@ -1,9 +1,9 @@
 // Values for completion that depend on this host, by the placeholder of the argument or flag. Nothing here writes.
 import { networkInterfaces } from 'node:os'
-import { selectDaemon } from '../../instances/registry.ts'
-import { readStatusFile } from '../../instances/status-source.ts'
 import { currentLabHost, labNames, readLabState } from '../../lab/lab-state.ts'
 import { impliedLab } from '../../lab/lifecycle.ts'
+import { selectDaemon } from '../../model/instances/registry.ts'
+import { readStatusFile } from '../../model/instances/status-source.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
 
 const SOURCES: Readonly<Record<string, (flags: TypedFlags) => Completion[] | Promise<Completion[]>>> = {

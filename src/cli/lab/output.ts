@@ -11,7 +11,7 @@ import type { Fault } from '../../lab/lab-state.ts'
 import type { LabSummary } from '../../lab/lifecycle.ts'
 import type { PingResult } from '../../lab/ping.ts'
 import { LAB_DEFAULTS } from '../../lab/plan.ts'
-import { dropCounts, droppedPackets } from '../../status/drop-counts.ts'
+import { dropCounts, droppedPackets } from '../../model/status/drop-counts.ts'
 
 export function labStatusText(report: LabReport, terminal: Terminal): string {
   const hosts = table(

@@ -16,13 +16,13 @@ import {
   explanationLine,
   explanationSection,
   explanationText,
-} from '../../trace/explain/explanation.ts'
-import { subjectOfExplanation } from '../../trace/explain/filter-subject.ts'
-import { FIRST_HEADERS } from '../../trace/explain/first-header.ts'
-import { readPackets } from '../../trace/explain/input.ts'
-import { compileFilter, type FilterOptions } from '../../trace/filter/trace-filter.ts'
-import { JOURNEY_VERDICTS } from '../../trace/journey/journey.ts'
-import { writePage } from '../../trace/web/html.ts'
+} from '../../tools/explain/explanation.ts'
+import { subjectOfExplanation } from '../../tools/explain/filter-subject.ts'
+import { FIRST_HEADERS } from '../../tools/explain/first-header.ts'
+import { readPackets } from '../../tools/explain/input.ts'
+import { compileFilter, type FilterOptions } from '../../tools/trace/filter/trace-filter.ts'
+import { writePage } from '../../tools/trace/html/html.ts'
+import { JOURNEY_VERDICTS } from '../../tools/trace/journey/journey.ts'
 import { wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'

@@ -4,9 +4,9 @@ import { withPort } from '../../base/text.ts'
 import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import type { FoundDaemons } from '../../lab/traced-daemons.ts'
-import type { Journey } from '../../trace/journey/journey.ts'
-import { type PacketSummary, summarizePacket } from '../../trace/packet-summary.ts'
-import type { Endpoints, PacketTrace, Translation } from '../../trace/packet-trace.ts'
+import type { Journey } from '../../tools/trace/journey/journey.ts'
+import { type PacketSummary, summarizePacket } from '../../tools/trace/packet-summary.ts'
+import type { Endpoints, PacketTrace, Translation } from '../../tools/trace/packet-trace.ts'
 
 const MOST_FLOWS = 10_000
 

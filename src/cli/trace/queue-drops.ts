@@ -3,10 +3,10 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { DROP_REASONS } from '../../../dataplane/index.ts'
 import { pluralize } from '../../base/text.ts'
-import { askStatus } from '../../instances/status-source.ts'
-import type { TracedDaemon } from '../../trace/journey/live.ts'
-import type { SelectionFlags } from '../../trace/journey/selection.ts'
-import { dropSentence } from '../../trace/view/step-text.ts'
+import { askStatus } from '../../model/instances/status-source.ts'
+import type { TracedDaemon } from '../../tools/trace/journey/live.ts'
+import type { SelectionFlags } from '../../tools/trace/journey/selection.ts'
+import { dropSentence } from '../../tools/trace/view/step-text.ts'
 
 const REASONS = ['tun-queue-full', 'rx-queue-full'] as const
 const INTERVAL_MS = 1000

@@ -1,11 +1,11 @@
 // Where `trace` writes journeys. Trees, lines and JSON are written as they come; a diagram and a page at the end.
 import { once } from 'node:events'
 import { terminalOf } from '../../base/terminal.ts'
-import type { Journey, JourneySource } from '../../trace/journey/journey.ts'
-import { lastTraceLine, packetLine, startLine } from '../../trace/journey/json-lines.ts'
-import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../trace/view/diagram.ts'
-import { journeyLine, journeyTree } from '../../trace/view/journey-text.ts'
-import { writePage } from '../../trace/web/html.ts'
+import { writePage } from '../../tools/trace/html/html.ts'
+import type { Journey, JourneySource } from '../../tools/trace/journey/journey.ts'
+import { lastTraceLine, packetLine, startLine } from '../../tools/trace/journey/json-lines.ts'
+import { diagramMermaid, diagramOf, diagramSvg, diagramText } from '../../tools/trace/view/diagram.ts'
+import { journeyLine, journeyTree } from '../../tools/trace/view/journey-text.ts'
 import { type OutputForm, type ResultData, resultText } from '../usage/result.ts'
 import { tracePage } from './trace-page.ts'
 

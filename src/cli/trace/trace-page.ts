@@ -1,18 +1,18 @@
 // The page of `trace --html`: a sequence diagram, and for each packet the rows of the tree and its bytes.
 import { pluralize } from '../../base/text.ts'
-import { byStart, hasFailed, type Journey, type JourneySource } from '../../trace/journey/journey.ts'
-import { isoMicroseconds } from '../../trace/journey/json-lines.ts'
-import type { AddressNames } from '../../trace/packet-trace.ts'
-import { diagramOf, diagramSvg } from '../../trace/view/diagram.ts'
+import type { Block, Page, Section } from '../../tools/trace/html/page.ts'
+import { byStart, hasFailed, type Journey, type JourneySource } from '../../tools/trace/journey/journey.ts'
+import { isoMicroseconds } from '../../tools/trace/journey/json-lines.ts'
+import type { AddressNames } from '../../tools/trace/packet-trace.ts'
+import { diagramOf, diagramSvg } from '../../tools/trace/view/diagram.ts'
 import {
   journeyBytes,
   journeyTitle,
   journeyVerdictText,
   LOST_HINT,
   leadingTraces,
-} from '../../trace/view/journey-text.ts'
-import { stepRows } from '../../trace/view/step-rows.ts'
-import type { Block, Page, Section } from '../../trace/web/page.ts'
+} from '../../tools/trace/view/journey-text.ts'
+import { stepRows } from '../../tools/trace/view/step-rows.ts'
 
 export function tracePage(journeys: readonly Journey[], source: JourneySource, allSegments: boolean): Page {
   const { coverage, names, lostRecords } = source

@@ -1,9 +1,9 @@
 // The answer of `flannelette why` for terminals, programs and browsers.
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
-import type { WhyAnswer, WhyLeg } from '../../doctor/why/walk.ts'
-import { conclusionOf, headingOf, VERDICTS } from '../../doctor/why/wording.ts'
-import type { Block, Page } from '../../trace/web/page.ts'
+import type { Block, Page } from '../../tools/trace/html/page.ts'
+import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
+import { conclusionOf, headingOf, VERDICTS } from '../../tools/why/wording.ts'
 
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
 

@@ -11,8 +11,8 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { shellWord } from '../../base/text.ts'
 import { isInstalled, MissingProgramError } from '../../host/command.ts'
 import { withOwnProgram } from '../../lab/daemon-process.ts'
-import { profileFiles } from '../../trace/capture/wireshark-profile.ts'
-import type { TracedNode } from '../../trace/packet-trace.ts'
+import { profileFiles } from '../../tools/trace/capture/wireshark-profile.ts'
+import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 
 /** The window may outlive this process, so a shell removes the temporary profile. */
 const RUN_WIRESHARK = `trap 'rm -rf "$WIRESHARK_CONFIG_DIR"' EXIT; wireshark -k -i -`

@@ -1,5 +1,5 @@
 // The form of a row in the table of faults (table.ts).
-import type { DaemonStatus } from '../../status/daemon-status.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { Fault, LabHost, LabState } from '../lab-state.ts'
 import type { Shape } from './delay-line.ts'
 import type { FaultChain, FaultCount } from './rules.ts'

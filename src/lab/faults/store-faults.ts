@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, w
 import { formatMac, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { formatSubnetKey, makeLease, vxlanData } from '../../lease/flannel-json.ts'
-import { type Lease, type LeaseKey, leaseKey } from '../../lease/lease.ts'
-import { formatLeaseFile, parseLeaseFile } from '../../lease/lease-file.ts'
+import { formatSubnetKey, makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
+import { type Lease, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
+import { formatLeaseFile, parseLeaseFile } from '../../model/lease/lease-file.ts'
 import { type Fault, hostFiles, type LabHost, labFiles, linkStore } from '../lab-state.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
 

@@ -1,6 +1,6 @@
 // Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
 
-import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import type { ClusterSnapshot } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher } from '../source.ts'
 

@@ -1,6 +1,6 @@
 // State that the views share with the browser: the URL hash, single keys, and answers that arrive later.
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import type { ClusterSnapshot } from '../cluster.ts'
 
 const hashParameters = () => new URLSearchParams(location.hash.slice(1))
 

@@ -1,7 +1,7 @@
 // The Tables view: the leases, the three tables that a host derives from them, and their changes.
 import { formatSpan, pluralize } from '../../base/text.ts'
-import type { ClusterSnapshot, HostTables, LeaseRow } from '../../trace/cluster.ts'
-import type { History } from '../../trace/history.ts'
+import type { History } from '../../model/api/history.ts'
+import type { ClusterSnapshot, HostTables, LeaseRow } from '../cluster.ts'
 import type { ClusterSource } from '../source.ts'
 import { Card, Choice, Problem, Table } from './elements.tsx'
 import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'

@@ -1,6 +1,6 @@
 // The Topology view: pods on their hosts, hosts on the underlay, and each fault where it acts.
 import { pluralize } from '../../base/text.ts'
-import type { ActiveFault, ClusterSnapshot, HostSnapshot } from '../../trace/cluster.ts'
+import type { ActiveFault, ClusterSnapshot, HostSnapshot } from '../cluster.ts'
 import { setHash } from './hooks.ts'
 
 /** A daemon may have thousands of peers. */

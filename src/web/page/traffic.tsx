@@ -1,8 +1,8 @@
 // The Traffic view: throughput, packet rate and drops by reason, of one host or of all.
 import { useState } from 'preact/hooks'
 import { DROP_REASON_NAMES, DROP_REASONS } from '../../../dataplane/index.ts'
-import type { ClusterSnapshot } from '../../trace/cluster.ts'
-import { type Counter, ratesOf, type Sample, totalsOf } from '../../trace/traffic-rates.ts'
+import type { ClusterSnapshot } from '../cluster.ts'
+import { type Counter, ratesOf, type Sample, totalsOf } from '../traffic-rates.ts'
 import { Chart } from './chart.tsx'
 import { Card, Choice, KeyHint, Table } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'

@@ -1,5 +1,6 @@
 // The panels that change the cluster: a host, a lease, a pod, the underlay, or all of it.
 import { useState } from 'preact/hooks'
+import { Choice } from '../page/elements.tsx'
 import {
   HEALTHY_LINK,
   type HostSettings,
@@ -7,8 +8,7 @@ import {
   type LinkSettings,
   RANGES,
   type Setup,
-} from '../../simulation/scenario.ts'
-import { Choice } from '../page/elements.tsx'
+} from '../simulation/scenario.ts'
 import { type Fields, Form, optionsOf, Panel } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 

@@ -1,11 +1,11 @@
 // Exercises: the panel that starts one, and the card with its story, prediction, hints, check and solution.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { EXERCISES, type ExerciseText } from '../../lab/exercise-catalog.ts'
-import { actionText } from '../../simulation/action-text.ts'
-import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../../simulation/exercises.ts'
-import type { Simulation } from '../../simulation/simulation.ts'
-import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import type { ClusterSnapshot } from '../cluster.ts'
 import { Problem } from '../page/elements.tsx'
+import { actionText } from '../simulation/action-text.ts'
+import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../simulation/exercises.ts'
+import type { Simulation } from '../simulation/simulation.ts'
 import { Panel, useAttempt } from './form.tsx'
 import type { Session } from './session.ts'
 

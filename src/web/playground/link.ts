@@ -1,7 +1,8 @@
 // Keeps the scenario in the URL hash, which browsers send to no server: `scenario` is `{ version, scenario, position }`
 // as JSON in base64url (RFC 4648).
-import { parseScenario } from '../../simulation/parse-scenario.ts'
+
 import { setHash } from '../page/hooks.ts'
+import { parseScenario } from '../simulation/parse-scenario.ts'
 import type { Session } from './session.ts'
 
 const LINK_VERSION = 1

@@ -1,8 +1,8 @@
 // The form that sends packets.
 import { useState } from 'preact/hooks'
-import { RANGES, type Send } from '../../simulation/scenario.ts'
 import { Choice } from '../page/elements.tsx'
 import { PROTOCOL_OPTIONS, SIZE_LABEL } from '../page/wording.ts'
+import { RANGES, type Send } from '../simulation/scenario.ts'
 import { type Fields, Form, optionsOf } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 

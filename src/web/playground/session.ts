@@ -1,9 +1,10 @@
 // The state of the playground: one simulation, which the controls change and the views watch.
-import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../simulation/scenario.ts'
-import { Simulation } from '../../simulation/simulation.ts'
-import type { ClusterSnapshot, WhyQuestion } from '../../trace/cluster.ts'
-import { BASIC_SYNTAX, compileBasicExpression, runBasicProgram } from '../../trace/filter/basic-expression.ts'
-import type { PacketTrace } from '../../trace/packet-trace.ts'
+
+import { BASIC_SYNTAX, compileBasicExpression, runBasicProgram } from '../../tools/trace/filter/basic-expression.ts'
+import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
+import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
+import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../simulation/scenario.ts'
+import { Simulation } from '../simulation/simulation.ts'
 import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
 
 /** Every new cluster begins with this ping, so that the views have a packet to show. */

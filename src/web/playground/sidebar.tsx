@@ -1,7 +1,7 @@
 // The controls beside the views: the timeline of actions, the forms that add one, and the link to the result.
 import { Fragment } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { ClusterSnapshot } from '../../trace/cluster.ts'
+import type { ClusterSnapshot } from '../cluster.ts'
 import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { ClusterPanel, HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'

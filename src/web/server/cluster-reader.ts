@@ -1,8 +1,9 @@
 // What the server reads of a lab or a node. Each method may throw a FlanneletteError, which the page shows.
-import type { PacketOptions } from '../../doctor/why/question.ts'
-import type { WhyAnswer } from '../../doctor/why/walk.ts'
-import type { ClusterSnapshot, HostTables } from '../../trace/cluster.ts'
-import type { Journey } from '../../trace/journey/journey.ts'
+
+import type { Journey } from '../../tools/trace/journey/journey.ts'
+import type { PacketOptions } from '../../tools/why/question.ts'
+import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { ClusterSnapshot, HostTables } from '../cluster.ts'
 
 export interface ClusterReader {
   snapshot(): Promise<ClusterSnapshot>

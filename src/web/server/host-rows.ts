@@ -4,18 +4,12 @@ import { memoizeByObject } from '../../base/memoize.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { DaemonStatus } from '../../status/daemon-status.ts'
-import { type DropCount, dropCounts } from '../../status/drop-counts.ts'
-import type { LeaseStatus } from '../../status/lease-status.ts'
-import {
-  engineRows,
-  type HostSnapshot,
-  type HostTables,
-  type LeaseRow,
-  type TrafficTotals,
-} from '../../trace/cluster.ts'
-import { askEngines, askHistory } from '../../trace/daemon-tables.ts'
-import type { EngineState } from '../../trace/simulate.ts'
+import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { type DropCount, dropCounts } from '../../model/status/drop-counts.ts'
+import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import type { EngineState } from '../../tools/trace/simulate.ts'
+import { engineRows, type HostSnapshot, type HostTables, type LeaseRow, type TrafficTotals } from '../cluster.ts'
 
 type Node = NonNullable<DaemonStatus['node']>
 type Rows = Omit<HostTables, 'history'>

@@ -23,7 +23,7 @@ import {
   HTTP_LIMITS,
   isAllowedHost,
   refuseRequest,
-} from '../../observe/http-server.ts'
+} from '../../daemon/observe/http-server.ts'
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'

@@ -2,9 +2,9 @@
 //
 //   pod1.1 ─ host1 ═ tunnel ═ host2 ─ router ─(MTU 1300)─ server
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import type { WhyAnswer } from '../../../src/doctor/why/walk.ts'
 import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
+import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { counter, eventually, labUnderTest, outputOn, statusOf, warningsOf } from '../../support/lab/lab-under-test.ts'

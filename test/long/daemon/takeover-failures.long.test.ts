@@ -1,6 +1,6 @@
 // A successor that is refused, fails, crashes or hangs leaves the node to the running daemon.
 import { expect, test } from 'vitest'
-import { askStatus } from '../../../src/instances/status-source.ts'
+import { askStatus } from '../../../src/model/instances/status-source.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { answered } from '../../support/lab/answered.ts'
 import { networkStateOf } from '../../support/lab/daemon-under-test.ts'

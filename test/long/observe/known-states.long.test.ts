@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { attempt } from '../../../src/host/command.ts'
-import { dropCounts } from '../../../src/status/drop-counts.ts'
+import { dropCounts } from '../../../src/model/status/drop-counts.ts'
 import { execIn } from '../../support/host/own-namespace.ts'
 import { answered } from '../../support/lab/answered.ts'
 import {

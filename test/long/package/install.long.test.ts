@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { packageVersion } from '../../../src/base/version.ts'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { codeBlocks } from '../../support/docs/code-blocks.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
 import { execIn, ip, joinedNamespaces } from '../../support/host/own-namespace.ts'
@@ -43,7 +43,7 @@ function obstacle(): string | null {
 beforeAll(() => {
   if (obstacle() !== null) return
   // Without the build of `npm run dist`, which would replace files that other tests run.
-  execFileSync('bash', ['src/package/dist.sh', '--out', release], { cwd: ROOT })
+  execFileSync('bash', ['src/build/package/dist.sh', '--out', release], { cwd: ROOT })
   execFileSync('bash', ['-ec', `sha256sum -c SHA256SUMS ${MAKE_NEWER}`], { cwd: release })
 }, 900_000)
 

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import { SILENCE_LIMIT_MS } from '../../../src/daemon/store/etcd/watch-session.ts'
 import { inNamespace } from '../../../src/host/command.ts'
-import { SILENCE_LIMIT_MS } from '../../../src/store/etcd/watch-session.ts'
 import {
   etcdPeersOf,
   flannelValue,

@@ -1,7 +1,7 @@
 // Pages in a real browser, from a file URL.
 import { describe, expect, test } from 'vitest'
 import { hexOf } from '../../../dataplane/index.ts'
-import { writePage } from '../../../src/trace/web/html.ts'
+import { writePage } from '../../../src/tools/trace/html/html.ts'
 import { runMain } from '../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { labUnderTest } from '../../support/lab/lab-under-test.ts'

@@ -1,10 +1,10 @@
 // `why` against real pings: under the faults of a lab, and after changes by hand that the lab does not know of.
 import { readFileSync } from 'node:fs'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
-import type { WhyAnswer } from '../../../src/doctor/why/walk.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { labFiles } from '../../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
 import { runMain } from '../../support/commands/command-line.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'

@@ -1,10 +1,10 @@
 // The kernel dataplane on a real kernel: two VTEPs reach each other, tables follow the leases, refusals are clear.
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { parseIpv4, parseMac } from '../../../dataplane/index.ts'
-import { KernelVtep } from '../../../src/backend/kernel/kernel-vtep.ts'
-import { vxlanObstacle } from '../../../src/backend/kernel/vtep-device.ts'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
 import { silentLog } from '../../../src/base/log.ts'
+import { KernelVtep } from '../../../src/daemon/backend/kernel/kernel-vtep.ts'
+import { vxlanObstacle } from '../../../src/daemon/backend/kernel/vtep-device.ts'
 import { pendingIn } from '../../support/host/fake-backend.ts'
 import { localVtep, networkOf } from '../../support/host/local-vtep.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'

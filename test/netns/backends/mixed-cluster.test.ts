@@ -2,7 +2,7 @@
 // changes its dataplane and remains the same node.
 import { expect, test } from 'vitest'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { type Host, linkKindOf, readyDaemon } from '../../support/lab/daemon-under-test.ts'
 import {
   expectPodsReachEachOther,

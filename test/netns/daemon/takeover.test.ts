@@ -1,8 +1,8 @@
 // `flannelette run --take-over` on the real kernel. Other backends and failing successors are in test/long/daemon/.
 import { expect, test } from 'vitest'
 import { holdFileLock } from '../../../src/base/file-lock.ts'
-import { REGISTRY_DIRECTORY, readRecords } from '../../../src/instances/registry.ts'
-import { askStatus } from '../../../src/instances/status-source.ts'
+import { REGISTRY_DIRECTORY, readRecords } from '../../../src/model/instances/registry.ts'
+import { askStatus } from '../../../src/model/instances/status-source.ts'
 import { networkStateOf } from '../../support/lab/daemon-under-test.ts'
 import { pingedNode, replace } from '../../support/scenarios/takeover.ts'
 

@@ -2,7 +2,7 @@
 // packet to the peer whose VTEP address the kernel has chosen as its gateway.
 import { expect, test } from 'vitest'
 import { encodeForwardingTable, ForwardingTable, parseIpv4 } from '../../../dataplane/index.ts'
-import { planTable } from '../../../src/backend/routes/table-additions.ts'
+import { planTable } from '../../../src/daemon/backend/routes/table-additions.ts'
 import { batchEach } from '../../../src/host/ip.ts'
 import { readHostRouting } from '../../../src/host/routes/host-routing.ts'
 import { lookUpRoutes } from '../../../src/host/routes/route-lookup.ts'

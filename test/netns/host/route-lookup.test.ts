@@ -1,12 +1,12 @@
 // Routes of flows as a real kernel decides them, with the rule and the table that are named for them.
 import { expect, test } from 'vitest'
-import { subnetOf } from '../../../src/doctor/path.ts'
 import { run } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { misroutingOf, podFlows, routeFlows, tunnelFlows } from '../../../src/host/flows.ts'
 import type { IpFamily } from '../../../src/host/packet.ts'
 import { readPolicyRules } from '../../../src/host/routes/policy-rules.ts'
+import { subnetOf } from '../../../src/tools/doctor/path.ts'
 import { savedRules } from '../../support/firewall/described-host.ts'
 import { ADDRESSES } from '../../support/firewall/firewall-host.ts'
 import { readyHost } from '../../support/firewall/kernel-comparison.ts'

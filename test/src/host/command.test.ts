@@ -2,8 +2,8 @@
 import { writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { describe, expect, test } from 'vitest'
-import { runConfigured } from '../../../src/backend/extension/configured-command.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
+import { runConfigured } from '../../../src/daemon/backend/extension/configured-command.ts'
 import {
   attempt,
   endingWithParent,

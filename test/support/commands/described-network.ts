@@ -1,15 +1,16 @@
 // A simulated network: which addresses answer, how large packets pass, and who reports a limit. Doctor and
 // ping are given it in place of the real one.
-import { tunnelFlowsOf } from '../../../src/doctor/node-flows.ts'
-import type { NodeView } from '../../../src/doctor/node-view.ts'
-import { type Path, type PathOrigin, subnetOf, type TunnelDevice } from '../../../src/doctor/path.ts'
-import { checkPaths } from '../../../src/doctor/ping/check-paths.ts'
-import type { StepName, StepResult } from '../../../src/doctor/ping/outcome.ts'
-import type { Probes } from '../../../src/doctor/ping/probes.ts'
-import { findTarget } from '../../../src/doctor/ping/target.ts'
+
 import type { EchoOptions, EchoResult } from '../../../src/host/echo.ts'
 import { type Flow, podFlows } from '../../../src/host/flows.ts'
 import type { Hop } from '../../../src/host/routes/route-lookup.ts'
+import { tunnelFlowsOf } from '../../../src/tools/doctor/node-flows.ts'
+import type { NodeView } from '../../../src/tools/doctor/node-view.ts'
+import { type Path, type PathOrigin, subnetOf, type TunnelDevice } from '../../../src/tools/doctor/path.ts'
+import { checkPaths } from '../../../src/tools/doctor/ping/check-paths.ts'
+import type { StepName, StepResult } from '../../../src/tools/doctor/ping/outcome.ts'
+import type { Probes } from '../../../src/tools/doctor/ping/probes.ts'
+import { findTarget } from '../../../src/tools/doctor/ping/target.ts'
 import { routed, savedRules } from '../firewall/described-host.ts'
 import { NOW, withIpv6 } from './doctor-facts.ts'
 

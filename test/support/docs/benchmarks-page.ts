@@ -1,6 +1,6 @@
 // The parts of docs/benchmarks.md and README.md that are made from a result of `flannelette bench`.
 import { wrapLines } from '../../../src/base/wrap.ts'
-import { MEASURE_NAMES, MEASURES, type MeasureName } from '../../../src/bench/measures.ts'
+import { MEASURE_NAMES, MEASURES, type MeasureName } from '../../../src/lab/bench/measures.ts'
 import {
   entriesWith,
   figureText,
@@ -9,8 +9,15 @@ import {
   resultSections,
   runFacts,
   sectionsMarkdown,
-} from '../../../src/bench/report.ts'
-import { type BenchResult, entryRatio, FIGURES, type Figure, isInSpread, isRate } from '../../../src/bench/result.ts'
+} from '../../../src/lab/bench/report.ts'
+import {
+  type BenchResult,
+  entryRatio,
+  FIGURES,
+  type Figure,
+  isInSpread,
+  isRate,
+} from '../../../src/lab/bench/result.ts'
 
 const HEADING = ['measure', 'kernel VXLAN', 'flannelette', 'ratio']
 const IN_README: readonly MeasureName[] = ['tcp', 'udp-64', 'sockperf', 'rtt-bulk']

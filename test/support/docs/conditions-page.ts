@@ -8,7 +8,7 @@ import {
   messageOf,
   remedyOf,
   severityOf,
-} from '../../../src/status/conditions.ts'
+} from '../../../src/model/status/conditions.ts'
 import type { SourceFile } from '../rules/source-tree.ts'
 
 /** The example of each condition, for the page and for tests that go through the whole table. */
@@ -48,7 +48,7 @@ function section(severity: ConditionSeverity): string {
 /** The whole page. */
 export function conditionsPage(): string {
   const introduction = [
-    'Generated from the table in `src/status/conditions.ts` by `npm run vitest -- run test/conditions-page.test.ts -u`; do not edit it.',
+    'Generated from the table in `src/model/status/conditions.ts` by `npm run vitest -- run test/conditions-page.test.ts -u`; do not edit it.',
     'Each condition has a code, which programs compare, and a subject (a device, an address, a subnet of a peer). `flannelette status -o json` and',
     '`status.json` list those that hold under `conditions`, the most severe first and 100 at most; `moreConditions` counts the rest. The metric',
     '`flannelette_condition{code,severity}` is 1 while one holds for the node. The log has a line when a condition begins, and one when it ends.',
@@ -59,6 +59,8 @@ export function conditionsPage(): string {
 
 /** Codes of conditions that no line of `src` ever raises. */
 export function unusedConditions(codes: readonly string[], files: readonly SourceFile[]): string[] {
-  const code = files.filter(({ path }) => path.startsWith('src/') && !/^src\/status\/condition[\w/-]*\.ts$/.test(path))
+  const code = files.filter(
+    ({ path }) => path.startsWith('src/') && !/^src\/model\/status\/condition[\w/-]*\.ts$/.test(path),
+  )
   return codes.filter((name) => !code.some(({ text }) => text.includes(`'${name}'`)))
 }

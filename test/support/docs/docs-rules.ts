@@ -10,8 +10,8 @@ const WHERE_IN_WORDS = {
   both: 'Both directions',
 } as const
 
-/** Files that count packets; losses of the kernel before the engine are counted in src/backend/userspace. */
-const COUNTS_PACKETS = /^dataplane\/|^src\/backend\/userspace\/(userspace|worker-counters)\.ts$/
+/** Files that count packets; losses of the kernel before the engine are counted in src/daemon/backend/userspace. */
+const COUNTS_PACKETS = /^dataplane\/|^src\/daemon\/backend\/userspace\/(userspace|worker-counters)\.ts$/
 
 const DROP_SECTION = { begin: '<!-- drop reasons: begin -->', end: '<!-- drop reasons: end -->' } as const
 

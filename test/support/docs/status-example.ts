@@ -1,10 +1,10 @@
 // Example statuses of a daemon, healthy and troubled, which tests vary.
-import { emptyReport } from '../../../src/backend/report.ts'
-import type { NodeReport, PeersReport } from '../../../src/node/node-report.ts'
-import type { MetricSources } from '../../../src/observe/metrics.ts'
-import { conditionStatuses } from '../../../src/status/condition-status.ts'
-import { condition, messageOf } from '../../../src/status/conditions.ts'
-import type { DaemonStatus, PeerStatus } from '../../../src/status/daemon-status.ts'
+import { emptyReport } from '../../../src/daemon/backend/report.ts'
+import type { NodeReport, PeersReport } from '../../../src/daemon/node/node-report.ts'
+import type { MetricSources } from '../../../src/daemon/observe/metrics.ts'
+import { conditionStatuses } from '../../../src/model/status/condition-status.ts'
+import { condition, messageOf } from '../../../src/model/status/conditions.ts'
+import type { DaemonStatus, PeerStatus } from '../../../src/model/status/daemon-status.ts'
 
 /** When the example was taken. */
 export const TAKEN_MS = Date.parse('2026-01-01T12:00:00.000Z')

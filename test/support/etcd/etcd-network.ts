@@ -2,8 +2,8 @@
 // as their store, and a kernel VTEP whose lease the test writes.
 import { expect, onTestFinished } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
-import { EtcdConnection } from '../../../src/store/etcd/connection.ts'
+import { EtcdConnection } from '../../../src/daemon/store/etcd/connection.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { DAEMON_FLAGS, flannelette, type Host, RunningDaemon } from '../lab/daemon-under-test.ts'

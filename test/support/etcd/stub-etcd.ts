@@ -15,8 +15,8 @@ import type {
   WatchListener,
   WatchMessage,
   WatchStream,
-} from '../../../src/store/etcd/calls.ts'
-import { EtcdStore } from '../../../src/store/etcd/etcd-store.ts'
+} from '../../../src/daemon/store/etcd/calls.ts'
+import { EtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
 import { RecordingLog } from '../host/recording-log.ts'
 import { VirtualClock } from '../host/virtual-clock.ts'
 import { etcdOptionsFor } from './etcd-harness.ts'

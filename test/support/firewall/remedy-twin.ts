@@ -2,12 +2,12 @@
 // and all others must keep their fate.
 import { expect } from 'vitest'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
-import { firewallObstacles } from '../../../src/doctor/obstacles.ts'
 import { attempt } from '../../../src/host/command.ts'
 import { findObstacles } from '../../../src/host/firewall/remedy/obstacles.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, tunnelFlows } from '../../../src/host/flows.ts'
 import type { DescribedPacket, IpFamily } from '../../../src/host/packet.ts'
+import { firewallObstacles } from '../../../src/tools/doctor/obstacles.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { ADDRESSES, FirewallHost, type Links, type RuleFile } from './firewall-host.ts'
 import { RandomRules } from './random-rules.ts'

@@ -1,12 +1,12 @@
 // A backend that moves no packets. It records its calls, and reports what a test sets.
 import { enabledFeature } from '../../../dataplane/io/feature.ts'
-import type { Backend, BackendReport } from '../../../src/backend/backend.ts'
-import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from '../../../src/backend/node.ts'
-import { emptyReport } from '../../../src/backend/report.ts'
-import { type Lease, nameOf } from '../../../src/lease/lease.ts'
-import type { Condition } from '../../../src/status/conditions.ts'
-import type { DataplaneName } from '../../../src/status/daemon-status.ts'
-import type { PeerPath, PeerPaths } from '../../../src/status/peer-paths.ts'
+import type { Backend, BackendReport } from '../../../src/daemon/backend/backend.ts'
+import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from '../../../src/daemon/backend/node.ts'
+import { emptyReport } from '../../../src/daemon/backend/report.ts'
+import { type Lease, nameOf } from '../../../src/model/lease/lease.ts'
+import type { Condition } from '../../../src/model/status/conditions.ts'
+import type { DataplaneName } from '../../../src/model/status/daemon-status.ts'
+import type { PeerPath, PeerPaths } from '../../../src/model/status/peer-paths.ts'
 
 export class FakeBackend<Plan = NodePlan, Node = LocalNode> implements Backend<Plan, Node> {
   readonly #dataplane: DataplaneName

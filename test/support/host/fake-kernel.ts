@@ -1,9 +1,9 @@
 // The kernel as backends see it, for unit tests: addresses, the VXLAN device and its tables; and two peers.
 import { onTestFinished, vi } from 'vitest'
 import { formatAddress } from '../../../dataplane/index.ts'
-import * as kernelTables from '../../../src/backend/kernel/kernel-tables.ts'
-import * as vtepDevice from '../../../src/backend/kernel/vtep-device.ts'
-import type { PresentRows } from '../../../src/backend/kernel/vtep-plan.ts'
+import * as kernelTables from '../../../src/daemon/backend/kernel/kernel-tables.ts'
+import * as vtepDevice from '../../../src/daemon/backend/kernel/vtep-device.ts'
+import type { PresentRows } from '../../../src/daemon/backend/kernel/vtep-plan.ts'
 import * as interfaces from '../../../src/host/interface.ts'
 import type { BatchFailure, IpTool } from '../../../src/host/ip.ts'
 import * as routeMonitor from '../../../src/host/route-monitor.ts'

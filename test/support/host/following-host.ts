@@ -1,11 +1,11 @@
 // A node in memory that follows its underlay, on a host whose interface the test changes.
 
 import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
-import { mapTunnels } from '../../../src/backend/node.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
+import { mapTunnels } from '../../../src/daemon/backend/node.ts'
+import type { AgentOptions } from '../../../src/daemon/node/agent-options.ts'
 import type { AddressInfo, LinkInfo } from '../../../src/host/ip.ts'
 import type { UnderlayInterface } from '../../../src/host/underlay/choice.ts'
-import type { AgentOptions } from '../../../src/node/agent-options.ts'
 import { CONFIG, ETH0, makeHost, started } from './agent-host.ts'
 
 /** The address of {@link ETH0}. */

@@ -1,7 +1,7 @@
 // Builders of this node's tunnels; the default is host 1.
 import { parseIpv4, parseMac } from '../../../dataplane/wire/address.ts'
 import { parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
-import type { LocalNetwork, LocalNode, LocalTunnel, LocalVtep } from '../../../src/backend/node.ts'
+import type { LocalNetwork, LocalNode, LocalTunnel, LocalVtep } from '../../../src/daemon/backend/node.ts'
 
 /** A network and this node's subnet of it. */
 export function networkOf(network: string, subnet: string): LocalNetwork {

@@ -1,6 +1,6 @@
 // The memory store keeps the rules of all lease stores.
 
-import { nameOf } from '../../../src/lease/lease.ts'
+import { nameOf } from '../../../src/model/lease/lease.ts'
 import { leaseStoreCompliance } from '../../compliance/lease-store.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'

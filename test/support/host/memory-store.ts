@@ -2,11 +2,11 @@
 // nodes; the whole can be made unreadable.
 import { type Clock, LONGEST_TIMER_MS } from '../../../src/base/clock.ts'
 import { FlanneletteError } from '../../../src/base/errors.ts'
-import { Allocations } from '../../../src/lease/allocations.ts'
-import { leaseFor } from '../../../src/lease/diff.ts'
-import type { Lease } from '../../../src/lease/lease.ts'
-import type { LeaseStore } from '../../../src/lease/lease-store.ts'
-import { awaitConfig, type PolledSource, watchSnapshots } from '../../../src/store/polling.ts'
+import { awaitConfig, type PolledSource, watchSnapshots } from '../../../src/daemon/store/polling.ts'
+import { Allocations } from '../../../src/model/lease/allocations.ts'
+import { leaseFor } from '../../../src/model/lease/diff.ts'
+import type { Lease } from '../../../src/model/lease/lease.ts'
+import type { LeaseStore } from '../../../src/model/lease/lease-store.ts'
 
 /** The data that several stores share. */
 export class MemoryLeases implements PolledSource {

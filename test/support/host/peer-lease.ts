@@ -1,8 +1,8 @@
 // Builders of leases.
 import { parseIpv4, parseIpv6 } from '../../../dataplane/wire/address.ts'
 import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
-import { makeLease } from '../../../src/lease/flannel-json.ts'
-import { type Lease, type LeaseAttributes, leaseKey, tunnelFor } from '../../../src/lease/lease.ts'
+import { makeLease } from '../../../src/model/lease/flannel-json.ts'
+import { type Lease, type LeaseAttributes, leaseKey, tunnelFor } from '../../../src/model/lease/lease.ts'
 
 /** The pod networks of all leases here. */
 export const POD_NETWORKS = {

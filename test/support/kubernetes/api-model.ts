@@ -3,7 +3,7 @@
 // to what a real server does.
 import { PassThrough } from 'node:stream'
 import type { Clock } from '../../../src/base/clock.ts'
-import type { ApiResponse } from '../../../src/store/kubernetes/connection.ts'
+import type { ApiResponse } from '../../../src/daemon/store/kubernetes/connection.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: objects of the API are JSON of any shape.
 export type ApiObject = Record<string, any>

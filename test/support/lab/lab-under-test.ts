@@ -8,7 +8,7 @@ import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
 import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { ip, linesOf } from '../host/own-namespace.ts'
 import { DAEMON_FLAGS, isAboutAddedFlag } from './daemon-under-test.ts'
 

@@ -97,15 +97,15 @@ const SENTENCE = /^(why|reasons?|message|notes?|about|detail|sentence|remedy|war
 const READS_OTHER_PROGRAMS: readonly string[] = [
   'src/host/command.ts',
   'src/host/echo.ts',
-  'src/backend/kernel/vtep-device.ts',
-  'src/backend/routes/peer-routes.ts',
-  'src/store/etcd/failure.ts',
+  'src/daemon/backend/kernel/vtep-device.ts',
+  'src/daemon/backend/routes/peer-routes.ts',
+  'src/daemon/store/etcd/failure.ts',
 ]
 const READS_TEXT = /^(startsWith|endsWith|includes|indexOf|match|matchAll|search)$/
 /** What a code looks like; everything else is a sentence, or a part of one. */
 const CODE = /^([a-z][a-z0-9]*(-[a-z0-9]+)*)?$/
 
-/** Reasons are conditions (src/status/conditions.ts): nothing is found out by comparing or parsing their texts. */
+/** Reasons are conditions (src/model/status/conditions.ts): nothing is found out by comparing or parsing their texts. */
 export const sentencesAreNotRead: Rule = (files) =>
   eachNode(
     files.filter((file) => file.path.startsWith('src/') && isCode(file) && !READS_OTHER_PROGRAMS.includes(file.path)),

@@ -48,8 +48,8 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
 const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts']
 /** Files that may call native code. */
 const MAY_CALL_NATIVE = /^dataplane\/io\/linux\/|^src\/base\/file-lock\.ts$/
-const CONCRETE_STORE = /^src\/store\/[^/]+\//
-const NAMES_STORES = /^src\/(store\/|daemon\.ts$)/
+const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
+const NAMES_STORES = /^src\/daemon\/(store\/|daemon\.ts$)/
 /** Folders and files of `src` from top to bottom: each imports only later entries of this list. */
 const LAYERS: readonly string[] = [
   'launcher.cts',

@@ -17,7 +17,7 @@ const UNQUOTED = new RegExp(
 /** Lab and bench choose or validate their names, and the bundle runs its commands without a shell. */
 export const commandsQuoteNames: Rule = (files) =>
   files
-    .filter(({ path }) => /^src\/(?!lab\/|bench\/|doctor\/bundle).*\.ts$/.test(path))
+    .filter(({ path }) => /^src\/(?!lab\/|tools\/doctor\/bundle).*\.ts$/.test(path))
     .flatMap(({ path, text }) =>
       [...text.matchAll(UNQUOTED)].map(
         ({ 1: name, index }) => `${path}:${text.slice(0, index).split('\n').length}: wrap ${name} in shellWord()`,

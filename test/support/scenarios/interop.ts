@@ -2,8 +2,8 @@
 // on every underlay, with and without outer checksums, for the short and the long suite.
 import { describe, expect, test } from 'vitest'
 import type { WorkerDriver } from '../../../dataplane/index.ts'
-import { sendDatagrams } from '../../../src/bench/measures.ts'
-import { startResponder } from '../../../src/bench/responders.ts'
+import { sendDatagrams } from '../../../src/lab/bench/measures.ts'
+import { startResponder } from '../../../src/lab/bench/responders.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { UnderlayKind } from '../../../src/lab/plan.ts'

@@ -10,11 +10,11 @@ import {
   explanationLine,
   explanationSection,
   explanationText,
-} from '../../../src/trace/explain/explanation.ts'
-import { subjectOfExplanation } from '../../../src/trace/explain/filter-subject.ts'
-import { FIRST_HEADERS } from '../../../src/trace/explain/first-header.ts'
-import { readPackets } from '../../../src/trace/explain/input.ts'
-import { pageHtml } from '../../../src/trace/web/html.ts'
+} from '../../../src/tools/explain/explanation.ts'
+import { subjectOfExplanation } from '../../../src/tools/explain/filter-subject.ts'
+import { FIRST_HEADERS } from '../../../src/tools/explain/first-header.ts'
+import { readPackets } from '../../../src/tools/explain/input.ts'
+import { pageHtml } from '../../../src/tools/trace/html/html.ts'
 import { GOLDEN_FRAMES } from '../wire/golden-frames.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { pcapOf } from '../wire/tshark.ts'

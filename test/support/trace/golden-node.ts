@@ -1,6 +1,6 @@
 // The two nodes between which the golden frames were captured, as state directories.
 import { silentLog } from '../../../src/base/log.ts'
-import { StateDirectory } from '../../../src/state/state-directory.ts'
+import { StateDirectory } from '../../../src/model/state/state-directory.ts'
 import { peerLease } from '../host/peer-lease.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 

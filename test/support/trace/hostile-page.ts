@@ -1,5 +1,5 @@
 // A page with every kind of block, whose texts try to run a script and to load an image.
-import type { Page } from '../../../src/trace/web/page.ts'
+import type { Page } from '../../../src/tools/trace/html/page.ts'
 import { goldenFrame } from '../wire/golden-frames.ts'
 
 export const ATTACK = `"'></title></pre><script>console.error(1)</script><img src="http://127.0.0.1:9/">&amp;`

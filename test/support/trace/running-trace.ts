@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished } from 'vitest'
 import { inNamespace } from '../../../src/host/command.ts'
-import type { PacketLine } from '../../../src/trace/journey/json-lines.ts'
+import type { PacketLine } from '../../../src/tools/trace/journey/json-lines.ts'
 import { flannelette } from '../lab/daemon-under-test.ts'
 import { expectValidLine } from './traced-pair.ts'
 

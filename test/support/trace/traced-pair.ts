@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { expect } from 'vitest'
 import { formatMac, type RecordedStep, stepBytes } from '../../../dataplane/index.ts'
-import type { Coverage, Journey } from '../../../src/trace/journey/journey.ts'
-import { JourneyMatcher } from '../../../src/trace/journey/matcher.ts'
-import { joinSteps } from '../../../src/trace/step-joiner.ts'
+import type { Coverage, Journey } from '../../../src/tools/trace/journey/journey.ts'
+import { JourneyMatcher } from '../../../src/tools/trace/journey/matcher.ts'
+import { joinSteps } from '../../../src/tools/trace/step-joiner.ts'
 import {
   type EncapsulationName,
   type EnginePair,

@@ -1,7 +1,7 @@
 // A host whose kernel has no vxlan: a daemon in a guest, a kernel VTEP outside, traffic between the two. For test/netns and
 // test/uml. The VTEP outside is made with `ip` and `bridge`, and the test writes its lease: no code of ours runs there.
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vitest'
-import type { DaemonStatus } from '../../../src/status/daemon-status.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { flannelValue, PREFIX, plainPeerOf } from '../etcd/etcd-network.ts'
 import { EtcdServer } from '../etcd/etcd-server.ts'
 import { CONFIG, flannelette } from '../lab/daemon-under-test.ts'

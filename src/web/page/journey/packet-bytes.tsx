@@ -2,10 +2,10 @@
 import { useMemo, useState } from 'preact/hooks'
 import { hexOf } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
-import { dissectFrame } from '../../../trace/dissect/dissect.ts'
-import { type DissectedField, type Header, WRITERS } from '../../../trace/dissect/frame.ts'
-import { fieldMeaning, headerSummary, headerTitle } from '../../../trace/dissect/header-text.ts'
-import { byteChange, type Stage, type StagePacket } from '../../../trace/view/stages.ts'
+import { dissectFrame } from '../../../tools/trace/dissect/dissect.ts'
+import { type DissectedField, type Header, WRITERS } from '../../../tools/trace/dissect/frame.ts'
+import { fieldMeaning, headerSummary, headerTitle } from '../../../tools/trace/dissect/header-text.ts'
+import { byteChange, type Stage, type StagePacket } from '../../../tools/trace/view/stages.ts'
 
 /** The payload of a default ping fits. */
 const SHOWN_BYTES_PER_HEADER = 64

@@ -1,9 +1,9 @@
 // The recent packets, the newest first. They are radio buttons, so the list is one tab stop and arrow keys move in it.
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
-import { hasFailed, type Journey } from '../../../trace/journey/journey.ts'
-import { isoMicroseconds } from '../../../trace/journey/json-lines.ts'
-import type { AddressNames } from '../../../trace/packet-trace.ts'
-import { journeyTitle, journeyVerdictText } from '../../../trace/view/journey-text.ts'
+import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
+import { isoMicroseconds } from '../../../tools/trace/journey/json-lines.ts'
+import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
+import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
 
 interface ListProps {
   readonly names: AddressNames

@@ -1,0 +1,100 @@
+// The interface of a backend, which connects the pods of this node with those of its peers: by the userspace engine, by the
+// kernel's VTEP, by routes, or by commands of the operator. docs/backends.md compares them; open-backend.ts chooses one.
+import type {
+  OuterDf,
+  PeerTraffic,
+  RejectedSource,
+  SourceCheckMode,
+  UnderlayAddress,
+  WorkerDriver,
+  WorkerTraces,
+} from '../../../dataplane/index.ts'
+import type { Feature } from '../../../dataplane/linux.ts'
+import type { Lease } from '../../model/lease/lease.ts'
+import type { Condition } from '../../model/status/conditions.ts'
+import type { DataplaneName } from '../../model/status/daemon-status.ts'
+import type { PeerPaths } from '../../model/status/peer-paths.ts'
+import type { EngineState } from '../../tools/trace/simulate.ts'
+import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
+
+/** Records steps of the engine. */
+export interface Tracer {
+  /** False until the workers run. */
+  readonly isStarted: boolean
+  /** The workers that run at the time of the call. */
+  workers(): readonly WorkerTraces[]
+}
+
+/** A snapshot. Functions compute what is expensive. */
+export interface BackendReport {
+  readonly dataplane: DataplaneName
+  /** Why `auto` chose it; `null` where the operator or the network config did. */
+  readonly why: string | null
+  /** What moves packets; `none` where no tunnel does. */
+  readonly driver: WorkerDriver | 'kernel' | 'none'
+  /** What distinguishes flows in the underlay: `none`, `16 source ports`, … */
+  readonly entropy: string
+  /** DF of tunnel packets. */
+  readonly outerDf: OuterDf
+  /** `off` for every dataplane but the engine. */
+  readonly sourceCheck: SourceCheckMode
+  /**
+   * Conditions of the backend as a whole. A condition that stops packets is `not-ready`, and is the reason of the paths that it
+   * affects. With `host-unreadable` the backend reports device, routes and entries as it could read them last.
+   */
+  readonly conditions: readonly Condition[]
+  /**
+   * By subnet of a peer. A subnet whose path is of kind `none` is pending: it could not be programmed yet, a conflicting route
+   * takes all of its packets, or a condition of the backend stops them. A subnet that is not listed has its usual path.
+   */
+  readonly paths: PeerPaths
+  /** Offloads of the driver. */
+  readonly features: readonly Feature[]
+  /** By worker: how often it has died and was replaced. */
+  readonly workerRestarts: readonly number[]
+  /** By worker: the kernel's ID of its thread, `null` before it runs. */
+  readonly workerThreads: readonly (number | null)[]
+  /** Recent sources that the source check rejected, the latest first. */
+  readonly rejectedSources: readonly RejectedSource[]
+  /** `null` where no steps can be recorded. */
+  readonly tracer: Tracer | null
+  /** By name: `outbound.packets.read`, `inbound.dropped.vni-unknown`, … */
+  readonly counters: () => Readonly<Record<string, number>>
+  /** By underlay address of the peer, times of monotonicClock; `null` where packets are not counted per peer. */
+  readonly traffic: (() => ReadonlyMap<UnderlayAddress, PeerTraffic>) | null
+  /** By underlay address of the peer: the largest inner packet that its path takes, in bytes, where that is limited. */
+  readonly pathLimits: () => ReadonlyMap<UnderlayAddress, number>
+  /** Settings and table of each tunnel whose workers run. */
+  readonly engines: () => readonly EngineState[]
+}
+
+export interface Backend<Plan = NodePlan, Node = LocalNode> {
+  /**
+   * Checks as far as possible that `start` will succeed, before a lease is acquired: a node that cannot start must not write to
+   * the store. Changes nothing on the host that outlives the process; `start` uses what this has opened, and `stop` closes it.
+   * Resolves with the backend data of the lease, a JSON value; with `undefined` where that is a VTEP's MAC or nothing.
+   * @throws FlanneletteError port-busy, device-foreign, device-busy, network-overlap, tun-unavailable, driver-unavailable,
+   * not-permitted
+   */
+  prepare(plan: Plan): Promise<unknown>
+  /** Creates device, address, routes and sockets, after `prepare`. @throws FlanneletteError as `prepare`, and `host-command` */
+  start(node: Node): Promise<void>
+  /**
+   * Takes the underlay address, interface and MTU of `node`, after `start`. Device, overlay address, routes and peers stay; a
+   * change of the MTU loses no packets. After a failure the previous state is in force, or the next call repairs it.
+   * @throws FlanneletteError as `start`
+   */
+  update(node: Node): Promise<void>
+  /**
+   * Forwards to these peers from now on. `peers` is the whole set, without the own lease and unusable ones. Resolves with the
+   * generation of the resulting table.
+   */
+  setPeers(peers: readonly Lease[], cause: string): Promise<number>
+  /** Stops forwarding. `keep` leaves device, address and routes for the next start. May be called more than once. */
+  stop(mode: 'keep' | 'remove'): Promise<void>
+  /** Empty before the start; counters outlive a stop. */
+  report(): BackendReport
+}
+
+/** The backend of one tunnel. */
+export type TunnelBackend = Backend<VtepPlan, LocalVtep>

@@ -1,0 +1,68 @@
+// The tables of one device, its neighbours, FDB and routes, and its counters. The tables are behind an interface, so that tests
+// can let commands fail.
+import type { InNamespace } from '../../../host/command.ts'
+import { deviceColumns } from '../../../host/interface.ts'
+import {
+  type BatchFailure,
+  batchEach,
+  type FdbInfo,
+  type IpTool,
+  type NeighborInfo,
+  type RouteInfo,
+  showFamilies,
+  showJson,
+} from '../../../host/ip.ts'
+import type { LocalVtep } from '../node.ts'
+import type { PresentRows } from './vtep-plan.ts'
+
+export interface KernelTables {
+  /** @throws FlanneletteError `host-command`, for instance when the device is gone */
+  read(): Promise<PresentRows>
+  /** Runs every command, also after a failure. */
+  apply(tool: IpTool, commands: readonly string[]): Promise<BatchFailure[]>
+}
+
+/**
+ * The tables of one device, by `ip` and `bridge`. Of routes into other devices, those of the carried families only: a second
+ * device may have the others.
+ * @throws FlanneletteError `host-command`, from its functions, when these cannot run
+ */
+export function kernelTables({ deviceName: device, networks }: LocalVtep, where: InNamespace = {}): KernelTables {
+  const isOfNetworks = ({ dst, dev }: RouteInfo) => {
+    const routeFamily = dst.includes(':') ? 'ipv6' : 'ipv4'
+    return dev === device || networks.some(({ family }) => family === routeFamily)
+  }
+  return {
+    read: async () => {
+      const [neighbors, fdb, routes] = await Promise.all([
+        showFamilies<NeighborInfo>(['neigh', 'show', 'dev', device], where),
+        showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where),
+        showFamilies<RouteInfo>(['route', 'show'], where),
+      ])
+      return { neighbors, fdb, routes: routes.filter(isOfNetworks) }
+    },
+    apply: (tool, commands) => batchEach(tool, commands, where),
+  }
+}
+
+/**
+ * Columns of /proc/net/dev behind the name of the device, and their counters, named as seen from the tunnel: the kernel's VTEP
+ * has passed what the device has received or sent. A super-packet counts as one.
+ */
+const DEVICE_COLUMNS = [
+  [0, 'inbound.bytes.passed'],
+  [1, 'inbound.packets.passed'],
+  [2, 'inbound.errors'],
+  [3, 'inbound.dropped'],
+  [8, 'outbound.bytes.passed'],
+  [9, 'outbound.packets.passed'],
+  [10, 'outbound.errors'],
+  [11, 'outbound.dropped'],
+] as const
+
+/** What the kernel has counted on a device of this process's namespace; empty when there is no such device. */
+export function deviceCounters(device: string, table?: string): Record<string, number> {
+  const columns = deviceColumns(device, table)
+  if (columns === null) return {}
+  return Object.fromEntries(DEVICE_COLUMNS.map(([column, name]) => [name, columns[column] ?? 0]))
+}

@@ -1,0 +1,218 @@
+// The kernel's VTEP as a backend: the daemon creates `flannel.<VNI>` and its entries, and the kernel forwards. This file keeps
+// the device, vtep-entries.ts the entries of peers. Device, routes and entries that another process changes are restored.
+import { type Clock, systemClock } from '../../../base/clock.ts'
+import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import type { Log } from '../../../base/log.ts'
+import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
+import { Reconciler } from '../../../base/reconciler.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { carriesAddress } from '../../../host/interface.ts'
+import { batchEach } from '../../../host/ip.ts'
+import { addressesDeletedBy } from '../../../host/overlay-link.ts'
+import { requireNetworkAdmin } from '../../../host/process.ts'
+import { isElsewhere, sharedMonitor } from '../../../host/route-monitor.ts'
+import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
+import { ConditionLog } from '../../../model/status/condition-log.ts'
+import { type Condition, condition } from '../../../model/status/conditions.ts'
+import { pendingPaths } from '../../../model/status/peer-paths.ts'
+import type { BackendReport, TunnelBackend } from '../backend.ts'
+import { hostUnreadable, underlayGone } from '../host-conditions.ts'
+import type { LocalVtep, VtepPlan } from '../node.ts'
+import { warnOfRemovedAddresses } from '../removed-addresses.ts'
+import { emptyReport } from '../report.ts'
+import { deviceCounters, kernelTables } from './kernel-tables.ts'
+import { ensureKernelDevice, lowerDevice, probeKernelDevice, underlayArguments } from './vtep-device.ts'
+import { VtepEntries } from './vtep-entries.ts'
+import { desiredRows, type PeerRow, subnetsOf } from './vtep-plan.ts'
+
+export interface KernelVtepOptions {
+  readonly log: Log
+  /** Why `auto` chose the kernel; default: the operator did. */
+  readonly why?: string | null
+  /** Outer UDP checksum over IPv4: `udpcsum` (default, as flannel) or `noudpcsum`. */
+  readonly udpChecksum?: boolean
+  /** Namespace of the device; default: that of this process. A device in another one is neither watched nor repaired. */
+  readonly namespace?: string
+  readonly clock?: Clock
+}
+
+/** Longest and shortest time between two checks, milliseconds. A device that cannot be read is read again after REST_MS. */
+const RESYNC_MS = 30_000
+const REST_MS = 1000
+
+/** @throws FlanneletteError `config-invalid` */
+function requireVxlan({ encapsulation }: VtepPlan): void {
+  if (encapsulation === 'vxlan') return
+  throw new FlanneletteError('config-invalid', `the kernel has no tunnel for the ${encapsulation} backend`, {
+    remedy: 'use --dataplane userspace, or the vxlan backend',
+  })
+}
+
+/** Watches the device and all routes, which other processes may change. */
+function watchDevice(device: string) {
+  const watch = sharedMonitor(['link', 'address', 'route', 'neigh'])
+  return (kick: () => void) => watch(kick, (line) => !isElsewhere(line, device))
+}
+
+/** Memoized by node: all of its peers are pending for the same condition object. */
+const incomplete = memoizeByObject(({ deviceName }: LocalVtep) => condition('device-incomplete', deviceName, {}))
+
+function deviceIncomplete(node: LocalVtep): Condition | null {
+  return carriesAddress(node.networks[0]!.subnet.address, node.deviceName) ? null : incomplete(node)
+}
+
+/** Set by the start. */
+interface Running {
+  readonly entries: VtepEntries
+  readonly loop: Reconciler
+  node: LocalVtep
+}
+
+export class KernelVtep implements TunnelBackend {
+  readonly #options: KernelVtepOptions
+  readonly #log: Log
+  readonly #conditionLog: ConditionLog
+  /** Whether the device is in the namespace of this process, where it can be read without a program. */
+  readonly #readsDevice: boolean
+  #running: Running | null = null
+  #generation = 0
+  #unreadable: Condition | null = null
+  readonly #allPending = memoizeLast((rows: readonly PeerRow[], reason: Condition) => {
+    return pendingPaths(subnetsOf(rows), reason)
+  })
+  /** Serializes work on device and tables. */
+  readonly #queue = new SerialQueue()
+
+  constructor(options: KernelVtepOptions) {
+    this.#options = options
+    this.#log = options.log
+    this.#conditionLog = new ConditionLog(options.log)
+    this.#readsDevice = options.namespace === undefined
+  }
+
+  async prepare(plan: VtepPlan): Promise<void> {
+    const { namespace, udpChecksum = true } = this.#options
+    requireVxlan(plan)
+    requireNetworkAdmin(plan.deviceName)
+    await refuseNetworkOverlap(plan, { namespace })
+    await probeKernelDevice(plan, udpChecksum, { namespace })
+  }
+
+  /** @throws FlanneletteError `device-foreign`, `port-busy`, `not-permitted`, `host-command` */
+  async start(node: LocalVtep): Promise<void> {
+    const { namespace, clock = systemClock() } = this.#options
+    await this.#ensureDevice(node)
+    const tables = kernelTables(node, { namespace })
+    const entries = new VtepEntries({ log: this.#log, tables, device: node.deviceName })
+    const probe = { everyMs: REST_MS, isIntact: () => deviceIncomplete(node) === null }
+    const loop = new Reconciler({
+      clock,
+      queue: this.#queue,
+      check: () => this.#check(),
+      intervalMs: RESYNC_MS,
+      restMs: REST_MS,
+      ...(this.#readsDevice ? { probe, watch: watchDevice(node.deviceName) } : {}),
+    })
+    this.#running = { entries, loop, node }
+  }
+
+  async update(node: LocalVtep): Promise<void> {
+    const running = this.#running
+    if (running === null) throw new Error('the backend is not started')
+    await this.#queue.run(async () => {
+      const { underlayAddress, mtuBytes } = running.node
+      const isMoved = node.underlayAddress !== underlayAddress || lowerDevice(node) !== lowerDevice(running.node)
+      if (isMoved) await this.#changeUnderlay(node)
+      if (isMoved || node.mtuBytes !== mtuBytes) await this.#ensureDevice(node)
+      running.node = node
+      if (isMoved) running.entries.forget() // a device that was created again has lost them
+    })
+    await running.loop.run()
+  }
+
+  async setPeers(peers: readonly Lease[]): Promise<number> {
+    if (this.#running === null) throw new Error('the backend is not started')
+    const { entries, loop, node } = this.#running
+    entries.want(desiredRows(peers, node))
+    this.#generation += 1
+    const generation = this.#generation
+    await loop.run()
+    return generation
+  }
+
+  async stop(mode: 'keep' | 'remove'): Promise<void> {
+    const { namespace } = this.#options
+    await this.#running?.loop.stop()
+    await this.#queue.idle()
+    if (mode === 'keep' || this.#running === null) return
+    // The device may be gone already.
+    await batchEach('ip', [`link delete dev ${this.#running.node.deviceName}`], { namespace })
+  }
+
+  report(): BackendReport {
+    const { why = null } = this.#options
+    const report: BackendReport = { ...emptyReport('kernel'), why, driver: 'kernel', entropy: 'local port range' }
+    if (this.#running === null) return report
+    const { entries, node } = this.#running
+    const impairment = this.#readsDevice ? (underlayGone(node) ?? deviceIncomplete(node)) : null
+    return {
+      ...report,
+      conditions: [impairment, this.#unreadable, entries.unreadable].filter((one) => one !== null),
+      paths: impairment === null ? entries.paths : this.#allPending(entries.rows, impairment),
+      counters: () => (this.#readsDevice ? deviceCounters(node.deviceName) : {}),
+    }
+  }
+
+  async #check(): Promise<true | number> {
+    const { entries, node } = this.#running!
+    if (!this.#readsDevice || (await this.#repairDevice(node, entries))) return entries.pass()
+    if (!entries.areSettled) await entries.pass()
+    return REST_MS
+  }
+
+  /**
+   * Creates or corrects the device as a start does; the kernel has removed the entries with a deleted one. Resolves with
+   * whether that succeeded.
+   */
+  async #repairDevice(node: LocalVtep, entries: VtepEntries): Promise<boolean> {
+    try {
+      const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, this.#options.udpChecksum ?? true, {})
+      this.#setUnreadable(null)
+      if (what === 'kept') return true
+      const fields = { work: what, ...(why.length === 0 ? {} : { why: why.join('; ') }) }
+      this.#log.warn('device-restored', `another process changed ${node.deviceName}; restored${lostRoutes}`, fields)
+      entries.forget()
+      return true
+    } catch (error) {
+      this.#setUnreadable(hostUnreadable('device', node.deviceName, error))
+      this.#log.error('device-lost', inOneLine(error))
+      return false
+    }
+  }
+
+  #setUnreadable(unreadable: Condition | null): void {
+    this.#unreadable = unreadable
+    this.#conditionLog.replace(unreadable === null ? [] : [unreadable])
+  }
+
+  /** Changes the address of the existing device. Where the kernel refuses that, the device is created again afterwards. */
+  async #changeUnderlay(node: LocalVtep): Promise<void> {
+    const { deviceName, vni } = node
+    const { namespace } = this.#options
+    const change = `link set dev ${deviceName} type vxlan id ${vni} ${underlayArguments(node)}`
+    const [failure] = await batchEach('ip', [change], { namespace })
+    if (failure !== undefined)
+      this.#log.debug('device-move-refused', `creating ${deviceName} again: ${failure.message}`)
+  }
+
+  /** @throws FlanneletteError as ensureKernelDevice */
+  async #ensureDevice(node: LocalVtep): Promise<void> {
+    const { namespace, udpChecksum = true } = this.#options
+    const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, udpChecksum, { namespace })
+    if (what === 'repaired') warnOfRemovedAddresses(addressesDeletedBy(why), node, this.#log)
+    if (what !== 'recreated') return
+    const message = `created ${node.deviceName} again, it did not fit (${why.join('; ')}); packets are lost for a moment`
+    this.#log.warn('device-recreated', message + lostRoutes)
+  }
+}

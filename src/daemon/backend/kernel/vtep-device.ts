@@ -1,0 +1,268 @@
+// The kernel's VXLAN device: creates it, keeps a compatible one, and refuses a device of another program. The plan is computed
+// by pure functions; ensureKernelDevice runs it.
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import {
+  formatAddress,
+  formatMac,
+  IPV4_OVERHEAD_BYTES,
+  IPV6_OVERHEAD_BYTES,
+  type Prefix,
+} from '../../../../dataplane/index.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import { attempt, commandFailure, type InNamespace } from '../../../host/command.ts'
+import { batch, type LinkInfo, readLink, showJson, toolCommand } from '../../../host/ip.ts'
+import {
+  addAddress,
+  addressesIn,
+  allowIpv6,
+  deviceBusy,
+  formatHost,
+  ignoreRouterAdvertisements,
+  isAttached,
+  judgeOverlayDevice,
+  planNoLinkLocal,
+} from '../../../host/overlay-link.ts'
+import { isNetworkAdmin, networkAdminMissing } from '../../../host/process.ts'
+import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
+import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
+import { kernelHasIpv6 } from '../../../host/sysctl.ts'
+import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
+
+/**
+ * Why the kernel cannot create VXLAN devices, as a phrase; `null` when it can. Nothing is created: a device without a VNI is
+ * requested, and the kernel's error tells whether it knows the kind. The kernel loads its module for that.
+ * @throws FlanneletteError `not-permitted` without CAP_NET_ADMIN, `host-command` for any other answer
+ */
+export async function vxlanObstacle(where: InNamespace = {}): Promise<string | null> {
+  if (!isNetworkAdmin()) throw networkAdminMissing('a VXLAN device')
+  // drivers/net/vxlan/vxlan_core.c, vxlan_validate: no attributes, no device. The kind is looked up before that.
+  const argv = toolCommand('ip', ['link', 'add', 'type', 'vxlan'], where)
+  const result = await attempt(argv)
+  if (/Unknown device type|not supported/i.test(result.stderr)) return 'this kernel has no vxlan devices'
+  if (/Required attributes not provided|Invalid argument/i.test(result.stderr)) return null
+  throw commandFailure(argv, result)
+}
+
+/**
+ * Why an existing device cannot be used as it is; empty when it can. flannel compares the same properties, except learning
+ * and checksum. A device of another kind differs in its kind only, because it has none of the other properties.
+ */
+export function deviceDifferences(link: LinkInfo, local: VtepPlan, udpChecksum: boolean): string[] {
+  const data = link.linkinfo?.info_data ?? {}
+  const differences: string[] = []
+  const compare = (what: string, actual: unknown, wanted: unknown) => {
+    if (actual !== wanted) differences.push(`${what} ${String(actual ?? 'none')}, wanted ${String(wanted)}`)
+  }
+  compare('kind', link.linkinfo?.info_kind, 'vxlan')
+  if (differences.length > 0) return differences
+  compare('VNI', data.id, local.vni)
+  compare('port', data.port, local.port)
+  compare('local address', data.local ?? data.local6, formatAddress(local.underlayAddress))
+  compare('lower device', data.link ?? 'none', lowerDevice(local) ?? 'none')
+  compare('learning', data.learning, local.learning ?? false)
+  compare('group policy', data.gbp ?? false, local.groupPolicy ?? false)
+  if (isOverIpv6(local)) {
+    compare('zero checksums sent', data.udp_zero_csum6_tx, false)
+    compare('zero checksums accepted', data.udp_zero_csum6_rx, false)
+  } else {
+    compare('UDP checksum', data.udp_csum, udpChecksum)
+  }
+  compare('default destination', data.group ?? data.group6 ?? data.remote ?? data.remote6 ?? 'none', 'none')
+  compare('l2miss', data.l2miss ?? false, false)
+  return differences
+}
+
+/** The interface to which the device is bound; `null` for an address of a loopback device, which uses every uplink. */
+export function lowerDevice({ underlayInterface, underlayLoopback }: VtepPlan): string | null {
+  return underlayLoopback === undefined ? underlayInterface : null
+}
+
+/** Options of `ip link` for the local address and the lower device. */
+export function underlayArguments(local: VtepPlan): string {
+  const lower = lowerDevice(local)
+  return `local ${formatAddress(local.underlayAddress)}${lower === null ? '' : ` dev ${lower}`}`
+}
+
+function isOverIpv6({ underlayAddress }: VtepPlan): boolean {
+  return typeof underlayAddress === 'bigint'
+}
+
+/** Options of `ip link` for the outer UDP checksum: over IPv6 it is always sent (RFC 8200 section 8.1). */
+function checksumOptions(local: VtepPlan, udpChecksum: boolean): string {
+  if (isOverIpv6(local)) return 'noudp6zerocsumtx noudp6zerocsumrx'
+  return udpChecksum ? 'udpcsum' : 'noudpcsum'
+}
+
+/** Commands that create the device, or correct MAC, MTU and alias of `link`. */
+export function planDevice(local: LocalVtep, link: LinkInfo | null, udpChecksum: boolean, hasIpv6 = true): string[] {
+  const name = local.deviceName
+  const mac = formatMac(local.mac)
+  const plan: string[] = []
+  if (link === null) {
+    const flags = [
+      local.learning ? 'learning' : 'nolearning',
+      checksumOptions(local, udpChecksum),
+      ...(local.groupPolicy ? ['gbp'] : []),
+    ]
+    plan.push(
+      `link add ${name} address ${mac} mtu ${local.mtuBytes} type vxlan id ${local.vni} dstport ${local.port} ` +
+        `${underlayArguments(local)} ${flags.join(' ')}`,
+      `link set dev ${name} alias ${DEVICE_ALIAS}`,
+    )
+  } else {
+    if (link.address !== mac) plan.push(`link set dev ${name} address ${mac}`)
+    if (link.mtu !== local.mtuBytes) plan.push(`link set dev ${name} mtu ${local.mtuBytes}`)
+    if (link.ifalias !== DEVICE_ALIAS) plan.push(`link set dev ${name} alias ${DEVICE_ALIAS}`)
+  }
+  if (hasIpv6) plan.push(...planNoLinkLocal(name, link, local.mtuBytes))
+  return plan
+}
+
+/** Commands that give the device one address of each family, and set it up; empty when it is so already. */
+export function planAddresses(local: LocalVtep, link: LinkInfo | null): string[] {
+  const { deviceName: name, networks } = local
+  const ipv4 = networkFor(networks, 'ipv4')
+  return [
+    ...planAddress(name, ipv4 === undefined ? [] : addressesIn(link, ipv4.network), ipv4?.subnet),
+    // As in flannel: all but link-local addresses are replaced.
+    ...planAddress(name, globalIpv6Addresses(link), networkFor(networks, 'ipv6')?.subnet),
+    ...(link?.flags.includes('UP') === true ? [] : [`link set dev ${name} up`]),
+  ]
+}
+
+function globalIpv6Addresses(link: LinkInfo | null): string[] {
+  const ipv6 = (link?.addr_info ?? []).filter(({ family, scope }) => family === 'inet6' && scope === 'global')
+  return ipv6.map(({ local, prefixlen }) => `${local}/${prefixlen}`)
+}
+
+/** Commands after which the device has the first address of `subnet` only, of the addresses in `present`. */
+function planAddress(name: string, present: readonly string[], subnet: Prefix | undefined): string[] {
+  const address = subnet === undefined ? null : formatHost(subnet.address)
+  const old = present.filter((other) => other !== address)
+  return [
+    ...(address === null || present.includes(address) ? [] : [addAddress(address, name)]),
+    ...old.map((other) => `address delete ${other} dev ${name}`),
+  ]
+}
+
+/**
+ * Checks whether `ensureKernelDevice` would work, without changing anything. The port is tried only where the kernel has no
+ * VXLAN device: devices with the same port share it.
+ * @throws FlanneletteError `device-foreign`, `device-busy`, `port-busy`, `host-command`
+ */
+export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, where: InNamespace): Promise<void> {
+  const link = await readLink(local.deviceName, where)
+  requireUsable(link, local, udpChecksum)
+  const sharing = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'], where)
+  if (where.namespace === undefined && sharing.length === 0) await tryPort(local)
+}
+
+/** @throws FlanneletteError `port-busy` */
+async function tryPort(local: VtepPlan): Promise<void> {
+  const socket = isOverIpv6(local) ? createSocket({ type: 'udp6', ipv6Only: true }) : createSocket('udp4')
+  try {
+    await once(socket.bind({ port: local.port, exclusive: true }), 'listening')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw portBusy(local, error)
+  } finally {
+    socket.close()
+  }
+}
+
+function portBusy(local: VtepPlan, cause: unknown): FlanneletteError {
+  return new FlanneletteError('port-busy', `UDP port ${local.port} is in use by another program`, {
+    remedy: `find it with: ss -lunp 'sport = :${local.port}'`,
+    cause,
+  })
+}
+
+/**
+ * Creates or adopts `flannel.<VNI>`, and corrects it. A device of the daemon that does not fit is created again; a fitting one
+ * that flannel left is adopted; any other is refused. A device that cannot be completed is deleted.
+ * @throws FlanneletteError `device-foreign`, `port-busy`, `not-permitted`, `host-command`
+ */
+export async function ensureKernelDevice(
+  local: LocalVtep,
+  udpChecksum: boolean,
+  where: InNamespace,
+): Promise<DeviceWork> {
+  const name = local.deviceName
+  let link = await readLink(name, where)
+  const differences = requireUsable(link, local, udpChecksum)
+  const lostRoutes = differences.length > 0 ? await lostRoutesClause(name, where) : ''
+  if (differences.length > 0) {
+    await batch('ip', [`link delete dev ${name}`], where)
+    link = null
+  }
+  const plan = planDevice(await withFittingMtu(local, link, where), link, udpChecksum, kernelHasIpv6())
+  try {
+    await batch('ip', plan, where)
+    if (networkFor(local.networks, 'ipv6') !== undefined) await allowIpv6(name, where)
+    const addresses = planAddresses(local, link)
+    await batch('ip', addresses, where)
+    plan.push(...addresses)
+  } catch (error) {
+    if (link === null) await batch('ip', [`link delete dev ${name}`], where).catch(() => {})
+    throw explainDeviceFailure(error, local)
+  }
+  await ignoreRouterAdvertisements(name, where)
+  if (differences.length > 0) return { what: 'recreated', why: differences, lostRoutes }
+  if (link === null) return { what: 'created', why: [] }
+  return plan.length === 0 ? { what: 'kept', why: [] } : { what: 'repaired', why: plan }
+}
+
+export interface DeviceWork {
+  readonly what: 'kept' | 'repaired' | 'created' | 'recreated'
+  /** What did not fit, for a device that was created again; the commands, for a repaired one. */
+  readonly why: readonly string[]
+  /** For a device that was created again: see `lostRoutesClause`. */
+  readonly lostRoutes?: string
+}
+
+/**
+ * Limits the MTU to what the lower device leaves room for: the kernel reduces it silently for a new device, and refuses to set
+ * it for an existing one. The daemon has logged a warning for a config with a larger MTU.
+ */
+async function withFittingMtu(local: LocalVtep, link: LinkInfo | null, where: InNamespace): Promise<LocalVtep> {
+  if (link?.mtu === local.mtuBytes) return local
+  const lower = await readLink(local.underlayInterface, where)
+  const overhead = isOverIpv6(local) ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES
+  const mostBytes = (lower?.mtu ?? Number.POSITIVE_INFINITY) - overhead.vxlan
+  return { ...local, mtuBytes: Math.min(local.mtuBytes, mostBytes) }
+}
+
+/**
+ * Returns why the existing device must be created again; empty when it fits or is absent. The TUN of an earlier run is
+ * the daemon's too, unless a process holds it.
+ * @throws FlanneletteError `device-busy`, `device-foreign` for a device that neither fits nor may be deleted
+ */
+function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: boolean): string[] {
+  if (link === null) return []
+  const differences = deviceDifferences(link, local, udpChecksum)
+  const device = judgeOverlayDevice(local.deviceName, link)
+  if (device.kind === 'ours' && isAttached(link)) throw deviceBusy(local.deviceName)
+  if (differences.length === 0 || link.ifalias === DEVICE_ALIAS || device.kind !== 'foreign') return differences
+  const message = `${local.deviceName} is ${device.what} that is not ours (${differences.join('; ')})`
+  const remedy = `remove it if nothing needs it: ${device.removeCommand}`
+  throw new FlanneletteError('device-foreign', message, { remedy })
+}
+
+/** Adds a remedy to errors of the kernel. */
+export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
+  if (!(error instanceof FlanneletteError)) return error
+  if (/Address already in use/.test(error.message)) return portBusy(local, error)
+  if (/VXLAN device with the specified VNI already exists|File exists/.test(error.message)) {
+    return new FlanneletteError('device-foreign', `another VXLAN device already serves VNI ${local.vni}`, {
+      remedy: 'find it with: ip -d link show type vxlan',
+      cause: error,
+    })
+  }
+  if (/Unknown device type|Operation not supported/i.test(error.message)) {
+    return new FlanneletteError('host-command', 'this kernel has no vxlan device', {
+      remedy: 'load it with `modprobe vxlan`, or use --dataplane userspace, which needs none',
+      cause: error,
+    })
+  }
+  return error
+}

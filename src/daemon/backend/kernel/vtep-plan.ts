@@ -1,0 +1,186 @@
+// The rows that the kernel's three tables need for a set of leases, and the commands that program them. Pure: snapshots in,
+// commands out; vtep-entries.ts runs them.
+import { formatAddress, formatMac, formatPrefix, type Prefix } from '../../../../dataplane/index.ts'
+import type { FdbInfo, NeighborInfo, RouteInfo } from '../../../host/ip.ts'
+import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from '../../../host/routes/route-entry.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
+import { type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
+import { type Condition, condition } from '../../../model/status/conditions.ts'
+import { planPeerRoutes } from '../routes/peer-route-plan.ts'
+
+/** A subnet of a peer and the gateway to it, in iproute2's text forms. */
+interface SubnetRow {
+  /** `10.244.2.0/24`: destination of the route. */
+  readonly subnet: string
+  /** `10.244.2.0`: the gateway of the route and the neighbour entry's address. */
+  readonly gateway: string
+}
+
+/** The rows of one peer. */
+export interface PeerRow {
+  /** All behind the same VTEP. Each is programmed by itself: a failure of IPv6 does not affect IPv4. */
+  readonly subnets: readonly [SubnetRow, ...SubnetRow[]]
+  /** VTEP MAC: value of the neighbour entry, key of the FDB entry. */
+  readonly mac: string
+  /** Underlay address that the FDB entry points to. */
+  readonly underlayAddress: string
+}
+
+/** The current rows of the device's tables. */
+export interface PresentRows {
+  readonly neighbors: readonly NeighborInfo[]
+  readonly fdb: readonly FdbInfo[]
+  /** Routes of the main tables of both families, any device. */
+  readonly routes: readonly RouteInfo[]
+}
+
+/** The rows of leases; a lease without a subnet behind this tunnel has none. */
+export function desiredRows(peers: readonly Lease[], local: OwnTunnel): PeerRow[] {
+  return peers.flatMap((lease) => {
+    const behind = peerVtep(lease, local)
+    const [first, ...more] = behind?.subnets.map(subnetRow) ?? []
+    if (behind === null || first === undefined) return []
+    const { mac, underlayAddress } = behind
+    return [{ subnets: [first, ...more], mac: formatMac(mac), underlayAddress: formatAddress(underlayAddress) }]
+  })
+}
+
+/**
+ * Leaves out rows that would replace the entry of an earlier row in each pass. An FDB entry maps one MAC to one underlay
+ * address, of which cloned machines have two; a neighbour entry maps one gateway to one MAC, and overlapping subnets may
+ * have the same gateway: 10.244.8.0/22 and 10.244.8.0/24.
+ */
+export function programmable(wanted: readonly PeerRow[]): { rows: PeerRow[]; refused: Map<string, Condition> } {
+  const rows: PeerRow[] = []
+  const refused = new Map<string, Condition>()
+  const macs = new Map<string, PeerRow>()
+  const gateways = new Map<string, SubnetRow>()
+  for (const row of wanted) {
+    const [first, ...more] = row.subnets
+    const ofPeer = duplicateMac(row, macs.get(row.mac)) ?? duplicateGateway(first, gateways.get(first.gateway))
+    for (const one of row.subnets) {
+      const holder = gateways.get(one.gateway)
+      const reason = ofPeer ?? duplicateGateway(one, holder)
+      if (reason === null) gateways.set(one.gateway, one)
+      // A subnet that two leases claim is programmed for the first of them, and not refused.
+      else if (holder?.subnet !== one.subnet) refused.set(one.subnet, { ...reason, subject: one.subnet })
+    }
+    if (ofPeer !== null) continue
+    macs.set(row.mac, row)
+    rows.push({ ...row, subnets: [first, ...more.filter((one) => gateways.get(one.gateway) === one)] })
+  }
+  return { rows, refused }
+}
+
+function duplicateMac({ subnets, mac, underlayAddress }: PeerRow, holder: PeerRow | undefined): Condition | null {
+  if (holder === undefined || holder.underlayAddress === underlayAddress) return null
+  return condition('mac-duplicate', subnets[0].subnet, { mac, holder: holder.underlayAddress })
+}
+
+function duplicateGateway({ subnet, gateway }: SubnetRow, holder: SubnetRow | undefined): Condition | null {
+  return holder === undefined ? null : condition('gateway-duplicate', subnet, { gateway, holder: holder.subnet })
+}
+
+function subnetRow(subnet: Prefix): SubnetRow {
+  return { subnet: formatPrefix(subnet), gateway: formatAddress(subnet.address) }
+}
+
+/** All subnets of these peers. */
+export function subnetsOf(rows: readonly PeerRow[]): string[] {
+  return rows.flatMap(({ subnets }) => subnets.map(({ subnet }) => subnet))
+}
+
+/** One table's command for one subnet of a peer; the FDB entry, which all share, belongs to the first. */
+export interface PeerCommand {
+  readonly subnet: string
+  readonly command: string
+  /**
+   * Deletes the daemon's wrong route, should the kernel refuse the command. The kernel refuses to replace an IPv6
+   * route, since it resolves the gateway by the existing one (ip6_route_check_nh_onlink in net/ipv6/route.c).
+   */
+  readonly instead?: string | null
+}
+
+/**
+ * The commands that program peers, table by table, in flannel's order with the route last: with a route but no neighbour
+ * entry the kernel would send neighbour requests, which no node answers.
+ */
+export interface ProgramPlan {
+  readonly neighbors: readonly PeerCommand[]
+  readonly fdb: readonly PeerCommand[]
+  readonly routes: readonly PeerCommand[]
+  /** Subnets whose routes conflicting routes block: they have no command. */
+  readonly blocked: ReadonlyMap<string, Condition>
+}
+
+/** Commands for the rows that `present` lacks. */
+export function planProgram(device: string, rows: readonly PeerRow[], present: PresentRows): ProgramPlan {
+  const neighbors = new Map(present.neighbors.map((entry) => [entry.dst, entry]))
+  const fdb = new Map(present.fdb.map((entry) => [entry.mac, entry]))
+  const plan = { neighbors: [] as PeerCommand[], fdb: [] as PeerCommand[], routes: [] as PeerCommand[] }
+  for (const { subnets, mac, underlayAddress } of rows) {
+    const forwarding = fdb.get(mac)
+    if (forwarding?.dst !== underlayAddress || forwarding.state !== 'permanent') {
+      const command = `fdb replace ${mac} dev ${device} dst ${underlayAddress} self permanent`
+      plan.fdb.push({ subnet: subnets[0].subnet, command })
+    }
+    for (const { subnet, gateway } of subnets) {
+      const neighbor = neighbors.get(gateway)
+      if (neighbor?.lladdr !== mac || !isOurNeighbor(neighbor)) {
+        const command = `neigh replace ${gateway} lladdr ${mac} dev ${device} nud permanent protocol ${ROUTE_PROTOCOL}`
+        plan.neighbors.push({ subnet, command })
+      }
+    }
+  }
+  const wanted = rows.flatMap(({ subnets }) => subnets).map((row) => ({ ...row, device, onlink: true }))
+  const blocked = new Map<string, Condition>()
+  // Unwanted routes of the daemon are removed by planRemoval.
+  for (const [subnet, step] of planPeerRoutes(wanted, present.routes, () => false).steps) {
+    if (step.kind === 'run') plan.routes.push({ subnet, command: step.command, instead: step.instead })
+    if (step.kind === 'blocked') blocked.set(subnet, condition('route-conflict', subnet, { route: step.route }))
+  }
+  return { ...plan, blocked }
+}
+
+/** Commands that remove unwanted entries: routes first, so that no packet is sent to a peer without its other entries. */
+export interface RemovalPlan {
+  readonly routes: readonly string[]
+  readonly fdb: readonly string[]
+  readonly neighbors: readonly string[]
+}
+
+/**
+ * Entries of the daemon are routes into the device and neighbours with its routing protocol, and FDB entries, which have no
+ * such tag, of MACs that such a neighbour has or that the daemon added (`macs`). An FDB entry whose MAC no peer has is
+ * removed too, as the previous MAC of a peer with a new one.
+ */
+export function planRemoval(
+  device: string,
+  rows: readonly PeerRow[],
+  present: PresentRows,
+  macs: ReadonlySet<string> = new Set(),
+): RemovalPlan {
+  const wanted = rows.flatMap(({ subnets }) => subnets)
+  const subnets = new Set(wanted.map((row) => row.subnet))
+  const gateways = new Set(wanted.map((row) => row.gateway))
+  const wantedMacs = new Set(rows.map((row) => row.mac))
+  const ownNeighbors = present.neighbors.filter(isOurNeighbor)
+  const ownMacs = new Set([...macs, ...ownNeighbors.map(({ lladdr }) => lladdr)])
+  const staleRoutes = present.routes.filter(
+    (route) => isOurPeerRoute(route) && route.dev === device && !subnets.has(route.dst),
+  )
+  const staleFdb = present.fdb.filter(
+    ({ dst, state, mac }) => dst !== undefined && state === 'permanent' && ownMacs.has(mac) && !wantedMacs.has(mac),
+  )
+  const staleNeighbors = ownNeighbors.filter(({ dst }) => !gateways.has(dst))
+  return {
+    routes: staleRoutes.map(deleteRoute),
+    fdb: staleFdb.map((entry) => `fdb delete ${entry.mac} dev ${device} dst ${entry.dst} self`),
+    neighbors: staleNeighbors.map((entry) => `neigh delete ${entry.dst} dev ${device}`),
+  }
+}
+
+/** Another process that replaces an entry keeps its tag, but may change its state. */
+function isOurNeighbor({ protocol, state }: NeighborInfo): boolean {
+  return isOurRoute(protocol) && state?.includes('PERMANENT') === true
+}

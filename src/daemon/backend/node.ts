@@ -1,0 +1,108 @@
+// The node as its backend knows it: a plan before the lease is acquired, then the node with its lease. What differs per overlay
+// device or per address family is an entry of a list, IPv4 first. Addresses are unsigned numbers, those of IPv6 bigints.
+import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
+import type { PlainBackend } from '../../config/backend-config.ts'
+import type { Encapsulation } from '../../config/mtu.ts'
+import type { TunnelFamily } from '../../model/lease/lease.ts'
+
+export interface NodePlan {
+  readonly encapsulation: Encapsulation
+  /** 0 where the encapsulation has none. */
+  readonly vni: number
+  /** UDP port on which this node receives and to which peers send; 0 for none. */
+  readonly port: number
+  readonly underlayInterface: string
+  /** The loopback device that holds an underlay address. Default: the interface has the addresses. */
+  readonly underlayLoopback?: string | undefined
+  /** One for each overlay device; for a backend without devices one for each underlay address. */
+  readonly tunnels: readonly [PlannedTunnel, ...PlannedTunnel[]]
+  /** Pod networks that no tunnel carries: IPv6 with plain UDP. Default: none. */
+  readonly untunnelled?: readonly PlannedNetwork[]
+  /** Peers on the same link are reached by routes, without the tunnel. Default: they are not. */
+  readonly directRouting?: boolean
+  /** The backend, where it has no tunnel. */
+  readonly plain?: PlainBackend
+  /** `Backend.GBP`: marks of packets cross the tunnel (draft-smith-vxlan-group-policy). Default: they do not. */
+  readonly groupPolicy?: boolean
+  /** `Backend.Learning`: the kernel's device learns MACs from the packets that it receives. Default: it does not. */
+  readonly learning?: boolean
+}
+
+export interface PlannedTunnel {
+  /** `flannel.<VNI>`, `flannel-v6.<VNI>` over IPv6, `flannel0` for plain UDP; empty where the backend has no device. */
+  readonly deviceName: string
+  /** Address of the underlay interface, to which sockets are bound. */
+  readonly underlayAddress: UnderlayAddress
+  /** MTU of the device: MTU of the underlay − overhead. */
+  readonly mtuBytes: number
+  readonly networks: readonly PlannedNetwork[]
+}
+
+/** A pod network. */
+export interface PlannedNetwork {
+  readonly family: TunnelFamily
+  readonly network: Prefix
+}
+
+export interface LocalNode extends NodePlan {
+  readonly tunnels: readonly [LocalTunnel, ...LocalTunnel[]]
+  readonly untunnelled?: readonly LocalNetwork[]
+}
+
+export interface LocalTunnel extends PlannedTunnel {
+  /** 48-bit MAC of the device; 0 where the encapsulation has no MACs. */
+  readonly mac: number
+  readonly networks: readonly LocalNetwork[]
+}
+
+export type LocalNetwork = FamilyNetwork<'ipv4', Ipv4Prefix> | FamilyNetwork<'ipv6', Ipv6Prefix>
+
+interface FamilyNetwork<Family extends TunnelFamily, P extends Prefix> {
+  readonly family: Family
+  readonly network: P
+  /** Subnet of this node. Its first address is the overlay address, on the device as /32 or /128. */
+  readonly subnet: P
+}
+
+/** One tunnel with the properties that all tunnels of the node share. */
+export type VtepPlan = Omit<NodePlan, 'tunnels'> & PlannedTunnel
+export type LocalVtep = Omit<LocalNode, 'tunnels'> & LocalTunnel
+
+/** Changes each tunnel of a node. */
+export function mapTunnels<From, To>(
+  tunnels: readonly [From, ...From[]],
+  change: (tunnel: From, index: number) => To,
+): [To, ...To[]] {
+  return tunnels.map(change) as [To, ...To[]]
+}
+
+/** Each tunnel of a plan or a node, with the shared properties. */
+export function vtepsOf<Node extends NodePlan>({ tunnels, ...shared }: Node) {
+  return tunnels.map((tunnel: Node['tunnels'][number]) => ({ ...shared, ...tunnel }))
+}
+
+/** All networks in which pods of the node have addresses, with their subnets. */
+export function leasedNetworks(node: LocalNode): LocalNetwork[] {
+  return [...localNetworks(node), ...(node.untunnelled ?? [])]
+}
+
+/** The networks that the backend carries, with their subnets. */
+export function localNetworks({ tunnels }: LocalNode): LocalNetwork[] {
+  return tunnels.flatMap(({ networks }) => networks)
+}
+
+/** The network of a family and this node's subnet of it; `undefined` where that family is not carried. */
+export function networkFor<Family extends TunnelFamily>(
+  networks: readonly LocalNetwork[],
+  family: Family,
+): Extract<LocalNetwork, { family: Family }> | undefined {
+  return networks.find((one): one is Extract<LocalNetwork, { family: Family }> => one.family === family)
+}
+
+/**
+ * Whether the overlay device stays when the daemon ends. `flannel0` does not: flanneld would create `flannel1` beside it,
+ * and the route into the stale device would take all packets.
+ */
+export function outlivesDaemon({ encapsulation }: Pick<NodePlan, 'encapsulation'>): boolean {
+  return encapsulation !== 'udp'
+}

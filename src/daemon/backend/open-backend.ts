@@ -1,0 +1,67 @@
+// Opens the backend of a network config: the only switch on its type. Called once the config is known, before anything is
+// written to the store or to the host.
+import type { Log } from '../../base/log.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import type { DataplaneKind } from '../../config/options.ts'
+import { AllocBackend } from './alloc.ts'
+import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
+import { DirectRouting } from './direct-routing.ts'
+import { ExtensionBackend, type ExtensionTools } from './extension/extension.ts'
+import { HostGateway } from './host-gw.ts'
+import { PerTunnel } from './per-tunnel.ts'
+import type { RouteTools } from './routes/peer-routes.ts'
+
+/** Makes the backend of one tunnel. `why`: why `auto` chose it, else `null`. */
+type TunnelFactory = (why: string | null) => TunnelBackend
+
+/** What backends need of this host, and what the operator chose. */
+export interface BackendHost {
+  readonly log: Log
+  readonly dataplane: DataplaneKind
+  readonly kernel: TunnelFactory
+  readonly userspace: TunnelFactory
+  /** Why the kernel cannot make VXLAN devices, `null` when it can. @throws FlanneletteError when that is unknown */
+  readonly vxlanObstacle: () => Promise<string | null>
+  /** Another daemon forwards through the devices during the start. Default: no daemon does. */
+  readonly isTakeover?: boolean
+  readonly routes: RouteTools
+  readonly extension: () => ExtensionTools
+}
+
+/** @throws FlanneletteError `not-permitted`, `host-command` where `auto` cannot find out what the kernel supports */
+export async function openBackend(config: BackendConfig, host: BackendHost): Promise<Backend> {
+  const { plain } = config
+  if (plain === undefined) return openTunnels(config, host)
+  if (plain.type === 'host-gw') return new HostGateway(host.routes)
+  if (plain.type === 'alloc') return new AllocBackend()
+  return new ExtensionBackend(plain.commands, host.extension())
+}
+
+/** What the status shows of the backend before the network config is known. */
+export function reportUnopened({ dataplane, kernel, userspace }: BackendHost): BackendReport {
+  if (dataplane === 'kernel') return kernel(null).report()
+  return userspace(dataplane === 'auto' ? 'auto: not chosen yet' : null).report()
+}
+
+/** One backend for each tunnel device, beside direct routes to neighbours. */
+async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Backend> {
+  const { dataplane, why } = await chooseDataplane(config, host)
+  const open = () => new DirectRouting(host[dataplane](why), host.routes)
+  return new PerTunnel(
+    config.ipv6DeviceName === null ? [open()] : [open(), open()],
+    host.isTakeover ? 'keep' : 'remove',
+  )
+}
+
+async function chooseDataplane(
+  { encapsulation }: BackendConfig,
+  { dataplane, vxlanObstacle, log }: BackendHost,
+): Promise<{ readonly dataplane: 'kernel' | 'userspace'; readonly why: string | null }> {
+  if (dataplane !== 'auto') return { dataplane, why: null }
+  const obstacle =
+    encapsulation === 'vxlan' ? await vxlanObstacle() : `the kernel has no tunnel for the ${encapsulation} backend`
+  const chosen = obstacle === null ? 'kernel' : 'userspace'
+  const why = obstacle ?? 'this kernel has vxlan devices'
+  log.info('dataplane-chosen', `${chosen} dataplane, chosen by auto: ${why}`, { dataplane: chosen })
+  return { dataplane: chosen, why: `auto: ${why}` }
+}

@@ -1,0 +1,142 @@
+// Watches for routes that conflict with the userspace dataplane, which has one route for the whole network: any more specific
+// route takes packets of peers. Each check reads the lists of /proc/net, without starting a program; only when these have a
+// new route does it run `ip`, which shows the routing protocol. Conflicting routes are left alone and reported.
+import { readFileSync } from 'node:fs'
+import { containsPrefix, formatPrefix } from '../../../../dataplane/index.ts'
+import type { Log } from '../../../base/log.ts'
+import { type ListedRoute, listedRoutes } from '../../../host/routes/proc-route.ts'
+import type { RouteTable } from '../../../host/routes/route-table.ts'
+import type { Lease, TunnelFamily } from '../../../model/lease/lease.ts'
+import { ConditionLog } from '../../../model/status/condition-log.ts'
+import type { Condition } from '../../../model/status/conditions.ts'
+import { NO_PATHS, type PeerPaths } from '../../../model/status/peer-paths.ts'
+import { hostUnreadable } from '../host-conditions.ts'
+import type { LocalVtep } from '../node.ts'
+import {
+  type ParsedRoute,
+  type PeerSubnet,
+  parsedRoutes,
+  partialConflicts,
+  tunnelPaths,
+  wholeConflicts,
+} from './conflicting-routes.ts'
+import { carriedSubnets, routesTo } from './peer-route-plan.ts'
+
+export interface ConflictingRouteWatchOptions {
+  readonly table: Pick<RouteTable, 'read'>
+  readonly log: Log
+  /** Replaces /proc/net in tests. */
+  readonly readList?: (family: TunnelFamily) => string
+}
+
+export class ConflictingRouteWatch {
+  readonly #options: ConflictingRouteWatchOptions
+  readonly #conditionLog: ConditionLog
+  /** The kernel's routes of the carried families as text, in the last completed check; `null` before the first. */
+  #lists: string | null = null
+  /** Suspected routes of the last check, in text form; `null` when they may have changed while `ip` ran. */
+  #suspected: string | null = ''
+  /** Peers of the last check. */
+  #peers: readonly Lease[] = []
+  #conflicts: readonly Condition[] = []
+  #paths = NO_PATHS
+  #unreadable: Condition | null = null
+
+  constructor(options: ConflictingRouteWatchOptions) {
+    this.#options = options
+    this.#conditionLog = new ConditionLog(options.log)
+  }
+
+  /** The paths to subnets that conflicting routes affect. The same map until a check has read the routes again. */
+  get paths(): PeerPaths {
+    return this.#paths
+  }
+
+  /** Why the last check could not read the routes; `null` when it could. */
+  get unreadable(): Condition | null {
+    return this.#unreadable
+  }
+
+  /**
+   * Resolves with whether the routes could be read and did not change in the meantime. Never rejects: a failure is a condition.
+   * Not to be called again before it has resolved.
+   */
+  async check(local: LocalVtep, peers: readonly Lease[]): Promise<boolean> {
+    let isSettled = false
+    try {
+      isSettled = await this.#checkNow(local, peers)
+      this.#unreadable = null
+    } catch (error) {
+      this.#unreadable = hostUnreadable('routes', "the kernel's routes", error)
+    }
+    const conditions = [...this.#conflicts, this.#unreadable].filter((one) => one !== null)
+    const isPeer = (subnet: string) => peers.some((peer) => carriedSubnets(peer, local).includes(subnet))
+    this.#conditionLog.replace(conditions, isPeer)
+    return isSettled
+  }
+
+  async #checkNow(local: LocalVtep, peers: readonly Lease[]): Promise<boolean> {
+    const { readList = readProcList } = this.#options
+    const read = () => local.networks.map(({ family }) => readList(family)).join('\n')
+    const lists = read()
+    if (lists === this.#lists && peers === this.#peers) return true
+    const suspects = suspectsIn(lists, local)
+    const suspected = textOf(suspects)
+    if (suspected !== this.#suspected || peers !== this.#peers) {
+      this.#lists = null
+      this.#suspected = null
+      await this.#findConflicts(suspects, local, peers)
+      if (textOf(suspectsIn(read(), local)) !== suspected) return false
+    }
+    this.#suspected = suspected
+    this.#lists = lists
+    return true
+  }
+
+  /** Runs `ip` only if a suspect conflicts: its routing protocol may show that it is a route of the daemon. */
+  async #findConflicts(suspects: readonly ParsedRoute[], local: LocalVtep, peers: readonly Lease[]): Promise<void> {
+    const subnets = suspects.length === 0 ? [] : peers.flatMap((peer) => subnetsOf(peer, local))
+    const mayConflict = partialConflicts(subnets, suspects).size + wholeConflicts(subnets, suspects).size > 0
+    const shown = mayConflict ? await this.#options.table.read(local.networks.map(({ network }) => network)) : []
+    const routes = moreSpecific(parsedRoutes(shown, local.deviceName), local)
+    const partial = partialConflicts(subnets, routes)
+    const whole = wholeConflicts(subnets, routes)
+    const texts = subnets.map(({ subnet }) => subnet)
+    this.#peers = peers
+    this.#conflicts = [...partial.values(), ...whole.values()]
+    this.#paths = tunnelPaths(texts, partial, whole)
+  }
+}
+
+/** The IPv6 list has counts of use, so that its text changes while its routes do not. */
+function textOf(suspects: readonly ParsedRoute[]): string {
+  return suspects.map(({ info }) => `${info.dst} ${info.gateway} ${info.dev}`).join()
+}
+
+/** Listed routes that are more specific than the network's. The lists do not show which process made them. */
+function suspectsIn(lists: string, local: LocalVtep): ParsedRoute[] {
+  return moreSpecific(listedRoutes(lists), local).map(({ prefix, device, ...via }) => {
+    return { prefix, isOurs: device === local.deviceName, info: { dst: formatPrefix(prefix), dev: device, ...via } }
+  })
+}
+
+function readProcList(family: TunnelFamily): string {
+  return readFileSync(`/proc/thread-self/net/${family === 'ipv4' ? 'route' : 'ipv6_route'}`, 'latin1')
+}
+
+/** Routes to parts of the networks, except those to this node's subnets, which lead to its pods. */
+function moreSpecific<Route extends ParsedRoute | ListedRoute>(
+  routes: readonly Route[],
+  { networks }: LocalVtep,
+): Route[] {
+  return routes.filter(({ prefix }) => {
+    return networks.some(({ network, subnet }) => {
+      return prefix.length > network.length && containsPrefix(network, prefix) && !containsPrefix(subnet, prefix)
+    })
+  })
+}
+
+function subnetsOf(peer: Lease, local: LocalVtep): PeerSubnet[] {
+  const gateways = new Map(routesTo(peer, local).map(({ subnet, gateway }) => [subnet, gateway]))
+  return carriedSubnets(peer, local).map((subnet) => ({ subnet, peerAddress: gateways.get(subnet) ?? null }))
+}

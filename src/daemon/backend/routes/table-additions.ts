@@ -1,0 +1,80 @@
+// All that the table of an engine holds besides the subnets of leases, so that it carries what a flannel node sends: routes
+// through peers, packets from the addresses of a peer's host, and packets that this node forwards as a gateway. Pure.
+import {
+  type AdmittedSource,
+  containsAddress,
+  containsPrefix,
+  type ForwardingEntry,
+  type Prefix,
+  prefixAround,
+  type TableAdditions,
+} from '../../../../dataplane/index.ts'
+import type { HostRouting } from '../../../host/routes/host-routing.ts'
+import { parseDestination } from '../../../host/routes/network-overlap.ts'
+import { isOurRoute } from '../../../host/routes/route-entry.ts'
+import type { Lease, TunnelFamily } from '../../../model/lease/lease.ts'
+import { forwardingEntries, type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
+import type { Condition } from '../../../model/status/conditions.ts'
+import { followRoutes } from './followed-routes.ts'
+import { NOT_TUNNELLED } from './not-tunnelled.ts'
+
+export interface TableOwner extends OwnTunnel {
+  readonly deviceName: string
+  readonly port: number
+  readonly vni: number
+  readonly networks: readonly { readonly family: TunnelFamily; readonly network: Prefix; readonly subnet: Prefix }[]
+}
+
+export interface PlannedTable {
+  readonly entries: readonly ForwardingEntry[]
+  readonly additions: TableAdditions
+  /** About routes into the device that the table cannot follow as the kernel's VTEP does. */
+  readonly conditions: readonly Condition[]
+}
+
+export const NO_ROUTING: HostRouting = { routes: [], rules: [] }
+
+export function planTable(peers: readonly Lease[], local: TableOwner, routing: HostRouting): PlannedTable {
+  const entries = forwardingEntries(peers, local)
+  const networks = local.networks.map(({ network }) => network)
+  const overlay = { deviceName: local.deviceName, networks, leased: entries }
+  const { routes, unrouted, conditions, ...followed } = followRoutes(routing, overlay)
+  const sources = [
+    // A gateway to all addresses must not send from those of pods.
+    ...networks.map((prefix) => ({ prefix, peer: null })),
+    ...peers.flatMap((peer) => hostSources(peer, local, networks)),
+    ...followed.sources,
+  ]
+  const admitted = (prefix: Prefix) => ({ prefix, isAdmitted: true })
+  const destinations = [
+    ...networks.map(({ address }) => admitted(prefixAround(address, 0))),
+    // Packets to a part of the pod network that leads nowhere show an outdated lease.
+    ...[...NOT_TUNNELLED, ...networks].map((prefix) => ({ prefix, isAdmitted: false })),
+    ...entries.map(({ prefix }) => admitted(prefix)),
+    ...routedInside(routing, local).map(admitted),
+  ]
+  return { entries, additions: { routes, unrouted, sources, destinations }, conditions }
+}
+
+/** A host answers a pod through the tunnel, from the address that the pod has called. */
+function hostSources(lease: Lease, local: OwnTunnel, networks: readonly Prefix[]): AdmittedSource[] {
+  const peer = peerVtep(lease, local)?.underlayAddress
+  if (peer === undefined) return []
+  const { publicIp, publicIpv6 } = lease.attributes
+  return [...new Set([publicIp, publicIpv6 ?? 0n, ...(lease.nodeAddresses ?? [])])]
+    .filter((address) => ![NOT_TUNNELLED, networks].some((list) => list.some((one) => containsAddress(one, address))))
+    .map((address) => ({ prefix: prefixAround(address, typeof address === 'number' ? 32 : 128), peer }))
+}
+
+/** Returns the parts of the pod networks, outside this node's subnets, for which another program has added a route. */
+function routedInside({ routes }: HostRouting, { networks }: TableOwner): Prefix[] {
+  return routes.flatMap(({ dst, type = 'unicast', protocol }) => {
+    const prefix = isOurRoute(protocol) || !['unicast', 'local'].includes(type) ? null : parseDestination(dst)
+    const isPart = ({ network, subnet }: TableOwner['networks'][number]) =>
+      prefix !== null &&
+      prefix.length > network.length &&
+      containsPrefix(network, prefix) &&
+      !containsPrefix(subnet, prefix)
+    return prefix !== null && networks.some(isPart) ? [prefix] : []
+  })
+}

@@ -1,0 +1,139 @@
+// The overlay device of the userspace dataplane: its open queues, and its repair after another process deleted it, set it
+// down or flushed its addresses. overlay-device.ts has the single steps; the dataplane decides when the device is checked.
+
+import type { OperatorSettings } from '../../../../dataplane/index.ts'
+import { type OpenTun, persistOverlayDevice } from '../../../../dataplane/linux.ts'
+import { inOneLine } from '../../../base/errors.ts'
+import type { Log } from '../../../base/log.ts'
+import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
+import { RouteConflictError } from '../../../host/overlay-link.ts'
+import { ConditionLog } from '../../../model/status/condition-log.ts'
+import { type Condition, condition } from '../../../model/status/conditions.ts'
+import { hostUnreadable } from '../host-conditions.ts'
+import { type LocalVtep, outlivesDaemon } from '../node.ts'
+import { adoptDevice, closeAll, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
+
+export class DeviceSupervisor {
+  readonly #settings: OperatorSettings
+  readonly #log: Log
+  readonly #conditionLog: ConditionLog
+  #queues: readonly OpenTun[] = []
+  /** `device-lost` or `device-incomplete` while the device is gone or does not get the network's packets. */
+  #broken: Condition | null = null
+  /** Why the repair fails, where that is known; reported in place of `#broken`. */
+  #obstacle: Condition | null = null
+  #unreadable: Condition | null = null
+
+  constructor(settings: OperatorSettings, log: Log) {
+    this.#settings = settings
+    this.#log = log
+    this.#conditionLog = new ConditionLog(log)
+  }
+
+  /** One queue for each worker; empty before `open` and after `close`. */
+  get queues(): readonly OpenTun[] {
+    return this.#queues
+  }
+
+  /** Creates or opens the device, which the kernel removes with the process until `keep`. @throws FlanneletteError as openDevice */
+  async open(deviceName: string, shared = new SharedDescriptors()): Promise<void> {
+    const inherited = shared.take(`${deviceName} queues`)
+    if (inherited.length > 0) this.#queues = await adoptDevice(deviceName, inherited, this.#settings)
+    else this.#queues = await openDevice(deviceName, this.#settings, this.#log)
+    shared.offer(`${deviceName} queues`, () => this.#queues.map(({ fd }) => fd))
+  }
+
+  /** Checks that a device can be opened while a VTEP holds the name. @throws FlanneletteError as openDevice */
+  async openTrial(): Promise<void> {
+    await closeAll(await openDevice(TRIAL_DEVICE, this.#settings, this.#log))
+  }
+
+  /** Makes the device persistent once it works, if it is to outlive the daemon. */
+  async keep(local: LocalVtep): Promise<void> {
+    await persistOverlayDevice(this.#queues[0]!.fd, outlivesDaemon(local))
+  }
+
+  async close(): Promise<void> {
+    await closeAll(this.#queues)
+    this.#queues = []
+  }
+
+  /** Called when a worker cannot read the device any more; several workers may. */
+  lose(deviceName: string, errno: number): void {
+    if (this.#isLost) return
+    this.#log.error('device-lost', `reading ${deviceName} failed (errno ${errno})`)
+    this.#broken = condition('device-lost', deviceName, {})
+  }
+
+  /** The condition that stops packets, `null` without one. */
+  get impairment(): Condition | null {
+    return this.#broken === null ? null : (this.#obstacle ?? this.#broken)
+  }
+
+  /** Why the last check could not read the device; `null` when it could. */
+  get unreadable(): Condition | null {
+    return this.#unreadable
+  }
+
+  /**
+   * Reads the device, and configures or creates it again where needed. `onReplaced` receives the descriptors of a device
+   * that was created again; the previous ones are closed when it returns. Resolves with whether the device could be read.
+   * Never rejects: a failure is logged, and the next call tries again.
+   */
+  async repair(local: LocalVtep, onReplaced: (fds: readonly number[]) => void): Promise<boolean> {
+    if (this.#isLost) this.#unreadable = null
+    else await this.#read(local)
+    this.#conditionLog.replace(this.#unreadable === null ? [] : [this.#unreadable])
+    try {
+      if (this.#broken === null) return this.#unreadable === null
+      if (this.#isLost) await this.#reopen(local, onReplaced)
+      else await this.#configureAgain(local)
+      this.#obstacle = null
+      this.#log.warn('device-restored', `another process changed ${local.deviceName}; restored`)
+    } catch (error) {
+      const isConflict = error instanceof RouteConflictError
+      this.#obstacle = isConflict ? condition('network-route-conflict', error.network, { route: error.route }) : null
+      this.#log.error('device-lost', inOneLine(error))
+    }
+    return this.#unreadable === null
+  }
+
+  get #isLost(): boolean {
+    return this.#broken?.code === 'device-lost'
+  }
+
+  async #read(local: LocalVtep): Promise<void> {
+    const { deviceName } = local
+    try {
+      const found = (await isConfigured(local)) ? null : condition('device-incomplete', deviceName, {})
+      // Unless a worker has reported in the meantime that the device is gone.
+      if (!this.#isLost) this.#broken = found
+      this.#unreadable = null
+    } catch (error) {
+      // As in a process without a file descriptor left: the device is taken to be as it was.
+      this.#unreadable = hostUnreadable('device', deviceName, error)
+    }
+  }
+
+  async #reopen(local: LocalVtep, onReplaced: (fds: readonly number[]) => void): Promise<void> {
+    const lost = this.#queues
+    const opened = await openDevice(local.deviceName, this.#settings, this.#log)
+    try {
+      await configureDevice(local, this.#log)
+      await persistOverlayDevice(opened[0]!.fd, outlivesDaemon(local))
+    } catch (error) {
+      await closeAll(opened)
+      throw error
+    }
+    this.#queues = opened
+    this.#broken = null // from here on a worker may report that the new device is gone
+    onReplaced(opened.map(({ fd }) => fd))
+    await closeAll(lost)
+  }
+
+  async #configureAgain(local: LocalVtep): Promise<void> {
+    await configureDevice(local, this.#log)
+    // Unless a worker has reported in the meantime that the device is gone.
+    if (!this.#isLost) this.#broken = null
+  }
+}

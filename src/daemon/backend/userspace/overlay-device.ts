@@ -1,0 +1,177 @@
+// The overlay device of the userspace dataplane: opens its queues, configures address, MTU and routes, and checks them. A kernel
+// VTEP of an earlier run forwards without a daemon and holds name and port until it is deleted: it is deleted only when
+// everything else has succeeded.
+
+import { readFileSync } from 'node:fs'
+import type { OperatorSettings } from '../../../../dataplane/index.ts'
+import {
+  adoptOverlayDevice,
+  closeDescriptor,
+  errno,
+  type OpenTun,
+  openOverlayDevice,
+  readDeviceMtu,
+  type TunFailure,
+} from '../../../../dataplane/linux.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import type { Log } from '../../../base/log.ts'
+import { shellWord } from '../../../base/text.ts'
+import { deviceColumns } from '../../../host/interface.ts'
+import { batch, type LinkInfo, showJson } from '../../../host/ip.ts'
+import {
+  configureOverlayLink,
+  deviceBusy,
+  inspectOverlayDevice,
+  isAttached,
+  removeOverlayLink,
+} from '../../../host/overlay-link.ts'
+import { networkAdminMissing } from '../../../host/process.ts'
+import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
+import { hasIpv6Address, hasRoute } from '../../../host/routes/proc-route.ts'
+import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
+import type { LocalVtep, VtepPlan } from '../node.ts'
+import { warnOfRemovedAddresses } from '../removed-addresses.ts'
+
+/** Creates or opens the device. @throws FlanneletteError device-foreign, device-busy, tun-unavailable, not-permitted */
+export async function openDevice(
+  deviceName: string,
+  settings: OperatorSettings,
+  log: Log,
+): Promise<readonly OpenTun[]> {
+  const present = await inspectOverlayDevice(deviceName)
+  if (present.kind === 'foreign') {
+    throw new FlanneletteError('device-foreign', `${deviceName} is already there: ${present.what}`, {
+      remedy: `remove it with "${present.removeCommand}" if nothing needs it`,
+    })
+  }
+  // The kernel refuses this only for a device with one queue; to one with several it would attach another queue.
+  if (present.kind === 'ours' && isAttached(present.link)) throw deviceBusy(deviceName)
+  const opened = await openQueues(deviceName, settings, log)
+  if ('step' in opened) throw tunError(deviceName, opened)
+  return opened
+}
+
+/** Uses the queues of a predecessor. @throws FlanneletteError tun-unavailable */
+export async function adoptDevice(deviceName: string, fds: readonly number[], settings: OperatorSettings) {
+  const queues = await adoptOverlayDevice(fds, tunOptions(settings))
+  if ('step' in queues) throw tunError(deviceName, queues)
+  return queues
+}
+
+function tunOptions({ driver, tunOffload }: OperatorSettings) {
+  return { header: driver !== 'plain', offloads: tunOffload }
+}
+
+/** A device that an earlier run made with one queue cannot have several, nor the reverse: it is then created again. */
+async function openQueues(deviceName: string, settings: OperatorSettings, log: Log): Promise<OpenTun[] | TunFailure> {
+  const { workers } = settings
+  const options = tunOptions(settings)
+  const opened = await openOverlayDevice(deviceName, workers, options)
+  if (!('step' in opened) || opened.step !== 'attach' || opened.errno !== errno.EINVAL) return opened
+  const why = `${deviceName} was made ${workers > 1 ? 'for one worker' : 'for several workers'}`
+  const lost = await lostRoutesClause(deviceName)
+  log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment${lost}`)
+  await removeOverlayLink(deviceName)
+  return openOverlayDevice(deviceName, workers, options)
+}
+
+/** Closes the queues. A persistent device remains. */
+export async function closeAll(tuns: readonly OpenTun[]): Promise<void> {
+  for (const { fd } of tuns) await closeDescriptor(fd)
+}
+
+/** Sets addresses, MTU and routes. */
+export async function configureDevice(local: LocalVtep, log: Log): Promise<void> {
+  const networks = local.networks.map(({ network, subnet }) => ({ network, address: subnet.address }))
+  const removed = await configureOverlayLink({ name: local.deviceName, mtuBytes: local.mtuBytes, networks })
+  warnOfRemovedAddresses(removed, local, log)
+}
+
+/** Whether the device is configured, by a check that is cheap enough to run often. */
+export async function isConfigured(local: LocalVtep): Promise<boolean> {
+  return isRouted(local) && (await readDeviceMtu(local.deviceName)) === local.mtuBytes
+}
+
+/**
+ * Whether the kernel sends the networks' packets into the device: not when it is down or has lost its IPv4 address. An IPv6
+ * route remains without its address, so the address is checked too.
+ */
+function isRouted({ networks, deviceName }: LocalVtep): boolean {
+  const list = (name: string) => readFileSync(`/proc/thread-self/net/${name}`, 'latin1')
+  return networks.every((one) => {
+    if (one.family === 'ipv4') return hasRoute(list('route'), one.network, deviceName)
+    if (!hasRoute(list('ipv6_route'), one.network, deviceName)) return false
+    return hasIpv6Address(list('if_inet6'), one.subnet.address, deviceName)
+  })
+}
+
+/** Packets that the device's full queue lost before the engine could read them, as the kernel counts them (proc(5)). */
+export function transmitDropped(deviceName: string): number {
+  return deviceColumns(deviceName)?.[11] ?? 0
+}
+
+function tunError(name: string, failure: TunFailure): FlanneletteError {
+  if (failure.step === 'open' && (failure.errno === errno.EACCES || failure.errno === errno.EPERM)) {
+    return new FlanneletteError('not-permitted', `/dev/net/tun may not be opened (errno ${failure.errno})`, {
+      remedy:
+        'run as root, and give a container the device: --device /dev/net/tun --cap-add NET_ADMIN; a pod may need privileged: true',
+    })
+  }
+  if (failure.step === 'open') {
+    return new FlanneletteError('tun-unavailable', `/dev/net/tun cannot be opened (errno ${failure.errno})`, {
+      remedy: 'load the module with "modprobe tun", or make the node with "mknod /dev/net/tun c 10 200"',
+    })
+  }
+  if (failure.errno === errno.EBUSY) return deviceBusy(name)
+  if (failure.errno === errno.EPERM) return networkAdminMissing(name)
+  return new FlanneletteError(
+    'tun-unavailable',
+    `${name} cannot be created (${failure.step}, errno ${failure.errno})`,
+    {
+      remedy: `remove a left-over device with "ip link delete ${shellWord(name)}"`,
+    },
+  )
+}
+
+/** @throws FlanneletteError `config-invalid`: packets that are read from a TUN have no mark */
+export function refuseGroupPolicy({ groupPolicy }: VtepPlan): void {
+  if (groupPolicy !== true) return
+  throw new FlanneletteError('config-invalid', 'Backend.GBP is true, and only the kernel sees the marks of packets', {
+    remedy: 'use --dataplane kernel on every node, or set GBP to false on all',
+  })
+}
+
+/** Name of the TUN that is opened instead while the VTEP holds the name; not persistent. */
+export const TRIAL_DEVICE = 'flannel.try'
+
+/**
+ * Whether the kernel's VTEP of a previous run holds the device's name. With `replacesFlannel` any VTEP with the name and
+ * the VNI counts.
+ * @throws FlanneletteError `port-busy` when the port would stay taken without it, `host-command`
+ */
+export async function findOwnVtep(
+  { deviceName, port, underlayAddress, vni }: VtepPlan,
+  replacesFlannel = false,
+): Promise<boolean> {
+  const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
+  const isOwn = ({ ifalias, linkinfo }: LinkInfo) =>
+    ifalias === DEVICE_ALIAS || (replacesFlannel && linkinfo?.info_data?.id === vni)
+  if (!vteps.some((link) => link.ifname === deviceName && isOwn(link))) return false
+  const overIpv6 = typeof underlayAddress === 'bigint'
+  const other = vteps.find(({ ifname, linkinfo }) => {
+    const { port: taken, local6 } = linkinfo?.info_data ?? {}
+    // The kernel has a separate socket for each family.
+    return ifname !== deviceName && taken === port && (local6 !== undefined) === overIpv6
+  })
+  if (other === undefined) return true
+  throw new FlanneletteError('port-busy', `UDP port ${port} is also that of the kernel vxlan device ${other.ifname}`, {
+    remedy: 'use --dataplane kernel, which can share it, or another Port',
+  })
+}
+
+/** Deletes it, with its routes and entries. @throws FlanneletteError `host-command` */
+export async function removeOwnVtep(deviceName: string, log: Log): Promise<void> {
+  const message = `replaced the kernel VTEP ${deviceName} by a TUN; packets are lost for a moment`
+  log.warn('device-recreated', message + (await lostRoutesClause(deviceName)))
+  await batch('ip', [`link delete dev ${deviceName}`])
+}

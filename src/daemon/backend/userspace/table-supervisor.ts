@@ -1,0 +1,103 @@
+// The content of the forwarding table: it follows the leases of peers, and the routes and policy rules of the host, which are
+// read again whenever they change. table-additions.ts computes the table; the dataplane hands it to its workers.
+import { isDeepStrictEqual } from 'node:util'
+import { inOneLine } from '../../../base/errors.ts'
+import { Reconciler } from '../../../base/reconciler.ts'
+import type { SerialQueue } from '../../../base/serial-queue.ts'
+import { pluralize } from '../../../base/text.ts'
+import { isLocalRoute, isRouting } from '../../../host/route-monitor.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
+import { ConditionLog } from '../../../model/status/condition-log.ts'
+import type { Condition } from '../../../model/status/conditions.ts'
+import { hostUnreadable } from '../host-conditions.ts'
+import type { RouteTools } from '../routes/peer-routes.ts'
+import { NO_ROUTING, type PlannedTable, planTable, type TableOwner } from '../routes/table-additions.ts'
+
+/** Milliseconds. The monitor reports changes; the interval serves a host on which it cannot run. */
+const CHECKS = { intervalMs: 60_000, restMs: 500, retryMs: 1000 }
+
+export class TableSupervisor {
+  readonly #tools: RouteTools
+  readonly #conditionLog: ConditionLog
+  #routing = NO_ROUTING
+  /** `null` until the first peers are known. */
+  #last: { readonly peers: readonly Lease[]; readonly local: TableOwner; readonly table: PlannedTable } | null = null
+  #unreadable: Condition | null = null
+  #loop: Reconciler | null = null
+
+  constructor(tools: RouteTools) {
+    this.#tools = tools
+    this.#conditionLog = new ConditionLog(tools.log)
+  }
+
+  /** The result of the last `plan`; `null` before the first. */
+  get table(): PlannedTable | null {
+    return this.#last?.table ?? null
+  }
+
+  /** Why the routes could not be read the last time; `null` when they could. */
+  get unreadable(): Condition | null {
+    return this.#unreadable
+  }
+
+  /** Reads the routes. Never rejects: routes that cannot be read are taken to be as they were. */
+  async read(device: string): Promise<void> {
+    try {
+      this.#routing = await this.#tools.table.readAll(device)
+      this.#unreadable = null
+    } catch (error) {
+      this.#unreadable = hostUnreadable('routes', `the routes into ${device}`, error)
+    }
+    this.#logConditions()
+  }
+
+  /** Returns the table for these peers and the routes that were read last. */
+  plan(peers: readonly Lease[], local: TableOwner): PlannedTable {
+    const before = this.table?.additions.routes ?? []
+    const table = planTable(peers, local, this.#routing)
+    const { routes } = table.additions
+    this.#last = { peers, local, table }
+    if (!isDeepStrictEqual(routes, before)) {
+      const message = `following ${pluralize(routes.length, 'route')} of other programs into ${local.deviceName}`
+      this.#tools.log.info('routes-followed', message)
+    }
+    this.#logConditions()
+    return table
+  }
+
+  /** Watches the routes until `stop`, and calls `replaceTable` in the queue when the table must change. */
+  watch(device: string, queue: SerialQueue, replaceTable: () => Promise<unknown>): void {
+    const { clock, watch } = this.#tools
+    // The kernel deletes IPv4 routes without a message when their device goes down or loses its address.
+    const concerns = (line: string) => isRouting(line) || isLocalRoute(line) || line.includes(` ${device}`)
+    const check = () => this.#check(device, replaceTable)
+    this.#loop = new Reconciler({ ...CHECKS, clock, queue, check, watch: (kick) => watch(kick, concerns) })
+    if (this.#unreadable !== null) this.#loop.kick()
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop?.stop()
+  }
+
+  async #check(device: string, replaceTable: () => Promise<unknown>): Promise<boolean> {
+    const before = this.#routing
+    await this.read(device)
+    if (this.#last === null || isDeepStrictEqual(before, this.#routing)) return this.#unreadable === null
+    const { peers, local, table } = this.#last
+    if (isDeepStrictEqual(this.plan(peers, local).additions, table.additions)) return true
+    try {
+      await replaceTable()
+      return true
+    } catch (error) {
+      this.#tools.log.warn('routes-not-followed', `cannot follow the routes into ${device}: ${inOneLine(error)}`)
+      // The next check then finds the same difference.
+      this.#routing = before
+      this.plan(this.#last.peers, this.#last.local)
+      return false
+    }
+  }
+
+  #logConditions(): void {
+    this.#conditionLog.replace([...(this.table?.conditions ?? []), ...(this.#unreadable ? [this.#unreadable] : [])])
+  }
+}

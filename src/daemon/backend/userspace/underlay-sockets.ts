@@ -1,0 +1,182 @@
+// The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
+// send from other ports.
+
+import {
+  formatAddress,
+  type OperatorSettings,
+  type RawPorts,
+  type UnderlayAddress,
+} from '../../../../dataplane/index.ts'
+import {
+  adoptUnderlaySockets,
+  closeDescriptor,
+  errno,
+  type OpenUdpSocket,
+  openSendingSockets,
+  openUnderlayPaths,
+  openUnderlaySockets,
+  type PathFds,
+  rawDriverFailure,
+} from '../../../../dataplane/linux.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import type { Log } from '../../../base/log.ts'
+import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
+import { localPortRange } from '../../../host/sysctl.ts'
+import type { VtepPlan } from '../node.ts'
+
+export interface UnderlaySockets {
+  /** One for each worker. */
+  readonly receiving: readonly OpenUdpSocket[]
+  /** One for each source port; empty when all is sent from the service port. */
+  readonly sendingFds: readonly number[]
+  /** One pair for each worker where DF is set; else empty. */
+  readonly paths: readonly PathFds[]
+  /** The ports that the raw driver writes into its headers. */
+  readonly rawPorts: RawPorts
+  /** Requested source ports that could not be opened. */
+  readonly missingPorts: number
+}
+
+type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'sendingFds' | 'paths'>
+
+/** All descriptors, by their role. */
+const ROLES = {
+  receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
+  sending: ({ sendingFds }: OpenSockets) => sendingFds,
+  fragmenting: ({ paths }: OpenSockets) => paths.map(({ fragmentingFd }) => fragmentingFd),
+  probing: ({ paths }: OpenSockets) => paths.map(({ probeFd }) => probeFd),
+}
+
+/** Bytes as the kernel counts them; with less, bursts of a fast sender are lost before they are read. */
+const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
+
+/**
+ * Opens all of them, or none. @throws FlanneletteError port-busy, interface-unsuitable, driver-unavailable,
+ * not-permitted
+ */
+export async function openSockets(local: VtepPlan, settings: OperatorSettings, log: Log): Promise<UnderlaySockets> {
+  const { underlayAddress, port } = local
+  if (settings.driver === 'raw') await refuseWithoutRawSocket()
+  const receiving = await openUnderlaySockets(underlayAddress, port, settings.workers, settings.outerDf)
+  if ('step' in receiving) throw socketError(underlayAddress, port, receiving.errno)
+  const small = smallBufferAdvice(receiving[0]!.receiveBufferBytes)
+  if (small !== null) log.warn('receive-buffer-small', small)
+  const paths = await openPaths(local, settings, receiving)
+  const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
+  if (sendingFds.length < wantedSenders(settings)) {
+    const got = `${sendingFds.length} of ${settings.sourcePorts} source ports could be opened`
+    log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
+  }
+  return withPorts({ receiving, sendingFds, paths }, port, settings)
+}
+
+/** The raw driver writes its headers and needs no sockets: any port of the kernel's range, as the kernel VTEP uses it. */
+function wantedSenders({ sourcePorts, driver }: OperatorSettings): number {
+  return sourcePorts <= 1 || driver === 'raw' ? 0 : sourcePorts
+}
+
+function withPorts(sockets: OpenSockets, port: number, settings: OperatorSettings): UnderlaySockets {
+  const usesRange = settings.driver === 'raw' && settings.sourcePorts > 1
+  const rawPorts = usesRange ? localPortRange() : { firstPort: port, ports: 1 }
+  return { ...sockets, rawPorts, missingPorts: wantedSenders(settings) - sockets.sendingFds.length }
+}
+
+/** Uses the sockets of a predecessor; resolves with `null` without one. @throws FlanneletteError driver-unavailable */
+export async function adoptSockets(
+  { deviceName, port }: VtepPlan,
+  settings: OperatorSettings,
+  shared: SharedDescriptors,
+): Promise<UnderlaySockets | null> {
+  const take = (role: keyof typeof ROLES) => shared.take(`${deviceName} ${role}`)
+  const receivingFds = take('receiving')
+  if (receivingFds.length === 0) return null
+  if (settings.driver === 'raw') await refuseWithoutRawSocket()
+  const receiving = await adoptUnderlaySockets(receivingFds)
+  const probeFds = take('probing')
+  const paths = take('fragmenting').map((fragmentingFd, index) => ({ fragmentingFd, probeFd: probeFds[index]! }))
+  return withPorts({ receiving, sendingFds: take('sending'), paths }, port, settings)
+}
+
+/** Offers a successor the sockets that are open at that time. */
+export function offerSockets(deviceName: string, current: () => OpenSockets | null, shared: SharedDescriptors): void {
+  for (const [role, fdsOf] of Object.entries(ROLES)) {
+    shared.offer(`${deviceName} ${role}`, () => fdsOf(current() ?? { receiving: [], sendingFds: [], paths: [] }))
+  }
+}
+
+/** The remedy for a small receive buffer; `null` when it is large enough, or unknown (0). */
+export function smallBufferAdvice(grantedBytes: number): string | null {
+  if (grantedBytes === 0 || grantedBytes >= LEAST_RECEIVE_BUFFER) return null
+  const lost = 'bursts overflow it, and are dropped as rx-queue-full'
+  return `the receive buffer has ${grantedBytes} of ${LEAST_RECEIVE_BUFFER} bytes: ${lost}; sysctl -w net.core.rmem_max=${LEAST_RECEIVE_BUFFER}, then restart the daemon`
+}
+
+/** Opens a pair for each worker where DF is set. If that fails, closes `receiving`: senders would get no ICMP errors. */
+async function openPaths(
+  { underlayAddress, port }: VtepPlan,
+  { outerDf, workers }: OperatorSettings,
+  receiving: readonly OpenUdpSocket[],
+): Promise<PathFds[]> {
+  const paths: PathFds[] = []
+  while (outerDf === 'set' && paths.length < workers) {
+    const opened = await openUnderlayPaths(underlayAddress)
+    if ('step' in opened) {
+      await closeSockets({ receiving, sendingFds: [], paths })
+      throw socketError(underlayAddress, port, opened.errno)
+    }
+    paths.push(opened)
+  }
+  return paths
+}
+
+/** Closes all of them; workers that use them must have ended. */
+export async function closeSockets(sockets: OpenSockets): Promise<void> {
+  for (const fd of Object.values(ROLES).flatMap((fdsOf) => fdsOf(sockets))) await closeDescriptor(fd)
+}
+
+/** The descriptors of the worker of that index. */
+export function socketsOfWorker({ receiving, paths }: UnderlaySockets, index: number) {
+  const pathFds = paths[index]
+  return { socketFd: receiving[index]!.fd, ...(pathFds === undefined ? {} : { pathFds }) }
+}
+
+/** How the underlay can distinguish flows, as text for the status. */
+export function entropyOf({ sendingFds, rawPorts }: UnderlaySockets): string {
+  if (rawPorts.ports > 1) return 'local port range'
+  return sendingFds.length < 2 ? 'none' : `${sendingFds.length} source ports`
+}
+
+/** The package is optional: the error says what is missing. */
+async function refuseWithoutRawSocket(): Promise<void> {
+  const failure = await rawDriverFailure()
+  if (failure === null) return
+  if (failure.kind === 'missing') {
+    const message = `--driver raw needs the npm package raw-socket, which cannot be loaded (${failure.why})`
+    throw new FlanneletteError('driver-unavailable', message, {
+      remedy:
+        'install it beside flannelette with "npm install raw-socket", or build it with "npm rebuild raw-socket" (needs python3, make and g++)',
+    })
+  }
+  throw new FlanneletteError('not-permitted', `a raw socket cannot be opened: ${failure.why}`, {
+    remedy: 'run as root or with CAP_NET_RAW, or use another --driver',
+  })
+}
+
+function socketError(underlayAddress: UnderlayAddress, port: number, failure: number): FlanneletteError {
+  const address = formatAddress(underlayAddress)
+  const where = `UDP ${typeof underlayAddress === 'bigint' ? `[${address}]` : address}:${port}`
+  if (failure === errno.EADDRINUSE) {
+    return new FlanneletteError('port-busy', `${where} is in use by another program or by a kernel vxlan device`, {
+      remedy: `find it with "ss -lunp sport = ${port}" and "ip -d link show type vxlan", then stop or delete it`,
+    })
+  }
+  if (failure === errno.EADDRNOTAVAIL) {
+    const message = `${where} cannot be bound: the address is in a VRF, or no longer on this host`
+    return new FlanneletteError('interface-unsuitable', message, {
+      remedy: 'use --dataplane kernel for an interface in a VRF, or choose another one with --iface',
+    })
+  }
+  return new FlanneletteError('not-permitted', `${where} cannot be opened (errno ${failure})`, {
+    remedy: 'run as root or with CAP_NET_ADMIN',
+  })
+}

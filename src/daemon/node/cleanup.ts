@@ -1,0 +1,222 @@
+// Removes flannelette from a host: everything that carries its tag or name, and nothing else. All of it is found first and
+// becomes a list of steps, which an operator may read before they run.
+import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { formatAddress, samePrefix } from '../../../dataplane/index.ts'
+import { isDirectory, removeEmptyDirectory } from '../../base/directories.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { holdFileLock } from '../../base/file-lock.ts'
+import { silentLog } from '../../base/log.ts'
+import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import { shellWord } from '../../base/text.ts'
+import type { CommandOptions } from '../../host/command.ts'
+import type { FirewallCommand } from '../../host/firewall/rules.ts'
+import type { AddressInfo } from '../../host/ip.ts'
+import { isNetworkAdmin } from '../../host/process.ts'
+import { findStaleEntries, runRemoval } from '../../host/stale-entries.ts'
+import {
+  holdGuard,
+  inUseBy,
+  listInstances,
+  REGISTRY_DIRECTORY,
+  staleRecords,
+  sweepRegistry,
+} from '../../model/instances/registry.ts'
+import { publishedFiles } from '../../model/state/published-subnet.ts'
+import { API_SOCKET, STATUS_FILE, StateDirectory, WEB_URL_FILE } from '../../model/state/state-directory.ts'
+import { readSubnetFile } from '../../model/state/subnet-file.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { JOURNAL_FILE } from '../backend/extension/journal.ts'
+
+export interface CleanupOptions {
+  readonly subnetFile: string
+  /** Docker options made from it. Default: none. */
+  readonly dockerOptsFile?: string
+  readonly stateDirectory: string
+  /** Whether MAC, lease and last peers are removed as well. */
+  readonly state: boolean
+  readonly registryDirectory?: string
+  readonly namespace?: string
+}
+
+export type CleanupStep =
+  | ({ readonly kind: 'command' } & FirewallCommand)
+  | { readonly kind: 'file'; readonly path: string }
+  /** Removed if it is empty when its turn comes. */
+  | { readonly kind: 'directory'; readonly path: string }
+
+export interface CleanupPlan {
+  readonly steps: readonly CleanupStep[]
+  /** Sentences about what stays although it looks like ours. */
+  readonly kept: readonly string[]
+}
+
+/** Files of a state directory that only a running daemon needs. */
+const RUNTIME_FILES = [WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
+const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
+
+/**
+ * Lists what flannelette left on the host. @throws FlanneletteError `device-busy` while the daemon of this state directory runs,
+ * or one that has not recorded what it uses, `host-command`, `not-permitted`
+ */
+export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan> {
+  if (!isNetworkAdmin()) {
+    const message = 'cannot list the rules and devices of this host: CAP_NET_ADMIN is missing'
+    throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root, also with --dry-run' })
+  }
+  if (kindAt(lockOf(options)) === 'regular file') {
+    const release = await holdFileLock(lockOf(options), 0)
+    if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
+    release()
+  }
+  return findAll(options)
+}
+
+/** Plans without a check of the state directory's lock. @throws FlanneletteError as planCleanup */
+async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
+  const { stateDirectory, subnetFile } = options
+  const registry = registryOf(options)
+  const instances = await listInstances(registry)
+  const inUse = inUseBy(instances)
+  // A daemon that has not recorded what it uses may use anything that looks like ours.
+  if (inUse === null) throw daemonRunningError(instances.find(({ resources }) => resources === null)?.pid || null)
+  const found = await findStaleEntries(namespaceOf(options), inUse)
+  const kept = instances.map((other) => `what the daemon of ${other.stateDirectory} (pid ${other.pid}) uses stays`)
+  kept.push(...found.unlisted.map(({ program, error }) => `rules of ${program}, if any, stay: ${error.message}`))
+  const files: string[] = []
+  if (instances.some((other) => other.subnetFile === resolve(subnetFile))) {
+    kept.push(`${subnetFile} stays with it`)
+  } else if (isForeignFile(subnetFile)) {
+    kept.push(foreignFileStays(subnetFile))
+  } else if (existsSync(subnetFile)) {
+    if (isOurSubnetFile(options, found.addresses)) files.push(...publishedFiles(options))
+    else
+      kept.push(
+        `${subnetFile} stays: it names a subnet that is neither in the state directory nor on a device of this node`,
+      )
+  }
+  files.push(...(await staleRecords(registry)))
+  for (const name of [...(options.state ? PERSISTED_FILES : []), ...RUNTIME_FILES]) {
+    const path = `${stateDirectory}/${name}`
+    if (isForeignFile(path, name === API_SOCKET ? 'socket' : 'regular file')) kept.push(foreignFileStays(path))
+    else if (existsSync(path)) files.push(path)
+  }
+  const emptied = (path: string) => readdirSync(path).every((name) => files.includes(`${path}/${name}`))
+  const directories = [registry, stateDirectory].filter((path) => kindAt(path) === 'directory' && emptied(path))
+  return {
+    steps: [
+      ...found.commands.map((command) => ({ kind: 'command' as const, ...command })),
+      ...files.map((path) => ({ kind: 'file' as const, path })),
+      ...directories.map((path) => ({ kind: 'directory' as const, path })),
+    ],
+    kept,
+  }
+}
+
+/**
+ * Runs those of the steps that would be planned now as well: a daemon that was started meanwhile may use what the other steps remove.
+ * No daemon registers while they run. A step that fails does not stop the next ones. Resolves with the steps that were left.
+ * @throws FlanneletteError `device-busy` when a daemon was started meanwhile on this state directory, or one that has not
+ * recorded what it uses; else the error of the first step that failed
+ */
+export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan): Promise<readonly CleanupStep[]> {
+  const registry = registryOf(options)
+  // No daemon starts while the lock's path holds a foreign file.
+  const isLockable = isDirectory(options.stateDirectory) && !isForeignFile(lockOf(options))
+  const release = isLockable ? await holdFileLock(lockOf(options), 0) : () => {}
+  if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
+  const failures: unknown[] = []
+  // Last: stale locks, which a daemon may have taken again, and directories, which hold our lock until then.
+  const isLast = (step: CleanupStep) => step.kind === 'directory' || isRegistryFile(step, options)
+  const left: CleanupStep[] = []
+  const runtime = dirname(registry)
+  const isFresh = kindAt(runtime) === null
+  // Where the registry cannot be written, no daemon registers.
+  const endGuard = await holdGuard(registry).catch(() => null)
+  try {
+    const now = new Set((await findAll(options)).steps.map(stepText))
+    const isPlanned = (step: CleanupStep) => now.has(stepText(step))
+    const first = steps.filter((step) => !isLast(step))
+    left.push(...first.filter((step) => !isPlanned(step)))
+    failures.push(...(await runAll(first.filter(isPlanned), options)))
+    removeOwnFile(lockOf(options))
+  } finally {
+    endGuard?.()
+    release()
+    await sweepRegistry(registry).catch((error: unknown) => failures.push(error))
+    if (isFresh) removeEmptyDirectory(runtime)
+  }
+  const directories = steps.filter(({ kind }) => kind === 'directory')
+  failures.push(...(await runAll(directories, options)))
+  if (failures.length > 0) throw failures[0]
+  return [...left, ...steps.filter((step) => isLast(step) && 'path' in step && existsSync(step.path))]
+}
+
+/** The lock of an instance, which is removed only while this process holds it. */
+function isRegistryFile(step: CleanupStep, options: CleanupOptions): boolean {
+  return step.kind === 'file' && dirname(step.path) === registryOf(options)
+}
+
+/** Resolves with the errors. */
+async function runAll(steps: readonly CleanupStep[], options: CleanupOptions): Promise<unknown[]> {
+  const failures: unknown[] = []
+  for (const step of steps) await runStep(step, namespaceOf(options)).catch((error: unknown) => failures.push(error))
+  return failures
+}
+
+/** A step as a line for a shell. */
+export function stepText(step: CleanupStep): string {
+  if (step.kind === 'file') return `rm -f ${shellWord(step.path)}`
+  if (step.kind === 'directory') return `rmdir --ignore-fail-on-non-empty ${shellWord(step.path)}`
+  const words = step.argv.map(shellWord).join(' ')
+  return step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
+}
+
+async function runStep(step: CleanupStep, where: Pick<CommandOptions, 'namespace'>): Promise<void> {
+  if (step.kind === 'file') return rmSync(step.path, { force: true })
+  if (step.kind === 'directory') return void removeEmptyDirectory(step.path)
+  return runRemoval(step, where)
+}
+
+function foreignFileStays(path: string): string {
+  return `${path} stays: flannelette creates no ${kindAt(path)} there`
+}
+
+function daemonRunningError(pid: number | null): FlanneletteError {
+  const who = pid === null ? 'a daemon' : `a daemon (pid ${pid})`
+  return new FlanneletteError('device-busy', `${who} runs on this host`, {
+    remedy: `stop it first${pid === null ? '' : `: kill ${pid}`}`,
+  })
+}
+
+/** Returns `null` also for a daemon in a container, whose pid is that of another process here. */
+function pidIn(stateDirectory: string): number | null {
+  try {
+    const { pid, launch } = JSON.parse(readOwnFile(`${stateDirectory}/${STATUS_FILE}`)) as Partial<DaemonStatus>
+    return typeof pid === 'number' && pid !== 1 && launch?.by !== 'kubernetes' ? pid : null
+  } catch {
+    return null
+  }
+}
+
+/** Whether the file names the subnet of the persisted lease, or one whose first address is on a device of ours. */
+function isOurSubnetFile(options: CleanupOptions, addresses: readonly AddressInfo[]): boolean {
+  const file = readSubnetFile(options.subnetFile)
+  const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
+  if (subnet === null) return false
+  const persisted = new StateDirectory(options.stateDirectory, silentLog).readLease()
+  if (persisted !== null && samePrefix(persisted.lease.tunnels[0].subnet, subnet)) return true
+  return addresses.some(({ local }) => local === formatAddress(subnet.address))
+}
+
+function registryOf({ registryDirectory = REGISTRY_DIRECTORY }: CleanupOptions): string {
+  return registryDirectory
+}
+
+function lockOf({ stateDirectory }: CleanupOptions): string {
+  return `${stateDirectory}/lock`
+}
+
+function namespaceOf({ namespace }: CleanupOptions): Pick<CommandOptions, 'namespace'> {
+  return namespace === undefined ? {} : { namespace }
+}

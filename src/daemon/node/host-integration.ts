@@ -1,0 +1,261 @@
+// The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
+// other processes flush rules that they did not write. The checks of what the daemon leaves alone on its host start here too.
+import { formatPrefix } from '../../../dataplane/index.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
+import { bridgeNetfilterProblem, droppingRules } from '../../host/firewall/host-problems.ts'
+import type { FamilyNetworks, FirewallMode } from '../../host/firewall/rules.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import { podFlows } from '../../host/flows.ts'
+import type { ReadSetting } from '../../host/forwarding.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { syncBlackholeRoutes } from '../../host/routes/blackhole-route.ts'
+import { liesWithin } from '../../host/routes/network-overlap.ts'
+import {
+  findStaleEntries,
+  type InUse,
+  removeStaleDevices,
+  removeStaleRoutes,
+  runRemoval,
+} from '../../host/stale-entries.ts'
+import type { OwnInstance } from '../../model/instances/own-instance.ts'
+import { inUseBy } from '../../model/instances/registry.ts'
+import { ConditionLog } from '../../model/status/condition-log.ts'
+import { type Condition, condition } from '../../model/status/conditions.ts'
+import { type LocalNode, leasedNetworks, localNetworks } from '../backend/node.ts'
+import type { HostWork } from './agent-options.ts'
+import { BridgeWatch } from './pods/bridge-watch.ts'
+import { ForwardingCheck } from './pods/forwarding-check.ts'
+import { type PolicyRoutingOptions, PolicyRoutingWatch, podsIn } from './policy-routing.ts'
+
+type RuleFlag = 'ipMasq' | 'ipMasqExclude' | 'ipMasqFullyRandom' | 'iptablesForwardRules' | 'iptablesResyncSeconds'
+
+export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'blackholeRoute'>, PolicyRoutingOptions {
+  /** This daemon in the registry of the host's daemons. */
+  readonly instance: Pick<OwnInstance, 'number' | 'others' | 'isRegistered'>
+  /** Starts a watch that calls `kick` when a link or an address has changed. Default: only the interval causes checks. */
+  readonly watchLinks?: (kick: () => void) => Watch
+  /** Default: the files of /proc/sys. */
+  readonly readSetting?: ReadSetting
+}
+
+export class HostIntegration implements HostWork {
+  readonly #options: HostIntegrationOptions
+  /** `null` before the start. */
+  #rules: FirewallRules | null = null
+  #networks: readonly FamilyNetworks[] = []
+  #loop: Reconciler | null = null
+  /** Removes what other starts have left; `null` before the start. */
+  #sweep: (() => Promise<void>) | null = null
+  #policyRouting: PolicyRoutingWatch | null = null
+  #bridgeWatch: BridgeWatch | null = null
+  #forwarding: ForwardingCheck | null = null
+  #isStopped = false
+  /** All rules were complete once: another process has changed what differs later. */
+  #wasComplete = false
+  /** No blackhole route of an earlier start is left. */
+  #areRoutesClean = false
+  #conditions: readonly Condition[] = []
+  readonly #conditionLog: ConditionLog
+
+  constructor(options: HostIntegrationOptions) {
+    this.#options = options
+    this.#conditionLog = new ConditionLog(options.log)
+  }
+
+  /** Resolves once rules and route are in place, or the reason is logged; later checks try again. */
+  async start(node: LocalNode, configured: FirewallMode): Promise<void> {
+    const { ipMasq, ipMasqExclude, ipMasqFullyRandom, iptablesForwardRules, log, instance } = this.#options
+    const { blackholeRoute, iptablesResyncSeconds, clock } = this.#options
+    const networks = networksOf(node)
+    this.#networks = networks
+    const mode = usableMode(configured)
+    if (mode !== configured) log.info('firewall-mode', 'iptables is missing; writing firewall rules with nft')
+    if (mode === 'iptables') {
+      const missing = bridgeNetfilterProblem(networks.map(({ family }) => family))
+      if (missing !== null) log.warn('bridge-netfilter-missing', `${missing.message}; ${missing.remedy}`)
+    }
+    const rules = new FirewallRules({
+      mode,
+      networks,
+      masquerade: ipMasq,
+      unmasqueraded: ipMasqExclude,
+      forward: iptablesForwardRules,
+      randomFully: ipMasqFullyRandom,
+      instance: instance.number,
+    })
+    if (this.#isStopped) return
+    this.#rules = rules
+    const queue = new SerialQueue()
+    const intervalMs = rules.isWanted || blackholeRoute ? iptablesResyncSeconds * 1000 : Number.POSITIVE_INFINITY
+    this.#loop = new Reconciler({ clock, queue, intervalMs, check: () => this.#check() })
+    void this.#loop.run()
+    const devices = node.tunnels.map(({ deviceName }) => deviceName)
+    const policyRouting = new PolicyRoutingWatch(this.#options)
+    this.#policyRouting = policyRouting
+    this.#sweep = () => queue.run(() => this.#removeStale(rules, devices))
+    await Promise.all([this.#sweep(), policyRouting.run(), this.#watchPods(node)])
+    if (iptablesForwardRules) void this.#warnOfDrops(node)
+  }
+
+  /**
+   * `remove` removes rules and route; before a start, those of earlier starts.
+   * @throws FlanneletteError `host-command`, `not-permitted`
+   */
+  async stop(mode: 'keep' | 'remove'): Promise<void> {
+    this.#isStopped = true
+    await Promise.all([this.#loop?.stop(), this.#policyRouting?.stop(), this.#bridgeWatch?.stop()])
+    if (mode === 'keep') return
+    if (this.#rules !== null) {
+      await Promise.all([this.#rules.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
+      return
+    }
+    const inUse = await this.#usedByOtherDaemons()
+    if (inUse === null) return // another daemon may use entries that look stale
+    const { commands } = await findStaleEntries({}, inUse)
+    for (const command of commands) await runRemoval(command)
+  }
+
+  /** Also removes the rules and the route that a failed successor with other flags has written. */
+  resync(): void {
+    this.#areRoutesClean = false
+    void this.#sweep?.()
+    this.#loop?.kick()
+    void this.#policyRouting?.run()
+    void this.#bridgeWatch?.run()
+  }
+
+  conditions(): readonly Condition[] {
+    return [
+      ...(this.#forwarding?.conditions(this.#bridgeWatch?.bridges ?? []) ?? []),
+      ...(this.#bridgeWatch?.conditions ?? []),
+      ...this.#conditions,
+      ...(this.#policyRouting?.conditions ?? []),
+    ]
+  }
+
+  #watchPods(node: LocalNode): Promise<void> {
+    const { clock, log, instance, readSetting, watchLinks: watch = () => ({ stop: () => {} }) } = this.#options
+    const foreignNetworks = async () => {
+      const known = (await instance.others()).filter(({ resources }) => resources !== null)
+      return inUseBy(known)?.networks ?? []
+    }
+    this.#forwarding = new ForwardingCheck(node, readSetting)
+    this.#bridgeWatch = new BridgeWatch({ clock, log, watch, subnets: localNetworks(node), foreignNetworks })
+    return this.#bridgeWatch.run()
+  }
+
+  async #check(): Promise<true> {
+    this.#conditions = [...(await this.#checkRules()), ...(await this.#checkRoutes())]
+    this.#conditionLog.replace(this.#conditions)
+    return true
+  }
+
+  /** Resolves with the rules that are missing. Most hosts forward even without forward rules. */
+  async #checkRules(): Promise<readonly Condition[]> {
+    const { log, ipMasq } = this.#options
+    const { repaired = [], failures = [] } = (await this.#rules?.sync()) ?? {}
+    if (repaired.length > 0) {
+      const faults = { faults: repaired.join('; ') }
+      if (!this.#wasComplete) log.info('firewall-written', 'firewall rules were written', faults)
+      else log.warn('firewall-repaired', 'another process changed firewall rules; restored', faults)
+    }
+    if (failures.length === 0) this.#wasComplete = true
+    return failures.map(({ program, error }) => {
+      const data = { cause: error.message, remedy: remedyIn(error) }
+      return condition(ipMasq ? 'masquerade-missing' : 'forward-rules-missing', program, data)
+    })
+  }
+
+  async #checkRoutes(): Promise<readonly Condition[]> {
+    const { log, blackholeRoute } = this.#options
+    if (!blackholeRoute && this.#areRoutesClean) return []
+    const wanted = blackholeRoute ? this.#networks.map(({ subnet }) => subnet) : []
+    try {
+      const inUse = this.#areRoutesClean ? null : await this.#usedByOtherDaemons()
+      const isMine = (dst: string) => this.#isOwn(dst) || (inUse !== null && !liesWithin(inUse.networks, dst))
+      const commands = await syncBlackholeRoutes(wanted, isMine)
+      for (const command of commands) log.info('blackhole-route', `blackhole route: ip ${command}`)
+      this.#areRoutesClean = true
+      return []
+    } catch (error) {
+      if (blackholeRoute) {
+        const data = { cause: (error as Error).message, remedy: remedyIn(error) }
+        return [condition('blackhole-route-missing', wanted.map(formatPrefix).join(' and '), data)]
+      }
+      log.warn('blackhole-route-failed', `cannot remove the blackhole route: ${inOneLine(error)}`)
+      return []
+    }
+  }
+
+  /** The forward rules have no effect on earlier rules, nor on other base chains. The start does not wait for this. */
+  async #warnOfDrops({ tunnels, underlayInterface }: LocalNode): Promise<void> {
+    const ruleset = await readRuleset()
+    const links = await showJson<LinkInfo>('ip', ['address', 'show']).catch(() => [])
+    if (this.#isStopped) return
+    const flows = tunnels.flatMap(({ deviceName, networks }) => {
+      const hop = { device: deviceName || underlayInterface, gateway: null }
+      return networks.flatMap((network) => podFlows(podsIn(network, links), hop))
+    })
+    for (const warning of droppingRules(flows, ruleset)) this.#options.log.warn('forward-policy-drop', warning)
+  }
+
+  /** Resolves with `null` while another daemon of this host has not recorded what it uses. */
+  async #usedByOtherDaemons(): Promise<InUse | null> {
+    return inUseBy(await this.#options.instance.others())
+  }
+
+  #isOwn(dst: string): boolean {
+    const networks = this.#networks.map(({ network }) => network)
+    return liesWithin(networks, dst)
+  }
+
+  async #removeStaleRules(rules: FirewallRules, running: ReadonlySet<number>): Promise<void> {
+    const { log } = this.#options
+    const { commands, failures, unlisted } = await rules.removeStale(running)
+    for (const { argv } of commands) {
+      log.info('firewall-leftover-removed', `removed rules of an earlier start by ${argv.join(' ')}`)
+    }
+    for (const { error } of failures)
+      log.warn('leftovers-kept', `cannot remove rules of an earlier start: ${inOneLine(error)}`)
+    // A broken program that this node needs raises a condition; any other is no fault of the node.
+    for (const { error } of unlisted) log.debug('leftovers-unlisted', inOneLine(error))
+  }
+
+  /** Removes rules of the other mode, and devices and routes that only earlier starts used. A failure is only logged. */
+  async #removeStale(rules: FirewallRules, devices: readonly string[]): Promise<void> {
+    const { log, instance } = this.#options
+    if (this.#isStopped) return
+    try {
+      const others = await instance.others()
+      const inUse = inUseBy(others)
+      await this.#removeStaleRules(rules, new Set(others.map(({ number }) => number)))
+      // Without a registry another daemon may run unnoticed.
+      if (inUse === null || !instance.isRegistered) return
+      for (const { name, lostRoutes } of await removeStaleDevices([...devices, ...inUse.devices])) {
+        const level = lostRoutes === '' ? 'info' : 'warn'
+        log[level]('device-leftover-removed', `removed ${name}, the device of an earlier start${lostRoutes}`)
+      }
+      const networks = [...this.#networks.map(({ network }) => network), ...inUse.networks]
+      for (const subnet of await removeStaleRoutes(networks)) {
+        log.info('route-leftover-removed', `removed the route to ${subnet} of an earlier start`)
+      }
+    } catch (error) {
+      log.warn('leftovers-kept', `cannot remove rules, devices and routes of an earlier start: ${inOneLine(error)}`)
+    }
+  }
+}
+
+function networksOf(node: LocalNode): FamilyNetworks[] {
+  return leasedNetworks(node).map(({ family, network, subnet }) => {
+    return { family: family === 'ipv4' ? 'ip' : 'ip6', network, subnet }
+  })
+}
+
+/** The remedy of an error, `null` without one. */
+function remedyIn(error: unknown): string | null {
+  return error instanceof FlanneletteError && error.remedy !== '' ? error.remedy : null
+}

@@ -1,0 +1,66 @@
+// One snapshot of a node. The agent collects it; status, health, metrics and systemd render it.
+import { formatPrefix } from '../../../dataplane/index.ts'
+import type { History } from '../../model/api/history.ts'
+import { type Lease, nameOf } from '../../model/lease/lease.ts'
+import type { LeaseReport } from '../../model/lease/lease-manager.ts'
+import type { LeaseConflict, LeftOutPeer } from '../../model/lease/peer-selection.ts'
+import { type Condition, condition } from '../../model/status/conditions.ts'
+import type { NodeStage } from '../../model/status/node-state.ts'
+import type { BackendReport } from '../backend/backend.ts'
+import type { LocalNode } from '../backend/node.ts'
+
+export interface NodeReport {
+  readonly stage: NodeStage
+  /** All conditions of the node as a whole. */
+  readonly conditions: readonly Condition[]
+  readonly store: StoreReport
+  /** `null` before the backend has started. */
+  readonly node: LocalNode | null
+  /** The own lease, `null` before it is acquired. */
+  readonly lease: LeaseReport | null
+  readonly peers: PeersReport
+  readonly backend: BackendReport
+  /** What the node lacks on its host, as a clause; `null` when nothing. */
+  readonly hostProblem: string | null
+}
+
+export interface StoreReport {
+  readonly name: string
+  /** See `LeaseStore.client`. */
+  readonly client: string | null
+  readonly isReachable: boolean
+  /** Why the store is unreachable, or what a start waits for although it answers; else empty. */
+  readonly why: string
+}
+
+export interface PeersReport {
+  /** Peers in force. */
+  readonly peers: readonly Lease[]
+  /** Peers of which a subnet is pending. */
+  readonly pendingCount: number
+  /** Of the table in force, 0 before the first. */
+  readonly generation: number
+  /** Wall-clock time since which the table is in force, `null` before the first. */
+  readonly changedWallMs: number | null
+  readonly history: History
+  readonly leftOut: readonly LeftOutPeer[]
+  readonly conflicts: readonly LeaseConflict[]
+}
+
+export function leaseConditions(report: LeaseReport | null): readonly Condition[] {
+  if (report === null) return [condition('lease-missing', 'lease', {})]
+  const subnet = nameOf(report.lease)
+  if (report.state === 'lost') return [condition('lease-lost', subnet, {})]
+  const { unpublished } = report
+  return [
+    ...(unpublished === null
+      ? []
+      : [condition('lease-unpublished', subnet, { cause: unpublished.message, remedy: unpublished.remedy || null })]),
+    ...(report.isExpired ? [condition('lease-expired', subnet, {})] : []),
+    ...(report.state === 'suspect' && unpublished === null ? [condition('lease-unconfirmed', subnet, {})] : []),
+  ]
+}
+
+export function networkConditions(node: LocalNode | null): readonly Condition[] {
+  return (node?.untunnelled ?? []).map(({ network }) => condition('network-untunnelled', formatPrefix(network), {}))
+}

@@ -1,0 +1,151 @@
+// The lease of a start: acquired from the store, inherited, or the persisted one while the store is unreachable.
+import { formatMac } from '../../../dataplane/index.ts'
+import { delay } from '../../base/clock.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { fitsNetwork } from '../../model/lease/allocate.ts'
+import { vxlanData } from '../../model/lease/flannel-json.ts'
+import {
+  addressFamily,
+  identityOf,
+  type Lease,
+  type LeaseAttributes,
+  leaseKey,
+  subnetsInWords,
+  type TunnelFamily,
+  tunnelFor,
+} from '../../model/lease/lease.ts'
+import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
+import type { AgentOptions } from './agent-options.ts'
+import { confirmLease } from './inherited-node.ts'
+import { previousLeaseTest } from './previous-lease.ts'
+import { FIRST_RETRY_MS, isOutage, LONGEST_RETRY_MS, outageDelayMs } from './start-config.ts'
+import type { StartPlan } from './start-plan.ts'
+
+export interface ObtainedLease {
+  readonly lease: Lease
+  /** Acquired by this start; otherwise it was ours before. */
+  readonly isNew: boolean
+  /** False when the lease comes from the state directory. */
+  readonly isConfirmed: boolean
+}
+
+export interface LeaseSearch {
+  readonly options: AgentOptions
+  readonly plan: StartPlan
+  /** Result of the backend's preparation: the backend data of a backend without VTEPs. */
+  readonly leaseData: unknown
+  readonly signal: AbortSignal
+  readonly onStore: OnStore
+}
+
+/** @throws FlanneletteError of the store */
+export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
+  const { plan, options } = search
+  const { log, inherited, store, clock } = options
+  if (inherited !== undefined) return { ...(await confirmLease(inherited, store, clock)), isNew: false }
+  let outage = plan.outage
+  if (outage === null) {
+    try {
+      const { lease, isNew } = await acquire(search)
+      const macs = new Set(lease.tunnels.flatMap(({ vtepMac }) => (vtepMac === null ? [] : [formatMac(vtepMac)])))
+      const fields = { mac: [...macs].join(' and '), revision: lease.revision }
+      log.info('lease-acquired', `lease ${subnetsInWords(lease)} is ours`, fields)
+      return { lease, isNew, isConfirmed: true }
+    } catch (error) {
+      if (!isOutage(error)) throw error
+      outage = error
+    }
+  }
+  const lease = usableLease(plan)
+  if (lease === null) throw outage
+  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${outage.oneLine}`)
+  return { lease, isNew: false, isConfirmed: false }
+}
+
+/** The persisted lease, if this node may start from it. */
+function usableLease({ persisted, addresses, config }: StartPlan): Lease | null {
+  if (persisted === null) return null
+  const { lease } = persisted
+  return identityOf(lease.attributes) === identityOf(addresses) && fitsNetwork(config, lease) ? lease : null
+}
+
+/**
+ * Tries again when the network is full, when another node was faster, and when a store is unreachable without which the
+ * node cannot start. @throws FlanneletteError of the store otherwise
+ */
+async function acquire(search: LeaseSearch) {
+  const { options, plan, signal, onStore } = search
+  const { store, clock, log } = options
+  const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
+  let isNew = true
+  const previousSubnets = [...persisted, ...plan.published]
+  const request = {
+    network: plan.config,
+    publicIp: identityOf(plan.addresses),
+    previousSubnets,
+    isPrevious: previousLeaseTest(previousSubnets, plan.underlay, options),
+    attributes: (existing: Lease | null) => {
+      isNew = existing === null
+      return ownAttributes(search, existing)
+    },
+  }
+  for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
+    try {
+      const lease = await withDeadline(clock, store.acquire(request), store.name)
+      onStore(true, null)
+      return { lease, isNew }
+    } catch (error) {
+      if (!(error instanceof FlanneletteError) || signal.aborted) throw error
+      onStore(!isOutage(error), error)
+      const { retryable, oneLine } = error
+      const isRetried = retryable && (!isOutage(error) || (store.remote && usableLease(plan) === null))
+      if (!isRetried) throw error
+      log.error('lease-unavailable', `no lease yet, trying again: ${oneLine}`)
+      await delay(clock, isOutage(error) ? outageDelayMs(store, backoffMs) : backoffMs, signal)
+    }
+  }
+}
+
+/** The attributes of the own lease. `existing`: the lease of this node in the store. */
+function ownAttributes(search: LeaseSearch, existing: Lease | null): LeaseAttributes {
+  const { addresses, backend, node } = search.plan
+  const data: { ipv4?: unknown; ipv6?: unknown } = {}
+  for (const { underlayAddress, networks } of node.tunnels) {
+    const ofTunnel =
+      backend.encapsulation === 'vxlan'
+        ? vxlanData(backend.vni, vtepMac(search, existing, addressFamily(underlayAddress)))
+        : search.leaseData
+    for (const { family } of networks) data[family] = ofTunnel
+  }
+  return {
+    ...addresses,
+    backendType: backend.leaseType,
+    ...(data.ipv4 === undefined ? {} : { backendData: data.ipv4 }),
+    ...(data.ipv6 === undefined ? {} : { backendV6Data: data.ipv6 }),
+  }
+}
+
+/**
+ * The MAC of the device over that family: the persisted one, else that of the existing lease, else a new one. A MAC that was
+ * persisted under another public address is not used: the lease of that time may live for a day, or it is the lease of the
+ * host that this one is a copy of, and a kernel that finds a MAC in two leases sends to one of them only.
+ */
+function vtepMac({ plan, options }: LeaseSearch, existing: Lease | null, family: TunnelFamily): number {
+  const { persisted, addresses } = plan
+  const isSameNode = persisted === null || identityOf(persisted.lease.attributes) === identityOf(addresses)
+  const own = isSameNode ? options.state.readMac(family) : null
+  return own ?? (existing === null ? null : deviceMac(existing, family)) ?? randomMac(options.random)
+}
+
+/** The MAC of the device over that family in a lease; `null` where IPv6 packets went through the device over IPv4. */
+function deviceMac(lease: Lease, family: TunnelFamily): number | null {
+  const mac = tunnelFor(lease, family)?.vtepMac ?? null
+  return family === 'ipv6' && mac === tunnelFor(lease, 'ipv4')?.vtepMac ? null : mac
+}
+
+/** A random locally administered unicast MAC, IEEE 802. */
+export function randomMac(random: () => number): number {
+  const octets = Array.from({ length: 6 }, () => Math.floor(random() * 256))
+  octets[0] = (octets[0]! & 0xfe) | 0x02
+  return octets.reduce((mac, octet) => mac * 256 + octet, 0)
+}

@@ -1,0 +1,92 @@
+// The addresses of this host by which peers know it, and those with which a node must not start: peers would send packets for
+// this host into the tunnel that leads to it. Checked at the start, before a move to another underlay address, and for a
+// config that appears in the store later.
+import { containsAddress, formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { type BackendConfig, decodeBackend } from '../../config/backend-config.ts'
+import { parseNetworkConfig } from '../../config/network-config.ts'
+import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
+import { addressFamily, networkOf, type PodNetworks, type PublicAddresses } from '../../model/lease/lease.ts'
+import { podNetworks } from './node-plan.ts'
+
+/** The addresses of this host: those of the underlay interface, and those that the operator has set. */
+export interface OwnAddresses {
+  readonly underlay: Pick<UnderlayInterface, 'addresses'>
+  /** The first one of a family counts. */
+  readonly publicAddresses: readonly UnderlayAddress[]
+}
+
+/** Addresses for the own lease. */
+export function addressesOfLease({ publicAddresses, underlay }: OwnAddresses): PublicAddresses {
+  const addresses = underlay.addresses.map((address) => {
+    return publicAddresses.find((one) => addressFamily(one) === addressFamily(address)) ?? address
+  })
+  return {
+    publicIp: addresses.find((address) => typeof address === 'number') ?? 0,
+    publicIpv6: addresses.find((address) => typeof address === 'bigint') ?? null,
+  }
+}
+
+/** Whether the backend routes packets of pods into a tunnel or to peers; `alloc` and `extension` leave that to the operator. */
+export function addsRoutes({ plain }: BackendConfig): boolean {
+  return plain === undefined || plain.type === 'host-gw'
+}
+
+/** @throws FlanneletteError `network-overlap` when the backend adds routes and an address of this host is inside a pod network */
+export function refusePodAddresses(networks: PodNetworks, backend: BackendConfig, own: OwnAddresses) {
+  if (!addsRoutes(backend)) return
+  for (const address of own.underlay.addresses) refuseInside(networks, address, null)
+  for (const address of own.publicAddresses) {
+    const isUsed = backend.underlay === 'dual' || backend.underlay === addressFamily(address)
+    if (isUsed) refuseInside(networks, address, publicAddressFlag(address))
+  }
+}
+
+function refuseInside(networks: PodNetworks, address: UnderlayAddress, flag: string | null) {
+  const family = addressFamily(address)
+  const pods = networkOf(networks, family)
+  if (pods === null || !containsAddress(pods, address)) return
+  const network = formatPrefix(pods)
+  const own = formatAddress(address)
+  if (flag === null) {
+    const key = family === 'ipv4' ? 'Network' : 'IPv6Network'
+    throw new FlanneletteError('network-overlap', `the pod network ${network} covers this host's own address ${own}`, {
+      remedy: `choose another ${key} that this host does not use yet, or another interface with --iface`,
+    })
+  }
+  const why = 'peers would send the tunnel into itself'
+  throw new FlanneletteError('network-overlap', `${flag} ${own} lies inside the pod network ${network}: ${why}`, {
+    remedy: `give an address that peers reach without the tunnel, or leave ${flag} out`,
+  })
+}
+
+/**
+ * With `host-gw` peers use the public address as a gateway on the link of the interface.
+ * @throws FlanneletteError `interface-unsuitable` when it is not on that interface
+ */
+export function refuseOtherGateway(
+  { plain }: BackendConfig,
+  { publicIp, publicIpv6 }: PublicAddresses,
+  { name, addresses }: UnderlayInterface,
+) {
+  if (plain?.type !== 'host-gw') return
+  const other = [publicIp, publicIpv6].find((one) => one !== 0 && one !== null && !addresses.includes(one)) ?? null
+  if (other === null) return
+  const words = `${formatAddress(other)} is not that of ${name} (${addresses.map(formatAddress).join(', ')})`
+  const message = `the public address ${words}, and routes of peers lead to it`
+  throw new FlanneletteError('interface-unsuitable', message, {
+    remedy: 'leave --public-ip out, choose its interface with --iface, or take a backend with a tunnel',
+  })
+}
+
+/** Why this node would not start with such a config, in one sentence; empty if it would. */
+export function whyNotStart(rawConfig: string, own: OwnAddresses): string {
+  try {
+    const config = parseNetworkConfig(rawConfig)
+    refusePodAddresses(podNetworks(config), decodeBackend(config), own)
+    return ''
+  } catch (error) {
+    if (error instanceof FlanneletteError) return error.oneLine
+    throw error
+  }
+}

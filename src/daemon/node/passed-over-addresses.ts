@@ -1,0 +1,57 @@
+// Names the addresses of a Kubernetes Node that a start does not use, and the flags that its annotations overrule.
+import { formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { publicAddressFlag } from '../../host/underlay/choice.ts'
+import type { Assignment } from '../../model/lease/assignment.ts'
+import { addressFamily, networkOf, type PodNetworks } from '../../model/lease/lease.ts'
+import type { OwnAddresses } from './own-addresses.ts'
+
+interface Choice {
+  readonly underlay: OwnAddresses['underlay'] & { readonly isChosenByOperator?: boolean }
+  /** Those of `--public-ip` and `--public-ipv6`. */
+  readonly flagged: readonly UnderlayAddress[]
+  readonly networks: PodNetworks
+}
+
+/** Returns one sentence for each address or podCIDR without effect. */
+export function passedOverAddresses(assignment: Assignment | null, choice: Choice): string[] {
+  if (assignment === null) return []
+  const unused = assignment.subnets.filter(({ address }) => networkOf(choice.networks, addressFamily(address)) === null)
+  return [
+    ...[...ofFamily('ipv4', assignment, choice), ...ofFamily('ipv6', assignment, choice)],
+    ...unused.map(
+      (one) => `the podCIDR ${formatPrefix(one)} has no effect: the network config does not enable its family`,
+    ),
+  ]
+}
+
+function* ofFamily(family: 'ipv4' | 'ipv6', assignment: Assignment, { underlay, flagged }: Choice): Generator<string> {
+  const { nodeName, addresses, internalAddresses = [] } = assignment
+  const only = (list: readonly UnderlayAddress[]) => list.filter((address) => addressFamily(address) === family)
+  const [used] = only(underlay.addresses)
+  const [flag] = only(flagged)
+  const [local] = only(addresses.local)
+  const [published] = only(addresses.published)
+  const version = family === 'ipv4' ? '' : 'v6'
+  const localName = `node-public-ip${version}`
+  const publishedName = `public-ip${version}-overwrite`
+  const ignored = (name: string, address: UnderlayAddress, why: string) =>
+    `${name} ${formatAddress(address)} has no effect: ${why}`
+  if (used === undefined) {
+    const why = 'the network config has no tunnel over that family'
+    if (local !== undefined) yield ignored(`the annotation ${localName}`, local, why)
+    if (published !== undefined) yield ignored(`the annotation ${publishedName}`, published, why)
+    return
+  }
+  if (flag !== undefined && local !== undefined && local !== flag) {
+    yield ignored(`the annotation ${localName}`, local, `${publicAddressFlag(flag)} precedes it`)
+  }
+  if (flag !== undefined && published !== undefined && published !== flag) {
+    yield `peers send to ${formatAddress(published)}: the annotation ${publishedName} precedes ${publicAddressFlag(flag)}`
+  }
+  const internal = only(internalAddresses)
+  const isChosen = underlay.isChosenByOperator || (flag ?? local ?? published) !== undefined
+  if (!isChosen && internal.length > 0 && !internal.includes(used)) {
+    const address = formatAddress(internal[0]!)
+    yield `peers send to ${formatAddress(used)}, not to the InternalIP ${address} of the Node ${nodeName}; to use that, set its annotation ${localName}=${address}`
+  }
+}

@@ -1,0 +1,139 @@
+// Watches for policy rules (ip-rule(8)) that take the node's packets away from its routes, as VPN clients add them. The
+// backends see only the main table, in which all is well then. Such rules are left alone and reported.
+import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
+import type { Clock } from '../../base/clock.ts'
+import { inOneLine } from '../../base/errors.ts'
+import type { Log } from '../../base/log.ts'
+import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { hostFailureOf } from '../../host/command.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import {
+  type Flow,
+  type LocalPods,
+  MOST_JUDGED_PEERS,
+  misroutingOf,
+  podFlows,
+  routeFlows,
+  tunnelFlows,
+} from '../../host/flows.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { familyOf } from '../../host/packet.ts'
+import { bridgedPods } from '../../host/pod-bridge.ts'
+import { isOrdinary, readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { ConditionLog } from '../../model/status/condition-log.ts'
+import { type Condition, condition } from '../../model/status/conditions.ts'
+import type { LocalNetwork, LocalNode } from '../backend/node.ts'
+import type { NodeReport } from './node-report.ts'
+
+export interface PolicyRoutingOptions {
+  readonly clock: Clock
+  readonly log: Log
+  /** Starts a watch that calls `kick` when a rule or a route has changed. */
+  readonly watch: (kick: () => void) => Watch
+  readonly report: () => Pick<NodeReport, 'node' | 'peers' | 'backend'>
+}
+
+/** Milliseconds. The interval finds changed firewall marks, which no watch reports. */
+const CHECKS = { intervalMs: 60_000, restMs: 2000, retryMs: 2000 }
+
+export class PolicyRoutingWatch {
+  readonly #options: PolicyRoutingOptions
+  readonly #conditionLog: ConditionLog
+  readonly #loop: Reconciler
+  #conditions: readonly Condition[] = []
+  /** Generation of the forwarding table in the last check; `null` while the host has no policy rules. */
+  #generation: number | null = null
+
+  constructor(options: PolicyRoutingOptions) {
+    const { clock, log, watch, report } = options
+    this.#options = options
+    this.#conditionLog = new ConditionLog(log)
+    const isIntact = () => this.#generation === null || this.#generation === report().peers.generation
+    const probe = { everyMs: CHECKS.restMs, isIntact }
+    this.#loop = new Reconciler({ ...CHECKS, clock, watch, probe, check: () => this.#check() })
+  }
+
+  get conditions(): readonly Condition[] {
+    return this.#conditions
+  }
+
+  /** Checks now. Never rejects. */
+  run(): Promise<void> {
+    return this.#loop.run()
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop()
+  }
+
+  async #check(): Promise<boolean> {
+    try {
+      this.#conditions = conditionsOf(await this.#routedFlows())
+    } catch (error) {
+      // The backend raises the condition of a host on which `ip` cannot be started.
+      const { failure, cause } = hostFailureOf(error)
+      if (failure === 'other') this.#conditions = [condition('check-failed', 'policy rules', { cause })]
+      this.#options.log.debug('policy-rules-unreadable', `cannot check policy rules: ${inOneLine(error)}`)
+    }
+    this.#conditionLog.replace(this.#conditions)
+    return this.#conditions.every(({ code }) => code !== 'check-failed')
+  }
+
+  async #routedFlows(): Promise<Flow[]> {
+    const rules = await readPolicyRules()
+    this.#generation = null
+    if (rules.every(isOrdinary)) return []
+    const readsMarks = rules.some(({ fwmark }) => fwmark !== undefined)
+    const ruleset = readsMarks ? await readRuleset() : { chains: [], bridges: [], unread: [] }
+    const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+    const report = this.#options.report()
+    this.#generation = report.peers.generation
+    return report.node === null ? [] : routeFlows(flowsOf(report.node, report, links), rules, ruleset)
+  }
+}
+
+/** One for each rule. A detour of tunnel packets may be intended; the peer's state shows whether it works. */
+function conditionsOf(flows: readonly Flow[]): Condition[] {
+  const byRule = new Map<string, Condition>()
+  for (const found of flows.map(misroutingOf)) {
+    if (found?.effect !== 'lost' || found.rule === null) continue
+    const { rule, cause, remedy } = found
+    const subject = `${rule.family} rule ${rule.priority}`
+    if (!byRule.has(subject)) byRule.set(subject, condition('policy-rule-conflict', subject, { cause, remedy }))
+  }
+  return [...byRule.values()]
+}
+
+/** Returns the pods of one of the node's networks. */
+export function podsIn({ family, network, subnet }: LocalNetwork, links: readonly LinkInfo[]): LocalPods {
+  return { family: family === 'ipv4' ? 'IPv4' : 'IPv6', network, subnet, ...bridgedPods(subnet, links)[0] }
+}
+
+function flowsOf(
+  node: LocalNode,
+  { peers, backend }: Pick<NodeReport, 'peers' | 'backend'>,
+  links: readonly LinkInfo[],
+): Flow[] {
+  if (backend.dataplane === 'none' || backend.dataplane === 'commands') return []
+  const { port, underlayInterface } = node
+  const isBound = backend.dataplane === 'kernel'
+  const usesAnyUplink = node.underlayLoopback !== undefined
+  const carried = node.tunnels.flatMap((tunnel) => tunnel.networks.map((network) => ({ ...tunnel, network })))
+  return carried.flatMap(({ deviceName, underlayAddress, network }) => {
+    const pods = podsIn(network, links)
+    const local = formatAddress(underlayAddress)
+    return peers.peers.slice(0, MOST_JUDGED_PEERS).flatMap(({ tunnels, attributes }) => {
+      const subnet = tunnels.find(({ family }) => family === network.family)?.subnet
+      const address = typeof underlayAddress === 'number' ? attributes.publicIp : attributes.publicIpv6
+      if (subnet === undefined || address === null) return []
+      const path = backend.paths.get(formatPrefix(subnet))?.kind ?? (deviceName === '' ? 'direct' : 'tunnel')
+      const peer = formatAddress(address)
+      if (path === 'none') return []
+      if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway: peer }, { peer, subnet })
+      return [
+        ...podFlows(pods, { device: deviceName, gateway: null }, { peer, subnet }),
+        ...tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),
+      ]
+    })
+  })
+}

@@ -1,0 +1,98 @@
+// The lease that this node had before its start. Its public address is the node's identity, which the choice of the underlay
+// keeps: with another address the node may get another subnet, and its pods would be cut off.
+import { type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { inOneLine } from '../../base/errors.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import type { NetworkConfig } from '../../config/network-config.ts'
+import type { UnderlayInterface, UnderlayRequest } from '../../host/underlay/choice.ts'
+import type { AnnotatedAddresses } from '../../model/lease/assignment.ts'
+import { identityOf, type Lease, leaseKey } from '../../model/lease/lease.ts'
+import { withDeadline } from '../../model/lease/lease-store.ts'
+import type { PersistedLease } from '../../model/state/state-directory.ts'
+import type { ReadSubnets } from '../../model/state/subnet-file.ts'
+import type { AgentOptions } from './agent-options.ts'
+
+type StoreAccess = Pick<AgentOptions, 'store' | 'clock' | 'log'>
+
+interface Traces {
+  readonly persisted: PersistedLease | null
+  readonly file: ReadSubnets | null
+}
+
+/** The request of a start. An address that an annotation has put into the previous lease does not select an interface. */
+export async function requestOfStart(
+  config: NetworkConfig,
+  backend: BackendConfig,
+  { annotated, ...traces }: Traces & { readonly annotated: AnnotatedAddresses },
+  options: StoreAccess,
+): Promise<UnderlayRequest> {
+  const request = await previousRequest(config, backend, traces, options)
+  const previous = request.previous.filter((address) => !annotated.published.includes(address))
+  return { ...request, previous, ...(annotated.local.length === 0 ? {} : { annotated: annotated.local }) }
+}
+
+/**
+ * Without a persisted lease it uses the store's lease for the subnet in subnet.env, which is all that
+ * flanneld leaves. A damaged file shows only that the node has run before: then any lease with an address of this host counts.
+ */
+async function previousRequest(
+  config: NetworkConfig,
+  backend: BackendConfig,
+  { persisted, file }: Traces,
+  options: StoreAccess,
+): Promise<UnderlayRequest> {
+  if (persisted !== null) return underlayRequest(config, backend, persisted.lease)
+  const leases = file === null ? [] : await readLeases(options)
+  const subnet = file?.subnet ?? file?.ipv6Subnet ?? null
+  if (subnet === null) return { ...underlayRequest(config, backend, null), previous: leases.flatMap(publicAddresses) }
+  return underlayRequest(
+    config,
+    backend,
+    leases.find((lease) => leaseKey(lease).some((one) => samePrefix(one, subnet))) ?? null,
+  )
+}
+
+/** Warns and resolves with no leases if the store does not answer. */
+async function readLeases({ store, clock, log }: StoreAccess): Promise<readonly Lease[]> {
+  const done = new AbortController()
+  const firstLeases = async () => {
+    for await (const news of store.watch(done.signal)) if (news.type === 'snapshot') return news.leases
+    return []
+  }
+  const leases = await withDeadline(clock, firstLeases(), store.name).catch((error) => {
+    log.warn('previous-lease-unknown', `choosing the address without this node's previous lease: ${inOneLine(error)}`)
+    return []
+  })
+  done.abort()
+  return leases
+}
+
+/**
+ * Returns the test for this node's lease from before `--public-ip` or `--iface` changed: it has an address of this host, a
+ * remembered subnet and the persisted MAC. The MAC alone proves nothing, since a clone of the host has it too.
+ */
+export function previousLeaseTest(
+  subnets: readonly Prefix[],
+  underlay: Pick<UnderlayInterface, 'addresses' | 'hostAddresses'>,
+  { state }: Pick<AgentOptions, 'state'>,
+): (lease: Lease) => boolean {
+  const addresses = underlay.hostAddresses ?? underlay.addresses
+  return ({ attributes, tunnels: [{ subnet, vtepMac }] }) =>
+    addresses.includes(identityOf(attributes)) &&
+    subnets.some((one) => samePrefix(one, subnet)) &&
+    (vtepMac === null || vtepMac === state.readMac('ipv4') || vtepMac === state.readMac('ipv6'))
+}
+
+/** What the choice of the underlay needs to know of the network config and of the previous lease. */
+export function underlayRequest(config: NetworkConfig, backend: BackendConfig, lease: Lease | null): UnderlayRequest {
+  const networks = [config.ipv4, config.ipv6].flatMap((range) => range?.network ?? [])
+  return {
+    families: backend.underlay,
+    podPrefixes: [...networks, ...(lease === null ? [] : leaseKey(lease))],
+    previous: lease === null ? [] : publicAddresses(lease),
+  }
+}
+
+function publicAddresses({ attributes: { publicIp, publicIpv6 = null } }: Lease): UnderlayAddress[] {
+  return [...(publicIp === 0 ? [] : [publicIp]), ...(publicIpv6 === null ? [] : [publicIpv6])]
+}

@@ -1,0 +1,113 @@
+// The network config of a start: read from the store, waited for, or the one that was persisted with the lease. Where
+// the cluster assigns subnets, the start waits for its own as well.
+import { delay } from '../../base/clock.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { type BackendConfig, decodeBackend } from '../../config/backend-config.ts'
+import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
+import type { Assignment } from '../../model/lease/assignment.ts'
+import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
+import { withdrawSubnet } from '../../model/state/published-subnet.ts'
+import type { PersistedLease } from '../../model/state/state-directory.ts'
+import type { AgentOptions } from './agent-options.ts'
+
+export const FIRST_RETRY_MS = 1000
+export const LONGEST_RETRY_MS = 30_000
+/** Delay between two calls to a server that does not answer, as with flannel. */
+const UNREACHABLE_RETRY_MS = 1000
+
+/** Returns the milliseconds until the next call to a store that is unreachable, or refuses calls for the time being. */
+export function outageDelayMs({ longestRetryMs = UNREACHABLE_RETRY_MS }: LeaseStore, backoffMs: number): number {
+  return Math.min(backoffMs, longestRetryMs)
+}
+
+/** Delay before a config that has just appeared is read, milliseconds: the writer of a file may not have finished. */
+const SETTLE_MS = 500
+
+export interface StartConfig {
+  readonly rawConfig: string
+  readonly config: NetworkConfig
+  readonly backend: BackendConfig
+  /** `null` where daemons choose their subnets, in an outage, and in a takeover. */
+  readonly assignment: Assignment | null
+  /** Set when the store is unreachable, or holds a config that cannot be used: the config is the persisted one. */
+  readonly outage: FlanneletteError | null
+}
+
+/**
+ * Waits for a missing config, which it reads with back-off and when the store reports a config, and for a server that does
+ * not answer. A node with a persisted lease starts with the config persisted with it, also while a server holds a config that
+ * cannot be used; `outage` is the reason. @throws FlanneletteError `config-invalid`, and of the store
+ */
+export async function readConfig(
+  options: AgentOptions,
+  persisted: PersistedLease | null,
+  signal: AbortSignal,
+  onStore: OnStore,
+): Promise<StartConfig> {
+  const { store, clock, log, inherited } = options
+  if (inherited !== undefined) return decode(inherited.config)
+  const known = persisted === null ? null : decodeOrNull(persisted.config)
+  for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
+    let assignment: Assignment | null = null
+    try {
+      if (store.readAssignment !== undefined) assignment = await withDeadline(clock, store.readAssignment(), store.name)
+      const read = decode(await withDeadline(clock, store.readNetworkConfig(), store.name))
+      onStore(true, null)
+      return { ...read, assignment }
+    } catch (error) {
+      if (!(error instanceof FlanneletteError)) throw error
+      const { code, oneLine } = error
+      onStore(!isOutage(error), error)
+      const isUnusable = store.remote && code === 'config-invalid'
+      if ((isOutage(error) || isUnusable) && known !== null) return { ...known, assignment, outage: error }
+      if (signal.aborted) throw error
+      if (code === 'config-missing') {
+        log.warn(code, `waiting for the network config: ${oneLine}`)
+        await awaitChange(options, (end) => store.awaitNetworkConfig(end), backoffMs, signal)
+      } else if (code === 'subnet-unassigned') {
+        withdrawSubnet(options)
+        log.warn(code, `waiting for a subnet: ${oneLine}`)
+        await awaitChange(options, async (end) => store.awaitAssignment?.(end), backoffMs, signal)
+      } else if (store.remote && isOutage(error) && error.retryable) {
+        log.warn('store-awaited', `waiting for the store: ${oneLine}`)
+        await delay(clock, outageDelayMs(store, backoffMs), signal)
+      } else {
+        throw error
+      }
+      if (signal.aborted) throw error
+    }
+  }
+}
+
+/** Resolves after `longestMs`, or soon after `wait` of the store. */
+async function awaitChange(
+  { clock }: AgentOptions,
+  wait: (end: AbortSignal) => Promise<void>,
+  longestMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const done = new AbortController()
+  const end = AbortSignal.any([signal, done.signal])
+  const reported = wait(end).then(() => delay(clock, SETTLE_MS, end))
+  await Promise.race([delay(clock, longestMs, end), reported])
+  done.abort()
+}
+
+/** @throws FlanneletteError `config-invalid` */
+function decode(rawConfig: string): StartConfig {
+  const config = parseNetworkConfig(rawConfig)
+  return { rawConfig, config, backend: decodeBackend(config), assignment: null, outage: null }
+}
+
+function decodeOrNull(rawConfig: string): StartConfig | null {
+  try {
+    return decode(rawConfig)
+  } catch {
+    return null
+  }
+}
+
+/** Whether the store does not answer, or refuses every call: a node continues with what it has persisted. */
+export function isOutage(error: unknown): error is FlanneletteError & { code: 'store-unreadable' | 'store-refused' } {
+  return error instanceof FlanneletteError && ['store-unreadable', 'store-refused'].includes(error.code)
+}

@@ -1,0 +1,117 @@
+// What a start finds out before it opens the backend: the state directory, the network config, the underlay, and the plan of
+// the node that follows from them.
+import { formatAddress, formatIpv6, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import { checkNetworkConfig } from '../../config/check-network-config.ts'
+import type { UnderlayInterface } from '../../host/underlay/choice.ts'
+import { type AnnotatedAddresses, assignedSubnets, NO_ANNOTATED_ADDRESSES } from '../../model/lease/assignment.ts'
+import { addressFamily, hasKey, identityInWords, type PublicAddresses, tunnelFor } from '../../model/lease/lease.ts'
+import type { OnStore } from '../../model/lease/lease-store.ts'
+import { tryPublishing, withdrawStale } from '../../model/state/published-subnet.ts'
+import type { PersistedLease } from '../../model/state/state-directory.ts'
+import { type KnownSubnets, readSubnetFile } from '../../model/state/subnet-file.ts'
+import type { NodePlan } from '../backend/node.ts'
+import type { AgentOptions } from './agent-options.ts'
+import { planNode, podNetworks } from './node-plan.ts'
+import { addressesOfLease, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
+import { passedOverAddresses } from './passed-over-addresses.ts'
+import { requestOfStart } from './previous-lease.ts'
+import { readConfig, type StartConfig } from './start-config.ts'
+
+export interface StartPlan extends StartConfig {
+  readonly underlay: UnderlayInterface
+  readonly addresses: PublicAddresses
+  /** Of the assignment; without one, as an earlier start has read them. */
+  readonly annotated: AnnotatedAddresses
+  /** Addresses for the own lease in place of those of the interface; the first one of a family counts. */
+  readonly publicAddresses: readonly UnderlayAddress[]
+  readonly node: NodePlan
+  /** Own lease of an earlier run. */
+  readonly persisted: PersistedLease | null
+  /** The subnets in subnet.env before this start, IPv4 first: pods may still use them. */
+  readonly published: readonly Prefix[]
+}
+
+/** @throws FlanneletteError when the node cannot start */
+export async function planStart(options: AgentOptions, signal: AbortSignal, onStore: OnStore): Promise<StartPlan> {
+  const { state, log } = options
+  state.prepare()
+  const stored = state.readLease()
+  // Read before a stale file is removed: a wrong line must not cost the subnet that another line names.
+  const file = readSubnetFile(options.subnetFile)
+  const published = [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
+  removeStaleFiles(stored === null ? {} : { subnet: tunnelFor(stored.lease, 'ipv4')?.subnet ?? null }, options)
+  tryPublishing(options)
+  const start = await readConfig(options, stored, signal, onStore)
+  const { rawConfig, config, backend, assignment } = start
+  const persisted = applyAssignment(start, stored, options)
+  const annotated = assignment?.addresses ?? stored?.annotated ?? NO_ANNOTATED_ADDRESSES
+  for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
+  const networks = podNetworks(config)
+  removeStaleFiles(networks, options)
+  const request = await requestOfStart(config, backend, { persisted, file, annotated }, options)
+  const underlay = await options.selectUnderlay(request)
+  const publicAddresses = [...annotated.published, ...options.publicAddresses]
+  const own = { publicAddresses, underlay }
+  const addresses = addressesOfLease(own)
+  logUnderlay(underlay, addresses, options)
+  for (const sentence of passedOverAddresses(assignment, { underlay, flagged: options.publicAddresses, networks })) {
+    log.warn('underlay-passed-over', sentence)
+  }
+  refuseOtherGateway(backend, addressesOfLease({ ...options, underlay }), underlay)
+  refusePodAddresses(networks, backend, own)
+  const node = planNode(config, backend, underlay, log)
+  warnOfUnusedFlags(backend, options)
+  return { ...start, underlay, addresses, annotated, publicAddresses, node, persisted, published }
+}
+
+/**
+ * Removes published files of other subnets than the assigned ones. Returns the persisted lease unless it has other subnets.
+ * @throws FlanneletteError `config-invalid`
+ */
+function applyAssignment({ config, assignment }: StartConfig, stored: PersistedLease | null, options: AgentOptions) {
+  if (assignment === null) return stored
+  withdrawUnassigned(assignment.subnets, options)
+  const subnets = assignedSubnets(config, assignment)
+  return stored?.lease.nodeName === assignment.nodeName && hasKey(stored.lease, subnets) ? stored : null
+}
+
+function withdrawUnassigned(assigned: readonly Prefix[], options: AgentOptions): void {
+  const { subnet = null, ipv6Subnet = null } = readSubnetFile(options.subnetFile) ?? {}
+  const isAssigned = (one: Prefix | null) => one === null || assigned.some((other) => samePrefix(one, other))
+  if (!isAssigned(subnet) || !isAssigned(ipv6Subnet)) removeStaleFiles({ subnet: null, ipv6Subnet: null }, options)
+}
+
+/** Removes published files that contradict what is known of this node. */
+export function removeStaleFiles(known: KnownSubnets, options: AgentOptions) {
+  if (options.inherited !== undefined) return // the running daemon has published them
+  for (const path of withdrawStale(options, known)) {
+    options.log.warn('subnet-file-stale', `${path} did not name this node's network and subnet, and was removed`)
+  }
+}
+
+function logUnderlay(
+  underlay: UnderlayInterface,
+  addresses: PublicAddresses,
+  { publicAddresses, log }: AgentOptions,
+): void {
+  for (const sentence of underlay.passedOver) log.warn('underlay-passed-over', sentence)
+  const ipv6 = addresses.publicIpv6
+  const own = underlay.addresses.map(formatAddress).join(' and ')
+  log.info('underlay-chosen', `underlay interface ${underlay.name}, address ${own}`, {
+    how: underlay.how,
+    publicIp: identityInWords(addresses),
+    ...(ipv6 === null ? {} : { publicIpv6: formatIpv6(ipv6) }),
+  })
+  if (ipv6 === null && publicAddresses.some((address) => addressFamily(address) === 'ipv6')) {
+    log.warn('option-without-effect', '--public-ipv6 has no effect: the network config has no tunnel over IPv6')
+  }
+}
+
+/** A backend without a tunnel uses no flag of tunnels. */
+function warnOfUnusedFlags({ plain }: BackendConfig, { tunnelFlags = [], log }: AgentOptions): void {
+  if (plain === undefined) return
+  for (const source of tunnelFlags) {
+    log.warn('option-without-effect', `${source} has no effect: the backend ${plain.type} has no tunnel`)
+  }
+}

@@ -1,0 +1,69 @@
+// Keeps subnet.env and the Docker options of a running node as they were published: without them no pod starts, and with
+// other values pods get wrong addresses. Each report compares the files, and each resync restores them.
+
+import { Reconciler } from '../../base/reconciler.ts'
+import { type FileFault, findFileFaults, publishSubnet } from '../../model/state/published-subnet.ts'
+import type { SubnetFile } from '../../model/state/subnet-file.ts'
+import { type Condition, condition } from '../../model/status/conditions.ts'
+import type { LocalNode } from '../backend/node.ts'
+import type { AgentOptions } from './agent-options.ts'
+import { subnetsOfNode } from './node-plan.ts'
+
+export class SubnetPublisher {
+  readonly #options: AgentOptions
+  #subnet: SubnetFile | null = null
+  /** `null` while the files are not checked. */
+  #loop: Reconciler | null = null
+  /** Why the last check could not restore the files; `null` if it could. */
+  #failure: string | null = null
+
+  constructor(options: AgentOptions) {
+    this.#options = options
+  }
+
+  /** Writes the files. @throws FlanneletteError `usage` when one cannot be written */
+  publish(node: LocalNode): void {
+    this.#subnet = { ...subnetsOfNode(node), mtuBytes: node.tunnels[0].mtuBytes, ipMasq: this.#options.ipMasq }
+    publishSubnet(this.#options, this.#subnet)
+  }
+
+  /** Starts the checks, also after a stop. */
+  start(): void {
+    const { clock, resyncMs } = this.#options
+    this.#loop ??= new Reconciler({ clock, intervalMs: resyncMs, check: async () => this.#restore() })
+  }
+
+  stop(): void {
+    void this.#loop?.stop()
+    this.#loop = null
+  }
+
+  resync(): void {
+    this.#loop?.kick()
+  }
+
+  conditions(): readonly Condition[] {
+    return this.#faults().map(({ path, fault }) =>
+      condition('published-file-wrong', path, { fault, cause: this.#failure }),
+    )
+  }
+
+  #faults(): readonly FileFault[] {
+    return this.#loop === null || this.#subnet === null ? [] : findFileFaults(this.#options, this.#subnet)
+  }
+
+  #restore(): true {
+    const { log } = this.#options
+    const faults = this.#faults().map(({ path, fault }) => `${path} ${fault}`)
+    this.#failure = null
+    if (this.#subnet === null || faults.length === 0) return true
+    try {
+      publishSubnet(this.#options, this.#subnet)
+      log.warn('published-file-restored', `${faults.join(', ')}; restored`)
+    } catch (error) {
+      this.#failure = (error as Error).message
+      log.error('published-file-unwritable', this.#failure)
+    }
+    return true
+  }
+}

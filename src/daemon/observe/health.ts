@@ -1,0 +1,118 @@
+// Whether this node is alive and whether it is ready, rendered from its conditions: for probes, for status, for systemd. An
+// unreachable store does not make a node unready: forwarding continues, and a restart would not help.
+import { type Log, silentLog } from '../../base/log.ts'
+import { nameOf } from '../../model/lease/lease.ts'
+import { ConditionLog } from '../../model/status/condition-log.ts'
+import { condition, messageOf } from '../../model/status/conditions.ts'
+import type { Health, HealthCheck } from '../../model/status/daemon-status.ts'
+import {
+  failedCheck,
+  HEALTH_CHECKS,
+  type HealthCheckName,
+  isNodeLive,
+  isReady,
+  needsAttention,
+} from '../../model/status/node-state.ts'
+import type { NodeReport } from '../node/node-report.ts'
+
+/** The process is not live when its event loop was late by so many milliseconds within the last {@link LAG_WINDOW_MS}. */
+export const LONGEST_LAG_MS = 5000
+const LAG_WINDOW_MS = 10_000
+/** Smaller delays are reported as this one, so that the jitter of timers does not rewrite status.json. */
+const USUAL_LAG_MS = 50
+const TICK_MS = 1000
+
+/** Delay of the event loop. A suspended machine causes none: its timers are suspended too. */
+export class LoopLag {
+  readonly #nowMs: () => number
+  #expectedMs: number
+  #worst: { readonly lagMs: number; readonly atMs: number } | null = null
+  #timer: NodeJS.Timeout | null = null
+
+  constructor(nowMs: () => number = () => performance.now()) {
+    this.#nowMs = nowMs
+    this.#expectedMs = nowMs()
+  }
+
+  start(): void {
+    this.#expectedMs = this.#nowMs() + TICK_MS
+    this.#timer = setInterval(() => this.tick(), TICK_MS)
+    this.#timer.unref()
+  }
+
+  stop(): void {
+    if (this.#timer !== null) clearInterval(this.#timer)
+  }
+
+  tick(): void {
+    const nowMs = this.#nowMs()
+    const lagMs = Math.max(0, nowMs - this.#expectedMs)
+    const isOld = this.#worst === null || nowMs - this.#worst.atMs > LAG_WINDOW_MS
+    if (isOld || lagMs > (this.#worst?.lagMs ?? 0)) this.#worst = { lagMs, atMs: nowMs }
+    this.#expectedMs = nowMs + TICK_MS
+  }
+
+  /** Largest delay of the last ten seconds, including the current one, milliseconds. */
+  get lagMs(): number {
+    const nowMs = this.#nowMs()
+    const worstMs = this.#worst !== null && nowMs - this.#worst.atMs <= LAG_WINDOW_MS ? this.#worst.lagMs : 0
+    return this.#timer === null ? worstMs : Math.max(worstMs, nowMs - this.#expectedMs)
+  }
+}
+
+/** The health of a node: of the daemon's process, and of what the node reports. */
+export class HealthWatch {
+  readonly #report: () => NodeReport
+  readonly #lagMs: () => number
+  readonly #conditionLog: ConditionLog
+
+  constructor(report: () => NodeReport, lagMs = () => 0, log: Log = silentLog) {
+    this.#report = report
+    this.#lagMs = lagMs
+    this.#conditionLog = new ConditionLog(log, 'derived')
+  }
+
+  /** The report of the node, with the conditions of the process. Logs the conditions that no other code logs. */
+  report(): NodeReport {
+    const report = this.#report()
+    const lagMs = Math.round(this.#lagMs())
+    const late = lagMs < LONGEST_LAG_MS ? [] : [condition('event-loop-late', 'event loop', { lagMs })]
+    const conditions = [...late, ...report.conditions]
+    this.#conditionLog.replace(conditions)
+    return { ...report, conditions }
+  }
+
+  /** @param report result of {@link report}, if the caller has it */
+  check(report = this.report()): Health {
+    const { conditions } = report
+    const checks = HEALTH_CHECKS.map((name): HealthCheck => {
+      const failed = conditions.find((one) => failedCheck(one) === name)
+      const about = failed === undefined ? this.#passed(name, report) : messageOf(failed)
+      return { name, ok: failed === undefined, about }
+    })
+    const notes = conditions.filter((one) => needsAttention(one) && failedCheck(one) === null).map(messageOf)
+    return { live: isNodeLive(conditions), ready: isReady(conditions), checks, notes }
+  }
+
+  /** Text of a check that passed. */
+  #passed(name: HealthCheckName, { lease, node, peers }: NodeReport): string {
+    if (name === 'event-loop')
+      return `late by ${Math.max(USUAL_LAG_MS, Math.round(this.#lagMs()))} ms at most in the last 10 s`
+    if (name === 'start') return 'subnet.env is written'
+    if (name === 'device') {
+      const device = node?.tunnels[0].deviceName
+      return device === '' ? 'the backend needs no device' : `${device} is up`
+    }
+    if (name === 'peers') {
+      const { pendingCount, changedWallMs } = peers
+      return `${peers.peers.length} known, ${pendingCount} pending${since('last change', changedWallMs)}`
+    }
+    if (lease === null) return ''
+    const unconfirmed = lease.state === 'suspect' ? ', not confirmed by the store' : ''
+    return `${nameOf(lease.lease)} is held${since('renewed', lease.renewedWallMs)}${unconfirmed}`
+  }
+}
+
+function since(what: string, wallMs: number | null): string {
+  return wallMs === null ? '' : `, ${what} ${new Date(wallMs).toISOString()}`
+}

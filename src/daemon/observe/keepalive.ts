@@ -1,0 +1,47 @@
+// Sends the keepalives that the peer watch asks for: empty ICMP echo requests to the overlay addresses of peers. They pass
+// both dataplanes as packets of pods do, and the peer's kernel replies, whichever daemon runs there.
+import { constants } from 'node:os'
+import { getSystemErrorName } from 'node:util'
+import { monotonicClock } from '../../../dataplane/index.ts'
+import { type EchoSocket, openEchoSocket } from '../../../dataplane/linux.ts'
+import type { Clock } from '../../base/clock.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { addressFamily, type TunnelFamily } from '../../model/lease/lease.ts'
+import type { PeerWatch } from '../../model/status/peer-watch.ts'
+
+const ROUND_MS = 1000
+/** Most keepalives of a round: even if the dataplane drops all of them, the rate stays below that of the drop alert. */
+const MOST_PER_ROUND = 8
+
+/** Sends keepalives until stopped. @throws FlanneletteError `not-permitted` without CAP_NET_RAW, `host-command` */
+export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Watch> {
+  const sockets = { ipv4: await open('ipv4'), ipv6: await open('ipv6') }
+  const monotonicMs = monotonicClock()
+  const check = async () => {
+    const replied = new Set(Object.values(sockets).flatMap((socket) => socket?.replies() ?? []))
+    const due = watch.nextKeepalives(replied, MOST_PER_ROUND, monotonicMs())
+    for (const address of due) sockets[addressFamily(address)]?.send(address)
+    return true
+  }
+  const loop = new Reconciler({ clock, check, intervalMs: ROUND_MS })
+  return {
+    stop() {
+      void loop.stop()
+      for (const socket of Object.values(sockets)) socket?.close()
+    },
+  }
+}
+
+/** Resolves with `null` if the kernel lacks the family: then no tunnel has it. */
+async function open(family: TunnelFamily): Promise<EchoSocket | null> {
+  const socket = await openEchoSocket(family)
+  if (typeof socket !== 'number') return socket
+  if (socket === constants.errno.EAFNOSUPPORT) return null
+  const message = `cannot open an ICMP socket for --peer-keepalive (${getSystemErrorName(-socket)})`
+  if (socket === constants.errno.EPERM || socket === constants.errno.EACCES) {
+    throw new FlanneletteError('not-permitted', message, { remedy: 'grant CAP_NET_RAW, or leave the flag out' })
+  }
+  const remedy = 'check the limits on open files and memory, or leave the flag out'
+  throw new FlanneletteError('host-command', message, { remedy })
+}

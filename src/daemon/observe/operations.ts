@@ -1,0 +1,221 @@
+// The outputs of a running node: status.json, the local socket, probes and metrics over HTTP, systemd. All of them render
+// the same status and the same conditions; none changes the node.
+
+import { join } from 'node:path'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { fileProblem, removeOwnFile } from '../../base/own-file.ts'
+import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
+import type { ListenAddress, RunOptions } from '../../config/options.ts'
+import { enginesToJson } from '../../model/api/daemon-tables.ts'
+import { API_SOCKET, WEB_URL_FILE } from '../../model/state/state-directory.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { PeerWatch } from '../../model/status/peer-watch.ts'
+import { statusLine } from '../../model/status/status-line.ts'
+import type { NodeReport } from '../node/node-report.ts'
+import type { MeteredStore } from '../store/metered-store.ts'
+import { type ApiOptions, ApiServer } from './api-server.ts'
+import { HealthWatch, LoopLag } from './health.ts'
+import { startKeepalive } from './keepalive.ts'
+import type { MetricSources, metricsPage } from './metrics.ts'
+import { ownLaunch } from './own-launch.ts'
+import { listenersOf, ProbeServer } from './probe-server.ts'
+import { StatusFile, statusOf } from './status-file.ts'
+import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
+
+/** Interval at which systemd receives the status line, milliseconds. */
+const STATUS_LINE_MS = 1000
+
+/** The server of `--web-listen`. It belongs to a higher layer, so main.ts provides it. */
+interface PageServer {
+  /** With the token. */
+  readonly url: string
+  close(): Promise<void>
+}
+
+/** What the server of the page reads of its daemon. */
+export interface PageSources extends Pick<OperationsOptions, 'run' | 'descriptors'> {
+  /** The latest status of any output: with many peers it is expensive to compute. */
+  readonly status: () => DaemonStatus
+}
+
+export type ServePage = (address: ListenAddress, sources: PageSources) => Promise<PageServer>
+
+export interface OperationsOptions {
+  readonly servePage?: ServePage
+  readonly report: () => NodeReport
+  readonly store: MeteredStore
+  readonly clock: Clock
+  readonly log: Log
+  readonly descriptors: SharedDescriptors
+  readonly service: ServiceVariables
+  readonly onTakeover: NonNullable<ApiOptions['onTakeover']>
+  readonly run: Pick<
+    RunOptions,
+    | 'stateDirectory'
+    | 'apiSocket'
+    | 'healthzIp'
+    | 'healthzPort'
+    | 'metricsAddress'
+    | 'webListen'
+    | 'metricsPeers'
+    | 'httpAllowHosts'
+    | 'peerKeepaliveSeconds'
+  >
+}
+
+export function apiSocketPath(files: { readonly apiSocket?: string | null; readonly stateDirectory: string }): string {
+  return files.apiSocket ?? join(files.stateDirectory, API_SOCKET)
+}
+
+export class Operations {
+  readonly #options: OperationsOptions
+  readonly #lag = new LoopLag()
+  readonly #health: HealthWatch
+  readonly #watch: PeerWatch
+  readonly #launch = ownLaunch()
+  readonly #file: StatusFile
+  readonly #api: ApiServer
+  readonly #probes: ProbeServer
+  #metricsPage: typeof metricsPage | null = null
+  #lastStatus: DaemonStatus | null = null
+  #page: PageServer | null = null
+  #systemd: SystemdNotifier | null = null
+  #keepalive: Watch | null = null
+  #statusLine: Reconciler | null = null
+
+  constructor(options: OperationsOptions) {
+    const { report, clock, log, run } = options
+    this.#options = options
+    this.#health = new HealthWatch(report, () => this.#lag.lagMs, log)
+    this.#watch = new PeerWatch(run.peerKeepaliveSeconds * 1000)
+    this.#file = new StatusFile(run.stateDirectory, clock, () => this.#status())
+    this.#api = new ApiServer({
+      path: apiSocketPath(run),
+      onTakeover: options.onTakeover,
+      tracer: () => report().backend.tracer,
+      status: () => this.#status(),
+      documents: {
+        '/engines': () => enginesToJson(report().backend.engines()),
+        '/history': () => JSON.stringify(report().peers.history),
+      },
+    })
+    const health: ListenAddress | null = run.healthzPort === 0 ? null : { host: run.healthzIp, port: run.healthzPort }
+    this.#probes = new ProbeServer({
+      listeners: listenersOf(health, run.metricsAddress ?? null),
+      health: () => this.#health.check(),
+      metrics: () => this.#metricsPage!(this.#metricSources()),
+    })
+  }
+
+  /** Serves probes and metrics, and sends keepalives. @throws FlanneletteError `port-busy`, `not-permitted` */
+  async listen(): Promise<void> {
+    const { run, clock, descriptors, servePage } = this.#options
+    this.#lag.start()
+    // Loaded now: at the first scrape the daemon may be out of file descriptors, or its package may have been upgraded.
+    if (run.metricsAddress !== undefined) this.#metricsPage = (await import('./metrics.ts')).metricsPage
+    if (run.peerKeepaliveSeconds > 0) this.#keepalive = await startKeepalive(this.#watch, clock)
+    await this.#probes.start(descriptors)
+    if (run.webListen === undefined || servePage === undefined) return
+    this.#page = await servePage(run.webListen, { run, descriptors, status: () => this.#lastStatus ?? this.#status() })
+  }
+
+  /** Starts the outputs that only one daemon of a node may have. @throws FlanneletteError `usage` */
+  async start(): Promise<void> {
+    const { log, clock, descriptors, service } = this.#options
+    await this.#api.start(descriptors)
+    this.#systemd = await SystemdNotifier.open(service, log)
+    await this.#file.start()
+    this.#publishUrl(this.#page)
+    this.#sendStatusLine()
+    if (this.#systemd === null) return
+    const check = async () => this.#sendStatusLine(this.#lastStatus)
+    this.#statusLine = new Reconciler({ clock, check, intervalMs: STATUS_LINE_MS })
+  }
+
+  /** Called when the node forwards packets. */
+  ready(): void {
+    this.#file.write()
+    this.#sendStatusLine()
+    this.#systemd?.ready()
+  }
+
+  stopping(): void {
+    void this.#statusLine?.stop()
+    this.#sendStatusLine()
+    this.#systemd?.stopping()
+  }
+
+  /** Leaves all outputs to another daemon, in place of `stop`. `successorPid`: absent in a successor that has failed. */
+  async release(successorPid?: number): Promise<void> {
+    if (successorPid !== undefined) this.#systemd?.handOver(successorPid)
+    this.#stopSending()
+    this.#file.release()
+    await Promise.all([this.#probes.drain(), this.#api.drain(), this.#page?.close()])
+  }
+
+  stop(): void {
+    this.#stopSending()
+    this.#lag.stop()
+    this.#probes.stop()
+    this.#api.stop()
+    this.#file.stop()
+    void this.#page?.close()
+    this.#publishUrl(null)
+  }
+
+  /** The log has more readers than the local socket, so it only names the file. A full disk must not stop the node. */
+  #publishUrl(page: PageServer | null): void {
+    const { run, log } = this.#options
+    const path = join(run.stateDirectory, WEB_URL_FILE)
+    try {
+      if (page === null) removeOwnFile(path)
+      else {
+        writeFileAtomically(path, `${page.url}\n`, { mode: 0o600, durable: false })
+        log.info('web-listening', `serving the web page; its URL is in ${path}`)
+      }
+    } catch (error) {
+      log.warn('web-url-not-written', `cannot update ${path}: ${fileProblem(error)}`)
+    }
+  }
+
+  #stopSending(): void {
+    void this.#statusLine?.stop()
+    this.#systemd?.close()
+    this.#keepalive?.stop()
+    this.#keepalive = null
+  }
+
+  #status(report = this.#health.report()): DaemonStatus {
+    this.#lastStatus = {
+      ...statusOf(report, { clock: this.#options.clock, watch: this.#watch, health: this.#health }),
+      launch: this.#launch,
+    }
+    return this.#lastStatus
+  }
+
+  #metricSources(): MetricSources {
+    const { run, store } = this.#options
+    const report = this.#health.report()
+    return {
+      report,
+      status: this.#status(report),
+      store,
+      lostSteps: this.#api.lostSteps,
+      lagMs: this.#lag.lagMs,
+      perPeer: run.metricsPeers,
+    }
+  }
+
+  /** A failure is ignored: the next line follows within a second. */
+  #sendStatusLine(known: DaemonStatus | null = null): true {
+    try {
+      this.#systemd?.status(statusLine(known ?? this.#status()))
+    } catch {
+      // The kernel's counters cannot be read while the process has no file descriptor left.
+    }
+    return true
+  }
+}

@@ -1,0 +1,102 @@
+// Peers as the status document has them: lease, state, traffic, the paths to their subnets, and pending subnets.
+import { monotonicClock, type PeerTraffic, sumTraffic, type UnderlayAddress } from '../../../dataplane/index.ts'
+import type { Clock } from '../../base/clock.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
+import { vniIn } from '../../model/lease/flannel-json.ts'
+import { addressFamily, type Lease, subnetTexts, type TunnelFamily } from '../../model/lease/lease.ts'
+import type { PeerStatus, TrafficStatus, WayStatus } from '../../model/status/daemon-status.ts'
+import { leaseStatus } from '../../model/status/lease-status.ts'
+import { type PeerPaths, reasonStatus } from '../../model/status/peer-paths.ts'
+import { PEER_STATES, type PeerWatch, type TunnelSample } from '../../model/status/peer-watch.ts'
+import type { NodeReport } from '../node/node-report.ts'
+
+const monotonicMs = monotonicClock()
+
+/** Memoized by lease, which is immutable: the status is computed every second. */
+const vniOf = memoizeByObject(
+  ({ attributes }: Lease) => vniIn(attributes.backendData) ?? vniIn(attributes.backendV6Data),
+)
+
+/** Returns the status of each peer of the forwarding table, in address order. */
+export function peerStatuses(
+  { peers: { peers }, backend, node }: NodeReport,
+  clock: Clock,
+  watch: PeerWatch,
+): PeerStatus[] {
+  const nowMs = monotonicMs()
+  const traffic = backend.traffic?.() ?? null
+  const limits = backend.pathLimits()
+  const devices = (node?.tunnels ?? []).filter(({ deviceName }) => deviceName !== '')
+  const families = devices.map(({ underlayAddress }) => addressFamily(underlayAddress))
+  const wallOffsetMs = watch.wallOffset(clock.wallMs() - nowMs)
+  const iso = (atMs: number) => (atMs === 0 ? null : new Date(atMs + wallOffsetMs).toISOString())
+  const trafficStatus = (seen: PeerTraffic): TrafficStatus => {
+    const { sentPackets, sentBytes, lastSentMs, receivedPackets, receivedBytes, lastReceivedMs } = seen
+    const lastSent = iso(lastSentMs)
+    const lastReceived = iso(lastReceivedMs)
+    return { sentPackets, sentBytes, lastSent, receivedPackets, receivedBytes, lastReceived }
+  }
+  const statuses = peers.map((lease) => {
+    const tunnels = tunnelsTo(lease, families, backend.paths, traffic)
+    const ways = pathsTo(lease, backend.paths)
+    const states = tunnels.map((tunnel) => watch.update(tunnel, nowMs))
+    if (ways?.some(({ way }) => way === 'none')) states.push('pending')
+    const state = PEER_STATES.find((one) => states.includes(one)) ?? null
+    const seen = tunnels.map((tunnel) => tunnel.traffic).filter((one) => one !== undefined)
+    const leastBytes = Math.min(...tunnels.map(({ publicAddress }) => limits.get(publicAddress) ?? Infinity))
+    const pathMtu = leastBytes === Infinity ? null : leastBytes
+    // Field by field: a spread into a larger object takes V8 forty times as long.
+    const {
+      subnet,
+      ipv6Subnet,
+      publicIp,
+      publicIpv6 = null,
+      backendType,
+      vtepMac,
+      expiresAt,
+      revision,
+    } = leaseStatus(lease)
+    const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
+    const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
+    const name = lease.nodeName === undefined ? null : { nodeName: lease.nodeName }
+    return Object.assign(fields, name, differingVni(lease, node?.vni ?? 0), {
+      state,
+      traffic: inTraffic,
+      pathMtu,
+      ways,
+    })
+  })
+  watch.prune(nowMs)
+  return statuses
+}
+
+/** `ownVni` is 0 for a backend without VXLAN. */
+function differingVni(lease: Lease, ownVni: number): Pick<PeerStatus, 'vni'> | null {
+  const vni = vniOf(lease)
+  return vni === null || ownVni === 0 || vni === ownVni ? null : { vni }
+}
+
+function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {
+  if (paths.size === 0) return null
+  const known = subnetTexts(lease).flatMap((subnet): WayStatus[] => {
+    const path = paths.get(subnet)
+    return path === undefined ? [] : [{ subnet, way: path.kind, ...reasonStatus(path.reason) }]
+  })
+  return known.length === 0 ? null : known
+}
+
+/** Returns the tunnels to a peer over the underlay `families` for which this node has an overlay device. */
+function tunnelsTo(
+  lease: Lease,
+  families: readonly TunnelFamily[],
+  paths: PeerPaths,
+  traffic: ReadonlyMap<UnderlayAddress, PeerTraffic> | null,
+): TunnelSample[] {
+  const samples: TunnelSample[] = []
+  for (const [index, { family, subnet, publicAddress }] of lease.tunnels.entries()) {
+    if (publicAddress === null || !families.includes(family)) continue
+    const isUsed = paths.size === 0 || (paths.get(subnetTexts(lease)[index]!)?.kind ?? 'tunnel') === 'tunnel'
+    samples.push({ publicAddress, overlayAddress: subnet.address, traffic: traffic?.get(publicAddress), isUsed })
+  }
+  return samples
+}

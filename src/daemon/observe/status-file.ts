@@ -1,0 +1,179 @@
+// The status of a node, and status.json in the state directory, which `flannelette lab status` reads. The file is checked once
+// a second, less often where that takes long or the node is idle, and rewritten when the status changed. Fields are added,
+// never renamed; `version` is incremented by incompatible changes.
+import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import type { Clock } from '../../base/clock.ts'
+import { Reconciler } from '../../base/reconciler.ts'
+import { identityInWords } from '../../model/lease/lease.ts'
+import type { LeaseReport } from '../../model/lease/lease-manager.ts'
+import { describeConflict } from '../../model/lease/peer-selection.ts'
+import { STATUS_FILE } from '../../model/state/state-directory.ts'
+import { conditionStatuses } from '../../model/status/condition-status.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { isoOrNull, leaseStatus } from '../../model/status/lease-status.ts'
+import { stateOf } from '../../model/status/node-state.ts'
+import { noticesOf } from '../../model/status/notices.ts'
+import { peerConditions } from '../../model/status/peer-paths.ts'
+import { PeerWatch } from '../../model/status/peer-watch.ts'
+import { unreadableLeases } from '../../model/status/unreadable-leases.ts'
+import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../backend/node.ts'
+import type { NodeReport } from '../node/node-report.ts'
+import type { HealthWatch } from './health.ts'
+import { peerStatuses } from './peer-status.ts'
+
+const PERIOD_MS = 1000
+/** A node is idle after so many checks without a change, and so without a packet. */
+const IDLE_AFTER_CHECKS = 15
+const IDLE_PERIOD_MS = 3000
+/** Share of the time that checks may take: with ten thousand peers one blocks the main thread for a fifth of a second. */
+const LARGEST_SHARE = 1 / 20
+
+/** Inputs of a status besides the report of the node. */
+export interface StatusTools {
+  readonly clock: Clock
+  /** Compares traffic with that of the previous status. */
+  readonly watch?: PeerWatch
+  readonly health?: HealthWatch
+}
+
+export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), health }: StatusTools): DaemonStatus {
+  const { backend, node, peers, store, conditions } = report
+  const counters = node === null ? {} : backend.counters()
+  const status: DaemonStatus = {
+    version: 1,
+    since: new Date(clock.wallMs()).toISOString(),
+    pid: process.pid,
+    state: stateOf(report.stage, conditions),
+    dataplane: backend.dataplane,
+    dataplaneWhy: backend.why,
+    entropy: backend.entropy,
+    driver: backend.driver,
+    outerDf: backend.outerDf,
+    sourceCheck: backend.sourceCheck,
+    features: Object.fromEntries(backend.features.map(({ name, on, why }) => [name, { on, why }])),
+    store: {
+      name: store.name,
+      reachable: store.isReachable,
+      why: store.why,
+      ...(store.client === null ? {} : { client: store.client }),
+    },
+    node: node === null ? null : nodeStatus(node),
+    lease: report.lease === null ? null : ownLeaseStatus(report.lease, clock),
+    generation: peers.generation,
+    peers: peerStatuses(report, clock, watch),
+    pendingPeers: peers.pendingCount,
+    keepaliveSeconds: watch.keepaliveMs / 1000,
+    leftOut: peers.leftOut.map(({ lease, subnet, reason, detail }) => {
+      const name = lease.nodeName === undefined ? {} : { nodeName: lease.nodeName }
+      return { subnet, publicIp: identityInWords(lease.attributes), ...name, reason, detail }
+    }),
+    conflicts: peers.conflicts.map(describeConflict),
+    unreadableLeases: unreadableLeases(report.lease?.unreadable ?? []),
+    health: health?.check(report) ?? null,
+    hostProblem: report.hostProblem,
+    offenders: backend.rejectedSources.map(({ outerSource, innerSource, reason, packets, lastSeenMs }) => {
+      const outer = formatAddress(outerSource)
+      const inner = formatAddress(innerSource)
+      return { outerSource: outer, innerSource: inner, reason, packets, lastSeen: new Date(lastSeenMs).toISOString() }
+    }),
+    counters,
+  }
+  const all = [...conditions, ...peerConditions(backend.paths), ...noticesOf(status)]
+  return { ...status, ...conditionStatuses(all) }
+}
+
+function ownLeaseStatus({ lease, state, renewedWallMs, renewalDueInMs }: LeaseReport, clock: Clock) {
+  const renewsAt = isoOrNull(toWallSecond(clock, renewalDueInMs))
+  return { ...leaseStatus(lease), state, renewedAt: isoOrNull(renewedWallMs), renewsAt }
+}
+
+/** Updates `<directory>/status.json` until `stop`, which writes it a last time. */
+export class StatusFile {
+  readonly #path: string
+  readonly #clock: Clock
+  readonly #status: () => DaemonStatus
+  #last = ''
+  #lastCheckMs = 0
+  #checksSinceChange = 0
+  #loop: Reconciler | null = null
+
+  constructor(directory: string, clock: Clock, status: () => DaemonStatus) {
+    this.#path = `${directory}/${STATUS_FILE}`
+    this.#clock = clock
+    this.#status = status
+  }
+
+  start(): Promise<void> {
+    this.#loop = new Reconciler({ clock: this.#clock, check: () => this.#check(), intervalMs: PERIOD_MS })
+    return this.#loop.run()
+  }
+
+  /** Resolves with the delay until the next check, milliseconds. */
+  async #check(): Promise<number> {
+    const start = this.#clock.bootMs()
+    this.write()
+    const tookMs = this.#clock.bootMs() - start
+    // A single slow check is a process that was suspended, not a large cluster.
+    const costMs = Math.min(tookMs, this.#lastCheckMs)
+    this.#lastCheckMs = tookMs
+    const periodMs = this.#checksSinceChange++ < IDLE_AFTER_CHECKS ? PERIOD_MS : IDLE_PERIOD_MS
+    return Math.max(periodMs, costMs / LARGEST_SHARE)
+  }
+
+  /** Writes the file if anything but the time differs. A failure is ignored: the next check tries again. */
+  write(): void {
+    try {
+      const { since, ...rest } = this.#status()
+      const text = JSON.stringify(rest, null, 2)
+      if (text === this.#last) return
+      this.#checksSinceChange = 0
+      // Serialized once: with ten thousand peers it is megabytes.
+      const content = `{\n  "since": ${JSON.stringify(since)},${text.slice(1)}\n`
+      writeFileAtomically(this.#path, content, { mode: 0o644, durable: false })
+      this.#last = text
+    } catch {
+      this.#last = ''
+    }
+  }
+
+  /** Leaves the file to another daemon. */
+  release(): void {
+    void this.#loop?.stop()
+  }
+
+  stop(): void {
+    this.release()
+    this.write()
+  }
+}
+
+function nodeStatus(node: LocalNode): DaemonStatus['node'] {
+  const [tunnel, second] = node.tunnels
+  const networks = localNetworks(node)
+  const [first] = networks
+  const ipv6 = networkFor(networks, 'ipv6')
+  return {
+    device: tunnel.deviceName,
+    vni: node.vni,
+    port: node.port,
+    mac: formatMac(tunnel.mac),
+    underlayInterface: node.underlayInterface,
+    underlayAddress: formatAddress(tunnel.underlayAddress),
+    overlayAddress: formatAddress(first!.subnet.address),
+    network: formatPrefix(first!.network),
+    overlayIpv6: ipv6 === undefined ? null : formatAddress(ipv6.subnet.address),
+    ipv6Network: ipv6 === undefined ? null : formatPrefix(ipv6.network),
+    mtu: tunnel.mtuBytes,
+    ipv6Device: second === undefined || second.deviceName === '' ? null : deviceStatus(second),
+  }
+}
+
+function deviceStatus({ deviceName: device, mac, underlayAddress, mtuBytes: mtu }: LocalTunnel) {
+  return { device, mac: formatMac(mac), underlayAddress: formatAddress(underlayAddress), mtu }
+}
+
+/** Rounded to seconds, so that computing it again does not change the status. */
+function toWallSecond(clock: Clock, inMs: number | null): number | null {
+  return inMs === null ? null : Math.round((clock.wallMs() + inMs) / 1000) * 1000
+}

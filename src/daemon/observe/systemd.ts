@@ -1,0 +1,80 @@
+// Notifies systemd by the protocol of sd_notify(3): lines in a datagram to the socket that NOTIFY_SOCKET names. Does
+// nothing without that variable. Failures are logged only.
+import { type DatagramSender, openDatagramSender } from '../../../dataplane/linux.ts'
+import type { Log } from '../../base/log.ts'
+
+/** What systemd tells the main process of a unit (systemd.exec(5)). A successor learns it from the running daemon. */
+export type ServiceVariables = Readonly<Record<'NOTIFY_SOCKET' | 'WATCHDOG_USEC' | 'INVOCATION_ID', string | undefined>>
+
+/** Removes the variables of sd_notify from `env`: programs that the daemon starts must not notify in its place. */
+export function takeServiceVariables(env: NodeJS.ProcessEnv): ServiceVariables {
+  const { NOTIFY_SOCKET, WATCHDOG_USEC, INVOCATION_ID, WATCHDOG_PID: pid = process.pid } = env
+  for (const name of ['NOTIFY_SOCKET', 'WATCHDOG_USEC', 'WATCHDOG_PID']) delete env[name]
+  return { NOTIFY_SOCKET, INVOCATION_ID, WATCHDOG_USEC: Number(pid) === process.pid ? WATCHDOG_USEC : undefined }
+}
+
+export class SystemdNotifier {
+  readonly #sender: DatagramSender
+  readonly #log: Log
+  #status = ''
+  #failed = false
+  #watchdog: NodeJS.Timeout | null = null
+
+  private constructor(sender: DatagramSender, log: Log) {
+    this.#sender = sender
+    this.#log = log
+  }
+
+  /** Resolves with `null` when NOTIFY_SOCKET names no socket. */
+  static async open(service: ServiceVariables, log: Log): Promise<SystemdNotifier | null> {
+    const { NOTIFY_SOCKET: path = '', WATCHDOG_USEC: period = '' } = service
+    if (!/^[/@]./.test(path)) return null
+    const sender = await openDatagramSender(path)
+    if (typeof sender === 'number') {
+      log.warn('systemd-unreachable', `cannot open a socket to notify systemd (errno ${sender})`)
+      return null
+    }
+    const notifier = new SystemdNotifier(sender, log)
+    notifier.#watch(Number(period) / 1000)
+    return notifier
+  }
+
+  /** Reports that the start is complete. */
+  ready(): void {
+    this.#send('READY=1')
+  }
+
+  /** Sends the line that `systemctl status` shows, if it changed. */
+  status(line: string): void {
+    if (line === this.#status) return
+    this.#status = line
+    this.#send(`STATUS=${line.replaceAll('\n', ' ')}`)
+  }
+
+  /** Names the unit's new main process, and gives it a whole period of the watchdog. */
+  handOver(pid: number): void {
+    this.#send(`MAINPID=${pid}\nWATCHDOG=1`)
+  }
+
+  stopping(): void {
+    this.#send('STOPPING=1')
+  }
+
+  close(): void {
+    if (this.#watchdog !== null) clearInterval(this.#watchdog)
+    this.#sender.close()
+  }
+
+  /** Sends WATCHDOG=1 at twice the wanted rate, from the main thread: that is the thread that could hang. */
+  #watch(periodMs: number): void {
+    if (!(periodMs >= 2)) return
+    this.#watchdog = setInterval(() => this.#send('WATCHDOG=1'), periodMs / 2)
+    this.#watchdog.unref()
+  }
+
+  #send(line: string): void {
+    const errno = this.#sender.send(line)
+    if (errno !== 0 && !this.#failed) this.#log.warn('systemd-unreachable', `cannot notify systemd (errno ${errno})`)
+    this.#failed = errno !== 0
+  }
+}

@@ -1,0 +1,222 @@
+// Calls a cluster with npm's etcd3, by a list of endpoints. One endpoint is in use; if it does not answer, the next one
+// is used, and the old connection is closed with its sockets. A call tries each endpoint of the list once and then
+// fails. etcd3's own fault handling is switched off, and only this file and client.ts use etcd3's types.
+import type { Etcd3, IKeyValue, IRangeRequest, ITxnRequest, IWatchResponse } from 'etcd3'
+import { FlanneletteError } from '../../../base/errors.ts'
+import type { Log } from '../../../base/log.ts'
+import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import {
+  type Change,
+  type ChangeAnswer,
+  CompactedError,
+  type EtcdCalls,
+  type GrantedLease,
+  type KeyCondition,
+  type KeyRange,
+  type KeyValue,
+  type RangeAnswer,
+  type RangeRequest,
+  type WatchListener,
+  type WatchMessage,
+  type WatchStream,
+} from './calls.ts'
+import { EtcdClient } from './client.ts'
+import { type EtcdFailure, failureOf, storeError } from './failure.ts'
+
+export class EtcdConnection implements EtcdCalls {
+  readonly #options: EtcdOptions
+  readonly #log: Log
+  #index = 0
+  #link: EtcdClient | null = null
+  #withAuth = true
+  #closed = false
+
+  /** @throws FlanneletteError `usage` when a TLS file cannot be read */
+  constructor(options: EtcdOptions, log: Log) {
+    this.#options = options
+    this.#log = log
+    this.#current()
+  }
+
+  async range(request: RangeRequest): Promise<RangeAnswer> {
+    const { header, kvs, more } = await this.#call(({ kv }) => kv.range(rangeRequest(request)))
+    return { clusterId: header.cluster_id, revision: Number(header.revision), pairs: kvs.map(keyValueOf), more }
+  }
+
+  async commit(change: Change): Promise<ChangeAnswer> {
+    const answer = await this.#call(({ kv }) => kv.txn(transactionOf(change)))
+    const pairs = answer.responses.flatMap((response) => response.response_range?.kvs ?? []).map(keyValueOf)
+    const replaced = answer.responses
+      .flatMap((response) => response.response_put?.prev_kv ?? response.response_delete_range?.prev_kvs ?? [])
+      .map(keyValueOf)
+    return { done: answer.succeeded, revision: Number(answer.header.revision), pairs, replaced }
+  }
+
+  async grant(ttlSeconds: number): Promise<GrantedLease> {
+    const { ID, TTL } = await this.#call(({ leaseClient }) => leaseClient.leaseGrant({ TTL: ttlSeconds }))
+    return { id: ID, ttlSeconds: Number(TTL) }
+  }
+
+  async revoke(id: string): Promise<void> {
+    await this.#call(({ leaseClient }) => leaseClient.leaseRevoke({ ID: id }))
+  }
+
+  async timeToLive(id: string): Promise<number | null> {
+    const { TTL } = await this.#call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id }))
+    return Number(TTL) < 0 ? null : Number(TTL)
+  }
+
+  async isUnused(id: string): Promise<boolean> {
+    const { TTL, keys } = await this.#call(({ leaseClient }) => leaseClient.leaseTimeToLive({ ID: id, keys: true }))
+    return Number(TTL) >= 0 && keys.length === 0
+  }
+
+  async watch(range: KeyRange, fromRevision: number, listener: WatchListener): Promise<WatchStream> {
+    const link = this.#current()
+    let over = false
+    const end = (error: Error) => {
+      if (over) return
+      over = true
+      this.#disconnect(link)
+      const failure = failureOf(error, link.endpoint, this.#options)
+      listener.onEnd(failure.kind === 'compacted' ? new CompactedError(0) : storeError([failure], error))
+    }
+    try {
+      const stream = await link.call(({ watchClient }) => watchClient.watch())
+      stream.on('data', (response) => {
+        if (!over) listener.onMessage(watchMessageOf(response))
+      })
+      stream.on('error', end)
+      stream.on('end', () => end(new Error('the server ended the watch')))
+      stream.write({
+        create_request: { ...keysOf(range), start_revision: fromRevision, progress_notify: true },
+      })
+      return {
+        requestProgress: () => void (over || stream.write({ progress_request: {} })),
+        cancel: () => {
+          over = true
+          this.#disconnect(link) // a watch is cancelled because it is silent, or because the store is closed
+          stream.cancel()
+        },
+      }
+    } catch (error) {
+      end(error as Error)
+      return { requestProgress() {}, cancel() {} }
+    }
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#link?.close()
+    this.#link = null
+  }
+
+  async #call<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
+    const failures: EtcdFailure[] = []
+    // A single endpoint is tried twice: its connection may have died unnoticed.
+    let left = Math.max(2, this.#options.endpoints.length)
+    for (;;) {
+      const link = this.#current()
+      try {
+        return await link.call(perform)
+      } catch (error) {
+        const failure = failureOf(error, link.endpoint, this.#options)
+        if (failure.kind === 'compacted') throw new CompactedError(0)
+        failures.push(failure)
+        this.#disconnect(link)
+        left--
+        if (failure.kind === 'auth-disabled' && this.#withAuth) this.#disableAuth()
+        // Authentication is off for a while in a cluster that is set up again.
+        else if (failure.kind === 'refused' && !this.#withAuth && left > 0) this.#withAuth = true
+        else if (!failure.tryNext || left <= 0) throw storeError(failures, error)
+      }
+    }
+  }
+
+  #current(): EtcdClient {
+    if (this.#closed) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
+    const endpoint = this.#options.endpoints[this.#index % this.#options.endpoints.length]!
+    this.#link ??= new EtcdClient(endpoint, this.#withAuth ? this.#options : { ...this.#options, username: null })
+    return this.#link
+  }
+
+  /** The next call uses another endpoint, and in any case another connection. */
+  #disconnect(link: EtcdClient): void {
+    if (this.#link !== link) return
+    this.#link = null
+    this.#index++
+    link.close()
+  }
+
+  /** As flannel does, user and password are left out if the server has authentication disabled. */
+  #disableAuth(): void {
+    this.#withAuth = false
+    const sentence = 'etcd has authentication switched off: user and password are not used'
+    this.#log.info('etcd-auth-off', sentence)
+  }
+}
+
+// --- conversion to and from the messages of etcd's rpc.proto and kv.proto ---
+
+/** Keys are bytes: one character each, so that any key in the database survives the conversion in both directions. */
+const bytesOf = (key: string): Buffer => Buffer.from(key, 'latin1')
+
+function keysOf({ from, to }: KeyRange) {
+  return { key: bytesOf(from), ...(to === null ? {} : { range_end: bytesOf(to) }) }
+}
+
+function rangeRequest(request: RangeRequest): IRangeRequest {
+  const { limit, revision, minModRevision } = request
+  return {
+    ...keysOf(request),
+    ...(limit === undefined ? {} : { limit }),
+    ...(revision === undefined ? {} : { revision }),
+    ...(minModRevision === undefined ? {} : { min_mod_revision: minModRevision }),
+  }
+}
+
+/** All of it happens at one revision; if a condition does not hold, the keys in `readOtherwise` are read instead. */
+function transactionOf(change: Change): ITxnRequest {
+  const puts = (change.puts ?? []).map(({ key, value, leaseId }) => ({
+    request_put: { key: bytesOf(key), value: Buffer.from(value), lease: leaseId ?? 0, prev_kv: true },
+  }))
+  const deletes = (change.deletes ?? []).map((key) => ({ request_delete_range: { key: bytesOf(key), prev_kv: true } }))
+  const read = change.readAfter === undefined ? [] : [{ request_range: rangeRequest(change.readAfter) }]
+  return {
+    compare: change.when.map(comparison),
+    success: [...puts, ...deletes, ...read],
+    failure: [{ request_range: rangeRequest(change.readOtherwise) }],
+  }
+}
+
+/** Numbers of rpc.proto: result EQUAL; target VERSION and MOD. */
+function comparison(condition: KeyCondition) {
+  const common = { ...keysOf(condition), result: 0 }
+  if ('version' in condition) return { ...common, target: 0, version: condition.version }
+  return { ...common, target: 2, mod_revision: condition.modRevision }
+}
+
+/** An etcd lease of 0 means none. */
+function keyValueOf(pair: IKeyValue): KeyValue {
+  return {
+    key: pair.key.toString('latin1'),
+    value: pair.value.toString('utf8'),
+    createRevision: Number(pair.create_revision),
+    modRevision: Number(pair.mod_revision),
+    leaseId: pair.lease === '0' ? null : pair.lease,
+  }
+}
+
+function watchMessageOf(response: IWatchResponse): WatchMessage {
+  return {
+    revision: Number(response.header.revision),
+    created: response.created,
+    canceled: response.canceled,
+    reason: response.cancel_reason,
+    compactRevision: Number(response.compact_revision),
+    events: response.events.map((event) => ({
+      type: String(event.type).toUpperCase() === 'DELETE' ? 'delete' : 'put',
+      pair: keyValueOf(event.kv),
+    })),
+  }
+}

@@ -1,0 +1,59 @@
+// Reads the TLS files of a connection to etcd: key, certificate and CA.
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { readTextFile } from '../../../base/text-input.ts'
+import type { EtcdOptions } from '../../../config/etcd-options.ts'
+import { certificatesIn } from '../tls-trust.ts'
+
+/** Texts in PEM form. */
+export interface TlsMaterial {
+  /** `null`: the CAs of the system. */
+  readonly ca: string | null
+  readonly key?: string
+  /** The client's certificate, then its intermediates. */
+  readonly cert?: string
+}
+
+/**
+ * Reads the files again for each connection, since certificates are renewed in place. They are checked here, since an
+ * error inside TLS would contain neither flag nor file.
+ * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair; `input-too-large`
+ */
+export function readTlsMaterial({ keyFile, certFile, caFile }: EtcdOptions): TlsMaterial {
+  const ca = caFile === null ? null : readCertificates(caFile, '--etcd-cafile')
+  if (keyFile === null || certFile === null) return { ca }
+  const key = readPem(keyFile, '--etcd-keyfile')
+  const cert = readCertificates(certFile, '--etcd-certfile')
+  if (new X509Certificate(cert).checkPrivateKey(parseKey(key, keyFile))) return { ca, key, cert }
+  const message = `--etcd-keyfile ${keyFile} is not the key of the certificate in --etcd-certfile ${certFile}`
+  throw usageError(message, 'give the key that belongs to it')
+}
+
+function readCertificates(path: string, flag: string): string {
+  const certificates = certificatesIn(readPem(path, flag))
+  if (certificates.length === 0) throw usageError(`${flag} ${path} contains no certificate`, 'give another file')
+  return `${certificates.join('\n')}\n`
+}
+
+function parseKey(pem: string, path: string): KeyObject {
+  try {
+    // Without a passphrase OpenSSL may ask for one on the terminal.
+    return createPrivateKey({ key: pem, passphrase: '' })
+  } catch (cause) {
+    const message = `--etcd-keyfile ${path} contains no private key without a passphrase`
+    throw new FlanneletteError('usage', message, { remedy: 'give another file', cause })
+  }
+}
+
+function readPem(path: string, flag: string): string {
+  let text: string
+  try {
+    text = readTextFile(path, 'certificate')
+  } catch (error) {
+    if (error instanceof FlanneletteError) throw error
+    throw new FlanneletteError('usage', `${flag} ${path} cannot be read: ${(error as Error).message}`, { cause: error })
+  }
+  if (!text.includes('-----BEGIN ')) throw usageError(`${flag} ${path} contains no PEM`, 'give a file in PEM form')
+  // OpenSSL refuses the indentation of a block that was copied from YAML, and the byte order mark of an appended file.
+  return text.replace(/^[ \t\ufeff]+|\r(?=\n)/gm, '')
+}

@@ -1,0 +1,367 @@
+// Stores leases in etcd v3, at the keys and in the format of flannel: `<prefix>/config` is the network config,
+// `<prefix>/subnets/<key>` a lease, which the server deletes at the end of its etcd lease of 24 h. A key without an
+// etcd lease is a reservation: it never expires, and a write keeps it a reservation.
+//
+// Every write is a transaction whose conditions are the values read before. A write that loses a race revokes its etcd
+// lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
+import { delay } from '../../../base/clock.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import { shellWord } from '../../../base/text.ts'
+import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
+import { chooseSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
+import { LEASE_TTL_MS, leaseConflict } from '../../../model/lease/allocations.ts'
+import { collide } from '../../../model/lease/diff.ts'
+import { formatLeaseValue, makeLease } from '../../../model/lease/flannel-json.ts'
+import { type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
+import type { AcquireRequest, LeaseNews, LeaseStore, StoreOptions } from '../../../model/lease/lease-store.ts'
+import type { ChangeAnswer, EtcdCalls, KeyCondition, KeyRange, KeyValue, WatchMessage } from './calls.ts'
+import { EtcdConnection } from './connection.ts'
+import { LeaseKeys, LeaseTable } from './lease-table.ts'
+import { LeaseWatch } from './lease-watch.ts'
+import { WatchSession } from './watch-session.ts'
+
+/** Number of lost races after which acquiring fails, as with flannel. */
+const RACE_RETRIES = 10
+/** Milliseconds after which a broken watch of the config key is started again. */
+const CONFIG_RETRY_MS = 3000
+
+/** The etcd lease of a key, and its expiry by the wall clock. `null`: a reservation. */
+type Lifetime = { readonly leaseId: string; readonly expiresAtMs: number } | null
+
+/** The parts of one transaction besides writing a lease. */
+interface Write {
+  readonly when: readonly KeyCondition[]
+  readonly deletes?: readonly string[]
+  /** For a key that does not exist yet: the revision of the read that found no key. */
+  readonly absentAt?: number
+}
+
+interface Written {
+  /** `null`: a condition did not hold, or an earlier lease overlaps the subnets. */
+  readonly lease: Lease | null
+  readonly answer: ChangeAnswer
+}
+
+/** @throws FlanneletteError `usage` when a TLS file cannot be read */
+export function openEtcdStore(etcd: EtcdOptions, options: StoreOptions): LeaseStore {
+  return new EtcdStore(etcd, new EtcdConnection(etcd, options.log), options)
+}
+
+/** `etcd:http://10.0.0.1:2379,http://10.0.0.2:2379/coreos.com/network`, in whatever order the endpoints are given. */
+function storeName(endpoints: readonly string[], prefix: string): string {
+  return `etcd:${endpoints.toSorted().join(',')}${prefix.startsWith('/') ? prefix : ` (prefix "${prefix}")`}`
+}
+
+/** One character per byte, as in all keys of calls. */
+function inBytes(key: string): string {
+  return Buffer.from(key).toString('latin1')
+}
+
+export class EtcdStore implements LeaseStore {
+  readonly name: string
+  readonly locations: readonly string[]
+  readonly client: string
+  readonly remote = true
+  readonly #prefix: string
+  readonly #configKey: KeyRange
+  readonly #calls: EtcdCalls
+  readonly #options: StoreOptions
+  readonly #keys: LeaseKeys
+  /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
+  #lastLeaseId: string | null = null
+
+  constructor(etcd: EtcdOptions, calls: EtcdCalls, options: StoreOptions) {
+    const { endpoints, prefix } = etcd
+    this.name = storeName(endpoints, prefix)
+    this.locations = endpoints.map((endpoint) => storeName([endpoint], prefix))
+    this.client = etcdctlCommand(etcd)
+    this.#prefix = prefix
+    this.#configKey = { from: inBytes(keyUnder(prefix, 'config')), to: null }
+    this.#calls = calls
+    this.#options = options
+    this.#keys = new LeaseKeys(inBytes(prefix), options.clock)
+  }
+
+  async readNetworkConfig(): Promise<string> {
+    const { pairs } = await this.#calls.range(this.#configKey)
+    return pairs[0]?.value ?? this.#missingConfig()
+  }
+
+  async awaitNetworkConfig(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#options
+    while (!signal.aborted) {
+      const session = new WatchSession(clock, signal)
+      try {
+        return await this.#watchForConfig(session)
+      } catch {
+        // The caller reads the config from time to time, and reports the error then.
+        await delay(clock, CONFIG_RETRY_MS, signal)
+      } finally {
+        session.close()
+      }
+    }
+  }
+
+  async acquire(request: AcquireRequest): Promise<Lease> {
+    for (let attempt = 1; attempt <= RACE_RETRIES; attempt++) {
+      const table = await this.#list()
+      const choice = await this.#choose(request, table)
+      const { lease } =
+        choice.action === 'adopt'
+          ? await this.#adopt(request, choice, table)
+          : await this.#create(request, choice, table)
+      if (lease !== null) return lease
+    }
+    const message = `other nodes took the chosen subnet ${RACE_RETRIES} times in a row`
+    throw new FlanneletteError('lease-conflict', message, { remedy: 'the daemon tries again', retryable: true })
+  }
+
+  async renew(lease: Lease): Promise<Lease> {
+    const written = await this.#write(lease, { when: [this.#unchanged(lease)] })
+    if (written.lease !== null) return written.lease
+    const rival = this.#rivalIn(written.answer.pairs, lease)
+    if (rival !== null) throw leaseConflict(lease, rival)
+    return this.#restore(lease)
+  }
+
+  async release(lease: Lease): Promise<void> {
+    const key = this.#keyOf(lease)
+    const change = { when: [this.#unchanged(lease)], deletes: [key], readOtherwise: { from: key, to: null } }
+    await this.#revokeUnused(await this.#calls.commit(change))
+  }
+
+  async read(own: Lease): Promise<Lease | null> {
+    const { pairs } = await this.#calls.range(this.#keys.rivalsOf(leaseKey(own)))
+    const newestFirst = [...pairs].sort((a, b) => b.modRevision - a.modRevision)
+    for (const pair of newestFirst) {
+      const { lease, leaseId } = this.#keys.read(pair)
+      if (lease !== null && sameSubnet(lease, own)) return await this.#withExpiry(lease, leaseId)
+    }
+    return null
+  }
+
+  watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
+    const { clock, random } = this.#options
+    return new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
+  }
+
+  async publishReady(): Promise<void> {}
+
+  async close(): Promise<void> {
+    this.#calls.close()
+  }
+
+  /** Resolves when the config key exists. @throws the reason for which a read or the stream failed */
+  async #watchForConfig(session: WatchSession): Promise<void> {
+    const isPut = ({ events }: WatchMessage) => events.some(({ type }) => type === 'put')
+    const { pairs, revision } = await this.#calls.range(this.#configKey)
+    if (pairs.length > 0) return
+    await session.open(this.#calls, this.#configKey, revision)
+    for (;;) {
+      const messages = await session.next()
+      if (messages.some(isPut)) return
+      if (messages.length > 0) continue
+      if ((await this.#calls.range(this.#configKey)).pairs.length > 0) return
+      session.keepAlive()
+    }
+  }
+
+  /** The error contains what flanneld's does not: the key, the API, and a config under a similar key. */
+  async #missingConfig(): Promise<never> {
+    const key = keyUnder(this.#prefix, 'config')
+    const message = `there is no network config at ${key}, by etcd's API v3${await this.#similarKey()}`
+    const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
+    const remedy = `write one, for example: ETCDCTL_API=3 ${this.client} put ${shellWord(key)} '${example}'`
+    throw new FlanneletteError('config-missing', message, { remedy, retryable: true })
+  }
+
+  /** Returns a hint at a config one level too high, or with the other use of a leading slash; empty without one. */
+  async #similarKey(): Promise<string> {
+    const prefix = this.#prefix
+    if (await this.#holdsJson(prefix)) return ` (but ${prefix} itself holds JSON: move it)`
+    const other = prefix.startsWith('/') ? prefix.slice(1) : `/${prefix}`
+    const key = keyUnder(other, 'config')
+    return (await this.#holdsJson(key))
+      ? ` (but ${key} holds JSON: for that give --etcd-prefix ${shellWord(other)})`
+      : ''
+  }
+
+  /** Used for a message only: a user without rights on that key gets no answer. */
+  async #holdsJson(key: string): Promise<boolean> {
+    if (key === '') return false
+    try {
+      const { pairs } = await this.#calls.range({ from: inBytes(key), to: null })
+      return pairs[0]?.value.trim().startsWith('{') === true
+    } catch {
+      return false
+    }
+  }
+
+  /** Returns the lease with the server's expiry, which is requested for own leases only. */
+  async #withExpiry(lease: Lease, leaseId: string | null): Promise<Lease> {
+    if (leaseId === null) return lease
+    const left = await this.#calls.timeToLive(leaseId)
+    return { ...lease, expiresAtMs: this.#options.clock.wallMs() + (left ?? 0) * 1000 }
+  }
+
+  async #list(): Promise<LeaseTable> {
+    const table = new LeaseTable(this.#keys)
+    await table.list(this.#calls)
+    return table
+  }
+
+  /** @throws FlanneletteError `out-of-subnets` */
+  async #choose(request: AcquireRequest, table: LeaseTable): Promise<SubnetChoice> {
+    const choose = (leases: readonly Lease[]) => chooseSubnets(request, leases, table.blocked, this.#options.random)
+    try {
+      return choose(table.leases)
+    } catch (error) {
+      if (!(error instanceof FlanneletteError) || error.code !== 'out-of-subnets') throw error
+      // All lifetimes are equal: the lease written longest ago expires first. One call reports that time to the
+      // operator.
+      const [oldest] = table.leases.filter(({ expiresAtMs }) => expiresAtMs !== null).sort(byRevision)
+      if (oldest === undefined) throw error
+      const dated = await this.#withExpiry(oldest, table.sourceOf(oldest)?.leaseId ?? null)
+      return choose(table.leases.map((lease) => (lease === oldest ? dated : lease)))
+    }
+  }
+
+  async #adopt(
+    request: AcquireRequest,
+    { lease, discard }: Extract<SubnetChoice, { action: 'adopt' }>,
+    table: LeaseTable,
+  ): Promise<Written> {
+    const existing = await this.#withExpiry(lease, table.sourceOf(lease)?.leaseId ?? null)
+    const adopted = makeLease(leaseKey(lease), request.attributes(existing), lease.expiresAtMs, lease.revision)
+    return this.#write(adopted, {
+      when: [lease, ...discard].map((old) => this.#unchanged(old)),
+      deletes: discard.map((old) => this.#keyOf(old)),
+    })
+  }
+
+  async #create(
+    request: AcquireRequest,
+    { subnets, discard, note }: Extract<SubnetChoice, { action: 'create' }>,
+    table: LeaseTable,
+  ): Promise<Written> {
+    const { log, clock } = this.#options
+    if (note !== null) log.warn('previous-subnet-unavailable', note)
+    const isReplaced = discard.some((old) => collide(old, subnets))
+    const free = isReplaced ? { from: this.#keys.keyOf(subnets), to: null } : this.#keys.rivalsOf(subnets)
+    const attributes = request.attributes(discard[0] ?? null)
+    return this.#write(makeLease(subnets, attributes, clock.wallMs() + LEASE_TTL_MS, 0), {
+      when: [{ ...free, version: 0 }, ...discard.map((old) => this.#unchanged(old))],
+      deletes: discard.map((old) => this.#keyOf(old)),
+      absentAt: table.revision,
+    })
+  }
+
+  /**
+   * The key is gone, or contains no lease. Writes the lease again unless another lease took some of the subnets
+   * meanwhile.
+   */
+  async #restore(lease: Lease): Promise<Lease> {
+    const table = await this.#list()
+    const other = table.leases.find((candidate) => collide(candidate, leaseKey(lease)))
+    if (other !== undefined) throw leaseConflict(lease, other)
+    const key = this.#keyOf(lease)
+    const unreadable = table.known(key)
+    const condition: KeyCondition =
+      unreadable === undefined
+        ? { ...this.#keys.rivalsOf(leaseKey(lease)), version: 0 }
+        : { from: key, to: null, modRevision: unreadable.modRevision }
+    const written = await this.#write(lease, { when: [condition], absentAt: table.revision })
+    if (written.lease !== null) return written.lease
+    const rival = this.#rivalIn(written.answer.pairs, lease)
+    if (rival !== null) throw leaseConflict(lease, rival)
+    const message = `the own lease ${key} cannot be restored: its key contains something else`
+    const remedy = `delete that key: ${this.client} del ${shellWord(key)}`
+    throw new FlanneletteError('store-unreadable', message, { remedy, retryable: true })
+  }
+
+  #unchanged(lease: Lease): KeyCondition {
+    return { from: this.#keyOf(lease), to: null, modRevision: lease.revision }
+  }
+
+  #keyOf(lease: Lease): string {
+    return this.#keys.keyOf(leaseKey(lease))
+  }
+
+  /** Returns the lease among these that overlaps the subnets; of several the latest. */
+  #rivalIn(pairs: readonly KeyValue[], lease: Lease): Lease | null {
+    const held = pairs.flatMap((pair) => this.#keys.read(pair).lease ?? [])
+    const rivals = held.filter((other) => collide(other, leaseKey(lease)) && other.revision !== lease.revision)
+    return rivals.sort(byRevision).at(-1) ?? null
+  }
+
+  /**
+   * Writes the lease with a fresh lifetime if all conditions hold; a lease without an expiry is written as a
+   * reservation.
+   */
+  async #write(lease: Lease, { when, deletes = [], absentAt }: Write): Promise<Written> {
+    const lifetime = lease.expiresAtMs === null ? null : await this.#grant()
+    const put = {
+      key: this.#keyOf(lease),
+      value: formatLeaseValue(lease.attributes),
+      leaseId: lifetime?.leaseId ?? null,
+    }
+    const readAfter = absentAt === undefined ? {} : { readAfter: { ...this.#keys.range, minModRevision: absentAt + 1 } }
+    const readOtherwise = this.#keys.rivalsOf(leaseKey(lease))
+    const commit = this.#calls.commit({ when, puts: [put], deletes, ...readAfter, readOtherwise })
+    const answer = await commit.catch(async (error: unknown) => {
+      // The write may have happened nevertheless: revoking its etcd lease now would delete a renewed key.
+      if (absentAt !== undefined) await this.#revoke(put.leaseId)
+      throw error
+    })
+    // After a first attempt without an answer the second one fails: then the key has our etcd lease.
+    const mine = answer.pairs.find(
+      ({ key, value, leaseId }) => key === put.key && value === put.value && leaseId === lifetime?.leaseId,
+    )
+    const revision = answer.done ? answer.revision : mine?.modRevision
+    if (revision !== undefined) {
+      const written = { ...lease, expiresAtMs: lifetime?.expiresAtMs ?? null, revision }
+      await this.#revokeUnused(answer)
+      this.#lastLeaseId = put.leaseId
+      if (absentAt === undefined || !this.#isLater(written, answer.pairs)) return { lease: written, answer }
+      await this.release(written)
+    }
+    await this.#revoke(put.leaseId)
+    return { lease: null, answer }
+  }
+
+  /**
+   * No condition of a transaction covers IPv6 subnets or overlaps: of two leases that collide the later one is deleted.
+   */
+  #isLater(lease: Lease, pairs: readonly KeyValue[]): boolean {
+    const key = this.#keyOf(lease)
+    return pairs.some((pair) => {
+      const other = pair.key === key ? null : this.#keys.read(pair).lease
+      return other !== null && collide(other, leaseKey(lease)) && pair.createRevision < lease.revision
+    })
+  }
+
+  async #grant(): Promise<Lifetime> {
+    const grantedAtMs = this.#options.clock.wallMs()
+    const { id, ttlSeconds } = await this.#calls.grant(LEASE_TTL_MS / 1000)
+    return { leaseId: id, expiresAtMs: grantedAtMs + ttlSeconds * 1000 }
+  }
+
+  /** Revokes the etcd leases that a write has left without a key. An operator may have attached other keys to them. */
+  async #revokeUnused({ replaced }: ChangeAnswer): Promise<void> {
+    for (const id of new Set([this.#lastLeaseId, ...replaced.map(({ leaseId }) => leaseId)])) {
+      if (id !== null && (await this.#calls.isUnused(id).catch(() => false))) await this.#revoke(id)
+    }
+  }
+
+  /** Best effort: an etcd lease that is not revoked expires. */
+  async #revoke(id: string | null): Promise<void> {
+    if (id === null) return
+    await this.#calls.revoke(id).catch((error: unknown) => {
+      this.#options.log.debug('etcd-lease-left', `etcd lease ${id} could not be revoked: ${String(error)}`)
+    })
+  }
+}
+
+function byRevision(a: Lease, b: Lease): number {
+  return a.revision - b.revision
+}

@@ -1,0 +1,116 @@
+// Classifies an error of etcd, gRPC or TLS for operators: which endpoint failed, why, and the remedy.
+import { FlanneletteError } from '../../../base/errors.ts'
+import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
+
+/** `unreachable`: another endpoint, or this endpoint later, may answer. `refused`: the operator has to change a setting. */
+export interface EtcdFailure {
+  readonly kind: 'unreachable' | 'refused' | 'auth-disabled' | 'compacted'
+  /** True if another endpoint of the list may succeed. */
+  readonly tryNext: boolean
+  readonly endpoint: string
+  readonly why: string
+  readonly remedy: string
+}
+
+/** The format of grpc-js: `14 UNAVAILABLE: what happened`. */
+const STATUS = /^(?:\w*Error: ?)?(\d+) ([A-Z_]+): (.*)$/s
+
+const CERTIFICATE = /certificate|self-signed|altnames|Hostname\/IP|\bCERT_|\bssl3?_|tlsv1|SSL routines|EPROTO/i
+
+/** Returns the kind of failure of an etcd3 error. */
+export function failureOf(error: unknown, endpoint: string, options: EtcdOptions): EtcdFailure {
+  const text = error instanceof Error ? error.message : String(error)
+  const [, , status = '', details = text] = STATUS.exec(text) ?? []
+  const base = { endpoint, why: details, remedy: 'check that etcd runs there, and --etcd-endpoints' }
+  if (/required revision has been compacted/.test(text)) return { ...base, kind: 'compacted', tryNext: false }
+  if (/authentication is not enabled/.test(text)) return { ...base, kind: 'auth-disabled', tryNext: false }
+  return (
+    loginFailure(text, base, options) ??
+    tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base, options) }
+  )
+}
+
+type Base = Pick<EtcdFailure, 'endpoint' | 'why' | 'remedy'>
+
+function loginFailure(text: string, base: Base, { username, prefix }: EtcdOptions): EtcdFailure | null {
+  const refused = { endpoint: base.endpoint, kind: 'refused', tryNext: false } as const
+  if (/authentication failed|UNAUTHENTICATED/.test(text)) {
+    const why = `authentication failed for user "${username ?? ''}"`
+    return { ...refused, why, remedy: 'check --etcd-username and --etcd-password' }
+  }
+  if (/user name is empty/.test(text)) {
+    return { ...refused, why: 'it requires a user name', remedy: 'give --etcd-username and --etcd-password' }
+  }
+  if (!/permission denied|PERMISSION_DENIED/.test(text)) return null
+  const who = username === null ? 'without a user' : `for user "${username}"`
+  return {
+    ...refused,
+    why: `permission denied ${who}`,
+    remedy: `grant read on ${keyUnder(prefix, 'config')}, and read and write on ${keyUnder(prefix, 'subnets/')}`,
+  }
+}
+
+function tlsFailure(text: string, base: Base): EtcdFailure | null {
+  if (!CERTIFICATE.test(text)) return null
+  const why = `no TLS connection: ${lastReason(base.why)}`
+  const remedy = /bad certificate|certificate required|unknown ca/i.test(text)
+    ? 'give a client certificate that etcd trusts with --etcd-certfile and --etcd-keyfile'
+    : 'give the CA of its certificate with --etcd-cafile, and an endpoint name that is in the certificate'
+  return { kind: 'refused', tryNext: true, endpoint: base.endpoint, why, remedy }
+}
+
+function connectionFailure(
+  status: string,
+  text: string,
+  base: Base,
+  options: EtcdOptions,
+): Omit<EtcdFailure, 'endpoint'> {
+  const unreachable = { kind: 'unreachable', tryNext: true, remedy: base.remedy } as const
+  if (/ECONNREFUSED/.test(text)) return { ...unreachable, why: 'connection refused' }
+  if (/ENOTFOUND|EAI_AGAIN|Name resolution failed/.test(text)) {
+    return { ...unreachable, why: 'its name cannot be resolved', remedy: 'check --etcd-endpoints and the name service' }
+  }
+  if (/EHOSTUNREACH|ENETUNREACH/.test(text)) return { ...unreachable, why: 'no route to it' }
+  if (status === 'DEADLINE_EXCEEDED') return { ...unreachable, why: 'no answer in time' }
+  if (/no leader|request timed out|leader changed/.test(text)) {
+    return { ...unreachable, why: 'its cluster has no leader', remedy: 'check that most members of the cluster run' }
+  }
+  if (/database space exceeded/.test(text)) {
+    const remedy = `compact and defragment it, then: ${etcdctlCommand(options)} alarm disarm`
+    return { ...unreachable, tryNext: false, why: 'its database is full', remedy }
+  }
+  // grpc-js has no last error for a connection that the other end closed before it sent anything.
+  if (
+    /Last error: (?:null|undefined)|Connection dropped|ECONNRESET|Protocol error|Failed to connect|before secure TLS/i.test(
+      text,
+    )
+  ) {
+    const [other, speaks] = base.endpoint.startsWith('https:') ? ['http', 'does not speak'] : ['https', 'speaks']
+    const remedy = `check that etcd runs there; if it ${speaks} TLS, give ${other}:// in --etcd-endpoints`
+    return { ...unreachable, why: 'it closed the connection', remedy }
+  }
+  return { ...unreachable, why: lastReason(base.why) }
+}
+
+/** grpc-js appends the cause to its message, and a time, which would make every line of the log a different one. */
+function lastReason(words: string): string {
+  const text = words.replace(/ \(\d{4}-\d\d-\d\dT[^)]*\)/g, '')
+  // OpenSSL: thread, number, library, function, reason, file, line.
+  const tls = /\b[0-9A-F]{8,}:error:[0-9A-F]+:[^:]*:[^:]*:([^:]+):/.exec(text)?.[1]
+  if (tls !== undefined) return tls
+  return /Last error: (.*?)\.?(?: Resolution note:.*)?$/s.exec(text)?.[1]?.replace(/^Error: /, '') ?? text
+}
+
+/** Returns the error for a call that failed on all endpoints that were tried. */
+export function storeError(failures: readonly EtcdFailure[], cause: unknown): FlanneletteError {
+  const refused = failures.findLast(({ kind }) => kind === 'refused')
+  const decisive = refused ?? failures.at(-1)!
+  // Sorted: the same failures give the same line of the log, in whatever order the endpoints were tried.
+  const all = [...new Set(failures.map(({ endpoint, why }) => `${endpoint}: ${why}`))].sort()
+  if (refused === undefined) {
+    const message = `etcd cannot be reached (${all.join('; ')})`
+    return new FlanneletteError('store-unreadable', message, { remedy: decisive.remedy, retryable: true, cause })
+  }
+  const message = `etcd refuses access (${all.join('; ')})`
+  return new FlanneletteError('store-refused', message, { remedy: decisive.remedy, cause })
+}

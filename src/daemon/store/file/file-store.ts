@@ -1,0 +1,202 @@
+// Stores leases in a directory, for daemons of one machine (in any network namespace), without a server:
+//
+//   DIR/config           the network config, JSON
+//   DIR/subnets/<key>    one lease: flannel's value on the first line, expiry and revision on the second; the expiry on
+//                        the wall clock for operators and other boots, and on the boot clock, valid until a reboot
+//   DIR/revision         revision of the latest change; the next change gets a higher number
+//   DIR/lock             flock(2) around every change
+//
+// A reader needs no lock: each file is replaced as a whole. A file without a second line is a reservation that never
+// expires.
+
+import { existsSync, type FSWatcher, rmSync, statSync, watch } from 'node:fs'
+import { sweepTemporaryFiles, writeFileAtomically } from '../../../base/atomic-file.ts'
+import { makeDirectory } from '../../../base/directories.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import { LockError, withFileLock } from '../../../base/file-lock.ts'
+import { InputTooLargeError } from '../../../base/input-limits.ts'
+import { ForeignFileError, readOwnFile } from '../../../base/own-file.ts'
+import { shellWord } from '../../../base/text.ts'
+import { readNetworkConfigFile } from '../../../config/config-file.ts'
+import { Allocations, type LeaseChange } from '../../../model/lease/allocations.ts'
+import { leaseFor } from '../../../model/lease/diff.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
+import { LARGEST_REVISION } from '../../../model/lease/lease-file.ts'
+import type {
+  AcquireRequest,
+  LeaseNews,
+  LeaseStore,
+  StoreOptions,
+  UnreadableEntry,
+} from '../../../model/lease/lease-store.ts'
+import { awaitConfig, type PolledSource, watchSnapshots } from '../polling.ts'
+import { LeaseFiles } from './lease-files.ts'
+
+/** Longest wait of a change for the lock, in milliseconds; then it fails (retryable). */
+const LOCK_TIMEOUT_MS = 5000
+const POLL_MS = 1000
+const CREATE_STORE = 'make the directory with a file "config" in it, or correct --store'
+
+export class FileStore implements LeaseStore {
+  readonly name: string
+  readonly locations: readonly string[]
+  readonly client = null
+  readonly remote = false
+  readonly #directory: string
+  readonly #options: StoreOptions
+  readonly #files: LeaseFiles
+
+  constructor(directory: string, options: StoreOptions) {
+    this.name = `file:${directory}`
+    this.locations = [this.name]
+    this.#directory = directory
+    this.#options = options
+    this.#files = new LeaseFiles(`${directory}/subnets`, options.clock)
+  }
+
+  async readNetworkConfig(): Promise<string> {
+    this.#requireDirectory()
+    const path = `${this.#directory}/config`
+    try {
+      return readNetworkConfigFile(path)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw this.#asStoreError(error)
+      const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
+      const remedy = `write one, for example: echo '${example}' > ${shellWord(path)}`
+      throw new FlanneletteError('config-missing', `there is no network config at ${path}`, { remedy, retryable: true })
+    }
+  }
+
+  awaitNetworkConfig(signal: AbortSignal): Promise<void> {
+    return awaitConfig(this.#polled(this.#directory), () => existsSync(`${this.#directory}/config`), signal)
+  }
+
+  acquire(request: AcquireRequest): Promise<Lease> {
+    const { log, random } = this.#options
+    const note = (sentence: string) => log.warn('previous-subnet-unavailable', sentence)
+    return this.#change((allocations) => allocations.acquire(request, random, note))
+  }
+
+  renew(lease: Lease): Promise<Lease> {
+    return this.#change((allocations) => allocations.renew(lease))
+  }
+
+  release(lease: Lease): Promise<void> {
+    return this.#change((allocations) => allocations.release(lease))
+  }
+
+  async read(own: Lease): Promise<Lease | null> {
+    return leaseFor(this.#read().allocations.leases(), own)
+  }
+
+  watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
+    const snapshot = () => {
+      const { allocations, unreadable } = this.#read()
+      return { revision: allocations.revision, leases: allocations.leases(), unreadable }
+    }
+    return watchSnapshots(this.#polled(`${this.#directory}/subnets`), snapshot, signal)
+  }
+
+  async publishReady(): Promise<void> {}
+
+  async close(): Promise<void> {}
+
+  #polled(path: string): PolledSource {
+    return { clock: this.#options.clock, nextReadMs: () => POLL_MS, subscribe: (wake) => watchDirectory(path, wake) }
+  }
+
+  async #change<T>(operation: (allocations: Allocations) => T): Promise<T> {
+    this.#requireDirectory()
+    try {
+      makeDirectory(`${this.#directory}/subnets`)
+      const done = await withFileLock(`${this.#directory}/lock`, LOCK_TIMEOUT_MS, () => {
+        const { allocations } = this.#read()
+        const result = operation(allocations)
+        if (allocations.changes.length > 0) this.#write(allocations.revision, allocations.changes)
+        return result
+      })
+      if (done !== null) return done.value
+    } catch (error) {
+      throw this.#asStoreError(error)
+    }
+    const remedy = `find that process with lslocks: it holds ${this.#directory}/lock`
+    throw this.#unreadable(`another process held its lock for ${LOCK_TIMEOUT_MS / 1000} s`, remedy)
+  }
+
+  /** Writes the revision first: after a crash in between a number is skipped, never assigned twice. */
+  #write(revision: number, changes: readonly LeaseChange[]): void {
+    sweepTemporaryFiles(this.#directory)
+    sweepTemporaryFiles(`${this.#directory}/subnets`)
+    // The flush of the lease file below also writes the revision on most file systems; no daemon survives a power cut.
+    writeFileAtomically(`${this.#directory}/revision`, `${revision}\n`, { mode: 0o644, durable: false })
+    const options = { mode: 0o644, durable: true }
+    for (const change of changes) {
+      const path = `${this.#directory}/subnets/${change.key}`
+      if (change.type === 'put') writeFileAtomically(path, this.#files.format(change.lease), options)
+      else rmSync(path, { force: true })
+    }
+  }
+
+  #read(): { readonly allocations: Allocations; readonly unreadable: readonly UnreadableEntry[] } {
+    this.#requireDirectory()
+    try {
+      // An empty directory is not a store without leases, but a file system that is not mounted.
+      statSync(`${this.#directory}/config`)
+      const { leases, blocked, unreadable } = this.#files.read()
+      const nowMs = this.#options.clock.wallMs()
+      return { allocations: new Allocations(leases, this.#readRevision(), nowMs, blocked), unreadable }
+    } catch (error) {
+      throw this.#asStoreError(error)
+    }
+  }
+
+  #readRevision(): number {
+    try {
+      const revision = Number.parseInt(readOwnFile(`${this.#directory}/revision`), 10)
+      // If the file contains no number, the revisions of the leases are the lower bound.
+      return revision >= 0 && revision <= LARGEST_REVISION ? revision : 0
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0
+      throw error
+    }
+  }
+
+  #requireDirectory(): void {
+    try {
+      if (statSync(this.#directory).isDirectory()) return
+    } catch (error) {
+      throw this.#asStoreError(error)
+    }
+    throw this.#unreadable('it is not a directory', CREATE_STORE)
+  }
+
+  /** Converts an error of the file system to a store error with a remedy; other errors are returned unchanged. */
+  #asStoreError(error: unknown): unknown {
+    const { code, message, path } = error as NodeJS.ErrnoException
+    if (error instanceof ForeignFileError || error instanceof LockError || error instanceof InputTooLargeError) {
+      return this.#unreadable(message, error.remedy, error)
+    }
+    if (error instanceof FlanneletteError || code === undefined) return error
+    return this.#unreadable(code === 'ENOENT' ? `${path ?? 'it'} does not exist` : message, CREATE_STORE, error)
+  }
+
+  #unreadable(why: string, remedy: string, cause?: unknown): FlanneletteError {
+    const message = `store ${this.name} cannot be used: ${why}`
+    return new FlanneletteError('store-unreadable', message, { remedy, retryable: true, cause })
+  }
+}
+
+/**
+ * Calls `wake` after changes in a directory until the returned function is called. Hints only: inotify follows the
+ * directory that existed when the watch began, and a missing directory gives none.
+ */
+function watchDirectory(path: string, wake: () => void): () => void {
+  let watcher: FSWatcher | null = null
+  try {
+    watcher = watch(path, { persistent: false }, wake)
+    watcher.on('error', () => watcher?.close())
+  } catch {
+    // The store is read again after POLL_MS.
+  }
+  return () => watcher?.close()
+}

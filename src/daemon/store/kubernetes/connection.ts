@@ -1,0 +1,119 @@
+// HTTP requests to the API server, with the server and the credentials that kubectl would use.
+import { statSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
+import { pipeline, type Readable } from 'node:stream'
+import { createGunzip } from 'node:zlib'
+import type { Clock } from '../../../base/clock.ts'
+import { packageVersion } from '../../../base/version.ts'
+import type { KubernetesOptions } from '../../../config/kubernetes-options.ts'
+import { loadAccess } from './cluster-access.ts'
+import { Credentials } from './credentials.ts'
+import type { KubeContext } from './kubeconfig.ts'
+import { proxyOf } from './proxy-choice.ts'
+import { sendRequest } from './transport.ts'
+
+export interface ApiRequest {
+  /** From `/api` on, with the query. */
+  readonly path: string
+  /** A strategic merge patch, which makes the request a PATCH; default: a GET. */
+  readonly patch?: unknown
+}
+
+export interface ApiResponse {
+  readonly status: number
+  /** The header Retry-After. */
+  readonly retryAfter?: string | undefined
+  readonly body: AsyncIterable<string>
+}
+
+export interface ApiConnection {
+  /** URL of the server. */
+  readonly server: string
+  /**
+   * Resolves with the head of the response; `signal` ends request and body.
+   * @throws AccessError, Error of the network or of TLS
+   */
+  send(request: ApiRequest, signal: AbortSignal): Promise<ApiResponse>
+  /** Ends the processes that the connection has started. */
+  close?(): void
+}
+
+const UNAUTHORIZED = 401
+
+/** Each request has a new TCP connection, so that none waits behind a dead one. */
+export class HttpConnection implements ApiConnection {
+  readonly server: string
+  readonly #options: KubernetesOptions
+  readonly #clock: Clock
+  readonly #proxy: URL | null
+  #context: KubeContext
+  /** `null` after the server has rejected them: the next request reads the kubeconfig again. */
+  #credentials: Credentials | null
+
+  /** @throws FlanneletteError `usage` without a server */
+  constructor(options: KubernetesOptions, clock: Clock) {
+    this.#options = options
+    this.#clock = clock
+    this.#context = loadAccess(options)
+    this.#credentials = new Credentials(this.#context, clock)
+    this.#proxy = proxyOf(this.#context.cluster, process.env)
+    this.server = this.#context.cluster.server
+  }
+
+  async send({ path, patch }: ApiRequest, signal: AbortSignal): Promise<ApiResponse> {
+    signal.throwIfAborted()
+    const url = new URL(this.server + path)
+    this.#credentials ??= this.#reload()
+    const credentials = this.#credentials
+    // As with client-go, no credentials are sent without TLS.
+    const { authorization = null, tls = {} } = url.protocol === 'https:' ? await credentials.get() : {}
+    const headers = {
+      ...this.#commonHeaders(),
+      ...(authorization === null ? {} : { authorization }),
+      ...(patch === undefined ? {} : { 'content-type': 'application/strategic-merge-patch+json' }),
+    }
+    const options = { ...tls, method: patch === undefined ? 'GET' : 'PATCH', headers, signal }
+    const response = await sendRequest(url, this.#proxy, options, JSON.stringify(patch))
+    if (response.statusCode === UNAUTHORIZED && credentials === this.#credentials) {
+      credentials.close()
+      this.#credentials = null
+    }
+    const body = decompressed(response).setEncoding('utf8')
+    return { status: response.statusCode ?? 0, retryAfter: response.headers['retry-after'], body }
+  }
+
+  close(): void {
+    this.#credentials?.close()
+  }
+
+  #commonHeaders(): Record<string, string | string[]> {
+    const { cluster, user } = this.#context
+    // Node sends a header as Latin-1, and the server reads UTF-8.
+    const asBytes = (text: string) => Buffer.from(text).toString('latin1')
+    return {
+      accept: 'application/json',
+      'user-agent': `flannelette/${packageVersion()}`,
+      ...(cluster.disablesCompression ? {} : { 'accept-encoding': 'gzip' }),
+      ...Object.fromEntries(Object.entries(user.impersonation).map(([name, values]) => [name, values.map(asBytes)])),
+    }
+  }
+
+  /**
+   * The previous settings stay if the kubeconfig is a pipe, which can be read once, if it is being replaced, or if it names
+   * another server, whose credentials must not reach this one.
+   */
+  #reload(): Credentials {
+    const { kubeconfigFile } = this.#options
+    try {
+      const context = kubeconfigFile === null || statSync(kubeconfigFile).isFile() ? loadAccess(this.#options) : null
+      if (context?.cluster.server === this.server) this.#context = context
+    } catch {
+      // The server rejects the request again, and that error is reported.
+    }
+    return new Credentials(this.#context, this.#clock)
+  }
+}
+
+function decompressed(response: IncomingMessage): Readable {
+  return response.headers['content-encoding'] === 'gzip' ? pipeline(response, createGunzip(), () => {}) : response
+}

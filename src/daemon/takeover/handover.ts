@@ -1,0 +1,104 @@
+// The running daemon's side of a takeover (channel.ts). Its control plane pauses from the offer on, its workers
+// once the successor has started. Both resume if it fails, ends or hangs.
+import type { UnixStream } from '../../../dataplane/linux.ts'
+import type { PausableClock } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
+import { sanitize } from '../../base/text.ts'
+import { type InheritedNode, whyNotHandOver } from '../node/inherited-node.ts'
+import type { NodeAgent } from '../node/node-agent.ts'
+import { Channel, type Offer, type Received, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
+
+/** Characters of a successor's error that go into the log. */
+const MOST_OF_REASON = 1000
+/** Longest standby, milliseconds: the workers then read again, in case the successor hangs. */
+const STANDBY_LIMIT_MS = 1000
+
+export interface HandoverOptions {
+  readonly agent: Pick<NodeAgent, 'pause' | 'resume' | 'report'>
+  /** The clock of every reconciler that changes the host. */
+  readonly clock: Pick<PausableClock, 'pause' | 'resume'>
+  readonly descriptors: SharedDescriptors
+  readonly daemon: Pick<Offer, 'version' | 'flags' | 'service'>
+  readonly log: Log
+}
+
+export class Handover {
+  readonly #options: HandoverOptions
+  #successor: Channel | null = null
+  #isCancelled = false
+  #resolveDone!: (pid: number) => void
+  /** Resolves with the pid of the successor once that is the node's daemon: this process must end, and remove nothing. */
+  readonly done = new Promise<number>((resolve) => {
+    this.#resolveDone = resolve
+  })
+
+  constructor(options: HandoverOptions) {
+    this.#options = options
+  }
+
+  /** Serves a successor that has connected. */
+  async accept(stream: UnixStream): Promise<void> {
+    const { agent, clock, descriptors, log } = this.#options
+    const channel = new Channel(stream, UPGRADE_RESPONSE)
+    const { peerPid } = channel
+    const why = this.#successor === null ? whyNotHandOver(agent.report()) : 'another takeover is in progress'
+    if (why !== null) {
+      log.warn('takeover-refused', `refused a takeover by pid ${peerPid}: ${why}`)
+      channel.send({ type: 'abort', why })
+      return channel.close()
+    }
+    this.#successor = channel
+    log.info('handing-over', `handing the node over to pid ${peerPid}`)
+    const node = await agent.pause()
+    clock.pause()
+    const failure = await this.#offer(channel, node)
+    if (failure === null) return this.#resolveDone(peerPid)
+    void descriptors.setStandby(false)
+    await channel.awaitExit()
+    clock.resume()
+    this.#successor = null
+    if (this.#isCancelled) return
+    agent.resume()
+    log.warn('takeover-failed', `the takeover by pid ${peerPid} failed, this daemon continues: ${failure}`)
+  }
+
+  /** Ends a takeover that is in progress, and its successor: the node is to stop. */
+  cancel(): void {
+    this.#isCancelled = true
+    this.#successor?.send({ type: 'abort', why: 'it is stopping' })
+    this.#successor?.close()
+    this.#successor?.killPeer()
+  }
+
+  /** Resolves with `null` when the successor has the node, else with the reason. */
+  async #offer(channel: Channel, node: InheritedNode): Promise<string | null> {
+    const { daemon } = this.#options
+    const offered = [...this.#options.descriptors.offered()]
+    const descriptors = offered.map(([name, fds]) => [name, fds.length] as const)
+    const attached = offered.flatMap(([, fds]) => fds)
+    if (!channel.send({ type: 'offer', ...daemon, node, descriptors }, attached)) return 'the offer could not be sent'
+    const answer = await this.#awaitTrial(channel)
+    if (answer.type === 'ready' && channel.send({ type: 'done' })) return null
+    if (answer.type === 'ready' || answer.type === 'closed') return 'the successor ended'
+    if (answer.type === 'abort') return sanitize(String(answer.why), MOST_OF_REASON)
+    const fault =
+      answer.type === 'timeout' ? `was not ready within ${TAKEOVER_LIMIT_MS / 1000} s` : 'sent an unknown message'
+    const why = `the successor ${fault}`
+    channel.send({ type: 'abort', why }) // for a successor in another pid namespace, which cannot be killed
+    channel.killPeer()
+    return why
+  }
+
+  /** Leaves the packets to the successor when it has started. Resolves with its last message. */
+  async #awaitTrial(channel: Channel): Promise<Received> {
+    const { descriptors } = this.#options
+    const deadline = performance.now() + TAKEOVER_LIMIT_MS
+    const started = await channel.receive(TAKEOVER_LIMIT_MS)
+    if (started.type !== 'started') return started
+    const limit = setTimeout(() => void descriptors.setStandby(false), STANDBY_LIMIT_MS)
+    // Not awaited: a worker that hangs must not disable the deadline.
+    void descriptors.setStandby(true).then(() => channel.send({ type: 'forward' }))
+    return channel.receive(deadline - performance.now()).finally(() => clearTimeout(limit))
+  }
+}

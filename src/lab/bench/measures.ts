@@ -1,0 +1,247 @@
+// The table of measures, and one round of each: it generates load, and returns what arrived and its cost.
+import { setTimeout as pause } from 'node:timers/promises'
+import type { BlastResult, RequestsResult } from '../../../dataplane/linux.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { attempt, commandFailure, type InNamespace } from '../../host/command.ts'
+import { findStatus } from '../../model/instances/status-source.ts'
+import { droppedPackets } from '../../model/status/drop-counts.ts'
+import { parseReport, summarize } from '../iperf.ts'
+import { watchCpu } from './machine.ts'
+import { type EndResponder, flowPorts, LOAD_PORTS, loadProgram, type ResponderKind } from './responders.ts'
+import type { Figure, RoundFigures } from './result.ts'
+
+/** A path under test: clients run in `namespace` and send to `address`. */
+export interface TestPath extends InNamespace {
+  readonly address: string
+  /** The daemons of both hosts, as far as they are known. */
+  readonly pids: readonly number[]
+  /** Those of the daemons that are flannelette. */
+  readonly stateDirectories: readonly string[]
+  readonly signal?: AbortSignal | undefined
+  respond(kind: ResponderKind): Promise<EndResponder>
+}
+
+interface Measure {
+  readonly title: string
+  /** The figure that gets a ratio and a chart. */
+  readonly figure: Figure
+  /** About how many times `seconds` a round takes, for the time left; default 1. */
+  readonly length?: number
+  /** @throws FlanneletteError `host-command` */
+  round(path: TestPath, seconds: number): Promise<RoundFigures>
+}
+
+/** Milliseconds for the last datagrams to arrive. */
+const IN_FLIGHT_MS = 100
+/** Milliseconds for a TCP stream to fill the queues. */
+const BULK_LEAD_MS = 300
+/** Trials of the search for the highest rate without loss; the result is within 1/16 of the peak. */
+const SEARCH_TRIALS = 5
+/** An idle round is this much longer than others, to include the daemon's periodic checks. */
+const IDLE_LENGTH = 5
+
+const tcp = (title: string, clients: readonly (readonly string[])[]): Measure => ({
+  title,
+  figure: 'gbitPerSecond',
+  round: (path, seconds) => streams(path, seconds, clients),
+})
+
+const udp = (lengthBytes: number, flows: 1 | 64 = 1): Measure => ({
+  title: `${lengthBytes}-byte UDP, ${flows === 1 ? '1 flow' : '64 flows'}`,
+  figure: 'kiloPacketsPerSecond',
+  round: (path, seconds) => sendDatagrams(path, { lengthBytes, flows, seconds }),
+})
+
+const TABLE = {
+  tcp: tcp('TCP, 1 stream', [[]]),
+  // iperf3 before 3.16 has one thread, which would limit the kernel's VXLAN to one core.
+  'tcp-64': tcp('TCP, 64 streams', Array(4).fill(['--parallel=16'])),
+  'tcp-both': tcp('TCP, both directions', [[], ['--reverse']]),
+  'udp-64': udp(64),
+  'udp-512': udp(512),
+  'udp-1400': udp(1400),
+  'udp-flows': udp(64, 64),
+  'udp-loss': { title: '64-byte UDP at 80 % of the peak', figure: 'lossPercent', length: 1.5, round: belowPeak },
+  'udp-lossless': { title: '64-byte UDP without loss', figure: 'kiloPacketsPerSecond', length: 3, round: lossless },
+  rtt: { title: 'round trip', figure: 'p50', round: roundTrips },
+  'rtt-bulk': { title: 'round trip under bulk', figure: 'p50', length: 1.5, round: roundTripsUnderBulk },
+  sockperf: { title: 'round trip by sockperf', figure: 'p50', length: 2, round: sockperf },
+  connections: { title: 'TCP connections', figure: 'connectionsPerSecond', round: connections },
+  idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
+} satisfies Record<string, Measure>
+
+export type MeasureName = keyof typeof TABLE
+export const MEASURES: Readonly<Record<MeasureName, Measure>> = TABLE
+export const MEASURE_NAMES = Object.keys(TABLE) as readonly MeasureName[]
+
+/** Runs `use` while the responders listen. */
+async function responding<T>(
+  path: TestPath,
+  kinds: readonly ResponderKind[],
+  use: (ends: EndResponder[]) => Promise<T>,
+) {
+  const ends: EndResponder[] = []
+  try {
+    for (const kind of kinds) ends.push(await path.respond(kind))
+    return await use(ends)
+  } finally {
+    await Promise.allSettled(ends.map((end) => end()))
+  }
+}
+
+/** Returns the output of a client that is meant to run for `seconds`. */
+async function client({ namespace, signal }: TestPath, seconds: number, words: readonly (string | number)[]) {
+  const argv = words.map(String)
+  const result = await attempt(argv, { namespace, signal, timeoutMs: (2 * seconds + 30) * 1000 })
+  // iperf3 has its error in the JSON, and may end with 0 all the same.
+  const error = parseReport(result.stdout)?.error
+  if (result.exitCode === 0 && error === undefined) return result.stdout
+  throw commandFailure(argv, { ...result, stderr: error ?? (result.stderr || result.stdout) }, namespace)
+}
+
+/** Runs `load`, and returns its outcome with the CPU time and the daemons' counts. An unknown figure is NaN. */
+async function withCost<T>(path: TestPath, load: () => Promise<T>) {
+  const before = await daemonCounts(path)
+  const readCpu = watchCpu(path.pids)
+  const outcome = await load()
+  const { seconds, machineSeconds, processSeconds } = readCpu()
+  const after = await daemonCounts(path)
+  const calls = after.calls - before.calls || Number.NaN
+  const packets = after.packets - before.packets
+  const counts = {
+    kiloCallsPerSecond: calls / seconds / 1000,
+    packetsPerCall: packets / calls,
+    drops: packets > 0 ? after.drops - before.drops : Number.NaN,
+  }
+  return { outcome, seconds, machineSeconds, daemonSeconds: path.pids.length > 0 ? processSeconds : Number.NaN, counts }
+}
+
+async function daemonCounts({ stateDirectories }: TestPath) {
+  const found = await Promise.all(stateDirectories.map((stateDirectory) => findStatus({ stateDirectory })))
+  const counters = found.flatMap(({ status }) => Object.entries(status.counters))
+  const sum = (names: RegExp) => counters.reduce((total, [name, count]) => total + (names.test(name) ? count : 0), 0)
+  // These drivers count batches, for which Node makes an unknown number of calls.
+  const countsBatches = found.some(({ status }) => ['dgram', 'raw'].includes(status.driver))
+  return {
+    calls: countsBatches ? 0 : sum(/bound\.calls\./),
+    packets: sum(/bound\.packets\.passed$/),
+    drops: found.reduce((total, { status }) => total + (droppedPackets(status) ?? 0), 0),
+  }
+}
+
+/** Runs one iperf3 for each list of arguments. */
+function streams(path: TestPath, seconds: number, clients: readonly (readonly string[])[]) {
+  const servers = clients.map((_, index) => `iperf3-${index}` as ResponderKind)
+  const transfer = async (words: readonly string[], index: number) => {
+    const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3 + index, '-t', seconds, '-i', 0, '--json']
+    const output = await client(path, seconds, [...argv, '--connect-timeout=5000', ...words])
+    return summarize(parseReport(output) ?? {}, false)
+  }
+  return responding(path, servers, async () => {
+    const { outcome, ...cost } = await withCost(path, () => Promise.all(clients.map(transfer)))
+    const gbit = outcome.reduce((sum, { bytes }) => sum + (bytes * 8) / 1e9, 0)
+    // Several clients do not start at the same moment, so the sum of their rates would be too high.
+    const gbitPerSecond = gbit / (outcome.length === 1 ? outcome[0]!.seconds : cost.seconds)
+    return {
+      gbitPerSecond,
+      cpuPerGbit: cost.machineSeconds / gbit,
+      daemonCpuPerGbit: cost.daemonSeconds / gbit,
+      ...cost.counts,
+    }
+  })
+}
+
+interface DatagramLoad {
+  readonly seconds: number
+  /** UDP payload, up to 2048; default 64. */
+  readonly lengthBytes?: number
+  readonly flows?: 1 | 64
+  /** Packets per second; default: as many as possible. */
+  readonly rate?: number
+  readonly inFlightMs?: number
+}
+
+/** Sends datagrams, and returns rate and loss as the receiver counts them. @throws FlanneletteError `host-command` */
+export function sendDatagrams(path: TestPath, load: DatagramLoad) {
+  const { seconds, lengthBytes = 64, flows = 1, rate, inFlightMs = IN_FLIGHT_MS } = load
+  const argv = [process.execPath, loadProgram('blast'), 'send', path.address, flowPorts(flows), lengthBytes, seconds]
+  return responding(path, [`flows-${flows}`], async ([end]) => {
+    const cost = await withCost(path, () => client(path, seconds, rate === undefined ? argv : [...argv, rate]))
+    await pause(inFlightMs)
+    const sent = JSON.parse(cost.outcome) as BlastResult
+    const received = JSON.parse(await end!()) as BlastResult
+    if (received.packets === 0) throw new FlanneletteError('host-command', `no datagram arrived at ${path.address}`)
+    return {
+      kiloPacketsPerSecond: received.packets / Math.max(sent.seconds, received.seconds) / 1000,
+      lossPercent: 100 * (1 - received.packets / sent.packets),
+      cpuPerMillion: (cost.machineSeconds * 1e6) / received.packets,
+      daemonCpuPerMillion: (cost.daemonSeconds * 1e6) / received.packets,
+      ...cost.counts,
+    }
+  })
+}
+
+async function belowPeak(path: TestPath, seconds: number): Promise<RoundFigures> {
+  const peak = await sendDatagrams(path, { seconds: seconds / 2 })
+  return sendDatagrams(path, { seconds, rate: 0.8 * peak.kiloPacketsPerSecond * 1000 })
+}
+
+/** The binary search of RFC 2544, 26.1, with few and short trials. The first trial has no limit. */
+async function lossless(path: TestPath, seconds: number): Promise<RoundFigures> {
+  const peak = await sendDatagrams(path, { seconds: seconds / 2 })
+  let tooHigh = peak.kiloPacketsPerSecond
+  let passed = peak.lossPercent === 0 ? tooHigh : 0
+  for (let trial = 1; trial < SEARCH_TRIALS && passed < tooHigh; trial++) {
+    const offered = (passed + tooHigh) / 2
+    const found = await sendDatagrams(path, { seconds: seconds / 2, rate: offered * 1000 })
+    if (found.lossPercent === 0) passed = Math.max(passed, found.kiloPacketsPerSecond)
+    else tooHigh = offered
+  }
+  return { kiloPacketsPerSecond: passed }
+}
+
+async function requests(path: TestPath, verb: 'ask' | 'connect', seconds: number): Promise<RequestsResult> {
+  const argv = [process.execPath, loadProgram('requests'), verb, path.address, LOAD_PORTS.requests, seconds]
+  return JSON.parse(await client(path, seconds, argv))
+}
+
+function roundTrips(path: TestPath, seconds: number): Promise<RoundFigures> {
+  return responding(path, ['requests'], () => requests(path, 'ask', seconds))
+}
+
+function roundTripsUnderBulk(path: TestPath, seconds: number): Promise<RoundFigures> {
+  return responding(path, ['requests'], async () => {
+    const bulk = streams(path, seconds + 1, [[]])
+    const times = pause(BULK_LEAD_MS).then(() => requests(path, 'ask', seconds))
+    await Promise.allSettled([bulk, times])
+    return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }
+  })
+}
+
+async function connections(path: TestPath, seconds: number): Promise<RoundFigures> {
+  const { perSecond } = await responding(path, ['requests'], () => requests(path, 'connect', seconds))
+  return { connectionsPerSecond: perSecond }
+}
+
+async function sockperf(path: TestPath, seconds: number): Promise<RoundFigures> {
+  const argv = ['sockperf', 'ping-pong', '--tcp', '--full-rtt', '-i', path.address, '-p', LOAD_PORTS.sockperf]
+  const output = await responding(path, ['sockperf'], () => client(path, seconds, [...argv, '-t', seconds]))
+  const at = (percent: number) => {
+    const found = new RegExp(`percentile ${percent.toFixed(3)} = *([\\d.]+)`).exec(output)
+    if (found === null) throw new FlanneletteError('host-command', `sockperf got too few answers from ${path.address}`)
+    return Number(found[1])
+  }
+  return { p50: at(50), p99: at(99), p999: at(99.9) }
+}
+
+/** Returns the mean of the daemons; wake-ups are those of all threads. */
+async function idle({ pids, signal }: TestPath, length: number): Promise<RoundFigures> {
+  if (pids.length === 0) return {}
+  const readCpu = watchCpu(pids)
+  await pause(IDLE_LENGTH * length * 1000, undefined, { signal })
+  const { seconds, processSeconds, wakeUps } = readCpu()
+  return {
+    daemonCpuPercent: (100 * processSeconds) / seconds / pids.length,
+    wakeUpsPerSecond: wakeUps / seconds / pids.length,
+  }
+}

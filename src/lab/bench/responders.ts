@@ -1,0 +1,95 @@
+// The programs at the receiving end of a measurement. Each runs for one round, in a pod or for `bench serve`.
+import { spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { commandFailure, type InNamespace, inNamespace } from '../../host/command.ts'
+import { mainProgram } from '../daemon-process.ts'
+
+/** Ports of the receiving end; `iperf3` and `datagrams` are the first of a range. */
+export const LOAD_PORTS = { iperf3: 5301, requests: 5305, sockperf: 5306, datagrams: 5301 } as const
+const START_LIMIT_MS = 20_000
+/** Output beyond this is discarded: a client of `bench serve` can make iperf3 print without end. */
+const KEPT_CHARACTERS = 65_536
+
+/** Returns the path of a built program of dataplane/io/linux/load. */
+export function loadProgram(name: 'blast' | 'requests'): string {
+  return join(mainProgram(), `../../../dataplane/io/linux/load/${name}.js`)
+}
+
+/** Returns the UDP ports of that many flows, with commas. */
+export function flowPorts(flows: number): string {
+  return Array.from({ length: flows }, (_, index) => LOAD_PORTS.datagrams + index).join(',')
+}
+
+interface Program {
+  argv(address: string): (string | number)[]
+  /** What it prints when it listens. */
+  readonly ready: string
+  /** True if it prints a result when its input ends; other programs are killed. */
+  readonly reports?: true
+}
+
+const iperf3 = (index: number): Program => ({
+  argv: (address) => ['iperf3', '-s', '-B', address, '-p', LOAD_PORTS.iperf3 + index, '-i', 0, '--forceflush'],
+  ready: 'Server listening',
+})
+
+const counter = (flows: number): Program => ({
+  argv: (address) => [process.execPath, loadProgram('blast'), 'receive', address, flowPorts(flows)],
+  ready: 'ready\n',
+  reports: true,
+})
+
+export const RESPONDERS = {
+  'iperf3-0': iperf3(0),
+  'iperf3-1': iperf3(1),
+  'iperf3-2': iperf3(2),
+  'iperf3-3': iperf3(3),
+  'flows-1': counter(1),
+  'flows-64': counter(64),
+  requests: {
+    argv: (address) => [process.execPath, loadProgram('requests'), 'answer', address, LOAD_PORTS.requests],
+    ready: 'ready\n',
+  },
+  sockperf: {
+    argv: (address) => ['sockperf', 'server', '--tcp', '--uc-reuseaddr', '-i', address, '-p', LOAD_PORTS.sockperf],
+    ready: 'to block on socket',
+  },
+} satisfies Record<string, Program>
+
+export type ResponderKind = keyof typeof RESPONDERS
+
+/** Ends a responder, and resolves with its result, if it has one. May be called again. */
+export type EndResponder = () => Promise<string>
+
+/** Starts a responder and waits until it listens. @throws FlanneletteError `host-command` */
+export function startResponder(
+  kind: ResponderKind,
+  at: InNamespace & { readonly address: string },
+): Promise<EndResponder> {
+  const { argv, ready, reports }: Program = RESPONDERS[kind]
+  const command = argv(at.address).map(String)
+  const [program = '', ...words] = inNamespace(at.namespace, command)
+  const child = spawn(program, words)
+  const output = { exitCode: 1, stdout: '', stderr: '' }
+  const limit = setTimeout(() => child.kill('SIGKILL'), START_LIMIT_MS)
+  const closed = new Promise((resolve) => child.on('close', resolve))
+  const failure = () => commandFailure(command, { ...output, stderr: output.stderr || output.stdout }, at.namespace)
+  const end = async () => {
+    if (reports) child.stdin.on('error', () => {}).end()
+    else child.kill('SIGKILL')
+    if ((await closed) !== 0 && reports) throw failure()
+    return reports ? output.stdout.trim() : ''
+  }
+  child.on('error', ({ message }) => {
+    output.stderr = message
+  })
+  return new Promise<EndResponder>((resolve, reject) => {
+    void closed.then(() => reject(failure()))
+    for (const stream of ['stdout', 'stderr'] as const) {
+      child[stream].setEncoding('utf8').on('data', (text: string) => {
+        if (output[stream].length < KEPT_CHARACTERS) output[stream] += text
+        if (output[stream].includes(ready)) resolve(end)
+      })
+    }
+  }).finally(() => clearTimeout(limit))
+}

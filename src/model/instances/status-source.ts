@@ -1,0 +1,104 @@
+// Reads the status of a node for commands: from the local socket of its daemon, else from the last status file.
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { FlanneletteError } from '../../base/errors.ts'
+import { getFromSocket, isSocketDenied, localSocketError } from '../../base/local-socket.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { sanitize } from '../../base/text.ts'
+import { STATUS_FILE } from '../state/state-directory.ts'
+import type { DaemonStatus, StatusFound } from '../status/daemon-status.ts'
+import { apiSocketOf } from './daemon-arguments.ts'
+import { instanceOf } from './registry.ts'
+
+/** Milliseconds without an answer after which a daemon counts as dead. */
+const ANSWER_LIMIT_MS = 5000
+
+export interface StatusLocation {
+  readonly stateDirectory: string
+  /** Absent: as the daemon's flags say, else in the state directory. */
+  readonly apiSocket?: string
+}
+
+/** @throws FlanneletteError `daemon-unreachable` if there is neither a daemon nor a status file */
+export async function findStatus(location: StatusLocation): Promise<StatusFound> {
+  const last = lastStatus(location.stateDirectory)
+  const socket = location.apiSocket ?? (await locateSocket(location.stateDirectory, last?.pid ?? null))
+  try {
+    return { isLive: true, status: await askStatus(socket) }
+  } catch (error) {
+    if (isSocketDenied(error)) throw localSocketError(socket, error)
+    if (error instanceof StatusProblem) {
+      const remedy = 'use the version of flannelette that the daemon has'
+      throw new FlanneletteError('daemon-unreachable', `the answer of ${socket} ${error.message}`, { remedy })
+    }
+    if (last !== null) return { isLive: false, status: last }
+    const message = `no daemon answers at ${socket}`
+    const remedy = 'start it (flannelette run), or give its directory with --state-dir'
+    throw new FlanneletteError('daemon-unreachable', message, { remedy, retryable: true, cause: error })
+  }
+}
+
+/** The registry comes first: on a full disk the status file, and so `lastPid`, is that of an earlier daemon. */
+export async function locateSocket(stateDirectory: string, lastPid: number | null): Promise<string> {
+  return (await instanceOf(stateDirectory))?.apiSocket ?? apiSocketOf(lastPid, stateDirectory)
+}
+
+/**
+ * Returns the answer of a local socket that is silent for `limitMs` at most.
+ * @throws Error without an answer, StatusProblem when it is not a status
+ */
+export async function askStatus(socketPath: string, limitMs = ANSWER_LIMIT_MS): Promise<DaemonStatus> {
+  const response = await getFromSocket(socketPath, '/status', limitMs)
+  const body = await text(response)
+  if (response.statusCode !== 200) throw new Error(body.trim())
+  return statusIn(JSON.parse(body))
+}
+
+function lastStatus(directory: string): DaemonStatus | null {
+  try {
+    return readStatusFile(directory)
+  } catch {
+    return null
+  }
+}
+
+/**
+ * Returns the last status written by the daemon of a state directory. @throws Error without a file, or with another
+ * content
+ */
+export function readStatusFile(directory: string): DaemonStatus {
+  return statusIn(JSON.parse(readOwnFile(join(directory, STATUS_FILE))))
+}
+
+/** An answer that is not a status of this version: it comes from another version, or another program. */
+export class StatusProblem extends Error {}
+
+/** Parts that every version has, with the check of each. */
+const PARTS: Readonly<Record<string, (part: unknown) => boolean>> = {
+  pid: (part) => typeof part === 'number',
+  state: (part) => typeof part === 'string',
+  store: isObject,
+  features: isObject,
+  counters: isObject,
+  peers: isListOfObjects,
+  leftOut: isListOfObjects,
+  offenders: isListOfObjects,
+  conflicts: Array.isArray,
+}
+
+/** Checks a status by its version and its parts. @throws StatusProblem */
+function statusIn(value: unknown): DaemonStatus {
+  if (!isObject(value)) throw new StatusProblem('is not a status')
+  if (value.version !== 1) throw new StatusProblem(`is a status of version ${sanitize(`${value.version}`)}, not 1`)
+  const wrong = Object.entries(PARTS).find(([name, isRight]) => !isRight(value[name]))
+  if (wrong !== undefined) throw new StatusProblem(`is a status without ${wrong[0]}`)
+  return value as unknown as DaemonStatus
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function isListOfObjects(value: unknown): boolean {
+  return Array.isArray(value) && value.every(isObject)
+}

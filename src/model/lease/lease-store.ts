@@ -1,0 +1,134 @@
+// The daemon's interface to a datastore. The store allocates subnets: etcd, file and memory choose a free subnet (with
+// the shared, pure `allocate`), Kubernetes assigns the node's podCIDR. test/compliance/lease-store.ts tests that every
+// implementation behaves in the same way.
+import type { Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
+import type { Clock } from '../../base/clock.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import type { Log } from '../../base/log.ts'
+import type { NetworkConfig } from '../../config/network-config.ts'
+import type { Assignment } from './assignment.ts'
+import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
+
+export interface StoreOptions {
+  readonly clock: Clock
+  readonly log: Log
+  /** Numbers in [0, 1), for the choice among free subnets and for pauses. */
+  readonly random: () => number
+}
+
+export interface AcquireRequest {
+  readonly network: NetworkConfig
+  /** Own identity (`identityOf`): a lease with this public IP is taken over. */
+  readonly publicIp: UnderlayAddress
+  /** Subnets from the state directory or subnet.env; the first of each family is taken if it is free or ours. */
+  readonly previousSubnets: readonly Prefix[]
+  /** Returns whether a lease with another public IP is this node's, from before its address changed. Default: none is. */
+  readonly isPrevious?: ((lease: Lease) => boolean) | undefined
+  /** Returns the attributes to write, given the existing lease of this node (its MAC may have to be kept). */
+  attributes(existing: Lease | null): LeaseAttributes
+}
+
+/** An entry among the leases whose content is not a lease, or whose name is not a lease key. */
+export interface UnreadableEntry {
+  /** The key; `null` if the name is not a lease key. */
+  readonly key: LeaseKey | null
+  /** Key in etcd or path of the file; any program may have written it. */
+  readonly name: string
+  readonly why: string
+}
+
+/** Level-triggered: all leases at a revision, own one included, in address order; or that the store is unreachable. */
+export type LeaseNews =
+  | {
+      readonly type: 'snapshot'
+      readonly revision: number
+      readonly leases: readonly Lease[]
+      /** Entries that do not contain a lease now; `leases` still has their last lease, if any. */
+      readonly unreadable: readonly UnreadableEntry[]
+      /** In the first snapshot of a store that was restored from a backup or replaced: the evidence, as a clause. */
+      readonly restored?: string
+      /** Why changes cannot be watched although the leases were listed: the outage continues. */
+      readonly outage?: FlanneletteError
+      /** The subnets that the cluster assigns to the node of the watch's own lease; absent without any. */
+      readonly assigned?: LeaseKey | undefined
+    }
+  | { readonly type: 'disconnected'; readonly error: FlanneletteError }
+
+/** Called with whether the store answers, and with the error of the last call to it; `null` after a success. */
+export type OnStore = (isReachable: boolean, error: FlanneletteError | null) => void
+
+export interface LeaseStore {
+  /** Name for operators: `file:/run/…`, `etcd`, `memory`. */
+  readonly name: string
+  /** One name for each server of the store, with the key prefix. Two stores that share a name are the same store. */
+  readonly locations: readonly string[]
+  /** Beginning of a command with which an operator reads and writes the store; `null` if it needs none. */
+  readonly client: string | null
+  /**
+   * True if the store is reached over a network: a start waits for it, as flanneld does. A missing local store is an
+   * error of the operator.
+   */
+  readonly remote: boolean
+  /** Longest pause of a start between two calls that are not answered, milliseconds. Default: 1000, as with flannel. */
+  readonly longestRetryMs?: number | undefined
+  /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */
+  readNetworkConfig(): Promise<string>
+  /**
+   * Resolves as soon as the store contains a network config, valid or not, and when `signal` aborts. Survives
+   * outages.
+   */
+  awaitNetworkConfig(signal: AbortSignal): Promise<void>
+  /**
+   * Returns what the cluster has assigned to this node; absent or `null` where daemons choose their subnets.
+   * @throws FlanneletteError `subnet-unassigned` (retryable), `store-unreadable`, `store-refused`, `usage`
+   */
+  readAssignment?(): Promise<Assignment | null>
+  /** After `subnet-unassigned`: resolves as soon as this node has a subnet, and when `signal` aborts. Survives outages. */
+  awaitAssignment?(signal: AbortSignal): Promise<void>
+  /**
+   * Takes the assigned subnets; without an assignment the own lease by public IP, else the previous subnet if free, else a
+   * random free one. All writes are compare-and-swap; a lost race is tried again.
+   * @throws FlanneletteError `out-of-subnets`, `subnet-unassigned`, `lease-conflict`, `store-unreadable`
+   */
+  acquire(request: AcquireRequest): Promise<Lease>
+  /**
+   * Writes the lease again with a fresh lifetime if its key was not written since (same revision); creates it again if
+   * it is gone or its key contains no lease. Attributes are written as given, a new public IP included.
+   * @throws FlanneletteError `lease-conflict` when another node holds the key now, `store-unreadable`
+   */
+  renew(lease: Lease): Promise<Lease>
+  /** Deletes the own lease. Does nothing if it is gone or belongs to another node; that is not an error. */
+  release(lease: Lease): Promise<void>
+  /** Returns the own lease as the store has it now, `null` when the key is gone. Called first after every reconnect. */
+  read(own: Lease): Promise<Lease | null>
+  /**
+   * Reports first the present state, then one item per change (bursts may be merged). Ends when `signal` aborts.
+   * Survives outages. A store that assigns subnets reports those of the families of `own`; without it, all.
+   */
+  watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews>
+  /** Called once the node forwards packets (Kubernetes: node condition). */
+  publishReady(): Promise<void>
+  close(): Promise<void>
+}
+
+/** Milliseconds after which a store call fails. With a tick of 30 s, attempts are at most 60 s apart. */
+const STORE_DEADLINE_MS = 20_000
+
+/**
+ * Returns the call's result; a call to a store is never waited for without a deadline.
+ * @throws FlanneletteError `store-unreadable` (retryable) when the deadline passes first
+ */
+export function withDeadline<T>(
+  clock: Clock,
+  call: Promise<T>,
+  storeName: string,
+  limitMs = STORE_DEADLINE_MS,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(limitMs, () => {
+      const message = `store ${storeName} did not answer within ${limitMs / 1000} s`
+      reject(new FlanneletteError('store-unreadable', message, { remedy: 'check that it is running', retryable: true }))
+    })
+    call.then(resolve, reject).finally(() => timer.cancel())
+  })
+}

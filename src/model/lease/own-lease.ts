@@ -1,0 +1,148 @@
+// The state of a node's own lease: the states, the one function that changes them, and the meaning of a lease at the
+// own key. Pure; lease-manager.ts acts on it. All times are milliseconds of the boot clock.
+//
+//   unconfirmed      from the state directory: the store has not confirmed it in this process
+//   held             granted, renewed or taken over, and within its lifetime as far as store calls have shown
+//   renewal-failed   a renewal that was due has failed; the lifetime is not over
+//   expired          a store call failed after the end of the lifetime: another node may take the subnet
+//   lost             another node, or another host with our address, holds the subnet; final
+//
+// The content of the own key in the store, and the consequence:
+//   as it was written              nothing
+//   gone                           written again by compare-and-swap, or lost when another node took the subnet
+//   unreadable as a lease          written again by compare-and-swap: it is not a claim of another node
+//   a lease of another node        lost
+//   ours, at a later revision      a write of ours whose answer did not arrive, or a reservation made by an operator:
+//                                  taken over; otherwise another host uses our address: lost
+//   ours, at an earlier revision   the store was restored from a backup: taken over, and written again if it has an
+//                                  earlier MAC or address of this node
+//   our address, another MAC       at our revision (the file was edited), or found on the return from an outage (a dump was
+//                                  loaded, with new revisions): written again. A host that has our address writes later, too
+//   of our Kubernetes Node         taken over if it is unchanged, otherwise written again: the name decides, not the address
+import { FlanneletteError } from '../../base/errors.ts'
+import { isUnchanged, sameAttributes } from './diff.ts'
+import { hasKey, identityInWords, identityOf, type Lease, type LeaseAttributes, leaseKey, nameOf } from './lease.ts'
+
+/** Writes sent since the store last confirmed the lease; none of them was answered. */
+interface Unanswered {
+  /** True if one of them was a renewal. */
+  readonly renewal: boolean
+  /** Attributes that one of them was to write; `null` when all wrote the lease unchanged. */
+  readonly attributes: LeaseAttributes | null
+}
+
+interface KnownLease {
+  readonly lease: Lease
+  /** Infinity for a lease that is not renewed. */
+  readonly renewAtMs: number
+  /** Infinity for a reservation. */
+  readonly expiresAtMs: number
+}
+
+interface ClaimedLease extends KnownLease {
+  readonly kind: 'unconfirmed' | 'held' | 'renewal-failed' | 'expired'
+  readonly unanswered: Unanswered | null
+}
+
+interface LostLease extends KnownLease {
+  readonly kind: 'lost'
+  readonly error: FlanneletteError
+}
+
+export type OwnLease = ClaimedLease | LostLease
+
+export type OwnLeaseEvent =
+  /** The store confirmed this lease, with these times. */
+  | { readonly type: 'confirmed'; readonly lease: Lease; readonly renewAtMs: number; readonly expiresAtMs: number }
+  /** A write is sent: a renewal, or a change of attributes. */
+  | { readonly type: 'write-sent'; readonly attributes: LeaseAttributes | null; readonly renewal: boolean }
+  | { readonly type: 'call-failed'; readonly atMs: number }
+  /** A renewal is due now, even if the lifetime is not over. */
+  | { readonly type: 'renewal-due'; readonly atMs: number }
+  | { readonly type: 'lost'; readonly error: FlanneletteError }
+
+/** Returns the state after an event. `lost` is final. */
+export function nextState(own: OwnLease, event: OwnLeaseEvent): OwnLease {
+  if (own.kind === 'lost') return own
+  switch (event.type) {
+    case 'confirmed': {
+      const { lease, renewAtMs, expiresAtMs } = event
+      return { kind: 'held', lease, renewAtMs, expiresAtMs, unanswered: null }
+    }
+    case 'write-sent': {
+      const renewal = event.renewal || own.unanswered?.renewal === true
+      const attributes = event.attributes ?? own.unanswered?.attributes ?? null
+      return { ...own, unanswered: { renewal, attributes } }
+    }
+    case 'call-failed':
+      if (own.kind === 'unconfirmed') return own
+      if (event.atMs >= own.expiresAtMs) return { ...own, kind: 'expired' }
+      return own.kind === 'held' && own.unanswered?.renewal === true ? { ...own, kind: 'renewal-failed' } : own
+    case 'renewal-due':
+      return { ...own, renewAtMs: Math.min(own.renewAtMs, event.atMs) }
+    case 'lost': {
+      const { lease, renewAtMs, expiresAtMs } = own
+      return { kind: 'lost', lease, renewAtMs, expiresAtMs, error: event.error }
+    }
+  }
+}
+
+/**
+ * `suspect`: the store has not confirmed it yet, it could not be renewed when that was due, or its lifetime is over.
+ * Forwarding goes on.
+ */
+export type LeaseState = 'held' | 'suspect' | 'lost'
+
+/** The state as operators see it. */
+export function leaseState(own: OwnLease, nowMs: number): LeaseState {
+  if (own.kind === 'lost') return 'lost'
+  return own.kind === 'held' && nowMs < own.expiresAtMs ? 'held' : 'suspect'
+}
+
+/**
+ * `same`: as it was written. `ours`: to be taken over. `outdated`: an earlier lease of this node, to be replaced.
+ * `overwritten`: changed by another program, to be replaced. Otherwise the error with which the lease is lost.
+ */
+export type OwnKeyVerdict = 'same' | 'ours' | 'outdated' | 'overwritten' | FlanneletteError
+
+/** Judges `seen`, the current lease at the own key. `isReturning`: the store was unreachable until this read. */
+export function judgeOwnKey(seen: Lease, own: ClaimedLease, isReturning = false): OwnKeyVerdict {
+  const { lease, kind, unanswered } = own
+  const isConfirmed = kind === 'held' || kind === 'renewal-failed'
+  const isEqual = isUnchanged(seen, lease)
+  // A restored store uses revisions a second time.
+  if (seen.revision === lease.revision && isEqual && isConfirmed) return 'same'
+  if (seen.nodeName !== lease.nodeName) return ownerChanged(lease, seen)
+  const attempted = unanswered?.attributes ?? null
+  if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
+  if (lease.nodeName !== undefined) return isEqual ? 'ours' : 'overwritten'
+  if (!isEqual && isEarlierLease(seen, lease, isReturning || kind === 'unconfirmed')) return 'outdated'
+  if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
+  const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
+  const mayBeOurWrite = kind === 'unconfirmed' || unanswered !== null
+  const isOurs = mayBeOurWrite || isReserved || seen.revision <= lease.revision
+  return isOurs && isEqual ? 'ours' : duplicate(lease, seen)
+}
+
+/** A node keeps its MAC when its address changes, and its address when it gets a new MAC. */
+function isEarlierLease(seen: Lease, own: Lease, isReturning: boolean): boolean {
+  if (!hasKey(seen, leaseKey(own))) return false
+  const [{ vtepMac }] = own.tunnels
+  const hasOwnMac = vtepMac !== null && vtepMac === seen.tunnels[0].vtepMac
+  const hasOwnAddress = identityOf(seen.attributes) === identityOf(own.attributes)
+  // Our MAC with another address at a later revision is a host with a copy of our state, which has taken the lease along.
+  return seen.revision <= own.revision ? hasOwnMac || hasOwnAddress : hasOwnAddress && isReturning
+}
+
+function ownerChanged(own: Lease, seen: Lease): FlanneletteError {
+  const owner = `${seen.nodeName ?? identityInWords(seen.attributes)} (revision ${seen.revision})`
+  const message = `own lease ${nameOf(own)} was lost (owner changed): it belongs to ${owner} now`
+  return new FlanneletteError('lease-conflict', message, { remedy: 'start again to get another subnet' })
+}
+
+function duplicate(own: Lease, seen: Lease): FlanneletteError {
+  const address = identityInWords(own.attributes)
+  const message = `another host, or a second daemon here, uses our public address ${address}: it wrote lease ${nameOf(own)} (revision ${seen.revision})`
+  const remedy = 'give each host its own address with --iface or --public-ip'
+  return new FlanneletteError('lease-conflict', message, { remedy })
+}

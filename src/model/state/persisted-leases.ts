@@ -1,0 +1,52 @@
+// The last leases of all nodes in the state directory, written after changes instead of with each: with ten thousand
+// leases a write takes longer than the change. The first set of a run is on disk before the node is ready; of later sets
+// the latest follows within REST_MS and the time of the write. A process that is killed in between leaves a set that was
+// in force a moment before, as if it had been killed then; docs/decisions/0022.
+import type { Clock } from '../../base/clock.ts'
+import { Reconciler } from '../../base/reconciler.ts'
+import type { Lease } from '../lease/lease.ts'
+import type { StateDirectory } from './state-directory.ts'
+
+/** Milliseconds from one write to the next. */
+export const REST_MS = 1000
+
+type LeaseStorage = Pick<StateDirectory, 'writeLeases'>
+
+export class PersistedLeases {
+  readonly #storage: LeaseStorage
+  readonly #loop: Reconciler
+  #unwritten: readonly Lease[] | null = null
+  #isFirst = true
+
+  constructor(storage: LeaseStorage, clock: Clock) {
+    this.#storage = storage
+    const check = () => this.#write()
+    this.#loop = new Reconciler({ clock, check, intervalMs: Number.POSITIVE_INFINITY, restMs: REST_MS })
+  }
+
+  /** Resolves when the first set is written; later sets are written in the background. */
+  async offer(leases: readonly Lease[]): Promise<void> {
+    this.#unwritten = leases
+    if (!this.#isFirst) return this.#loop.kick()
+    this.#isFirst = false
+    await this.#loop.run()
+  }
+
+  /** Writes what is not written yet. */
+  flush(): Promise<void> {
+    return this.#loop.run()
+  }
+
+  /** Writes what is not written yet; nothing is written after that. */
+  async close(): Promise<void> {
+    await this.#loop.stop()
+    await this.#write()
+  }
+
+  async #write(): Promise<true> {
+    const leases = this.#unwritten
+    this.#unwritten = null
+    if (leases !== null) await this.#storage.writeLeases(leases)
+    return true
+  }
+}

@@ -1,0 +1,119 @@
+// Files with which a node publishes its subnets to other programs of the host: subnet.env and, if requested, the
+// options of a Docker daemon derived from it. They change together: options of another subnet never exist beside it,
+// and subnet.env, which other programs wait for, is written last.
+import { statSync } from 'node:fs'
+import { holdsAlready, writeFileAtomically, writingProblem } from '../../base/atomic-file.ts'
+import { fileProblem, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import { dockerOptions } from './docker-options.ts'
+import {
+  formatSubnetFile,
+  type KnownSubnets,
+  removeStaleSubnetFile,
+  type SubnetFile,
+  unwritable,
+  writeSubnetFile,
+} from './subnet-file.ts'
+
+export interface PublishedFiles {
+  readonly subnetFile: string
+  /** Absent: no Docker options are written. */
+  readonly dockerOptsFile?: string
+}
+
+/**
+ * Checks that both can be written, before a start writes to the store; changes nothing.
+ * @throws FlanneletteError `usage`, as publishSubnet would after the lease is acquired
+ */
+export function tryPublishing({ subnetFile, dockerOptsFile }: PublishedFiles): void {
+  const wanted = [
+    [subnetFile, '--subnet-file'],
+    [dockerOptsFile, '--docker-opts-file'],
+  ] as const
+  for (const [path, flag] of wanted) {
+    const problem = path === undefined ? null : writingProblem(path)
+    if (path !== undefined && problem !== null) throw unwritable(path, flag, problem)
+  }
+}
+
+/** Writes both. @throws FlanneletteError `usage` when one cannot be written; no options exist then */
+export function publishSubnet({ subnetFile, dockerOptsFile }: PublishedFiles, subnet: SubnetFile): void {
+  removeStaleSubnetFile(subnetFile, subnet)
+  if (dockerOptsFile !== undefined) writeOptions(dockerOptsFile, optionsFor(formatSubnetFile(subnet)))
+  try {
+    writeSubnetFile(subnetFile, subnet)
+  } catch (error) {
+    if (dockerOptsFile !== undefined) removeOwnFile(dockerOptsFile)
+    throw error
+  }
+}
+
+export interface FileFault {
+  readonly path: string
+  /** A predicate: `is missing`. */
+  readonly fault: string
+}
+
+/** Returns the files that do not hold what `publishSubnet` writes. */
+export function findFileFaults({ subnetFile, dockerOptsFile }: PublishedFiles, subnet: SubnetFile): FileFault[] {
+  const text = formatSubnetFile(subnet)
+  return [
+    ...faultOf(subnetFile, text),
+    ...(dockerOptsFile === undefined ? [] : faultOf(dockerOptsFile, optionsFor(text))),
+  ]
+}
+
+function faultOf(path: string, text: string): FileFault[] {
+  const kind = kindAt(path)
+  if (kind !== 'regular file') return [{ path, fault: kind === null ? 'is missing' : `is a ${kind}` }]
+  try {
+    // The size comes first: another process may have written gigabytes.
+    const isIntact = statSync(path).size === text.length && readOwnFile(path) === text
+    return isIntact ? [] : [{ path, fault: 'was changed by another process' }]
+  } catch {
+    return [] // a daemon without a file descriptor left learns nothing about the file
+  }
+}
+
+/** Removes both; not an error when they are not there. */
+export function withdrawSubnet({ subnetFile, dockerOptsFile }: PublishedFiles): void {
+  if (dockerOptsFile !== undefined) removeOwnFile(dockerOptsFile)
+  removeOwnFile(subnetFile)
+}
+
+/** Removes files that contradict the known state, and options not made from subnet.env. Returns their paths. */
+export function withdrawStale({ subnetFile, dockerOptsFile }: PublishedFiles, known: KnownSubnets): string[] {
+  const removed = removeStaleSubnetFile(subnetFile, known) ? [subnetFile] : []
+  if (dockerOptsFile === undefined) return removed
+  if (kindAt(dockerOptsFile) !== 'regular file' || isDerived(dockerOptsFile, subnetFile)) return removed
+  removeOwnFile(dockerOptsFile)
+  return [...removed, dockerOptsFile]
+}
+
+/** subnet.env, and the options if they were made from it. */
+export function publishedFiles({ subnetFile, dockerOptsFile }: PublishedFiles): string[] {
+  return dockerOptsFile !== undefined && isDerived(dockerOptsFile, subnetFile)
+    ? [dockerOptsFile, subnetFile]
+    : [subnetFile]
+}
+
+/** Returns false also if a file is missing or invalid: any program may have written it. */
+function isDerived(dockerOptsFile: string, subnetFile: string): boolean {
+  try {
+    return holdsAlready(dockerOptsFile, optionsFor(readOwnFile(subnetFile, 'subnetFile')))
+  } catch {
+    return false
+  }
+}
+
+/** The options as `flannelette docker-opts` without flags writes them. */
+function optionsFor(subnetFile: string): string {
+  return dockerOptions(subnetFile, {}, { individual: true, combined: true, key: 'DOCKER_OPTS', ipMasq: true })
+}
+
+function writeOptions(path: string, text: string): void {
+  try {
+    if (!holdsAlready(path, text)) writeFileAtomically(path, text, { mode: 0o644, durable: true })
+  } catch (cause) {
+    throw unwritable(path, '--docker-opts-file', fileProblem(cause), cause)
+  }
+}

@@ -1,0 +1,254 @@
+// The state directory: what survives a restart of the daemon. It contains the MACs of the VTEPs, the own lease with the
+// network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
+// store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
+// a file that was written for another store or key prefix. A file of a newer version is named, and is never replaced.
+import { formatAddress, formatMac, parseIpAddress, parseMac } from '../../../dataplane/index.ts'
+import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../../base/atomic-file.ts'
+import { isDirectory, makeDirectory } from '../../base/directories.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { openLockedWithDirectory } from '../../base/file-lock.ts'
+import type { Log } from '../../base/log.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
+import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
+import { SharedDescriptors } from '../../base/shared-descriptors.ts'
+import { sanitize } from '../../base/text.ts'
+import type { AnnotatedAddresses } from '../lease/assignment.ts'
+import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
+import { type Lease, leaseKey, type TunnelFamily } from '../lease/lease.ts'
+import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
+
+/** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
+export const API_SOCKET = 'api.sock'
+/** Holds the URL of the web page, with its token. */
+export const WEB_URL_FILE = 'web-url'
+export const STATUS_FILE = 'status.json'
+/** Longest wait for a daemon that is stopping, milliseconds. */
+const CLAIM_TIMEOUT_MS = 2000
+
+/** `Version` of lease.json, leases.json and the journal of an extension; docs/formats.md. */
+export const STATE_VERSION = 1
+
+/** MACs by the family of the tunnel's underlay addresses. */
+const MAC_FILES: Readonly<Record<TunnelFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
+
+/** The own lease and the raw network config that it belongs to. */
+export interface PersistedLease {
+  readonly lease: Lease
+  readonly config: string
+  /** For a start during an outage, and for a takeover. Default: none. */
+  readonly annotated?: AnnotatedAddresses
+}
+
+type WrittenAddresses = Readonly<Record<'Local' | 'Published', readonly string[]>>
+
+/** A lease in the format of this directory's files. */
+export interface WrittenLease {
+  readonly Key: string
+  readonly Content: string
+}
+
+/** What `lease.json` and `leases.json` share. */
+interface StateFile {
+  /** The locations of the store; version 0.1.0 neither writes nor reads them. */
+  readonly Store?: readonly string[]
+}
+
+export class StateDirectory {
+  readonly path: string
+  readonly #log: Log
+  readonly #store: readonly string[] | undefined
+  /** The last `readLease` found a lease of another store. */
+  #hasForeignLease = false
+  /** Whether a file has a newer version, by the names of the files that were checked. */
+  readonly #isNewerFile = new Map<string, boolean>()
+  /** The text of the status file at the time of the claim; `null` without one. */
+  #previousStatus: string | null = null
+
+  /** `store`: the locations of the daemon's store. Default: the state of any store is read. */
+  constructor(path: string, log: Log, store?: readonly string[]) {
+    this.#store = store
+    this.path = path
+    this.#log = log
+  }
+
+  /** True if the directory exists; otherwise there is no state. */
+  get exists(): boolean {
+    return isDirectory(this.path)
+  }
+
+  /** Creates the directory. @throws FlanneletteError `usage` when that is impossible */
+  prepare(): void {
+    try {
+      makeDirectory(this.path)
+    } catch (error) {
+      const message = `state directory ${this.path} cannot be created: ${(error as Error).message}`
+      throw new FlanneletteError('usage', message, { remedy: 'choose another with --state-dir', cause: error })
+    }
+  }
+
+  /**
+   * Locks the directory until the process ends: two daemons with one identity would take each other's lease.
+   * @throws FlanneletteError `device-busy` when another daemon has it, `file-foreign`
+   */
+  async claim(shared = new SharedDescriptors()): Promise<void> {
+    this.prepare()
+    refuseForeignFile(`${this.path}/${STATUS_FILE}`)
+    const [inherited] = shared.take('state lock')
+    const fd = inherited ?? (await this.#lock())
+    shared.offer('state lock', () => [fd])
+    if (inherited !== undefined) return
+    sweepTemporaryFiles(this.path)
+    this.#previousStatus = this.#read(STATUS_FILE, (text) => text)
+  }
+
+  /** Undoes the claim of a start that has failed: the status is that of the previous run again. */
+  unclaim(): void {
+    if (this.#previousStatus === null) removeOwnFile(`${this.path}/${STATUS_FILE}`)
+    else this.#write(STATUS_FILE, this.#previousStatus)
+    removeOwnFile(`${this.path}/lock`)
+  }
+
+  async #lock(): Promise<number> {
+    const fd = await openLockedWithDirectory(`${this.path}/lock`, CLAIM_TIMEOUT_MS)
+    if (fd !== null) return fd
+    const message = `another daemon runs with state directory ${this.path}`
+    throw new FlanneletteError('device-busy', message, { remedy: 'stop it first, or choose another with --state-dir' })
+  }
+
+  /** The MAC of the tunnel device over that family; call `readLease` first, whose store it belongs to. */
+  readMac(family: TunnelFamily): number | null {
+    if (this.#hasForeignLease) return null
+    return this.#read(MAC_FILES[family], (text) => {
+      const mac = parseMac(text.trim())
+      if (mac === null) throw new Error('it contains no MAC')
+      return mac
+    })
+  }
+
+  writeMac(mac: number, family: TunnelFamily): void {
+    this.#write(MAC_FILES[family], `${formatMac(mac)}\n`)
+  }
+
+  readLease(): PersistedLease | null {
+    if (this.#isNewer('lease.json')) return null
+    return this.#read('lease.json', (text) => {
+      const { Store, Config, Lease, Annotated } = JSON.parse(text) as StateFile & {
+        Config: unknown
+        Lease: WrittenLease
+        Annotated?: WrittenAddresses
+      }
+      if (typeof Config !== 'string') throw new Error('it has no Config')
+      this.#hasForeignLease = !this.#isOwnStore(Store)
+      if (!this.#hasForeignLease)
+        return { config: Config, lease: fromWritten(Lease), ...(Annotated && { annotated: readAddresses(Annotated) }) }
+      const message = `ignored lease, MAC and peers in ${this.path}: they belong to the store ${sanitize(`${Store}`, 200)}`
+      this.#log.warn('state-of-another-store', message)
+      return null
+    })
+  }
+
+  writeLease({ lease, config, annotated }: PersistedLease): void {
+    if (this.#isNewer('lease.json')) return
+    const Annotated = lease.nodeName &&
+      annotated && { Local: annotated.local.map(formatAddress), Published: annotated.published.map(formatAddress) }
+    const content = { Version: STATE_VERSION, Store: this.#store, Config: config, Lease: toWritten(lease), Annotated }
+    this.#write('lease.json', `${JSON.stringify(content)}\n`)
+  }
+
+  /** The last set of leases, own one included; empty when there is none. */
+  readLeases(): readonly Lease[] {
+    if (this.#isNewer('leases.json')) return []
+    const leases = this.#read('leases.json', (text) => {
+      const { Store, Leases } = JSON.parse(text) as StateFile & { Leases: readonly WrittenLease[] }
+      return this.#isOwnStore(Store) ? Leases.map(fromWritten) : []
+    })
+    return leases ?? []
+  }
+
+  /** Resolves when they are on disk, or a warning is written. Of several concurrent calls any may win. */
+  async writeLeases(leases: readonly Lease[]): Promise<void> {
+    if (this.#isNewer('leases.json')) return
+    const path = `${this.path}/leases.json`
+    try {
+      const head = JSON.stringify({ Version: STATE_VERSION, Store: this.#store }).slice(0, -1)
+      const content = `${head},"Leases":[${leases.map(textOf).join()}]}\n`
+      await writeFileInBackground(path, content, { mode: 0o644, durable: true })
+    } catch (error) {
+      this.#warnUnwritable(path, error)
+    }
+  }
+
+  /** Checks a file once, also before a write: the daemon does not read every file at every start. */
+  #isNewer(name: string): boolean {
+    const path = `${this.path}/${name}`
+    const isNewer = this.#isNewerFile.get(name) ?? warnIfNewer(path, () => readOwnFile(path), this.#log)
+    this.#isNewerFile.set(name, isNewer)
+    return isNewer
+  }
+
+  /** One shared location is enough: members join and leave a cluster. */
+  #isOwnStore(written: StateFile['Store']): boolean {
+    return written === undefined || (this.#store?.some((location) => written.includes(location)) ?? true)
+  }
+
+  #read<T>(name: string, parse: (text: string) => T): T | null {
+    const path = `${this.path}/${name}`
+    try {
+      return parse(readOwnFile(path))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+      this.#log.warn('state-unreadable', `${path} cannot be read and is ignored: ${fileProblem(error)}`)
+      return null
+    }
+  }
+
+  /** A full disk must not stop forwarding: only the next start has less state. */
+  #write(name: string, content: string): void {
+    const path = `${this.path}/${name}`
+    try {
+      writeFileAtomically(path, content, { mode: 0o644, durable: true })
+    } catch (error) {
+      this.#warnUnwritable(path, error)
+    }
+  }
+
+  #warnUnwritable(path: string, error: unknown): void {
+    this.#log.warn('state-unwritable', `${path} cannot be written: ${fileProblem(error)}`)
+  }
+}
+
+/** Returns whether the JSON text of a state file has a newer `Version`. The reader of the file reports other problems. */
+export function warnIfNewer(path: string, text: () => string, log: Log): boolean {
+  try {
+    const { Version } = JSON.parse(text()) as { readonly Version?: unknown }
+    if (typeof Version !== 'number' || Version <= STATE_VERSION) return false
+    const problem = `${path} has version ${Version}, and this flannelette reads up to ${STATE_VERSION}`
+    log.warn(
+      'state-newer',
+      `${problem}: the file is neither used nor replaced; upgrade again, or delete it and restart`,
+    )
+    return true
+  } catch {
+    return false
+  }
+}
+
+function readAddresses({ Local, Published }: WrittenAddresses): AnnotatedAddresses {
+  const parse = (texts: readonly string[]) => texts.flatMap((text) => parseIpAddress(text) ?? [])
+  return { local: parse(Local), published: parse(Published) }
+}
+
+/** Memoized: a change affects one of ten thousand leases, and all are written. */
+const textOf = memoizeByObject((lease: Lease) => JSON.stringify(toWritten(lease)))
+
+/** A lease as stored in `lease.json` and `leases.json`. */
+export function toWritten(lease: Lease): WrittenLease {
+  return { Key: formatSubnetKey(leaseKey(lease)), Content: formatLeaseFile(lease) }
+}
+
+/** @throws Error when key or content is invalid */
+export function fromWritten({ Key, Content }: WrittenLease): Lease {
+  const key = parseSubnetKey(Key)
+  if (key === null) throw new Error(`"${Key}" is not a lease key`)
+  return parseLeaseFile(key, Content).lease
+}

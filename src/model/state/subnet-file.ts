@@ -1,0 +1,176 @@
+// subnet.env: the file from which the CNI plugin and container engines read this node's subnets and MTU. Written byte
+// for byte as flannel writes it, read leniently, and removed as soon as its content is no longer true.
+
+import { rmSync, statSync } from 'node:fs'
+import {
+  formatAddress,
+  formatPrefix,
+  type Ipv4Prefix,
+  type Ipv6Prefix,
+  type Prefix,
+  parseIpv6Prefix,
+  parsePrefix,
+  samePrefix,
+} from '../../../dataplane/index.ts'
+import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
+import { fileProblem, readOwnFile } from '../../base/own-file.ts'
+
+/** The subnets of a node. */
+export interface NodeSubnets {
+  /** Both `null` where IPv4 is off. */
+  readonly network: Ipv4Prefix | null
+  readonly subnet: Ipv4Prefix | null
+  /** Both `null` where IPv6 is off. */
+  readonly ipv6Network: Ipv6Prefix | null
+  readonly ipv6Subnet: Ipv6Prefix | null
+}
+
+/** Known values of a node: an absent entry is not known yet, and `null` is known not to exist. */
+export type KnownSubnets = Partial<NodeSubnets>
+
+export interface SubnetFile extends NodeSubnets {
+  readonly mtuBytes: number
+  readonly ipMasq: boolean
+}
+
+/** What a file says. Entries that are not prefixes are skipped. */
+export interface ReadSubnets {
+  /** Some versions of flannel write a list. */
+  readonly network: readonly Ipv4Prefix[]
+  /** `null` unless the file names exactly one. */
+  readonly subnet: Ipv4Prefix | null
+  readonly ipv6Network: readonly Ipv6Prefix[]
+  readonly ipv6Subnet: Ipv6Prefix | null
+}
+
+/** In the order of their lines. */
+const VARIABLES = {
+  network: 'FLANNEL_NETWORK',
+  subnet: 'FLANNEL_SUBNET',
+  ipv6Network: 'FLANNEL_IPV6_NETWORK',
+  ipv6Subnet: 'FLANNEL_IPV6_SUBNET',
+} as const
+const NAMES = Object.keys(VARIABLES) as (keyof NodeSubnets)[]
+
+/** The file's text. `FLANNEL_SUBNET` and `FLANNEL_IPV6_SUBNET` are first host addresses: the bridge's own. */
+export function formatSubnetFile(file: SubnetFile): string {
+  const lines = NAMES.flatMap((name) => {
+    const prefix = file[name]
+    if (prefix === null) return []
+    const isSubnet = name === 'subnet' || name === 'ipv6Subnet'
+    return [`${VARIABLES[name]}=${isSubnet ? formatFirstHost(prefix) : formatPrefix(prefix)}`]
+  })
+  return [...lines, `FLANNEL_MTU=${file.mtuBytes}`, `FLANNEL_IPMASQ=${file.ipMasq}`, ''].join('\n')
+}
+
+function formatFirstHost({ address, length }: Prefix): string {
+  return `${formatAddress(typeof address === 'number' ? address + 1 : address + 1n)}/${length}`
+}
+
+/**
+ * Writes the file as a whole and durably, mode 0644 regardless of the umask, or the mode of the existing file; creates
+ * a missing directory. A file with the same content is not written.
+ * @throws FlanneletteError `usage` when that is impossible
+ */
+export function writeSubnetFile(path: string, file: SubnetFile): void {
+  try {
+    const text = formatSubnetFile(file)
+    if (holdsAlready(path, text)) return
+    const mode = (statSync(path, { throwIfNoEntry: false })?.mode ?? 0o644) & 0o777
+    writeFileAtomically(path, text, { mode, durable: true })
+  } catch (cause) {
+    throw unwritable(path, '--subnet-file', fileProblem(cause), cause)
+  }
+}
+
+/** Returns the error for a file that a flag names and that cannot be written. */
+export function unwritable(path: string, flag: string, why: string, cause?: unknown): FlanneletteError {
+  const remedy = `choose another with ${flag}`
+  return new FlanneletteError('usage', `${path} cannot be written: ${why}`, { remedy, cause })
+}
+
+/** Reads a file back; `null` when there is none, or it cannot be opened. */
+export function readSubnetFile(path: string): ReadSubnets | null {
+  let text: string
+  try {
+    text = readOwnFile(path, 'subnetFile')
+  } catch {
+    return null
+  }
+  return parseSubnetFile(text)
+}
+
+/** Reads the text of a subnet file. A text past the limit names no subnets. */
+export function parseSubnetFile(text: string): ReadSubnets {
+  let values = new Map<string, string>()
+  try {
+    values = parseDotenv(text)
+  } catch (error) {
+    if (!(error instanceof InputTooLargeError)) throw error
+  }
+  return {
+    network: prefixesIn(values.get(VARIABLES.network), parsePrefix),
+    subnet: onlyPrefix(values.get(VARIABLES.subnet), parsePrefix),
+    ipv6Network: prefixesIn(values.get(VARIABLES.ipv6Network), parseIpv6Prefix),
+    ipv6Subnet: onlyPrefix(values.get(VARIABLES.ipv6Subnet), parseIpv6Prefix),
+  }
+}
+
+/**
+ * Removes the file when it contradicts the known values: a wrong file gives pods addresses of another node. Returns
+ * whether a file was removed.
+ */
+export function removeStaleSubnetFile(path: string, known: KnownSubnets): boolean {
+  const remembered = readSubnetFile(path)
+  if (remembered === null) return false
+  if (NAMES.every((name) => agrees([remembered[name] ?? []].flat(), known[name]))) return false
+  rmSync(path, { force: true })
+  return true
+}
+
+function agrees(remembered: readonly Prefix[], known: Prefix | null | undefined): boolean {
+  if (known === undefined) return true
+  return known === null ? remembered.length === 0 : remembered.some((prefix) => samePrefix(prefix, known))
+}
+
+function prefixesIn<P extends Prefix>(value: string | undefined, parse: (text: string) => P | null): P[] {
+  return (value ?? '').split(',').flatMap((entry) => parse(entry.trim()) ?? [])
+}
+
+function onlyPrefix<P extends Prefix>(value: string | undefined, parse: (text: string) => P | null): P | null {
+  const prefixes = prefixesIn(value, parse)
+  return prefixes.length === 1 ? prefixes[0]! : null
+}
+
+const ASSIGNMENT = /^\s*(?:export\s+)?([A-Za-z_][\w.]*)\s*[=:]\s*(.*)$/s
+/** Straight quotes, and the curly ones that a word processor makes of them. */
+const QUOTED = /^(?:'([^']*)'|\u2018([^\u2019]*)\u2019|"([^"]*)"|\u201c([^\u201d]*)\u201d)/
+/** Characters without width, which text copied from a web page may hold, and the end mark of DOS. */
+// biome-ignore lint/suspicious/noControlCharactersInRegex: matches Ctrl-Z
+const INVISIBLE = /[\u00ad\u200b-\u200f\u2060\ufeff\u001a]/g
+
+/**
+ * Dotenv syntax: comments, quotes, `export`, `$VAR` and `${VAR}`. Any other line is skipped.
+ * @throws InputTooLargeError if the text with its variables expanded is past the limit: each line can double a value
+ */
+export function parseDotenv(text: string): Map<string, string> {
+  const values = new Map<string, string>()
+  let size = text.length
+  refusePastLimit('the subnet file', 'subnetFile', size)
+  const expand = (_: string, braced?: string, bare?: string) => {
+    const value = values.get(braced ?? bare ?? '') ?? ''
+    size += value.length
+    refusePastLimit('the subnet file with its variables expanded', 'subnetFile', size)
+    return value
+  }
+  for (const line of text.replace(INVISIBLE, '').split(/[\r\n]/)) {
+    const [, name, raw] = ASSIGNMENT.exec(line) ?? []
+    if (name === undefined || raw === undefined) continue
+    const [, single, curlySingle, double, curlyDouble] = QUOTED.exec(raw) ?? []
+    const unquoted = double ?? curlyDouble ?? raw.replace(/(^|\s)#.*$/s, '').trim()
+    values.set(name, single ?? curlySingle ?? unquoted.replace(/\$(?:\{(\w+)\}|(\w+))/g, expand))
+  }
+  return values
+}

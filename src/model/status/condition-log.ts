@@ -1,0 +1,74 @@
+// Log lines of conditions: one when a condition begins, one when it ends. The code that raises conditions passes each new
+// set of them to a ConditionLog, which logs the differences from the previous set.
+import type { Log } from '../../base/log.ts'
+import type { LogLevel } from '../../base/log-line.ts'
+import { aboutOf, type Condition, type ConditionCode, type ConditionLines, logLinesOf } from './conditions.ts'
+import { needsAttention } from './node-state.ts'
+
+/** Conditions that are computed on each read of the node's state; the reader logs them. */
+export const DERIVED_CONDITIONS: readonly ConditionCode[] = [
+  'event-loop-late',
+  'forwarding-off',
+  'lease-unconfirmed',
+  'underlay-gone',
+  'underlay-missing',
+]
+
+/** Most lines of one event for one new set; the rest is counted, so that thousands of peers do not fill a disk. */
+const MOST_LINES = 20
+
+type Line = readonly [level: LogLevel, event: string, sentence: string]
+
+interface Logged {
+  readonly condition: Condition
+  readonly lines: ConditionLines
+}
+
+export class ConditionLog {
+  readonly #log: Log
+  readonly #isDerived: boolean
+  /** By event and subject: a condition whose reason changes has not ended. */
+  #known: ReadonlyMap<string, Logged> = new Map()
+
+  /** `derived`: logs the {@link DERIVED_CONDITIONS}; `raised`: logs all other conditions. */
+  constructor(log: Log, kind: 'raised' | 'derived' = 'raised') {
+    this.#log = log
+    this.#isDerived = kind === 'derived'
+  }
+
+  /**
+   * @param conditions all that hold now
+   * @param isPeer returns whether a subnet still belongs to a peer; no end is logged for a peer that left
+   */
+  replace(conditions: readonly Condition[], isPeer: (subnet: string) => boolean = () => true): void {
+    const before = this.#known
+    const now = new Map<string, Logged>()
+    const pending = new Set(conditions.filter(needsAttention).map(({ subject }) => subject))
+    for (const one of conditions) {
+      const lines = DERIVED_CONDITIONS.includes(one.code) === this.#isDerived ? logLinesOf(one) : null
+      if (lines?.isPending) pending.add(one.subject)
+      if (lines !== null) now.set(`${lines.begins[0]} ${one.subject}`, { condition: one, lines })
+    }
+    this.#known = now
+    const begun = [...now].filter(([key, { lines }]) => before.get(key)?.lines.begins[1] !== lines.begins[1])
+    const ended = [...before].filter(([key, { condition: one, lines }]) => {
+      if (now.has(key) || (lines.isPending && pending.has(one.subject))) return false
+      return aboutOf(one) !== 'peer' || isPeer(one.subject)
+    })
+    this.#write(begun.map(([, { lines }]): Line => [lines.level ?? 'warn', ...lines.begins]))
+    this.#write(ended.flatMap(([, { lines }]): Line[] => (lines.ends === null ? [] : [['info', ...lines.ends]])))
+  }
+
+  #write(lines: readonly Line[]): void {
+    const written = new Map<string, number>()
+    for (const [level, event, sentence] of lines) {
+      const count = (written.get(event) ?? 0) + 1
+      written.set(event, count)
+      if (count <= MOST_LINES) this.#log[level](event, sentence)
+    }
+    for (const [event, count] of written) {
+      const level = lines.find(([, name]) => name === event)?.[0] ?? 'info'
+      if (count > MOST_LINES) this.#log[level](event, `and ${count - MOST_LINES} more: flannelette status -o wide`)
+    }
+  }
+}

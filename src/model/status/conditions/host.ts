@@ -1,0 +1,102 @@
+// Conditions of what the daemon reads and keeps on its host.
+import { withRemedy } from '../../../base/errors.ts'
+import type { HostFailure } from '../../../host/command.ts'
+import { type Failed, kind } from './kind.ts'
+
+/** `pid` is that of the daemon. */
+export type HostUnreadable = HostFailure & { readonly what: 'device' | 'routes' | 'tables'; readonly pid: number }
+
+const NO_IP: HostFailure = { failure: 'program-missing', program: 'ip', cause: 'the program `ip` is missing' }
+
+const NO_IPTABLES = {
+  cause: 'the program `iptables` is missing',
+  remedy: 'install it: apt-get install iptables',
+}
+
+/** Events of `host-unreadable`, by the part of the host that cannot be read. */
+const UNREADABLE = {
+  device: ['device-unseen', 'device-readable'],
+  routes: ['routes-unreadable', 'routes-readable'],
+  tables: ['kernel-tables-unreadable', 'kernel-tables-readable'],
+} as const
+
+function unreadableRemedy({ failure, program, pid }: HostUnreadable): string {
+  if (failure === 'program-missing') {
+    return `install \`${program}\` (Debian: iproute2); if it is installed, add its directory to the daemon's PATH: tr '\\0' '\\n' < /proc/${pid}/environ | grep ^PATH=`
+  }
+  if (failure === 'files-exhausted') {
+    return `the daemon is out of file descriptors: grep files /proc/${pid}/limits; raise LimitNOFILE=`
+  }
+  if (failure === 'not-permitted') {
+    return 'check that the daemon may run `ip`: ls -l "$(command -v ip)", then the systemd unit, AppArmor and SELinux'
+  }
+  return `run the command by hand: nsenter -t ${pid} -n ip -json route show; the daemon tries again by itself`
+}
+
+export const HOST_CONDITIONS = {
+  'host-unreadable': kind<HostUnreadable>({
+    severity: 'degraded',
+    about: 'host',
+    example: ["the kernel's routes", { what: 'routes', pid: 4242, ...NO_IP }],
+    message: ({ cause }) =>
+      `device and routes cannot be read, and changes by other processes are not repaired: ${cause}`,
+    remedy: unreadableRemedy,
+    log: ({ what, cause }, subject) => ({
+      begins: [UNREADABLE[what][0], `cannot read ${subject}: ${cause}`],
+      ends: [UNREADABLE[what][1], `${subject} can be read again`],
+    }),
+  }),
+  'masquerade-missing': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: ['iptables', NO_IPTABLES],
+    message: ({ cause }) => `pods are not masqueraded: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, program, message) => ({
+      level: 'error',
+      begins: ['firewall-failed', withRemedy(message, remedy)],
+      ends: ['firewall-recovered', `pods are masqueraded by ${program} again`],
+    }),
+  }),
+  'forward-rules-missing': kind<Failed>({
+    severity: 'notice',
+    about: 'host',
+    example: ['iptables', NO_IPTABLES],
+    message: ({ cause }) => `cannot write forward rules: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, program, message) => ({
+      begins: ['firewall-failed', withRemedy(message, remedy)],
+      ends: ['firewall-recovered', `the forward rules of ${program} are in place again`],
+    }),
+  }),
+  'blackhole-route-missing': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: ['10.244.1.0/24', { cause: 'Operation not permitted', remedy: 'run as root or with CAP_NET_ADMIN' }],
+    message: ({ cause }) => `the blackhole route is missing: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, subnets, message) => ({
+      level: 'error',
+      begins: ['blackhole-route-failed', withRemedy(message, remedy)],
+      ends: ['blackhole-route-recovered', `the blackhole route of ${subnets} is in place again`],
+    }),
+  }),
+  'policy-rule-conflict': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: [
+      'IPv4 rule 5270',
+      {
+        cause: 'TCP to 10.244.2.2 goes to wg0 by rule "5270: from all lookup 52", not to flannel.1',
+        remedy:
+          'delete the rule, or put an exception before it: ip rule add to 10.244.0.0/16 lookup main priority 5269',
+      },
+    ],
+    message: ({ cause }) => `a policy rule takes packets of the overlay: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+    log: ({ remedy }, rule, message) => ({
+      begins: ['policy-rule-conflict', withRemedy(message, remedy)],
+      ends: ['policy-rule-conflict-gone', `${rule} no longer takes packets of the overlay`],
+    }),
+  }),
+}

@@ -1,0 +1,71 @@
+// The form of a row in the table of conditions, and what several rows share.
+import type { LogLevel } from '../../../base/log-line.ts'
+
+/**
+ * `not-ready`: packets of pods do not go where they should. `degraded`: packets are forwarded, but the node needs
+ * attention. `notice`: worth knowing, such as a fault of other nodes.
+ * `normal`: explains how a peer is reached; nothing is wrong, and it is not listed.
+ */
+export type ConditionSeverity = 'not-ready' | 'degraded' | 'notice' | 'normal'
+
+/** What a condition is about. The subject of one about a peer is a subnet of the peer in text form. */
+export type ConditionAbout =
+  | 'event-loop'
+  | 'node'
+  | 'store'
+  | 'lease'
+  | 'leases'
+  | 'device'
+  | 'underlay'
+  | 'host'
+  | 'route'
+  | 'peers'
+  | 'peer'
+  | 'source'
+  | 'driver'
+
+/** The log lines of a condition: one when it begins, one when it ends. */
+export interface ConditionLines {
+  /** Level of the first line; default: `warn`. */
+  readonly level?: LogLevel
+  /** Logged again only when one of the two changes. */
+  readonly begins: readonly [event: string, sentence: string]
+  /** `null` if another log line reports the end. */
+  readonly ends: readonly [event: string, sentence: string] | null
+  /** The end is not logged while the subnet is pending for another reason. */
+  readonly isPending?: true
+}
+
+export interface Kind<Data> {
+  readonly severity: ConditionSeverity
+  readonly about: ConditionAbout
+  /** For docs/conditions.md and for tests of the whole table. */
+  readonly example: readonly [subject: string, data: Data]
+  /** One clause. */
+  readonly message: (data: Data, subject: string) => string
+  /** What to do or to type, as a clause; absent where the message says it, or nothing is to be done. */
+  readonly remedy?: (data: Data, subject: string) => string | null
+  /** Absent if the code that raises the condition logs it, or if it follows from other conditions. */
+  readonly log?: (data: NoInfer<Data>, subject: string, message: string) => ConditionLines
+}
+
+/** Infers the type of a row's data from its example. */
+export const kind = <Data>(row: Kind<Data>): Kind<Data> => row
+
+export type NoData = Readonly<Record<string, never>>
+/** An answer of another program, or a message of the operating system. */
+interface Caused {
+  readonly cause: string
+}
+/** An error that has its remedy. */
+export interface Failed extends Caused {
+  readonly remedy: string | null
+}
+export interface Route {
+  /** As `ip route` shows it. */
+  readonly route: string
+}
+
+export const deleteUnneededRoute = ({ route }: Route) => `if no program needs it: ip route delete ${route}`
+
+export const deleteLease = () => 'delete the lease that no running node holds (in Kubernetes: its Node)'

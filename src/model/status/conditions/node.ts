@@ -1,0 +1,59 @@
+// Conditions of the node as a whole.
+import { pluralize } from '../../../base/text.ts'
+import { kind } from './kind.ts'
+
+export const NODE_CONDITIONS = {
+  'event-loop-late': kind({
+    severity: 'not-ready',
+    about: 'event-loop',
+    example: ['event loop', { lagMs: 6000 }],
+    message: ({ lagMs }) => `the main thread stalled for ${lagMs} ms in the last 10 s`,
+    remedy: () => 'check the host for CPU load and swapping; if it is idle, save the log and restart the daemon',
+    log: () => ({
+      begins: ['event-loop-late', 'the main thread is delayed by seconds'],
+      ends: ['event-loop-in-time', 'the main thread is on time again'],
+    }),
+  }),
+  'node-not-running': kind({
+    severity: 'not-ready',
+    about: 'node',
+    example: ['node', { stage: 'starting' }],
+    message: ({ stage }) => `the node is ${stage}`,
+  }),
+  'published-file-wrong': kind<{ readonly fault: string; readonly cause: string | null }>({
+    severity: 'not-ready',
+    about: 'node',
+    example: ['/run/flannel/subnet.env', { fault: 'is missing', cause: null }],
+    message: ({ fault }, path) => `${path} ${fault}`,
+    remedy: ({ cause }) =>
+      cause === null
+        ? 'the daemon restores it at the next resync, or at once after SIGHUP'
+        : `remove the cause, and the daemon restores it: ${cause}`,
+  }),
+  'workers-restarted': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['workers', { times: 3 }],
+    message: ({ times }) => `worker threads died and were restarted ${pluralize(times, 'time')}`,
+    remedy: () => "the daemon's log has the cause",
+  }),
+  'feature-unused': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['udp-gso', { cause: 'refused by the kernel at run time' }],
+    message: ({ cause }, feature) => `${feature} is not used: ${cause}`,
+  }),
+  'source-ports-missing': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['source ports', { count: 4 }],
+    message: ({ count }) => `cannot open ${pluralize(count, 'source port')}: flows spread less over the underlay`,
+  }),
+  'source-refused': kind({
+    severity: 'notice',
+    about: 'source',
+    example: ['192.0.2.66', { innerSource: '10.244.9.9', reason: 'unknown-peer' }],
+    message: ({ innerSource, reason }, outerSource) =>
+      `rejected packets from ${outerSource} with inner source ${innerSource} (${reason})`,
+  }),
+}

@@ -1,0 +1,217 @@
+// Conditions of all peers, and of one subnet of a peer.
+import { pluralize } from '../../../base/text.ts'
+import { type ConditionLines, deleteLease, deleteUnneededRoute, kind, type NoData, type Route } from './kind.ts'
+
+const retried = () => 'the daemon tries again by itself; its log shows each change'
+
+const SUBNET = '10.244.2.0/24'
+
+const ROUTE = '10.244.2.0/24 dev eth1 proto static'
+
+const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
+  begins: ['peer-pending', `cannot send to ${subnet}: ${message}`],
+  ends: ['peer-programmed', `programmed ${subnet}`],
+  isPending: true,
+})
+
+const conflictingRoute = ({ route }: Route, subnet: string): ConditionLines => ({
+  begins: ['foreign-route', `found a conflicting route to ${subnet}: ${route}`],
+  ends: ['foreign-route-gone', `no conflicting route to ${subnet} is left`],
+})
+
+/** Windows accepts no smaller VNI, and no other port (flannel, Documentation/backends.md). */
+const WINDOWS = { leastVni: 4096, port: 4789 }
+
+function sameVniRemedy({ vni }: { readonly vni: number }): string {
+  const all = 'give all nodes one network config and restart their daemons'
+  if (vni < WINDOWS.leastVni) return all
+  return `${all}; Windows nodes need Backend.VNI ${WINDOWS.leastVni} or more and Backend.Port ${WINDOWS.port}: "Backend": {"Type": "vxlan", "VNI": ${vni}, "Port": ${WINDOWS.port}}`
+}
+
+export const PEER_CONDITIONS = {
+  'table-missing': kind<NoData>({
+    severity: 'not-ready',
+    about: 'peers',
+    example: ['table', {}],
+    message: () => 'the forwarding table is not programmed yet',
+  }),
+  'peers-incomplete': kind({
+    severity: 'not-ready',
+    about: 'peers',
+    example: ['peers', { known: 5, pending: 2 }],
+    message: ({ known, pending }) => `${pending} of ${known} peers are not programmed yet`,
+  }),
+  'peers-pending': kind({
+    severity: 'degraded',
+    about: 'peers',
+    example: ['peers', { count: 3 }],
+    message: ({ count }) => `${pluralize(count, 'peer')} ${count === 1 ? 'is' : 'are'} pending`,
+    remedy: () => 'flannelette status lists each one with its reason',
+  }),
+  'peers-not-programmed': kind({
+    severity: 'degraded',
+    about: 'peers',
+    example: ['peers', { cause: 'no buffer space' }],
+    message: ({ cause }) => `cannot program peers, trying again: ${cause}`,
+    log: (_data, _subject, message) => ({
+      level: 'error',
+      begins: ['peers-not-replaced', message],
+      ends: null,
+    }),
+  }),
+  // one subnet of a peer: why it is pending, or reached as it is
+  'route-conflict': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { route: ROUTE }],
+    message: ({ route }) => `a conflicting route takes its packets: ${route}`,
+    remedy: deleteUnneededRoute,
+    log: conflictingRoute,
+  }),
+  'route-conflict-partial': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { route: '10.244.2.128/25 dev eth1 proto static', others: 2 }],
+    message: ({ route, others }) => {
+      const more = others === 0 ? '' : `, and ${pluralize(others, 'other')}`
+      return `a conflicting route takes a part of its packets: ${route}${more}`
+    },
+    remedy: ({ route, others }, subnet) => {
+      const family = subnet.includes(':') ? '-6 ' : ''
+      return deleteUnneededRoute({ route }) + (others === 0 ? '' : `; list them: ip ${family}route show root ${subnet}`)
+    },
+    log: conflictingRoute,
+  }),
+  'direct-route-conflict': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { route: ROUTE }],
+    message: ({ route }) => `a conflicting route prevents direct routing: ${route}`,
+    remedy: deleteUnneededRoute,
+    log: conflictingRoute,
+  }),
+  'direct-route-refused': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { cause: 'No buffer space available' }],
+    message: ({ cause }) => `cannot add a direct route: ${cause}`,
+    remedy: retried,
+    log: ({ cause }, subnet) => ({
+      begins: ['direct-route-refused', `cannot reach ${subnet} directly: ${cause}`],
+      ends: ['direct-route-accepted', `the direct route to ${subnet} is no longer refused`],
+    }),
+  }),
+  'route-of-another-process': kind<NoData>({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, {}],
+    message: () => 'reached by a route that another process added',
+  }),
+  'neighbour-missing': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { gateway: '192.0.2.2', device: 'eth0', cause: 'Nexthop has invalid gateway.' }],
+    message: ({ gateway, device, cause }) => `${gateway} is not on the link of ${device} (${cause})`,
+    remedy: ({ gateway }) =>
+      `check the route: ip route get ${gateway}; peers behind a router need Backend.Type "vxlan", optionally with DirectRouting`,
+    log: pendingPeer,
+  }),
+  'peer-refused-by-kernel': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { cause: 'No buffer space available' }],
+    message: ({ cause }) => `the kernel refused its route or entry: ${cause}`,
+    remedy: retried,
+    log: pendingPeer,
+  }),
+  'peer-not-programmed': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { cause: 'the program `ip` is missing' }],
+    message: ({ cause }) => `cannot program the peer while routes are unreadable: ${cause}`,
+    remedy: retried,
+    log: pendingPeer,
+  }),
+  'mac-duplicate': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { mac: '0a:00:00:00:00:03', holder: '192.0.2.3' }],
+    message: ({ mac, holder }) => `its VTEP MAC ${mac} is also used by ${holder}`,
+    remedy: () => 'give each node its own state directory: the MAC is stored there, and a cloned disk duplicates it',
+    log: pendingPeer,
+  }),
+  'gateway-duplicate': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { gateway: '10.244.2.0', holder: '10.244.2.0/23' }],
+    message: ({ gateway, holder }) => `its gateway address ${gateway} is also used by ${holder}`,
+    remedy: deleteLease,
+    log: pendingPeer,
+  }),
+  'extension-command-running': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { command: 'SubnetAddCommand' }],
+    message: ({ command }) => `${command} is still running`,
+  }),
+  'extension-command-failed': kind({
+    severity: 'degraded',
+    about: 'peer',
+    example: [SUBNET, { command: 'SubnetAddCommand', failures: 3, cause: 'exit code 2' }],
+    message: ({ command, failures, cause }) =>
+      `${command} failed${failures === 1 ? '' : ` ${failures} times`}: ${cause}`,
+    remedy: ({ command }) => `fix the cause on this host, or Backend.${command} in the network config`,
+  }),
+  'peer-unroutable': kind<NoData>({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, {}],
+    message: () => 'the kernel has no route to its address',
+  }),
+  'peer-behind-router': kind({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, { gateway: '192.0.2.254' }],
+    message: ({ gateway }) => `its address is behind ${gateway}`,
+  }),
+  'peer-on-other-interface': kind({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, { found: 'eth1', expected: 'eth0' }],
+    message: ({ found, expected }) => `its address is on ${found}, not on ${expected}`,
+  }),
+  'peer-address-missing': kind<NoData>({
+    severity: 'normal',
+    about: 'peer',
+    example: [SUBNET, {}],
+    message: () => 'its lease has no public address of this address family',
+  }),
+  'peer-silent': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2' }],
+    message: ({ publicIp }, subnet) => `sending to ${publicIp} (${subnet}), but it does not answer`,
+    remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+  }),
+  'peer-never-answered': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2' }],
+    message: ({ publicIp }, subnet) => `${publicIp} (${subnet}) has never answered`,
+    remedy: ({ publicIp }) => `flannelette ping ${publicIp}`,
+  }),
+  'peer-vni-differs': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2', vni: 4096, ownVni: 1 }],
+    message: ({ publicIp, vni, ownVni }, subnet) =>
+      `the lease of ${publicIp} (${subnet}) has VNI ${vni}, and this node has VNI ${ownVni}: each drops the packets of the other`,
+    remedy: sameVniRemedy,
+  }),
+  'peer-left-out': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { publicIp: '192.0.2.2', reason: 'incompatible-backend', detail: 'incompatible: host-gw' }],
+    message: ({ publicIp, detail }, subnet) => `no forwarding to ${subnet} (${publicIp}): ${detail}`,
+  }),
+}

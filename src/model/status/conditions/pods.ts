@@ -1,0 +1,66 @@
+// Conditions of the path between the overlay and the pods of this host. The operator and the CNI plugin own that path.
+import { withRemedy } from '../../../base/errors.ts'
+import { shellWord } from '../../../base/text.ts'
+import { type Failed, kind } from './kind.ts'
+
+const bridgeLines = ({ remedy }: Failed, bridge: string, message: string) =>
+  ({
+    begins: ['pod-bridge-wrong', withRemedy(message, remedy)],
+    ends: ['pod-bridge-right', `the bridge ${bridge} has no fault any more`],
+  }) as const
+
+/** IPv6 forwarding makes the kernel ignore router advertisements; doctor knows which interfaces depend on them. */
+function forwardingRemedy({ family }: { readonly family: string }, setting: string): string {
+  if (family === 'IPv6') return 'flannelette doctor prints the command, which keeps routes of router advertisements'
+  return `sysctl -w ${shellWord(`${setting}=1`)} # and in /etc/sysctl.d for the next boot`
+}
+
+export const POD_CONDITIONS = {
+  'forwarding-off': kind({
+    severity: 'degraded',
+    about: 'host',
+    example: ['net.ipv4.ip_forward', { family: 'IPv4' }],
+    message: ({ family }, setting) => `${setting} is 0: ${family} packets of pods are not forwarded`,
+    remedy: forwardingRemedy,
+    log: (data, setting, message) => ({
+      begins: ['forwarding-off', withRemedy(message, forwardingRemedy(data, setting))],
+      ends: ['forwarding-on', `${setting} no longer stops packets of pods`],
+    }),
+  }),
+  'pod-bridge-stale': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: [
+      'cni0',
+      {
+        cause: 'cni0 has 10.244.8.1/24, but the subnet of this node is 10.244.1.0/24: new pods cannot be created',
+        remedy: 'drain the node, then: ip link delete cni0 (the CNI plugin or container engine creates it again)',
+      },
+    ],
+    message: ({ cause }) => cause,
+    remedy: ({ remedy }) => remedy,
+    log: bridgeLines,
+  }),
+  'pod-bridge-unusable': kind<Failed>({
+    severity: 'degraded',
+    about: 'host',
+    example: [
+      'cni0',
+      { cause: 'cni0, the bridge of the pods, is down: its pods are cut off', remedy: 'ip link set cni0 up' },
+    ],
+    message: ({ cause }) => cause,
+    remedy: ({ remedy }) => remedy,
+    log: bridgeLines,
+  }),
+  'check-failed': kind({
+    severity: 'degraded',
+    about: 'host',
+    example: ['the bridge of the pods', { cause: '`ip -json -details address show` failed: exit code 139' }],
+    message: ({ cause }, what) => `cannot check ${what}: ${cause}`,
+    remedy: () => 'remove the cause; the daemon tries again by itself',
+    log: (_data, what, message) => ({
+      begins: ['check-failed', message],
+      ends: ['check-recovered', `${what} can be checked again`],
+    }),
+  }),
+}

@@ -1,0 +1,72 @@
+// Conditions of routes that other programs have added into the TUN. The subject is the route, in the syntax of `ip route`.
+import { withRemedy } from '../../../base/errors.ts'
+import { type ConditionLines, kind, type NoData } from './kind.ts'
+
+const ROUTE = '198.51.100.0/24 via 10.244.2.0 dev flannel.1'
+
+const KERNEL = 'run this node with --dataplane kernel'
+
+const ONE_GATEWAY = `lead all routes to these destinations through one peer, or ${KERNEL}`
+
+interface Unfollowed {
+  readonly destination: string
+  readonly flaw: 'no-gateway' | 'unknown-gateway' | 'not-unicast'
+  readonly gateway: string
+}
+
+function unfollowedCause({ flaw, gateway }: Unfollowed): string {
+  if (flaw === 'no-gateway') return 'it has no gateway, and a TUN has no neighbour entries'
+  if (flaw === 'unknown-gateway')
+    return `its gateway ${gateway} is not the VTEP address of a peer, so the kernel's VTEP would not follow it either`
+  return 'the userspace dataplane carries no link-local, multicast or reserved destinations'
+}
+
+function unfollowedRemedy({ flaw }: Unfollowed): string {
+  if (flaw === 'not-unicast') return KERNEL
+  return "give the route the first address of a peer's subnet as its gateway; flannelette status lists the peers"
+}
+
+function lines(event: string, route: string, sentence: string): ConditionLines {
+  return { begins: [event, sentence], ends: [`${event}-ended`, `the route ${route} is followed, or is gone`] }
+}
+
+export const ROUTE_CONDITIONS = {
+  'route-ambiguous': kind({
+    severity: 'degraded',
+    about: 'route',
+    example: [
+      '198.51.100.0/24 table 100 via 10.244.3.0 dev flannel.1',
+      { destination: '198.51.100.0/24', followed: ROUTE },
+    ],
+    message: ({ destination, followed }, route) =>
+      `the route "${route}" is not followed: a TUN does not learn which route the kernel has chosen by source or mark, so all packets to ${destination} follow "${followed}"`,
+    remedy: () => ONE_GATEWAY,
+    log: (_, route, message) => lines('route-ambiguous', route, withRemedy(message, ONE_GATEWAY)),
+  }),
+  'route-not-followed': kind<Unfollowed>({
+    severity: 'notice',
+    about: 'route',
+    example: [ROUTE, { destination: '198.51.100.0/24', flaw: 'unknown-gateway', gateway: '10.244.2.0' }],
+    message: (data, route) => `the route "${route}" is not followed: ${unfollowedCause(data)}`,
+    remedy: unfollowedRemedy,
+    log: (data, route, message) => lines('route-not-followed', route, withRemedy(message, unfollowedRemedy(data))),
+  }),
+  'route-single-path': kind<NoData>({
+    severity: 'notice',
+    about: 'route',
+    example: ['198.51.100.0/24 nexthop via 10.244.2.0 dev flannel.1 nexthop via 10.244.3.0 dev flannel.1', {}],
+    message: (_, route) =>
+      `all packets of the route "${route}" go to the first of its gateways that is a peer: a TUN does not learn the kernel's choice`,
+    remedy: () => `to spread the load, ${KERNEL}`,
+    log: (_, route, message) => lines('route-single-path', route, message),
+  }),
+  'route-nexthop-object': kind({
+    severity: 'notice',
+    about: 'route',
+    example: [ROUTE, { id: 5 }],
+    message: ({ id }, route) =>
+      `the route "${route}" uses the nexthop object ${id}: the kernel deletes both when the daemon stops and the TUN loses its carrier`,
+    remedy: () => `write the gateway into the route itself, or ${KERNEL}`,
+    log: (_, route, message) => lines('route-nexthop-object', route, message),
+  }),
+}

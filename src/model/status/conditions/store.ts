@@ -1,0 +1,127 @@
+// Conditions of the store and the leases.
+import { withRemedy } from '../../../base/errors.ts'
+import { type ConditionLines, deleteLease, type Failed, kind, type NoData } from './kind.ts'
+
+const NO_ETCD = {
+  cause: 'etcd cannot be reached (http://192.0.2.10:2379: connection refused)',
+  remedy: 'check that etcd runs there, and --etcd-endpoints',
+}
+
+const otherConfig = ({ remedy }: { remedy: string }, _: string, message: string): ConditionLines => ({
+  begins: ['config-changed', withRemedy(message, remedy)],
+  ends: ['config-back', 'the network config in the store is the one of this node'],
+})
+
+export const STORE_CONDITIONS = {
+  'store-waiting': kind<Failed>({
+    severity: 'not-ready',
+    about: 'store',
+    example: ['etcd', NO_ETCD],
+    message: ({ cause }) => `waiting for the store: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+  }),
+  'store-unreachable': kind<Failed>({
+    severity: 'degraded',
+    about: 'store',
+    example: ['etcd', NO_ETCD],
+    message: ({ cause }) => `the store is unreachable, forwarding continues with the last table: ${cause}`,
+    remedy: ({ remedy }) => `${remedy ?? 'start the store or restore the connection'}; the daemon reconnects by itself`,
+  }),
+  'store-refused': kind<Failed>({
+    severity: 'degraded',
+    about: 'store',
+    example: [
+      'etcd',
+      { cause: 'etcd refuses access (authentication failed)', remedy: 'check --etcd-username and --etcd-password' },
+    ],
+    message: ({ cause }) => `${cause}, forwarding continues with the last table`,
+    remedy: ({ remedy }) => remedy,
+  }),
+  'config-changed': kind({
+    severity: 'notice',
+    about: 'store',
+    example: [
+      'network config',
+      { changes: 'Backend.VNI: 1 → 2', remedy: 'restart the daemon of every node to use it' },
+    ],
+    message: ({ changes }) => `the network config in the store has changed (${changes})`,
+    remedy: ({ remedy }) => remedy,
+    log: otherConfig,
+  }),
+  'config-deleted': kind({
+    severity: 'notice',
+    about: 'store',
+    example: ['network config', { remedy: 'write it again: "Config" in /var/lib/flannelette/lease.json has its text' }],
+    message: () => 'the network config is gone from the store: no daemon can start',
+    remedy: ({ remedy }) => remedy,
+    log: otherConfig,
+  }),
+  'lease-missing': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['lease', {}],
+    message: () => 'this node has no lease yet',
+  }),
+  'lease-unconfirmed': kind<NoData>({
+    severity: 'degraded',
+    about: 'lease',
+    example: ['10.244.1.0/24', {}],
+    message: () => 'the lease is not confirmed by the store',
+    remedy: () => 'check access to the store; the daemon tries again every 30 s',
+    log: (_, subnet) => ({
+      begins: ['lease-unconfirmed', `the lease ${subnet} is not confirmed by the store, forwarding continues`],
+      ends: ['lease-confirmed', `the store confirmed the lease ${subnet}`],
+    }),
+  }),
+  'lease-unpublished': kind<Failed>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: [
+      '10.244.1.0/24',
+      { cause: 'the Node node1 does not exist', remedy: 'compare NODE_NAME with kubectl get nodes' },
+    ],
+    message: ({ cause }, subnet) => `peers do not find the lease ${subnet} in the store: ${cause}`,
+    remedy: ({ remedy }) => remedy,
+  }),
+  'lease-expired': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['10.244.1.0/24', {}],
+    message: (_, subnet) => `the lease ${subnet} has expired`,
+    remedy: () => 'restore the connection to the store, then restart the daemon',
+  }),
+  'lease-lost': kind<NoData>({
+    severity: 'not-ready',
+    about: 'lease',
+    example: ['10.244.1.0/24', {}],
+    message: (_, subnet) => `the lease ${subnet} belongs to another node`,
+    remedy: () => 'restart the daemon to acquire another subnet, then recreate the pods of this node',
+  }),
+  'own-lease-conflict': kind({
+    severity: 'degraded',
+    about: 'lease',
+    example: ['10.244.1.0/24', { rival: '192.0.2.3' }],
+    message: ({ rival }, subnet) => `${rival} claims addresses of ${subnet}, the subnet of this node`,
+    remedy: deleteLease,
+  }),
+  'leases-conflict': kind({
+    severity: 'notice',
+    about: 'leases',
+    example: [
+      'leases',
+      { count: 1, example: '10.244.2.0/24 of 192.0.2.2 and 10.244.2.0/24 of 192.0.2.3 are the same subnet' },
+    ],
+    message: ({ count, example }) =>
+      count === 1 ? `leases conflict: ${example}` : `${count} pairs of leases conflict, such as ${example}`,
+    remedy: deleteLease,
+  }),
+  'leases-unreadable': kind({
+    severity: 'notice',
+    about: 'leases',
+    example: ['/net/subnets/x', { count: 1, cause: 'its name is not a lease key' }],
+    message: ({ count, cause }, key) =>
+      count === 1
+        ? `the lease ${key} in the store cannot be read: ${cause}`
+        : `${count} leases in the store cannot be read, such as ${key}: ${cause}`,
+  }),
+}

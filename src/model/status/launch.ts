@@ -1,0 +1,61 @@
+// How a daemon was started, and the commands that follow from it: a remedy names systemd only where systemd runs it.
+import { shellWord } from '../../base/text.ts'
+
+/** A lab sets this variable to `LAB/HOST` for each of its daemons. */
+export const LAB_HOST_VARIABLE = 'FLANNEL_LAB_HOST'
+
+export type Launch =
+  | { readonly by: 'systemd'; readonly unit: string }
+  | { readonly by: 'lab'; readonly lab: string; readonly host: string }
+  | { readonly by: 'kubernetes'; readonly namespace: string; readonly pod: string }
+  /** By hand, or by another supervisor. `logFile` is `null` if standard error is not a file. */
+  | { readonly by: 'other'; readonly logFile: string | null }
+
+export interface ProcessFacts {
+  readonly pid: number
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** The text of /proc/PID/cgroup. */
+  readonly cgroups: string
+  /** True if standard error is connected to the journal. */
+  readonly hasJournal: boolean
+  readonly logFile: string | null
+}
+
+export function launchOf({ pid, env, cgroups, hasJournal, logFile }: ProcessFacts): Launch {
+  const [lab, host] = env[LAB_HOST_VARIABLE]?.split('/') ?? []
+  if (lab && host) return { by: 'lab', lab, host }
+  const { KUBERNETES_SERVICE_HOST, POD_NAMESPACE: namespace, POD_NAME: pod } = env
+  if (KUBERNETES_SERVICE_HOST && namespace && pod) return { by: 'kubernetes', namespace, pod }
+  // A shell of sshd or cron is in the cgroup of a service, too.
+  const isService = hasJournal || env.SYSTEMD_EXEC_PID === String(pid)
+  const unit = /^\d+:(?:name=systemd)?:.*\/([^/\n]+)\.service$/m.exec(cgroups)?.[1]
+  return isService && unit !== undefined ? { by: 'systemd', unit } : { by: 'other', logFile }
+}
+
+/** Lines for a shell; an instruction where no command is known. */
+interface LaunchCommands {
+  /** Starts a daemon that has ended. */
+  readonly start: string
+  /** For a daemon that does not answer, and may still exist. */
+  readonly restart: string
+  readonly log: string
+}
+
+/** The default is for the status of an older version. */
+export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette' }): LaunchCommands {
+  if (launch.by === 'systemd') {
+    const unit = shellWord(launch.unit)
+    return { start: `systemctl start ${unit}`, restart: `systemctl restart ${unit}`, log: `journalctl -u ${unit} -e` }
+  }
+  if (launch.by === 'lab') {
+    const command = (verb: string) => `flannelette lab ${verb} ${launch.host} --name ${launch.lab}`
+    return { start: command('heal'), restart: command('heal'), log: command('logs') }
+  }
+  if (launch.by === 'kubernetes') {
+    const command = (verb: string) => `kubectl -n ${shellWord(launch.namespace)} ${verb} ${shellWord(launch.pod)}`
+    return { start: command('delete pod'), restart: command('delete pod'), log: command('logs') }
+  }
+  const start = 'repeat the command that started it (flannelette run)'
+  const log = launch.logFile === null ? 'read its standard error' : `tail ${shellWord(launch.logFile)}`
+  return { start, restart: start, log }
+}

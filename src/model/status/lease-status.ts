@@ -1,0 +1,47 @@
+// A lease in the status document: text and ISO 8601 in place of numbers.
+import { formatIpv6, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
+import { identityInWords, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
+
+export interface LeaseStatus {
+  /** The IPv4 subnet; for a lease without one, the IPv6 subnet. */
+  readonly subnet: string
+  /** `null` for a lease without an IPv6 subnet. */
+  readonly ipv6Subnet: string | null
+  /** Identifies the node: its IPv4 address, or its IPv6 address where IPv4 is off. */
+  readonly publicIp: string
+  /** Underlay address of the tunnel over IPv6, `null` without such a tunnel. */
+  readonly publicIpv6?: string | null
+  readonly backendType: string
+  /** MAC of the device that carries `subnet`; `null` if the lease has no usable MAC. */
+  readonly vtepMac: string | null
+  /** ISO 8601, `null` for a reservation. */
+  readonly expiresAt: string | null
+  readonly revision: number
+  /** Name of the Kubernetes Node; absent with other stores. */
+  readonly nodeName?: string
+}
+
+/** Memoized by lease, which is immutable: formatting ten thousand leases takes a tenth of a second. */
+export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
+  const { attributes } = lease
+  const { publicIpv6, backendType } = attributes
+  const { vtepMac } = lease.tunnels[0]
+  const ipv6Subnet = tunnelFor(lease, 'ipv6')?.subnet
+  return {
+    subnet: nameOf(lease),
+    ipv6Subnet: ipv6Subnet === undefined ? null : formatPrefix(ipv6Subnet),
+    publicIp: identityInWords(attributes),
+    publicIpv6: publicIpv6 === null ? null : formatIpv6(publicIpv6),
+    backendType,
+    vtepMac: vtepMac === null ? null : formatMac(vtepMac),
+    expiresAt: isoOrNull(lease.expiresAtMs),
+    revision: lease.revision,
+    ...(lease.nodeName === undefined ? {} : { nodeName: lease.nodeName }),
+  }
+})
+
+/** ISO 8601. */
+export function isoOrNull(wallMs: number | null): string | null {
+  return wallMs === null ? null : new Date(wallMs).toISOString()
+}

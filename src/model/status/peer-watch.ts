@@ -1,0 +1,219 @@
+// Determines if packets pass between this node and each peer, by the counters of the dataplane and the replies to
+// keepalives, and decides when a keepalive is due. Updated about once a second; times are those of the dataplane's clock.
+import type { PeerTraffic, UnderlayAddress } from '../../../dataplane/index.ts'
+import { addressFamily } from '../lease/lease.ts'
+
+/**
+ * By descending priority: of two tunnels to a peer the one that fails is reported.
+ * `pending`: this node cannot send to the peer. `no-answer`: it keeps sending and receives nothing. `never-answered`: it
+ * has sent, and has never received anything. `active`: an answer arrived recently. `receiving`: packets arrived
+ * recently, but none proves that the peer receives those of this node. `sending`: packets were sent recently,
+ * and an answer may follow. `idle`: no packets recently, which proves nothing.
+ */
+export const PEER_STATES = ['pending', 'no-answer', 'never-answered', 'active', 'receiving', 'sending', 'idle'] as const
+export type PeerState = (typeof PEER_STATES)[number]
+
+/** Returns whether this node has sent to the peer and lacks an answer. */
+export function isSilent({ state }: { readonly state?: PeerState | null }): boolean {
+  return state === 'no-answer' || state === 'never-answered'
+}
+
+/** Age of a packet that counts as recent, milliseconds. */
+const RECENT_MS = 30_000
+/** Shortest time without an answer after which a peer is silent, milliseconds. */
+const UNANSWERED_MS = 10_000
+/** Smallest number of unanswered packets of pods after which a peer is silent. */
+const UNANSWERED_PACKETS = 5
+/** Time for the reply to a keepalive, and for a new peer to learn the lease of this node, milliseconds. */
+const REPLY_MS = 5000
+/** Keepalives in a row without a reply after which a peer is silent. */
+const MISSED_KEEPALIVES = 3
+/** Size of a keepalive and of its reply: an IP and an ICMP header. */
+const KEEPALIVE_BYTES = { ipv4: 28, ipv6: 48 } as const
+
+/** A smaller change of the wall clock's offset is rounding, a larger one means that the wall clock was set; milliseconds. */
+const CLOCK_STEP_MS = 1000
+const NEVER = Number.NEGATIVE_INFINITY
+
+/** A tunnel to a peer at one moment. */
+export interface TunnelSample {
+  readonly publicAddress: UnderlayAddress
+  /** Address of the peer's overlay device, of the same family; keepalives are sent to it. */
+  readonly overlayAddress: UnderlayAddress
+  /** `undefined` where packets are not counted per peer. */
+  readonly traffic: PeerTraffic | undefined
+  /** False while the subnet is pending, or reached by a direct route. */
+  readonly isUsed: boolean
+}
+
+export class PeerWatch {
+  /** Time without an answer after which a peer gets a keepalive, milliseconds; 0: none are sent. */
+  readonly keepaliveMs: number
+  readonly #tunnels = new Map<UnderlayAddress, TunnelHistory>()
+  #wallOffsetMs = Number.NaN
+
+  constructor(keepaliveMs = 0) {
+    this.keepaliveMs = keepaliveMs
+  }
+
+  /** Returns the state of the tunnel; `null` if it is not used, or has neither counters nor keepalives. */
+  update(sample: TunnelSample, nowMs: number): PeerState | null {
+    let history = this.#tunnels.get(sample.publicAddress)
+    if (history === undefined) {
+      history = new TunnelHistory(this.keepaliveMs, nowMs)
+      this.#tunnels.set(sample.publicAddress, history)
+    }
+    history.update(sample, nowMs)
+    return history.state(nowMs)
+  }
+
+  /** Drops the history of the tunnels that had no update at `nowMs`. */
+  prune(nowMs: number): void {
+    for (const [address, { updatedMs }] of this.#tunnels) if (updatedMs < nowMs) this.#tunnels.delete(address)
+  }
+
+  /**
+   * Takes the overlay addresses that replied since the last call. Returns the `most` addresses whose keepalive has been
+   * due longest, and counts these as sent.
+   */
+  nextKeepalives(replied: ReadonlySet<UnderlayAddress>, most: number, nowMs: number): UnderlayAddress[] {
+    const used = [...this.#tunnels.values()].filter(({ isUsed }) => isUsed)
+    for (const tunnel of used) tunnel.checkReply(replied.has(tunnel.overlayAddress), nowMs)
+    const due = used
+      .filter(({ dueMs }) => dueMs <= nowMs)
+      .sort((a, b) => a.dueMs - b.dueMs)
+      .slice(0, most)
+    for (const tunnel of due) tunnel.countKeepalive(nowMs)
+    return due.map(({ overlayAddress }) => overlayAddress)
+  }
+
+  /** Returns the offset of the wall clock from the dataplane's clock: the previous one unless the wall clock was set. */
+  wallOffset(measuredMs: number): number {
+    if (!(Math.abs(measuredMs - this.#wallOffsetMs) < CLOCK_STEP_MS)) this.#wallOffsetMs = measuredMs
+    return this.#wallOffsetMs
+  }
+}
+
+/** An answer is the reply to a keepalive, or a packet that the dataplane counts as one: an echo reply, progress of TCP. */
+class TunnelHistory {
+  // The last sample is copied: keeping ten thousand new objects each second is expensive for the garbage collector.
+  overlayAddress: UnderlayAddress = 0
+  isUsed = false
+  updatedMs = NEVER
+  #traffic: PeerTraffic | undefined
+  readonly #keepaliveMs: number
+  readonly #addedMs: number
+  #answeredMs = NEVER
+  /** The last packet of a pod, answer or not. */
+  #receivedMs = NEVER
+  /** The first packet of a pod that was ever sent. */
+  #firstSentMs = Number.POSITIVE_INFINITY
+  /** Packets of pods that were sent since the last answer, without a pause of {@link RECENT_MS}. */
+  #unanswered: { readonly sinceMs: number; lastMs: number; packets: number } | null = null
+  #keepaliveSentMs = NEVER
+  #isAwaitingReply = false
+  #missedKeepalives = 0
+  /** Missed keepalives prove a fault only for a peer that has replied: a healthy host may filter ICMP. */
+  #hasReplied = false
+
+  constructor(keepaliveMs: number, nowMs: number) {
+    this.#keepaliveMs = keepaliveMs
+    this.#addedMs = nowMs
+  }
+
+  update(sample: TunnelSample, nowMs: number): void {
+    const { sent, received } = podPackets(this.#traffic, sample)
+    const isAnswered = (sample.traffic?.answers ?? 0) > (this.#traffic?.answers ?? 0)
+    this.overlayAddress = sample.overlayAddress
+    this.isUsed = sample.isUsed
+    this.updatedMs = nowMs
+    this.#traffic = sample.traffic
+    if (nowMs - (this.#unanswered?.lastMs ?? nowMs) >= RECENT_MS) this.#unanswered = null
+    if (received > 0) this.#countReceived(isAnswered, nowMs)
+    else if (sent > 0) this.#countSent(sent, nowMs)
+    if (!sample.isUsed) this.#stopWaiting()
+  }
+
+  state(nowMs: number): PeerState | null {
+    if (!this.isUsed || (this.#traffic === undefined && this.#keepaliveMs === 0)) return null
+    const { packets = 0, sinceMs = nowMs } = this.#unanswered ?? {}
+    const missesKeepalives = this.#missedKeepalives >= MISSED_KEEPALIVES
+    if (packets >= UNANSWERED_PACKETS && nowMs - sinceMs >= UNANSWERED_MS) return 'no-answer'
+    if (missesKeepalives && this.#hasReplied) return 'no-answer'
+    const wasAsked = missesKeepalives || nowMs - this.#firstSentMs >= UNANSWERED_MS
+    if (wasAsked && this.#answeredMs === NEVER && this.#receivedMs === NEVER) return 'never-answered'
+    if (nowMs - this.#answeredMs < RECENT_MS + this.#keepaliveMs) return 'active'
+    if (nowMs - this.#receivedMs < RECENT_MS) return 'receiving'
+    return packets > 0 ? 'sending' : 'idle'
+  }
+
+  /** Time of the next keepalive. A peer that keeps answering gets only the first one, which shows whether it replies at all. */
+  get dueMs(): number {
+    if (this.#keepaliveSentMs === NEVER) return this.#addedMs + REPLY_MS
+    if (this.#isAwaitingReply) return Number.POSITIVE_INFINITY
+    const regularMs = Math.max(this.#answeredMs, this.#keepaliveSentMs) + this.#keepaliveMs
+    if (this.#missedKeepalives >= MISSED_KEEPALIVES) return regularMs
+    if (this.#missedKeepalives > 0) return this.#keepaliveSentMs + REPLY_MS
+    // The reply distinguishes a one-way flow from a silent peer before UNANSWERED_MS have passed.
+    const { packets = 0, sinceMs = 0 } = this.#unanswered ?? {}
+    return packets > 1 ? Math.min(regularMs, sinceMs + REPLY_MS) : regularMs
+  }
+
+  countKeepalive(nowMs: number): void {
+    this.#keepaliveSentMs = nowMs
+    this.#isAwaitingReply = true
+  }
+
+  checkReply(hasArrived: boolean, nowMs: number): void {
+    if (hasArrived) {
+      this.#hasReplied = true
+      this.#answeredMs = nowMs
+      this.#stopWaiting()
+    } else if (this.#isAwaitingReply && nowMs - this.#keepaliveSentMs >= REPLY_MS) {
+      this.#isAwaitingReply = false
+      this.#missedKeepalives += 1
+    }
+  }
+
+  #countReceived(isAnswer: boolean, nowMs: number): void {
+    this.#receivedMs = nowMs
+    this.#unanswered = null
+    // Requests also arrive from a peer that receives nothing, so they do not replace a keepalive.
+    if (!isAnswer) return
+    if (this.#missedKeepalives >= MISSED_KEEPALIVES) {
+      // The peer is back, or filters ICMP: the next keepalive decides.
+      this.#hasReplied = false
+      this.#keepaliveSentMs = NEVER
+    }
+    this.#answeredMs = nowMs
+    this.#stopWaiting()
+  }
+
+  #countSent(packets: number, nowMs: number): void {
+    this.#firstSentMs = Math.min(this.#firstSentMs, nowMs)
+    this.#unanswered ??= { sinceMs: nowMs, lastMs: nowMs, packets: 0 }
+    this.#unanswered.lastMs = nowMs
+    this.#unanswered.packets += packets
+  }
+
+  #stopWaiting(): void {
+    this.#unanswered = null
+    this.#isAwaitingReply = false
+    this.#missedKeepalives = 0
+  }
+}
+
+/**
+ * Returns the packets since the previous sample; 0 for a direction in which all had the size of a keepalive. A keepalive
+ * of the peer is not an answer: it also arrives while the peer receives nothing.
+ */
+function podPackets(before: PeerTraffic | undefined, { traffic, overlayAddress }: TunnelSample) {
+  if (traffic === before) return { sent: 0, received: 0 }
+  const growth = (name: keyof PeerTraffic) => (traffic?.[name] ?? 0) - (before?.[name] ?? 0)
+  const keepaliveBytes = KEEPALIVE_BYTES[addressFamily(overlayAddress)]
+  const ofPods = (packets: number, bytes: number) => (bytes === packets * keepaliveBytes ? 0 : packets)
+  const received = ofPods(growth('receivedPackets'), growth('receivedBytes'))
+  // This host answers each keepalive, with a larger ICMP error if its firewall rejects it.
+  const responses = growth('receivedPackets') - received
+  return { sent: Math.max(0, ofPods(growth('sentPackets'), growth('sentBytes')) - responses), received }
+}

@@ -1,0 +1,112 @@
+// The report of `flannelette status`, computed from the status document: drops with their meaning, warnings, the next
+// command, and the exit code. The format of `-o json` is stable: docs/status.schema.json.
+
+import { EXIT, withRemedy } from '../../base/errors.ts'
+import { shellWord } from '../../base/text.ts'
+import { type ConditionCode, condition, messageOf, remedyOf } from './conditions.ts'
+import type { DaemonStatus, StatusFound } from './daemon-status.ts'
+import { type DropCount, dropCounts } from './drop-counts.ts'
+import { commandsOf } from './launch.ts'
+import { localStoreNote } from './local-store.ts'
+import { noticesOf } from './notices.ts'
+import { isWarned, pendingGroups, pendingSentences } from './peer-paths.ts'
+import { isSilent } from './peer-watch.ts'
+import { endInWords, endOf } from './status-line.ts'
+
+export interface StatusReport {
+  /** Incremented by incompatible changes: fields are added, never renamed. */
+  readonly version: 1
+  readonly daemon: 'running' | 'dead'
+  /** True if the node is ready and nothing needs attention: the exit code is 0 then. */
+  readonly ready: boolean
+  readonly warnings: readonly string[]
+  /** By descending number of packets, without reasons that are 0. */
+  readonly drops: readonly DropCount[]
+  /** The command that the operator should type next. */
+  readonly next: string
+  readonly status: DaemonStatus
+}
+
+/** @param flags arguments by which commands find the same daemon; empty for the default daemon */
+export function reportOf({ isLive, status }: StatusFound, flags: readonly string[] = []): StatusReport {
+  return {
+    version: 1,
+    daemon: isLive ? 'running' : 'dead',
+    ready: isLive && isHealthy(status),
+    warnings: isLive
+      ? warningsOf(status)
+      : [`the daemon (pid ${status.pid}) ${endInWords(status, 'does not answer')}: this is its last status`],
+    drops: dropCounts(status.counters)
+      .filter(({ packets }) => packets > 0)
+      .sort((a, b) => b.packets - a.packets),
+    next: isLive ? command(nextArguments(status), flags) : nextCommandIfDead(status, flags),
+    status,
+  }
+}
+
+export function exitCodeOf(report: StatusReport): number {
+  if (report.daemon === 'dead') return EXIT.unreachable
+  return report.ready ? EXIT.ok : EXIT.failed
+}
+
+const isHealthy = ({ state, health }: DaemonStatus) => state === 'ready' && (health?.ready ?? true)
+
+/** Warnings about the node first, then about peers and counters. */
+function warningsOf(status: DaemonStatus): string[] {
+  const conflicts = status.conflicts.map((example) => condition('leases-conflict', 'leases', { count: 1, example }))
+  const derived = [...conflicts, ...noticesOf(status)]
+  return [
+    ...nodeWarnings(status, new Set(derived.map(({ code }) => code))),
+    ...pendingGroups(status.peers).flatMap((group) => {
+      return pendingSentences(group).map((sentence) => withRemedy(sentence, group.remedy))
+    }),
+    ...status.peers.flatMap(pathWarnings),
+    ...derived.map((one) => withRemedy(messageOf(one), remedyOf(one))),
+  ]
+}
+
+/** Conditions of the whole node, except the `derived` ones, which warningsOf lists completely. */
+function nodeWarnings({ conditions, health }: DaemonStatus, derived: ReadonlySet<ConditionCode>): string[] {
+  if (conditions !== undefined) {
+    return conditions
+      .filter(({ code, about }) => about !== 'peer' && !derived.has(code))
+      .map(({ message, remedy }) => withRemedy(message, remedy))
+  }
+  const failed = (health?.checks ?? []).filter(({ ok }) => !ok)
+  return [...failed.map(({ name, about }) => `${name}: ${about}`), ...(health?.notes ?? [])]
+}
+
+/** Subnets whose packets a conflicting route diverts, wholly or in part. */
+function pathWarnings({ publicIp, ways }: DaemonStatus['peers'][number]): string[] {
+  return (ways ?? [])
+    .filter(isWarned)
+    .map(({ subnet, why, remedy = null }) => withRemedy(`${subnet} (${publicIp}): ${why}`, remedy))
+}
+
+function command(...parts: readonly (readonly string[])[]): string {
+  return ['flannelette', ...parts.flat().map(shellWord)].join(' ')
+}
+
+/** After an error the log comes first: a restarted daemon would fail again. */
+function nextCommandIfDead(status: DaemonStatus, flags: readonly string[]): string {
+  const { launch } = status
+  const end = endOf(status)
+  const { start, restart, log } = commandsOf(launch)
+  // Only the operator knows the command, environment and namespace of such a start, so a comment of the shell asks for it.
+  if (launch?.by === 'other') return `${launch.logFile === null ? command(['doctor'], flags) : log} # then ${start}`
+  if (end === 'stopped') return start
+  return end === null ? `${restart}; ${log}` : `${log}; ${start}`
+}
+
+/** A command that waits is suggested only if its event can come without the operator. */
+function nextArguments(status: DaemonStatus): string[] {
+  const { peers, state, store, dataplane } = status
+  const ping = ({ nodeName, publicIp }: DaemonStatus['peers'][number]) => ['ping', nodeName ?? publicIp]
+  const silent = peers.find(isSilent)
+  if (silent !== undefined) return ping(silent)
+  const isBlocked = status.conditions?.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true
+  if (state === 'starting' && !isBlocked) return ['status', '--wait', '--for', 'ready']
+  if (!isHealthy(status) || dataplane === 'none') return ['doctor']
+  if (peers[0] !== undefined) return ping(peers[0])
+  return localStoreNote(store.name) === null ? ['status', '--wait', '--for', 'peers=1'] : ['doctor']
+}

@@ -1,0 +1,187 @@
+// A status report as text, on one screen; details only for items that need attention.
+import { table } from '../../base/table.ts'
+import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
+import { formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
+import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
+import { droppedPackets } from './drop-counts.ts'
+import { localStoreNote } from './local-store.ts'
+import { isSilent, type PeerState } from './peer-watch.ts'
+import { endOf, outageInWords, stateInWords } from './status-line.ts'
+import type { StatusReport } from './status-report.ts'
+
+/** Most peers on one screen, those that need attention first; `-o wide` shows all. */
+const PEERS_SHOWN = 15
+const DROPS_SHOWN = 8
+const WARNINGS_SHOWN = 8
+
+/** `nowMs` is the wall clock; `wide` shows everything. */
+export function statusText(given: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
+  const report = withEscapedStrings(given)
+  const parts = [
+    heading(report, terminal),
+    facts(report, terminal, nowMs),
+    peersText(report, terminal, nowMs, wide),
+    dropsText(report, terminal, wide) + probesText(report),
+    wide ? featuresText(report, terminal) : '',
+    warningsText(report, terminal, wide),
+    paragraph(report.next, terminal, `${paint('bold', 'next', terminal)}: `),
+  ]
+  return shown(parts.filter(Boolean).join('\n'), terminal)
+}
+
+/** The output of `-o name`: one peer per line. */
+export function peerNames({ status }: StatusReport): string {
+  return status.peers.map(({ publicIp }) => `peer/${publicIp}\n`).join('')
+}
+
+function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): string {
+  const state = daemon === 'dead' ? (endOf(status)?.replace('-', ' ') ?? 'not answering') : stateInWords(status)
+  const how = dataplaneInWords(status)
+  const why = status.dataplaneWhy == null ? '' : ` (${status.dataplaneWhy})`
+  const who = status.lease?.nodeName ?? status.lease?.publicIp ?? status.node?.underlayAddress ?? 'this node'
+  const text = `${paint('bold', `${who} ${state}`, terminal)} · ${how}${why} · pid ${status.pid}`
+  return paragraph(text, terminal, `${mark(ready, terminal)} `)
+}
+
+function dataplaneInWords({ dataplane, driver }: DaemonStatus): string {
+  if (dataplane === 'none') return 'no dataplane'
+  if (dataplane === 'routes') return 'routes of the kernel, no tunnel'
+  if (dataplane === 'commands') return 'commands of the extension'
+  return dataplane === 'kernel' ? 'kernel dataplane' : `${dataplane} dataplane, ${driver}`
+}
+
+function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['node']>): string {
+  return device === '' ? `none, MTU ${mtu}` : `${device}, MTU ${mtu}, VNI ${vni}, UDP port ${port}`
+}
+
+function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): string {
+  const { lease, node, store } = status
+  const until = (iso: string | null) => (iso === null ? 'never' : `in ${formatSpan(Date.parse(iso) - nowMs)} (${iso})`)
+  const lines =
+    lease === null
+      ? [['lease', 'none yet']]
+      : [
+          ['lease', `${[...new Set([lease.subnet, lease.ipv6Subnet])].filter(Boolean).join(' and ')}, ${lease.state}`],
+          ['public IP', publicText(lease) + (node === null ? '' : ` on ${node.underlayInterface}`)],
+          ['expires', until(lease.expiresAt)],
+          ['renewal', until(lease.renewsAt)],
+        ]
+  if (node !== null) lines.push(['device', deviceInWords(node)])
+  if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
+  // Before the node has a lease, a reachable store may lack the network config.
+  const why = store.why === '' ? '' : `: ${store.why}`
+  lines.push(['store', store.reachable ? `${store.name} answers${why}` : outageInWords(status)])
+  lines.push([
+    'table',
+    `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,
+  ])
+  return lines.map(([name, text]) => paragraph(text!, terminal, name!.padEnd(11))).join('')
+}
+
+/** Public addresses of the node: one, or one of each family. */
+function publicText({ publicIp, publicIpv6 }: NonNullable<DaemonStatus['lease']>): string {
+  return publicIpv6 == null || publicIpv6 === publicIp ? publicIp : `${publicIp} and ${publicIpv6}`
+}
+
+function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: number, wide: boolean): string {
+  if (status.peers.length === 0) {
+    const note = localStoreNote(status.store.name)
+    return note === null ? 'no peers\n' : paragraph(note, terminal, 'no peers: ')
+  }
+  const isPending = ({ ways }: PeerStatus) => (ways ?? []).some(({ way }) => way === 'none')
+  const rank = (peer: PeerStatus) => (isSilent(peer) || isPending(peer) ? 0 : 1)
+  const sorted = [...status.peers].sort((a, b) => rank(a) - rank(b))
+  const listed = wide ? sorted : sorted.slice(0, PEERS_SHOWN)
+  const ago = (iso: string | null | undefined) => {
+    if (iso === undefined) return '-'
+    return iso === null ? 'never' : `${formatSpan(nowMs - Date.parse(iso))} ago`
+  }
+  const hasPaths = listed.some(({ ways }) => ways != null)
+  const hasNames = listed.some(({ nodeName }) => nodeName !== undefined)
+  // Omitted if no path is limited, which is the usual case.
+  const limited = listed.some(({ pathMtu = null }) => pathMtu !== null)
+  const optional = (drop: number, ...titles: string[]) => titles.map((title) => (wide ? title : { title, drop }))
+  const columns = [
+    ...(hasNames ? ['NODE'] : []),
+    ...['PEER', 'SUBNET', ...(hasPaths ? ['PATH'] : []), 'STATE'],
+    ...optional(2, 'LAST OUT'),
+    ...optional(3, 'LAST IN'),
+    ...optional(1, 'SENT', 'RECEIVED'),
+    ...(limited ? ['PATH MTU'] : []),
+  ]
+  const rows = listed.map((peer) => {
+    const { publicIp, subnet, traffic, ipv6Subnet, vtepMac, expiresAt } = peer
+    const counts = [String(traffic?.sentPackets ?? '-'), String(traffic?.receivedPackets ?? '-')]
+    const cells = [
+      ...(hasNames ? [peer.nodeName ?? '-'] : []),
+      publicIp,
+      subnet,
+      ...(hasPaths ? [pathOf(peer)] : []),
+      daemon === 'dead' && peer.state !== null ? `- last: ${peer.state}` : stateOf(peer, terminal),
+      ago(traffic?.lastSent),
+      ago(traffic?.lastReceived),
+      ...counts,
+      ...(limited ? [String(peer.pathMtu ?? '-')] : []),
+    ]
+    return wide ? [...cells, ipv6Subnet ?? '-', vtepMac ?? '-', expiresAt ?? 'never'] : cells
+  })
+  const text = table(wide ? [...columns, 'IPV6 SUBNET', 'MAC', 'EXPIRES'] : columns, rows, terminal)
+  const rest = sorted.length - listed.length
+  return rest === 0 ? text : `${text}and ${rest} more: -o wide\n`
+}
+
+/** `direct`, or both paths if the subnets of the two families take different ones. */
+function pathOf({ ways }: PeerStatus): string {
+  const words = (ways ?? []).map(({ way }) => (way === 'none' ? 'pending' : way))
+  return [...new Set(words)].join(', ') || '-'
+}
+
+const FAILED_STATES: Readonly<Partial<Record<PeerState, string>>> = {
+  pending: 'pending',
+  'no-answer': 'sending, no answer',
+  'never-answered': 'never answered',
+}
+
+/** Only a peer that answers has a check mark: `idle`, `sending` and `receiving` prove nothing. */
+function stateOf({ state }: PeerStatus, terminal: Terminal): string {
+  if (state === null) return 'not counted'
+  const failed = FAILED_STATES[state]
+  if (failed !== undefined) return `${mark(false, terminal)} ${failed}`
+  return `${state === 'active' ? mark(true, terminal) : '-'} ${state}`
+}
+
+function dropsText({ drops, status }: StatusReport, terminal: Terminal, wide: boolean): string {
+  if (droppedPackets(status) === null) return 'dropped packets are not counted\n'
+  if (drops.length === 0) return 'no packet dropped\n'
+  const rows = drops
+    .slice(0, wide ? drops.length : DROPS_SHOWN)
+    .map(({ packets, direction, reason, about }) => [
+      String(packets),
+      direction,
+      paint('yellow', reason, terminal),
+      about,
+    ])
+  const rest = drops.length - rows.length
+  const text = table(['DROPPED', 'DIRECTION', 'REASON', { title: 'MEANING', wrap: true }], rows, terminal)
+  return `${text}${rest > 0 ? `and ${rest} more reasons: -o wide\n` : ''}`
+}
+
+function probesText({ status: { counters } }: StatusReport): string {
+  const probes = (counters['inbound.probes'] ?? 0) + (counters['outbound.probes'] ?? 0)
+  return probes === 0 ? '' : `${pluralize(probes, 'probe')} of ping, doctor or keepalives ended here\n`
+}
+
+function featuresText({ status }: StatusReport, terminal: Terminal): string {
+  const rows = Object.entries(status.features).map(([name, feature]) => {
+    return [name, mark(feature!.on, terminal), feature!.why]
+  })
+  return rows.length === 0 ? '' : table(['FEATURE', 'USED', { title: 'WHY', wrap: true }], rows, terminal)
+}
+
+function warningsText({ warnings }: StatusReport, terminal: Terminal, wide: boolean): string {
+  const listed = wide ? warnings : warnings.slice(0, WARNINGS_SHOWN)
+  const rest = warnings.length - listed.length
+  const lines = listed.map((warning) => paragraph(warning, terminal, `${paint('yellow', 'warning', terminal)}: `))
+  return [...lines, ...(rest > 0 ? [`and ${rest} more warnings: -o wide\n`] : [])].join('')
+}

@@ -1,0 +1,335 @@
+// Checks of the daemon by its status: running, drops, unused peers.
+import type { DropReason } from '../../../../dataplane/index.ts'
+import { pluralize, shellWord } from '../../../base/text.ts'
+import type { ConditionStatus } from '../../../model/status/condition-status.ts'
+import { type Condition, type ConditionCode, condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { type DropCount, dropCounts } from '../../../model/status/drop-counts.ts'
+import { commandsOf } from '../../../model/status/launch.ts'
+import { localStoreNote } from '../../../model/status/local-store.ts'
+import { vniNotice } from '../../../model/status/notices.ts'
+import { isSilent } from '../../../model/status/peer-watch.ts'
+import { sourceAdvice } from '../../../model/status/source-advice.ts'
+import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
+import { PATH_CHECKS } from '../explain.ts'
+import { type Check, type Facts, tunnelPort } from '../facts.ts'
+import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
+import type { PeerView } from '../node-view.ts'
+import { silentTunnel } from './peers.ts'
+
+export const DAEMON_CHECKS: readonly Check[] = [
+  { id: 'daemon', judge: daemon },
+  { id: 'host-view', judge: hostAccess },
+  { id: 'network-namespace', preflight: true, judge: networkNamespace },
+  { id: 'api-socket', judge: apiSocket },
+  { id: 'state-directory', preflight: true, judge: stateDirectory },
+  { id: 'drops', needsTunnel: true, judge: drops },
+  { id: 'silence', needsTunnel: true, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
+  { id: 'peers', judge: peers },
+  { id: 'offenders', needsTunnel: true, judge: rejectedSources },
+  { id: 'duplicate-identity', judge: duplicateIdentity },
+]
+
+function daemon({ view }: Facts): Finding[] {
+  const { status, stateDirectory } = view
+  if (status === null) {
+    if (view.statusProblem !== null) {
+      const remedy = 'run doctor as root, or with the --state-dir of the daemon'
+      return [unreadable(`${stateDirectory}/status.json cannot be used: ${view.statusProblem}`, remedy)]
+    }
+    const remedy =
+      'start it: flannelette run …; or give its --state-dir; before a start: flannelette doctor --preflight'
+    return [unreadable(`there is no status of a daemon in ${stateDirectory}`, remedy)]
+  }
+  const { start, log } = commandsOf(status.launch)
+  if (!view.alive) {
+    const left = endInWords(status, 'is gone')
+    const remedy = `its log says why it ended: ${log}; then ${start}`
+    return [error(`the daemon ${left}; its last status is of ${status.since}`, remedy)]
+  }
+  if (view.answers === false) return [note(`the daemon (pid ${status.pid}) was ${status.state} at ${status.since}`)]
+  if (status.state === 'ready') return [ok(`the daemon (pid ${status.pid}) is ready`)]
+  const why = reasonsOf(status)
+  const remedy = `see the other findings, then its log: ${log}`
+  const causes = checksThatExplain(status)
+  if (isForwarding(status)) return [{ ...warning(`the daemon is degraded${why}`, remedy), causes }]
+  return [{ ...error(`the daemon is ${stateInWords(status)}${why}`, remedy), causes }]
+}
+
+/** The check that finds the fault behind a condition. */
+const FOUND_BY: Partial<Readonly<Record<ConditionCode, string>>> = {
+  'forwarding-off': 'ip-forward',
+  'pod-bridge-stale': 'bridge-address',
+  'pod-bridge-unusable': 'bridge-address',
+  'policy-rule-conflict': 'route-lookup',
+  'underlay-gone': 'underlay-interface',
+  'underlay-missing': 'underlay-interface',
+  'device-lost': 'overlay-device',
+  'device-incomplete': 'overlay-device',
+  'network-route-conflict': 'network-route',
+  'published-file-wrong': 'subnet-file',
+  'lease-unpublished': 'lease',
+  'lease-expired': 'lease',
+  'peers-pending': 'peer-routes',
+}
+
+/** Empty if only the daemon knows one of its faults: its finding must then be read. */
+function checksThatExplain({ conditions = [] }: DaemonStatus): string[] {
+  const faults = conditions.filter(({ severity, about }) => severity !== 'notice' && about !== 'peer')
+  const checks = faults.flatMap(({ code }) => FOUND_BY[code] ?? [])
+  return checks.length === faults.length ? checks : []
+}
+
+/** Conditions that another check reports in full, each as a short phrase. */
+const REPORTED_ELSEWHERE: Partial<Readonly<Record<ConditionCode, string>>> = {
+  'store-refused': 'the store refuses access',
+  'store-unreachable': 'the store is unreachable',
+  'host-unreadable': 'it cannot read its host',
+}
+
+/** Returns the daemon's reasons for its state, as the end of a sentence. */
+function reasonsOf(status: DaemonStatus): string {
+  const reasons = status.conditions === undefined ? reasonsOfEarlierVersion(status) : nodeReasons(status.conditions)
+  if (reasons.length === 0 && status.store.why !== '') reasons.push(status.store.why)
+  return reasons.length === 0 ? '' : `: ${reasons.join('; ')}`
+}
+
+/** Leaves out `node-not-running`, which repeats the state. */
+function nodeReasons(conditions: readonly ConditionStatus[]): string[] {
+  return conditions
+    .filter(({ code, severity, about }) => severity !== 'notice' && about !== 'peer' && code !== 'node-not-running')
+    .map(({ code, message }) => REPORTED_ELSEWHERE[code] ?? message)
+}
+
+/** A daemon of an earlier version lists no conditions; its health contains sentences. */
+function reasonsOfEarlierVersion({ health }: DaemonStatus): string[] {
+  const failed = (health?.checks ?? []).filter(({ ok }) => !ok).map(({ about }) => about)
+  return [...failed, ...(health?.notes ?? [])]
+}
+
+/** Checks that the daemon can read its own device, routes and entries. */
+function hostAccess({ view }: Facts): Finding[] {
+  if (view.status?.conditions === undefined || !view.alive) return []
+  const { pid, conditions } = view.status
+  const found = conditions.filter(({ code }) => code === 'host-unreadable')
+  if (found.length === 0) return [ok('the daemon can read its host')]
+  return found.map(({ message, remedy }) => warning(`the daemon (pid ${pid}): ${message}`, remedy ?? ''))
+}
+
+function networkNamespace({ view, inOtherNamespace }: Facts): Finding[] {
+  if (!view.alive) return []
+  if (!inOtherNamespace) return [ok('doctor and daemon are in the same network namespace')]
+  const pid = view.status?.pid ?? 'PID'
+  const message = `the daemon (pid ${pid}) runs in another network namespace: doctor cannot read its devices, routes and firewall`
+  return [error(message, `nsenter -t ${pid} -n flannelette doctor --state-dir ${shellWord(view.stateDirectory)}`)]
+}
+
+function apiSocket({ view, apiSocket: path, apiAnswers }: Facts): Finding[] {
+  if (!view.alive) return []
+  if (!apiAnswers.readable) return [unreadable(`the daemon's local socket: ${apiAnswers.why}`)]
+  if (apiAnswers.value) return [ok('the daemon answers on its local socket')]
+  const message = `the daemon does not answer on ${path}`
+  return [error(message, 'if it is still starting, wait; else restart it and keep its log')]
+}
+
+function stateDirectory({ view, stateProblem }: Facts): Finding[] {
+  const { stateDirectory: path } = view
+  if (stateProblem === null) return view.status === null ? [] : [ok(`${path} is writable`)]
+  const word = shellWord(path)
+  const message = `${path}: ${stateProblem}: the daemon cannot persist its lease, and status.json is out of date`
+  return [error(message, `make room, or choose another --state-dir: df -h ${word}; df -i ${word}; findmnt -T ${word}`)]
+}
+
+function drops({ view, laterCounters }: Facts): Finding[] {
+  if (!view.alive) return []
+  const before = dropCounts(view.status?.counters ?? {})
+  if (before.length === 0) return [unreadable('dropped packets: the daemon does not count them now')]
+  // Every host sends some of these: they indicate no fault.
+  const isRelevant = ({ reason }: DropCount) => reason !== 'link-local-or-multicast'
+  const now = (laterCounters === null ? before : dropCounts(laterCounters)).filter(isRelevant)
+  const known = new Map(before.map(({ direction, reason, packets }) => [`${direction} ${reason}`, packets]))
+  const grown = now.flatMap(({ direction, reason, packets }) => {
+    const more = packets - (known.get(`${direction} ${reason}`) ?? 0)
+    return more > 0 ? [{ what: `${direction} ${reason}`, reason, packets, more }] : []
+  })
+  if (grown.length === 0) {
+    const total = now.reduce((sum, { packets }) => sum + packets, 0)
+    if (total === 0) return [ok('no packets were dropped')]
+    const reasons = now.filter(({ packets }) => packets > 0).map(({ reason, packets }) => `${packets} ${reason}`)
+    const earlier = `${total} packets were dropped earlier (${reasons.join(', ')})`
+    return [
+      laterCounters === null
+        ? unreadable(`${earlier}, the counters could not be read again`)
+        : note(`${earlier}, none just now`),
+    ]
+  }
+  return grown.map(({ what, reason, packets, more }) => {
+    const message = `packets are being dropped: ${what}, ${more} in the last second, ${packets} in all`
+    return { ...warning(message, dropRemedy(reason)), causes: DROP_CAUSES[reason as DropReason] ?? [] }
+  })
+}
+
+/** The checks whose errors explain dropped packets. */
+const DROP_CAUSES: Readonly<Partial<Record<DropReason, readonly string[]>>> = {
+  'tx-unreachable': PATH_CHECKS,
+  'tx-error': PATH_CHECKS,
+  'no-route': ['bridge-address'],
+  'too-big': ['mtu'],
+  'tx-too-big': ['mtu', 'large-packets', 'peer-matrix'],
+}
+
+/** Remedies for dropped packets, for the reasons whose cause lies outside the daemon. */
+const DROP_REMEDIES: Readonly<Partial<Record<DropReason, string>>> = {
+  'no-route': 'pods send to a subnet that no node holds: flannelette status -o wide lists existing subnets',
+  'too-big': 'pods have a larger MTU than the overlay: compare FLANNEL_MTU in subnet.env with ip link show in a pod',
+  'tx-unreachable': 'the underlay has no route to a peer: flannelette doctor --peers shows the peer',
+  'tx-nobufs': 'the underlay interface is slower than the pods, or drops frames: tc -s qdisc; ip -s link',
+  'tx-too-big':
+    'the underlay passes less than its MTU: flannelette doctor --peers shows the peer, ping NODE measures the size',
+  'tun-queue-full': 'pods send more than this host forwards: see docs/troubleshooting/dataplane.md#low-throughput',
+  'rx-queue-full': 'this host receives more than it forwards: see docs/troubleshooting/dataplane.md#low-throughput',
+  'vni-unknown': 'another overlay uses this port: compare VNI and Port of Backend on all nodes',
+  'vxlan-no-vni': 'datagrams other than VXLAN arrive at this port: tcpdump -ni any udp port shows the sender',
+  'inner-destination-mac':
+    'peers have another MAC of this node: its lease in the store is not the one that the daemon wrote (cloned node, edited lease): restart the daemon',
+  'inner-destination-foreign':
+    'peers send packets for a subnet that this node does not hold: two nodes with one public address, or an old lease',
+  'unknown-peer': 'the check "offenders" lists the senders',
+  'inner-source-spoofed': 'the check "offenders" lists the senders',
+  'bad-checksum':
+    'packets are damaged on the path or by an offload: ethtool -K DEVICE tx-udp-segmentation off on the sender',
+}
+
+/** @param reason as in the counters */
+export function dropRemedy(reason: string): string {
+  const meaning = `docs/troubleshooting/dataplane.md#${reason} explains it`
+  const todo = DROP_REMEDIES[reason as DropReason]
+  return todo === undefined ? meaning : `${todo}; ${meaning}`
+}
+
+/** Fewer packets sent without an answer indicate no fault. */
+const ENOUGH_SENT = 100
+/** Time after the last answer until a peer that is sent to counts as silent, milliseconds. */
+const SILENCE_MS = 30_000
+
+function silence(facts: Facts): Finding[] {
+  const { status, peers, alive } = facts.view
+  const port = tunnelPort(facts)
+  if (status === null || !alive || peers.length === 0) return []
+  // Counters include keepalives, which a healthy peer may ignore.
+  const silent = peers.filter((peer) => isSilent(peer) || (!status.keepaliveSeconds && wasSilent(peer)))
+  const { 'outbound.packets.passed': sent, 'inbound.packets.passed': received } = status.counters
+  if (silent.length === 0) {
+    if (sent === undefined || received === undefined) return [unreadable('traffic: the daemon does not count it now')]
+    if (received > 0) return [ok('packets are sent and received')]
+    if (sent <= ENOUGH_SENT) return [ok(`no packet received yet, ${sent} packets sent`)]
+    return [silentTunnel('warning', `${sent} packets were sent to peers and none received`, port, peers[0]!.publicIp)]
+  }
+  const each = silent.map((peer) => {
+    const since = peer.traffic?.lastReceived ?? 'it was added'
+    const message = status.keepaliveSeconds
+      ? `${peer.publicIp} (${peer.subnet}) does not answer keepalives through the tunnel`
+      : `packets are sent to ${peer.publicIp} (${peer.subnet}, ${peer.traffic?.sentPackets} so far), and none received since ${since}`
+    return { key: '', peer: peer.publicIp, finding: silentTunnel('warning', message, port, peer.publicIp) }
+  })
+  return oneForAllPeers(each)
+}
+
+/** Returns whether the last packets to the peer had no answer for a long time, even if it is idle now. */
+function wasSilent({ traffic }: PeerView): boolean {
+  if (traffic == null || traffic.lastSent === null || traffic.sentPackets <= ENOUGH_SENT) return false
+  if (traffic.lastReceived === null) return true
+  return Date.parse(traffic.lastSent) - Date.parse(traffic.lastReceived) > SILENCE_MS
+}
+
+/** Most findings of one kind that are shown one by one. */
+const MOST_SHOWN = 8
+
+/** Shows the first of thousands of findings of one kind, and counts the rest. */
+function shortened(found: readonly Finding[]): readonly Finding[] {
+  const rest = found.length - MOST_SHOWN
+  if (rest <= 0) return found
+  return [...found.slice(0, MOST_SHOWN), warning(`and ${rest} more of this kind`, 'flannelette status -o wide')]
+}
+
+function warningOf(one: Condition): Finding {
+  return warning(messageOf(one), remedyOf(one) ?? '')
+}
+
+function peers({ view }: Facts): Finding[] {
+  const { status } = view
+  if (status === null || !view.alive) return []
+  const leftOut = status.leftOut.map(({ subnet, publicIp, nodeName, reason, detail }) => {
+    const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
+    const message = `peer ${nodeName ?? publicIp} (${subnet}) is not used: ${reason}: ${detail}`
+    return warning(message, `correct it ${owner}, or delete its ${nodeName === undefined ? 'lease' : 'Node'}`)
+  })
+  const conflicts = status.conflicts.map((example) =>
+    warningOf(condition('leases-conflict', '', { count: 1, example })),
+  )
+  const pending = condition('peers-pending', '', { count: status.pendingPeers })
+  const otherVnis = status.peers.flatMap((peer) => vniNotice(peer, status) ?? [])
+  const all = [
+    ...shortened(otherVnis.map((one) => error(messageOf(one), remedyOf(one) ?? ''))),
+    ...shortened(leftOut),
+    ...shortened(conflicts),
+    ...(status.pendingPeers === 0 ? [] : [{ ...warningOf(pending), causes: ['peer-routes'] }]),
+  ]
+  if (all.length > 0) return all
+  const alone = status.peers.length === 0 ? localStoreNote(status.store.name) : null
+  return [alone === null ? ok(`${pluralize(status.peers.length, 'peer')}, all in use`) : note(`no peers: ${alone}`)]
+}
+
+function rejectedSources({ view }: Facts): Finding[] {
+  if (view.status === null || !view.alive) return []
+  const { offenders: list, dataplane, peers } = view.status
+  if (dataplane === 'kernel') {
+    const message = 'the kernel dataplane checks no source: any host that reaches its UDP port can send packets to pods'
+    return [note(message, 'let only nodes reach the port, or run with --dataplane userspace')]
+  }
+  if (list.length === 0) return [ok('the source check has rejected no packets recently')]
+  return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {
+    const message = `${pluralize(packets, 'packet')} from ${outerSource} (inner source ${innerSource}) ${packets === 1 ? 'was' : 'were'} rejected: ${reason}, last ${lastSeen}`
+    return warning(message, sourceAdvice({ outerSource, innerSource, reason }, peers))
+  })
+}
+
+function duplicateIdentity(facts: Facts): Finding[] {
+  const { status } = facts.view
+  if (status === null) return []
+  const all = [...(status.lease === null ? [] : [status.lease]), ...status.peers]
+  const sameMac = duplicates(all.map(({ vtepMac, subnet }) => [vtepMac, subnet])).map(([mac, subnets]) => {
+    const message = `the VTEP MAC ${mac} is in the leases of ${subnets.join(' and ')}: only one of them can be reached`
+    const remedy = 'stop one daemon, delete "mac" and "lease.json" in its --state-dir, start it again'
+    return error(message, `two nodes were cloned: ${remedy}`)
+  })
+  const sameAddress = duplicates(all.map(({ publicIp, subnet }) => [publicIp, subnet])).map(([address, subnets]) => {
+    const remedy = `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
+    return error(`the public address ${address} has the leases ${subnets.join(' and ')}`, remedy)
+  })
+  const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
+  return found.length === 0 ? [ok('VTEP MACs and public addresses are unique')] : found
+}
+
+/** The plain UDP backend has no MAC; leases then contain this placeholder. */
+const NO_MAC = '00:00:00:00:00:00'
+
+/** Devices of this host that have the VTEP's MAC. */
+function macTaken({ view, links }: Facts): Finding[] {
+  const node = view.status?.node ?? null
+  if (!links.readable || node === null || node.mac === NO_MAC) return []
+  const same = links.value.filter(({ address, ifname }) => address === node.mac && ifname !== node.device)
+  return same.map(({ ifname }) => {
+    const remedy = `ip link set ${shellWord(ifname)} address another, or delete it`
+    return error(`the interface ${ifname} has the VTEP's MAC ${node.mac}`, remedy)
+  })
+}
+
+/** Returns keys that occur more than once, with their values. */
+function duplicates(pairs: readonly (readonly [string | null, string])[]): [string, string[]][] {
+  const byKey = new Map<string, string[]>()
+  for (const [key, value] of pairs) {
+    if (key !== null && key !== NO_MAC) byKey.set(key, [...(byKey.get(key) ?? []), value])
+  }
+  return [...byKey].filter(([, values]) => new Set(values).size > 1)
+}

@@ -1,0 +1,187 @@
+// Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
+// other files list them, each in its group.
+import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
+import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
+import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
+import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
+import {
+  type Flow,
+  MOST_JUDGED_PEERS,
+  neighbourFlows,
+  outsideFlow,
+  podFlows,
+  tunnelFlows,
+} from '../../../host/flows.ts'
+import { describePacket, type IpFamily } from '../../../host/packet.ts'
+import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
+import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
+import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { podsOfBridges, tunnelFlowsOf } from '../node-flows.ts'
+import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
+
+export function firewallPort(facts: Facts): Finding[] {
+  return judgeFirewall(facts, `the firewall accepts UDP ${tunnelPort(facts)} from and to peers`, (ruleset) => {
+    return firewallObstacles(flowsOfTunnel(facts), ruleset)
+  })
+}
+
+export function forwardPolicy(facts: Facts): Finding[] {
+  return judgeFirewall(facts, 'the firewall forwards TCP, UDP and ICMP between pods', (ruleset) => {
+    return [...firewallObstacles(flowsOfPods(facts), ruleset), ...neighbourObstacles(facts, ruleset)]
+  })
+}
+
+/** Common rules for these messages read the hop limit, which leaves a doubt on a healthy host. */
+function neighbourObstacles(facts: Facts, ruleset: HostRuleset): Finding[] {
+  if (ruleset.unread.length > 0) return []
+  const flows = carriedNetworks(facts)
+    .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
+    .flatMap(neighbourFlows)
+  return firewallObstacles(flows, ruleset).map((one) => (one.severity === 'warning' ? note(one.message) : one))
+}
+
+export function podsMasqueraded(facts: Facts): Finding[] {
+  if (facts.view.status?.node == null) return []
+  return judgeFirewall(facts, 'no rule changes the source of packets between pods', (ruleset) => {
+    const flows = flowsOfPods(facts)
+    const found = findMasquerading(flows, ruleset).flatMap(({ cause, remedy, flows }) =>
+      onePerCause(flows, () => ['', warning(cause, remedy)]),
+    )
+    const obstacles = firewallObstacles(flows, ruleset).filter(({ severity }) => severity !== 'note')
+    if (obstacles.length === 0) return found
+    const unread = obstacles.filter(({ severity }) => severity === 'unseen')
+    const later = note('the source of packets between pods is checked once they pass: see forward-policy')
+    return [...found, ...(unread.length > 0 ? unread : [later])]
+  })
+}
+
+/** Only with `--ip-masq`: otherwise the operator decides how pods reach other networks. */
+export function podsOutside(facts: Facts): Finding[] {
+  const { subnetFile, view } = facts
+  const node = view.status?.node
+  if (node == null || !subnetFile.readable || !/^FLANNEL_IPMASQ=true$/m.test(subnetFile.value ?? '')) return []
+  const flows = carriedNetworks(facts)
+    .flatMap((carried) => podsOfBridges(carried, readableLinks(facts)))
+    .map((pods) => outsideFlow(pods, defaultDevice(facts, pods.family) ?? node.underlayInterface))
+  return judgeFirewall(facts, 'packets of pods to other networks are forwarded and masqueraded', (ruleset) => [
+    // The operator may have closed the outside on purpose.
+    ...firewallObstacles(flows, ruleset).map(atMostWarning),
+    ...flows.flatMap((flow) => unmasqueraded(flow, ruleset)),
+  ])
+}
+
+function unmasqueraded({ packet }: Flow, ruleset: HostRuleset): Finding[] {
+  const verdict = firewallVerdict(ruleset, packet)
+  if (verdict.kind !== 'accepted' || verdict.source.kind === 'translated') return []
+  const what = describePacket(packet)
+  const remedy = `find the rule that exempts it from NAT: ${FAMILY_TOOLS[packet.family].filterProgram}-save; nft list ruleset`
+  if (verdict.source.kind === 'unknown') {
+    return [
+      warning(
+        `it is not known whether ${what} is masqueraded: cannot decide ${describeRule(verdict.source.rule)}`,
+        remedy,
+      ),
+    ]
+  }
+  const last = verdict.rule === null ? '' : `; the last rule that accepts it is ${describeRule(verdict.rule)}`
+  return [warning(`${what} is not masqueraded in spite of --ip-masq${last}`, remedy)]
+}
+
+export function routeLookup(facts: Facts): Finding[] {
+  const { hostFlows, view, settings } = facts
+  if (!view.alive) return []
+  if (!hostFlows.readable) return [unreadable(`route lookups: ${hostFlows.why}`)]
+  // Without forwarding the kernel has no route for any packet of a pod, which the check ip-forward reports.
+  const flows = hostFlows.value.flows.filter(({ packet: { direction, family } }) => {
+    return direction !== 'forward' || settings.get(FAMILY_TOOLS[family].forwarding.replaceAll('.', '/')) !== '0'
+  })
+  if (flows.length === 0) return []
+  const found = routeObstacles(flows, answersOf(facts))
+  const rest = view.peers.length - MOST_JUDGED_PEERS
+  if (rest > 0 && facts.peerMatrix === null)
+    found.push(
+      note(`routes and firewall for ${rest} more peers are not checked: flannelette ping NODE checks any peer`),
+    )
+  return found.length > 0 ? found : [ok('the kernel routes packets from and to peers as the daemon intends')]
+}
+
+/** Returns by public address whether a probed peer has answered. */
+function answersOf({ largePackets, peerMatrix }: Facts): Map<string, boolean> {
+  const probes = largePackets?.readable ? largePackets.value : []
+  const rows = (peerMatrix?.rows ?? []).flatMap((row) => [row, row.ipv6Tunnel ?? row])
+  return new Map([
+    ...probes.map(({ publicIp, smallPasses }) => [publicIp, smallPasses] as const),
+    ...rows.map(({ publicIp, vtepMs }) => [publicIp, vtepMs !== null] as const),
+  ])
+}
+
+/** Without a running daemon no packet is lost yet, and its rules may still be missing. */
+function judgeFirewall(
+  { hostFlows, view }: Facts,
+  fine: string,
+  judge: (ruleset: HostRuleset) => Finding[],
+): Finding[] {
+  if (!hostFlows.readable) return [unreadable(`firewall: ${hostFlows.why}`)]
+  const found = judge(hostFlows.value.ruleset)
+  if (found.length === 0) return [ok(fine)]
+  return view.alive ? found : found.map(atMostWarning)
+}
+
+function atMostWarning(finding: Finding): Finding {
+  return finding.severity === 'error' ? { ...finding, severity: 'warning' } : finding
+}
+
+function flowsOfPeers({ hostFlows }: Facts, kind: Flow['kind']): Flow[] {
+  return hostFlows.readable ? hostFlows.value.flows.filter((flow) => flow.kind === kind) : []
+}
+
+/** Without peers, those of any peer on the link of the underlay. */
+function flowsOfTunnel(facts: Facts): Flow[] {
+  const ofPeers = flowsOfPeers(facts, 'tunnel')
+  if (ofPeers.length > 0) return ofPeers
+  const addresses = readableLinks(facts).flatMap(({ addr_info = [] }) => addr_info)
+  return flowsOfAnyTunnel(facts).map((flow) => {
+    const own = addresses.find(({ local }) => local === (flow.packet.source ?? flow.packet.destination))
+    const prefix = own && parseIpPrefix(`${own.local}/${own.prefixlen}`)
+    return {
+      ...flow,
+      underlayNetwork: prefix && prefix.length < (own.family === 'inet' ? 32 : 128) ? formatPrefix(prefix) : undefined,
+    }
+  })
+}
+
+/** Before a daemon has run, with flannel's defaults. */
+function flowsOfAnyTunnel(facts: Facts): Flow[] {
+  if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
+  const underlayInterface = defaultDevice(facts, 'IPv4')
+  const addresses = readableLinks(facts).find(({ ifname }) => ifname === underlayInterface)?.addr_info
+  const local = addresses?.find(({ family }) => family === 'inet')?.local
+  return tunnelFlows({
+    family: 'IPv4',
+    local,
+    peer: undefined,
+    port: tunnelPort(facts),
+    underlayInterface,
+    isBound: false,
+  })
+}
+
+/** Without peers, those of any peer; before a daemon has run, with flannel's defaults. */
+function flowsOfPods(facts: Facts): Flow[] {
+  const ofPeers = flowsOfPeers(facts, 'pods').filter(({ packet }) => packet.direction === 'forward')
+  if (ofPeers.length > 0) return ofPeers
+  const node = facts.view.status?.node
+  if (node == null) return podFlows({ family: 'IPv4' }, { device: overlayName(facts), gateway: null })
+  return carriedNetworks(facts).flatMap((carried) =>
+    podsOfBridges(carried, readableLinks(facts)).flatMap((pods) =>
+      podFlows(pods, { device: carried.device || node.underlayInterface, gateway: null }),
+    ),
+  )
+}
+
+function defaultDevice({ routes }: Facts, family: IpFamily): string | undefined {
+  const reading = routes[family]
+  return reading.readable
+    ? reading.value.find(({ dst, dev }) => dst === 'default' && dev !== undefined)?.dev
+    : undefined
+}

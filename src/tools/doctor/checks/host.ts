@@ -1,0 +1,86 @@
+// Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
+
+import { shellWord } from '../../../base/text.ts'
+import { closedSettings } from '../../../host/forwarding.ts'
+import type { IpFamily } from '../../../host/packet.ts'
+import { type Check, type Facts, overlayNames } from '../facts.ts'
+import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { forwardPolicy } from './flows.ts'
+import { podBridges } from './pod-bridges.ts'
+import { routerAdvertisements, settingsBeforeForwarding } from './router-advertisements.ts'
+
+export const HOST_CHECKS: readonly Check[] = [
+  { id: 'ip-forward', preflight: true, judge: ipForward },
+  { id: 'router-advertisements', judge: routerAdvertisements },
+  { id: 'forward-policy', preflight: true, judge: forwardPolicy },
+  { id: 'br-netfilter', preflight: true, judge: bridgeNetfilter },
+  { id: 'managed-device', preflight: true, needsTunnel: true, judge: managedDevice },
+]
+
+function ipForward(facts: Facts): Finding[] {
+  const carried = carriedNetworks(facts).map(({ family }) => family)
+  const families = carried.length > 0 ? carried : (facts.start?.network?.families ?? ['IPv4' as const])
+  return families.flatMap((family) => judgeForwarding(family, facts))
+}
+
+function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
+  const { forwarding, forwardingIsOn } = FAMILY_TOOLS[family]
+  const ingress = { fromPeers: devicesFromPeers(family, facts), bridges: podBridges(facts).map(({ ifname }) => ifname) }
+  const closed = closedSettings(family, ingress, (path) => facts.settings.get(path))
+  if (closed === null) return [unreadable(`${forwarding} is not readable`)]
+  if (closed.length === 0) return [ok(forwardingIsOn)]
+  return closed.map(({ setting, device }) => {
+    const change = shellWord(`${setting}=1`)
+    if (device !== null) return error(`${device} does not forward although ip_forward is 1`, `sysctl -w ${change}`)
+    const changes = [...(family === 'IPv6' ? settingsBeforeForwarding(facts) : []), change]
+    const remedy = `sysctl -w ${changes.join(' ')} # and in /etc/sysctl.d for the next boot`
+    return error(`${setting} is 0: packets of pods are not forwarded`, remedy)
+  })
+}
+
+/** Packets of peers that are reached without a tunnel enter by the underlay interface. */
+function devicesFromPeers(family: IpFamily, facts: Facts): string[] {
+  const { status, peers } = facts.view
+  if (status?.node == null) return overlayNames(facts)
+  const devices = carriedNetworks(facts).flatMap((one) => (one.family === family && one.device ? [one.device] : []))
+  const isRouted = status.dataplane === 'routes' || peers.some(({ ways }) => ways?.some(({ way }) => way === 'direct'))
+  return isRouted ? [...devices, status.node.underlayInterface] : devices
+}
+
+/** The devices that carry packets of pods. */
+function podDevices(facts: Facts): string[] {
+  return [...overlayNames(facts), ...podBridges(facts).map(({ ifname }) => ifname)]
+}
+
+function bridgeNetfilter({ settings, cniConfigs, inOtherNamespace }: Facts): Finding[] {
+  const value = settings.get('net/bridge/bridge-nf-call-iptables')
+  if (inOtherNamespace) return [unreadable('bridge-nf-call-iptables: the daemon runs in another network namespace')]
+  if (value === '1') return [ok('bridged packets pass iptables (br_netfilter)')]
+  const what = value === undefined ? 'the module br_netfilter is not loaded' : 'net.bridge.bridge-nf-call-iptables is 0'
+  const message = `${what}: services may fail between pods of this host`
+  const remedy = 'modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-iptables=1'
+  return [(cniConfigs ?? []).length > 0 ? warning(message, remedy) : note(message, remedy)]
+}
+
+/** Commands or settings by which each network manager ignores devices. */
+const UNMANAGED = {
+  NetworkManager: (patterns: readonly string[]) =>
+    `/etc/NetworkManager/conf.d/flannel.conf: [keyfile] unmanaged-devices=interface-name:${patterns.join(';interface-name:')}`,
+  'systemd-networkd': (patterns: readonly string[]) =>
+    `/etc/systemd/network/10-flannel.network: [Match] Name=${patterns.join(' ')}, [Link] Unmanaged=yes`,
+} as const
+
+const USUAL_NAMES = /^(cni|flannel|veth)/
+
+function managedDevice(facts: Facts): Finding[] {
+  const { managed } = facts
+  if (!managed.readable) return [unreadable(`network managers: ${managed.why}`)]
+  const names = podDevices(facts)
+  const taken = managed.value.filter(({ device }) => names.includes(device) || USUAL_NAMES.test(device))
+  if (taken.length === 0) return [ok('no network manager manages our devices')]
+  return taken.map(({ device, by }) => {
+    const patterns = ['flannel*', 'cni*', 'veth*', ...(USUAL_NAMES.test(device) ? [] : [device])]
+    return warning(`${by} manages ${device}: it may remove addresses and routes`, UNMANAGED[by](patterns))
+  })
+}

@@ -1,0 +1,201 @@
+// Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
+import { containsPrefix, formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
+import { formatSpan, sanitize, shellWord } from '../../../base/text.ts'
+import { optionOf } from '../../../model/instances/daemon-arguments.ts'
+import { parseDotenv, parseSubnetFile } from '../../../model/state/subnet-file.ts'
+import { messageOf } from '../../../model/status/conditions.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { commandsOf } from '../../../model/status/launch.ts'
+import type { LeaseStatus } from '../../../model/status/lease-status.ts'
+import { outageInWords } from '../../../model/status/status-line.ts'
+import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
+import { type Check, type Facts, readableLinks } from '../facts.ts'
+import { carriedNetworks } from '../family.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { subnetOf } from '../path.ts'
+import { nextStart } from './start.ts'
+
+export const LEASE_CHECKS: readonly Check[] = [
+  { id: 'start', preflight: 'only', judge: nextStart },
+  { id: 'store', judge: store },
+  { id: 'lease', judge: lease },
+  { id: 'unreadable-leases', judge: unreadableLeases },
+  { id: 'subnet-file', judge: subnetFile },
+]
+
+function store({ view }: Facts): Finding[] {
+  if (view.status === null || !view.alive) return []
+  const { store, lease: own, conditions = [] } = view.status
+  const ofStore = conditions.filter(({ about }) => about === 'store')
+  if (store.reachable) {
+    return [
+      ok(`the store ${store.name} answers`),
+      ...ofStore.map(({ message, remedy }) => warning(message, remedy ?? '')),
+    ]
+  }
+  const then = own === null ? 'the start waits for it' : 'forwarding continues with the last leases'
+  const message = `the store is ${outageInWords(view.status)}; ${then}`
+  return [
+    warning(
+      message,
+      ofStore[0]?.remedy ?? 'start the store or restore the connection; the daemon reconnects by itself',
+    ),
+  ]
+}
+
+function lease(facts: Facts): Finding[] {
+  const { status } = facts.view
+  if (status === null) return []
+  const { lease: own } = status
+  if (own === null) {
+    if (!facts.view.alive) return []
+    const remedy = `the log shows what it waits for: ${commandsOf(status.launch).log}`
+    return [error(`this node has no lease (${status.store.why || 'the store answers'})`, remedy)]
+  }
+  const found: Finding[] = []
+  for (const { network, subnet } of carriedNetworks(facts)) {
+    if (subnet === undefined || containsPrefix(network, subnet)) continue
+    const message = `the lease ${formatPrefix(subnet)} lies outside the network ${formatPrefix(network)}`
+    found.push(error(message, 'the network config was changed: restart the daemon'))
+  }
+  found.push(...judgePublicIp(facts, status, own))
+  const unpublished = facts.view.alive ? status.conditions?.find(({ code }) => code === 'lease-unpublished') : undefined
+  if (unpublished !== undefined) found.push(error(unpublished.message, unpublished.remedy ?? ''))
+  const untunnelled = status.conditions?.find(({ code }) => code === 'network-untunnelled')
+  if (untunnelled !== undefined) found.push(warning(untunnelled.message, untunnelled.remedy ?? ''))
+  return [...found, judgeExpiry(own, facts.now)]
+}
+
+function judgePublicIp(
+  facts: Facts,
+  { node, dataplane }: DaemonStatus,
+  { publicIp, nodeName }: LeaseStatus,
+): Finding[] {
+  if (node === null || publicIp === node.underlayAddress || !facts.links.readable) return []
+  if (!hasAddress(facts, publicIp)) {
+    const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
+    const remedy =
+      nodeName === undefined ? 'leave --public-ip out' : 'remove --public-ip or the annotation public-ip-overwrite'
+    return [note(message, `this is correct behind NAT; otherwise ${remedy}`)]
+  }
+  // The kernel's VTEP receives on all addresses.
+  if (dataplane !== 'userspace') return []
+  const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
+  const setting = nodeName === undefined ? `--iface ${publicIp}` : 'the annotation node-public-ip'
+  return [error(message, `select that address with ${setting}, and restart the daemon`)]
+}
+
+/** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
+const LATE_MS = 30 * 60_000
+
+function judgeExpiry(
+  { subnet, expiresAt, renewsAt, state, nodeName }: NonNullable<DaemonStatus['lease']>,
+  now: number,
+): Finding {
+  if (nodeName !== undefined) return ok(`lease ${subnet}, the podCIDR of the Node ${nodeName}`)
+  if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
+  const left = Date.parse(expiresAt) - now
+  const remedy = 'restore the connection to the store, then restart the daemon'
+  if (left <= 0) return error(`the lease ${subnet} expired ${formatSpan(-left)} ago: peers remove this node`, remedy)
+  // A small --subnet-lease-renew-margin puts the renewal close to the expiry.
+  const isOnSchedule = state === 'held' && renewsAt !== null && Date.parse(renewsAt) > now
+  if (left >= LATE_MS || isOnSchedule) return ok(`lease ${subnet} for ${formatSpan(left)} more`)
+  return warning(`the lease ${subnet} ends in ${formatSpan(left)} and was not renewed`, remedy)
+}
+
+function hasAddress(facts: Facts, address: string): boolean {
+  return readableLinks(facts).some(({ addr_info }) => (addr_info ?? []).some(({ local }) => local === address))
+}
+
+const RESTORED = 'a running daemon restores it at the next resync, or at once after SIGHUP'
+
+function subnetFile(facts: Facts): Finding[] {
+  const { subnetFile: reading, subnetFilePath: path } = facts
+  if (!reading.readable) return [unreadable(`${path}: ${reading.why}`)]
+  if (reading.value === null) return [missingSubnetFile(facts)]
+  return judgeSubnetFile(facts, reading.value)
+}
+
+/** Pods cannot be created without the file; the usual reasons are distinguished. */
+function missingSubnetFile({ view, daemonArguments, subnetFilePath: path }: Facts): Finding {
+  const written = daemonArguments.readable ? optionOf(daemonArguments.value, 'subnet-file') : null
+  if (written !== null && written !== path) {
+    const message = `${path} is missing: the daemon writes ${written}`
+    return warning(message, `CNI plugins read ${path}: set their subnetFile, or leave --subnet-file out`)
+  }
+  if (!view.alive) {
+    const message = `${path} is missing, and no daemon runs that would write it: pods cannot be created`
+    return { ...warning(message, 'start the daemon; the directory is empty after each boot'), causes: ['daemon'] }
+  }
+  const { status } = view
+  if (status?.lease == null) {
+    const why = status?.store.why || (status?.store.reachable === true ? 'no lease yet' : 'the store does not answer')
+    const message = `${path} is missing: the daemon has no lease (${why})`
+    return error(message, 'the daemon writes it once it has a lease: see the other findings')
+  }
+  const message = `${path} is missing although this node has the lease ${status.lease.subnet}`
+  return error(message, RESTORED)
+}
+
+function judgeSubnetFile({ view, subnetFilePath: path }: Facts, text: string): Finding[] {
+  const { status } = view
+  const { subnet, network, ipv6Subnet, ipv6Network } = parseSubnetFile(text)
+  const lines = parseDotenv(text)
+  const lineOf = (name: string) => sanitize(lines.get(name) ?? '')
+  const ipv4 = [
+    { name: 'FLANNEL_SUBNET', has: [subnet ?? []].flat(), wanted: status?.lease?.subnet },
+    { name: 'FLANNEL_NETWORK', has: network, wanted: status?.node?.network },
+  ]
+  const ipv6 = [
+    { name: 'FLANNEL_IPV6_SUBNET', has: [ipv6Subnet ?? []].flat(), wanted: status?.lease?.ipv6Subnet },
+    { name: 'FLANNEL_IPV6_NETWORK', has: ipv6Network, wanted: status?.node?.ipv6Network },
+  ]
+  const named = [ipv4, ipv6].filter((family) => family.some(({ name }) => lines.has(name))).flat()
+  const broken = (named.length === 0 ? ipv4 : named).find(({ has }) => has.length === 0)?.name
+  if (broken !== undefined) {
+    const problem = lines.has(broken) ? `has an unreadable ${broken}: "${lineOf(broken)}"` : `contains no ${broken}`
+    return [error(`${path} ${problem}`, RESTORED)]
+  }
+  if (status?.lease == null) return [ok(`${path} says ${lineOf(named[0]!.name)}`)]
+  const found: Finding[] = []
+  for (const { name, has, wanted } of new Set([...named, ...ipv6])) {
+    const prefix = subnetOf(wanted ?? null)
+    if (prefix === null || has.some((one) => samePrefix(one, prefix))) continue
+    const message = `${path} says ${name} ${lineOf(name) || 'nothing'}, the daemon ${wanted}: new pods get addresses of another node`
+    found.push(error(message, `${RESTORED}; then restart the pods created meanwhile`))
+  }
+  const mtu = Number(lineOf('FLANNEL_MTU'))
+  if (status.node !== null && mtu !== status.node.mtu) {
+    const message = `${path} says FLANNEL_MTU ${lineOf('FLANNEL_MTU')}, the daemon ${status.node.mtu}`
+    found.push(warning(message, RESTORED))
+  }
+  return found.length === 0 ? [ok(`${path} agrees with the lease`)] : found
+}
+
+function unreadableLeases({ view }: Facts): Finding[] {
+  const { status } = view
+  if (status?.unreadableLeases === undefined || !view.alive) return []
+  const { unreadableLeases: summary, store } = status
+  const found = unreadableCondition(summary)
+  if (found === null) return [ok('all leases in the store can be read')]
+  const message = `${messageOf(found)}; its node is unreachable, unless its lease was read before`
+  return [warning(message, inspectionAdvice(store, summary.examples[0]!.key))]
+}
+
+/**
+ * Characters without a special meaning in a shell. For other keys no command is printed, since operators paste
+ * commands.
+ */
+const PLAIN_KEY = /^[\w./:&-]+$/
+
+/** `-w fields` escapes characters that a terminal would interpret, as cat -v does. */
+function inspectionAdvice({ name, client = 'etcdctl' }: DaemonStatus['store'], key: string): string {
+  const isPlain = PLAIN_KEY.test(key)
+  if (client === 'kubectl') {
+    return `look at it: kubectl describe ${isPlain ? key : 'nodes'}; the daemon of a Node writes its annotations again`
+  }
+  const owner = 'restart the daemon that owns the lease, or delete the lease if no node owns it'
+  if (name.startsWith('file:')) return `look at it${isPlain ? `: cat -v ${shellWord(key)}` : ' with cat -v'}; ${owner}`
+  if (isPlain) return `look at it: ${client} get -w fields '${key}'; ${owner}: ${client} del '${key}'`
+  return `look at it: ${client} get -w fields --prefix PREFIX/subnets/; ${owner}`
+}

@@ -1,0 +1,192 @@
+// Checks of the overlay on this host: its device, the routes of the pod networks and of peers.
+
+import {
+  containsPrefix,
+  formatPrefix,
+  overlaps,
+  type Prefix,
+  parsePrefix,
+  samePrefix,
+} from '../../../../dataplane/index.ts'
+import { shellWord } from '../../../base/text.ts'
+import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
+import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
+import { findNetworkOverlap, parseDestination } from '../../../host/routes/network-overlap.ts'
+import { isOurPeerRoute } from '../../../host/routes/route-entry.ts'
+import { deviceSysctl } from '../../../host/sysctl.ts'
+import { commandsOf } from '../../../model/status/launch.ts'
+import { isWarned, type PendingGroup, pendingGroups, pendingSentences } from '../../../model/status/peer-paths.ts'
+import { type Check, type Facts, overlayNames, tunnelPort } from '../facts.ts'
+import { type CarriedNetwork, carriedNetworks, FAMILY_TOOLS } from '../family.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import type { NodeView } from '../node-view.ts'
+import { leaseSubnets } from '../path.ts'
+import { RETRY_REMEDY } from '../ping/steps.ts'
+import { routeLookup } from './flows.ts'
+import { podBridges } from './pod-bridges.ts'
+import { tunnelRoutes } from './tunnel-routes.ts'
+
+export const OVERLAY_CHECKS: readonly Check[] = [
+  { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
+  { id: 'kernel-vtep', preflight: true, needsTunnel: true, judge: kernelVtep },
+  { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
+  { id: 'peer-routes', judge: peerRoutes },
+  { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
+  {
+    id: 'route-lookup',
+    causes: ['underlay-interface', 'overlay-device', 'ip-forward', 'bridge-address'],
+    judge: routeLookup,
+  },
+  { id: 'rp-filter', needsTunnel: true, judge: rpFilter },
+]
+
+function overlayDevice(facts: Facts): Finding[] {
+  const { view, links } = facts
+  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  if (view.status?.node == null) return []
+  return overlayNames(facts).map((name) => judgeDevice(name, links.value, view))
+}
+
+function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }: NodeView): Finding {
+  const link = links.find(({ ifname }) => ifname === name)
+  if (link === undefined) {
+    if (!alive) return note(`${name} does not exist: the daemon creates it at its start`)
+    return error(`the overlay device ${name} is gone`, 'the daemon creates it again within seconds; else restart it')
+  }
+  if (!link.flags.includes('UP')) return error(`${name} is down`, `ip link set ${shellWord(name)} up`)
+  if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
+    const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
+    return error(message, commandsOf(status.launch).start)
+  }
+  return ok(`${name} is up`)
+}
+
+function kernelVtep(facts: Facts): Finding[] {
+  const { view, links } = facts
+  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  const isKernel = view.status?.dataplane === 'kernel'
+  const names = overlayNames(facts)
+  const port = tunnelPort(facts)
+  const found = links.value.filter((link) => {
+    return isConflictingVtep(link, names, port) && !(isKernel && names.includes(link.ifname))
+  })
+  if (found.length === 0) return [ok('no VTEP of another program conflicts with ours')]
+  return found.map(({ ifname, linkinfo }) => {
+    const { id, port: itsPort } = linkinfo?.info_data ?? {}
+    const message = `${ifname} is a kernel VTEP (VNI ${id}, port ${itsPort}) that uses our port or our name`
+    const remedy = `stop flanneld if it is still running; ip link delete ${shellWord(ifname)}`
+    return isKernel || !view.alive ? warning(message, remedy) : error(message, remedy)
+  })
+}
+
+function isConflictingVtep(link: LinkInfo, names: readonly string[], port: number): boolean {
+  if (link.linkinfo?.info_kind !== 'vxlan') return false
+  const name = link.ifname
+  if (names.includes(name) && judgeOverlayDevice(name, link).kind === 'foreign') return true
+  return link.linkinfo.info_data?.port === port
+}
+
+function networkRoute(facts: Facts): Finding[] {
+  return carriedNetworks(facts).flatMap((one) => judgeNetworkRoute(one, facts))
+}
+
+function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
+  const { view, routes: all } = facts
+  const { family, network, device: deviceName, underlayAddress } = carried
+  const routes = all[family]
+  if (!routes.readable) return [unreadable(`routes of ${family}: ${routes.why}`)]
+  const underlayInterface = view.status?.node?.underlayInterface ?? ''
+  const overlap = findNetworkOverlap({ network, deviceName, underlayInterface, underlayAddress }, routes.value)
+  const text = formatPrefix(network)
+  const found: Finding[] = []
+  if (overlap !== null) {
+    const { networkKey } = FAMILY_TOOLS[family]
+    found.push(error(`the pod network ${text} ${overlap}`, `choose another ${networkKey}, or delete that route`))
+  }
+  if (view.alive && view.status?.dataplane === 'userspace' && !hasNetworkRoute(routes.value, network, deviceName)) {
+    const message = `the route of ${text} into ${deviceName} is missing`
+    found.push(
+      error(message, 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'),
+    )
+  }
+  found.push(...partialRoutes(routes.value, carried, facts))
+  return found.length === 0 ? [ok(`${text} leads into ${deviceName}`)] : found
+}
+
+function hasNetworkRoute(routes: readonly RouteInfo[], network: Prefix, device: string): boolean {
+  return routes.some(({ dst, dev }) => {
+    const prefix = parseDestination(dst)
+    return dev === device && prefix !== null && samePrefix(prefix, network)
+  })
+}
+
+/** Reports other programs' routes that divert a part of the pod network; as an error if a peer is affected. */
+function partialRoutes(
+  routes: readonly RouteInfo[],
+  { family, network, device }: CarriedNetwork,
+  facts: Facts,
+): Finding[] {
+  const { status, peers } = facts.view
+  const bridges = podBridges(facts).map(({ ifname }) => ifname)
+  const own = status?.lease ? leaseSubnets(status.lease) : []
+  return routes.flatMap((route) => {
+    const { dst, dev, gateway, type } = route
+    // Our routes to neighbours bypass the tunnel on purpose.
+    if (isOurPeerRoute(route)) return []
+    const prefix = parseDestination(dst)
+    if (prefix === null || dev === device || samePrefix(prefix, network)) return []
+    if (!containsPrefix(network, prefix) || own.some((subnet) => overlaps(subnet, prefix))) return []
+    const via = gateway === undefined ? '' : ` via ${gateway}`
+    const nextHop = dev === undefined ? `nowhere (${type ?? 'no device'})` : `${via} to ${dev}`.trim()
+    const message = `${formatPrefix(prefix)} of the pod network leads ${nextHop}, not into ${device}`
+    const remedy = `give another range to the program that added the route, such as a container engine: see ${FAMILY_TOOLS[family].showRoutes} ${dst}`
+    const hit = peers.filter((peer) => leaseSubnets(peer).some((subnet) => overlaps(subnet, prefix)))
+    const causes = bridges.includes(dev ?? '') ? ['bridge-address'] : []
+    if (hit.length === 0) return [{ ...warning(message, remedy), causes }]
+    const cutOff = hit.map(({ publicIp }) => publicIp).join(', ')
+    return [{ ...error(`${message}: pods of ${cutOff} are unreachable`, remedy), causes }]
+  })
+}
+
+/** Peers that should be reached by routes, without a tunnel. */
+function peerRoutes({ view }: Facts): Finding[] {
+  const paths = view.peers.flatMap((peer) => (peer.ways ?? []).map((path) => ({ ...path, publicIp: peer.publicIp })))
+  if (!view.alive) return []
+  if (paths.length === 0) return [ok('no peer should be reached by a direct route')]
+  const pending = pendingGroups(view.peers).flatMap((group) => judgePending(group, view))
+  const conflicting = paths
+    .filter(isWarned)
+    .map(({ subnet, publicIp, why, remedy }) => warning(`${subnet} (${publicIp}): ${why}`, remedy ?? RETRY_REMEDY))
+  const problems = [...pending, ...conflicting]
+  if (problems.length > 0) return problems
+  const direct = paths.filter(({ way }) => way === 'direct').length
+  return [ok(`${direct} of ${paths.length} subnets of peers are reached by routes, without a tunnel`)]
+}
+
+function judgePending(group: PendingGroup, { status }: NodeView): Finding[] {
+  // The daemon does not know if a command of the operator works.
+  const finding = status?.dataplane === 'commands' ? warning : error
+  return pendingSentences(group).map((sentence) => finding(sentence, group.remedy ?? RETRY_REMEDY))
+}
+
+function rpFilter(facts: Facts): Finding[] {
+  const { view, settings } = facts
+  const routes = facts.routes.IPv4
+  const node = view.status?.node ?? null
+  if (node === null) return []
+  const read = (name: string) => Number(settings.get(`net/ipv4/conf/${name}/rp_filter`) ?? Number.NaN)
+  const all = read('all')
+  if (Number.isNaN(all)) return [unreadable('rp_filter: /proc/sys is not readable')]
+  const names = [node.device, node.underlayInterface, ...podBridges(facts).map(({ ifname }) => ifname)]
+  const text = [`all=${all}`, ...names.map((name) => `${name}=${read(name)}`)].join(' ')
+  const network = parsePrefix(node.network)
+  const isRouted = !routes.readable || network === null || hasNetworkRoute(routes.value, network, node.device)
+  // The larger of both applies (ip-sysctl.rst): 2, loose, is the more permissive one.
+  const isStrict = Math.max(all, read(node.device)) === 1
+  if (isStrict && !isRouted && view.status?.dataplane === 'userspace') {
+    const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
+    const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
+    return [error(message, `sysctl -w ${shellWord(`${setting}=2`)}, and see network-route`)]
+  }
+  return [ok(`rp_filter: ${text}${isStrict ? ' (strict, and the route exists)' : ''}`)]
+}

@@ -1,0 +1,134 @@
+// Checks of what is built from subnet.env: bridge, CNI configs, options of a container engine.
+import {
+  formatPrefix,
+  lastAddress,
+  overlaps,
+  type Prefix,
+  parsePrefix,
+  samePrefix,
+} from '../../../../dataplane/index.ts'
+import { bridgeFaults } from '../../../host/bridge-faults.ts'
+import type { LinkInfo } from '../../../host/ip.ts'
+import { type Check, type CniConfig, type Facts, overlayNames } from '../facts.ts'
+import { carriedNetworks } from '../family.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { subnetOf } from '../path.ts'
+import { podsMasqueraded, podsOutside } from './flows.ts'
+import { ownSubnets } from './pod-bridges.ts'
+import { podReservations } from './reservations.ts'
+
+export const POD_CHECKS: readonly Check[] = [
+  { id: 'bridge-address', judge: bridgeAddress },
+  { id: 'subnet-twice', judge: subnetTwice },
+  { id: 'reservations', judge: podReservations },
+  { id: 'cni-order', preflight: true, judge: cniOrder },
+  { id: 'engine-options', judge: engineOptions },
+  { id: 'pods-masqueraded', judge: podsMasqueraded },
+  { id: 'pods-outside', judge: podsOutside },
+]
+
+interface InterfaceAddress {
+  readonly ifname: string
+  /** Address of the bridge with the length of its prefix. */
+  readonly text: string
+  readonly prefix: Prefix
+}
+
+/** Returns the addresses of the subnet's family, except link-local ones. */
+function addressesOf(links: readonly LinkInfo[], subnet: Prefix): InterfaceAddress[] {
+  return links.flatMap(({ ifname, addr_info }) =>
+    (addr_info ?? []).flatMap(({ local, prefixlen, scope }) => {
+      const text = `${local}/${prefixlen}`
+      const prefix = subnetOf(text)
+      return prefix === null || scope === 'link' || typeof prefix.address !== typeof subnet.address
+        ? []
+        : [{ ifname, text, prefix }]
+    }),
+  )
+}
+
+function wrongAddresses(bridges: readonly LinkInfo[], subnet: Prefix): InterfaceAddress[] {
+  return addressesOf(bridges, subnet).filter(({ prefix }) => !samePrefix(prefix, subnet))
+}
+
+function bridgeAddress(facts: Facts): Finding[] {
+  const { links } = facts
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0) return []
+  if (!links.readable) return [unreadable(`bridges: ${links.why}`)]
+  const carried = carriedNetworks(facts)
+  const networkOf = (subnet: Prefix) => carried.find(({ network }) => overlaps(network, subnet))?.network
+  // The daemon remembers a bridge of any name that has lost its address.
+  const conditions = facts.view.alive ? (facts.view.status?.conditions ?? []) : []
+  const known = conditions.filter(({ code }) => code.startsWith('pod-bridge-')).map(({ subject }) => subject)
+  const own = subnets.map((subnet) => ({ subnet, network: networkOf(subnet) }))
+  const faults = bridgeFaults(own, links.value, { known, foreign: facts.foreignNetworks ?? [] })
+  if (faults.length > 0) return faults.map(({ cause, remedy }) => error(cause, remedy))
+  return [ok("the bridge of the pods is in this node's subnet, or not created yet")]
+}
+
+function subnetTwice(facts: Facts): Finding[] {
+  const { links } = facts
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0) return []
+  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  const others = links.value.filter(({ ifname }) => !overlayNames(facts).includes(ifname))
+  const found = subnets.flatMap((subnet) => {
+    const inSubnet = addressesOf(others, subnet).filter(
+      ({ prefix }) => lastAddress(prefix) > prefix.address && overlaps(prefix, subnet),
+    )
+    // The kernel prefers the longer prefix: an interface with a part of the subnet gets its packets.
+    const covering = inSubnet.filter(
+      ({ prefix }) =>
+        prefix.length <= subnet.length || inSubnet.filter((other) => samePrefix(other.prefix, prefix)).length > 1,
+    )
+    if (new Set(covering.map(({ ifname }) => ifname)).size < 2) return []
+    const what = covering.map(({ ifname, text }) => `${ifname} (${text})`).join(' and ')
+    const remedy = `find the one without pods: bridge link show; then delete it: ip link delete NAME`
+    return [error(`two interfaces cover this node's subnet ${formatPrefix(subnet)}: ${what}`, remedy)]
+  })
+  return found.length > 0 ? found : [ok("this node's subnet is on one interface at most")]
+}
+
+function usesFlannel({ types }: CniConfig): boolean {
+  return types.includes('flannel') || types.includes('flannelette-cni')
+}
+
+function cniOrder({ cniConfigs }: Facts): Finding[] {
+  if (cniConfigs === null) return []
+  const [first] = cniConfigs
+  if (first === undefined) return [note('the CNI directory contains no config: pods have no network yet')]
+  const listed = cniConfigs.map(({ file, types }) => `${file} (${types.join(', ') || 'unreadable'})`).join(', then ')
+  if (usesFlannel(first)) return [ok(`CNI configs: ${listed}`)]
+  if (!cniConfigs.some(usesFlannel)) {
+    return [note(`no CNI config uses the flannel plugin: ${listed}`)]
+  }
+  const message = `the first CNI config is not flannel's: ${listed}; pods get addresses of another plugin`
+  return [error(message, `remove ${first.file}, or give flannel's a name that sorts before it`)]
+}
+
+function engineOptions(facts: Facts): Finding[] {
+  const { engineOptions: options } = facts
+  const subnet = ownSubnets(facts).find(({ address }) => typeof address === 'number')
+  if (options === null || subnet === undefined) return []
+  const text = /--bip=([\d.]+\/\d+)/.exec(options.text)?.[1]
+  const bip = parsePrefix(text ?? '')
+  if (bip === null) return [note(`${options.path} contains no --bip`)]
+  const found: Finding[] = []
+  if (!samePrefix(bip, subnet)) {
+    const message = `${options.path} says --bip=${text}, but the subnet of this node is ${formatPrefix(subnet)}`
+    found.push(error(message, 'flannelette docker-opts writes it again; then restart the container engine'))
+  }
+  found.push(...engineBridge(facts, subnet))
+  return found.length === 0 ? [ok(`${options.path} agrees with the subnet`)] : found
+}
+
+/** The bridge of a container engine that was started before the options were written. */
+function engineBridge({ links }: Facts, subnet: Prefix): Finding[] {
+  if (!links.readable) return []
+  const bridges = links.value.filter(({ ifname }) => ifname === 'docker0')
+  return wrongAddresses(bridges, subnet).map(({ text }) => {
+    const message = `docker0 has ${text}, but the subnet of this node is ${formatPrefix(subnet)}`
+    return warning(message, 'restart the container engine: it was started with older options')
+  })
+}

@@ -1,0 +1,45 @@
+// Compares the addresses that host-local has reserved with the pods on the bridge.
+import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../cni/reservations.ts'
+import type { Facts } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { ownSubnets, podBridges } from './pod-bridges.ts'
+
+export function podReservations(facts: Facts): Finding[] {
+  const { reservations, links } = facts
+  const subnets = ownSubnets(facts)
+  if (subnets.length === 0) return []
+  if (!reservations.readable) return [unreadable(`addresses that host-local has reserved: ${reservations.why}`)]
+  const bridges = podBridges(facts).map(({ ifname }) => ifname)
+  const ports = links.readable ? links.value.filter(({ master }) => bridges.includes(master ?? '')).length : null
+  const uses = reservations.value.flatMap(({ path, names, usesBridge }) =>
+    subnets.map((subnet) => ({
+      folder: path,
+      subnet,
+      reserved: countReserved(names, subnet),
+      pods: usesBridge ? ports : null,
+    })),
+  )
+  const found = uses.filter(({ reserved }) => reserved > 0).map(judgeUse)
+  if (found.length > 0) return found
+  // The pod of the daemon has only the default folder of its host.
+  if (ports && facts.view.status?.lease?.nodeName !== undefined) {
+    return [
+      unreadable(
+        'addresses that host-local has reserved: this node has pods, but doctor sees none; run it on the host',
+      ),
+    ]
+  }
+  return [ok("host-local has reserved no address of this node's subnet")]
+}
+
+/** A few reservations without a pod are no fault: pods are being deleted at any time. */
+function judgeUse(use: SubnetUse): Finding {
+  const { subnet, reserved, pods } = use
+  const free = podAddressesOf(subnet) - reserved
+  if (free <= 0) return error(`${describeUse(use)}: new pods cannot be created`, remedyForUse(use))
+  if (pods === null) return note(`${describeUse(use)}; the pods of this node cannot be counted`)
+  const stale = reserved - pods
+  if (stale <= 0) return ok(describeUse(use))
+  const isMany = stale >= podAddressesOf(subnet) / 10 || stale >= free
+  return (isMany ? warning : note)(`${describeUse(use)}: reservations have outlived their pods`, remedyForUse(use))
+}

@@ -1,0 +1,44 @@
+// IPv6 forwarding on a host that depends on router advertisements. With forwarding on, the kernel ignores them unless
+// accept_ra is 2 (ip-sysctl.rst): it deletes their default routes at once, and their addresses expire.
+
+import { formatSpan, shellWord } from '../../../base/text.ts'
+import { deviceSysctl } from '../../../host/sysctl.ts'
+import type { Facts } from '../facts.ts'
+import { tunnelFamilies } from '../family.ts'
+import { error, type Finding, ok, unreadable, warning } from '../finding.ts'
+
+/** Interfaces whose route or address the kernel took from advertisements. A network manager sets accept_ra to 0. */
+function dependentInterfaces({ links, routes, settings }: Facts) {
+  const advertised = routes.IPv6.readable ? routes.IPv6.value.filter(({ protocol }) => protocol === 'ra') : []
+  return (links.readable ? links.value : []).flatMap(({ ifname: name, addr_info = [] }) => {
+    if (settings.get(`net/ipv6/conf/${name}/accept_ra`) !== '1') return []
+    const route = advertised.find(({ dev }) => dev === name)
+    if (route !== undefined) return [{ name, what: `route ${route.dst}`, seconds: route.expires }]
+    const slaac = addr_info.find(({ mngtmpaddr, dynamic }) => mngtmpaddr === true && dynamic === true)
+    return slaac === undefined ? [] : [{ name, what: `address ${slaac.local}`, seconds: slaac.valid_life_time }]
+  })
+}
+
+function acceptSetting(name: string): string {
+  return shellWord(`${deviceSysctl('ipv6', name, 'accept_ra')}=2`)
+}
+
+/** The arguments of sysctl(8) that must precede the one which turns on IPv6 forwarding. */
+export function settingsBeforeForwarding(facts: Facts): string[] {
+  return dependentInterfaces(facts).map(({ name }) => acceptSetting(name))
+}
+
+/** Reports routes and addresses that are not renewed; as a warning where no tunnel depends on IPv6. */
+export function routerAdvertisements(facts: Facts): Finding[] {
+  if (!facts.links.readable) return [unreadable(`interfaces: ${facts.links.why}`)]
+  const ignoring = dependentInterfaces(facts).filter(({ name }) => {
+    return facts.settings.get(`net/ipv6/conf/${name}/forwarding`) === '1'
+  })
+  if (ignoring.length === 0) return [ok('no route or address depends on router advertisements that are ignored')]
+  const finding = tunnelFamilies(facts).includes('IPv6') ? error : warning
+  return ignoring.map(({ name, what, seconds }) => {
+    const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
+    const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`
+    return finding(message, `sysctl -w ${acceptSetting(name)} # and in /etc/sysctl.d for the next boot`)
+  })
+}

@@ -1,0 +1,146 @@
+// Checks of kernel, Node, programs and permissions.
+import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
+import type { Check, Facts } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+
+export const SYSTEM_CHECKS: readonly Check[] = [
+  { id: 'node-version', preflight: true, judge: nodeVersion },
+  { id: 'koffi', preflight: true, judge: koffi },
+  { id: 'programs', preflight: true, judge: programs },
+  { id: 'tun-device', preflight: true, needsTunnel: true, judge: tunDevice },
+  { id: 'vxlan-module', preflight: true, needsTunnel: true, judge: vxlanModule },
+  { id: 'dataplane', judge: dataplane },
+  { id: 'capability', preflight: true, judge: capability },
+  { id: 'file-limit', preflight: true, judge: fileLimit },
+  { id: 'udp-segments', preflight: true, needsTunnel: true, judge: udpSegments },
+  { id: 'udp-merging', preflight: true, needsTunnel: true, judge: udpMerging },
+  { id: 'features', judge: features },
+]
+
+function nodeVersion({ nodeVersion: version }: Facts): Finding[] {
+  if (isKernelAtLeast(version, [20, 19, 0])) return [ok(`Node ${version}`)]
+  return [error(`Node ${version} is older than 20.19`, 'install Node 20.19 or newer')]
+}
+
+function koffi({ koffiProblem }: Facts): Finding[] {
+  if (koffiProblem === '') return [ok('the koffi library loads')]
+  const remedy = 'install again, with optional dependencies: npm install --include=optional'
+  return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
+}
+
+function programs({ installed, root }: Facts): Finding[] {
+  if (!root) return [unreadable('programs of the daemon: the PATH of this user may lack them; run doctor as root')]
+  if (!installed.ip) return [error('the program ip is missing: a daemon cannot start', 'apt-get install iproute2')]
+  if (installed.iptables) return [ok('ip and iptables are installed')]
+  if (installed.nft) return [note('iptables is missing: the daemon writes its firewall rules with nft')]
+  const remedy = 'apt-get install iptables'
+  return [warning('iptables and nft are missing: the daemon cannot write forward and masquerade rules', remedy)]
+}
+
+function tunDevice({ tunProblem, root }: Facts): Finding[] {
+  if (tunProblem === null) return [ok('/dev/net/tun opens')]
+  if (tunProblem === 'EACCES' || tunProblem === 'EPERM') {
+    if (!root) return [unreadable('/dev/net/tun may not be opened by this user: run doctor as root')]
+    return [error('/dev/net/tun may not be opened', 'in a container: --device /dev/net/tun; systemd: DeviceAllow=')]
+  }
+  const remedy = 'modprobe tun; in a container: --device /dev/net/tun'
+  return [error(`/dev/net/tun cannot be opened (${tunProblem})`, remedy)]
+}
+
+function vxlanModule({ vxlan, view, kernelRelease }: Facts): Finding[] {
+  const kind = view.status?.dataplane ?? null
+  if (vxlan === 'present' || vxlan === 'loadable') return [ok(`the kernel can make VXLAN devices (${vxlan})`)]
+  if (kind === 'userspace') {
+    const has = vxlan === 'absent' ? 'has no' : 'may have no'
+    return [note(`the kernel ${has} vxlan; the userspace dataplane does not need it`)]
+  }
+  const sign = '"ip link add … type vxlan" says "operation not supported" or "unknown device type"'
+  if (vxlan === 'unknown') {
+    const where = `the modules of kernel ${kernelRelease} cannot be read here`
+    const otherwise = `it has none if ${sign}, and the userspace dataplane does not need it`
+    return [note(`it is not known whether the kernel has vxlan: ${where}; ${otherwise}`)]
+  }
+  const message = `kernel ${kernelRelease} has no vxlan module: ${sign}`
+  const remedy = 'run with --dataplane userspace (the default), which needs only /dev/net/tun'
+  return [kind === 'kernel' ? error(message, remedy) : note(message, remedy)]
+}
+
+function dataplane({ view, vxlan }: Facts): Finding[] {
+  if (view.status === null) return []
+  const { dataplane: kind, node, dataplaneWhy: why } = view.status
+  if (why == null) return [ok(`${kind} dataplane`)]
+  if (kind === 'userspace' && node !== null && node.vni > 0 && (vxlan === 'present' || vxlan === 'loadable')) {
+    const message = `userspace dataplane (${why}); meanwhile the kernel can make VXLAN devices`
+    return [note(message, 'restart the daemon to use the kernel dataplane')]
+  }
+  return [ok(`${kind} dataplane (${why})`)]
+}
+
+function capability({ mayConfigure, view, root }: Facts): Finding[] {
+  if (!mayConfigure.readable) return [unreadable(`capabilities: ${mayConfigure.why}`)]
+  const whose = view.alive ? 'the daemon' : 'this process'
+  if (mayConfigure.value) return [ok(`${whose} has CAP_NET_ADMIN`)]
+  if (!view.alive && !root) return [unreadable('capabilities of a daemon: none runs, and doctor is not root')]
+  const remedy =
+    'give it CAP_NET_ADMIN: AmbientCapabilities=CAP_NET_ADMIN in the unit, --cap-add NET_ADMIN in a container'
+  return [error(`${whose} has no CAP_NET_ADMIN: it cannot create devices and routes`, remedy)]
+}
+
+/** Sockets, queues, logs and watches of one daemon, with a margin. */
+const LEAST_OPEN_FILES = 1024
+
+function fileLimit({ openFileLimit }: Facts): Finding[] {
+  if (!openFileLimit.readable) return [unreadable(`limit of open files: ${openFileLimit.why}`)]
+  const { value } = openFileLimit
+  if (!(value < LEAST_OPEN_FILES)) return [ok(`${value} open files allowed`)]
+  return [warning(`only ${value} open files are allowed`, 'LimitNOFILE=65536 in the unit, or ulimit -n 65536')]
+}
+
+/** Kernel versions: segmented sends are damaged from the first on and correct again from the second. */
+const DAMAGED_FROM = [7, 0, 0] as const
+const CORRECT_FROM = [7, 1, 5] as const
+
+function udpSegments({ kernelRelease, view, laterCounters }: Facts): Finding[] {
+  const damaged = isKernelAtLeast(kernelRelease, DAMAGED_FROM) && !isKernelAtLeast(kernelRelease, CORRECT_FROM)
+  const isOn = view.status?.features['udp-gso']?.on === true
+  if (damaged && isOn) {
+    const remedy = '--udp-gso auto or off, or a kernel from 7.1.5 on'
+    return [error(`kernel ${kernelRelease} damages segmented UDP sends, and they are switched on`, remedy)]
+  }
+  if (view.status?.dataplane === 'kernel') return []
+  if (damaged) return [note(`kernel ${kernelRelease} damages segmented UDP sends; they are off by default`)]
+  // Peers whose packets arrive damaged may run such a kernel, or have a network card with the same fault.
+  const counter = 'inbound.dropped.bad-checksum'
+  const grown = (laterCounters?.[counter] ?? 0) - (view.status?.counters[counter] ?? 0)
+  if (!isOn || grown <= 0) return [ok('segmented UDP sends are not known to be damaged')]
+  const remedy = 'try --udp-gso off on the nodes that send; ethtool -K DEVICE tx-udp-segmentation off'
+  return [warning(`${grown} packets arrived with a bad checksum just now: a sender's offload may damage them`, remedy)]
+}
+
+/** Earlier kernels lose merged UDP packets that reach a kernel tunnel inside a pod. */
+const MERGES_FROM = [6, 8, 5] as const
+
+function udpMerging({ kernelRelease, view }: Facts): Finding[] {
+  if (view.status?.dataplane === 'kernel') return []
+  const feature = view.status?.features['tun-gso-udp']
+  if (isKernelAtLeast(kernelRelease, MERGES_FROM)) {
+    const off = feature?.on === false ? ` (off: ${feature.why})` : ''
+    return [ok(`merged UDP is safe on kernel ${kernelRelease}${off}`)]
+  }
+  if (feature?.on === true) {
+    const message = `kernel ${kernelRelease} loses merged UDP of pods that run tunnels, and merging is on`
+    return [warning(message, '--tun-offload off, or a kernel from 6.8.5 on')]
+  }
+  return [note(`UDP is not merged on receive: kernel ${kernelRelease} (before 6.8.5) would lose it in pods' tunnels`)]
+}
+
+function features({ view: { status } }: Facts): Finding[] {
+  if (status === null) return []
+  const found = Object.entries(status.features).map(([name, { on, why }]) => {
+    if (on) return ok(`${name} is on: ${why}`)
+    const givenUp = (status.counters[`downgrade.${name}`] ?? 0) > 0
+    return note(`${name} is ${givenUp ? 'given up' : 'off'}: ${why}`)
+  })
+  if (status.driver !== 'dgram') return found
+  return [...found, note("outer ECN is neither sent nor seen: Node's sockets have no TOS (--driver dgram)")]
+}

@@ -1,0 +1,210 @@
+// Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
+import { formatAddress } from '../../../../dataplane/index.ts'
+import { shellWord } from '../../../base/text.ts'
+import type { LinkInfo } from '../../../host/ip.ts'
+import { familyOf } from '../../../host/packet.ts'
+import { chooseUnderlay } from '../../../host/underlay/choice.ts'
+import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { isSilent } from '../../../model/status/peer-watch.ts'
+import { PATH_CHECKS } from '../explain.ts'
+import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
+import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
+import { overheadOf } from '../path.ts'
+import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
+import { DIRECTION_ADVICE, icmpAdvice } from '../ping/sizes.ts'
+import { firewallPort } from './flows.ts'
+import { podBridges } from './pod-bridges.ts'
+
+export const UNDERLAY_CHECKS: readonly Check[] = [
+  { id: 'underlay-interface', preflight: true, judge: underlayInterface },
+  { id: 'mtu', needsTunnel: true, judge: mtu },
+  { id: 'large-packets', judge: largePackets },
+  { id: 'offloads', needsTunnel: true, judge: offloads },
+  { id: 'port-owner', preflight: true, needsTunnel: true, judge: portOwner },
+  { id: 'firewall-port', preflight: true, needsTunnel: true, judge: firewallPort },
+]
+
+type Node = NonNullable<DaemonStatus['node']>
+
+function underlayInterface({ view, links, routes, start }: Facts): Finding[] {
+  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  const node = view.status?.node ?? null
+  if (node !== null) return [judgeUnderlayInterface(node, links.value)]
+  const chosen = start?.underlay
+  if (chosen)
+    return [ok(`the underlay would be ${chosen.interface} (${chosen.addresses.join(', ')}, by ${chosen.how})`)]
+  // The check of the start says why the flags lead to no interface.
+  return start?.namesInterface ? [] : [likelyUnderlay(links.value, routes.IPv4)]
+}
+
+/** The interface that a daemon would choose. */
+function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['IPv4']): Finding {
+  if (!routes.readable) return unreadable(`routes: ${routes.why}`)
+  try {
+    const facts = { links, routes: { inet: routes.value, inet6: [] }, nexthops: [], routeToReach: null }
+    const request = { families: 'ipv4', podPrefixes: [], previous: [] } as const
+    const { name, addresses, how } = chooseUnderlay(facts, { ifaces: [], ifaceRegexes: [] }, request)
+    return ok(`the underlay would be ${name} (${formatAddress(addresses[0])}, by ${how})`)
+  } catch (problem) {
+    return warning((problem as Error).message, 'choose the interface with --iface')
+  }
+}
+
+function judgeUnderlayInterface(node: Node, links: readonly LinkInfo[]): Finding {
+  const { underlayInterface: name, underlayAddress, ipv6Device } = node
+  const link = links.find(({ ifname }) => ifname === name)
+  if (link === undefined) {
+    return error(`the underlay interface ${name} is gone`, 'restore it, or restart with another --iface')
+  }
+  if (!link.flags.includes('UP'))
+    return error(`the underlay interface ${name} is down`, `ip link set ${shellWord(name)} up`)
+  if (!link.flags.includes('LOWER_UP')) {
+    return error(`the underlay interface ${name} has no carrier`, 'check cable or hypervisor')
+  }
+  if (isPort(link)) {
+    return error(`${name} is a port of ${link.master}, which takes its packets`, `move its addresses to ${link.master}`)
+  }
+  const held = [link, ...links.filter(isLoopback)].flatMap(({ addr_info = [] }) => addr_info)
+  const ours = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
+  const lost = ours.find((one) => held.every(({ local }) => local !== one))
+  if (lost === undefined) return ok(`${name} is up with ${ours.join(' and ')}`)
+  const message = `${name} no longer has the address ${lost} that peers send to`
+  return error(message, 'add the address again, or restart the daemon')
+}
+
+function mtu(facts: Facts): Finding[] {
+  const { view, links } = facts
+  const node = view.status?.node ?? null
+  if (node === null) return []
+  if (!links.readable) return [unreadable(`MTU: ${links.why}`)]
+  const mtuOf = (name: string) => links.value.find(({ ifname }) => ifname === name)?.mtu
+  const underlay = mtuOf(node.underlayInterface)
+  const overhead = overheadOf(node)
+  const found: Finding[] = []
+  for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
+    const has = mtuOf(device)
+    if (has === undefined || has === set) continue
+    found.push(
+      warning(`${device} has MTU ${has}, the daemon set ${set}`, `ip link set ${shellWord(device)} mtu ${set}`),
+    )
+  }
+  const sum = `underlay ${underlay} − overhead ${overhead}`
+  if (underlay !== undefined && node.mtu + overhead > underlay) {
+    const message = `overlay MTU ${node.mtu} is more than ${sum} = ${underlay - overhead}: large packets are fragmented or lost`
+    found.push(error(message, `set Backend.MTU to ${underlay} or leave it out, then restart the daemons`))
+  } else if (underlay !== undefined && node.mtu + overhead < underlay) {
+    found.push(note(`overlay MTU ${node.mtu} is less than ${sum} = ${underlay - overhead}`))
+  }
+  for (const { ifname, mtu: has } of podBridges(facts)) {
+    if (has <= node.mtu) continue
+    const message = `${ifname} has MTU ${has}, the overlay ${node.mtu}: packets of pods are refused or fragmented`
+    found.push(
+      warning(message, `ip link set ${shellWord(ifname)} mtu ${node.mtu} # new pods get FLANNEL_MTU of subnet.env`),
+    )
+  }
+  for (const { publicIp, pathMtu } of view.status?.peers ?? []) {
+    if (pathMtu == null) continue
+    const message = `the path to ${publicIp} passes packets of pods up to ${pathMtu} of ${node.mtu} bytes; pods learn the limit by ICMP`
+    found.push(note(message))
+  }
+  return found.some(({ severity }) => severity !== 'note') ? found : [...found, ok(`MTU ${node.mtu} = ${sum}`)]
+}
+
+/** Reports MTU black holes. The remedy names the slower commands that measure the size that passes. */
+function largePackets(facts: Facts): Finding[] {
+  const { view, largePackets: probes } = facts
+  if (probes === null) return []
+  if (!probes.readable) return [unreadable(`large packets: ${probes.why}`)]
+  if (probes.value.length === 0) return []
+  const answering = probes.value.filter(({ smallPasses }) => smallPasses)
+  const silent = silentPeers(probes.value, facts)
+  const holes = answering.filter(isBlackHole)
+  if (holes.length + silent.length === 0) {
+    const peers = answering.map(({ publicIp }) => publicIp).join(', ')
+    return [ok(`no large packets are lost on the path to ${peers}`)]
+  }
+  const outerDf = view.status?.outerDf ?? 'clear'
+  const lost = holes.map(({ publicIp, subnet, bytes }) => {
+    const message = `large packets to or from ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
+    const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
+    const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf })
+    const repair = 'repair the path, or else set Backend.MTU on all nodes to the size that the underlay passes'
+    const finding = { ...error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`), causes: ['mtu'] }
+    return { key: `${bytes}`, peer: publicIp, finding }
+  })
+  return [...oneForAllPeers(lost), ...silent]
+}
+
+/** The check of silence warns of the peers that the daemon knows to be silent. */
+function silentPeers(probes: readonly LargePacketProbe[], { view }: Facts): Finding[] {
+  const peers = probes.filter(({ smallPasses }) => !smallPasses).map(({ publicIp }) => publicIp)
+  if (peers.length === 0) return []
+  const known = view.peers.filter(isSilent).flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6])
+  const finding = peers.every((peer) => known.includes(peer)) ? note : warning
+  const remedy = `flannelette ping ${peers[0]} finds the step that fails`
+  return [{ ...finding(`even small probes to ${peers.join(', ')} are lost`, remedy), causes: PATH_CHECKS }]
+}
+
+function offloads({ offloads: reading, view }: Facts): Finding[] {
+  if (view.status?.node == null) return []
+  // No packet depends on this check: the kernel turns large-receive-offload off where it forwards.
+  if (reading === null) return [note('offloads are not listed: ethtool is not installed', 'apt-get install ethtool')]
+  if (!reading.readable) return [unreadable(`offloads: ${reading.why}`)]
+  const name = view.status.node.underlayInterface
+  const found: Finding[] = []
+  if (reading.value['large-receive-offload'] === true) {
+    const message = `${name} has large-receive-offload on, which damages forwarded packets`
+    found.push(warning(message, `ethtool -K ${shellWord(name)} lro off`))
+  }
+  if (reading.value['generic-receive-offload'] === false) {
+    const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
+    found.push(note(message, `ethtool -K ${shellWord(name)} gro on`))
+  }
+  if (reading.value['tx-udp-segmentation'] === false) {
+    found.push(note(`${name} has tx-udp-segmentation off: the kernel segments GSO batches in software`))
+  }
+  return found.length === 0 ? [ok(`offloads of ${name} are right`)] : found
+}
+
+function holdersOf({ holders }: PortSocket): string {
+  return holders.map(({ program, pid }) => `${program} (pid ${pid})`).join(', ')
+}
+
+function isOverlayVtep({ ifname, linkinfo }: LinkInfo, facts: Facts): boolean {
+  return /^flannel(-v6)?\./.test(ifname) && linkinfo?.info_data?.port === tunnelPort(facts)
+}
+
+function portOwner(facts: Facts): Finding[] {
+  const { udpPorts, view, root } = facts
+  if (!udpPorts.readable) return [unreadable(`UDP ports: ${udpPorts.why}`)]
+  const port = tunnelPort(facts)
+  const daemon = view.alive ? view.status?.pid : undefined
+  const sockets = udpPorts.value.filter((one) => one.port === port)
+  if (daemon === undefined) {
+    const [first] = sockets
+    if (first === undefined) return [ok(`UDP port ${port} is free`)]
+    const message = `UDP port ${port} is held by ${holdersOf(first) || 'the kernel or another user'}: a daemon cannot start`
+    const remedy = `ss -lunp sport = :${port}; ip -d link show type vxlan`
+    // The holder may be a daemon whose status is not known, or the device that a start takes over.
+    if (view.statusProblem !== null) return [unreadable(`the holder of UDP port ${port} may be the daemon`, remedy)]
+    const isKept = first.holders.length === 0 && readableLinks(facts).some((link) => isOverlayVtep(link, facts))
+    return [isKept ? warning(message, remedy) : error(message, remedy)]
+  }
+  // A program that the daemon starts also holds the daemon's sockets for a moment.
+  const isOurs = ({ holders }: PortSocket) => holders.some(({ pid }) => pid === daemon)
+  const others = sockets.filter((one) => one.holders.length > 0 && !isOurs(one))
+  if (others.length > 0) {
+    const message = `UDP port ${port} is also held by ${others.map(holdersOf).join(', ')}: packets go to one of them`
+    return [error(message, 'stop it, or choose another Backend.Port')]
+  }
+  if (sockets.some(isOurs)) return [ok(`UDP port ${port} is the daemon's`)]
+  if (sockets.length === 0) {
+    if (view.status?.state === 'starting') return [ok(`UDP port ${port} is free`)]
+    return [error(`no process listens on UDP port ${port}`, 'restart the daemon and keep its log')]
+  }
+  if (view.status?.dataplane === 'kernel') return [ok(`UDP port ${port} is held by the kernel's VTEP`)]
+  if (!root) return [unreadable(`processes that hold UDP port ${port}: only root can read them`)]
+  const remedy = 'ip -d link show type vxlan; delete the device if no program needs it'
+  return [error(`UDP port ${port} is held by the kernel, not by the daemon`, remedy)]
+}

@@ -1,0 +1,12 @@
+// Reads a file of the CNI directory with keys in any case, as container runtimes and plugins do.
+import { goFields } from '../../cni/go-fields.ts'
+import { isJsonObject, type JsonObject, parseJsonObject } from '../../cni/protocol.ts'
+
+/** Returns each plugin with the name of its network. A text that is not strict JSON has none: runtimes refuse it. */
+export function pluginsIn(text: string): JsonObject[] {
+  const config = parseJsonObject(text)
+  const { name, plugins } = goFields(config ?? {}, ['name', 'plugins'])
+  return (Array.isArray(plugins) ? plugins : [config])
+    .filter(isJsonObject)
+    .map((plugin) => ({ ...goFields(plugin, ['type', 'ipam', 'delegate']), name }))
+}

@@ -1,0 +1,144 @@
+// The facts about a host that doctor judges. Gathering (gather.ts) and judging (checks/) are separate, so that every
+// check is a function of plain data.
+
+import type { Prefix } from '../../../dataplane/index.ts'
+import type { HostFlows } from '../../host/flows.ts'
+import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
+import type { IpFamily } from '../../host/packet.ts'
+import type { Finding } from './finding.ts'
+import type { NodeView } from './node-view.ts'
+import type { PathOrigin } from './path.ts'
+import type { LargePacketProbe } from './ping/large-packets.ts'
+import type { MatrixRow } from './ping/peer-matrix.ts'
+import type { PeerStep } from './ping/peer-steps.ts'
+import type { ReservationFolder } from './read-reservations.ts'
+import type { StartFacts } from './start-facts.ts'
+
+/** A value of the host, or the reason for which it could not be read. */
+export type Reading<T> =
+  | { readonly readable: true; readonly value: T }
+  | { readonly readable: false; readonly why: string }
+
+/** A UDP socket and the processes that hold it, including programs that inherited it and have not closed it yet. */
+export interface PortSocket {
+  readonly port: number
+  /** Local address as `ss` prints it. */
+  readonly address: string
+  /** Empty for a socket of the kernel, or when doctor may not read the processes. */
+  readonly holders: readonly { readonly pid: number; readonly program: string }[]
+}
+
+/** A device that a network manager manages. */
+export interface ManagedDevice {
+  readonly device: string
+  readonly by: 'NetworkManager' | 'systemd-networkd'
+}
+
+/** One file of the CNI directory: the plugin types in it, in order; empty when it cannot be read. */
+export interface CniConfig {
+  readonly file: string
+  readonly types: readonly string[]
+}
+
+export interface Facts {
+  /** Wall clock, milliseconds since the epoch. */
+  readonly now: number
+  /** True if doctor itself runs as root. */
+  readonly root: boolean
+  /** As `uname -r` prints it. */
+  readonly kernelRelease: string
+  /** `20.19.4` */
+  readonly nodeVersion: string
+  /** The reason for which koffi does not load; empty if it does. */
+  readonly koffiProblem: string
+  /** Whether the programs that the daemon runs are in the PATH of doctor. */
+  readonly installed: Readonly<Record<'ip' | 'iptables' | 'nft', boolean>>
+  /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */
+  readonly tunProblem: string | null
+  /** Support of this kernel for VXLAN devices. */
+  readonly vxlan: 'present' | 'loadable' | 'absent' | 'unknown'
+  /** CAP_NET_ADMIN of the daemon, or of doctor itself if no daemon runs. */
+  readonly mayConfigure: Reading<boolean>
+  /** Limit of open files of the daemon. */
+  readonly openFileLimit: Reading<number>
+  readonly view: NodeView
+  /** True if the daemon is in another network namespace than doctor, which then cannot read the daemon's network. */
+  readonly inOtherNamespace: boolean
+  /** The daemon's command line, word by word. */
+  readonly daemonArguments: Reading<readonly string[]>
+  /** Path of the daemon's local socket. */
+  readonly apiSocket: string
+  /** True if the daemon answers on it. */
+  readonly apiAnswers: Reading<boolean>
+  /** The reason for which the state directory is not writable; `null` if it is, or doctor cannot find out. */
+  readonly stateProblem: string | null
+  /** The daemon's counters a second later; `null` when they were not read again. */
+  readonly laterCounters: Readonly<Record<string, number>> | null
+  readonly links: Reading<readonly LinkInfo[]>
+  /** Routes of the main table. */
+  readonly routes: Readonly<Record<IpFamily, Reading<readonly RouteInfo[]>>>
+  /** By path below /proc/sys; absent: no such setting, or not readable. */
+  readonly settings: ReadonlyMap<string, string>
+  /** Offloads of the underlay interface by ethtool's long names; `null` without ethtool. */
+  readonly offloads: Reading<Readonly<Record<string, boolean>>> | null
+  readonly udpPorts: Reading<readonly PortSocket[]>
+  /** The firewall, and the packets from and to peers with their routes. */
+  readonly hostFlows: Reading<HostFlows>
+  readonly managed: Reading<readonly ManagedDevice[]>
+  /** `null` if no peer was probed: there is no daemon, or `--peers` probes all peers. */
+  readonly largePackets: Reading<readonly LargePacketProbe[]> | null
+  /** The answers of all peers; `null` when they were not probed. */
+  readonly peerMatrix: { readonly rows: readonly MatrixRow[]; readonly local: PathOrigin } | null
+  /** The steps of `ping` that did not pass; absent when the peers were not probed. */
+  readonly peerSteps?: readonly PeerStep[]
+  /** What the next start would meet; absent without `--preflight`, or when the running daemon is judged. */
+  readonly start?: StartFacts
+  /** By check: why facts that only this check needs could not be read. */
+  readonly failures?: ReadonlyMap<string, string>
+  /** The pod networks of the other daemons of this host. */
+  readonly foreignNetworks?: readonly Prefix[]
+  readonly subnetFilePath: string
+  /** Text of subnet.env, `null` when there is none. */
+  readonly subnetFile: Reading<string | null>
+  /** Container engine options made from subnet.env; `null` when there is no such file. */
+  readonly engineOptions: { readonly path: string; readonly text: string } | null
+  /** In the order in which container runtimes read them; `null` without a CNI directory. */
+  readonly cniConfigs: readonly CniConfig[] | null
+  /** The folders in which host-local reserves the addresses of pods. */
+  readonly reservations: Reading<readonly ReservationFolder[]>
+}
+
+/** Name of the overlay device: that of the status, else flannel's default. */
+export function overlayName({ view }: Facts): string {
+  return view.status?.node?.device ?? 'flannel.1'
+}
+
+/** The overlay devices: that of {@link overlayName}, and the separate device of IPv6. */
+export function overlayNames(facts: Facts): string[] {
+  const second = facts.view.status?.node?.ipv6Device
+  return [overlayName(facts), ...(second ? [second.device] : [])]
+}
+
+/** The UDP port of the tunnel; flannel's default before a daemon or the store has reported it. */
+export function tunnelPort({ view, start }: Facts): number {
+  return view.status?.node?.port ?? start?.network?.port ?? 8472
+}
+
+/** The interfaces; empty if they could not be read, which their own checks report. */
+export function readableLinks({ links }: Facts): readonly LinkInfo[] {
+  return links.readable ? links.value : []
+}
+
+/** Judges the facts. Its name is also its anchor in the docs. */
+export interface Check {
+  /** Kebab-case; `docs/troubleshooting/doctor.md#doctor-<id>`. */
+  readonly id: string
+  /** True if the check is about what a start needs from the host, and so part of `--preflight`; `only`: of no other run. */
+  readonly preflight?: true | 'only'
+  /** Checks whose errors explain the findings of this one. */
+  readonly causes?: readonly string[]
+  /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
+  readonly needsTunnel?: true
+  /** A pure function; returns no finding when the check does not apply to this host. */
+  readonly judge: (facts: Facts) => readonly Finding[]
+}

@@ -1,0 +1,357 @@
+// Collects the facts that doctor judges. Only reads and probes: nothing on the host is changed. A value that cannot be
+// read (no root, a program that is not installed) is a fact with its reason and does not affect other facts.
+import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { release } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { Prefix } from '../../../dataplane/index.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { readRegularFile } from '../../base/own-file.ts'
+import { attempt, firstLine, isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { readFeatures } from '../../host/interface.ts'
+import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { mayConfigureNetwork, sharesNetwork } from '../../host/process.ts'
+import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
+import { inUseBy, listInstances } from '../../model/instances/registry.ts'
+import { droppedPackets } from '../../model/status/drop-counts.ts'
+import { pluginsIn } from './cni-config.ts'
+import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
+import { readHostFlows } from './node-flows.ts'
+import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
+import { pathOriginOf, pathsTo } from './path.ts'
+import { probeLargePackets } from './ping/large-packets.ts'
+import { askPeers } from './ping/peer-matrix.ts'
+import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
+import { networkProbes, readPathOrigin } from './ping/probes.ts'
+import { readReservations } from './read-reservations.ts'
+import { readStartFacts, type StartRequest } from './start-facts.ts'
+
+interface GatherOptions {
+  readonly stateDirectory: string
+  readonly subnetFile: string
+  readonly cniDirectory: string
+  /** True if the tunnels of every peer are probed; otherwise a few peers are probed with large packets. */
+  readonly askEveryPeer: boolean
+  /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
+  readonly preflight?: boolean
+  /** For `preflight`: returns the flags of the next start, or `null` if those of a running daemon count. */
+  readonly startRequest?: (isRunning: boolean) => StartRequest | null
+}
+
+export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
+/** Output files of mk-docker-opts.sh and similar scripts. */
+const ENGINE_OPTION_FILES = ['/run/docker_opts.env', '/run/flannel/docker', '/run/flannel_docker_opts.env']
+
+/** Time limit of a program, milliseconds. */
+const PROGRAM_MS = 5000
+
+/** Reads a fact of the daemon's network. */
+type ReadHere = <T>(read: () => Promise<T>) => Promise<Reading<T>>
+
+/** Never fails because of the host. */
+export async function gatherFacts(options: GatherOptions): Promise<Facts> {
+  const known = await askNodeView(options.stateDirectory)
+  const view = options.preflight && !known.alive ? { ...known, status: null, peers: [] } : known
+  const probesSomePeers = view.alive && !options.askEveryPeer && !options.preflight
+  const pid = view.alive ? (view.status?.pid ?? null) : null
+  const apiSocket = apiSocketOf(pid, options.stateDirectory)
+  const inOtherNamespace = pid !== null && !sharesNetwork(pid)
+  // In another network namespace doctor would read the network of another host.
+  const readHere: ReadHere = <T>(read: () => Promise<T>) =>
+    inOtherNamespace ? Promise.resolve(unread<T>('the daemon runs in another network namespace')) : attemptRead(read)
+  const daemonArguments =
+    pid === null ? unread<string[]>('the daemon does not run') : await attemptRead(async () => wordsOf(pid))
+  const { network, system, apiAnswers, laterCounters } = await awaitAll({
+    network: readNetwork(view, readHere, options.askEveryPeer),
+    system: readSystem(pid),
+    apiAnswers: attemptRead(() => socketAnswers(apiSocket)),
+    laterCounters: sampleAgain(view),
+  })
+  const failures = new Map<string, string>()
+  const readFor = readerFor(failures)
+  const probesAll = options.askEveryPeer && !inOtherNamespace
+  return {
+    ...system,
+    ...network,
+    now: Date.now(),
+    view,
+    inOtherNamespace,
+    daemonArguments,
+    apiSocket,
+    apiAnswers,
+    laterCounters,
+    stateProblem: storageProblem(options.stateDirectory, system.root),
+    settings: inOtherNamespace ? new Map() : readSettings(network.links),
+    // After the counters were read: otherwise these packets would count as traffic of pods.
+    largePackets: probesSomePeers ? await readHere(() => askForLargePackets(view)) : null,
+    peerMatrix: null,
+    ...(probesAll ? await readFor('peer-matrix', 'probes of peers', () => askEveryPeer(view, network.hostFlows)) : {}),
+    ...(await readFor('start', 'the next start', () => readStart(options, view))),
+    foreignNetworks: (await readFor('bridge-address', 'other daemons', () => readForeignNetworks(pid))) ?? [],
+    subnetFilePath: options.subnetFile,
+    subnetFile: await attemptRead(async () => readOrNull(options.subnetFile)),
+    engineOptions: await readFor('engine-options', 'engine options', async () => readEngineOptions(daemonArguments)),
+    cniConfigs: await readFor('cni-order', 'CNI configs', async () => readCniConfigs(options.cniDirectory)),
+    reservations: await attemptRead(async () => readReservations(options.cniDirectory)),
+    failures,
+  }
+}
+
+/** Returns a function that reads the facts of one check; if that fails it records why, and resolves with `null`. */
+function readerFor(failures: Map<string, string>) {
+  return async <T>(check: string, what: string, read: () => Promise<T>): Promise<T | null> => {
+    const reading = await attemptRead(read)
+    if (reading.readable) return reading.value
+    failures.set(check, `${what}: ${reading.why}`)
+    return null
+  }
+}
+
+async function readStart({ startRequest }: GatherOptions, { alive }: NodeView): Promise<Pick<Facts, 'start'>> {
+  const request = startRequest?.(alive) ?? null
+  return request === null ? {} : { start: await readStartFacts(request, alive) }
+}
+
+async function readForeignNetworks(daemon: number | null): Promise<readonly Prefix[]> {
+  const others = (await listInstances()).filter(({ pid, resources }) => pid !== daemon && resources !== null)
+  return inUseBy(others)?.networks ?? []
+}
+
+function unread<T>(why: string): Reading<T> {
+  return { readable: false, why }
+}
+
+async function attemptRead<T>(read: () => Promise<T>): Promise<Reading<T>> {
+  try {
+    return { readable: true, value: await read() }
+  } catch (error) {
+    return unread(error instanceof FlanneletteError ? error.oneLine : (error as Error).message)
+  }
+}
+
+async function askForLargePackets(view: NodeView) {
+  const local = await readPathOrigin(view.status)
+  return local === null ? [] : probeLargePackets(view, local, networkProbes(view))
+}
+
+async function askEveryPeer(
+  view: NodeView,
+  hostFlows: Facts['hostFlows'],
+): Promise<Pick<Facts, 'peerMatrix' | 'peerSteps'>> {
+  const local = await readPathOrigin(view.status)
+  if (local === null) return { peerMatrix: null }
+  const probes = networkProbes(view)
+  const peerMatrix = { rows: await askPeers(view, local, probes), local }
+  if (!hostFlows.readable) return { peerMatrix }
+  return { peerMatrix, peerSteps: await askPeerSteps(view, peerMatrix, withFlows(probes, hostFlows.value)) }
+}
+
+/** Counters are read again after this time, milliseconds: the status is rewritten once a second. */
+const SAMPLE_MS = 1300
+
+/** Only a daemon that has dropped packets is worth the wait. */
+async function sampleAgain({ status, alive, stateDirectory }: NodeView): Promise<Facts['laterCounters']> {
+  const dropped = status === null ? null : droppedPackets(status)
+  if (!alive || (dropped ?? 0) === 0) return null
+  await pause(SAMPLE_MS)
+  return (await askNodeView(stateDirectory)).status?.counters ?? null
+}
+
+// The kernel, Node and permissions.
+
+/** `daemon`: its process; `null` if no daemon runs, then the rights of doctor itself are read. */
+async function readSystem(daemon: number | null) {
+  const readProcess = <T>(file: string, parse: (text: string) => T) =>
+    attemptRead(async () => parse(readFileSync(`/proc/${daemon ?? 'self'}/${file}`, 'latin1')))
+  return {
+    root: process.geteuid?.() === 0,
+    kernelRelease: release(),
+    nodeVersion: process.versions.node,
+    koffiProblem: await koffiProblem(),
+    installed: { ip: isInstalled('ip'), iptables: isInstalled('iptables'), nft: isInstalled('nft') },
+    tunProblem: tunProblem(),
+    vxlan: vxlanSupport(release()),
+    mayConfigure: await readProcess('status', mayConfigureNetwork),
+    openFileLimit: await readProcess('limits', (text) => Number(/^Max open files\s+(\d+)/m.exec(text)?.[1])),
+  }
+}
+
+/** Loads koffi in a separate process: an unsuitable library may end the process. */
+async function koffiProblem(): Promise<string> {
+  try {
+    const path = createRequire(import.meta.url).resolve('koffi')
+    const result = await attempt([process.execPath, '-e', 'require(process.argv[1])', path], { timeoutMs: 10_000 })
+    if (result.exitCode === 0) return ''
+    return /^\w*Error: .*$/m.exec(result.stderr)?.[0] ?? (firstLine(result.stderr) || `exit code ${result.exitCode}`)
+  } catch (error) {
+    return firstLine((error as Error).message)
+  }
+}
+
+/** Opening /dev/net/tun creates no device. */
+function tunProblem(): string | null {
+  try {
+    closeSync(openSync('/dev/net/tun', constants.O_RDWR))
+    return null
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code ?? 'unknown'
+  }
+}
+
+/** Free space, bytes, below which a state directory counts as full. */
+const LEAST_FREE = 1024 * 1024
+
+/** The reason for which the daemon cannot write to a directory, as far as its file system shows it. */
+function storageProblem(directory: string, root: boolean): string | null {
+  try {
+    if (root) accessSync(directory, constants.W_OK)
+    const { bavail, bsize, ffree, files } = statfsSync(directory)
+    if (bavail * bsize < LEAST_FREE) return 'its disk is full'
+    return files > 0 && ffree === 0 ? 'its file system has no inode left' : null
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (code === 'ENOENT' || (code === 'EACCES' && !root)) return null
+    return code === 'EROFS' ? 'it is on a read-only file system' : `it is not writable (${code})`
+  }
+}
+
+function vxlanSupport(kernelRelease: string): Facts['vxlan'] {
+  if (existsSync('/sys/module/vxlan')) return 'present'
+  const directory = `/lib/modules/${kernelRelease}`
+  const lists = (file: string) => /\/vxlan\.ko/.test(readFileSync(`${directory}/${file}`, 'latin1'))
+  try {
+    if (lists('modules.builtin')) return 'present'
+    return lists('modules.dep') ? 'loadable' : 'absent'
+  } catch {
+    // A container does not see the modules of its host.
+    return 'unknown'
+  }
+}
+
+// Devices, routes, filters and ports.
+
+async function readNetwork(view: NodeView, readHere: ReadHere, judgesAllPeers: boolean) {
+  const underlay = view.status?.node?.underlayInterface
+  const showRoutes = (option: '-4' | '-6') => readHere(() => showJson<RouteInfo>('ip', [option, 'route', 'show']))
+  const noUnderlay = unread<Record<string, boolean>>('no daemon has reported an underlay interface')
+  const readOffloads = (name: string) => (isInstalled('ethtool') ? readHere(() => readFeatures(name)) : null)
+  const local = judgesAllPeers ? pathOriginOf(view.status, null) : null
+  const paths = local === null ? undefined : view.peers.flatMap((peer) => pathsTo(peer, local))
+  return awaitAll({
+    links: readHere(() => showJson<LinkInfo>('ip', ['address', 'show'])),
+    routes: awaitAll({ IPv4: showRoutes('-4'), IPv6: showRoutes('-6') }),
+    offloads: underlay === undefined ? noUnderlay : readOffloads(underlay),
+    udpPorts: readHere(async () => parsePorts(await run(['ss', '-Hulnp'], { timeoutMs: PROGRAM_MS }))),
+    hostFlows: readHere(() => readHostFlows(view, paths)),
+    managed: readHere(readManaged),
+  })
+}
+
+/** Awaits all values of an object at the same time. */
+async function awaitAll<T extends object>(promises: T): Promise<{ [Key in keyof T]: Awaited<T[Key]> }> {
+  const entries = Object.entries(promises).map(async ([key, value]) => [key, await value] as const)
+  return Object.fromEntries(await Promise.all(entries)) as { [Key in keyof T]: Awaited<T[Key]> }
+}
+
+/** A network manager that is not installed, or does not run, manages no devices. */
+async function readManaged(): Promise<ManagedDevice[]> {
+  const [manager, networkd] = await Promise.all([
+    askManager('/run/NetworkManager', ['nmcli', '-t', '-f', 'DEVICE,STATE', 'device']),
+    askManager('/run/systemd/netif/state', ['networkctl', 'list', '--no-legend', '--no-pager']),
+  ])
+  return parseManaged(manager, networkd)
+}
+
+/** `runtimePath` exists while the manager runs. @throws FlanneletteError if it runs and its client fails */
+async function askManager(runtimePath: string, argv: readonly string[]): Promise<string> {
+  try {
+    return await run(argv, { timeoutMs: PROGRAM_MS })
+  } catch (error) {
+    if (error instanceof MissingProgramError || !existsSync(runtimePath)) return ''
+    throw error
+  }
+}
+
+/** `ss -Hulnp`: one line per socket, with `users:(("node",pid=123,fd=20))` if doctor may read it. */
+export function parsePorts(text: string): PortSocket[] {
+  return text.split('\n').flatMap((line) => {
+    const [, address, port] = /^\S+\s+\d+\s+\d+\s+(\S+):(\d+)\s/.exec(line) ?? []
+    if (address === undefined || port === undefined) return []
+    const users = line.matchAll(/\("([^"]*)",pid=(\d+),/g)
+    const byPid = new Map([...users].map(([, program = '', pid]) => [Number(pid), program]))
+    const holders = [...byPid].map(([pid, program]) => ({ pid, program }))
+    return [{ port: Number(port), address, holders }]
+  })
+}
+
+/** `nmcli -t -f DEVICE,STATE device` and `networkctl list --no-legend`: the devices that they manage. */
+export function parseManaged(nmcli: string, networkctl: string): ManagedDevice[] {
+  const byManager = nmcli.split('\n').flatMap((line) => {
+    const [, device, state] = /^(.+):([^:]+)$/.exec(line) ?? []
+    return device === undefined || state === 'unmanaged' ? [] : [{ device, by: 'NetworkManager' } as const]
+  })
+  const byNetworkd = networkctl.split('\n').flatMap((line) => {
+    const [, device, , , setup] = line.trim().split(/\s+/)
+    const isUnmanaged = setup === undefined || setup === 'unmanaged' || setup === 'pending'
+    return device === undefined || isUnmanaged ? [] : [{ device, by: 'systemd-networkd' } as const]
+  })
+  return [...byManager, ...byNetworkd]
+}
+
+const SETTINGS = ['net/ipv4/ip_forward', 'net/bridge/bridge-nf-call-iptables', 'net/ipv6/conf/all/forwarding']
+/** Settings of each device, and of `all`. */
+const DEVICE_SETTINGS = [
+  'net/ipv6/conf/*/force_forwarding',
+  'net/ipv4/conf/*/rp_filter',
+  'net/ipv4/conf/*/forwarding',
+  'net/ipv6/conf/*/forwarding',
+  'net/ipv6/conf/*/accept_ra',
+]
+
+function readSettings(links: Facts['links']): Map<string, string> {
+  const names = links.readable ? links.value.map(({ ifname }) => ifname) : []
+  const paths = ['all', ...names].flatMap((name) => DEVICE_SETTINGS.map((one) => one.replace('*', name)))
+  const settings = new Map<string, string>()
+  for (const path of [...SETTINGS, ...paths]) {
+    const value = readOrNull(`/proc/sys/${path}`, true)
+    if (value !== null) settings.set(path, value.trim())
+  }
+  return settings
+}
+
+// Files for pods.
+
+/** `null` when there is no such file. @throws Error when it cannot be read, unless `quiet` */
+function readOrNull(path: string, quiet = false): string | null {
+  try {
+    return readRegularFile(path)
+  } catch (error) {
+    if (quiet || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  }
+}
+
+/** From the paths of the daemon's flags, else from the usual paths. */
+function readEngineOptions(daemonArguments: Facts['daemonArguments']): Facts['engineOptions'] {
+  const named = daemonArguments.readable ? optionOf(daemonArguments.value, 'docker-opts-file') : null
+  for (const path of named === null ? ENGINE_OPTION_FILES : [named]) {
+    const text = readOrNull(path)
+    if (text !== null) return { path, text }
+  }
+  return null
+}
+
+function readCniConfigs(directory: string): CniConfig[] | null {
+  try {
+    const files = readdirSync(directory).filter((name) => /\.(conf|conflist|json)$/.test(name))
+    return files.sort().map((file) => ({ file, types: pluginTypes(readOrNull(join(directory, file)) ?? '') }))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    throw error
+  }
+}
+
+function pluginTypes(text: string): string[] {
+  return pluginsIn(text).flatMap(({ type }) => (typeof type === 'string' ? type : []))
+}

@@ -1,0 +1,78 @@
+// The flows (host/flows.ts) of the node in a daemon's status, and the firewall and routes that they meet on this host.
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import {
+  type Flow,
+  type HostFlows,
+  type LocalPods,
+  MOST_JUDGED_PEERS,
+  podFlows,
+  routeFlows,
+  tunnelFlows,
+} from '../../host/flows.ts'
+import { type LinkInfo, showJson } from '../../host/ip.ts'
+import { familyOf } from '../../host/packet.ts'
+import { bridgedPods } from '../../host/pod-bridge.ts'
+import { readPolicyRules } from '../../host/routes/policy-rules.ts'
+import type { Hop } from '../../host/routes/route-lookup.ts'
+import { isLoopback } from '../../host/underlay/topology.ts'
+import { type CarriedNetwork, carriedNetworks } from './family.ts'
+import type { NodeView } from './node-view.ts'
+import { type Path, pathOriginOf, pathsTo, subnetOf } from './path.ts'
+
+/** @throws FlanneletteError `host-command` */
+export async function readHostFlows(view: NodeView, paths = judgedPaths(view)): Promise<HostFlows> {
+  const [ruleset, rules, links] = await Promise.all([
+    readRuleset(),
+    readPolicyRules(),
+    showJson<LinkInfo>('ip', ['-details', 'address', 'show']),
+  ])
+  return { ruleset, flows: await routeFlows(flowsAlong(paths, view, links), rules, ruleset) }
+}
+
+/** Returns the paths to at most {@link MOST_JUDGED_PEERS} peers; those from which packets arrive are left out first. */
+export function judgedPaths({ status, peers }: NodeView): Path[] {
+  const local = pathOriginOf(status, null)
+  const inOrder = peers.toSorted((a, b) => Number(a.state === 'active') - Number(b.state === 'active'))
+  return local === null ? [] : inOrder.slice(0, MOST_JUDGED_PEERS).flatMap((peer) => pathsTo(peer, local))
+}
+
+/** A pending path has no flows: the daemon reports its reason. */
+export function flowsAlong(paths: readonly Path[], view: NodeView, links: readonly LinkInfo[]): Flow[] {
+  return carriedNetworks({ view }).flatMap((carried) => {
+    const bridges = podsOfBridges(carried, links)
+    return paths
+      .filter(({ family, isPending }) => family === carried.family && !isPending)
+      .flatMap(({ kind, publicIp: peer, subnet, local }) => {
+        const remote = { peer, subnet: subnetOf(subnet)! }
+        const ofPods = (hop: Hop) => bridges.flatMap((pods) => podFlows(pods, hop, remote))
+        if (kind === 'route') return ofPods({ device: local.underlayInterface, gateway: peer })
+        return [...tunnelFlowsOf(view, peer, links), ...ofPods({ device: carried.device, gateway: null })]
+      })
+  })
+}
+
+/**
+ * @param peer its public address; absent for any peer, in each family of tunnels
+ * @param links the host's interfaces with addresses and kinds; only the route to a given peer depends on them
+ */
+export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readonly LinkInfo[] = []): Flow[] {
+  if (status?.node == null) return []
+  const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
+  const isBound = status.dataplane === 'kernel'
+  const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
+  const usesAnyUplink = addresses.some((address) => {
+    const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
+    return holders.length > 0 && holders.every(isLoopback)
+  })
+  return addresses
+    .filter((local) => familyOf(local) === familyOf(peer ?? local))
+    .flatMap((local) =>
+      tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),
+    )
+}
+
+/** Returns the pods of each bridge; before a pod has run, those of the bridge to come. */
+export function podsOfBridges({ family, network, subnet }: CarriedNetwork, links: readonly LinkInfo[]): LocalPods[] {
+  const bridged = subnet === undefined ? [] : bridgedPods(subnet, links)
+  return (bridged.length > 0 ? bridged : [{}]).map((pods) => ({ family, network, subnet, ...pods }))
+}

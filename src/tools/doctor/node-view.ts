@@ -1,0 +1,93 @@
+// The known state of this node and its peers before the network is probed: the daemon's status from its local socket,
+// else its status.json, else the leases that a previous daemon persisted. `flannelette doctor` and `flannelette ping`
+// start with it.
+import { readFileSync } from 'node:fs'
+import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
+import { silentLog } from '../../base/log.ts'
+import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
+import { instanceOf } from '../../model/instances/registry.ts'
+import { askStatus, locateSocket, readStatusFile, StatusProblem } from '../../model/instances/status-source.ts'
+import { StateDirectory } from '../../model/state/state-directory.ts'
+import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.ts'
+import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
+
+/** A peer in the status; a persisted lease has fewer fields. */
+export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic' | 'vni'>>
+
+export interface NodeView {
+  readonly stateDirectory: string
+  /** The status from the daemon's socket or its file; `null` when neither can be read. */
+  readonly status: DaemonStatus | null
+  /** The reason for which the status file cannot be used; `null` if it can, or does not exist. */
+  readonly statusProblem: string | null
+  /** True if the daemon of that status runs now. */
+  readonly alive: boolean
+  /** False if the daemon's socket was tried and did not answer. */
+  readonly answers?: boolean
+  /** Peers of the status, else all persisted leases: the node's own lease among them is not known then. */
+  readonly peers: readonly PeerView[]
+}
+
+/** A slower daemon is judged by its file, milliseconds. On a busy machine a healthy daemon may take two seconds. */
+const ANSWER_LIMIT_MS = 3000
+
+/** Prefers the daemon's answer: on a full disk the file is out of date, or that of an earlier daemon. Never fails. */
+export async function askNodeView(stateDirectory: string): Promise<NodeView> {
+  const view = readNodeView(stateDirectory)
+  try {
+    const status = await askStatus(await locateSocket(stateDirectory, view.status?.pid ?? null), ANSWER_LIMIT_MS)
+    const alive = status.state !== 'stopping'
+    return { stateDirectory, status, statusProblem: null, alive, answers: true, peers: status.peers }
+  } catch (error) {
+    if (error instanceof StatusProblem) return view // a daemon of another version: its file has that version, too
+    if (view.alive) return isSocketDenied(error) ? view : { ...view, answers: false }
+    const running = await instanceOf(stateDirectory)
+    if (running === undefined || running.pid === view.status?.pid || view.statusProblem !== null) return view
+    const statusProblem = `the running daemon (pid ${running.pid}) has not written it, and its socket fails: ${(error as Error).message}`
+    return { ...view, status: null, statusProblem }
+  }
+}
+
+/** Never fails. */
+function readNodeView(stateDirectory: string): NodeView {
+  try {
+    const status = readStatusFile(stateDirectory)
+    const alive = status.state !== 'stopping' && isDaemon(status.pid)
+    return { stateDirectory, status, statusProblem: null, alive, peers: status.peers }
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    const problem = error instanceof StatusProblem ? `it ${message}` : message
+    const statusProblem = code === 'ENOENT' ? null : problem
+    const persisted = new StateDirectory(stateDirectory, silentLog).readLeases()
+    return { stateDirectory, status: null, statusProblem, alive: false, peers: persisted.map(leaseStatus) }
+  }
+}
+
+/** Returns whether the process exists and looks like a daemon: the kernel reuses pids after a crash. */
+function isDaemon(pid: number): boolean {
+  try {
+    return /\brun\b/.test(readFileSync(`/proc/${pid}/cmdline`, 'latin1').replaceAll('\0', ' '))
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Returns whether a daemon answers on its local socket, with any answer.
+ * @throws Error when doctor may not open it (not root)
+ */
+export async function socketAnswers(socketPath: string): Promise<boolean> {
+  try {
+    const response = await getFromSocket(socketPath, '/', ANSWER_LIMIT_MS)
+    response.resume()
+    return true
+  } catch (error) {
+    if (isSocketDenied(error)) throw error
+    return false
+  }
+}
+
+/** Returns the path of the daemon's local socket. */
+export function socketOfView({ status, stateDirectory }: Pick<NodeView, 'status' | 'stateDirectory'>): string {
+  return apiSocketOf(status?.pid ?? null, stateDirectory)
+}

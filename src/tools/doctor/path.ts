@@ -1,0 +1,191 @@
+// The paths from pods of this node to pods of a peer, as data: one for each address family that both nodes carry,
+// through a tunnel or along a direct route. A path contains the steps that check it (ping/steps.ts) and all values that
+// differ between families and kinds.
+import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix } from '../../../dataplane/index.ts'
+import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
+import { familyOf, type IpFamily } from '../../host/packet.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import type { PeerView } from './node-view.ts'
+
+/** This node's side of a tunnel. */
+export interface TunnelDevice {
+  /** Family of the hosts' addresses between which tunnel packets are sent. */
+  readonly underlayFamily: IpFamily
+  /** Device name; empty if the backend has no tunnel. */
+  readonly device: string
+  readonly mtuBytes: number
+  /** Bytes added to each packet by the encapsulation; 0 without a tunnel. */
+  readonly overheadBytes: number
+}
+
+/** This node, the start of its paths. */
+export interface PathOrigin {
+  readonly underlayInterface: string
+  readonly underlayMtuBytes: number
+  /** UDP port of the tunnels; 0 without one. */
+  readonly port: number
+  /** DF of tunnel packets: if set, routers must report a smaller path MTU by ICMP. */
+  readonly outerDf: 'clear' | 'set'
+  readonly carriesIpv6: boolean
+  /** By the family of the inner packets; both have the same device if IPv6 uses the tunnel of IPv4. */
+  readonly tunnels: Readonly<Record<IpFamily, TunnelDevice>>
+}
+
+/** Steps of a path in order; the path of a route has `route` in place of `vtep`. */
+export type StepKind = 'underlay' | 'vtep' | 'route' | 'sizes' | 'pod-side'
+
+export interface Path {
+  readonly kind: 'tunnel' | 'route'
+  /** Family of the pods' packets. */
+  readonly family: IpFamily
+  readonly steps: readonly StepKind[]
+  /** Suffix of the names of its steps. */
+  readonly suffix: '' | '-ipv6'
+  readonly local: PathOrigin
+  readonly tunnel: TunnelDevice
+  /** UDP port that is probed on the peer's host; 0 if its tunnel is probed along another path, or does not exist. */
+  readonly port: number
+  /** Address of the peer's host. */
+  readonly publicIp: string
+  /** The address that answers along this path: the VTEP, or the host itself. */
+  readonly answeringIp: string
+  /** Address of the bridge of the peer's pods. */
+  readonly bridgeIp: string
+  /** Subnet of the peer, text form. */
+  readonly subnet: string
+  /** True if the daemon sends nothing to the subnet. */
+  readonly isPending: boolean
+  /** The daemon's reason for this path, or for which the subnet is pending; may be empty. */
+  readonly why: string
+  /** The remedy for a pending subnet; `null` if the daemon has none. */
+  readonly remedy: string | null
+  /** The IPv4 path to the same peer, which is checked first; `null` for the first path. */
+  readonly beside: Path | null
+}
+
+const TUNNEL_STEPS = ['underlay', 'vtep', 'sizes', 'pod-side'] as const
+const ROUTE_STEPS = ['underlay', 'route', 'sizes', 'pod-side'] as const
+
+/** Parses a subnet of either family; `null` for text that is not a subnet. */
+export function subnetOf(text: string | null): Prefix | null {
+  return parseIpPrefix(text ?? '')
+}
+
+/** The subnets of a lease in text form; a lease with IPv6 alone has the same in both fields. */
+export interface Subnets {
+  readonly subnet: string
+  readonly ipv6Subnet?: string | null
+}
+
+/** Returns the subnets of a lease that can be parsed. */
+export function leaseSubnets({ subnet, ipv6Subnet = null }: Subnets): Prefix[] {
+  return [subnet, ipv6Subnet].flatMap((text) => subnetOf(text) ?? [])
+}
+
+/** The paths of packets to the peer, IPv4 first; empty for a peer whose subnet cannot be parsed. */
+export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
+  const subnet = subnetOf(peer.subnet)
+  if (subnet === null) return []
+  const family = typeof subnet.address === 'bigint' ? 'IPv6' : 'IPv4'
+  const tunnel = local.tunnels[family]
+  const { isRoute, ...reach } = reachOf(peer, peer.subnet, tunnel)
+  const [vtepIp, bridgeIp] = addressesIn(subnet)
+  const { publicIp } = peer
+  const first: Path = {
+    kind: isRoute ? 'route' : 'tunnel',
+    family,
+    steps: isRoute ? ROUTE_STEPS : TUNNEL_STEPS,
+    suffix: '',
+    local,
+    tunnel,
+    port: local.port,
+    publicIp,
+    answeringIp: isRoute ? publicIp : vtepIp,
+    bridgeIp,
+    subnet: peer.subnet,
+    ...reach,
+    beside: null,
+  }
+  const second = ipv6PathBeside(first, peer)
+  return second === null ? [first] : [first, second]
+}
+
+/** The paths by which peers are compared: those that packets take, and for a pending subnet its usual one. */
+export function probedPaths(peer: PeerView, local: PathOrigin): Path[] {
+  return pathsTo({ ...peer, ways: peer.ways?.filter(({ way }) => way !== 'none') ?? null }, local)
+}
+
+/**
+ * The path of IPv6 beside IPv4: a route to the host's IPv6 address, a separate tunnel, or the tunnel of IPv4, whose
+ * underlay is checked before. The path of a pending subnet has one step, which reports the reason.
+ */
+function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
+  const { local, kind } = first
+  const { ipv6Subnet, publicIpv6 = null } = peer
+  const prefix = parseIpv6Prefix(ipv6Subnet ?? '')
+  if (!local.carriesIpv6 || ipv6Subnet === null || prefix === null || ipv6Subnet === peer.subnet) return null
+  const { IPv4, IPv6 } = local.tunnels
+  const { isRoute, ...reach } = reachOf(peer, ipv6Subnet, IPv4)
+  const [vtepIp, bridgeIp] = addressesIn(prefix)
+  const shared: Path = {
+    ...first,
+    kind: 'tunnel',
+    family: 'IPv6',
+    steps: kind === 'tunnel' ? ['vtep'] : ['vtep', 'sizes'],
+    suffix: '-ipv6',
+    answeringIp: vtepIp,
+    bridgeIp,
+    subnet: ipv6Subnet,
+    ...reach,
+    beside: first,
+  }
+  if (reach.isPending && kind === 'tunnel') return shared
+  if (isRoute && publicIpv6 !== null) {
+    const host = { publicIp: publicIpv6, answeringIp: publicIpv6, port: 0 }
+    return { ...shared, ...host, kind: 'route', tunnel: IPv6, steps: ROUTE_STEPS }
+  }
+  if (isRoute && kind === 'route') return reach.isPending ? { ...shared, kind: 'route', steps: ['route'] } : null
+  if (publicIpv6 === null || IPv6.device === IPv4.device) return shared
+  return { ...shared, tunnel: IPv6, publicIp: publicIpv6, steps: ['underlay', 'vtep', 'sizes'] }
+}
+
+/** How packets reach a subnet of a peer, according to the daemon. */
+function reachOf({ ways }: PeerView, subnet: string, tunnel: TunnelDevice) {
+  const { way, why, remedy = null } = ways?.find((one) => one.subnet === subnet) ?? { way: 'tunnel', why: '' }
+  return { isPending: way === 'none', isRoute: way !== 'tunnel' || tunnel.device === '', why, remedy }
+}
+
+/** The first addresses of a subnet: those of the VTEP and of the pods' bridge. */
+function addressesIn({ address }: Prefix): [vtep: string, bridge: string] {
+  return [formatAddress(address), formatAddress(typeof address === 'number' ? address + 1 : address + 1n)]
+}
+
+/** This node as in the daemon's status; `null` if the backend has neither tunnels nor routes to peers. */
+export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: number | null): PathOrigin | null {
+  const node = status?.node ?? null
+  if (status === null || node === null || status.dataplane === 'none' || status.dataplane === 'commands') return null
+  const tunnelOf = ({ device, mtu, underlayAddress }: Pick<typeof node, 'device' | 'mtu' | 'underlayAddress'>) => {
+    const overhead = overheadOf({ device, vni: node.vni, underlayAddress })
+    return { underlayFamily: familyOf(underlayAddress), device, mtuBytes: mtu, overheadBytes: overhead }
+  }
+  const tunnel = tunnelOf(node)
+  return {
+    underlayInterface: node.underlayInterface,
+    underlayMtuBytes: underlayMtuBytes ?? tunnel.mtuBytes + tunnel.overheadBytes,
+    port: node.port,
+    outerDf: status.outerDf ?? 'clear',
+    carriesIpv6: node.overlayIpv6 !== null,
+    tunnels: { IPv4: tunnel, IPv6: node.ipv6Device ? tunnelOf(node.ipv6Device) : tunnel },
+  }
+}
+
+/** Bytes that this node's tunnel adds to each packet; 0 without a tunnel. */
+export function overheadOf(node: { device: string; vni: number; underlayAddress: string }): number {
+  if (node.device === '') return 0
+  return overheadBytes(node.vni === 0 ? 'udp' : 'vxlan', familyOf(node.underlayAddress) === 'IPv6')
+}
+
+/** The smallest valid Backend.MTU: all tunnels derive their MTU from it, and pods with IPv6 need 1280 bytes in each. */
+export function leastUnderlayBytes({ carriesIpv6, tunnels }: PathOrigin): number {
+  return smallestOverlayBytes(carriesIpv6) + tunnels.IPv6.overheadBytes
+}

@@ -1,0 +1,130 @@
+// `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
+// the first one that fails shows where the fault is.
+import { memoizeByObject } from '../../../base/memoize.ts'
+import { formatSpan, shellWord } from '../../../base/text.ts'
+import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
+import { commandsOf } from '../../../model/status/launch.ts'
+import { vniNotice } from '../../../model/status/notices.ts'
+import type { NodeView } from '../node-view.ts'
+import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'
+import { type Outcome, outcome, type StepName, type StepResult } from './outcome.ts'
+import type { Ask, Probes } from './probes.ts'
+import { askHost, type PingRun, STEPS } from './steps.ts'
+import type { Target } from './target.ts'
+
+interface CheckOptions {
+  /** Echo requests per step, at least 1. */
+  readonly count: number
+  /** `null` when this node's tunnel is not known: then only the peer's host is probed. */
+  readonly local: PathOrigin | null
+  readonly probes: Probes
+  readonly signal?: AbortSignal
+}
+
+/** The reason for which no path is checked; a peer has paths unless this node's tunnel is not known. */
+const SKIP_REASONS: Readonly<Record<Target['kind'], string>> = {
+  peer: 'no daemon has reported the overlay device',
+  self: 'this node itself',
+  'left-out': 'its lease is not used',
+  unknown: 'no lease',
+}
+
+/**
+ * Runs each step and yields its result at once. Fails only when the probes themselves fail.
+ * @throws the reason of `signal` when that aborts
+ */
+export async function* checkPaths(target: Target, view: NodeView, options: CheckOptions): AsyncGenerator<StepResult> {
+  const { local, probes, signal } = options
+  yield report('store', storeStep(target, view, probes.now()), signal)
+  const paths = target.kind === 'peer' && local !== null ? pathsTo(target.lease, local) : []
+  if (paths.length > 0) {
+    yield* takeSteps(paths, view, options)
+    return
+  }
+  const publicIp = target.kind === 'peer' || target.kind === 'self' ? target.lease.publicIp : target.publicIp
+  const why = publicIp === null ? 'no node to probe' : SKIP_REASONS[target.kind]
+  const host = { publicIp: publicIp ?? '', port: local?.port ?? 0 }
+  const notTaken = outcome('skipped', why)
+  yield report('underlay', publicIp === null ? notTaken : await askHost(host, askWithRetry(options), probes), signal)
+  for (const name of ['vtep', 'sizes', 'pod-side'] as const) yield report(name, notTaken, signal)
+}
+
+async function* takeSteps(
+  paths: readonly Path[],
+  { alive, status }: NodeView,
+  options: CheckOptions,
+): AsyncGenerator<StepResult> {
+  const { probes, signal } = options
+  const ask = askWithRetry(options)
+  const underlay = memoizeByObject((path: Path) => askHost(path, ask, probes))
+  const vtep = memoizeByObject((path: Path) => ask(path.answeringIp))
+  const startCommand = !alive && status?.dataplane === 'userspace' ? commandsOf(status.launch).start : null
+  const run: PingRun = { paths, probes, signal, startCommand, ask, underlay, vtep }
+  const blocked = new Set<Path>()
+  for (const [path, kind] of inOrder(paths)) {
+    const { beside, suffix } = path
+    if (path.kind === 'tunnel' && beside?.kind === 'tunnel' && blocked.has(beside)) continue
+    const found = blocked.has(path) ? skipped(path, kind) : await STEPS[kind](path, run)
+    if ((kind === 'vtep' || kind === 'route') && found.verdict === 'bad') blocked.add(path)
+    yield report(`${kind}${suffix}`, found, signal)
+  }
+}
+
+/** @throws the reason of `signal` when that has aborted */
+function report(name: StepName, found: Outcome, signal: AbortSignal | undefined): StepResult {
+  signal?.throwIfAborted()
+  return { name, ...found }
+}
+
+/** Path by path; if both are tunnels, both are probed before either is measured. */
+function inOrder(paths: readonly Path[]): (readonly [Path, StepKind])[] {
+  const steps = paths.flatMap((path) => path.steps.map((kind) => [path, kind] as const))
+  if (paths.some(({ kind }) => kind === 'route')) return steps
+  const stages: readonly (readonly StepKind[])[] = [['underlay', 'vtep'], ['sizes'], ['pod-side']]
+  return stages.flatMap((stage) => steps.filter(([, kind]) => stage.includes(kind)))
+}
+
+function skipped({ kind, beside, tunnel }: Path, step: StepKind): Outcome {
+  if (kind === 'route') return outcome('skipped', 'no packet gets there')
+  const which = step === 'sizes' && beside?.kind === 'tunnel' ? `over ${tunnel.underlayFamily}: ` : ''
+  return outcome('skipped', `${which}nothing passes the tunnel`)
+}
+
+/** Repeats a series without any answer: on a busy host a whole series may be late. */
+function askWithRetry({ probes, count, signal }: CheckOptions): Ask {
+  return async (address) => {
+    const result = await probes.echo(address, { count, signal })
+    return result.received > 0 || result.refusal !== '' ? result : probes.echo(address, { count, signal })
+  }
+}
+
+/** Checks that the node has a lease that this node uses, according to the daemon's status. */
+function storeStep(target: Target, view: NodeView, now: number): Outcome {
+  const see = `flannelette doctor --state-dir ${shellWord(view.stateDirectory)}`
+  if (target.kind === 'left-out') {
+    return outcome('bad', `lease ${target.subnet} of ${target.publicIp} is not used: ${target.why}`, see)
+  }
+  if (target.kind === 'unknown') {
+    const nearest = target.nearest === '' ? '' : `; nearest: ${target.nearest}`
+    if (view.status === null && view.peers.length === 0) {
+      const file = `${view.stateDirectory}/status.json`
+      return outcome('bad', `no peer is known: ${file}: ${view.statusProblem ?? 'it does not exist'}`, see)
+    }
+    return outcome('bad', `no lease covers it${nearest}`, 'check that its daemon runs, with the same store and network')
+  }
+  const { lease } = target
+  const what = `lease ${lease.subnet}, ${lease.publicIp}`
+  if (target.kind === 'self') return outcome('bad', `${what} is this node's own`, 'name another node')
+  const left = lease.expiresAt === null ? null : Date.parse(lease.expiresAt) - now
+  if (left !== null && left <= 0) {
+    return outcome('bad', `${what} expired ${formatSpan(-left)} ago`, `check that the daemon on ${lease.publicIp} runs`)
+  }
+  const until = left === null ? 'never expires' : `for ${formatSpan(left)} more`
+  if (view.status === null) return outcome('warning', `${what}, as a previous daemon stored it (${until})`, see)
+  const otherVni = vniNotice(lease, view.status)
+  if (otherVni !== null) return outcome('bad', messageOf(otherVni), remedyOf(otherVni))
+  const since = `${what}, as of ${view.status.since}`
+  if (!view.alive) return outcome('warning', `${since}: the daemon does not run`, see)
+  if (view.answers === false) return outcome('warning', `${since}: the daemon runs, but does not answer`, see)
+  return outcome('good', `${what}, ${until}`)
+}

@@ -1,0 +1,103 @@
+// The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
+// instead.
+import { icmpv4 } from '../../../../dataplane/index.ts'
+import { memoizeByObject } from '../../../base/memoize.ts'
+import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
+import { traceDrop } from '../../../host/firewall/verdict/nft-trace.ts'
+import type { HostFlows } from '../../../host/flows.ts'
+import { readLink } from '../../../host/ip.ts'
+import { familyOf } from '../../../host/packet.ts'
+import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
+import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
+import { readHostFlows } from '../node-flows.ts'
+import type { NodeView } from '../node-view.ts'
+import { type Path, type PathOrigin, pathOriginOf } from '../path.ts'
+import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
+
+export interface Probes {
+  echo(address: string, options: EchoOptions): Promise<EchoResult>
+  askUdpPort(address: string, port: number): Promise<UdpAnswer>
+  /** The firewall of this host, and the routes of the packets along a path. */
+  flowsAlong(path: Path): Promise<HostFlows>
+  /** Returns the firewall rule that drops datagrams of the tunnel to a peer while `probe` runs; `null` if none is found. */
+  traceDrop(peer: string, port: number, probe: () => Promise<unknown>): Promise<string | null>
+  /** Wall clock, milliseconds since the epoch. */
+  now(): number
+}
+
+/** Sends a series of echo requests with fixed number and time limit; the other options are given per call. */
+export type Ask = (address: string, more?: Partial<EchoOptions>) => Promise<EchoResult>
+
+/** Probes the peer's host itself, and at the same time if the UDP port of its tunnel is refused. */
+export async function askUnderlay({ publicIp, port }: Pick<Path, 'publicIp' | 'port'>, ask: Ask, probes: Probes) {
+  const [echoes, udp] = await Promise.all([
+    ask(publicIp),
+    port === 0 ? ('silent' as const) : probes.askUdpPort(publicIp, port),
+  ])
+  return { echoes, udp }
+}
+
+/** Probes if packets of a size reach an address without fragmentation. */
+export async function askSize(
+  address: string,
+  packetBytes: number,
+  ask: Ask,
+  series: Partial<EchoOptions> = {},
+): Promise<SizeAnswer> {
+  return sizeAnswer(await ask(address, { ...series, packetBytes, dontFragment: true, anyAnswer: true }))
+}
+
+/** Requests are far enough apart that a daemon sends each one alone. */
+const SIZE_SERIES = {
+  quick: { count: 1, waitMs: 250 },
+  patient: { count: 5, intervalMs: 200, waitMs: 800 },
+} as const
+
+/** Returns the largest packet up to `most` bytes that reaches an address without fragmentation. */
+export function largestTo(address: string, most: number, ask: Ask): Promise<LargestPacket> {
+  return findLargest(most, (bytes, effort) => askSize(address, bytes, ask, SIZE_SERIES[effort]))
+}
+
+/** One answer to several requests suffices: the size passes. */
+export function sizeAnswer({ received, tooBig }: EchoResult): SizeAnswer {
+  return { passes: received > 0, limitBytes: tooBig?.limitBytes ?? null }
+}
+
+/** Longest wait for a refusal of the UDP port, milliseconds. */
+const REFUSAL_WAIT_MS = 500
+
+/** Probes of the real network. */
+export function networkProbes(view: NodeView): Probes {
+  const { status, peers } = view
+  const own = [status?.node?.underlayAddress, status?.node?.ipv6Device?.underlayAddress]
+  const ownFor = (address: string) => own.find((one) => one !== undefined && familyOf(one) === familyOf(address))
+  const hosts = new Set(peers.flatMap(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6]))
+  return {
+    // Policy rules may route the source address of the tunnel differently than the one that the kernel would choose.
+    echo: (address, options) =>
+      echo(address, {
+        ...options,
+        pattern: icmpv4.PROBE_PATTERN,
+        source: hosts.has(address) ? ownFor(address) : undefined,
+      }),
+    askUdpPort: async (address, port) => {
+      const localAddress = ownFor(address)
+      if (localAddress === undefined) return 'silent'
+      // Without a route or the local address, ping reports the error.
+      return askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS).catch(() => 'silent' as const)
+    },
+    flowsAlong: memoizeByObject((path: Path) => readHostFlows(view, [path])),
+    traceDrop,
+    now: Date.now,
+  }
+}
+
+/**
+ * Returns this node with the present MTU of its underlay interface.
+ * @throws FlanneletteError `host-command` when `ip` cannot run
+ */
+export async function readPathOrigin(status: DaemonStatus | null): Promise<PathOrigin | null> {
+  const node = status?.node ?? null
+  const underlay = node === null ? null : await readLink(node.underlayInterface)
+  return pathOriginOf(status, underlay?.mtu ?? null)
+}

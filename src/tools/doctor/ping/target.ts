@@ -1,0 +1,55 @@
+// Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
+// name of a Kubernetes Node or of a lab's host.
+import { containsAddress, formatPrefix, parseIpAddress, samePrefix } from '../../../../dataplane/index.ts'
+import type { LeaseStatus } from '../../../model/status/lease-status.ts'
+import type { NodeView, PeerView } from '../node-view.ts'
+import { leaseSubnets, type Subnets, subnetOf } from '../path.ts'
+
+/** Name → public address, as text. */
+type NodeNames = ReadonlyMap<string, string>
+
+export type Target =
+  | { readonly kind: 'peer'; readonly lease: PeerView }
+  | { readonly kind: 'self'; readonly lease: LeaseStatus }
+  /** A node whose lease the daemon does not use, with the reason. */
+  | { readonly kind: 'left-out'; readonly subnet: string; readonly publicIp: string; readonly why: string }
+  /** `publicIp`: `null` for an address of a pod or a subnet. `nearest`: the leases before and after it, as text. */
+  | { readonly kind: 'unknown'; readonly publicIp: string | null; readonly nearest: string }
+
+/** @returns `null` when the word is neither a name nor an address nor a subnet */
+export function findTarget(word: string, view: NodeView, names: NodeNames = new Map()): Target | null {
+  const { lease: own = null, leftOut = [], node } = view.status ?? {}
+  const named = [own, ...view.peers, ...leftOut].find((one) => one?.nodeName === word)
+  const text = named?.subnet ?? names.get(word) ?? word
+  const address = parseIpAddress(text)
+  const subnet = subnetOf(text)
+  const matches = (one: Subnets & Pick<LeaseStatus, 'publicIp' | 'publicIpv6' | 'nodeName'>): boolean => {
+    if (named) return one === named
+    if (one.publicIp === text || one.publicIpv6 === text) return true
+    if (address !== null) return leaseSubnets(one).some((its) => containsAddress(its, address))
+    return subnet !== null && leaseSubnets(one).some((its) => samePrefix(its, subnet))
+  }
+  if (address === null && subnet === null) return null
+  if (own !== null && matches(own)) return { kind: 'self', lease: own }
+  const peer = view.peers.find(matches)
+  if (peer !== undefined) return { kind: 'peer', lease: peer }
+  const unused = leftOut.find(matches)
+  if (unused !== undefined) {
+    const { publicIp, reason, detail } = unused
+    return { kind: 'left-out', subnet: unused.subnet, publicIp, why: `${reason}: ${detail}` }
+  }
+  if (address === null) return { kind: 'unknown', publicIp: null, nearest: '' }
+  const networks = leaseSubnets({ subnet: node?.network ?? '', ipv6Subnet: node?.ipv6Network ?? null })
+  const isOfPod = networks.some((network) => containsAddress(network, address))
+  return { kind: 'unknown', publicIp: isOfPod ? null : text, nearest: isOfPod ? nearestOf(view.peers, address) : '' }
+}
+
+function nearestOf(peers: readonly LeaseStatus[], address: number | bigint): string {
+  const all = peers.flatMap((peer) => {
+    return leaseSubnets(peer).map((its) => ({ at: its.address, text: `${formatPrefix(its)} of ${peer.publicIp}` }))
+  })
+  const inOrder = all.filter(({ at }) => typeof at === typeof address).sort((a, b) => (a.at < b.at ? -1 : 1))
+  const below = inOrder.findLast(({ at }) => at <= address)
+  const above = inOrder.find(({ at }) => at > address)
+  return [below, above].flatMap((one) => one?.text ?? []).join(', ')
+}

@@ -1,0 +1,83 @@
+// What a start with given flags would meet: its store, its network config on this host, and its TCP ports. For `--preflight`.
+// The store is only read.
+import { once } from 'node:events'
+import { createServer } from 'node:net'
+import { systemClock } from '../../base/clock.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { silentLog } from '../../base/log.ts'
+import { withPort } from '../../base/text.ts'
+import { decodeBackend } from '../../config/backend-config.ts'
+import { parseNetworkConfig } from '../../config/network-config.ts'
+import type { RunOptions } from '../../config/options.ts'
+import { openStore } from '../../daemon/daemon.ts'
+import { checkOnHost, type HostChoice } from '../../daemon/node/host-check.ts'
+import { listenersOf } from '../../daemon/observe/probe-server.ts'
+import type { IpFamily } from '../../host/packet.ts'
+import { withDeadline } from '../../model/lease/lease-store.ts'
+
+/** The flags of the next start. */
+export interface StartRequest {
+  readonly options: RunOptions
+  /** Where they come from, as the end of "a start with …". */
+  readonly origin: string
+}
+
+export interface StartFacts {
+  readonly origin: string
+  /** What would end the start, or make it wait. */
+  readonly obstacles: readonly { readonly message: string; readonly remedy: string }[]
+  /** From the network config; `null` if that cannot be read. `port` is 0 without a tunnel. */
+  readonly network: { readonly port: number; readonly families: readonly IpFamily[] } | null
+  /** `null` if the start would not get that far. */
+  readonly underlay: HostChoice | null
+  /** True if a flag selects the underlay interface. */
+  readonly namesInterface: boolean
+}
+
+/** @param isRunning true if a daemon runs, which holds the ports and hands them to its successor */
+export async function readStartFacts({ options, origin }: StartRequest, isRunning: boolean): Promise<StartFacts> {
+  const obstacles = isRunning ? [] : await takenListeners(options)
+  const namesInterface = options.ifaces.length + options.ifaceRegexes.length > 0 || options.ifaceCanReach !== undefined
+  let network: StartFacts['network'] = null
+  let underlay: HostChoice | null = null
+  try {
+    const rawConfig = await readStoredConfig(options)
+    const config = parseNetworkConfig(rawConfig)
+    const families = [...(config.ipv4 ? ['IPv4' as const] : []), ...(config.ipv6 ? ['IPv6' as const] : [])]
+    network = { port: decodeBackend(config).port, families }
+    underlay = await checkOnHost(rawConfig, options, openStore)
+  } catch (error) {
+    if (!(error instanceof FlanneletteError)) throw error
+    obstacles.unshift({ message: error.message, remedy: error.remedy })
+  }
+  return { origin, obstacles, network, underlay, namesInterface }
+}
+
+/** @throws FlanneletteError of the store */
+async function readStoredConfig(options: RunOptions): Promise<string> {
+  const clock = systemClock()
+  const store = await openStore(options, silentLog, clock)
+  try {
+    if (store.readAssignment !== undefined) await withDeadline(clock, store.readAssignment(), store.name)
+    return await withDeadline(clock, store.readNetworkConfig(), store.name)
+  } finally {
+    await store.close()
+  }
+}
+
+/** Listens for a moment on each TCP address that the daemon would serve. */
+async function takenListeners({ healthzIp, healthzPort, metricsAddress, webListen }: RunOptions) {
+  const health = healthzPort === 0 ? null : { host: healthzIp, port: healthzPort }
+  const obstacles: { message: string; remedy: string }[] = []
+  for (const { host, port } of [...listenersOf(health, metricsAddress ?? null), ...(webListen ? [webListen] : [])]) {
+    const server = createServer().listen({ host, port })
+    try {
+      await once(server, 'listening')
+      await once(server.close(), 'close')
+    } catch (error) {
+      const message = `cannot listen on TCP ${withPort(host, port)} (${(error as NodeJS.ErrnoException).code})`
+      obstacles.push({ message, remedy: `choose another address, or find the holder: ss -ltnp sport = :${port}` })
+    }
+  }
+  return obstacles
+}

@@ -1,0 +1,162 @@
+// All that `explain` knows about one packet, and its forms: a line, text, a section of a page, and data.
+import { hexOf } from '../../../dataplane/index.ts'
+import { mark, markColumn, paint, type Terminal } from '../../base/terminal.ts'
+import { pluralize, sanitize } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { recordedFields } from '../trace/capture/captured-packet.ts'
+import { linkStart } from '../trace/capture/link-layer.ts'
+import { dissectFrame } from '../trace/dissect/dissect.ts'
+import { fieldWriter, type Header } from '../trace/dissect/frame.ts'
+import { frameSummary, headerTitle } from '../trace/dissect/header-text.ts'
+import type { Block, Section } from '../trace/html/page.ts'
+import type { EngineState } from '../trace/simulate.ts'
+import { annotatedHexdump } from '../trace/view/hexdump.ts'
+import { SENTENCE_COLUMN } from '../trace/view/step-text.ts'
+import { hintsFor } from './hints.ts'
+import type { InputPacket } from './input.ts'
+import { type Prediction, predict } from './prediction.ts'
+
+export interface Explanation extends InputPacket {
+  readonly headers: readonly Header[]
+  readonly summary: string
+  readonly problems: readonly string[]
+  readonly hints: readonly string[]
+  readonly prediction: Prediction | null
+}
+
+const NO_PROBLEM = 'no problem found'
+const UNDERLAY_STEPS = ['encap', 'send', 'receive']
+const REBUILT =
+  'The trace rebuilt the outer headers: their MACs, TTL, IP ID, DF, flow label and checksums are placeholders.'
+const MAX_COMMENT_LENGTH = 400
+
+/** Accepts any bytes. Without `engines` there is no prediction. */
+export function explainPacket(packet: InputPacket, engines: readonly EngineState[]): Explanation {
+  if (hasUnknownFormat(packet)) return undecoded(packet, engines)
+  const headers = dissectFrame(packet.frame)
+  const problems = headers.flatMap((header) =>
+    header.fields
+      .filter(({ problem }) => problem)
+      .map(({ name, problem }) => `${headerTitle(header)} ${name}: ${problem}`),
+  )
+  if (packet.start.certainty === 'guess') problems.unshift('no header was recognised; name the first one with --layer')
+  const recorded = recordedFields(packet.captured)
+  const verdict = recorded.get('verdict')
+  if (verdict === 'dropped' || verdict === 'lost') problems.push(`${verdict} according to the trace`)
+  const hints = hintsFor(packet.frame, headers)
+  if (UNDERLAY_STEPS.includes(recorded.get('step') ?? '')) hints.unshift(REBUILT)
+  const prediction = engines.length === 0 ? null : predict(packet.frame, headers, engines)
+  return {
+    ...packet,
+    headers,
+    summary: frameSummary(headers),
+    problems,
+    hints,
+    prediction,
+  }
+}
+
+/** A guess is not enough to decode a link type that is known to be something else. */
+function hasUnknownFormat({ captured, start }: InputPacket): boolean {
+  return captured !== null && linkStart(captured) === null && start.certainty !== 'given' && start.certainty !== 'sure'
+}
+
+function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explanation {
+  const frame = { ...packet.frame, first: 'data' } as const
+  const summary = `link type ${packet.captured?.linkType}`
+  const problems = [`${summary} is not decoded; read it with Wireshark, or name the first header with --layer`]
+  const prediction = engines.length === 0 ? null : predict(frame, [], engines)
+  const start = { layer: frame.first, certainty: 'given', evidence: [] } as const
+  return { ...packet, frame, start, headers: dissectFrame(frame), summary, problems, hints: [], prediction }
+}
+
+/** One line with its line feed; a terminal wraps it. */
+export function explanationLine(explanation: Explanation, terminal: Terminal): string {
+  const { number, frame, summary, problems, prediction, captured } = explanation
+  const parts = [
+    timeOf(explanation)?.replace(/.*T(.{15}).*/, '$1Z'),
+    sanitize(captured?.interfaceName ?? ''),
+    `${summary}, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}`,
+    problems[0] && `${mark(false, terminal)} ${problems[0]}`,
+    captured?.comments[0] && `# ${sanitize(captured.comments[0], MAX_COMMENT_LENGTH)}`,
+    prediction && `[${prediction.text}]`,
+  ]
+  return paragraph(parts.filter(Boolean).join('  '), terminal, `${String(number).padStart(4)}  `)
+}
+
+export function explanationText(explanation: Explanation, terminal: Terminal): string {
+  const { number, frame, summary, problems, hints, prediction } = explanation
+  const marked = (sign: 'good' | 'bad' | 'i') => (text: string) =>
+    paragraph(text, terminal, `${markColumn(sign, terminal)} `)
+  const step = (line: string) => paragraph(line.slice(SENTENCE_COLUMN), terminal, `  ${line.slice(0, SENTENCE_COLUMN)}`)
+  return [
+    paragraph(summary, terminal, `${paint('bold', `packet ${number}`, terminal)}  `),
+    ...originOf(explanation).map((text) => paragraph(text, terminal)),
+    `\n${annotatedHexdump(frame, terminal, { meanings: true })}\n`,
+    ...(problems.length === 0 ? [marked('good')(NO_PROBLEM)] : problems.map(marked('bad'))),
+    ...hints.map(marked('i')),
+    prediction === null
+      ? ''
+      : `\n${paragraph(prediction.text, terminal, `${paint('bold', 'on the node', terminal)}  `)}`,
+    ...(prediction?.steps.map(step) ?? []),
+  ].join('')
+}
+
+export function explanationSection(explanation: Explanation): Section {
+  const { number, frame, summary, problems, hints, prediction } = explanation
+  const sentence = (text: string): Block => ({ kind: 'text', text })
+  const blocks = [...originOf(explanation), ...problems.map((text) => `✗ ${text}`)].map(sentence)
+  blocks.push({ kind: 'bytes', caption: 'Bytes and fields', frame }, ...hints.map(sentence))
+  if (prediction !== null) {
+    blocks.push({ kind: 'lines', caption: 'On the node', text: [...prediction.steps, prediction.text].join('\n') })
+  }
+  const fault =
+    prediction?.verdict === 'dropped' ? prediction.text : problems.length > 0 && pluralize(problems.length, 'problem')
+  return { heading: `Packet ${number}: ${summary}`, verdict: { good: !fault, text: fault || NO_PROBLEM }, blocks }
+}
+
+/** An entry of `packets` in `-o json`; docs/explain.md lists the fields. */
+export function explanationData(explanation: Explanation) {
+  const { number, form, start, frame, summary, headers, problems, hints, prediction, captured } = explanation
+  return {
+    number,
+    form,
+    start,
+    time: timeOf(explanation),
+    interface: captured?.interfaceName ?? null,
+    comments: captured?.comments ?? [],
+    hex: hexOf(frame.bytes),
+    wireLength: frame.wireLength ?? frame.bytes.length,
+    summary,
+    headers: headers.map((header) => ({
+      ...header,
+      fields: header.fields.map((field) => ({ ...field, writer: fieldWriter(header, field) })),
+    })),
+    problems,
+    hints,
+    prediction,
+  }
+}
+
+/** Sentences about where the packet comes from and how it was read. */
+function originOf(explanation: Explanation): string[] {
+  const { form, frame, start, headers, captured } = explanation
+  const facts =
+    captured === null
+      ? [`read as ${form}`]
+      : [timeOf(explanation), sanitize(captured.interfaceName ?? ''), captured.direction]
+  const evidence = start.evidence.length === 0 ? '' : `: valid ${start.evidence.join(', ')}`
+  const guess = start.certainty === 'given' ? '' : `; starts at ${headers[0]?.layer} (${start.certainty}${evidence})`
+  return [
+    [pluralize(frame.bytes.length, 'byte'), ...facts].filter(Boolean).join(', ') + guess,
+    ...(captured?.comments.map((comment) => `# ${sanitize(comment, MAX_COMMENT_LENGTH)}`) ?? []),
+  ]
+}
+
+/** ISO 8601 in UTC with nanoseconds; `null` without a time, or with one that no date can hold. */
+function timeOf({ captured }: InputPacket): string | null {
+  const ns = captured?.timeNs ?? -1n
+  const date = new Date(Number(ns / 1_000_000n))
+  if (ns < 0n || Number.isNaN(date.getTime())) return null
+  return date.toISOString().replace('Z', `${String(ns % 1_000_000n).padStart(6, '0')}Z`)
+}

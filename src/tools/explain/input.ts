@@ -1,0 +1,120 @@
+// Yields the packets of any input of `explain`: a capture as a stream, pasted text, or the raw bytes of one packet.
+
+import type { Layer } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { INPUT_LIMITS, refusePastLimit } from '../../base/input-limits.ts'
+import { decodeText } from '../../base/text-input.ts'
+import { linkStart } from '../trace/capture/link-layer.ts'
+import { type CapturedPacket, isCapture, readCapture } from '../trace/capture/read-capture.ts'
+import type { Frame } from '../trace/dissect/frame.ts'
+import { ipLayerByVersion } from '../trace/packet-summary.ts'
+import { type FirstHeader, guessFirstHeader } from './first-header.ts'
+import { readPasted } from './pasted.ts'
+
+export interface InputPacket {
+  /** Position in the input, from 1. */
+  readonly number: number
+  /** `capture`, `raw bytes`, or the form of pasted text. */
+  readonly form: string
+  readonly frame: Frame
+  readonly start: FirstHeader
+  readonly captured: CapturedPacket | null
+}
+
+const MAGIC_BYTES = 4
+const CONVERT = 'convert it: editcap FILE - | flannelette explain'
+/** Files that would otherwise be read as the raw bytes of one packet, by their first bytes in hex. */
+const OTHER_FORMATS = [
+  ['1f8b08', 'compressed', 'unpack it: zcat FILE | flannelette explain'],
+  ['fd377a58', 'compressed', 'unpack it: xzcat FILE | flannelette explain'],
+  ['28b52ffd', 'compressed', 'unpack it: zstdcat FILE | flannelette explain'],
+  ['04224d18', 'compressed', 'unpack it: lz4cat FILE | flannelette explain'],
+  ['504b0304', 'compressed', 'unpack it with unzip'],
+  ['34cdb2a1', 'a modified pcap', CONVERT],
+  ['a1b2cd34', 'a modified pcap', CONVERT],
+  ['736e6f6f', 'a capture of snoop', CONVERT],
+  ['474d4255', 'a capture of Network Monitor', CONVERT],
+] as const
+
+/**
+ * @param name what error messages call the input
+ * @param first the header at byte 0, in place of the link type or the guess
+ * @throws FlanneletteError `usage`; `capture-invalid` after the packets before the damage
+ */
+export async function* readPackets(
+  source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  name: string,
+  first?: Layer,
+): AsyncGenerator<InputPacket> {
+  const chunks = chain([], source)
+  try {
+    const head = await readAtLeast(chunks, MAGIC_BYTES)
+    if (isCapture(head)) {
+      for await (const captured of readCapture(chain([head], chunks), name)) yield fromCapture(captured, first)
+      return
+    }
+    for (const [magic, format, remedy] of OTHER_FORMATS) {
+      if (head.toString('hex', 0, MAGIC_BYTES).startsWith(magic)) throw usageError(`${name} is ${format}`, remedy)
+    }
+    // Input other than a capture is read as a whole.
+    const whole = await readAtLeast(chain([head], chunks), INPUT_LIMITS.pastedText.most + 1)
+    refusePastLimit(name, 'pastedText', whole.length)
+    const text = textOf(whole)
+    const { form, packets } = text === null ? { form: 'raw bytes', packets: [whole] } : readPasted(text)
+    for (const [index, bytes] of packets.entries()) {
+      const start = startOf(bytes, first)
+      yield { number: index + 1, form, frame: { bytes, first: start.layer }, start, captured: null }
+    }
+  } finally {
+    await chunks.return()
+  }
+}
+
+/** Returns `null` for the bytes of a packet. Its MAC may begin like a byte order mark, but then no ASCII follows. */
+function textOf(bytes: Buffer): string | null {
+  const text = decodeText(bytes)
+  if (!bytes.includes(0)) return text
+  const isMostlyAscii = text.replace(/[\t-~\u00a0\u202f]/g, '').length <= text.length / 4
+  return isMostlyAscii && !text.includes('\0') ? text : null
+}
+
+async function* chain(
+  head: Uint8Array[],
+  rest: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array, void> {
+  yield* head
+  yield* rest
+}
+
+/** Returns fewer bytes only at the end of the input. */
+async function readAtLeast(chunks: AsyncIterator<Uint8Array>, count: number): Promise<Buffer> {
+  const read: Uint8Array[] = []
+  for (let length = 0; length < count; ) {
+    const { done, value } = await chunks.next()
+    if (done) break
+    read.push(value)
+    length += value.length
+  }
+  return Buffer.concat(read)
+}
+
+function fromCapture(captured: CapturedPacket, first: Layer | undefined): InputPacket {
+  const link = first === undefined ? linkStart(captured) : null
+  const at = link?.at ?? 0
+  const bytes = captured.bytes.subarray(at)
+  const start = (link?.layer === 'ethernet' ? bareIpStart(bytes) : null) ?? startOf(bytes, first ?? link?.layer)
+  const frame = { bytes, first: start.layer, wireLength: captured.wireLength - at }
+  return { number: captured.number, form: 'capture', frame, start, captured }
+}
+
+/** Recognises an IP packet without a link header in a capture that labels every packet as Ethernet. */
+function bareIpStart(bytes: Uint8Array): FirstHeader | null {
+  const ip = ipLayerByVersion(bytes)
+  if (ip === null) return null
+  const start = guessFirstHeader(bytes)
+  return start.layer === ip && start.certainty === 'sure' ? start : null
+}
+
+function startOf(bytes: Uint8Array, layer: Layer | undefined): FirstHeader {
+  return layer === undefined ? guessFirstHeader(bytes) : { layer, certainty: 'given', evidence: [] }
+}

@@ -1,0 +1,92 @@
+// The input and the result of a dissection.
+import type { FieldNote, Layer } from '../../../../dataplane/index.ts'
+
+export interface Frame {
+  readonly bytes: Uint8Array
+  /** The header at byte 0. */
+  readonly first: Layer
+  /** Bytes of the whole frame; more than `bytes` holds if a snap length shortened it. */
+  readonly wireLength?: number
+}
+
+/** Who writes bytes, as the object of "written by". */
+export const WRITERS = {
+  capture: 'the capture program',
+  tun: 'the kernel or the daemon, at the TUN',
+  link: 'the last hop',
+  node: 'the sending node',
+  vtep: 'the sending VTEP',
+  sender: "the sender's kernel",
+  router: 'every router',
+  application: 'the sending program',
+  unknown: 'an unknown sender',
+} as const
+
+export type ByteWriter = keyof typeof WRITERS
+
+/** A header, or the bytes named `payload` or `padding`. */
+export interface Header {
+  /** `Ethernet`, `IPv4`, `VXLAN`, … */
+  readonly layer: string
+  /** `null` in a frame without a tunnel, and for the header of the outermost tunnel; `quoted` inside an ICMP error. */
+  readonly side: 'outer' | 'inner' | 'quoted' | null
+  /** Offset in the frame, in bytes. */
+  readonly at: number
+  readonly length: number
+  readonly writer: ByteWriter
+  /** In a truncated header they end with the first incomplete field. */
+  readonly fields: readonly DissectedField[]
+}
+
+export interface DissectedField extends FieldNote {
+  /** A checksum that the network card completes after the capture point. */
+  readonly partial?: true
+}
+
+export type HeaderFields = Pick<Header, 'layer' | 'fields'>
+
+export function isIpHeader({ layer }: HeaderFields): boolean {
+  return layer === 'IPv4' || layer === 'IPv6'
+}
+
+export function isTunnelHeader({ layer }: Pick<Header, 'layer'>): boolean {
+  return ['VXLAN', 'VXLAN-GPE', 'Geneve', 'GRE'].includes(layer)
+}
+
+/** Returns whether `header` begins a packet in a tunnel that has no header: IP directly in UDP or in IP. */
+export function isBareInnerIp(header: HeaderFields, previous: HeaderFields | undefined): boolean {
+  return isIpHeader(header) && previous !== undefined && /^(UDP|IPv)/.test(previous.layer)
+}
+
+/** Returns whether a length field of the header is 0 because the packet is not segmented yet. */
+export function omitsLength({ fields }: HeaderFields): boolean {
+  return fields.some(({ omitted }) => omitted)
+}
+
+/** Returns the value of a field as text; empty if the header lacks it. */
+export function fieldValue({ fields }: HeaderFields, name: string): string {
+  return fields.find((field) => field.name === name)?.value ?? ''
+}
+
+/** Returns whether the header has all these fields, each without a problem. */
+export function hasValid({ fields }: HeaderFields, ...names: string[]): boolean {
+  return names.every((name) => fields.some((field) => field.name === name && field.problem === undefined))
+}
+
+/** Returns the bytes of a packet according to its IP header. */
+export function announcedLength(ip: Header): number {
+  return ip.layer === 'IPv4'
+    ? Number(fieldValue(ip, 'totalLength'))
+    : ip.length + Number(fieldValue(ip, 'payloadLength'))
+}
+
+/** Returns whether the header marks its packet as one of several fragments. */
+export function marksFragment(header: HeaderFields): boolean {
+  const more = header.layer === 'IPv4' ? fieldValue(header, 'flags') : fieldValue(header, 'moreFragments')
+  return Number(more) % 2 === 1 || Number(fieldValue(header, 'fragmentOffset')) > 0
+}
+
+/** Returns the writer of a field: that of its header, unless routers rewrite it. */
+export function fieldWriter(header: Header, { name }: FieldNote): ByteWriter {
+  return isIpHeader(header) && ['ttl', 'hopLimit', 'checksum'].includes(name) ? 'router' : header.writer
+}

@@ -1,0 +1,83 @@
+// Headers and fields in words, for the terminal and for pages.
+import type { FieldNote } from '../../../../dataplane/index.ts'
+import { pluralize } from '../../../base/text.ts'
+import { icmpName, tcpFlagNames } from '../packet-summary.ts'
+import {
+  fieldValue,
+  fieldWriter,
+  type Header,
+  isBareInnerIp,
+  isIpHeader,
+  isTunnelHeader,
+  marksFragment,
+} from './frame.ts'
+
+/** `outer IPv4`, `VXLAN`. */
+export function headerTitle({ side, layer }: Header): string {
+  return side === null ? layer : `${side} ${layer}`
+}
+
+/** `10.244.1.2 → 10.244.2.2`, `VNI 1`, `echo request`. */
+export function headerSummary(header: Header): string {
+  const { layer, length } = header
+  const value = (name: string) => fieldValue(header, name) || '?'
+  const ports = () => `${value('sourcePort')} → ${value('destinationPort')}`
+  switch (layer) {
+    case 'Ethernet':
+    case 'IPv4':
+    case 'IPv6':
+      return `${value('source')} → ${value('destination')}`
+    case 'UDP':
+      return ports()
+    case 'TCP':
+      return `${ports()} [${tcpFlagNames(Number(value('flags'))).join(' ')}]`
+    case 'VXLAN':
+    case 'VXLAN-GPE':
+    case 'Geneve':
+      return `VNI ${value('vni')}`
+    case 'NFLOG':
+      return `group ${value('group')} ${fieldValue(header, 'prefix')}`.trimEnd()
+    case 'VLAN':
+      return `ID ${value('id')}`
+    case 'ARP':
+      return `${value('operation') === '2' ? 'reply' : 'request'} ${value('senderAddress')} → ${value('targetAddress')}`
+    case 'ICMP':
+    case 'ICMPv6':
+      return icmpName(layer, value('type'), value('code'))
+    default:
+      return pluralize(length, 'byte')
+  }
+}
+
+/** `10.244.1.2 → 10.244.2.2 ICMP echo request in 192.0.2.1 → 192.0.2.2 VXLAN VNI 1`. */
+export function frameSummary(headers: readonly Header[]): string {
+  const packetText = (own: readonly Header[]) => {
+    const ip = own.find(isIpHeader)
+    const last = own.findLast((header) => header === ip || !marksFragment(header))
+    const words = [ip && headerSummary(ip), last && last !== ip && `${last.layer} ${headerSummary(last)}`]
+    return [...words, own.some(marksFragment) && '(fragment)'].filter(Boolean).join(' ')
+  }
+  return nestedPackets(headers).map(packetText).filter(Boolean).reverse().join(' in ')
+}
+
+/** Returns the headers of each packet, the outermost first; a tunnel header belongs to the packet around it. */
+function nestedPackets(all: readonly Header[]): Header[][] {
+  const packets: Header[][] = [[]]
+  const headers = all.filter(({ side, layer }) => side !== 'quoted' && layer !== 'payload' && layer !== 'padding')
+  for (const [index, header] of headers.entries()) {
+    const previous = headers[index - 1]
+    if (previous !== undefined && (isTunnelHeader(previous) || isBareInnerIp(header, previous))) packets.push([])
+    packets.at(-1)!.push(header)
+  }
+  return packets
+}
+
+/** What a field is for, and who rewrites it. */
+export function fieldMeaning(header: Header, field: FieldNote): string {
+  return fieldWriter(header, field) === 'router' ? `${field.about} (every router rewrites it)` : field.about
+}
+
+/** `002a`. */
+export function offsetText(at: number): string {
+  return at.toString(16).padStart(4, '0')
+}

@@ -1,0 +1,85 @@
+// Selects packets by inner headers, outer headers, verdict, drop reason and peer: the same for a daemon and for a file.
+import {
+  type BpfProgram,
+  bpfMatcher,
+  DROP_REASON_NAMES,
+  type DropReason,
+  parseIpAddress,
+  type UnderlayAddress,
+} from '../../../../dataplane/index.ts'
+import { usageError } from '../../../base/errors.ts'
+import { nearest, sanitize } from '../../../base/text.ts'
+import { compileExpression } from './expression.ts'
+
+/** As the operator typed them. A packet must meet all that are given. */
+export interface FilterOptions {
+  /** pcap-filter(7) expression for the inner IP packet. */
+  readonly inner?: string | undefined
+  /** pcap-filter(7) expression for the outer IP packet. */
+  readonly outer?: string | undefined
+  /** A verdict; the caller checks that it exists. */
+  readonly verdict?: string | undefined
+  /** Drop reasons, separated by commas. */
+  readonly reason?: string | undefined
+  /** Underlay addresses, separated by commas. */
+  readonly peer?: string | undefined
+}
+
+/** An IP packet of `length` bytes, of which `bytes` are the first. */
+interface IpBytes {
+  readonly bytes: Uint8Array
+  readonly length: number
+}
+
+export interface FilterSubject {
+  /** The inner packet at each capture point, such as a super-packet and its segments. One match suffices. */
+  readonly inner: readonly IpBytes[]
+  /** The packets on the underlay, from the outer IP header on. One match suffices. */
+  readonly outer: readonly IpBytes[]
+  readonly verdict: string | null
+  readonly reason: DropReason | null
+  /** The addresses that the peer may have. One match suffices. */
+  readonly peers: readonly UnderlayAddress[]
+}
+
+export interface TraceFilter {
+  matches(subject: FilterSubject): boolean
+}
+
+/** @throws FlanneletteError `usage` with the offending text and a hint */
+export async function compileFilter(options: FilterOptions): Promise<TraceFilter> {
+  const reasons = options.reason?.split(',').map(parseReason)
+  const peers = options.peer?.split(',').map(parsePeer)
+  const innerProgram = await compileExpression(options.inner ?? '')
+  const matchesInner = innerProgram && anyMatcher(innerProgram)
+  const outerProgram = await compileExpression(options.outer ?? '')
+  const matchesOuter = outerProgram && anyMatcher(outerProgram)
+  return {
+    matches: (subject) =>
+      (options.verdict === undefined || options.verdict === subject.verdict) &&
+      (reasons?.some((reason) => reason === subject.reason) ?? true) &&
+      (peers?.some((peer) => subject.peers.includes(peer)) ?? true) &&
+      (matchesInner?.(subject.inner) ?? true) &&
+      (matchesOuter?.(subject.outer) ?? true),
+  }
+}
+
+function anyMatcher(program: BpfProgram): (packets: readonly IpBytes[]) => boolean {
+  const matches = bpfMatcher(program)
+  return (packets) =>
+    packets.some(({ bytes, length }) => matches(new DataView(bytes.buffer), bytes.byteOffset, bytes.length, length))
+}
+
+function parseReason(text: string): DropReason {
+  const found = DROP_REASON_NAMES.find((name) => name === text)
+  if (found !== undefined) return found
+  const similar = nearest(text, DROP_REASON_NAMES)
+  const remedy = similar === null ? `use one of ${DROP_REASON_NAMES.join(', ')}` : `did you mean ${similar}?`
+  throw usageError(`unknown drop reason "${sanitize(text)}"`, remedy)
+}
+
+function parsePeer(text: string): UnderlayAddress {
+  const address = parseIpAddress(text)
+  if (address !== null) return address
+  throw usageError(`peer "${sanitize(text)}" is not an IP address`, 'use its public IP, as flannelette status lists it')
+}

@@ -1,0 +1,61 @@
+// The annotated hexdump of `explain` and `trace -vv`.
+import { type FieldNote, hexDump, hexOf } from '../../../../dataplane/index.ts'
+import { mark, paint, type Terminal } from '../../../base/terminal.ts'
+import { pluralize } from '../../../base/text.ts'
+import { paragraph } from '../../../base/wrap.ts'
+import { dissectFrame } from '../dissect/dissect.ts'
+import { type Frame, type Header, WRITERS } from '../dissect/frame.ts'
+import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../dissect/header-text.ts'
+
+/** A MAC address fills one line. */
+const FIELD_BYTES_PER_LINE = 6
+const SHOWN_PAYLOAD_BYTES = 128
+
+/**
+ * Returns lines with line feeds: each header with its writer, then each field with its offset, bytes, value and problem.
+ * `meanings` adds what each field is for.
+ */
+export function annotatedHexdump(
+  frame: Frame,
+  terminal: Terminal,
+  { indent = '', meanings = false }: { readonly indent?: string; readonly meanings?: boolean } = {},
+): string {
+  const valueColumns = (terminal.columns ?? Infinity) >= 120 ? 'ff:ff:ff:ff:ff:ff'.length : '0xffff'.length
+  const fieldText = (header: Header, field: FieldNote) => {
+    const end = Math.min(field.at + field.length, header.at + header.length)
+    const bytesAt = (at: number) => {
+      const hex = hexOf(frame.bytes.subarray(at, Math.min(at + FIELD_BYTES_PER_LINE, end)), ' ')
+      return `${indent}  ${paint('dim', offsetText(at), terminal)}  ${hex.padEnd(FIELD_BYTES_PER_LINE * 3)}`
+    }
+    const meaning = meanings ? `  ${paint('dim', fieldMeaning(header, field), terminal)}` : ''
+    const problem = field.problem === undefined ? [] : [`${mark(false, terminal)} ${field.problem}`]
+    const value = (field.value.replace(/[\da-f]{32}(?=.)/g, '$& ').padEnd(valueColumns) + meaning).trim()
+    let text = paragraph(
+      value === '' && problem.length > 0 ? problem : [value, ...problem],
+      terminal,
+      `${bytesAt(field.at)}${field.name.padEnd(15)} `,
+    )
+    for (let at = field.at + FIELD_BYTES_PER_LINE; at < end; at += FIELD_BYTES_PER_LINE) {
+      text += `${bytesAt(at).trimEnd()}\n`
+    }
+    return text
+  }
+  const headerText = (header: Header) => {
+    const title = `${indent}${paint('bold', headerTitle(header), terminal)}  `
+    const body =
+      header.layer === 'payload' || header.layer === 'padding'
+        ? payloadLines(frame.bytes, header).map((line) => `${indent}  ${line}\n`)
+        : header.fields.map((field) => fieldText(header, field))
+    return paragraph(`${headerSummary(header)}, written by ${WRITERS[header.writer]}`, terminal, title) + body.join('')
+  }
+  return dissectFrame(frame).map(headerText).join('')
+}
+
+function payloadLines(bytes: Uint8Array, { at, length }: Header): string[] {
+  const lines = hexDump(bytes, at, at + Math.min(length, SHOWN_PAYLOAD_BYTES)).map((line) =>
+    line.replace(/^\w+/, (offset) => offsetText(at + Number.parseInt(offset, 16))),
+  )
+  return length > SHOWN_PAYLOAD_BYTES
+    ? [...lines, `and ${pluralize(length - SHOWN_PAYLOAD_BYTES, 'more byte')}`]
+    : lines
+}

@@ -1,0 +1,99 @@
+// A journey as the positions of a slider: each step with the packet as it is after that step, and what the step did to it.
+import { IPV4_OVERHEAD_BYTES, type RecordedStep } from '../../../../dataplane/index.ts'
+import type { Frame } from '../dissect/frame.ts'
+import { outerPacketsOf } from '../filter/trace-subject.ts'
+import type { Journey } from '../journey/journey.ts'
+import { ipLayerByVersion } from '../packet-summary.ts'
+import type { CapturedBytes, PacketTrace } from '../packet-trace.ts'
+import { leadingTraces } from './journey-text.ts'
+import { type StepRow, stepRows } from './step-rows.ts'
+
+export interface StagePacket extends Required<Frame> {
+  /** Offset of the inner IP header. */
+  readonly innerAt: number
+  /** Bytes of the outer IP and UDP headers, which are rebuilt from what the socket reports; 0 without them. */
+  readonly outerBytes: number
+  /** The step that recorded the bytes. */
+  readonly recorded: RecordedStep
+}
+
+export interface Stage {
+  readonly trace: PacketTrace
+  readonly row: StepRow
+  readonly details: readonly StepRow[]
+  /** `null` if no bytes were kept. */
+  readonly packet: StagePacket | null
+  /** The same packet one stage earlier; `null` where it first appears. */
+  readonly before: StagePacket | null
+}
+
+/** Returns at least one stage. Of a super-packet they follow the first segment, and the first dropped one. */
+export function stagesOf(journey: Journey): Stage[] {
+  const [first] = journey.traces
+  const stages: Stage[] = []
+  for (const trace of leadingTraces(journey)) {
+    const isSameFrame = first.frames.length === 1 || trace.id === first.frames[0]?.id
+    let packet = (isSameFrame && stages.findLast((stage) => stage.trace === first)?.packet) || null
+    for (const { row, details } of groupedRows(stepRows(trace, first.timeNs, false, 'the pcapng file has them'))) {
+      const next = row.recorded === undefined ? null : packetAfter(trace, row.recorded, packet === null)
+      const before = next?.recorded.step.kind === 'icmp-answer' ? null : packet
+      packet = next ?? packet
+      stages.push({ trace, row, details, packet, before })
+    }
+  }
+  return stages
+}
+
+/** Details belong to the step above them; those above the first step belong to that one. */
+function groupedRows(rows: readonly StepRow[]): Pick<Stage, 'row' | 'details'>[] {
+  const steps = rows.filter(({ label, recorded }) => recorded !== undefined || !label.startsWith(' '))
+  const groups = steps.map((row) => ({ row, details: [] as StepRow[] }))
+  let group = groups[0]!
+  for (const row of rows) {
+    if (steps.includes(row)) group = groups[steps.indexOf(row)]!
+    else group.details.push(row)
+  }
+  return groups
+}
+
+/** Returns `null` for a step that recorded no new bytes. */
+function packetAfter(trace: PacketTrace, recorded: RecordedStep, isFirst: boolean): StagePacket | null {
+  const { step, bytes } = recorded
+  const tunnelBytes = IPV4_OVERHEAD_BYTES[trace.node.encapsulation] - IPV4_OVERHEAD_BYTES.udp
+  const packet = (
+    captured: Pick<CapturedBytes, 'bytes' | 'length'> | null,
+    innerAt = 0,
+    outerBytes = 0,
+  ): StagePacket | null => {
+    if (captured === null || captured.bytes.length === 0) return null
+    const first = innerAt > 0 && outerBytes === 0 ? 'vxlan' : (ipLayerByVersion(captured.bytes) ?? 'ipv4')
+    return { bytes: captured.bytes, wireLength: captured.length, first, innerAt, outerBytes, recorded }
+  }
+  switch (step.kind) {
+    case 'tun-read':
+    case 'decap':
+    case 'icmp-answer':
+      return packet({ bytes, length: step.length })
+    case 'segment':
+      return packet({ bytes, length: step.headerLength + step.payloadLength })
+    case 'encap':
+      return packet({ bytes, length: step.length }, tunnelBytes)
+    case 'send':
+    case 'receive': {
+      const [outer] = outerPacketsOf(trace)
+      if (outer === undefined || (step.kind === 'send' && step.errno !== 0)) return null
+      const outerBytes = outer.length - trace.frames[0]!.length
+      return packet(outer, outerBytes + tunnelBytes, outerBytes)
+    }
+    default:
+      return isFirst ? packet(trace.inner) : null
+  }
+}
+
+/** Compares the byte at an offset of the stage's packet with the byte that had its place one stage earlier. */
+export function byteChange({ packet, before }: Stage, at: number): 'added' | 'changed' | null {
+  if (packet === null || before === null) return null
+  const earlierAt = at - packet.innerAt + before.innerAt
+  if (earlierAt < 0) return 'added'
+  return earlierAt < before.bytes.length && before.bytes[earlierAt] !== packet.bytes[at] ? 'changed' : null
+}

@@ -1,0 +1,29 @@
+// The steps of an engine as decisions about a packet. Also runs in a browser.
+import type { DropReason } from '../../../dataplane/index.ts'
+import type { EngineResult } from '../trace/simulate.ts'
+import { stepSentence } from '../trace/view/step-text.ts'
+import type { Course } from './course.ts'
+
+/** The steps that depend on the node; the others are the same for every well-formed packet. */
+const DECIDING = ['lookup', 'fit', 'encap', 'decap', 'source-check']
+
+/** Drops that follow from the step before them. */
+export const DECIDED_BY: Partial<Record<DropReason, string>> = {
+  'no-route': 'lookup',
+  'too-big': 'fit',
+  'unknown-peer': 'source-check',
+  'inner-source-spoofed': 'source-check',
+  'inner-destination-foreign': 'source-check',
+}
+
+/** Records the steps that the packet has passed on the named node. */
+export function recordSteps(
+  course: Course,
+  name: string,
+  { steps, dropped }: Pick<EngineResult, 'steps' | 'dropped'>,
+): void {
+  const failed = dropped && DECIDED_BY[dropped]
+  for (const step of steps.filter(({ kind }) => DECIDING.includes(kind) && kind !== failed)) {
+    course.at(name, step.kind).pass(stepSentence(step))
+  }
+}

@@ -1,0 +1,73 @@
+// What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
+import { containsAddress, lastAddress } from '../../../dataplane/index.ts'
+import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
+import { familyOf } from '../../host/packet.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import { historyOfAddress } from '../../model/api/history.ts'
+import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import type { PeerView } from '../doctor/node-view.ts'
+import { leaseSubnets, subnetOf } from '../doctor/path.ts'
+import { addressValue, type Decision } from './course.ts'
+import type { Stack } from './stack.ts'
+
+function holds({ subnet, ipv6Subnet }: LeaseStatus, address: string): boolean {
+  return covers(subnet, address) || (ipv6Subnet !== null && covers(ipv6Subnet, address))
+}
+
+export function peerHolding({ view }: Stack, address: string): PeerView | undefined {
+  return view?.peers.find((peer) => holds(peer, address))
+}
+
+export function isInOwnSubnet({ view }: Stack, address: string): boolean {
+  const lease = view?.status?.lease
+  return lease != null && holds(lease, address)
+}
+
+export function isInPodNetwork({ view }: Stack, address: string): boolean {
+  const node = view?.status?.node
+  return [node?.network, node?.ipv6Network].some((one) => one && covers(one, address))
+}
+
+/** Returns the fault of the pods' bridge, if there is one and the address lies in this node's subnet. */
+export function bridgeFaultFor(stack: Stack, address: string): BridgeFault | undefined {
+  const subnets = stack.view?.status?.lease == null ? [] : leaseSubnets(stack.view.status.lease)
+  const subnet = subnets.find((one) => containsAddress(one, addressValue(address)))
+  return subnet && bridgeFaults([{ subnet }], stack.links)[0]
+}
+
+/** Returns `undefined` unless the address lies in the pod network and in no lease that the node uses. */
+export function missingLease(stack: Stack, address: string): Pick<Decision, 'notes' | 'remedy'> | undefined {
+  const status = stack.view?.status
+  const isOfPods = isInPodNetwork(stack, address)
+  if (!status || !isOfPods || isInOwnSubnet(stack, address) || peerHolding(stack, address)) return undefined
+  const leftOut = status.leftOut.filter(({ subnet }) => covers(subnet, address))
+  const notes = [
+    `nearest peers: ${nearestSubnets(status.peers, address).join(', ') || 'none'}`,
+    ...lastChange(stack, address),
+    ...leftOut.map(({ subnet, publicIp, detail }) => `${subnet} at ${publicIp} is left out: ${detail}`),
+    ...(status.store.reachable ? [] : [`the table may be out of date: ${status.store.why}`]),
+  ]
+  return { notes, remedy: `a node must hold a usable lease for ${address}; check that node with flannelette status` }
+}
+
+/** Returns a note on the last change of the address's subnet, unless that only added it. */
+export function lastChange({ name, history }: Stack, address: string): string[] {
+  const generations = history === null ? [] : historyOfAddress(history, addressValue(address)).generations
+  const last = generations.findLast(({ changes }) => changes.length > 0)
+  return (last?.changes ?? [])
+    .filter(({ kind }) => kind !== 'added')
+    .map(({ kind, subnets, detail }) => `${name} ${kind} ${subnets.join(' and ')} at ${last?.time}: ${detail}`)
+}
+
+/** The subnet before the address, and the one after it. */
+function nearestSubnets(peers: readonly LeaseStatus[], address: string): string[] {
+  const value = addressValue(address)
+  const subnets = peers
+    .flatMap(({ subnet, ipv6Subnet, publicIp }) => {
+      const text = familyOf(address) === 'IPv6' ? ipv6Subnet : subnet
+      return text === null ? [] : { last: lastAddress(subnetOf(text)!), text: `${text} at ${publicIp}` }
+    })
+    .sort((a, b) => (a.last < b.last ? -1 : 1))
+  const around = [subnets.findLast(({ last }) => last < value), subnets.find(({ last }) => last > value)]
+  return around.flatMap((one) => one?.text ?? [])
+}

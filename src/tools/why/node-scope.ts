@@ -1,0 +1,82 @@
+// One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
+import { formatAddress } from '../../../dataplane/index.ts'
+import { familyOf } from '../../host/packet.ts'
+import { describeDecision } from '../../host/routes/route-lookup.ts'
+import { isSilent } from '../../model/status/peer-watch.ts'
+import { leaseSubnets } from '../doctor/path.ts'
+import { type Course, forwarded, type ImaginedPacket } from './course.ts'
+import { checkDevice, checkPodRoute, type Departure, type Position, passKernel, routeBack } from './kernel.ts'
+import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
+import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
+import { isOverlayDevice, leaveTunnel, sentByPeer } from './tunnel.ts'
+import type { Scope } from './walk.ts'
+
+export function nodeScope(stack: Stack): Scope {
+  return { start: (course, packet) => arrive(course, stack, packet), cross: async (course, to) => leave(course, to) }
+}
+
+/** A packet is taken to arrive on the device that leads to its source. */
+async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOuter = false): Promise<Position | null> {
+  const { source } = packet
+  if (linkWithAddress(stack, source) !== undefined) return { stack, packet }
+  const behind = (isOuter ? undefined : vtepOfSender(stack, packet)) ?? source
+  const back = await routeBack(stack, { ...packet, source: behind })
+  checkPodRoute(course, stack, source, back)
+  const [hop] = back.hops
+  if (hop === undefined) {
+    const text = `a reply to ${source} ${describeDecision(back)}`
+    return course.at(stack.name, 'route').stop(text, missingLease(stack, source))
+  }
+  const link = linkNamed(stack, hop.device)!
+  if (isOuter || !isOverlayDevice(stack, link)) {
+    course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}`)
+    checkDevice(course, stack, link)
+    return { stack, packet, inputDevice: hop.device }
+  }
+  // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
+  const inner = behind === source ? forwarded(packet) : packet
+  const sent = await sentByPeer(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
+  const outer = sent && (await arrive(course, stack, sent.outer, true))
+  if (sent === null || outer === null) return null
+  if ((await passKernel(course, outer)) === 'local') return leaveTunnel(course, stack, sent)
+  return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
+}
+
+/**
+ * Returns the VTEP address of the peer that sends from its public address to a pod of this node: its route to the pod leads
+ * into the tunnel, although this node reaches that address without one.
+ */
+function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPacket): string | undefined {
+  const peer = stack.view?.peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(source))
+  if (peer === undefined || !isInOwnSubnet(stack, destination)) return undefined
+  const subnet = leaseSubnets(peer).find(({ address }) => familyOf(formatAddress(address)) === family)
+  return subnet && formatAddress(subnet.address)
+}
+
+function leave(course: Course, { stack, packet, link, nextHop }: Departure): null {
+  const { destination } = packet
+  const record = course.at(stack.name, 'leave')
+  if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
+    const text = `${nextHop} did not answer the last ${packet.family === 'IPv4' ? 'ARP request' : 'solicitation'}`
+    course
+      .at(stack.name, 'neighbour')
+      .mayStop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
+  }
+  const holder = peerHolding(stack, destination)
+  if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
+    const text = `${destination} belongs to ${holder.publicIp}, but leaves for ${nextHop} without a tunnel`
+    record.mayStop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
+  }
+  const peer = holder ?? stack.view?.peers.find((one) => [one.publicIp, one.publicIpv6].includes(destination))
+  if (peer !== undefined && isSilent(peer)) {
+    record.mayStop(`the peer ${peer.publicIp} has the state ${peer.state}`, {
+      remedy: `flannelette ping ${peer.publicIp}`,
+    })
+  }
+  // Peers accept this node's packets by its lease.
+  const conditions = peer === undefined ? [] : (stack.view?.status?.conditions ?? [])
+  for (const { message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
+    course.at(stack.name, 'lease').mayStop(message, remedy === null ? {} : { remedy })
+  }
+  return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}`)
+}

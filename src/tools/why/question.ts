@@ -1,0 +1,95 @@
+// Converts the question of `why` into a packet, and follows it through a lab or a node.
+import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { FlanneletteError, usageError } from '../../base/errors.ts'
+import { familyOf } from '../../host/packet.ts'
+import { sharesNetwork } from '../../host/process.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { Lab } from '../../lab/lab.ts'
+import { checkCount } from '../../lab/plan.ts'
+import { LabScope } from '../../lab/why.ts'
+import { askNodeView } from '../doctor/node-view.ts'
+import { headerBytesOf, type ImaginedPacket } from './course.ts'
+import { routeDetails } from './kernel.ts'
+import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
+import { nodeScope } from './node-scope.ts'
+import { linkWithAddress, readStack } from './stack.ts'
+import { answerWhy, type WhyAnswer } from './walk.ts'
+
+/** The flags of `why` that describe the packet. Default: a ping. */
+export interface PacketOptions {
+  readonly 6?: boolean
+  readonly tcp?: number
+  readonly udp?: number
+  readonly size?: number
+  readonly mayFragment?: boolean
+}
+
+/** Returns the address as `ip` prints it; `null` for other text. */
+export function addressIn(word: string): string | null {
+  const address = parseIpAddress(word)
+  return address === null ? null : formatAddress(address)
+}
+
+/** The first port of the kernel's default ip_local_port_range. */
+const SOURCE_PORT = 32768
+const PING_PAYLOAD_BYTES = 56
+const NOT_ROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8']
+
+function packetOf(source: string, destination: string, flags: PacketOptions): ImaginedPacket {
+  const family = familyOf(source)
+  if (family !== familyOf(destination)) {
+    throw usageError(`${source} and ${destination} are of different families`, 'give two IPv4 or two IPv6 addresses')
+  }
+  const special = [source, destination].find((address) => NOT_ROUTED.some((prefix) => covers(prefix, address)))
+  if (special) throw usageError(`${special} is not a routed unicast address`, 'give the address of a pod or a host')
+  const destinationPort = flags.tcp ?? flags.udp
+  const protocol = destinationPort === undefined ? 'icmp' : flags.tcp === undefined ? 'udp' : 'tcp'
+  if (destinationPort !== undefined) checkCount(`--${protocol}`, destinationPort, 1, 65535)
+  const least = headerBytesOf({ family, protocol })
+  const { size: sizeBytes = protocol === 'tcp' ? least : least + PING_PAYLOAD_BYTES, mayFragment = false } = flags
+  checkCount('--size', sizeBytes, least, 65535)
+  const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }
+  return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
+}
+
+/** `from` and `to` are members or addresses. @throws FlanneletteError */
+export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
+  const family = flags[6] || [from, to].some((word) => familyOf(word) === 'IPv6') ? 6 : 4
+  const sender = lab.endpoint(addressIn(from) ?? from, family)
+  const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
+  const scope = new LabScope(lab)
+  const stack = await scope.stack(sender.name)
+  if (addressIn(from) !== null) return answerWhy(scope, packet)
+  // A host has several addresses, of which its route selects one.
+  const route = await routeDetails(stack, { packet: { ...packet, source: undefined, direction: 'output' } })
+  return answerWhy(scope, { ...packet, source: route?.prefsrc ?? packet.source })
+}
+
+/** `from` and `to` are addresses. @throws FlanneletteError */
+export async function askNode(
+  stateDirectory: string,
+  from: string,
+  to: string,
+  flags: PacketOptions,
+): Promise<WhyAnswer> {
+  const packet = packetOf(addressIn(from)!, addressIn(to)!, flags)
+  const view = await askNodeView(stateDirectory)
+  const { status } = view
+  if (status?.node == null) {
+    const remedy = 'check it with flannelette status; for a lab, give names or --name'
+    throw new FlanneletteError('daemon-unreachable', `${stateDirectory} has no status of a started node`, { remedy })
+  }
+  if (view.alive && !sharesNetwork(status.pid)) {
+    const remedy = `run the command there: nsenter -t ${status.pid} -n flannelette why …`
+    throw usageError(`the daemon (pid ${status.pid}) runs in another network namespace`, remedy)
+  }
+  const stack = await readStack('this node', undefined, view)
+  const ends = [packet.source, packet.destination]
+  // This node may be the gateway between the pod of a peer and an address outside the pod network.
+  const mayForward = ends.some((one) => peerHolding(stack, one)) && ends.some((one) => !isInPodNetwork(stack, one))
+  if (!mayForward && !ends.some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
+    const remedy = `run the command on the node of one of them; this node has ${status.lease?.subnet}`
+    throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
+  }
+  return answerWhy(nodeScope(stack), packet)
+}

@@ -1,0 +1,36 @@
+// What a packet meets on a route that another program has added into the TUN, which does not learn the route's gateway.
+import { formatAddress } from '../../../dataplane/index.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { EngineState } from '../trace/simulate.ts'
+import { addressValue, type Course, type Decision, type ImaginedPacket } from './course.ts'
+import type { Departure } from './kernel.ts'
+import { peerHolding } from './leases.ts'
+import type { Stack } from './stack.ts'
+
+/** Records that the engine sends the packet to `peer`, if the kernel's route has the gateway of another peer. */
+export function checkGateway(course: Course, departure: Departure, engine: EngineState, peer: string): void {
+  const { stack, packet, nextHop } = departure
+  const named = engine.entries.find(({ prefix }) => prefix.address === addressValue(nextHop))?.vtep.underlayAddress
+  if (nextHop === packet.destination || named === addressValue(peer)) return
+  const record = course.at(stack.name, 'route')
+  const gateway = named === undefined ? nextHop : `${nextHop} of the peer ${formatAddress(named)}`
+  const text = `the route has the gateway ${gateway}, but a TUN does not learn it: the engine sends the packet to ${peer}`
+  const holder = peerHolding(stack, packet.destination)
+  if ([holder?.publicIp, holder?.publicIpv6].includes(peer)) record.pass(`${text}, which holds the destination`)
+  else record.mayStop(text, routeAdvice(stack, packet) ?? { remedy: 'run this node with --dataplane kernel' })
+}
+
+/** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */
+export function routeAdvice({ view }: Stack, packet: ImaginedPacket): Pick<Decision, 'notes' | 'remedy'> | undefined {
+  const isToPeer = view?.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(packet.destination))
+  if (isToPeer && packet.protocol === 'udp' && packet.destinationPort === view?.status?.node?.port) {
+    return {
+      notes: ['a route leads the datagrams of the tunnel into the tunnel'],
+      remedy: `add a route to ${packet.destination} through the underlay`,
+    }
+  }
+  const found = view?.status?.conditions?.find(
+    ({ about, data }) => about === 'route' && covers(String(data.destination), packet.destination),
+  )
+  return found && { notes: [found.message], ...(found.remedy === null ? {} : { remedy: found.remedy }) }
+}

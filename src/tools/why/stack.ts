@@ -1,0 +1,60 @@
+// One network stack on the path of a packet: a node, or a namespace of a lab. Reading it changes nothing.
+import { attempt, parseToolJson, run } from '../../host/command.ts'
+import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
+import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
+import { type LinkInfo, type NeighborInfo, showJson } from '../../host/ip.ts'
+import { type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
+import type { History } from '../../model/api/history.ts'
+import { type NodeView, socketOfView } from '../doctor/node-view.ts'
+import type { EngineState } from '../trace/simulate.ts'
+
+export interface Stack {
+  readonly name: string
+  /** `undefined` for the namespace of this process. */
+  readonly namespace: string | undefined
+  readonly links: readonly LinkInfo[]
+  readonly neighbours: readonly (NeighborInfo & { readonly dev: string })[]
+  /** As `tc -json qdisc show` lists them. */
+  readonly qdiscs: readonly { readonly kind: string; readonly dev: string; readonly options?: object }[]
+  readonly rules: readonly PolicyRule[]
+  readonly ruleset: HostRuleset
+  /** `null` for a pod or a router. */
+  readonly view: NodeView | null
+  readonly engines: readonly EngineState[]
+  /** `null` unless a daemon answers. */
+  readonly history: History | null
+}
+
+/** @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` for a daemon of an older version */
+export async function readStack(name: string, namespace: string | undefined, view: NodeView | null): Promise<Stack> {
+  const where = { namespace }
+  const socket = view?.alive && view.answers !== false ? socketOfView(view) : null
+  const [links, neighbours, qdiscs, rules, ruleset, engines, history] = await Promise.all([
+    showJson<LinkInfo>('ip', ['address', 'show'], where),
+    showJson<Stack['neighbours'][number]>('ip', ['neighbour', 'show', 'nud', 'all'], where),
+    run(['tc', '-json', 'qdisc', 'show'], where).then(parseToolJson<Stack['qdiscs']>),
+    readPolicyRules(where),
+    readRuleset(where),
+    socket === null ? [] : askEngines(socket),
+    socket === null ? null : askHistory(socket),
+  ])
+  return { name, namespace, links, neighbours, qdiscs, rules, ruleset, view, engines, history }
+}
+
+export function linkNamed({ links }: Stack, name: string | undefined): LinkInfo | undefined {
+  return links.find(({ ifname }) => ifname === name)
+}
+
+export function linkWithAddress({ links }: Stack, address: string): LinkInfo | undefined {
+  return links.find(({ addr_info }) => addr_info?.some(({ local }) => local === address))
+}
+
+export function neighbourEntry({ neighbours }: Stack, device: string, address: string): NeighborInfo | undefined {
+  return neighbours.find(({ dev, dst }) => dev === device && dst === address)
+}
+
+/** Returns a setting below /proc/sys; 0 if the kernel has no such setting. */
+export async function sysctlOf({ namespace }: Stack, path: string): Promise<number> {
+  return Number((await attempt(['cat', `/proc/sys/${path}`], { namespace })).stdout)
+}

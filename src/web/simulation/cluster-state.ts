@@ -1,0 +1,122 @@
+// The configuration of a simulated cluster: hosts, pods, leases and links. Plain data, so that it can be cloned.
+import {
+  formatMac,
+  IPV4_OVERHEAD_BYTES,
+  type Ipv4Prefix,
+  parseIpv4,
+  parseMac,
+  parsePrefix,
+} from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { sanitize } from '../../base/text.ts'
+import { makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
+import type { Lease } from '../../model/lease/lease.ts'
+import { type Draw, drawsOf } from './random.ts'
+import {
+  HEALTHY_LINK,
+  type HostSettings,
+  type LeaseFields,
+  type LinkSettings,
+  type Scenario,
+  type Setup,
+} from './scenario.ts'
+
+/** Addresses are unsigned 32-bit numbers. */
+export interface HostState {
+  readonly name: string
+  readonly encapsulation: Setup['encapsulation']
+  readonly underlayAddress: number
+  readonly subnet: Ipv4Prefix
+  /** The host itself with its overlay address, and its pods. */
+  readonly members: readonly [own: MemberState, first: MemberState, second: MemberState]
+  /** The underlay towards each other host, by its name. */
+  readonly links: Map<string, LinkSettings>
+  settings: HostSettings
+  /** As the store holds it; `null` after its expiry. */
+  lease: Lease | null
+}
+
+export interface MemberState {
+  readonly name: string
+  readonly address: number
+  /** Source address of the traffic that it starts. */
+  source: number
+}
+
+export type ClusterState = readonly HostState[]
+
+export const POD_NETWORK = parsePrefix('10.244.0.0/16')!
+const UNDERLAY = parseIpv4('192.168.56.0')!
+const PORTS = { vxlan: 8472, udp: 8285 } as const
+
+/** Returns a healthy cluster. No subnet lies above 10.244.208.0. */
+export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>): ClusterState {
+  const { encapsulation } = setup
+  const draw = drawsOf(seed)
+  const shift = () => (setup.exercise === undefined ? 0 : draw(200))
+  const subnetShift = shift()
+  const addressShift = shift()
+  const mtuBytes = HEALTHY_LINK.mtuBytes - IPV4_OVERHEAD_BYTES[encapsulation]
+  const numbers = Array.from({ length: setup.hosts }, (_, index) => index + 1)
+  return numbers.map((number) => {
+    const name = `host${number}`
+    const address = POD_NETWORK.address + (subnetShift + number) * 256
+    const member = (name: string, offset: number) => ({ name, address: address + offset, source: address + offset })
+    const host: HostState = {
+      name,
+      encapsulation,
+      underlayAddress: UNDERLAY + addressShift + number,
+      subnet: { address, length: 24 },
+      members: [member(name, 0), member(`pod${number}.1`, 2), member(`pod${number}.2`, 3)],
+      links: new Map(numbers.filter((peer) => peer !== number).map((peer) => [`host${peer}`, HEALTHY_LINK])),
+      settings: { mtuBytes, vni: 1, port: PORTS[encapsulation], sourceCheck: 'strict', mac: drawMac(draw, number) },
+      lease: null,
+    }
+    return { ...host, lease: trueLease(host, 0) }
+  })
+}
+
+/** Returns a locally administered unicast MAC with that last byte. */
+export function drawMac(draw: Draw, lastByte: number): string {
+  return formatMac(0x0a * 2 ** 40 + draw(2 ** 32) * 256 + lastByte)
+}
+
+/** Returns the lease that the host would publish. */
+export function trueLease(host: HostState, revision: number): Lease {
+  return editedLease({ ...host, lease: null }, {}, revision)
+}
+
+/** Absent fields are taken from the stored lease, else from the host. */
+export function editedLease(host: HostState, fields: Partial<LeaseFields>, revision: number): Lease {
+  const stored = host.lease?.tunnels[0]
+  const subnet = parsePrefix(fields.subnet ?? '') ?? stored?.subnet ?? host.subnet
+  const publicIp = parseIpv4(fields.publicIp ?? '') ?? host.lease?.attributes.publicIp ?? host.underlayAddress
+  const mac = parseMac(fields.mac ?? '') ?? stored?.vtepMac ?? parseMac(host.settings.mac)!
+  const vxlan = { backendType: 'vxlan', backendData: vxlanData(host.settings.vni, mac) }
+  const backend = host.encapsulation === 'vxlan' ? vxlan : { backendType: '' }
+  return makeLease([subnet], { publicIp, publicIpv6: null, ...backend }, null, revision)
+}
+
+/** @throws FlanneletteError `usage` */
+export function hostNamed(state: ClusterState, name: string): HostState {
+  const host = state.find((one) => one.name === name)
+  if (host !== undefined) return host
+  throw usageError(`the cluster has no host "${sanitize(name)}"`, `hosts are host1 to host${state.length}`)
+}
+
+/** Finds a pod or a host by its name or one of its addresses. @throws FlanneletteError `usage` */
+export function findMember(state: ClusterState, text: string): { host: HostState; member: MemberState } {
+  const address = parseIpv4(text)
+  for (const host of state) {
+    if (host.underlayAddress === address) return { host, member: host.members[0] }
+    const member = host.members.find((one) => one.name === text || one.address === address)
+    if (member !== undefined) return { host, member }
+  }
+  throw usageError(`the cluster has no pod or host "${sanitize(text)}"`, 'use a name such as pod1.1')
+}
+
+/** Returns the address for a name or an address as text. @throws FlanneletteError `usage` */
+export function destinationAddress(state: ClusterState, text: string): number {
+  const host = state.find(({ name }) => name === text)
+  return parseIpv4(text) ?? host?.underlayAddress ?? findMember(state, text).member.address
+}

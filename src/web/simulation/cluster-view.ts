@@ -1,0 +1,89 @@
+// A simulated cluster in the forms that the web page shows.
+import { formatIpv4, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import { identityInWords, nameOf } from '../../model/lease/lease.ts'
+import { describeConflict } from '../../model/lease/peer-selection.ts'
+import type { AddressNames } from '../../tools/trace/packet-trace.ts'
+import type { ActiveFault, HostSnapshot, LeaseRow } from '../cluster.ts'
+import { settingTexts } from './action-text.ts'
+import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
+import { HEALTHY_LINK } from './scenario.ts'
+import type { SimulatedHost } from './simulated-host.ts'
+
+export function simulatedSnapshot({ state, selection, traffic }: SimulatedHost): HostSnapshot {
+  const { mac, vni, port, mtuBytes, sourceCheck } = state.settings
+  const vtep = state.encapsulation === 'vxlan' ? { MAC: mac, VNI: `${vni}` } : {}
+  return {
+    name: state.name,
+    dataplane: 'userspace',
+    state: state.lease === null ? 'not-ready' : 'ready',
+    conditions: [
+      ...(state.lease === null ? ['the store holds no lease of this host'] : []),
+      ...selection.leftOut.map(({ subnet, detail }) => `the lease for ${subnet} is left out: ${detail}`),
+      ...selection.conflicts.map(describeConflict),
+    ],
+    addresses: [formatIpv4(state.underlayAddress)],
+    subnets: [formatPrefix(state.subnet)],
+    pods: state.members.slice(1).map(({ name, address }) => ({ name, addresses: [formatIpv4(address)] })),
+    settings: { ...vtep, port: `${port}`, MTU: `${mtuBytes}`, 'source check': sourceCheck },
+    traffic,
+  }
+}
+
+/** Returns no row after the expiry of the lease. */
+export function storedLease({ name, lease }: Pick<HostState, 'name' | 'lease'>): LeaseRow[] {
+  if (lease === null) return []
+  const { vtepMac } = lease.tunnels[0]
+  const mac = vtepMac === null ? '' : formatMac(vtepMac)
+  return [{ host: name, subnet: nameOf(lease), publicIp: identityInWords(lease.attributes), mac, expires: null }]
+}
+
+export function simulatedNames(state: ClusterState): AddressNames {
+  const named = state.flatMap(({ name, underlayAddress, members }) => [{ name, address: underlayAddress }, ...members])
+  return new Map(named.map(({ name, address }) => [formatIpv4(address), name]))
+}
+
+/** Returns one row for each faulty setting of a link, host, lease or pod. What all links share is one row. */
+export function simulatedFaults(state: ClusterState): ActiveFault[] {
+  const healthy = new Set(settingTexts(HEALTHY_LINK))
+  const links = state.flatMap(({ name, links }) =>
+    [...links].map(([peer, link]) => ({
+      hosts: [name, peer],
+      faults: settingTexts(link).filter((one) => !healthy.has(one)),
+    })),
+  )
+  const shared = new Set(links[0]!.faults.filter((fault) => links.every(({ faults }) => faults.includes(fault))))
+  return [
+    ...[...shared].map((fault) => ({ hosts: [], text: `all links: ${fault}` })),
+    ...links.flatMap(({ hosts, faults }) =>
+      faults.filter((fault) => !shared.has(fault)).map((fault) => ({ hosts, text: `${hosts.join(' → ')}: ${fault}` })),
+    ),
+    ...state.flatMap((host) => hostFaults(host).map((text) => ({ hosts: [host.name], text }))),
+    ...mismatches(state, 'vni'),
+    ...mismatches(state, 'port'),
+  ]
+}
+
+/** Returns the hosts that differ from the most common value of a setting on which all must agree. */
+function mismatches(state: ClusterState, setting: 'vni' | 'port'): ActiveFault[] {
+  const othersThan = (host: HostState) => state.filter(({ settings }) => settings[setting] !== host.settings[setting])
+  const usual = state.reduce((best, host) => (othersThan(host).length < othersThan(best).length ? host : best))
+  return othersThan(usual).map(({ name, settings }) => ({
+    hosts: [name],
+    text: `${name} has ${settingTexts({ [setting]: settings[setting] })}, unlike ${usual.name}`,
+  }))
+}
+
+function hostFaults(host: HostState): string[] {
+  const { name, members } = host
+  const right = new Set(storedLease({ name, lease: trueLease(host, 0) }).flatMap(settingTexts))
+  const wrong = storedLease(host)
+    .flatMap(settingTexts)
+    .filter((field) => !right.has(field))
+  return [
+    ...(host.lease === null ? [`the lease of ${name} has expired`] : []),
+    ...wrong.map((field) => `the lease of ${name} has the wrong ${field}`),
+    ...members
+      .filter(({ address, source }) => address !== source)
+      .map((pod) => `${pod.name} sends from ${formatIpv4(pod.source)}`),
+  ]
+}

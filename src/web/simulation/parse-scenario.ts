@@ -1,0 +1,138 @@
+// Checks scenarios, which come from links and forms: shapes, ranges, names, and the work that a replay costs.
+import { parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { sanitize } from '../../base/text.ts'
+import { type ClusterState, initialState } from './cluster-state.ts'
+import { SIMULATED_EXERCISES } from './exercises.ts'
+import { type Action, RANGES, type Scenario, type Setup } from './scenario.ts'
+
+interface Check {
+  readonly expected: string
+  accepts(value: unknown): boolean
+}
+
+type Checks = Readonly<Record<string, Check>>
+type Shape = readonly [required: Checks, optional?: Checks]
+
+function integer([least, most]: readonly [number, number]): Check {
+  const accepts = (value: unknown) => Number.isInteger(value) && Number(value) >= least && Number(value) <= most
+  return { expected: `a whole number from ${least} to ${most}`, accepts }
+}
+
+function oneOf(values: readonly unknown[]): Check {
+  return { expected: `one of ${values.join(', ')}`, accepts: (value) => values.includes(value) }
+}
+
+function parsable(expected: string, parse: (text: string) => unknown): Check {
+  return { expected, accepts: (value) => typeof value === 'string' && parse(value) !== null }
+}
+
+const OBJECT: Check = {
+  expected: 'an object',
+  accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
+}
+const LIST: Check = { expected: 'a list', accepts: Array.isArray }
+const BOOLEAN = oneOf([true, false])
+const PERCENT = integer(RANGES.percent)
+const MTU = integer(RANGES.mtuBytes)
+const ADDRESS = parsable('an IPv4 address such as 10.244.1.2', parseIpv4)
+const SUBNET = parsable('an IPv4 subnet such as 10.244.1.0/24', parsePrefix)
+const MAC = parsable('a MAC such as 0a:00:00:00:00:01', parseMac)
+
+function actionShapes(state: ClusterState): Readonly<Record<Action['kind'], Shape>> {
+  const hosts = state.map(({ name }) => name)
+  const host = oneOf(hosts)
+  const anyHost = oneOf([...hosts, '*'])
+  const member = oneOf(state.flatMap(({ members }) => members.map(({ name }) => name)))
+  const to: Check = {
+    expected: 'a pod, a host or an IPv4 address',
+    accepts: (value) => member.accepts(value) || ADDRESS.accepts(value),
+  }
+  const sourceCheck = oneOf(['strict', 'peer', 'off'])
+  const chances = { lossPercent: PERCENT, duplicatePercent: PERCENT, reorderPercent: PERCENT, corruptPercent: PERCENT }
+  return {
+    send: [
+      { protocol: oneOf(['icmp', 'tcp', 'udp']), from: member, to, sizeBytes: integer(RANGES.sizeBytes) },
+      { count: integer(RANGES.count), mayFragment: BOOLEAN },
+    ],
+    configure: [
+      { host },
+      { mtuBytes: MTU, vni: integer(RANGES.vni), port: integer(RANGES.port), sourceCheck, mac: MAC },
+    ],
+    'edit-lease': [{ host }, { subnet: SUBNET, publicIp: ADDRESS, mac: MAC }],
+    'expire-lease': [{ host }],
+    'renew-lease': [{ host }],
+    link: [
+      { from: anyHost, to: anyHost },
+      { ...chances, isBlocked: BOOLEAN, mtuBytes: MTU },
+    ],
+    'pod-source': [{ pod: member, address: ADDRESS }],
+  }
+}
+
+function demand(what: string, value: unknown, check: Check): void {
+  if (!check.accepts(value)) throw usageError(`${what} must be ${check.expected}`, 'correct the value')
+}
+
+/** Returns a shallow copy without the fields that are `undefined`. */
+function checked<T>(what: string, value: unknown, [required, optional]: Shape): T {
+  demand(what, value, OBJECT)
+  const fields = new Map(Object.entries(value as object).filter(([, field]) => field !== undefined))
+  const checks = new Map(Object.entries({ ...required, ...optional }))
+  for (const key of new Set([...Object.keys(required), ...fields.keys()])) {
+    const check = checks.get(key)
+    if (check === undefined) throw usageError(`${what} has the unknown field "${sanitize(key)}"`, 'remove it')
+    demand(`"${key}" of ${what}`, fields.get(key), check)
+  }
+  return Object.fromEntries(fields) as T
+}
+
+/** Returns a copy. `what` names the action in errors. @throws FlanneletteError `usage` */
+export function parseAction(value: unknown, state: ClusterState, what: string): Action {
+  const shapes = actionShapes(state)
+  const kind = oneOf(Object.keys(shapes))
+  demand(what, value, OBJECT)
+  demand(`"kind" of ${what}`, (value as Action).kind, kind)
+  const [required, optional = {}] = shapes[(value as Action).kind]
+  return checked(what, value, [{ kind, ...required }, optional])
+}
+
+/** Returns a copy. @throws FlanneletteError `usage` */
+export function parseScenario(value: unknown): Scenario {
+  const outer = checked<Scenario>('the scenario', value, [{ setup: OBJECT, seed: integer(RANGES.seed), actions: LIST }])
+  const encapsulation = oneOf(outer.setup.exercise === undefined ? ['vxlan', 'udp'] : ['vxlan'])
+  const setup = checked<Setup>('the setup', outer.setup, [
+    { hosts: integer(RANGES.hosts), encapsulation },
+    { exercise: oneOf(SIMULATED_EXERCISES) },
+  ])
+  const state = initialState({ setup, seed: outer.seed })
+  let work = 0
+  const actions = outer.actions.map((one, index) => {
+    const action = parseAction(one, state, `action ${index + 1}`)
+    work = addWork(work, action)
+    return action
+  })
+  return { setup, seed: outer.seed, actions }
+}
+
+/** Work is counted in exchanges of small packets. */
+const MOST_WORK = 20_000
+const CHANGE_WORK = 4
+const HANDSHAKE_WORK = 2
+
+function workOf(action: Action): number {
+  if (action.kind !== 'send') return CHANGE_WORK
+  const [leastMtuBytes] = RANGES.mtuBytes
+  const { count = 1, protocol, sizeBytes } = action
+  return count * (Math.ceil(sizeBytes / leastMtuBytes) + (protocol === 'tcp' ? HANDSHAKE_WORK : 0))
+}
+
+/** Returns the work of a scenario with one more action. @throws FlanneletteError `usage` above the limit */
+export function addWork(work: number, action: Action): number {
+  const sum = work + workOf(action)
+  if (sum <= MOST_WORK) return sum
+  throw usageError(
+    `a scenario holds at most ${MOST_WORK} small exchanges, or fewer large ones`,
+    'step back, or start a new cluster',
+  )
+}

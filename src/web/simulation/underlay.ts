@@ -1,0 +1,66 @@
+// The network between simulated hosts: which datagrams arrive, when, how often, and with which bytes.
+import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
+import type { Decision } from '../../tools/why/course.ts'
+import type { HostState } from './cluster-state.ts'
+import type { Draw } from './random.ts'
+import { HEALTHY_LINK, type LinkSettings, type Send } from './scenario.ts'
+import type { TunnelDatagram } from './simulated-host.ts'
+
+/** The reason for which a packet is discarded outside an engine. */
+export type Discard = Pick<Decision, 'where' | 'step' | 'text' | 'remedy'>
+
+const TCP_ACK_BYTES = 40
+const DELAY_US = 100
+const MOST_REORDER_US = 2000
+
+/** Returns what stops every such datagram; `null` if only chance does. */
+export function underlayObstacle(from: HostState, to: HostState | undefined, datagram: TunnelDatagram): Discard | null {
+  if (to === undefined) {
+    const text = `no host has the address ${formatIpv4(datagram.address)}`
+    return { where: 'link', step: 'neighbour', text, remedy: 'correct the public address in the lease' }
+  }
+  const { isBlocked, mtuBytes } = from.links.get(to.name)!
+  const outerBytes = IPV4_OVERHEAD_BYTES.udp + datagram.bytes.length
+  if (outerBytes > mtuBytes) {
+    const text = `${outerBytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`
+    const remedy = `lower the MTU of the hosts to ${mtuBytes - IPV4_OVERHEAD_BYTES[from.encapsulation]}`
+    return { where: 'link', step: 'size', text, remedy }
+  }
+  if (isBlocked) {
+    const text = `a firewall drops UDP port ${datagram.port} from ${from.name} to ${to.name}`
+    return { where: 'link', step: 'firewall', text, remedy: 'unblock the link in this direction' }
+  }
+  if (datagram.port === to.settings.port) return null
+  const text = `the datagram is for port ${datagram.port}, and ${to.name} listens on ${to.settings.port}`
+  return { where: to.name, step: 'socket', text, remedy: 'give all hosts the same port' }
+}
+
+/** Returns none, one or two copies of a datagram. */
+export function arrivingCopies(
+  link: LinkSettings,
+  sent: Uint8Array,
+  draw: Draw,
+): { bytes: Uint8Array; delayUs: number }[] {
+  const happens = (percent: number) => draw(100) < percent
+  if (happens(link.lossPercent)) return []
+  return Array.from({ length: happens(link.duplicatePercent) ? 2 : 1 }, () => {
+    const bytes = sent.slice()
+    if (happens(link.corruptPercent)) bytes[draw(bytes.length)]! ^= 1 << draw(8)
+    return { bytes, delayUs: DELAY_US + (happens(link.reorderPercent) ? DELAY_US + draw(MOST_REORDER_US) : 0) }
+  })
+}
+
+/**
+ * Returns whether one exchange outside the tunnel completes. It counts as one packet in each direction, which meets the
+ * MTU, the loss and the corruption of its link, but not the firewall for the tunnel's port.
+ */
+export function answersDirectly(from: HostState, to: HostState, send: Send, draw: Draw): boolean {
+  if (from === to) return true
+  const crosses = ({ mtuBytes, lossPercent, corruptPercent }: LinkSettings, bytes: number) =>
+    bytes <= mtuBytes && draw(100) >= lossPercent && draw(100) >= corruptPercent
+  const fragmentBytes = Math.min(send.sizeBytes, HEALTHY_LINK.mtuBytes)
+  return (
+    crosses(from.links.get(to.name)!, send.mayFragment ? fragmentBytes : send.sizeBytes) &&
+    crosses(to.links.get(from.name)!, send.protocol === 'tcp' ? TCP_ACK_BYTES : fragmentBytes)
+  )
+}

@@ -1,0 +1,17 @@
+// The warning about a small receive buffer.
+import { expect, test } from 'vitest'
+import { smallBufferAdvice } from '../../../../../src/daemon/backend/userspace/underlay-sockets.ts'
+
+test('a receive buffer of the default size is a warning, with the sysctl that limits it', () => {
+  expect(smallBufferAdvice(425_984)).toMatch(
+    /425984 of 4194304 bytes.*rx-queue-full; sysctl -w net\.core\.rmem_max=4194304/,
+  )
+})
+
+test.each([
+  ['large enough', 4 * 1024 * 1024],
+  ['larger', 64 * 1024 * 1024],
+  ['of unknown size', 0],
+])('a buffer that is %s causes no warning', (_, bytes) => {
+  expect(smallBufferAdvice(bytes)).toBeNull()
+})

@@ -1,0 +1,38 @@
+// A node that starts with another public address keeps its lease, and a clone of it does not take that lease.
+import { expect, test } from 'vitest'
+import { parseIpv4 } from '../../../../dataplane/index.ts'
+import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
+import { StateDirectory } from '../../../../src/model/state/state-directory.ts'
+import { CONFIG, ETH0, started, stopped } from '../../../support/host/agent-host.ts'
+
+const OTHER = parseIpv4('203.0.113.7')!
+const BEHIND_NAT = { publicAddresses: [OTHER] }
+const on = (hostAddresses: number[]): Partial<AgentOptions> => ({
+  selectUnderlay: async () => ({ ...ETH0, addresses: [OTHER], hostAddresses }),
+})
+
+test.each([
+  ['--public-ip behind NAT', CONFIG, BEHIND_NAT],
+  ['another interface of the host', CONFIG, on([...ETH0.addresses, OTHER])],
+  ['--public-ip and a backend without a MAC', CONFIG.replace('vxlan', 'udp'), BEHIND_NAT],
+])('with %s it keeps subnet and MAC, and has no old lease as a peer', async (_, config, changes) => {
+  const { host, first } = await stopped({}, config)
+  const { subnet, vtepMac } = first.status().lease!
+  const { status } = await started(host, changes)
+  expect(status()).toMatchObject({ state: 'ready', lease: { subnet, vtepMac, publicIp: '203.0.113.7' }, peers: [] })
+})
+
+test('a clone, which has the state but not the address, gets another subnet and MAC', async () => {
+  const { host, first } = await stopped()
+  const { subnet, vtepMac } = first.status().lease!
+  const { lease, peers } = (await started(host, on([OTHER]))).status()
+  expect(peers).toMatchObject([{ subnet, vtepMac, publicIp: '192.0.2.1' }])
+  expect([lease?.subnet === subnet, lease?.vtepMac === vtepMac]).toEqual([false, false])
+})
+
+test('a host with the same private address behind another NAT, which has another MAC, leaves the lease alone', async () => {
+  const { host, first } = await stopped()
+  const { subnet } = first.status().lease!
+  new StateDirectory(`${host.directory}/state`, host.log).writeMac(0x0200_0000_0099, 'ipv4')
+  expect((await started(host, BEHIND_NAT)).status().peers).toMatchObject([{ subnet, publicIp: '192.0.2.1' }])
+})

@@ -1,0 +1,207 @@
+// status.json: complete, stable in shape, rewritten only when something changed.
+import { existsSync, readFileSync, statSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { StatusFile, statusOf } from '../../../../src/daemon/observe/status-file.ts'
+import { condition } from '../../../../src/model/status/conditions.ts'
+import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
+import { makeHost } from '../../../support/host/agent-host.ts'
+import { pendingWith } from '../../../support/host/fake-backend.ts'
+import { alteredLease, peerLease } from '../../../support/host/peer-lease.ts'
+
+const peer = (host: number) => peerLease(`10.244.${host}.0/24`, `192.0.2.${host}`, `0a:00:00:00:00:0${host}`)
+
+function make() {
+  const host = makeHost()
+  const { agent, backend } = host.boot()
+  const { directory, clock, shared } = host
+  const file = new StatusFile(directory, clock, () => statusOf(agent.report(), { clock }))
+  const read = () => JSON.parse(readFileSync(`${directory}/status.json`, 'utf8')) as DaemonStatus
+  return { directory, clock, shared, backend, agent, file, read }
+}
+
+test('before the start is complete the state is starting, and all else is empty', async () => {
+  const { file, read } = make()
+  file.write()
+  expect(read()).toMatchObject({
+    version: 1,
+    pid: process.pid,
+    state: 'starting',
+    node: null,
+    lease: null,
+    peers: [],
+    offenders: [],
+    counters: {},
+  })
+})
+
+test('the status of a running node has node, lease, peers with their generation, peers left out, and counters', async () => {
+  const { shared, agent, file, read } = make()
+  shared.edit(() => [peer(2), alteredLease(peer(3), { backendType: 'host-gw' })])
+  await agent.start()
+  file.write()
+  const status = read()
+  expect(status).toMatchObject({
+    state: 'ready',
+    dataplane: 'userspace',
+    store: { name: 'memory', reachable: true, why: '' },
+    node: {
+      device: 'flannel.1',
+      vni: 1,
+      port: 8472,
+      underlayInterface: 'eth0',
+      underlayAddress: '192.0.2.1',
+      network: '10.244.0.0/16',
+      mtu: 1450,
+    },
+    lease: {
+      publicIp: '192.0.2.1',
+      backendType: 'vxlan',
+      expiresAt: '2026-01-02T00:00:00.000Z',
+      state: 'held',
+      renewedAt: null,
+    },
+    generation: 1,
+    peers: [{ subnet: '10.244.2.0/24', publicIp: '192.0.2.2', vtepMac: '0a:00:00:00:00:02', expiresAt: null }],
+    pendingPeers: 0,
+    leftOut: [
+      {
+        subnet: '10.244.3.0/24',
+        publicIp: '192.0.2.3',
+        reason: 'incompatible-backend',
+        detail: 'incompatible: host-gw',
+      },
+    ],
+    conflicts: [],
+    counters: { 'outbound.packets.read': 7 },
+  })
+  expect(status.lease?.vtepMac).toBe(status.node?.mac)
+})
+
+test('a pending subnet has no path and the reason, and its peer is counted', async () => {
+  const { agent, backend, shared, file, read } = make()
+  shared.edit(() => [peer(2), peer(3)])
+  await agent.start()
+  const cause = 'No buffer space available'
+  backend.reported.paths = pendingWith({
+    '10.244.3.0/24': condition('peer-refused-by-kernel', '10.244.3.0/24', { cause }),
+  })
+  file.write()
+  const { peers, pendingPeers, state } = read()
+  expect(peers.map(({ ways }) => ways)).toEqual([
+    null,
+    [
+      {
+        subnet: '10.244.3.0/24',
+        way: 'none',
+        why: 'the kernel refused its route or entry: No buffer space available',
+        code: 'peer-refused-by-kernel',
+        remedy: expect.stringContaining('tries again by itself'),
+      },
+    ],
+  ])
+  expect([pendingPeers, state]).toEqual([1, 'degraded'])
+})
+
+test('sources that the source check rejected are listed', async () => {
+  const { agent, backend, file, read } = make()
+  await agent.start()
+  const reason = 'unknown-peer'
+  const packets = 5
+  backend.reported.rejectedSources = [
+    { outerSource: 0xc0000263, innerSource: 0x0af40909, reason, packets, lastSeenMs: 1000 },
+    { outerSource: 0xc0000263, innerSource: 0xfd00n << 112n, reason, packets, lastSeenMs: 0 },
+  ]
+  file.write()
+  expect(read().offenders).toEqual([
+    { outerSource: '192.0.2.99', innerSource: '10.244.9.9', reason, packets, lastSeen: '1970-01-01T00:00:01.000Z' },
+    { outerSource: '192.0.2.99', innerSource: 'fd00::', reason, packets, lastSeen: '1970-01-01T00:00:00.000Z' },
+  ])
+})
+
+test('a peer has the limit of its path; a peer without a limit has none', async () => {
+  const { shared, agent, backend, file, read } = make()
+  shared.edit(() => [peer(2), peer(3)])
+  await agent.start()
+  backend.reported.pathLimits = () => new Map([[0xc0000203, 1350]])
+  file.write()
+  expect(read().peers.map(({ pathMtu }) => pathMtu)).toEqual([null, 1350])
+  expect(read().outerDf).toBe('clear')
+})
+
+test('the file is checked once a second, and rewritten only when anything but the time changed', async () => {
+  const { directory, clock, shared, agent, file, read } = make()
+  await agent.start()
+  await file.start()
+  const { ino } = statSync(`${directory}/status.json`)
+  await clock.advance(5000)
+  expect(statSync(`${directory}/status.json`).ino).toBe(ino)
+  shared.edit((leases) => [...leases, peer(2)])
+  await clock.advance(2000)
+  expect(read().peers).toHaveLength(1)
+  await agent.stop('keep')
+  file.stop()
+  expect([read().state, clock.timers]).toEqual(['stopping', 0])
+})
+
+test('the file is checked less often where checks take long, but not after a single slow one', async () => {
+  const { directory, clock, agent } = make()
+  let checks = 0
+  let checkMs = 200
+  let spentMs = 0
+  const busy = {
+    wallMs: () => clock.wallMs(),
+    bootMs: () => clock.bootMs() + spentMs,
+    after: (ms: number, fire: () => void) => clock.after(ms, fire),
+  }
+  const file = new StatusFile(directory, busy, () => {
+    checks += 1
+    spentMs += checkMs
+    return statusOf(agent.report(), { clock })
+  })
+  await file.start()
+  await clock.advance(1000)
+  expect(checks).toBe(2)
+  await clock.advance(3900)
+  expect(checks).toBe(2)
+  checkMs = 0
+  await clock.advance(200)
+  expect(checks).toBe(3)
+  await clock.advance(3000)
+  expect(checks).toBe(6)
+  file.stop()
+})
+
+test('after a failed write the file is written a second later', async () => {
+  const { directory, clock, agent } = make()
+  let failing = true
+  const file = new StatusFile(directory, clock, () => {
+    if (failing) throw new Error('counters are not there')
+    return statusOf(agent.report(), { clock })
+  })
+  await file.start()
+  expect(existsSync(`${directory}/status.json`)).toBe(false)
+  failing = false
+  await clock.advance(1000)
+  expect(existsSync(`${directory}/status.json`)).toBe(true)
+  file.stop()
+})
+
+test('an idle node is checked every three seconds, and every second again after a change', async () => {
+  const { directory, clock, agent } = make()
+  let checks = 0
+  let generation = 0
+  const file = new StatusFile(directory, clock, () => {
+    checks += 1
+    return { ...statusOf(agent.report(), { clock }), generation }
+  })
+  const checksIn = async (seconds: number) => {
+    checks = 0
+    await clock.advance(1000 * seconds)
+    return checks
+  }
+  await file.start()
+  expect([await checksIn(15), await checksIn(30)]).toEqual([15, 10])
+  generation = 1
+  expect([await checksIn(3), await checksIn(10)]).toEqual([1, 10])
+  file.stop()
+})

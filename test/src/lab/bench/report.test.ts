@@ -1,0 +1,73 @@
+// Statistics, ratios, verdicts and the chart, from rounds with known values.
+import { expect, test } from 'vitest'
+import { resultChart } from '../../../../src/lab/bench/chart.ts'
+import { comparisonSections, resultSections, runFacts, unusedGsoNote } from '../../../../src/lab/bench/report.ts'
+import { type BenchEntry, type BenchResult, summarizeRounds } from '../../../../src/lab/bench/result.ts'
+import { benchmarkBlocks } from '../../../support/docs/benchmarks-page.ts'
+
+const LINK = { mtuBytes: 1500, offloads: { 'tx-checksumming': false } }
+
+/** Quartiles are `median` ± 0.1. */
+function entry(contestant: string, median: number, link = LINK): BenchEntry {
+  const values = [-0.2, -0.1, 0, 0.1, 3].map((offset) => median + offset)
+  const tcp = summarizeRounds(values.map((value) => ({ gbitPerSecond: value, cpuPerGbit: 1 / value })))
+  return { setting: 'wire', contestant, about: '', links: [LINK, link], features: [], measures: { tcp } }
+}
+
+function resultWith(ours: BenchEntry): BenchResult {
+  const entries = [entry('kernel', 10), ours]
+  return { version: 1, at: '', command: '', machines: [], busyPercent: 0, rounds: 5, seconds: 2, entries, failures: [] }
+}
+
+test('a series keeps its rounds in order and interpolates quartiles; a figure without values is left out', () => {
+  const rounds = [8, 1, 4, 2]
+  expect(summarizeRounds(rounds.map((p50) => ({ p50, p99: Number.NaN })))).toEqual({
+    p50: { median: 3, q1: 1.75, q3: 5, rounds },
+  })
+})
+
+const DIFFERENT = 'offloads or MTU differ'
+
+test.each([
+  ['0.50', 'missed', 'missed', entry('ours', 5)],
+  ['2.00', 'met', 'met', entry('ours', 20)],
+  ['0.96', 'too noisy', 'met', entry('ours', 9.6)],
+  ['too noisy (0.99-1.03)', 'met', 'met', entry('ours', 10.1)],
+  [DIFFERENT, DIFFERENT, DIFFERENT, entry('ours', 20, { ...LINK, mtuBytes: 9000 })],
+  [DIFFERENT, DIFFERENT, DIFFERENT, entry('ours', 20, { ...LINK, offloads: { 'tx-checksumming': true } })],
+])('ratio %s: the target for throughput is %s, that for CPU is %s', (ratio, throughput, cpu, ours) => {
+  const [tcp, targets] = resultSections(resultWith(ours)).filter(({ rows }) => rows)
+  expect(tcp?.rows?.map((row) => row[2])).toEqual(['ratio', 'baseline', ratio])
+  expect(targets?.rows?.map((row) => row.at(-1))).toEqual(['verdict', throughput, cpu, 'not measured'])
+})
+
+test('a busy machine and few rounds are reported', () => {
+  const result = resultWith(entry('ours', 5))
+  expect(runFacts(result).join()).not.toMatch(/not idle|Fewer/)
+  expect(runFacts({ ...result, busyPercent: 40, rounds: 4 }).join()).toMatch(/not idle.*Fewer than 5/)
+})
+
+test('tunnel GSO that is requested and not used is reported', () => {
+  const note = (on: boolean) => unusedGsoNote({ features: { 'tunnel-gso': { on, why: 'old kernel' } } }, 'wire')
+  expect(note(false)).toContain('not used on wire: old kernel')
+  expect([note(true), unusedGsoNote({ features: {} }, 'wire')]).toEqual(['', ''])
+})
+
+test('a comparison divides B by A', () => {
+  const { rows } = comparisonSections(resultWith(entry('ours', 4)), resultWith(entry('ours', 6))).at(-1)!
+  expect(rows?.map((row) => row.at(-1))).toEqual(['B / A', 'too noisy (0.98-1.02)', '1.50'])
+})
+
+test('bars start at 0, the baseline is first, and names are escaped', () => {
+  const chart = resultChart(resultWith(entry('<ours>', 5)))
+  const [first = 0, second = 0] = [...chart.matchAll(/<rect x.*?width="(\d+)"/g)].map(([, width]) => Number(width))
+  expect(second / first).toBeCloseTo(0.5, 2)
+  expect(chart).toContain('&#60;ours&#62;')
+})
+
+test('the page lists a lower rate and a higher cost as slower, and nothing else', () => {
+  const slower = (median: number) => benchmarkBlocks(resultWith(entry('ours', median))).summary!.split('### Targets')[0]
+  expect(slower(5)).toContain('Gbit/s | 10.0 | 5.00 | 0.50 |')
+  expect(slower(5)).toContain('CPU s/Gbit | 0.10 | 0.20 | 2.00 |')
+  for (const median of [9.9, 20]) expect(slower(median)).not.toContain('TCP')
+})

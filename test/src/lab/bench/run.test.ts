@@ -1,0 +1,98 @@
+// What a run plans, the order of its rounds, and what it refuses before it starts.
+import { afterEach, expect, test, vi } from 'vitest'
+import { FlanneletteError } from '../../../../src/base/errors.ts'
+import { isInstalled } from '../../../../src/host/command.ts'
+import type { OpenContestant } from '../../../../src/lab/bench/contestants.ts'
+import { MEASURES } from '../../../../src/lab/bench/measures.ts'
+import { type PlannedEntry, planBench } from '../../../../src/lab/bench/plan.ts'
+import { runBench } from '../../../../src/lab/bench/run.ts'
+import { SPEED_TARGETS } from '../../../../src/lab/bench/targets.ts'
+import { runMain } from '../../../support/commands/command-line.ts'
+
+afterEach(() => void vi.restoreAllMocks().unstubAllEnvs())
+
+test('the standard set has both sides of every target, and the kernel as the baseline', () => {
+  const plan = planBench({ peer: [{ name: 'flanneld', program: 'flanneld' }] })
+  for (const { underlay, measure, contestant, against } of SPEED_TARGETS) {
+    const names = plan.get(underlay)!.flatMap((entry) => (entry.measures.includes(measure) ? [entry.contestant] : []))
+    expect(names).toEqual(expect.arrayContaining([contestant, against ?? contestant]))
+    expect(plan.get(underlay)?.[0]?.contestant).toBe('kernel')
+  }
+})
+
+test('a selection is a cross product, without what IPv6 cannot do', () => {
+  const plan = planBench({ contestant: ['udp', 'ours'], measure: ['sockperf'], family: ['ipv4', 'ipv6'], mtu: [9000] })
+  expect(
+    [...plan].flatMap(([name, entries]) => entries.map((one) => `${name}: ${one.contestant} ${one.measures}`)),
+  ).toEqual(['wire, MTU 9000: udp sockperf', 'wire, MTU 9000: ours sockperf', 'wire, IPv6, MTU 9000: ours rtt'])
+})
+
+/** Measures `tcp` of the contestants a, b and c in three rounds. */
+function runThree(close: () => Promise<void>, signal: AbortSignal) {
+  const planned = [...'abc'].map((address): PlannedEntry => {
+    const path: OpenContestant = {
+      address,
+      about: '',
+      links: [],
+      pids: [],
+      stateDirectories: [],
+      respond: vi.fn(),
+      features: async () => [],
+      close,
+    }
+    return { contestant: address, measures: ['tcp'], open: async () => path }
+  })
+  const options = { rounds: 3, seconds: 1, command: '', signal, progress() {}, warn() {} }
+  return runBench(new Map([['wire', planned]]), options)
+}
+
+test('contestants take turns, the warm-up does not count, and a failure ends one contestant', async (context) => {
+  if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
+  const turns: string[] = []
+  vi.spyOn(MEASURES.tcp, 'round').mockImplementation(async ({ address }) => {
+    if (turns.push(address) === 7) throw new FlanneletteError('host-command', 'no route')
+    return { gbitPerSecond: turns.length }
+  })
+  const close = vi.fn()
+  const { entries, failures } = await runThree(close, context.signal)
+  expect(turns.join('')).toBe('abcbcacabab')
+  expect(entries.map(({ measures }) => measures.tcp?.gbitPerSecond?.rounds)).toEqual([
+    [6, 8, 10],
+    [4, 9, 11],
+    undefined,
+  ])
+  expect(failures).toEqual(['wire, tcp of c, round 2: no route'])
+  expect(close).toHaveBeenCalledTimes(3)
+})
+
+test.for([new FlanneletteError('not-permitted', 'refused'), new SyntaxError('refused')])(
+  '%s in a round and in the removal of a lab leaves the other figures',
+  async (error, context) => {
+    if (!isInstalled('iperf3')) context.skip('iperf3 is not installed')
+    vi.spyOn(MEASURES.tcp, 'round').mockResolvedValue({ gbitPerSecond: 1 }).mockRejectedValueOnce(error)
+    const { entries, failures } = await runThree(vi.fn().mockRejectedValueOnce(error), context.signal)
+    expect(entries.map(({ measures }) => measures.tcp?.gbitPerSecond?.median)).toEqual([undefined, 1, 1])
+    expect(failures).toEqual([
+      expect.stringMatching(/warm-up: .*refused/),
+      expect.stringMatching(/end of a: .*refused/),
+    ])
+  },
+)
+
+test.each([
+  ['--measure speed', 2, 'Choose from tcp,'],
+  ['--rounds 0', 2, 'use 1 to 100'],
+  ['-t 300ms', 2, 'not a whole number'],
+  ['--mtu 100', 2, 'use 1400 to 9216'],
+  ['--variant ours=--workers=2', 2, 'The name is taken'],
+  ['--between host', 2, 'a host and a port'],
+  ['--between host:1 --mtu 9000', 2, 'cannot be used with'],
+  ['--contestant udp --family ipv6', 2, 'IPv4 only'],
+  ['--save /dev/null/result', 2, 'another path'],
+  ['compare package.json package.json', 2, 'not a result'],
+  ['compare nowhere.json package.json', 2, 'cannot read nowhere.json'],
+  ['--no-save', 1, 'apt-get install iproute2'],
+])('bench %s without programs ends with %d: %s', async (line, code, text) => {
+  vi.stubEnv('PATH', '/nowhere')
+  expect(await runMain('bench', ...line.split(' '))).toEqual({ code, out: '', err: expect.stringContaining(text) })
+})

@@ -1,0 +1,54 @@
+// The table of conditions: complete, and with messages that fit into a sentence.
+
+import { expect, test } from 'vitest'
+import { withRemedy } from '../../../../src/base/errors.ts'
+import {
+  aboutOf,
+  CONDITION_CODES,
+  type Condition,
+  condition,
+  messageOf,
+  remedyOf,
+  severityOf,
+} from '../../../../src/model/status/conditions.ts'
+import { CONDITION_EXAMPLES } from '../../../support/docs/conditions-page.ts'
+
+test.each(CONDITION_EXAMPLES)('$code has a message and a remedy that are clauses, and not questions', (one) => {
+  const message = messageOf(one)
+  expect(message).not.toBe('')
+  for (const text of [message, remedyOf(one) ?? 'none']) {
+    expect(text).toMatch(/^[^\n]+[^\s.;]$/)
+    expect(text).not.toMatch(/undefined|null|\[object|\?/)
+  }
+  expect(['not-ready', 'degraded', 'notice', 'normal']).toContain(severityOf(one))
+  expect(aboutOf(one)).not.toBe('')
+})
+
+test('a code is kebab-case', () => {
+  for (const code of CONDITION_CODES) expect(code).toMatch(/^[a-z]+(-[a-z]+)+$/)
+})
+
+test('a condition is plain data that JSON keeps', () => {
+  for (const one of CONDITION_EXAMPLES) {
+    const again = JSON.parse(JSON.stringify(one)) as Condition
+    expect(again).toEqual(one)
+    expect([messageOf(again), remedyOf(again)]).toEqual([messageOf(one), remedyOf(one)])
+  }
+})
+
+test('messages distinguish one from many', () => {
+  const pending = (count: number) => messageOf(condition('peers-pending', 'peers', { count }))
+  expect([pending(1), pending(3)]).toEqual(['1 peer is pending', '3 peers are pending'])
+  const conflict = (count: number) => messageOf(condition('leases-conflict', 'leases', { count, example: 'a and b' }))
+  expect([conflict(1), conflict(7)]).toEqual([
+    'leases conflict: a and b',
+    '7 pairs of leases conflict, such as a and b',
+  ])
+})
+
+test('a message and its remedy are one line', () => {
+  expect([withRemedy('it is gone', 'make it'), withRemedy('it is gone', null)]).toEqual([
+    'it is gone; make it',
+    'it is gone',
+  ])
+})

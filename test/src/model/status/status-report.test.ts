@@ -1,0 +1,64 @@
+// The report over statuses of other versions: an earlier daemon lists no conditions, a later one may list unknown codes.
+import { expect, test } from 'vitest'
+import type { ConditionCode } from '../../../../src/model/status/conditions.ts'
+import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
+import { exitCodeOf, reportOf } from '../../../../src/model/status/status-report.ts'
+import { HEALTHY, SILENT_PEER, TROUBLED } from '../../../support/docs/status-example.ts'
+
+/** Removes the fields that later versions added. */
+function ofEarlierVersion({ conditions: _, moreConditions: __, ...rest }: DaemonStatus): DaemonStatus {
+  return rest
+}
+
+test('the texts of health and paths of an earlier version are shown unchanged', () => {
+  const [peer] = HEALTHY.peers
+  const status = ofEarlierVersion({
+    ...HEALTHY,
+    state: 'degraded',
+    peers: [
+      { ...peer!, ways: [{ subnet: '10.244.2.0/24', way: 'none', why: 'it is gone' }] },
+      { ...SILENT_PEER, ways: [{ subnet: '10.244.3.0/24', way: 'tunnel', why: 'its address is behind a router' }] },
+    ],
+    conflicts: ['a and b'],
+    health: {
+      live: true,
+      ready: false,
+      notes: ['the store is away'],
+      checks: [
+        { name: 'lease', ok: true, about: 'it is held' },
+        { name: 'device', ok: false, about: 'the device is gone' },
+      ],
+    },
+  })
+  const report = reportOf({ isLive: true, status })
+  expect(report.warnings).toEqual([
+    'device: the device is gone',
+    'the store is away',
+    '10.244.2.0/24 (192.0.2.2) is pending: it is gone',
+    'leases conflict: a and b; delete the lease that no running node holds (in Kubernetes: its Node)',
+    'sending to 192.0.2.3 (10.244.3.0/24), but it does not answer; flannelette ping 192.0.2.3',
+  ])
+  expect([report.ready, exitCodeOf(report)]).toEqual([false, 1])
+})
+
+test('an unknown condition of a later version is shown with its message and remedy', () => {
+  const later = {
+    code: 'clock-unsynchronised' as ConditionCode,
+    severity: 'degraded',
+    about: 'host',
+    subject: 'clock',
+    message: 'the clock is an hour late',
+    remedy: 'start chrony',
+    data: {},
+  } as const
+  const { warnings } = reportOf({ isLive: true, status: { ...HEALTHY, conditions: [later], moreConditions: 0 } })
+  expect(warnings).toEqual(['the clock is an hour late; start chrony'])
+})
+
+test('conditions of the node are shown with their remedies, before notices', () => {
+  const { warnings } = reportOf({ isLive: true, status: TROUBLED })
+  expect(warnings[0]).toMatch(
+    /^the store is unreachable, .*: store file:\/store cannot be used: gone; start the store or/,
+  )
+  expect(warnings.at(-1)).toMatch(/^udp-gso is not used/)
+})

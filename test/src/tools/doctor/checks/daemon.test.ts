@@ -1,0 +1,231 @@
+// What doctor finds in the status of a daemon, each on a host where one thing is wrong.
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { DROP_REASON_NAMES } from '../../../../../dataplane/index.ts'
+import { FlanneletteError } from '../../../../../src/base/errors.ts'
+import { hostUnreadable } from '../../../../../src/daemon/backend/host-conditions.ts'
+import { MissingProgramError } from '../../../../../src/host/command.ts'
+import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
+import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
+import type { DaemonStatus } from '../../../../../src/model/status/daemon-status.ts'
+import { dropRemedy } from '../../../../../src/tools/doctor/checks/daemon.ts'
+import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
+import {
+  findingsOf,
+  healthy,
+  link,
+  links,
+  neverRun,
+  peer,
+  readable,
+  testCheck,
+  UNREADABLE,
+  withNode,
+  withoutDaemon,
+  withPeers,
+  withStatus,
+} from '../../../../support/commands/doctor-facts.ts'
+
+/** Packets that have gone out and come in. */
+const passed = (sent: number, received: number) => ({
+  'outbound.packets.passed': sent,
+  'inbound.packets.passed': received,
+})
+
+const later = (name: string, before: number, now: number): Facts =>
+  withStatus({ counters: { [name]: before, 'inbound.packets.passed': 9 } }, { laterCounters: { [name]: now } })
+/** Returns a host whose second peer has this traffic. */
+function traffic(sentPackets: number, lastReceived: string | null): Facts {
+  const counts = { sentPackets, sentBytes: 0, receivedPackets: 0, receivedBytes: 0 }
+  return withPeers(peer(2), peer(3, { traffic: { ...counts, lastSent: '2026-03-01T12:00:00Z', lastReceived } }))
+}
+const rejected = (reason: string) =>
+  withStatus({
+    offenders: [{ outerSource: '192.0.2.9', innerSource: '10.9.0.1', reason, packets: 5, lastSeen: 'now' }],
+  })
+/** As a daemon wrote it that listed no conditions. */
+const OF_EARLIER_VERSION = { conditions: undefined } as unknown as Partial<DaemonStatus>
+const degraded = (...all: Condition[]) => withStatus({ state: 'degraded', ...conditionStatuses(all) })
+const unreadable = (error: Error) => degraded(hostUnreadable('routes', "the kernel's routes", error))
+const ended = (last: Partial<DaemonStatus>) => withoutDaemon({ view: { ...withStatus(last).view, alive: false } })
+const NO_MAC = '00:00:00:00:00:00'
+
+const couldNotRun = (code: string) => {
+  const cause = Object.assign(new Error(`spawn ip ${code}`), { code })
+  return new FlanneletteError('host-command', '`ip route` could not run', { cause })
+}
+
+const STARTING = [condition('node-not-running', 'node', { stage: 'starting' }), condition('lease-missing', 'lease', {})]
+
+testCheck('daemon', [
+  [
+    'names its state once',
+    withStatus({ state: 'starting', ...conditionStatuses(STARTING) }),
+    'error',
+    /^the daemon is starting: this node has no lease yet$/,
+  ],
+  ['no status', neverRun(), 'unseen', /there is no status of a daemon/],
+  ['gone', withoutDaemon(), 'error', /is gone; its last status is of 2026/],
+  ['stopped', ended({ state: 'stopping' }), 'error', /the daemon was stopped; its last/],
+  ['not started', ended({ state: 'stopping', lease: null }), 'error', /ended before it had a lease; its last/],
+  ['ended without its lease', ended({ state: 'lost' }), 'error', /lost its lease and ended; its last/],
+  ['degraded', withStatus({ state: 'degraded' }), 'warning', /is degraded/],
+  [
+    'degraded, in the status of an earlier version',
+    withStatus({
+      ...OF_EARLIER_VERSION,
+      state: 'degraded',
+      health: {
+        live: true,
+        ready: false,
+        notes: ['no masquerading'],
+        checks: [{ name: 'device', ok: false, about: 'the underlay address is gone' }],
+      },
+    }),
+    'error',
+    /is degraded, not ready: the underlay address is gone; no masquerading$/,
+  ],
+  [
+    'degraded, with its conditions',
+    degraded(
+      condition('underlay-gone', '192.0.2.1', { interface: 'eth0', address: '192.0.2.1' }),
+      condition('peer-silent', '10.244.2.0/24', { publicIp: '192.0.2.2' }),
+      condition('store-unreachable', 'etcd', { cause: 'refused', remedy: null }),
+    ),
+    'warning',
+    /is degraded: the underlay address 192\.0\.2\.1 is gone from eth0; the store is unreachable$/,
+  ],
+  ['that cannot read', unreadable(new Error('x')), 'warning', /is degraded: it cannot read its host$/],
+  ['lost', withStatus({ state: 'lost' }), 'error', /is lost/],
+])
+
+testCheck('host-view', [
+  ['unhindered', healthy(), 'ok', /can read its host/],
+  [
+    'a reason',
+    unreadable(new Error('`ip -json route show` failed: x')),
+    'warning',
+    /pid 4711\): device and routes cannot be read.*: `ip -json.* failed: x$/,
+  ],
+])
+
+testCheck('api-socket', [
+  ['silent', { apiAnswers: readable(false) }, 'error', /does not answer/],
+  ['not for users', { apiAnswers: UNREADABLE }, 'unseen', /not permitted/],
+])
+
+testCheck('network-namespace', [
+  ['another one', { inOtherNamespace: true }, 'error', 'pid 4711) runs in another network'],
+])
+
+testCheck('state-directory', [['full', { stateProblem: 'its disk is full' }, 'error', /its disk is full: .* persist/]])
+
+testCheck('drops', [
+  ['growing', later('inbound.dropped.unknown-peer', 3, 9), 'warning', /unknown-peer, 6 in .* 9 in all/],
+  [
+    'of the past',
+    later('inbound.dropped.unknown-peer', 3, 3),
+    'note',
+    /3 packets were dropped earlier \(3 unknown-peer\)/,
+  ],
+  ['not counted', withStatus({ counters: {} }), 'unseen', /does not count/],
+  ['by the kernel', later('outbound.dropped', 3, 9), 'warning', /outbound kernel, 6 in .* 9 in all/],
+  ['none by the kernel', withStatus({ counters: { 'inbound.errors': 0 } }), 'ok', /no packets/],
+  ['not read again', withStatus({ counters: { 'inbound.dropped': 3 } }), 'unseen', /3 .* could not be read again/],
+  ['of packets that every host sends', later('outbound.dropped.link-local-or-multicast', 3, 9), 'ok', /no packets/],
+])
+
+testCheck('silence', [
+  ['one peer', traffic(101, null), 'warning', /packets are sent to 192\.0\.2\.3 .* 101 so far/],
+  ['since half a minute', traffic(900, '2026-03-01T11:59:29Z'), 'warning', /since 2026-03-01T11:59:29Z/],
+  ['as the daemon judges it', withPeers(peer(3, { state: 'no-answer' })), 'warning', '192.0.2.3'],
+  ['not for long', traffic(900, '2026-03-01T11:59:31Z'), 'ok', /are sent and received/],
+  ['hardly anything sent', traffic(100, null), 'ok', /are sent and received/],
+  ['all of them', withStatus({ counters: passed(200, 0) }), 'warning', /200 packets/],
+  ['nothing yet', withStatus({ counters: passed(2, 0) }), 'ok', /no packet received yet, 2 packets sent/],
+  ['not counted', withStatus({ counters: {} }), 'unseen', /does not count/],
+])
+
+testCheck('peers', [
+  [
+    'one left out',
+    withStatus({ leftOut: [{ subnet: '10.244.5.0/24', publicIp: '192.0.2.5', reason: 'no-mac', detail: 'none' }] }),
+    'warning',
+    /192\.0\.2\.5 .* is not used: no-mac/,
+  ],
+  [
+    'thousands in conflict',
+    withStatus({ conflicts: Array.from({ length: 3000 }, (_, index) => `a and ${index}`) }),
+    'warning',
+    /and 2992 more of this kind/,
+  ],
+  ['leases in conflict', withStatus({ conflicts: ['a and b'] }), 'warning', /leases conflict: a and b/],
+  ['pending', withStatus({ pendingPeers: 2 }), 'warning', /2 peers are pending/],
+])
+
+testCheck('offenders', [
+  ['an unknown source', rejected('unknown-peer'), 'warning', '5 packets from 192.0.2.9'],
+  ['a node that forwards', rejected('inner-source-spoofed'), 'warning', /inner-source-spoofed/],
+  ['no source is checked', withStatus({ dataplane: 'kernel' }), 'note', /kernel dataplane checks no source/],
+])
+
+testCheck('duplicate-identity', [
+  ['a cloned MAC', withPeers(peer(2, { vtepMac: '0a:00:00:00:00:01' })), 'error', /MAC 0a/],
+  ['one address twice', withPeers(peer(2), peer(3, { publicIp: '192.0.2.2' })), 'error', /has the leases/],
+  [
+    'our MAC on another device',
+    links(link('eth1', { address: '0a:00:00:00:00:01' })),
+    'error',
+    /eth1 has the VTEP's MAC/,
+  ],
+  [
+    'a tunnel without MACs',
+    { ...withNode({ mac: NO_MAC, vni: 0 }), ...links(link('lo', { address: NO_MAC })) },
+    'ok',
+    /are unique/,
+  ],
+])
+
+test.each([
+  [new MissingProgramError('ip'), /Debian: iproute2.*\/proc\/\d+\/environ/],
+  [couldNotRun('EACCES'), /check that the daemon may run `ip`/],
+  [couldNotRun('EMFILE'), /raise LimitNOFILE=/],
+  [Object.assign(new Error('EMFILE: too many open files'), { code: 'EMFILE' }), /raise LimitNOFILE=/],
+  [new Error('`ip -json route show` failed: Dump terminated'), /nsenter -t \d+ -n ip -json route show/],
+])('a daemon that cannot read its host gets a remedy: %s', (cause, remedy) => {
+  const [finding] = findingsOf('host-view', unreadable(cause))
+  expect(finding?.remedy).toMatch(remedy)
+})
+
+test('whether a daemon of an earlier version can read its host is not known', () => {
+  expect(findingsOf('host-view', withStatus(OF_EARLIER_VERSION))).toEqual([])
+})
+
+test('each cause of silence is an item of a short list, with a way to tell it apart', () => {
+  const [finding] = findingsOf('silence', withStatus({ counters: passed(200, 0) }))
+  expect(finding).toMatchObject({
+    remedy: 'flannelette doctor on 192.0.2.2 checks its firewall, port and VNI',
+    guesses: [/firewall .*tcpdump/, /hypervisor .*nc -u 192\.0\.2\.2 8472/, /NAT: flannelette why/].map((one) =>
+      expect.stringMatching(one),
+    ),
+  })
+})
+
+test.each([
+  ['10.244.2.7', /^10.244.2.7 belongs to peer 192.0.2.2: .* NAT.*--public-ip \S+ --iface 192.0.2.2$/],
+  ['10.9.0.1', /block it$/],
+])('an unknown source that carries packets of %s: %s', (innerSource, remedy) => {
+  const source = { outerSource: '192.0.2.99', innerSource, reason: 'unknown-peer', packets: 5, lastSeen: 'now' }
+  expect(findingsOf('offenders', withStatus({ offenders: [source], peers: [peer(2)] }))[0]?.remedy).toMatch(remedy)
+})
+
+test('each reason of drops leads to its row in the docs, those with a cause outside the daemon also to what to do', () => {
+  const page = readFileSync('docs/troubleshooting/dataplane.md', 'utf8')
+  for (const reason of DROP_REASON_NAMES) {
+    const anchor = /docs\/troubleshooting\/dataplane\.md#([\w-]+) explains it$/.exec(dropRemedy(reason))?.[1]
+    expect(page).toContain(`<a id="${anchor}">`)
+  }
+  expect(dropRemedy('inner-destination-mac')).toMatch(
+    /^peers have another MAC of this node: .*restart the daemon; docs/,
+  )
+})

@@ -1,0 +1,177 @@
+// What doctor says about the firewall and the routes that packets of the tunnel and of pods meet.
+import { expect, test } from 'vitest'
+import type { Flow } from '../../../../../src/host/flows.ts'
+import type { RouteDecision } from '../../../../../src/host/routes/route-lookup.ts'
+import { readableLinks } from '../../../../../src/tools/doctor/facts.ts'
+import { flowsAlong, judgedPaths } from '../../../../../src/tools/doctor/node-flows.ts'
+import { into } from '../../../../support/commands/described-network.ts'
+import {
+  bridge,
+  findingsOf,
+  healthy,
+  iptables,
+  largeProbe,
+  neverRun,
+  readable,
+  SUBNET_FILE,
+  testCheck,
+  UNREADABLE,
+  withNode,
+  withPeers,
+} from '../../../../support/commands/doctor-facts.ts'
+import { routed, savedRules } from '../../../../support/firewall/described-host.ts'
+
+const OPEN = '-A INPUT -p udp -m udp --dport 8472 -j ACCEPT'
+const REJECT = '-A INPUT -j REJECT'
+const PARTLY_READ = { ...savedRules('IPv4'), unread: [{ family: 'IPv4', why: 'nft is missing' }] } as const
+
+testCheck('firewall-port', [
+  ['a policy', iptables(':INPUT DROP'), 'error', 'dropped by iptables filter INPUT (policy drop)'],
+  ['opened before the last rule', iptables(OPEN, REJECT), 'ok', 'accepts UDP 8472'],
+  [
+    'opened too late',
+    iptables(REJECT, OPEN),
+    'error',
+    'UDP from 192.0.2.2 to 192.0.2.1 port 8472 is dropped by iptables filter INPUT rule 1 (-j REJECT); the same for 1 other peer',
+  ],
+  ['closed to one peer', iptables('-A OUTPUT -d 192.0.2.3/32 -j DROP'), 'error', /to 192.0.2.3 .*DROP\)$/],
+  [
+    'a set',
+    iptables('-A INPUT -m set --match-set nodes src -j ACCEPT', REJECT),
+    'warning',
+    /not known .*--match-set nodes/,
+  ],
+  ['an owner', iptables('-A OUTPUT -m owner --uid-owner 0 -j DROP'), 'warning', /not known .*--uid-owner/],
+  ['a queue', iptables('-A INPUT -j NFQUEUE --queue-num 1'), 'warning', /not known .*NFQUEUE/],
+  [
+    'the undecided rule that matters',
+    iptables('-A INPUT -m limit --limit 1/sec -j LOG', '-A INPUT -m time --weekdays Mon -j DROP'),
+    'warning',
+    /not known .*rule 2 /,
+  ],
+  [
+    'another destination',
+    iptables('*nat', ':PREROUTING ACCEPT', '-A PREROUTING -p udp -j REDIRECT --to-ports 53'),
+    'error',
+    'is redirected by',
+  ],
+  ['without peers', { ...withPeers(), ...iptables(REJECT) }, 'error', /^UDP to 192.0.2.1 port 8472 is dropped/],
+  ['before the first start', neverRun(iptables('-A INPUT -i lo -j ACCEPT', REJECT)), 'warning', 'is dropped'],
+  ['read in part', { hostFlows: readable({ ruleset: PARTLY_READ, flows: [] }) }, 'unseen', 'nft is missing'],
+  ['unreadable', { hostFlows: UNREADABLE }, 'unseen', 'not permitted'],
+])
+
+const forwarding = (match: string) => iptables(':FORWARD DROP', `-A FORWARD ${match} -j ACCEPT`)
+
+testCheck('forward-policy', [
+  ['the network', forwarding('-s 10.244.0.0/16'), 'ok', 'forwards'],
+  ['one direction only', forwarding('-i cni0'), 'error', /^TCP from 10.244.2.2 to 10.244.1.2 /],
+  ['one pod', iptables('-A FORWARD -d 10.244.1.2/32 -j DROP'), 'note', 'only single pods'],
+  ['TCP only', forwarding('-p tcp'), 'error', /^UDP /],
+  ['no replies to UDP', iptables('-A FORWARD -p udp -m conntrack ! --ctstate NEW -j DROP'), 'error', /^UDP reply /],
+  ['no replies', forwarding('-m conntrack --ctstate NEW'), 'error', /^TCP reply /],
+  ['before the first start', neverRun(iptables(':FORWARD DROP')), 'warning', 'policy drop'],
+])
+
+const nat = (...rules: string[]) =>
+  iptables('*nat', ':POSTROUTING ACCEPT', ...rules.map((rule) => `-A POSTROUTING ${rule}`))
+
+test.each([
+  ['-s 10.244.1.0/24 ! -o cni0 -j MASQUERADE', 'flannel.1'],
+  ['-o flannel.1 -j SNAT --to-source 192.0.2.1', 'flannel.1'],
+  ['-o cni0 -p udp -j MASQUERADE', 'cni0'],
+])('the rule %s masquerades pods, and gets an exception for them alone', (rule, device) => {
+  const remedy = `iptables -t nat -I POSTROUTING -o ${device} -s 10.244.0.0/16 -d 10.244.0.0/16 -j ACCEPT`
+  expect(findingsOf('pods-masqueraded', healthy(nat(rule)))).toMatchObject([{ severity: 'warning', remedy }])
+})
+
+test.each([
+  ['Docker', ['-A POSTROUTING -s 10.244.1.0/24 ! -o docker0 -j MASQUERADE'], /^start Docker with --ip-masq=false/],
+  [
+    'Podman',
+    [':NETAVARK-1D87 -', '-A POSTROUTING -s 10.244.1.0/25 -j NETAVARK-1D87', '-A NETAVARK-1D87 -j MASQUERADE'],
+    /podman network create --opt mode=unmanaged/,
+  ],
+  ['a CNI plugin', [':CNI-4f2a -', '-A POSTROUTING -j CNI-4f2a', '-A CNI-4f2a -j MASQUERADE'], /"ipMasq": false/],
+])('the masquerading of %s is ended by its own setting', (owner, lines, remedy) => {
+  expect(findingsOf('pods-masqueraded', healthy(iptables('*nat', ':POSTROUTING ACCEPT', ...lines)))).toMatchObject([
+    { message: expect.stringContaining(`a rule of ${owner}`), remedy: expect.stringMatching(remedy) },
+  ])
+})
+
+test.each([
+  [['podman1 10.244.1.129/25'], ['podman1 10.244.1.130']],
+  [
+    ['cni0 10.244.1.1/24', 'podman1 10.244.1.1/25'],
+    ['cni0 10.244.1.254', 'podman1 10.244.1.2'],
+  ],
+])('with the bridges %j the judged pods are on their bridges', (bridges, pods) => {
+  const { view } = healthy()
+  const links = bridges.map((one) => bridge(one.split(' ')[0]!, one.split(' ')[1]!))
+  const sent = flowsAlong(judgedPaths(view), view, links)
+    .map(({ packet }) => packet)
+    .filter(({ direction, outputDevice }) => direction === 'forward' && outputDevice === 'flannel.1')
+  expect([...new Set(sent.map(({ inputDevice, source }) => `${inputDevice} ${source}`))]).toEqual(pods)
+})
+
+test('without peers the port is opened to the link of the underlay only', () => {
+  expect(findingsOf('firewall-port', healthy({ ...withPeers(), ...iptables(REJECT) }))).toMatchObject([
+    { remedy: 'iptables -I INPUT -i eth0 -s 192.0.2.0/24 -d 192.0.2.1 -p udp --dport 8472 -j ACCEPT' },
+  ])
+})
+
+testCheck('pods-masqueraded', [
+  ['for other containers', nat('-s 172.17.0.0/16 ! -o docker0 -j MASQUERADE'), 'ok', 'no rule'],
+  ['behind an exception', nat('-d 10.244.0.0/16 -j RETURN', '-j MASQUERADE'), 'ok', 'no rule'],
+  ['for the underlay', nat('-o eth0 -j MASQUERADE'), 'ok', 'no rule'],
+  [
+    'for the underlay, without a tunnel',
+    { ...withNode({ device: '', vni: 0, port: 0 }), ...nat('-o eth0 -j MASQUERADE') },
+    'warning',
+    '-o eth0',
+  ],
+  ['for a set', nat('-m set --match-set x src -j MASQUERADE'), 'warning', 'not known'],
+])
+
+const IP_MASQ = { subnetFile: readable(SUBNET_FILE.replace('false', 'true')) }
+
+testCheck('pods-outside', [
+  ['masqueraded', { ...IP_MASQ, ...nat('-j MASQUERADE') }, 'ok', 'masqueraded'],
+  [
+    'exempted',
+    { ...IP_MASQ, ...nat('-o eth0 -j ACCEPT', '-j MASQUERADE') },
+    'warning',
+    /not masqueraded .*-o eth0 -j ACCEPT/,
+  ],
+  ['dropped', { ...IP_MASQ, ...iptables('-A FORWARD -o eth0 -j DROP') }, 'warning', 'is dropped'],
+])
+
+/** Gives the packets of that kind that leave for a peer another route. */
+function routing(kind: Flow['kind'], decision: Partial<RouteDecision>) {
+  const facts = healthy()
+  const flows = flowsAlong(judgedPaths(facts.view), facts.view, readableLinks(facts))
+    .filter((flow) => flow.kind === kind && flow.packet.direction === 'output')
+    .map((flow) => routed(flow, decision))
+  return { hostFlows: readable({ ruleset: savedRules('IPv4'), flows }) }
+}
+
+const VPN = { hops: [into('wg0')], rule: { family: 'IPv4', priority: 5270, src: 'all', table: '52' } } as const
+
+testCheck('route-lookup', [
+  ['pods in a VPN', routing('pods', VPN), 'error', 'goes to wg0 by rule "5270: from all lookup 52", not to flannel.1'],
+  [
+    'one wrong next hop of two',
+    routing('pods', { hops: [into('flannel.1'), into('eth0')] }),
+    'error',
+    'flannel.1 or eth0',
+  ],
+  ['a detour that works', routing('tunnel', VPN), 'note', 'the peer answers'],
+  [
+    'a detour that fails',
+    { ...routing('tunnel', VPN), largePackets: readable([largeProbe(3, { smallPasses: false })]) },
+    'error',
+    'does not answer',
+  ],
+  ['a detour that was not probed', { ...routing('tunnel', VPN), largePackets: null }, 'warning', 'not to eth0'],
+  ['no route to a peer', routing('tunnel', {}), 'error', 'has no route'],
+])

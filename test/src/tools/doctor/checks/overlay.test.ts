@@ -1,0 +1,149 @@
+// What doctor finds about the overlay device and its routes, each on a host where one thing is wrong.
+import { expect, test } from 'vitest'
+import type { RouteInfo } from '../../../../../src/host/ip.ts'
+import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
+import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
+import {
+  findingsOf,
+  healthy,
+  IPV6_DEVICE,
+  link,
+  links,
+  neverRun,
+  peer,
+  ROUTES,
+  readable,
+  routesOf,
+  sysctl,
+  testCheck,
+  tun,
+  withNode,
+  withoutDaemon,
+  withoutLink,
+  withStatus,
+} from '../../../../support/commands/doctor-facts.ts'
+
+const route = (added: RouteInfo) => routesOf('IPv4', readable([...ROUTES, added]))
+const NO_ROUTE = routesOf('IPv4', readable(ROUTES.filter(({ dst }) => dst !== '10.244.0.0/16')))
+const vtep = (ifname: string, port = 8472) =>
+  link(ifname, { linkinfo: { info_kind: 'vxlan', info_data: { id: 1, port } } })
+
+const SUBNET = '10.244.2.0/24'
+const pathTo = (way: 'direct' | 'tunnel' | 'none', reason: Condition | null) => ({
+  peers: [peer(2, { ways: [{ subnet: SUBNET, way, ...reasonStatus(reason) }] })],
+})
+const withPath = (way: 'direct' | 'tunnel' | 'none', reason: Condition | null = null) => withStatus(pathTo(way, reason))
+const NO_NEIGHBOUR = condition('neighbour-missing', SUBNET, { gateway: '192.0.2.2', device: 'eth0', cause: 'x' })
+const FAILED_COMMAND = condition('extension-command-failed', SUBNET, {
+  command: 'SubnetAddCommand',
+  failures: 1,
+  cause: 'exit code 2: no such device',
+})
+
+testCheck('overlay-device', [
+  ['gone', withoutLink('flannel.1'), 'error', /is gone/],
+  ['not made yet', withoutDaemon(withoutLink('flannel.1')), 'note', /creates it at its start/],
+  ['of IPv6 gone', withNode({ ipv6Device: IPV6_DEVICE }), 'error', 'flannel-v6.1 is gone'],
+  ['down', tun({ flags: [] }), 'error', /is down/],
+  ['held by no process', withoutDaemon(tun({ flags: ['UP'] })), 'error', /no process holds/],
+])
+
+test('the remedy for a device without a process is the command that starts the daemon', () => {
+  const facts = withStatus({ launch: { by: 'lab', lab: 'a', host: 'host3' } }, tun({ flags: ['UP'] }))
+  expect(findingsOf('overlay-device', facts)[0]!.remedy).toContain('lab heal host3')
+})
+
+testCheck('kernel-vtep', [
+  ['beside ours', links(vtep('flannel.2')), 'error', 'flannel.2 is a kernel VTEP'],
+  ['under our name', neverRun(links(vtep('flannel.1', 4789))), 'warning', 'flannel.1 is a kernel'],
+  [
+    'of IPv6, our own',
+    withStatus(
+      { dataplane: 'kernel', node: withNode({ ipv6Device: IPV6_DEVICE }).view.status!.node },
+      links(vtep('flannel-v6.1')),
+    ),
+    'ok',
+    /no VTEP/,
+  ],
+  ['on another port', links(vtep('vxlan9', 4789)), 'ok', /no VTEP/],
+  ['our own', withStatus({ dataplane: 'kernel' }, links(vtep('flannel.1'))), 'ok', /no VTEP/],
+])
+
+testCheck('network-route', [
+  ['missing', NO_ROUTE, 'error', 'route of 10.244.0.0/16 into flannel.1 is missing'],
+  ['of another program', route({ dst: '10.244.0.0/16', dev: 'tun9' }), 'error', /already has a route/],
+  [
+    'a part elsewhere',
+    route({ dst: '10.244.7.0/24', dev: 'br-1' }),
+    'warning',
+    '10.244.7.0/24 of the pod network leads to br-1',
+  ],
+  [
+    'a part of a peer elsewhere',
+    route({ dst: '10.244.3.0/24', gateway: '192.0.2.2', dev: 'eth0' }),
+    'error',
+    /10\.244\.3\.0\/24 .* leads via 192\.0\.2\.2 to eth0, not into flannel\.1: pods of 192\.0\.2\.3 are unreachable/,
+  ],
+  ['a blackhole route', route({ dst: '10.244.3.0/24', type: 'blackhole' }), 'error', 'leads nowhere (blackhole)'],
+  [
+    'a direct route of the daemon',
+    route({ dst: '10.244.3.0/24', gateway: '192.0.2.3', dev: 'eth0', protocol: '142' }),
+    'ok',
+    'leads into flannel.1',
+  ],
+  ['over the underlay', withNode({ network: '192.0.0.0/16' }), 'error', /own address/],
+])
+
+testCheck('peer-routes', [
+  ['all there', withPath('direct'), 'ok', /1 of 1 subnets of peers are reached by routes/],
+  [
+    'no neighbour',
+    withPath('none', NO_NEIGHBOUR),
+    'error',
+    '10.244.2.0/24 (192.0.2.2) is pending: 192.0.2.2 is not on the link',
+  ],
+  [
+    'a conflicting route',
+    withPath('tunnel', condition('direct-route-conflict', SUBNET, { route: '10.244.2.0/24 dev br-1' })),
+    'warning',
+    '10.244.2.0/24 (192.0.2.2): a conflicting route prevents direct routing: 10',
+  ],
+  [
+    'a conflicting route takes a part',
+    withPath('tunnel', condition('route-conflict-partial', SUBNET, { route: '10.244.2.128/25 dev br-1', others: 0 })),
+    'warning',
+    '10.244.2.0/24 (192.0.2.2): a conflicting route takes a part of its packets',
+  ],
+  [
+    'an extension’s command that fails',
+    withStatus({ dataplane: 'commands', ...pathTo('none', FAILED_COMMAND) }),
+    'warning',
+    '10.244.2.0/24 (192.0.2.2) is pending: SubnetAddCommand failed: exit code 2',
+  ],
+])
+
+testCheck('rp-filter', [
+  [
+    'strict, no route',
+    { ...NO_ROUTE, ...sysctl('net/ipv4/conf/all/rp_filter', '1') },
+    'error',
+    'strict rp_filter (all=1 flannel.1=1 eth0=2 cni0=0)',
+  ],
+  ['strict, with the route', healthy(), 'ok', 'all=0 flannel.1=1 eth0=2 cni0=0 (strict, and'],
+  ['loose, no route', { ...NO_ROUTE, ...sysctl('net/ipv4/conf/all/rp_filter', '2') }, 'ok', /all=2/],
+])
+
+test('of many routes that take parts of a subnet one is named, the others are counted, and how to see them is reported', () => {
+  const reason = condition('route-conflict-partial', SUBNET, { route: '10.244.2.128/25 dev br-1', others: 300 })
+  const [found] = findingsOf('peer-routes', withPath('tunnel', reason))
+  expect(found?.message).toBe(
+    '10.244.2.0/24 (192.0.2.2): a conflicting route takes a part of its packets: 10.244.2.128/25 dev br-1, and 300 others',
+  )
+  expect(found?.remedy).toMatch(/ip route delete 10\.244\.2\.128\/25 dev br-1;/)
+  expect(found?.remedy).toMatch(/; list them: ip route show root 10\.244\.2\.0\/24$/)
+})
+
+test('the remedy for strict rp_filter names the device as sysctl accepts it', () => {
+  const [found] = findingsOf('rp-filter', healthy(NO_ROUTE))
+  expect(found?.remedy).toContain('sysctl -w net.ipv4.conf.flannel/1.rp_filter=2')
+})

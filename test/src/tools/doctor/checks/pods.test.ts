@@ -1,0 +1,76 @@
+// What doctor finds between subnet.env and the pods: bridges, CNI, and a container engine.
+import { describe } from 'vitest'
+import type { LinkInfo } from '../../../../../src/host/ip.ts'
+import {
+  bridge,
+  iptables,
+  link,
+  links,
+  readable,
+  sysctl,
+  testCheck,
+  withoutLink,
+} from '../../../../support/commands/doctor-facts.ts'
+
+const BRIDGE = { file: '05-other.conf', types: ['bridge'] }
+const FLANNEL = { file: '10-flannel.conflist', types: ['flannel'] }
+
+testCheck('bridge-address', [
+  [
+    'of a previous subnet',
+    links(bridge('cni0', '10.244.8.1/24')),
+    'error',
+    'cni0 has 10.244.8.1/24, but the subnet of this node is 10.244.1.0/24',
+  ],
+])
+
+const withPod = (more: Partial<LinkInfo>) =>
+  links({ ...bridge('cni0', '10.244.1.1/24'), ...more }, link('veth1', { master: 'cni0' }))
+const PODMAN = links(bridge('podman1', '10.244.1.129/25'))
+
+testCheck('bridge-address', [
+  ['down', withPod({ flags: [] }), 'error', 'cni0, the bridge of the pods, is down'],
+  ['without its address', withPod({ addr_info: [] }), 'error', 'has no address in 10.244.1.0/24'],
+  ['a container engine with a part of the subnet', PODMAN, 'ok', "in this node's subnet"],
+])
+
+testCheck('subnet-twice', [
+  ['a container engine with a part of the subnet', PODMAN, 'ok', 'one interface at most'],
+  ['two bridges', links(bridge('docker0', '10.244.1.1/24')), 'error', /two interfaces cover .* cni0 .* docker0/],
+])
+
+testCheck('cni-order', [
+  ['another first', { cniConfigs: [BRIDGE, FLANNEL] }, 'error', '05-other.conf (bridge), then 10-flannel'],
+  ['none of ours', { cniConfigs: [{ file: 'x.conf', types: ['ptp'] }] }, 'note', /no CNI config uses/],
+  ['empty', { cniConfigs: [] }, 'note', /no config/],
+])
+
+testCheck('engine-options', [
+  [
+    'old',
+    { engineOptions: { path: '/run/o', text: 'DOCKER_OPTS="--bip=10.244.8.1/24"' } },
+    'error',
+    '--bip=10.244.8.1/24, but the subnet of this node is 10.244.1.0',
+  ],
+  ['an engine started before', links(bridge('docker0', '172.17.0.1/16')), 'warning', 'docker0 has 172.17.0.1/16'],
+])
+
+describe('a bridge of pods with another name', () => {
+  const named = (cidr: string, mtu?: number) => ({
+    links: readable([...withoutLink('cni0').links.value, bridge('pods', cidr, mtu)]),
+  })
+  const own = named('10.244.1.1/24')
+  testCheck('bridge-address', [
+    ['of a previous subnet', named('10.244.8.1/24'), 'error', 'pods has 10.244.8.1/24'],
+    ['beside a bridge of another network', links(bridge('cni-podman0', '10.88.0.1/16')), 'ok', 'in this node'],
+  ])
+  testCheck('mtu', [['too large', named('10.244.1.1/24', 1500), 'warning', 'pods has MTU 1500']])
+  testCheck('ip-forward', [
+    ['off', { ...own, ...sysctl('net/ipv4/conf/pods/forwarding', '0') }, 'error', 'pods does not'],
+  ])
+  testCheck('rp-filter', [['listed', { ...own, ...sysctl('net/ipv4/conf/pods/rp_filter', '2') }, 'ok', 'pods=2']])
+  testCheck('forward-policy', [['dropped', { ...own, ...iptables('-A FORWARD -i pods -j DROP') }, 'error', '-i pods']])
+  testCheck('managed-device', [
+    ['managed', { ...own, managed: readable([{ device: 'pods', by: 'NetworkManager' }]) }, 'warning', 'manages pods'],
+  ])
+})

@@ -1,0 +1,62 @@
+// The cause stands out: doctor's findings on hosts where one fault has many effects, and where a check cannot run.
+import { expect, test } from 'vitest'
+import { conditionStatuses } from '../../../../src/model/status/condition-status.ts'
+import { type Condition, condition } from '../../../../src/model/status/conditions.ts'
+import { examine } from '../../../../src/tools/doctor/checks/all.ts'
+import type { Facts } from '../../../../src/tools/doctor/facts.ts'
+import {
+  healthy,
+  iptables,
+  largeProbe,
+  peer,
+  readable,
+  sysctl,
+  withStatus,
+} from '../../../support/commands/doctor-facts.ts'
+import { HEALTHY } from '../../../support/docs/status-example.ts'
+
+const NUMBERS = [2, 3, 4, 5, 6, 7, 8]
+const problems = (facts: Facts) => examine(facts).filter(({ severity }) => severity !== 'ok' && severity !== 'note')
+
+function withSilentPeers(more: Partial<Facts> = {}): Facts {
+  const largePackets = readable([largeProbe(2, { smallPasses: false })])
+  return withStatus({ peers: NUMBERS.map((number) => peer(number, { state: 'no-answer' })) }, { largePackets, ...more })
+}
+
+function degradedBy(...conditions: Condition[]): Facts {
+  const health = { ...HEALTHY.health!, ready: true }
+  return withStatus({ state: 'degraded', health, ...conditionStatuses(conditions) }, sysctl('net/ipv4/ip_forward', '0'))
+}
+
+test('a rule that drops is the only problem of a host whose peers are silent', () => {
+  const facts = withSilentPeers(iptables('-A INPUT -p udp -m udp --dport 8472 -j DROP'))
+  expect(problems(facts)).toMatchObject([{ check: 'firewall-port', severity: 'error' }])
+  expect(examine(facts)).toContainEqual(
+    expect.objectContaining({ check: 'silence', severity: 'note', explainedBy: 'firewall-port' }),
+  )
+})
+
+test('silent peers share one warning', () => {
+  const message = expect.stringMatching(/192\.0\.2\.2 .*; the same for 192\.0\.2\.3, .*192\.0\.2\.6 and 2 more$/)
+  expect(problems(withSilentPeers())).toMatchObject([{ check: 'silence', message }])
+})
+
+test('a degraded daemon is no warning beside the error that says why, unless it has another fault', () => {
+  const forwarding = condition('forwarding-off', 'net.ipv4.ip_forward', { family: 'IPv4' })
+  const masquerading = condition('masquerade-missing', 'iptables', { cause: 'refused', remedy: null })
+  expect(problems(degradedBy(forwarding)).map(({ check }) => check)).toEqual(['ip-forward'])
+  expect(problems(degradedBy(forwarding, masquerading)).map(({ check }) => check)).toEqual(['daemon', 'ip-forward'])
+})
+
+test('a check whose facts could not be read has not passed', () => {
+  const failures = new Map([['cni-order', 'CNI configs: permission denied']])
+  expect(problems(healthy({ cniConfigs: null, failures }))).toMatchObject([{ check: 'cni-order', severity: 'unseen' }])
+})
+
+test('a check that fails on a damaged status has not passed, and the others still run', () => {
+  const facts = withStatus({ features: { 'udp-gso': null } as never }, sysctl('net/ipv4/ip_forward', '0'))
+  expect(problems(facts).map(({ check, severity }) => `${severity} ${check}`)).toEqual([
+    'unseen features',
+    'error ip-forward',
+  ])
+})

@@ -1,0 +1,178 @@
+// Pings over a network that is only described: which step fails, and what it says to do.
+import { describe, expect, test } from 'vitest'
+import type { NodeView } from '../../../../../src/tools/doctor/node-view.ts'
+import { checkPaths } from '../../../../../src/tools/doctor/ping/check-paths.ts'
+import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
+import {
+  into,
+  LOCAL,
+  type Network,
+  ONE_TUNNEL,
+  probesOf,
+  stepOf,
+  stepsTo,
+  verdictsOf,
+} from '../../../../support/commands/described-network.ts'
+import {
+  healthy,
+  neverRun,
+  peer,
+  withIpv6Alone,
+  withoutDaemon,
+  withPeers,
+  withStatus,
+} from '../../../../support/commands/doctor-facts.ts'
+
+const ALL = ['192.0.2.2', '10.244.2.0', '10.244.2.1']
+const LIMITS = { '10.244.2.0': 1450, '192.0.2.2': 1500 }
+
+const ping = (network: Network, word = '192.0.2.2', view: NodeView = healthy().view, local = LOCAL) => {
+  return stepsTo(word, view, local, network)
+}
+
+describe('ping', () => {
+  test('names the sysctl of the family where a bridge does not answer', async () => {
+    const { view } = withIpv6Alone()
+    const ipv6 = await ping({ answers: ['2001:db8::2', 'fd00:10:244:2::'] }, '2001:db8::2', view, ONE_TUNNEL)
+    const ipv4 = await ping({ answers: ALL.slice(0, 2) })
+    const settings = [ipv6, ipv4].map((steps) => /sysctl (\S+)/.exec(stepOf(steps, 'pod-side').next ?? '')?.[1])
+    expect(settings).toEqual(['net.ipv6.conf.all.forwarding', 'net.ipv4.ip_forward'])
+  })
+
+  test('passes every step', async () => {
+    const steps = await ping({ answers: ALL, limits: LIMITS })
+    expect(verdictsOf(steps)).toBe('good good good good good')
+    expect(steps.map(({ text }) => text)).toEqual([
+      'lease 10.244.2.0/24, 192.0.2.2, for 23h more',
+      'ICMP 192.0.2.2: answers',
+      'ICMP 10.244.2.0 through the tunnel: answers',
+      '1450 passes, 1451 too big for the tunnel (1500 − 50); underlay passes 1500',
+      '10.244.2.1, the bridge of 10.244.2.0/24: answers',
+    ])
+  })
+
+  test('blocked ICMP on the underlay is no fault if the tunnel works', async () => {
+    const steps = await ping({ answers: ALL.slice(1), limits: LIMITS })
+    expect(verdictsOf(steps)).toBe('good unproven good good good')
+    expect(stepOf(steps, 'underlay').next).toBeNull()
+  })
+
+  const refusal = 'Destination Host Unreachable from 192.0.2.9'
+  test.each([
+    ['nothing answers', {}, /neither ICMP nor the tunnel/],
+    ['no program listens', { answers: ALL.slice(0, 1), refused: true }, /ss -lunp/],
+    ['a router refuses', { refusal }, /^check that it is up: ip neigh show to 192\.0\.2\.2; ip route get/],
+  ])('fails at the underlay if %s', async (_, network, next) => {
+    const steps = await ping({ answers: [], limits: LIMITS, ...network })
+    expect(verdictsOf(steps)).toBe('good bad bad skipped skipped')
+    expect(stepOf(steps, 'underlay').next).toMatch(next)
+  })
+
+  test.each([
+    ['the tunnel is blocked', into('flannel.1'), 'firewall or a hypervisor'],
+    ['a route bypasses it', into('eth0'), 'goes to eth0, not to flannel.1; correct the route'],
+    ['there is no route', null, 'to 10.244.2.2 port 7777 has no route'],
+  ])('fails at the VTEP if %s', async (_, hop, next) => {
+    const steps = await ping({ answers: ALL.slice(0, 1), limits: LIMITS, hopTo: () => hop })
+    expect(verdictsOf(steps)).toBe('good good bad skipped skipped')
+    expect(stepOf(steps, 'vtep').next).toContain(next)
+  })
+
+  test.each([
+    ['Time to live exceeded from 10.244.2.0', 'skipped', /: no pod has run there yet$/],
+    ['Destination Net Unreachable from 10.244.2.0', 'skipped', /: no pod has run there yet$/],
+    ['', 'unproven', /no pod has run there yet, or its firewall drops ICMP$/],
+    ['Packet filtered from 10.244.2.1', 'bad', /Packet filtered/],
+    ['Time to live exceeded from 192.0.2.254', 'bad', /exceeded/],
+  ])('distinguishes a peer without pods from a fault by the answer "%s"', async (refusal, verdict, text) => {
+    const steps = await ping({ answers: ALL.slice(0, 2), limits: LIMITS, refusal })
+    expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringMatching(text) })
+  })
+
+  test.each([
+    ['-j REJECT', 'bad'],
+    ['-m set --match-set banned src -j DROP', 'warning'],
+  ])('reports the forward rule %s although every probe is answered', async (rule, verdict) => {
+    const steps = await ping({ answers: ALL, limits: LIMITS, rules: [`-A FORWARD ${rule}`] })
+    expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringContaining(`rule 1 (${rule})`) })
+  })
+
+  test.each([
+    ['userspace', /without its daemon: flannelette lab heal host3/],
+    ['kernel', /firewall or a hypervisor/],
+  ] as const)('explains a silent %s tunnel after the daemon has ended', async (dataplane, next) => {
+    const view = { ...withStatus({ dataplane, launch: { by: 'lab', lab: 'a', host: 'host3' } }).view, alive: false }
+    expect(stepOf(await ping({ answers: ALL.slice(0, 1) }, '192.0.2.2', view), 'vtep').next).toMatch(next)
+  })
+
+  test('warns of packet loss', async () => {
+    const steps = await ping({ answers: ALL, limits: LIMITS, received: 2 })
+    expect(verdictsOf(steps)).toBe('good warning warning good warning')
+    expect(stepOf(steps, 'vtep').next).toContain('packets are lost')
+  })
+
+  test('measures an MTU black hole', async () => {
+    const steps = await ping({ answers: ALL, limits: { '10.244.2.0': 1350, '192.0.2.2': 1400 } })
+    expect(verdictsOf(steps)).toBe('good good good bad good')
+    expect(stepOf(steps, 'sizes').next).toContain('passes 1400 of 1500 bytes: set Backend.MTU to 1400 (overlay 1350)')
+    expect(stepOf(steps, 'sizes').text).toBe('1350 passes, 1351 to 1450 are lost; expected 1450 (1500 − 50)')
+  })
+
+  test('stops at the time limit', async () => {
+    const signal = AbortSignal.abort(new Error('over'))
+    const view = healthy().view
+    const options = { count: 1, local: LOCAL, probes: probesOf({ answers: ALL }), signal }
+    const results = checkPaths(findTarget('192.0.2.2', view)!, view, options)
+    await expect(results.next()).rejects.toThrow('over')
+  })
+})
+
+describe('the first step', () => {
+  const expired = withPeers(peer(2, { expiresAt: '2026-03-01T11:58:00Z' })).view
+  const leftOut = [{ subnet: '10.244.2.0/24', publicIp: '192.0.2.2', reason: 'no-mac', detail: 'no VTEP MAC' }]
+  const hung = { ...healthy().view, answers: false }
+  const persisted = { ...neverRun().view, peers: [peer(2)] }
+
+  test.each([
+    ['expired', '192.0.2.2', expired, 'bad', /expired 2m ago/],
+    ['not used', '192.0.2.2', withStatus({ peers: [], leftOut }).view, 'bad', /is not used: no-mac: no VTEP MAC/],
+    ['of a daemon that is gone', '192.0.2.2', withoutDaemon().view, 'warning', /the daemon does not run/],
+    ['persisted by a previous daemon', '192.0.2.2', persisted, 'warning', /as a previous daemon stored it/],
+    ['its own', '10.244.1.7', healthy().view, 'bad', /this node's own/],
+    ['in no subnet', '10.244.9.7', healthy().view, 'bad', 'no lease covers it; nearest: 10.244.3.0/24 of 192.0.2.3'],
+    ['known from a daemon that hangs', '192.0.2.2', hung, 'warning', /the daemon runs, but does not answer/],
+    ['a host without a lease', '192.0.2.77', healthy().view, 'bad', /no lease covers it/],
+    ['unknown, as all are', '192.0.2.2', neverRun().view, 'bad', /no peer is known/],
+  ] as const)('a lease that is %s', async (_, word, view, verdict, text) => {
+    const [store] = await ping({ answers: ALL }, word, view)
+    expect(store).toMatchObject({ name: 'store', verdict })
+    expect(store?.text).toMatch(text)
+  })
+
+  test('a step that is not taken says why', async () => {
+    const skipped = async (word: string) => (await ping({ answers: ALL }, word)).at(-1)?.text
+    expect(await skipped('10.244.1.7')).toBe('this node itself')
+    expect(await skipped('192.0.2.77')).toBe('no lease')
+  })
+})
+
+describe('with IPv6 on both ends', () => {
+  const ipv6Ping = (answers: readonly string[], local = ONE_TUNNEL) =>
+    ping({ answers, limits: LIMITS }, '192.0.2.2', withPeers(peer(2, { ipv6Subnet: 'fd00:0:0:2::/64' })).view, local)
+
+  test('the IPv6 address of the VTEP has its step', async () => {
+    const steps = await ipv6Ping([...ALL, 'fd00:0:0:2::'])
+    expect(verdictsOf(steps)).toBe('good good good good good good')
+    expect(stepOf(steps, 'vtep-ipv6').text).toBe('ICMP fd00:0:0:2:: through the tunnel: answers')
+  })
+
+  test('silence there is a failure that leaves the other steps their verdicts', async () => {
+    const steps = await ipv6Ping(ALL)
+    expect(verdictsOf(steps)).toBe('good good good bad good good')
+    expect(stepOf(steps, 'vtep-ipv6').next).toMatch(/IPv4 passes, so look at IPv6 on 192\.0\.2\.2/)
+  })
+
+  test('a node without IPv6 does not ask', async () => {
+    expect((await ipv6Ping(ALL, LOCAL)).map(({ name }) => name)).not.toContain('vtep-ipv6')
+  })
+})

@@ -1,0 +1,235 @@
+// Peers that are reached by a direct route, without a tunnel, over a network that is only described.
+import { describe, expect, test } from 'vitest'
+import type { Hop } from '../../../../../src/host/routes/route-lookup.ts'
+import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
+import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
+import type { PathOrigin } from '../../../../../src/tools/doctor/path.ts'
+import { askPeers } from '../../../../../src/tools/doctor/ping/peer-matrix.ts'
+import {
+  HOST_GW,
+  into,
+  LOCAL,
+  ONE_TUNNEL,
+  probesOf,
+  stepsTo,
+  TWO_TUNNELS,
+  withMtu,
+} from '../../../../support/commands/described-network.ts'
+import { peer, withPeers } from '../../../../support/commands/doctor-facts.ts'
+
+const HOST = '192.0.2.2'
+const BRIDGE = '10.244.2.1'
+const IPV6 = { host: '2001:db8::2', bridge: 'fd00:0:0:2::1', subnet: 'fd00:0:0:2::/64' }
+const ALL = [HOST, BRIDGE, IPV6.host, IPV6.bridge]
+/** The steps of a healthy path without a tunnel. */
+const IPV4_GOOD = ['store good', 'underlay good', 'route good', 'sizes good', 'pod-side good']
+const IPV6_GOOD = ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 good']
+const UP_TO_VTEP = ['store good', 'underlay good', 'vtep good']
+const THROUGH_TUNNEL = { way: 'tunnel', answers: [...ALL, '10.244.2.0'], hop: into('flannel.1') } as const
+const SUBNET = '10.244.2.0/24'
+const CONFLICT = condition('route-conflict', SUBNET, { route: '10.244.2.0/24 dev eth1 proto static' })
+const noNeighbour = (subnet: string, gateway: string) => {
+  return condition('neighbour-missing', subnet, { gateway, device: 'eth0', cause: 'No route to host' })
+}
+const UNDERLAY_GONE = condition('underlay-gone', '192.0.2.1', { interface: 'eth0', address: '192.0.2.1' })
+const refused = (subnet: string, cause: string) => condition('peer-refused-by-kernel', subnet, { cause })
+
+type Way = 'direct' | 'tunnel' | 'none'
+
+interface Situation {
+  readonly answers?: readonly string[]
+  readonly refusal?: string
+  /** MTUs of the paths to the host's IPv4 address and to its IPv6 address. */
+  readonly limitBytes?: number
+  readonly ipv6LimitBytes?: number
+  /** Next hops of packets for the pods of each family; absent: the peer on eth0. */
+  readonly hop?: Hop | null
+  readonly ipv6Hop?: Hop | null
+  /** How the daemon reaches the subnet, and why. */
+  readonly way?: Way
+  readonly reason?: Condition
+  /** How the daemon reaches the IPv6 subnet; absent: the peer has none. */
+  readonly ipv6Way?: Way
+  readonly ipv6Reason?: Condition
+  /** Of the peer; `null`: its lease has no IPv6 address of the host. */
+  readonly ipv6Host?: string | null
+}
+
+async function ping(situation: Situation = {}, local = HOST_GW) {
+  const { answers = ALL, refusal = '', limitBytes = 1500, ipv6LimitBytes = limitBytes } = situation
+  const { way = 'direct', reason = null, ipv6Way, ipv6Reason = null, ipv6Host = IPV6.host } = situation
+  const { hop = { device: 'eth0', gateway: HOST }, ipv6Hop = { device: 'eth0', gateway: IPV6.host } } = situation
+  const probes = probesOf({
+    answers,
+    refusal,
+    limits: { [HOST]: limitBytes, [IPV6.host]: ipv6LimitBytes },
+    hopTo: (address) => (address.includes(':') ? ipv6Hop : hop),
+  })
+  const ways = [{ subnet: SUBNET, way, ...reasonStatus(reason) }]
+  const ipv6Ways = ipv6Way === undefined ? [] : [{ subnet: IPV6.subnet, way: ipv6Way, ...reasonStatus(ipv6Reason) }]
+  const [ipv6Subnet, publicIpv6] = ipv6Way === undefined ? [null, null] : [IPV6.subnet, ipv6Host]
+  const { view } = withPeers(peer(2, { ipv6Subnet, publicIpv6, ways: [...ways, ...ipv6Ways] }))
+  const steps = await stepsTo(HOST, view, local, probes)
+  const ports = [...probes.ports]
+  const matrix = await askPeers(view, local, probes)
+  return { steps, ports, matrix, verdicts: steps.map(({ name, verdict }) => `${name} ${verdict}`) }
+}
+
+describe('without a tunnel', () => {
+  test('a path that passes has a route in place of a VTEP, the sizes of the link, and asks for no port', async () => {
+    const { steps, verdicts, ports, matrix } = await ping()
+    expect(verdicts).toEqual(IPV4_GOOD)
+    expect(steps.slice(2, 4).map(({ text }) => text)).toEqual([
+      '10.244.2.0/24 via 192.0.2.2 on eth0, without a tunnel',
+      '1500 passes, the whole MTU of the link; pods send up to 1500',
+    ])
+    expect(ports).toEqual([])
+    expect(matrix[0]).toMatchObject({ refused: false, whole: true, vtepMs: 0.25 })
+  })
+
+  test('a subnet that is pending beside a tunnel is reported with its reason, and is not asked', async () => {
+    const ipv6Reason = noNeighbour(IPV6.subnet, IPV6.host)
+    const { verdicts, steps } = await ping({ ...THROUGH_TUNNEL, ipv6Way: 'none', ipv6Reason }, ONE_TUNNEL)
+    expect(verdicts).toEqual([...UP_TO_VTEP, 'vtep-ipv6 bad', 'sizes good', 'pod-side good'])
+    expect(steps[3]).toMatchObject({
+      text: 'fd00:0:0:2::/64 is pending: 2001:db8::2 is not on the link of eth0 (No route to host)',
+      next: expect.stringMatching(/check the route: ip route get 2001:db8::2/),
+    })
+  })
+
+  test('a peer of DirectRouting takes the same steps', async () => {
+    const { verdicts } = await ping({}, LOCAL)
+    expect(verdicts).toEqual(IPV4_GOOD)
+  })
+
+  test('a peer that takes the tunnel is asked through it', async () => {
+    const { verdicts } = await ping(THROUGH_TUNNEL, LOCAL)
+    expect(verdicts[2]).toBe('vtep good')
+  })
+
+  test.each([
+    ['conflicts', CONFLICT, /a conflicting route takes its packets/, /ip route delete 10\.244\.2\.0\/24/],
+    ['has no neighbour', noNeighbour(SUBNET, HOST), /not on the link/, /check the route: ip route get 192\.0\.2\.2/],
+    ['cannot start', UNDERLAY_GONE, /is pending: the underlay address 192\.0\.2\.1 is gone/, /ip address show/],
+    ['is refused', refused(SUBNET, 'No buffer space'), /route or entry: No buffer space/, /tries again by itself/],
+  ])('a route that %s is reported with its remedy, and not probed', async (_what, reason, text, next) => {
+    const { steps, verdicts } = await ping({ way: 'none', reason })
+    expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped'])
+    expect(steps[2]).toMatchObject({ text: expect.stringMatching(text), next: expect.stringMatching(next) })
+  })
+
+  test('a tunnel that a conflicting route replaces is not asked: the route is reported', async () => {
+    const { steps, verdicts } = await ping({ way: 'none', reason: CONFLICT }, LOCAL)
+    expect(verdicts).toEqual(['store good', 'underlay good', 'route bad', 'sizes skipped', 'pod-side skipped'])
+    expect(steps[2]?.next).toMatch(/ip route delete 10\.244\.2\.0\/24/)
+  })
+
+  test.each([
+    [null, 'has no route'],
+    [into('tun9'), 'goes to tun9, not to 192.0.2.2 on eth0'],
+    [into('eth0'), 'goes to eth0, not to 192.0.2.2 on eth0'],
+    [{ device: 'eth0', gateway: '192.0.2.9' }, 'goes to 192.0.2.9 on eth0, not to 192.0.2.2 on eth0'],
+  ])('the wrong next hop %o is found before the daemon notices it', async (hop, text) => {
+    const { steps, verdicts } = await ping({ hop })
+    expect([verdicts[2], steps[2]?.text]).toEqual(['route bad', `TCP to 10.244.2.2 port 7777 ${text}`])
+  })
+
+  test.each([
+    [HOST_GW, 'bad', "1400 passes of the link's 1500; pods send up to 1500"],
+    [withMtu(LOCAL, 1380), 'warning', "1400 passes of the link's 1500; pods send up to 1380"],
+  ])('a link that takes less is measured', async (local, verdict, text) => {
+    const { steps } = await ping({ limitBytes: 1400 }, local)
+    expect(steps[3]).toMatchObject({ verdict, text, next: expect.stringMatching(/tracepath/) })
+  })
+
+  test('a host that answers no ICMP is not measured, and its pods are asked all the same', async () => {
+    const { verdicts } = await ping({ answers: [BRIDGE] })
+    expect(verdicts.slice(1)).toEqual(['underlay unproven', 'route good', 'sizes skipped', 'pod-side good'])
+  })
+})
+
+describe('IPv6 beside IPv4, both without a tunnel', () => {
+  const DUAL: PathOrigin = { ...HOST_GW, carriesIpv6: true }
+  const without = (...silent: string[]) => ALL.filter((one) => !silent.includes(one))
+
+  test.each([
+    ['a backend without one', DUAL, 1500],
+    ['neighbours past their tunnels', TWO_TUNNELS, 1430],
+  ])('takes the same steps as IPv4, with %s', async (_, local, pods) => {
+    const { steps, verdicts, matrix } = await ping({ ipv6Way: 'direct' }, local)
+    expect(verdicts).toEqual([...IPV4_GOOD, ...IPV6_GOOD])
+    expect(steps.slice(-4).map(({ text }) => text)).toEqual([
+      'ICMP 2001:db8::2: answers',
+      'fd00:0:0:2::/64 via 2001:db8::2 on eth0, without a tunnel',
+      `1500 passes, the whole MTU of the link; pods send up to ${pods}`,
+      'fd00:0:0:2::1, the bridge of fd00:0:0:2::/64: answers',
+    ])
+    expect(matrix[0]?.ipv6Tunnel).toMatchObject({ publicIp: IPV6.host, direct: true, whole: true })
+  })
+
+  test.each<[string, Situation, string[], RegExp]>([
+    [
+      'neighbour discovery fails',
+      { answers: without(IPV6.host, IPV6.bridge), refusal: 'Destination unreachable: Address unreachable' },
+      ['underlay-ipv6 bad', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
+      /check that it is up: ip neigh show to 2001:db8::2/,
+    ],
+    [
+      'ICMPv6 is dropped there',
+      { answers: without(IPV6.host, IPV6.bridge) },
+      ['underlay-ipv6 unproven', 'route-ipv6 good', 'sizes-ipv6 skipped', 'pod-side-ipv6 bad'],
+      /ip neigh show to 2001:db8::2; .*host 2001:db8::2 and icmp6'; ip6tables -S INPUT there; on 2001:db8::2: check that a pod has run/,
+    ],
+    [
+      'only the pods are silent',
+      { answers: without(IPV6.bridge) },
+      ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 good', 'pod-side-ipv6 bad'],
+      /^on 2001:db8::2: check that a pod has run there: .*net\.ipv6\.conf\.all\.forwarding/,
+    ],
+    [
+      'the link takes less',
+      { ipv6LimitBytes: 1400 },
+      ['underlay-ipv6 good', 'route-ipv6 good', 'sizes-ipv6 bad', 'pod-side-ipv6 good'],
+      /tracepath -n -l 1500 2001:db8::2/,
+    ],
+  ])('is reported by the step that fails, and IPv4 is well: %s', async (_, situation, expected, next) => {
+    const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)
+    expect(verdicts).toEqual([...IPV4_GOOD, ...expected])
+    expect(steps.find(({ verdict }) => verdict === 'bad')?.next).toMatch(next)
+  })
+
+  const PENDING = { ipv6Way: 'none', ipv6Reason: noNeighbour(IPV6.subnet, IPV6.host) } as const
+  test.each([
+    ['leads to another device', { ipv6Hop: into('tun9') }, /ip -6 route get fd00:0:0:2::2/],
+    ['leads to another host', { ipv6Hop: { device: 'eth0', gateway: '2001:db8::9' } }, /ip -6 route get fd00:0:0:2::2/],
+    ['is pending', PENDING, 'check the route: ip route get 2001:db8::2'],
+  ])('stops at a route that %s', async (_, situation, next) => {
+    const { steps, verdicts } = await ping({ ipv6Way: 'direct', ...situation }, DUAL)
+    const ipv6 = ['underlay-ipv6 good', 'route-ipv6 bad', 'sizes-ipv6 skipped', 'pod-side-ipv6 skipped']
+    expect(verdicts).toEqual([...IPV4_GOOD, ...ipv6])
+    expect(steps.at(-3)?.next).toMatch(next)
+  })
+
+  test('to a host without an IPv6 address has a step only if it is pending', async () => {
+    const situation = { ipv6Host: null, ipv6Reason: refused(IPV6.subnet, 'no more memory') }
+    const { verdicts, steps } = await ping({ ...situation, ipv6Way: 'none' }, DUAL)
+    expect(verdicts).toEqual([...IPV4_GOOD, 'route-ipv6 bad'])
+    expect(steps.at(-1)?.text).toBe('fd00:0:0:2::/64 is pending: the kernel refused its route or entry: no more memory')
+    expect((await ping({ ...situation, ipv6Way: 'direct' }, DUAL)).verdicts).toEqual(IPV4_GOOD)
+  })
+
+  test('has the route that it should, however its gateway is written', async () => {
+    const { verdicts } = await ping({ ipv6Way: 'direct', ipv6Hop: { device: 'eth0', gateway: '2001:DB8:0::2' } }, DUAL)
+    expect(verdicts).toEqual([...IPV4_GOOD, ...IPV6_GOOD])
+  })
+
+  test('is asked where IPv4 is not reached', async () => {
+    const { verdicts } = await ping({ ipv6Way: 'direct', way: 'none', reason: CONFLICT }, DUAL)
+    expect(verdicts.slice(2)).toEqual(['route bad', 'sizes skipped', 'pod-side skipped', ...IPV6_GOOD])
+  })
+
+  test('is probed along its route if only IPv4 uses the tunnel', async () => {
+    const { verdicts } = await ping({ ...THROUGH_TUNNEL, ipv6Way: 'direct' }, TWO_TUNNELS)
+    expect(verdicts).toEqual([...UP_TO_VTEP, 'sizes good', 'pod-side good', ...IPV6_GOOD])
+  })
+})

@@ -1,0 +1,29 @@
+// Every exercise without a kernel shows its symptom, hides its fault, and can be solved.
+import { expect, it } from 'vitest'
+import { EXERCISE_NAMES, EXERCISES } from '../../../../src/lab/exercise-catalog.ts'
+import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../../../../src/web/simulation/exercises.ts'
+import { Simulation } from '../../../../src/web/simulation/simulation.ts'
+
+it('has the exercises that need no kernel', () => {
+  expect(SIMULATED_EXERCISES).toEqual(EXERCISE_NAMES.filter((name) => !EXERCISES[name].needsKernel))
+})
+
+it.each(SIMULATED_EXERCISES)('%s fails until it is solved, and differs by seed', (name) => {
+  const solutions = [1, 2, 3, 4, 0xffff_ffff].map((seed) => {
+    const simulation = new Simulation(exerciseScenario(name, seed))
+    const failed = simulation.check().probes.filter(({ passed }) => !passed)
+    expect(failed).toHaveLength(name === 'mtu' || name === 'spoof' ? 4 : 8)
+    expect(simulation.snapshot().faults).toEqual([])
+    expect(simulation.journeys().journeys).toEqual([])
+    for (const action of exerciseSolution(simulation.scenario)) simulation.apply(action)
+    expect(simulation.check().passed).toBe(true)
+    return JSON.stringify(simulation.scenario.actions)
+  })
+  expect(new Set(solutions).size).toBeGreaterThan(1)
+})
+
+it('does not accept a disabled source check for a spoofed source', () => {
+  const simulation = new Simulation(exerciseScenario('spoof', 1))
+  for (const { name } of simulation.nodes) simulation.apply({ kind: 'configure', host: name, sourceCheck: 'off' })
+  expect(simulation.check().passed).toBe(false)
+})

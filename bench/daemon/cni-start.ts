@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { mainProgram } from '../../src/base/own-program.ts'
 import { run } from '../../src/host/command.ts'
-import { mainProgram } from '../../src/lab/daemon-process.ts'
 import { ROUNDS, summary } from './rounds.ts'
 
 const STARTS = 10

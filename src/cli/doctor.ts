@@ -1,14 +1,15 @@
 // `flannelette doctor`: checks this host, reports problems with their remedies, and changes nothing.
+
 import { EXIT, usageError } from '../base/errors.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, FLAGS } from '../config/flag-table.ts'
 import type { GivenFlags } from '../config/flag-values.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
+import type { StartFacts } from '../model/status/start-facts.ts'
 import { writeBundle } from '../tools/doctor/bundle.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { DEFAULT_CNI_DIRECTORY, gatherFacts } from '../tools/doctor/gather.ts'
-import type { StartRequest } from '../tools/doctor/start-facts.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { DEFAULT_ENVIRONMENT_FILE, startRequestOf } from './start-flags.ts'
@@ -93,12 +94,13 @@ function refuseContradictions({ preflight, peers, environmentFile, bundle = '' }
   }
 }
 
-/** Returns the flags of the next start; `null` if none are named and a daemon runs, which has its own. */
-function nextStartOf(flags: Flags, given: GivenFlags, isRunning: boolean): StartRequest | null {
+/** Reads what the next start would meet; `null` if no flags are named and a daemon runs, which has its own. */
+async function readNextStart(flags: Flags, given: GivenFlags, isRunning: boolean): Promise<StartFacts | null> {
   if (!flags.preflight || (isRunning && given.size === 0 && flags.environmentFile === undefined)) return null
   const { options, origin } = startRequestOf(given, flags.environmentFile ?? DEFAULT_ENVIRONMENT_FILE, process.env)
   const { stateDir: stateDirectory = options.stateDirectory, subnetFile = options.subnetFile } = flags
-  return { options: { ...options, stateDirectory, subnetFile }, origin }
+  const { readStartFacts } = await import('../daemon/preflight.ts')
+  return readStartFacts({ options: { ...options, stateDirectory, subnetFile }, origin }, isRunning)
 }
 
 async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
@@ -112,7 +114,7 @@ async function doctor(flags: Flags, given: GivenFlags): Promise<number> {
     cniDirectory: flags.cniDir,
     askEveryPeer: flags.peers,
     preflight,
-    startRequest: (isRunning) => nextStartOf(flags, given, isRunning),
+    readNextStart: (isRunning) => readNextStart(flags, given, isRunning),
   })
   const report: DoctorReport = {
     at: new Date(facts.now).toISOString(),

@@ -1,9 +1,10 @@
 // The config of the delegate, made of the plugin's own config and subnet.env as flannel's plugin makes it.
 import { formatPrefix, type Prefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
+import { shadowedKeys } from '../base/go-fields.ts'
+import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { parseDotenv } from '../model/state/subnet-file.ts'
-import { shadowedKeys } from './go-fields.ts'
-import { CNI_CODE, CniError, isJsonObject, type JsonObject } from './protocol.ts'
+import { CNI_CODE, CniError } from './protocol.ts'
 
 /** The content of subnet.env, with prefixes as text without host bits, IPv4 first. */
 export interface SubnetEnv {

@@ -9,16 +9,9 @@ import { statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatLimit, INPUT_LIMITS } from '../base/input-limits.ts'
+import { type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { formatDelegateConfig, invalidConfig } from './delegate-config.ts'
-import {
-  type Attachment,
-  CNI_CODE,
-  type CniEnvironment,
-  CniError,
-  type JsonObject,
-  parseJsonObject,
-  requireVariable,
-} from './protocol.ts'
+import { type Attachment, CNI_CODE, type CniEnvironment, CniError, requireVariable } from './protocol.ts'
 
 /** After this time an operation starts without the lock, which a daemon of the delegate may hold for ever. Milliseconds. */
 const LOCK_WAIT_MS = 20_000

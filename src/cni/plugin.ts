@@ -1,7 +1,9 @@
 // The operations of the CNI plugin (CNI specification 1.1.0, section 2). Each one makes or finds the config of the delegate,
 // usually `bridge` with `host-local`, and runs it.
 import { isDeepStrictEqual } from 'node:util'
+import { goFields } from '../base/go-fields.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
+import { isJsonObject, type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { repairJson } from '../base/json-repair.ts'
 import { DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import { findPlugin, runDelegate, withAttachmentLock } from './delegate.ts'
@@ -13,7 +15,6 @@ import {
   type SubnetEnv,
   UNKNOWN_NETWORK,
 } from './delegate-config.ts'
-import { goFields } from './go-fields.ts'
 import {
   type Attachment,
   attachmentOf,
@@ -21,9 +22,6 @@ import {
   CNI_VERSIONS,
   type CniEnvironment,
   CniError,
-  isJsonObject,
-  type JsonObject,
-  parseJsonObject,
   requireVariable,
 } from './protocol.ts'
 import { SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'

@@ -1,6 +1,5 @@
 // Versions, errors and parameters of the CNI specification 1.1.0, sections 2 and 5.
 
-export type JsonObject = Readonly<Record<string, unknown>>
 export type CniEnvironment = Readonly<Record<string, string | undefined>>
 
 /** In ascending order. Results are those of the delegate, so the plugin has no format of an older version to convert. */
@@ -52,19 +51,5 @@ export function attachmentOf(environment: CniEnvironment): Attachment {
   return {
     containerID: requireVariable(environment, 'CNI_CONTAINERID', /^[A-Za-z0-9][\w.-]*$/),
     ifname: requireVariable(environment, 'CNI_IFNAME', /^(?!\.\.?$)[^/:\s]{1,15}$/),
-  }
-}
-
-export function isJsonObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
-}
-
-/** Returns `null` for any other text. */
-export function parseJsonObject(text: string): JsonObject | null {
-  try {
-    const value: unknown = JSON.parse(text)
-    return isJsonObject(value) ? value : null
-  } catch {
-    return null
   }
 }

@@ -3,9 +3,10 @@
 import { closeSync, existsSync, fsyncSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
+import { type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { formatDelegateConfig } from './delegate-config.ts'
-import { type Attachment, CNI_CODE, CniError, type JsonObject, parseJsonObject } from './protocol.ts'
+import { type Attachment, CNI_CODE, CniError } from './protocol.ts'
 
 export const USUAL_INTERFACE = 'eth0'
 

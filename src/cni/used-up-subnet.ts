@@ -1,7 +1,7 @@
 // Explains an ADD that has failed because host-local has no address left.
 import { existsSync } from 'node:fs'
 import { parseIpPrefix } from '../../dataplane/index.ts'
-import { CniError, type JsonObject } from './protocol.ts'
+import type { JsonObject } from '../base/json-object.ts'
 import {
   bridgeOf,
   countReserved,
@@ -10,7 +10,8 @@ import {
   podAddressesOf,
   remedyForUse,
   reservationFolder,
-} from './reservations.ts'
+} from '../host/reservations.ts'
+import { CniError } from './protocol.ts'
 
 /** Returns the delegate's error, with reservations and pods compared if one of the subnets is used up. */
 export function withUsedUpSubnet(error: unknown, config: JsonObject, subnets: readonly string[]): unknown {

@@ -1,11 +1,12 @@
 // Starts one daemon per host in the host's namespace, and waits until its status is ready.
+
 import { spawn } from 'node:child_process'
 import { closeSync, existsSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { makeDirectory } from '../base/directories.ts'
 import { FlanneletteError, withRemedy } from '../base/errors.ts'
 import { openOwnFile, readOwnFile } from '../base/own-file.ts'
+import { mainProgram } from '../base/own-program.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
 import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../host/process.ts'
@@ -19,23 +20,6 @@ import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from
 
 const READY_LIMIT_MS = 60_000
 const POLL_MS = 20
-
-/**
- * Returns the built command line of this package; sources run by a test runner have it below dist/.
- * @throws FlanneletteError `lab-state` when it is not built
- */
-export function mainProgram(): string {
-  const inSources = import.meta.url.endsWith('.ts')
-  const path = fileURLToPath(new URL(inSources ? '../../dist/src/main.js' : '../main.js', import.meta.url))
-  if (existsSync(path)) return path
-  throw new FlanneletteError('lab-state', `there is no ${path}`, { remedy: 'build it first: npm run build' })
-}
-
-/** Returns a command line whose `flannelette` is this build, which need not be installed. */
-export function withOwnProgram(words: readonly string[]): string[] {
-  const [program, ...rest] = words
-  return program === 'flannelette' ? [process.execPath, mainProgram(), ...rest] : [...words]
-}
 
 /** Writes a subnet file as an earlier run would have, so that a new daemon asks for the planned subnet. */
 export function suggestSubnet(plan: LabPlan, host: HostPlan): void {

@@ -1,9 +1,9 @@
 // Throughput between two members of a lab, by iperf3: a one-off server in one namespace, a client in the other.
 import { spawn } from 'node:child_process'
+import { checkCount } from '../base/check-count.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { attempt, commandFailure, inNamespace, run } from '../host/command.ts'
 import type { AddressFamily, Endpoint } from './ping.ts'
-import { checkCount } from './plan.ts'
 
 export interface IperfOptions {
   /** Default 4. */

@@ -1,8 +1,9 @@
 // Pings between members of a lab: one pair, or every ordered pair as a matrix.
+
+import { checkCount } from '../base/check-count.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { mapConcurrently } from '../base/serial-queue.ts'
 import { type EchoOptions, echo, echoHeaderBytes } from '../host/echo.ts'
-import { checkCount } from './plan.ts'
 
 /** A member of a lab with its namespace, and the address at which other members reach it. */
 export interface Endpoint {

@@ -1,5 +1,6 @@
 // The plan of a lab: names, addresses and roles as a pure function of the options. network.ts and daemon-process.ts
 // build it.
+
 import {
   formatAddress,
   formatIpv4,
@@ -10,6 +11,7 @@ import {
   parseIpv4,
   parseIpv6,
 } from '../../dataplane/index.ts'
+import { checkCount } from '../base/check-count.ts'
 import { usageError } from '../base/errors.ts'
 import type { DataplaneKind } from '../config/options.ts'
 
@@ -243,13 +245,6 @@ function checkHosts(option: string, names: readonly string[], hosts: number): vo
 export function checkLabName(name: string): void {
   if (NAME.test(name)) return
   throw usageError(`the lab name "${name}" is not valid`, 'use up to 16 lower-case letters and digits, a letter first')
-}
-
-/** @throws FlanneletteError `usage` unless it is a whole number in this range */
-export function checkCount(option: string, value: number, least: number, most: number): void {
-  if (Number.isInteger(value) && value >= least && value <= most) return
-  const problem = Number.isInteger(value) ? 'is out of range' : 'is not a whole number'
-  throw usageError(`${option} ${value} ${problem}`, `use ${least} to ${most}`)
 }
 
 function namespaceOf(lab: string, member: string): string {

@@ -1,8 +1,8 @@
 // Command lines that put an operator into a member of a lab: its network, its hostname, and a prompt that names it.
 import { writeFileAtomically } from '../base/atomic-file.ts'
+import { withOwnProgram } from '../base/own-program.ts'
 import { shellWord } from '../base/text.ts'
 import { inNamespace } from '../host/command.ts'
-import { withOwnProgram } from './daemon-process.ts'
 import { labFiles } from './lab-state.ts'
 import type { Endpoint } from './ping.ts'
 

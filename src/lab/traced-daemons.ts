@@ -1,11 +1,10 @@
 // Finds the daemons that `trace` reads: that of this node, those of a lab, or those behind given sockets.
-import { FlanneletteError, usageError } from '../base/errors.ts'
-import { localSocketError } from '../base/local-socket.ts'
+
+import { type FlanneletteError, usageError } from '../base/errors.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
-import { apiSocketOf } from '../model/instances/daemon-arguments.ts'
 import { selectDaemon } from '../model/instances/registry.ts'
-import { findStatus, type StatusLocation } from '../model/instances/status-source.ts'
-import type { TracedDaemon } from '../tools/trace/journey/live.ts'
+import type { StatusLocation } from '../model/instances/status-source.ts'
+import { daemonAt, type FoundDaemon } from '../tools/trace/daemon-at.ts'
 import type { AddressNames } from '../tools/trace/packet-trace.ts'
 import { currentLabHost, currentNamespace, hostFiles, type LabState, labNames, requireLabState } from './lab-state.ts'
 import { impliedLab } from './lifecycle.ts'
@@ -18,7 +17,7 @@ export interface DaemonFlags {
 
 export interface FoundDaemons {
   /** At least one. */
-  readonly daemons: readonly (TracedDaemon & { readonly pid: number })[]
+  readonly daemons: readonly FoundDaemon[]
   readonly names: AddressNames
   /** A line for each host of a lab that cannot be traced, or about the other daemons of this host. */
   readonly skipped: readonly string[]
@@ -60,38 +59,6 @@ async function daemonsAt(locations: readonly StatusLocation[]): Promise<FoundDae
     throw usageError('two sockets lead to the same node', 'give one socket for each node')
   }
   return { daemons, names: new Map(), skipped: [] }
-}
-
-/** @throws FlanneletteError if the daemon cannot be traced */
-export async function daemonAt(location: StatusLocation, hostName?: string): Promise<FoundDaemons['daemons'][number]> {
-  const { isLive, status } = await findStatus(location)
-  const { pid, node, lease, dataplane } = status
-  const socketPath = location.apiSocket ?? apiSocketOf(pid, location.stateDirectory)
-  if (!isLive) throw localSocketError(socketPath)
-  if (node === null || lease === null) {
-    throw new FlanneletteError('daemon-unreachable', `the daemon at ${socketPath} does not forward packets yet`, {
-      remedy: 'check it with flannelette status',
-    })
-  }
-  const name = hostName ?? lease.publicIp
-  const { device, mac, vni, port, underlayAddress, underlayInterface, ipv6Device } = node
-  if (dataplane !== 'userspace') {
-    throw usageError(
-      `the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`,
-      `capture them with tcpdump -ni ${underlayInterface}, or trace a peer with the userspace dataplane`,
-    )
-  }
-  // Leases of plain UDP have no backend type.
-  const encapsulation = lease.backendType === 'vxlan' ? 'vxlan' : 'udp'
-  const ipv6Tunnel = ipv6Device
-    ? { device: ipv6Device.device, mac: ipv6Device.mac, underlayAddress: ipv6Device.underlayAddress }
-    : null
-  return {
-    pid,
-    socketPath,
-    addresses: [...new Set([lease.publicIp, lease.publicIpv6 ?? lease.publicIp])],
-    node: { name, encapsulation, device, mac, vni, port, underlayAddress, underlayInterface, ipv6Tunnel },
-  }
 }
 
 function memberNames({ hosts, pods }: LabState): AddressNames {

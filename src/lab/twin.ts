@@ -2,9 +2,9 @@
 // the kernel's VTEP, so that addresses and MACs are equal; its peer captures both frames on the underlay.
 import { describeLayers, type FieldNote } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
-import { vxlanObstacle } from '../daemon/backend/kernel/vtep-device.ts'
 import { run } from '../host/command.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
+import { vxlanObstacle } from '../host/vxlan-support.ts'
 import { Lab } from './lab.ts'
 import type { UpContext } from './lifecycle.ts'
 import { UNDERLAY_INTERFACE } from './plan.ts'

@@ -1,15 +1,19 @@
-// A whole lab: pods, hosts, and the bridges between them are read from their namespaces. Only the faults of links are
-// taken from the lab's state, because their rules depend on chance and on lengths.
+// `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces. Only the faults of links
+// are taken from the lab's state, because their rules depend on chance and on lengths.
+
 import { shellWord } from '../base/text.ts'
 import { type ChainName, describeRule } from '../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../host/ip.ts'
+import { familyOf } from '../host/packet.ts'
 import { covers } from '../host/routes/policy-rules.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
 import type { Course, ImaginedPacket } from '../tools/why/course.ts'
-import { checkDevice, type Departure, type Position, passFirewall } from '../tools/why/kernel.ts'
+import { checkDevice, type Departure, type Position, passFirewall, routeDetails } from '../tools/why/kernel.ts'
+import { addressIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, readStack, type Stack, sysctlOf } from '../tools/why/stack.ts'
 import type { Scope } from '../tools/why/walk.ts'
+import { answerWhy, type WhyAnswer } from '../tools/why/walk.ts'
 import type { Lab } from './lab.ts'
 import { hostFiles } from './lab-state.ts'
 
@@ -17,7 +21,20 @@ const SWITCH = 'switch'
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
 const VLAN_TAG_BYTES = 4
 
-export class LabScope implements Scope {
+/** `from` and `to` are members or addresses. @throws FlanneletteError */
+export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
+  const family = flags[6] || [from, to].some((word) => familyOf(word) === 'IPv6') ? 6 : 4
+  const sender = lab.endpoint(addressIn(from) ?? from, family)
+  const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
+  const scope = new LabScope(lab)
+  const stack = await scope.stack(sender.name)
+  if (addressIn(from) !== null) return answerWhy(scope, packet)
+  // A host has several addresses, of which its route selects one.
+  const route = await routeDetails(stack, { packet: { ...packet, source: undefined, direction: 'output' } })
+  return answerWhy(scope, { ...packet, source: route?.prefsrc ?? packet.source })
+}
+
+class LabScope implements Scope {
   readonly #lab: Lab
   readonly #stacks = new Map<string, Stack>()
 

@@ -4,11 +4,11 @@ import { createReadStream, existsSync } from 'node:fs'
 import { basename } from 'node:path'
 import { Option } from 'commander'
 import type { Layer } from '../../../dataplane/index.ts'
+import { checkCount } from '../../base/check-count.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
-import { checkCount } from '../../lab/plan.ts'
 import {
   type Explanation,
   explainPacket,

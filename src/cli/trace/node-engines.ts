@@ -8,11 +8,11 @@ import { parseNetworkConfig } from '../../config/network-config.ts'
 import { NO_ROUTING, planTable } from '../../daemon/backend/routes/table-additions.ts'
 import { podNetworks } from '../../daemon/node/node-plan.ts'
 import { askEngines } from '../../model/api/daemon-tables.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import { networkOf, type Tunnel } from '../../model/lease/lease.ts'
 import { selectPeers } from '../../model/lease/peer-selection.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { askNodeView, type NodeView, socketOfView } from '../../tools/doctor/node-view.ts'
-import type { EngineState } from '../../tools/trace/simulate.ts'
 import { chooseStateDirectory } from '../option-values.ts'
 
 const ASSUMED_UNDERLAY_MTU_BYTES = 1500

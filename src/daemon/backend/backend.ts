@@ -10,11 +10,11 @@ import type {
   WorkerTraces,
 } from '../../../dataplane/index.ts'
 import type { Feature } from '../../../dataplane/linux.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { Condition } from '../../model/status/conditions.ts'
 import type { DataplaneName } from '../../model/status/daemon-status.ts'
 import type { PeerPaths } from '../../model/status/peer-paths.ts'
-import type { EngineState } from '../../tools/trace/simulate.ts'
 import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 
 /** Records steps of the engine. */

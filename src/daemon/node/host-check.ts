@@ -1,4 +1,5 @@
 // What a start would choose on this host for a network config, and whether it would refuse it. Changes nothing.
+
 import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
@@ -13,27 +14,12 @@ import { identityInWords } from '../../model/lease/lease.ts'
 import type { LeaseStore } from '../../model/lease/lease-store.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
+import type { HostChoice } from '../../model/status/start-facts.ts'
 import { vtepsOf } from '../backend/node.ts'
 import { planNode, podNetworks } from './node-plan.ts'
 import { addressesOfLease, addsRoutes, refuseOtherGateway, refusePodAddresses } from './own-addresses.ts'
 import { passedOverAddresses } from './passed-over-addresses.ts'
 import { requestOfStart } from './previous-lease.ts'
-
-export interface HostChoice {
-  readonly interface: string
-  /** Addresses that sockets would bind to, IPv4 first. */
-  readonly addresses: readonly string[]
-  /** The address by which the store would know the node. */
-  readonly publicIp: string
-  /** The reasons for interface and addresses. */
-  readonly how: string
-  /** Bytes. */
-  readonly underlayMtu: number
-  /** `FLANNEL_MTU`, bytes. */
-  readonly overlayMtu: number
-  /** What the start would warn of, a sentence each. */
-  readonly warnings: readonly string[]
-}
 
 /** @throws FlanneletteError `config-invalid`, `interface-unsuitable`, `network-overlap`, `host-command`, `usage` */
 export async function checkOnHost(

@@ -1,8 +1,8 @@
 // The programs at the receiving end of a measurement. Each runs for one round, in a pod or for `bench serve`.
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
+import { mainProgram } from '../../base/own-program.ts'
 import { commandFailure, type InNamespace, inNamespace } from '../../host/command.ts'
-import { mainProgram } from '../daemon-process.ts'
 
 /** Ports of the receiving end; `iperf3` and `datagrams` are the first of a range. */
 export const LOAD_PORTS = { iperf3: 5301, requests: 5305, sockperf: 5306, datagrams: 5301 } as const

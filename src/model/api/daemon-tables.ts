@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { formatIpv6, parseIpv6 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { getFromSocket, localSocketError } from '../../base/local-socket.ts'
-import type { EngineState } from '../../tools/trace/simulate.ts'
+import type { EngineState } from './engine-state.ts'
 import type { History } from './history.ts'
 
 const ANSWER_LIMIT_MS = 5000

@@ -1,6 +1,6 @@
 // Reads a file of the CNI directory with keys in any case, as container runtimes and plugins do.
-import { goFields } from '../../cni/go-fields.ts'
-import { isJsonObject, type JsonObject, parseJsonObject } from '../../cni/protocol.ts'
+import { goFields } from '../../base/go-fields.ts'
+import { isJsonObject, type JsonObject, parseJsonObject } from '../../base/json-object.ts'
 
 /** Returns each plugin with the name of its network. A text that is not strict JSON has none: runtimes refuse it. */
 export function pluginsIn(text: string): JsonObject[] {

@@ -5,6 +5,7 @@ import type { Prefix } from '../../../dataplane/index.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { IpFamily } from '../../host/packet.ts'
+import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { Finding } from './finding.ts'
 import type { NodeView } from './node-view.ts'
 import type { PathOrigin } from './path.ts'
@@ -12,7 +13,6 @@ import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
 import type { PeerStep } from './ping/peer-steps.ts'
 import type { ReservationFolder } from './read-reservations.ts'
-import type { StartFacts } from './start-facts.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =

@@ -1,5 +1,6 @@
 // Collects the facts that doctor judges. Only reads and probes: nothing on the host is changed. A value that cannot be
 // read (no root, a program that is not installed) is a fact with its reason and does not affect other facts.
+
 import { accessSync, closeSync, constants, existsSync, openSync, readdirSync, readFileSync, statfsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { release } from 'node:os'
@@ -15,6 +16,7 @@ import { mayConfigureNetwork, sharesNetwork } from '../../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
+import type { StartFacts } from '../../model/status/start-facts.ts'
 import { pluginsIn } from './cni-config.ts'
 import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
 import { readHostFlows } from './node-flows.ts'
@@ -25,7 +27,6 @@ import { askPeers } from './ping/peer-matrix.ts'
 import { askPeerSteps, withFlows } from './ping/peer-steps.ts'
 import { networkProbes, readPathOrigin } from './ping/probes.ts'
 import { readReservations } from './read-reservations.ts'
-import { readStartFacts, type StartRequest } from './start-facts.ts'
 
 interface GatherOptions {
   readonly stateDirectory: string
@@ -35,8 +36,8 @@ interface GatherOptions {
   readonly askEveryPeer: boolean
   /** True if the host is judged for the next start: no packet is sent, and the status of an ended daemon is ignored. */
   readonly preflight?: boolean
-  /** For `preflight`: returns the flags of the next start, or `null` if those of a running daemon count. */
-  readonly startRequest?: (isRunning: boolean) => StartRequest | null
+  /** For `preflight`: reads what the next start would meet; `null` if the flags of a running daemon count. */
+  readonly readNextStart?: (isRunning: boolean) => Promise<StartFacts | null>
 }
 
 export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
@@ -108,9 +109,9 @@ function readerFor(failures: Map<string, string>) {
   }
 }
 
-async function readStart({ startRequest }: GatherOptions, { alive }: NodeView): Promise<Pick<Facts, 'start'>> {
-  const request = startRequest?.(alive) ?? null
-  return request === null ? {} : { start: await readStartFacts(request, alive) }
+async function readStart({ readNextStart }: GatherOptions, { alive }: NodeView): Promise<Pick<Facts, 'start'>> {
+  const start = (await readNextStart?.(alive)) ?? null
+  return start === null ? {} : { start }
 }
 
 async function readForeignNetworks(daemon: number | null): Promise<readonly Prefix[]> {

@@ -1,8 +1,8 @@
 // Reads which addresses host-local has reserved: in its default directory, and where a CNI config of the flannel plugin says.
 import { join } from 'node:path'
+import { isJsonObject } from '../../base/json-object.ts'
 import { readRegularFile } from '../../base/own-file.ts'
-import { isJsonObject } from '../../cni/protocol.ts'
-import { bridgeOf, HOST_LOCAL_DIRECTORY, namesIn, reservationFolder } from '../../cni/reservations.ts'
+import { bridgeOf, HOST_LOCAL_DIRECTORY, namesIn, reservationFolder } from '../../host/reservations.ts'
 import { pluginsIn } from './cni-config.ts'
 
 export interface ReservationFolder {

@@ -1,5 +1,6 @@
 // What a node would do with a frame: chooses the direction by the addresses, and runs the node's engine in memory.
 import { containsAddress, type DropReason, formatAddress, parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import {
   announcedLength,
   type Frame,
@@ -10,7 +11,7 @@ import {
   marksFragment,
   omitsLength,
 } from '../trace/dissect/frame.ts'
-import { type EngineState, type SimulatedPacket, simulate } from '../trace/simulate.ts'
+import { type SimulatedPacket, simulate } from '../trace/simulate.ts'
 import { dropSentence, explainGap, explainStep } from '../trace/view/step-text.ts'
 
 export interface Prediction {

@@ -3,14 +3,11 @@
 
 import {
   Counters,
-  type DataplaneSettings,
   type DropReason,
   EMSGSIZE,
   ENGINE_MEMORY_BYTES,
   Engine,
-  type EngineSettings,
   encodeForwardingTable,
-  type ForwardingEntry,
   gather,
   Ipv6PeerAddresses,
   MemoryDevice,
@@ -18,7 +15,6 @@ import {
   type ReceiveSlots,
   type SendBatch,
   type Step,
-  type TableAdditions,
   UdpEncapsulation,
   type UnderlayAddress,
   type UnderlaySocket,
@@ -27,20 +23,7 @@ import {
 } from '../../../dataplane/index.ts'
 import { bytesOfHex, concatBytes } from '../../base/bytes.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-
-/** All that determines the decisions of the engine of one tunnel. `askEngines` (daemon-tables.ts) reads those of a daemon. */
-export interface EngineState {
-  readonly settings: EngineSettings & Pick<DataplaneSettings, 'encapsulation' | 'vni' | 'mac' | 'underlayAddress'>
-  /** The UDP port of the tunnel. */
-  readonly port: number
-  /** `forwardingEntries` (lease/peer-vtep.ts) derives them from leases. */
-  readonly entries: readonly ForwardingEntry[]
-  /** `planTable` (backend/routes/table-additions.ts) derives them from leases and routes. Default: none. */
-  readonly additions?: TableAdditions | undefined
-  readonly generation: number
-  /** The largest inner packet towards a peer, in bytes, where outer DF is set and the path is limited. Default: none. */
-  readonly pathLimits?: readonly (readonly [peer: UnderlayAddress, bytes: number])[]
-}
+import type { EngineState } from '../../model/api/engine-state.ts'
 
 /** A UDP datagram of the tunnel. */
 interface Datagram {

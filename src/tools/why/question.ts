@@ -1,15 +1,12 @@
-// Converts the question of `why` into a packet, and follows it through a lab or a node.
+// Converts the question of `why` into a packet, and follows it through a node.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../host/packet.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { Lab } from '../../lab/lab.ts'
-import { checkCount } from '../../lab/plan.ts'
-import { LabScope } from '../../lab/why.ts'
 import { askNodeView } from '../doctor/node-view.ts'
 import { headerBytesOf, type ImaginedPacket } from './course.ts'
-import { routeDetails } from './kernel.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
 import { linkWithAddress, readStack } from './stack.ts'
@@ -35,7 +32,8 @@ const SOURCE_PORT = 32768
 const PING_PAYLOAD_BYTES = 56
 const NOT_ROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8']
 
-function packetOf(source: string, destination: string, flags: PacketOptions): ImaginedPacket {
+/** @throws FlanneletteError `usage` for a packet that cannot be sent */
+export function packetOf(source: string, destination: string, flags: PacketOptions): ImaginedPacket {
   const family = familyOf(source)
   if (family !== familyOf(destination)) {
     throw usageError(`${source} and ${destination} are of different families`, 'give two IPv4 or two IPv6 addresses')
@@ -50,19 +48,6 @@ function packetOf(source: string, destination: string, flags: PacketOptions): Im
   checkCount('--size', sizeBytes, least, 65535)
   const ports = destinationPort === undefined ? {} : { sourcePort: SOURCE_PORT, destinationPort }
   return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
-}
-
-/** `from` and `to` are members or addresses. @throws FlanneletteError */
-export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
-  const family = flags[6] || [from, to].some((word) => familyOf(word) === 'IPv6') ? 6 : 4
-  const sender = lab.endpoint(addressIn(from) ?? from, family)
-  const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
-  const scope = new LabScope(lab)
-  const stack = await scope.stack(sender.name)
-  if (addressIn(from) !== null) return answerWhy(scope, packet)
-  // A host has several addresses, of which its route selects one.
-  const route = await routeDetails(stack, { packet: { ...packet, source: undefined, direction: 'output' } })
-  return answerWhy(scope, { ...packet, source: route?.prefsrc ?? packet.source })
 }
 
 /** `from` and `to` are addresses. @throws FlanneletteError */

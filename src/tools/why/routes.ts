@@ -1,7 +1,7 @@
 // What a packet meets on a route that another program has added into the TUN, which does not learn the route's gateway.
 import { formatAddress } from '../../../dataplane/index.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { EngineState } from '../trace/simulate.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import { addressValue, type Course, type Decision, type ImaginedPacket } from './course.ts'
 import type { Departure } from './kernel.ts'
 import { peerHolding } from './leases.ts'

@@ -5,9 +5,9 @@ import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
 import { type LinkInfo, type NeighborInfo, showJson } from '../../host/ip.ts'
 import { type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
 import { type NodeView, socketOfView } from '../doctor/node-view.ts'
-import type { EngineState } from '../trace/simulate.ts'
 
 export interface Stack {
   readonly name: string

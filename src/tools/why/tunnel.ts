@@ -11,9 +11,10 @@ import {
 } from '../../../dataplane/index.ts'
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
 import { familyOf } from '../../host/packet.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { sourceAdvice } from '../../model/status/source-advice.ts'
-import { type EngineResult, type EngineState, simulate } from '../trace/simulate.ts'
+import { type EngineResult, simulate } from '../trace/simulate.ts'
 import { stepSentence } from '../trace/view/step-text.ts'
 import {
   addressValue,

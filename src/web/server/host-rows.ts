@@ -5,10 +5,10 @@ import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
+import type { EngineState } from '../../model/api/engine-state.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../model/status/drop-counts.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
-import type { EngineState } from '../../tools/trace/simulate.ts'
 import { engineRows, type HostSnapshot, type HostTables, type LeaseRow, type TrafficTotals } from '../cluster.ts'
 
 type Node = NonNullable<DaemonStatus['node']>

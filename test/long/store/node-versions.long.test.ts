@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { beforeEach, describe, expect, test } from 'vitest'
-import { mainProgram } from '../../../src/lab/daemon-process.ts'
+import { mainProgram } from '../../../src/base/own-program.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { makeChain } from '../../support/etcd/certificates.ts'
 import { CONFIG, flannelValue, PREFIX, Underlay } from '../../support/etcd/etcd-network.ts'

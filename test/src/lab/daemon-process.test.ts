@@ -1,8 +1,8 @@
-// Programs of a lab's hosts: the last log line of a daemon that did not start, and what `lab exec` runs on a member.
+// Programs of a lab's hosts: the last log line of a daemon that did not start.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { lastLine, mainProgram, withOwnProgram } from '../../../src/lab/daemon-process.ts'
+import { lastLine } from '../../../src/lab/daemon-process.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 test.each([
@@ -21,10 +21,4 @@ test.each([
 
 test('no log at all', () => {
   expect(lastLine('/nonexistent/daemon.log')).toBe('')
-})
-
-test('flannelette on a member is this build, any other program that of the PATH', () => {
-  expect(withOwnProgram(['flannelette', 'ping', 'host2'])).toEqual([process.execPath, mainProgram(), 'ping', 'host2'])
-  expect(withOwnProgram(['ip', 'link', 'show', 'flannelette'])).toEqual(['ip', 'link', 'show', 'flannelette'])
-  expect(withOwnProgram([])).toEqual([])
 })

@@ -50,31 +50,21 @@ const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts']
 const MAY_CALL_NATIVE = /^dataplane\/io\/linux\/|^src\/base\/file-lock\.ts$/
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
 const NAMES_STORES = /^src\/daemon\/(store\/|daemon\.ts$)/
-/** Folders and files of `src` from top to bottom: each imports only later entries of this list. */
-const LAYERS: readonly string[] = [
-  'launcher.cts',
-  'main.ts',
-  'cli',
-  'web',
-  'simulation',
-  'doctor',
-  'bench',
-  'lab',
-  'daemon.ts',
-  'takeover',
-  'observe',
-  'node',
-  'backend',
-  'instances',
-  'status',
-  'cni',
-  'state',
-  'host',
-  'store',
-  'lease',
-  'config',
-  'trace',
-  'base',
+/**
+ * The entries of `src` from top to bottom. An entry imports only those of later floors, so the three products, which
+ * share a floor, never import each other.
+ */
+const FLOORS: readonly (readonly string[])[] = [
+  ['launcher.cts'],
+  ['main.ts'],
+  ['cli'],
+  ['web'],
+  ['lab'],
+  ['daemon', 'tools', 'cni'],
+  ['model'],
+  ['host'],
+  ['config'],
+  ['base'],
 ]
 const DATAPLANE_PACKAGES = /^(node:|koffi$)/
 
@@ -98,18 +88,19 @@ function importComplaint(from: string, to: string): string | undefined {
   return undefined
 }
 
-/** Place in the list of layers; -1 without one. */
-function layerOf(path: string): number {
-  return LAYERS.indexOf(path.split('/')[1] ?? '')
+const entryOf = (path: string): string => path.split('/')[1] ?? ''
+
+/** Returns the index in `FLOORS`; -1 for a path that has no floor. */
+function floorOf(path: string): number {
+  return FLOORS.findIndex((floor) => floor.includes(entryOf(path)))
 }
 
 function fromControlPlane(from: string, to: string): string | undefined {
   if (to.startsWith('dataplane/') && !DATAPLANE_SURFACE.includes(to))
     return 'src sees dataplane/index.ts and dataplane/linux.ts, and nothing deeper'
-  const layer = layerOf(from)
-  const targetLayer = layerOf(to)
-  if (layer < 0) return 'a folder or file without a place in the list of layers'
-  if (to.startsWith('src/') && targetLayer < layer) return 'an import from a lower layer to a higher one'
+  if (floorOf(from) < 0) return 'a folder or file without a floor'
+  if (to.startsWith('src/') && entryOf(to) !== entryOf(from) && floorOf(to) <= floorOf(from))
+    return `${entryOf(to)} is not below ${entryOf(from)}`
   if (CONCRETE_STORE.test(to) && !NAMES_STORES.test(from)) return 'only the daemon names a concrete store'
   return undefined
 }

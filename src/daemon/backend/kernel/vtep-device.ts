@@ -10,8 +10,8 @@ import {
   type Prefix,
 } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
-import { attempt, commandFailure, type InNamespace } from '../../../host/command.ts'
-import { batch, type LinkInfo, readLink, showJson, toolCommand } from '../../../host/ip.ts'
+import type { InNamespace } from '../../../host/command.ts'
+import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import {
   addAddress,
   addressesIn,
@@ -23,26 +23,10 @@ import {
   judgeOverlayDevice,
   planNoLinkLocal,
 } from '../../../host/overlay-link.ts'
-import { isNetworkAdmin, networkAdminMissing } from '../../../host/process.ts'
 import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../../host/sysctl.ts'
 import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
-
-/**
- * Why the kernel cannot create VXLAN devices, as a phrase; `null` when it can. Nothing is created: a device without a VNI is
- * requested, and the kernel's error tells whether it knows the kind. The kernel loads its module for that.
- * @throws FlanneletteError `not-permitted` without CAP_NET_ADMIN, `host-command` for any other answer
- */
-export async function vxlanObstacle(where: InNamespace = {}): Promise<string | null> {
-  if (!isNetworkAdmin()) throw networkAdminMissing('a VXLAN device')
-  // drivers/net/vxlan/vxlan_core.c, vxlan_validate: no attributes, no device. The kind is looked up before that.
-  const argv = toolCommand('ip', ['link', 'add', 'type', 'vxlan'], where)
-  const result = await attempt(argv)
-  if (/Unknown device type|not supported/i.test(result.stderr)) return 'this kernel has no vxlan devices'
-  if (/Required attributes not provided|Invalid argument/i.test(result.stderr)) return null
-  throw commandFailure(argv, result)
-}
 
 /**
  * Why an existing device cannot be used as it is; empty when it can. flannel compares the same properties, except learning

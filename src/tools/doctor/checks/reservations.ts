@@ -1,5 +1,5 @@
 // Compares the addresses that host-local has reserved with the pods on the bridge.
-import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../cni/reservations.ts'
+import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../host/reservations.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'

@@ -1,7 +1,8 @@
 // The simulation against engines on the memory driver, and what that driver lacks: IPv6 peers and path MTUs.
 import { expect, test } from 'vitest'
 import { DEFAULT_ENGINE_SETTINGS, describeLayers, prefixAround, samplePacket } from '../../../../dataplane/index.ts'
-import { type EngineState, simulate } from '../../../../src/tools/trace/simulate.ts'
+import type { EngineState } from '../../../../src/model/api/engine-state.ts'
+import { simulate } from '../../../../src/tools/trace/simulate.ts'
 import {
   enginePair,
   entriesFor,

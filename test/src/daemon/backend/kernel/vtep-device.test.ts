@@ -1,5 +1,5 @@
 // The kernel's VXLAN device: created, kept, created again or refused.
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { parseIpv6 } from '../../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../../../src/base/errors.ts'
 import {
@@ -7,16 +7,10 @@ import {
   explainDeviceFailure,
   planAddresses,
   planDevice,
-  vxlanObstacle,
 } from '../../../../../src/daemon/backend/kernel/vtep-device.ts'
 import type { LocalVtep } from '../../../../../src/daemon/backend/node.ts'
-import { attempt } from '../../../../../src/host/command.ts'
 import type { LinkInfo } from '../../../../../src/host/ip.ts'
-import { isNetworkAdmin } from '../../../../../src/host/process.ts'
 import { IPV4_NETWORK, IPV6_NETWORK, localVtep } from '../../../../support/host/local-vtep.ts'
-
-vi.mock('../../../../../src/host/command.ts', { spy: true })
-vi.mock('../../../../../src/host/process.ts', { spy: true })
 
 const LOCAL = localVtep({ networks: [IPV4_NETWORK] })
 const wholePlan = (local: LocalVtep, found: LinkInfo | null, udpChecksum: boolean, hasIpv6 = true) => [
@@ -174,34 +168,4 @@ test.each([
 test('any other error is unchanged', () => {
   const other = new FlanneletteError('host-command', 'something else')
   expect(explainDeviceFailure(other, LOCAL)).toBe(other)
-})
-
-describe('the kernel’s answer to a request for a VXLAN device', () => {
-  function answer(line: string) {
-    vi.mocked(isNetworkAdmin).mockReturnValue(true)
-    vi.mocked(attempt).mockResolvedValue({ exitCode: 2, stdout: '', stderr: `${line}\n` })
-  }
-
-  test.each([
-    ['Error: Unknown device type.', 'this kernel has no vxlan devices'],
-    ['RTNETLINK answers: Operation not supported', 'this kernel has no vxlan devices'],
-    ['Error: Required attributes not provided to perform the operation.', null],
-    ['RTNETLINK answers: Invalid argument', null],
-  ])('is understood: %s', async (stderr, obstacle) => {
-    answer(stderr)
-    expect(await vxlanObstacle()).toBe(obstacle)
-    expect(attempt).toHaveBeenLastCalledWith(['ip', 'link', 'add', 'type', 'vxlan'])
-  })
-
-  test('rejects without the right to ask, and when the answer is unknown', async () => {
-    answer('RTNETLINK answers: Operation not permitted')
-    await expect(vxlanObstacle()).rejects.toMatchObject({ code: 'not-permitted' })
-    answer('Cannot open network namespace "x"')
-    await expect(vxlanObstacle({ namespace: 'x' })).rejects.toMatchObject({ code: 'host-command' })
-    vi.mocked(isNetworkAdmin).mockReturnValue(false)
-    await expect(vxlanObstacle()).rejects.toMatchObject({
-      code: 'not-permitted',
-      message: expect.stringContaining('CAP_NET_ADMIN'),
-    })
-  })
 })

@@ -1,5 +1,5 @@
 // Reads the keys of a JSON object as Go's encoding/json reads them into a struct, and so as every other CNI plugin does.
-import { isJsonObject, type JsonObject } from './protocol.ts'
+import { isJsonObject, type JsonObject } from './json-object.ts'
 
 /** Go also takes the Kelvin sign for a k, and the long s for an s. */
 function fold(key: string): string {

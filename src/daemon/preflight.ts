@@ -1,37 +1,26 @@
 // What a start with given flags would meet: its store, its network config on this host, and its TCP ports. For `--preflight`.
 // The store is only read.
+
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { systemClock } from '../../base/clock.ts'
-import { FlanneletteError } from '../../base/errors.ts'
-import { silentLog } from '../../base/log.ts'
-import { withPort } from '../../base/text.ts'
-import { decodeBackend } from '../../config/backend-config.ts'
-import { parseNetworkConfig } from '../../config/network-config.ts'
-import type { RunOptions } from '../../config/options.ts'
-import { openStore } from '../../daemon/daemon.ts'
-import { checkOnHost, type HostChoice } from '../../daemon/node/host-check.ts'
-import { listenersOf } from '../../daemon/observe/probe-server.ts'
-import type { IpFamily } from '../../host/packet.ts'
-import { withDeadline } from '../../model/lease/lease-store.ts'
+import { systemClock } from '../base/clock.ts'
+import { FlanneletteError } from '../base/errors.ts'
+import { silentLog } from '../base/log.ts'
+import { withPort } from '../base/text.ts'
+import { decodeBackend } from '../config/backend-config.ts'
+import { parseNetworkConfig } from '../config/network-config.ts'
+import type { RunOptions } from '../config/options.ts'
+import { withDeadline } from '../model/lease/lease-store.ts'
+import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
+import { openStore } from './daemon.ts'
+import { checkOnHost } from './node/host-check.ts'
+import { listenersOf } from './observe/probe-server.ts'
 
 /** The flags of the next start. */
 export interface StartRequest {
   readonly options: RunOptions
   /** Where they come from, as the end of "a start with …". */
   readonly origin: string
-}
-
-export interface StartFacts {
-  readonly origin: string
-  /** What would end the start, or make it wait. */
-  readonly obstacles: readonly { readonly message: string; readonly remedy: string }[]
-  /** From the network config; `null` if that cannot be read. `port` is 0 without a tunnel. */
-  readonly network: { readonly port: number; readonly families: readonly IpFamily[] } | null
-  /** `null` if the start would not get that far. */
-  readonly underlay: HostChoice | null
-  /** True if a flag selects the underlay interface. */
-  readonly namesInterface: boolean
 }
 
 /** @param isRunning true if a daemon runs, which holds the ports and hands them to its successor */

@@ -3,9 +3,9 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { containsAddress, formatPrefix, type Prefix, parseIpAddress } from '../../dataplane/index.ts'
+import { goFields } from '../base/go-fields.ts'
+import { isJsonObject, type JsonObject } from '../base/json-object.ts'
 import { pluralize, shellWord } from '../base/text.ts'
-import { goFields } from './go-fields.ts'
-import { isJsonObject, type JsonObject } from './protocol.ts'
 
 export const HOST_LOCAL_DIRECTORY = '/var/lib/cni/networks'
 

@@ -1,0 +1,31 @@
+// What a start with given flags would meet. The code of the daemon finds it out; `doctor` and `config check` report it.
+import type { IpFamily } from '../../host/packet.ts'
+
+/** What a start would choose on this host. */
+export interface HostChoice {
+  readonly interface: string
+  /** Addresses that sockets would bind to, IPv4 first. */
+  readonly addresses: readonly string[]
+  /** The address by which the store would know the node. */
+  readonly publicIp: string
+  /** The reasons for interface and addresses. */
+  readonly how: string
+  /** Bytes. */
+  readonly underlayMtu: number
+  /** `FLANNEL_MTU`, bytes. */
+  readonly overlayMtu: number
+  /** What the start would warn of, a sentence each. */
+  readonly warnings: readonly string[]
+}
+
+export interface StartFacts {
+  readonly origin: string
+  /** What would end the start, or make it wait. */
+  readonly obstacles: readonly { readonly message: string; readonly remedy: string }[]
+  /** From the network config; `null` if that cannot be read. `port` is 0 without a tunnel. */
+  readonly network: { readonly port: number; readonly families: readonly IpFamily[] } | null
+  /** `null` if the start would not get that far. */
+  readonly underlay: HostChoice | null
+  /** True if a flag selects the underlay interface. */
+  readonly namesInterface: boolean
+}

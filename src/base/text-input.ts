@@ -1,19 +1,22 @@
 // Reads text as editors and shells save it, and never past the limit of its kind.
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
+import { StringDecoder } from 'node:string_decoder'
 import { INPUT_LIMITS, type InputKind, refusePastLimit } from './input-limits.ts'
 
-export type TextEncoding = 'UTF-8' | 'UTF-8 with a byte order mark' | 'UTF-16LE' | 'UTF-16BE'
+export type TextEncoding = 'UTF-8' | 'UTF-8 with a byte order mark' | 'UTF-16LE' | 'UTF-16BE' | 'UTF-32LE' | 'UTF-32BE'
 
 /** Bytes at the start of a text that decide its encoding. */
 const SAMPLE_BYTES = 64
 const FIRST_READ_BYTES = 16 * 1024
 const RETRY_MS = 5
+const MAX_CODE_POINT = 0x10ffff
 
 /** Returns the encoding by the byte order mark, or else by the zero bytes that ASCII characters have in UTF-16. */
 export function encodingOf(bytes: Uint8Array): TextEncoding {
-  const [first, second, third] = bytes
+  const [first, second, third, fourth] = bytes
   if (first === 0xef && second === 0xbb && third === 0xbf) return 'UTF-8 with a byte order mark'
-  if (first === 0xff && second === 0xfe) return 'UTF-16LE'
+  if (first === 0xff && second === 0xfe) return third === 0 && fourth === 0 ? 'UTF-32LE' : 'UTF-16LE'
+  if (first === 0 && second === 0 && third === 0xfe && fourth === 0xff) return 'UTF-32BE'
   if (first === 0xfe && second === 0xff) return 'UTF-16BE'
   const sample = bytes.subarray(0, SAMPLE_BYTES)
   const zerosAt = (parity: number) => sample.filter((byte, at) => byte === 0 && at % 2 === parity).length
@@ -22,18 +25,33 @@ export function encodingOf(bytes: Uint8Array): TextEncoding {
   return 'UTF-8'
 }
 
-/** Returns the text of UTF-8 or UTF-16 without its byte order mark. An invalid byte becomes U+FFFD. */
+/** Returns the text of UTF-8, UTF-16 or UTF-32 without its byte order mark. An invalid byte becomes U+FFFD. */
 export function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes)
   const all = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  if (encoding === 'UTF-8') return all.toString('utf8')
-  // Buffer decodes without ICU, which small builds of Node.js lack.
-  const pairs = all.subarray(0, all.length - (all.length % 2))
-  const text =
-    encoding === 'UTF-8 with a byte order mark'
-      ? all.toString('utf8')
-      : (encoding === 'UTF-16BE' ? Buffer.from(pairs).swap16() : pairs).toString('utf16le')
-  return text.replace(/^\ufeff+/, '')
+  return decoderOf(encoding)(all, true).replace(/^\ufeff+/, '')
+}
+
+/**
+ * Returns a decoder for the chunks of one text; all but the last must have a multiple of four bytes. It uses Buffer and not
+ * TextDecoder, which needs ICU, and small builds of Node.js lack that.
+ */
+export function decoderOf(encoding: TextEncoding): (chunk: Buffer, isLast?: boolean) => string {
+  if (encoding === 'UTF-32LE' || encoding === 'UTF-32BE') return (chunk) => decodeUtf32(chunk, encoding === 'UTF-32LE')
+  const decoder = new StringDecoder(encoding === 'UTF-16LE' || encoding === 'UTF-16BE' ? 'utf16le' : 'utf8')
+  return (chunk, isLast = false) => {
+    const bytes = encoding === 'UTF-16BE' ? Buffer.from(chunk.subarray(0, chunk.length & ~1)).swap16() : chunk
+    return isLast ? decoder.end(bytes) : decoder.write(bytes)
+  }
+}
+
+function decodeUtf32(bytes: Buffer, isLittleEndian: boolean): string {
+  let text = ''
+  for (let at = 0; at + 4 <= bytes.length; at += 4) {
+    const point = isLittleEndian ? bytes.readUInt32LE(at) : bytes.readUInt32BE(at)
+    text += String.fromCodePoint(point <= MAX_CODE_POINT ? point : 0xfffd)
+  }
+  return text
 }
 
 /** Returns the text of a file, pipe or device. @throws InputTooLargeError, Error of open(2) and read(2) */

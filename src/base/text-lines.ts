@@ -1,7 +1,6 @@
 // Reads a text of any length line by line, in the encodings of `text-input.ts` and with a limit for each line.
-import { StringDecoder } from 'node:string_decoder'
 import { type InputKind, refusePastLimit } from './input-limits.ts'
-import { encodingOf } from './text-input.ts'
+import { decoderOf, encodingOf } from './text-input.ts'
 
 export interface TextLine {
   /** Counted from 1. */
@@ -11,7 +10,7 @@ export interface TextLine {
 }
 
 /**
- * @param chunks of a regular file: the first decides the encoding, and all but the last have an even length
+ * @param chunks of a regular file: the first decides the encoding, and all but the last have a multiple of four bytes
  * @param name the input as the refusal names it
  * @throws InputTooLargeError as soon as a line is past the limit, counted in characters
  */
@@ -25,7 +24,7 @@ export async function* readLines(
   let text = ''
   let endedInReturn = false
   for await (const chunk of chunks) {
-    decode ??= decoderFor(chunk)
+    decode ??= decoderOf(encodingOf(chunk))
     const decoded = decode(chunk)
     const parts = decoded.slice(endedInReturn && decoded.startsWith('\n') ? 1 : 0).split(/\r\n?|\n/)
     endedInReturn = decoded.endsWith('\r')
@@ -39,11 +38,4 @@ export async function* readLines(
     }
   }
   if (text !== '') yield { number, text }
-}
-
-function decoderFor(head: Buffer): (chunk: Buffer) => string {
-  const encoding = encodingOf(head)
-  const decoder = new StringDecoder(encoding === 'UTF-16LE' || encoding === 'UTF-16BE' ? 'utf16le' : 'utf8')
-  if (encoding !== 'UTF-16BE') return (chunk) => decoder.write(chunk)
-  return (chunk) => decoder.write(Buffer.from(chunk.subarray(0, chunk.length - (chunk.length % 2))).swap16())
 }

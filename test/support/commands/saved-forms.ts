@@ -3,6 +3,7 @@
 type Save = (text: string) => Buffer
 
 const utf16 = (text: string) => Buffer.from(text, 'utf16le')
+const utf32 = (text: string) => Buffer.from(Uint32Array.from([...text], (one) => one.codePointAt(0)!).buffer)
 const crlf = (text: string) => text.replaceAll('\n', '\r\n')
 
 export const SAVED_FORMS: readonly (readonly [string, Save])[] = [
@@ -11,6 +12,8 @@ export const SAVED_FORMS: readonly (readonly [string, Save])[] = [
   ['in UTF-16BE', (text) => utf16(`\ufeff${text}`).swap16()],
   ['in UTF-16LE without a mark', utf16],
   ['in UTF-16BE without a mark', (text) => utf16(text).swap16()],
+  ['in UTF-32LE', (text) => utf32(`\ufeff${text}`)],
+  ['in UTF-32BE', (text) => utf32(`\ufeff${text}`).swap32()],
   ['with CRLF', (text) => Buffer.from(crlf(text))],
   ['with CR', (text) => Buffer.from(text.replaceAll('\n', '\r'))],
   ['with empty lines', (text) => Buffer.from(`\n${text}\n \n\n`)],

@@ -18,6 +18,12 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .map((path) => `test/${path}`)
   .filter((path) => path.endsWith('.test.ts') && NEEDS_OWN_PROCESS.test(readFileSync(path, 'utf8')))
 
+/**
+ * The slow projects share one pool of workers, so that no core waits for the last file of a project. Many of their files
+ * wait for timers, so four share two cores.
+ */
+const POOL = { maxWorkers: 4, sequence: { groupOrder: 100 } }
+
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
   // Needs no privilege. Files share their process, whose start would take longer than most of them do.
@@ -34,13 +40,13 @@ const PROJECTS: Record<string, TestUserConfig> = {
   // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
   netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
   // A second kernel as a process, which is slow.
-  uml: { include: [UML], maxWorkers: 2, testTimeout: 240_000, hookTimeout: 120_000 },
+  uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
   // A real API server for each file.
-  k8s: { include: [K8S], maxWorkers: 2, testTimeout: 300_000, hookTimeout: 180_000 },
+  k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
   // Against builds of the released commits.
-  compat: { include: [COMPAT], maxWorkers: 1, testTimeout: 300_000, hookTimeout: 120_000 },
-  // Minutes each: gigabytes, millions of packets, outages, whole matrices. Many of them wait for timers.
-  long: { include: LONG, maxWorkers: 3, testTimeout: 1_200_000, hookTimeout: 120_000 },
+  compat: { ...POOL, include: [COMPAT], testTimeout: 600_000, hookTimeout: 300_000 },
+  // Minutes each: gigabytes, millions of packets, outages, whole matrices.
+  long: { ...POOL, include: LONG, testTimeout: 1_200_000, hookTimeout: 300_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.
   pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }
@@ -48,21 +54,26 @@ const PROJECTS: Record<string, TestUserConfig> = {
 /** What a test polls for comes within milliseconds; a busy machine may take seconds. */
 const DEFAULTS = { testTimeout: 30_000, hookTimeout: 30_000, expect: { poll: { timeout: 10_000 } } }
 
-/** In a fresh clone Vitest starts the largest files first. Files that run scenarios are small but slow. */
-class ScenariosFirst extends BaseSequencer {
+/** Files that take ten minutes or so. One that started late would run on alone at the end. */
+const LONGEST = /\/(reference-\w+|alerts|interop|explain-fuzz)\.long\.test\.ts$/
+
+/** In a fresh clone Vitest starts the largest files first, but the slowest are small: they only name what they run. */
+class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isSlow = ({ moduleId }: TestSpecification) =>
-      /support\/(scenarios|uml)\//.test(readFileSync(moduleId, 'utf8'))
-    const sorted = await super.sort(files)
-    return [...sorted.filter(isSlow), ...sorted.filter((file) => !isSlow(file))]
+    const rank = ({ moduleId }: TestSpecification) => {
+      if (LONGEST.test(moduleId)) return 0
+      if (moduleId.includes('/test/cluster/')) return 1
+      return /support\/(scenarios|uml)\//.test(readFileSync(moduleId, 'utf8')) ? 2 : 3
+    }
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }
 }
 
 export default defineConfig({
   test: {
-    sequence: { sequencer: ScenariosFirst },
+    sequence: { sequencer: SlowestFirst },
     projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
-      test: { ...DEFAULTS, ...project, name, setupFiles: 'test/support/equal-bytes.ts', sequence: { groupOrder } },
+      test: { ...DEFAULTS, sequence: { groupOrder }, ...project, name, setupFiles: 'test/support/equal-bytes.ts' },
     })),
   },
 })

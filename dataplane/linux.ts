@@ -4,9 +4,6 @@
 import { release } from 'node:os'
 import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { Feature } from './io/feature.ts'
-import type { DatagramSender } from './io/linux/datagram-sender.ts'
-import type { EchoSocket } from './io/linux/echo-socket.ts'
-import type { TapSet } from './io/linux/tap-set.ts'
 import type { OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
 import type { OpenUdpSocket, PathFds, UdpFailure } from './io/linux/udp-open.ts'
 import type { RawFailure } from './io/raw/raw-package.ts'
@@ -15,21 +12,8 @@ import type { OuterDf, UdpGsoMode } from './settings.ts'
 export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
-export type { BlastResult } from './io/linux/load/blast.ts'
-export type { RequestsResult } from './io/linux/load/requests.ts'
-export type { UnixStream } from './io/linux/unix-stream.ts'
 export type { SharedTap } from './io/tap/tunnel-tap.ts'
-export type {
-  DatagramSender,
-  EchoSocket,
-  OpenTun,
-  OpenUdpSocket,
-  PathFds,
-  RawFailure,
-  TunFailure,
-  TunOptions,
-  UdpFailure,
-}
+export type { OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */
 export async function openOverlayDevice(
@@ -53,12 +37,6 @@ export async function adoptOverlayDevice(fds: readonly number[], options: TunOpt
 export async function persistOverlayDevice(fd: number, persistent = true): Promise<number> {
   const { setPersistent } = await import('./io/linux/tun.ts')
   return setPersistent(fd, persistent)
-}
-
-/** Creates TAP devices that end with the process; see io/linux/tap-set.ts. @throws Error with the errno */
-export async function openTaps(names: readonly string[]): Promise<TapSet> {
-  const { TapSet } = await import('./io/linux/tap-set.ts')
-  return new TapSet(names)
 }
 
 /** Loads the calls that create the TAP for tunnel GSO; see io/linux/tun.ts. */
@@ -132,32 +110,28 @@ export async function closeDescriptor(fd: number): Promise<void> {
   close(fd)
 }
 
-/** Opens a sender of datagrams to a Unix socket; an errno when that fails. See io/linux/datagram-sender.ts. */
-export async function openDatagramSender(path: string): Promise<DatagramSender | number> {
-  const { openSender } = await import('./io/linux/datagram-sender.ts')
-  return openSender(path)
-}
-
-/** Loads the Unix sockets that pass descriptors to another process; see io/linux/unix-stream.ts. */
-export async function unixSockets() {
-  const { bindUnixSocket, UnixStream } = await import('./io/linux/unix-stream.ts')
-  return { bindUnixSocket, UnixStream }
-}
-
-/** Opens a socket for ICMP echo requests; an errno when that fails. See io/linux/echo-socket.ts. */
-export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocket | number> {
-  const { openEcho } = await import('./io/linux/echo-socket.ts')
-  return openEcho(family)
-}
-
-/** A number that changes with every change of nf_tables; `null` if the kernel cannot be asked, also without koffi. */
-export async function nftGeneration(): Promise<number | null> {
-  const module = await import('./io/linux/nft-generation.ts').catch(() => null)
-  return module?.readNftGeneration() ?? null
-}
-
-/** Compiles a tcpdump expression for raw IP packets; libpcap's message for a bad one, null without the library. */
-export async function compileWithLibpcap(expression: string) {
-  const { pcapCompile } = await import('./io/linux/libpcap.ts')
-  return pcapCompile(expression)
-}
+// Release 0.2.0 exported the following names, which are no part of the dataplane. They stay for its users.
+export {
+  /** @deprecated Only flannelette itself needs this. */
+  type BlastResult,
+  /** @deprecated Only flannelette itself needs this. */
+  compileWithLibpcap,
+  /** @deprecated Only flannelette itself needs this. */
+  type DatagramSender,
+  /** @deprecated Only flannelette itself needs this. */
+  type EchoSocket,
+  /** @deprecated Only flannelette itself needs this. */
+  nftGeneration,
+  /** @deprecated Only flannelette itself needs this. */
+  openDatagramSender,
+  /** @deprecated Only flannelette itself needs this. */
+  openEchoSocket,
+  /** @deprecated Only flannelette itself needs this. */
+  openTaps,
+  /** @deprecated Only flannelette itself needs this. */
+  type RequestsResult,
+  /** @deprecated Only flannelette itself needs this. */
+  type UnixStream,
+  /** @deprecated Only flannelette itself needs this. */
+  unixSockets,
+} from './internal.ts'

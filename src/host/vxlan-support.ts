@@ -1,3 +1,4 @@
+// Asks the kernel whether it has VXLAN devices.
 import { attempt, commandFailure, type InNamespace } from './command.ts'
 import { toolCommand } from './ip.ts'
 import { isNetworkAdmin, networkAdminMissing } from './process.ts'

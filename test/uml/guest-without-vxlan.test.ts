@@ -1,8 +1,8 @@
 // The daemon on a kernel without vxlan: transfers in both directions, also over a network with faults, with the plain driver,
 // and over a device without checksum offload. Speeds are printed for information; a guest is slow and proves only function.
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { BlastResult } from '../../dataplane/internal.ts'
 import { isKernelAtLeast } from '../../dataplane/io/kernel-release.ts'
-import type { BlastResult } from '../../dataplane/linux.ts'
 import { loadProgram } from '../../src/lab/bench/responders.ts'
 import { flannelette } from '../support/lab/daemon-under-test.ts'
 import {

@@ -3,7 +3,7 @@
 import { constants } from 'node:os'
 import { getSystemErrorName } from 'node:util'
 import { monotonicClock } from '../../../dataplane/index.ts'
-import { type EchoSocket, openEchoSocket } from '../../../dataplane/linux.ts'
+import { type EchoSocket, openEchoSocket } from '../../../dataplane/internal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { Reconciler, type Watch } from '../../base/reconciler.ts'

@@ -1,6 +1,6 @@
 // Notifies systemd by the protocol of sd_notify(3): lines in a datagram to the socket that NOTIFY_SOCKET names. Does
 // nothing without that variable. Failures are logged only.
-import { type DatagramSender, openDatagramSender } from '../../../dataplane/linux.ts'
+import { type DatagramSender, openDatagramSender } from '../../../dataplane/internal.ts'
 import type { Log } from '../../base/log.ts'
 
 /** What systemd tells the main process of a unit (systemd.exec(5)). A successor learns it from the running daemon. */

@@ -11,7 +11,8 @@
 // Either side may send `abort` in place of its next message. A side closes the connection by ending, so the end of the stream
 // means that its workers are gone. A successor must understand the offers of all earlier versions: fields are only added.
 import { setTimeout as pause } from 'node:timers/promises'
-import { errno, type UnixStream } from '../../../dataplane/linux.ts'
+import type { UnixStream } from '../../../dataplane/internal.ts'
+import { errno } from '../../../dataplane/linux.ts'
 import { identify, type ProcessIdentity, signal } from '../../host/process.ts'
 import type { InheritedNode, Invariants } from '../node/inherited-node.ts'
 import type { ServiceVariables } from '../observe/systemd.ts'

@@ -1,6 +1,6 @@
 // The running daemon's side of a takeover (channel.ts). Its control plane pauses from the offer on, its workers
 // once the successor has started. Both resume if it fails, ends or hangs.
-import type { UnixStream } from '../../../dataplane/linux.ts'
+import type { UnixStream } from '../../../dataplane/internal.ts'
 import type { PausableClock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'

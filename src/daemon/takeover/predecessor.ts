@@ -1,7 +1,8 @@
 // The successor's side of a takeover (channel.ts): the running daemon as `flannelette run --take-over` sees it.
 import { resolve } from 'node:path'
 import { getSystemErrorName } from 'node:util'
-import { errno, unixSockets } from '../../../dataplane/linux.ts'
+import { unixSockets } from '../../../dataplane/internal.ts'
+import { errno } from '../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import type { NamedDescriptors } from '../../base/shared-descriptors.ts'
 import { isOlderVersion } from '../../base/version.ts'

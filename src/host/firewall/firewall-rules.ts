@@ -1,7 +1,7 @@
 // The rules of a node by iptables or nftables, as its network config says; rules of this daemon in the other mode are
 // removed.
 import type { Prefix } from '../../../dataplane/index.ts'
-import { nftGeneration } from '../../../dataplane/linux.ts'
+import { nftGeneration } from '../../../dataplane/internal.ts'
 import { type InNamespace, isInstalled, run } from '../command.ts'
 import { Iptables } from './iptables.ts'
 import { Nftables, tableRemovals } from './nftables.ts'

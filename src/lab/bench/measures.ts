@@ -1,6 +1,6 @@
 // The table of measures, and one round of each: it generates load, and returns what arrived and its cost.
 import { setTimeout as pause } from 'node:timers/promises'
-import type { BlastResult, RequestsResult } from '../../../dataplane/linux.ts'
+import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { attempt, commandFailure, type InNamespace } from '../../host/command.ts'
 import { findStatus } from '../../model/instances/status-source.ts'

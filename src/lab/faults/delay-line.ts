@@ -1,6 +1,6 @@
 // The delay line: does what netem does (tc-netem(8)) on a kernel without it. One process reads the frames of each port
 // from a TAP and writes them back when they are due; shaping.ts starts it and redirects the frames.
-import { openTaps } from '../../../dataplane/linux.ts'
+import { openTaps } from '../../../dataplane/internal.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 
 /** The timing of a link in one direction. */

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { BlastResult } from '../../../dataplane/linux.ts'
+import type { BlastResult } from '../../../dataplane/internal.ts'
 import { loadProgram } from '../../../src/lab/bench/responders.ts'
 
 /** Below the ports that the kernel gives to connections. */

@@ -65,7 +65,9 @@ function schemaFields(document: object, schema: unknown = document, path = ''): 
 /** Returns the types that the entry points export, and the members of their classes and interfaces. */
 function declaredMembers(entryPoints: string, root: string): string[] {
   const exported = new Set(
-    [...entryPoints.matchAll(/^export (?:type )?\{([^}]*)/gm)].flatMap(([, list]) => words(list)),
+    [...entryPoints.replace(/\/\*\*.*?\*\//gs, '').matchAll(/^export (?:type )?\{([^}]*)/gm)].flatMap(([, list]) =>
+      words(list),
+    ),
   )
   const declarations = /^export (?:declare )?(?:class|interface) (\w+)[^\n]*\{\n([\s\S]*?)^\}/gm
   const members = [...textBelow(root, 'dist/dataplane', '.d.ts').matchAll(declarations)].flatMap(([, name, body]) =>

@@ -39,13 +39,14 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
     ...['engine', 'engine/accounting', 'engine/flight-recorder', 'engine/offload', 'engine/source-check', 'trace'],
     ...['driver', 'encap', 'forwarding', 'io', 'memory', 'settings.ts', 'step.ts'],
   ],
-  'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts'],
+  'linux.ts': ['driver', 'forwarding', 'io', 'settings.ts', 'internal.ts'],
+  'internal.ts': ['io'],
   'settings.ts': ['forwarding', 'wire'],
   'step.ts': ['forwarding', 'drop-reason.ts'],
   'drop-reason.ts': [],
 }
-/** Entry points of the library, for the control plane and for other programs: `exports` of package.json. */
-const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts']
+/** The entry files of the dataplane. The first two are also for other programs: `exports` of package.json. */
+const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplane/internal.ts']
 /** Files that may call native code. */
 const MAY_CALL_NATIVE = /^dataplane\/io\/linux\/|^src\/base\/file-lock\.ts$/
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
@@ -97,7 +98,7 @@ function floorOf(path: string): number {
 
 function fromControlPlane(from: string, to: string): string | undefined {
   if (to.startsWith('dataplane/') && !DATAPLANE_SURFACE.includes(to))
-    return 'src sees dataplane/index.ts and dataplane/linux.ts, and nothing deeper'
+    return 'src sees the entry files of the dataplane, and nothing deeper'
   if (floorOf(from) < 0) return 'a folder or file without a floor'
   if (to.startsWith('src/') && entryOf(to) !== entryOf(from) && floorOf(to) <= floorOf(from))
     return `${entryOf(to)} is not below ${entryOf(from)}`

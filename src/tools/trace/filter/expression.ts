@@ -1,7 +1,7 @@
 // Compiles tcpdump's filter expressions (pcap-filter(7)) for packets that begin with their IP header.
 
 import { type BpfProgram, isBpfProgram } from '../../../../dataplane/index.ts'
-import { compileWithLibpcap } from '../../../../dataplane/linux.ts'
+import { compileWithLibpcap } from '../../../../dataplane/internal.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
 import { escapeControls, sanitize } from '../../../base/text.ts'

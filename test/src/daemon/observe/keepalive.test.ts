@@ -1,12 +1,12 @@
 // The error of a keepalive socket that cannot be opened.
 import { constants } from 'node:os'
 import { expect, test, vi } from 'vitest'
-import { openEchoSocket } from '../../../../dataplane/linux.ts'
+import { openEchoSocket } from '../../../../dataplane/internal.ts'
 import { startKeepalive } from '../../../../src/daemon/observe/keepalive.ts'
 import type { PeerWatch } from '../../../../src/model/status/peer-watch.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
-vi.mock('../../../../dataplane/linux.ts', { spy: true })
+vi.mock('../../../../dataplane/internal.ts', { spy: true })
 
 test.each([
   ['EPERM', 'not-permitted', 'CAP_NET_RAW'],

@@ -1,0 +1,46 @@
+// System calls that the daemon, the lab and the tools need, and that move no packet of the overlay. They are in this tree
+// because all native calls are. This file is no export of the package. The first call loads native code, the import does not.
+import type { DatagramSender } from './io/linux/datagram-sender.ts'
+import type { EchoSocket } from './io/linux/echo-socket.ts'
+import type { TapSet } from './io/linux/tap-set.ts'
+
+export type { BlastResult } from './io/linux/load/blast.ts'
+export type { RequestsResult } from './io/linux/load/requests.ts'
+export type { UnixStream } from './io/linux/unix-stream.ts'
+export type { DatagramSender, EchoSocket }
+
+/** Creates TAP devices that end with the process; see io/linux/tap-set.ts. @throws Error with the errno */
+export async function openTaps(names: readonly string[]): Promise<TapSet> {
+  const { TapSet } = await import('./io/linux/tap-set.ts')
+  return new TapSet(names)
+}
+
+/** Opens a sender of datagrams to a Unix socket; an errno when that fails. See io/linux/datagram-sender.ts. */
+export async function openDatagramSender(path: string): Promise<DatagramSender | number> {
+  const { openSender } = await import('./io/linux/datagram-sender.ts')
+  return openSender(path)
+}
+
+/** Loads the Unix sockets that pass descriptors to another process; see io/linux/unix-stream.ts. */
+export async function unixSockets() {
+  const { bindUnixSocket, UnixStream } = await import('./io/linux/unix-stream.ts')
+  return { bindUnixSocket, UnixStream }
+}
+
+/** Opens a socket for ICMP echo requests; an errno when that fails. See io/linux/echo-socket.ts. */
+export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocket | number> {
+  const { openEcho } = await import('./io/linux/echo-socket.ts')
+  return openEcho(family)
+}
+
+/** A number that changes with every change of nf_tables; `null` if the kernel cannot be asked, also without koffi. */
+export async function nftGeneration(): Promise<number | null> {
+  const module = await import('./io/linux/nft-generation.ts').catch(() => null)
+  return module?.readNftGeneration() ?? null
+}
+
+/** Compiles a tcpdump expression for raw IP packets; libpcap's message for a bad one, null without the library. */
+export async function compileWithLibpcap(expression: string) {
+  const { pcapCompile } = await import('./io/linux/libpcap.ts')
+  return pcapCompile(expression)
+}

@@ -71,7 +71,7 @@ export class FlanneletteError extends Error {
     this.exitCode = EXIT_BY_CODE[code] ?? EXIT.failed
   }
 
-  /** Message and remedy as the line for stderr. */
+  /** Message and remedy. Callers use {@link inOneLine}, which takes any error. */
   get oneLine(): string {
     return withRemedy(this.message, this.remedy)
   }
@@ -82,9 +82,13 @@ export function withRemedy(message: string, remedy?: string | null): string {
   return remedy ? `${message}; ${remedy}` : message
 }
 
-/** Any error as one line of the log. */
+/**
+ * Returns any error as one line, with its remedy if it has one. A `TypeError` or its like keeps its name, which tells a
+ * defect of the program from a failure of the host.
+ */
 export function inOneLine(error: unknown): string {
-  return error instanceof FlanneletteError ? error.oneLine : String(error)
+  if (error instanceof FlanneletteError) return error.oneLine
+  return error instanceof Error && error.name === 'Error' ? error.message : String(error)
 }
 
 /** Returns the error for a wrong flag, argument or variable (exit code 2). */

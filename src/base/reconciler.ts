@@ -2,6 +2,8 @@
 // difference. It runs when something outside the process may have changed (`watch`, `kick`), when a cheap probe finds a
 // fault, with back-off after a check that found or left one, and from time to time because a watch may miss a change.
 // Checks never overlap, neither with each other nor with other work of the same queue.
+
+import { Backoff } from './backoff.ts'
 import type { Clock, Timer } from './clock.ts'
 import { SerialQueue } from './serial-queue.ts'
 
@@ -10,18 +12,21 @@ export interface Watch {
   stop(): void
 }
 
+/**
+ * `in-sync`: nothing is left to repair; the next check follows after the interval. `retry`: the check is repeated with
+ * back-off. `retryInMs`: the check sets the delay itself, and the back-off stays as it is.
+ */
+export type CheckResult = 'in-sync' | 'retry' | { readonly retryInMs: number }
+
 export interface ReconcilerOptions {
   readonly clock: Clock
-  /**
-   * Compares and repairs. Resolves with `true` when all is as it should be, with `false` when the check is to be repeated
-   * with back-off, or with the delay until the next check in milliseconds. Never rejects.
-   */
-  readonly check: () => Promise<boolean | number>
+  /** Compares and repairs. Never rejects. */
+  readonly check: () => Promise<CheckResult>
   /** Longest delay between two checks, milliseconds; `Infinity`: only kicks cause checks. */
   readonly intervalMs: number
   /** Shortest delay between two checks, milliseconds: a host that changes all the time must not keep the daemon busy. */
   readonly restMs?: number
-  /** Delay after the first check that resolves with `false`, milliseconds: doubled each time, up to `intervalMs`. */
+  /** Delay after the first check that resolves with `retry`, milliseconds: doubled each time, up to `intervalMs`. */
   readonly retryMs?: number
   /** Starts a watch that calls `kick` when something may have changed. */
   readonly watch?: (kick: () => void) => Watch
@@ -35,10 +40,10 @@ export class Reconciler {
   readonly #options: ReconcilerOptions
   readonly #queue: SerialQueue
   readonly #watch: Watch | null
+  readonly #backoff: Backoff
   #probe: Timer | null = null
   #timer: Timer | null = null
   #begunMs = Number.NEGATIVE_INFINITY
-  #retryMs: number
   #isChecking = false
   #isKicked = false
   #isStopped = false
@@ -47,7 +52,7 @@ export class Reconciler {
   constructor(options: ReconcilerOptions) {
     this.#options = options
     this.#queue = options.queue ?? new SerialQueue()
-    this.#retryMs = options.retryMs ?? options.intervalMs
+    this.#backoff = new Backoff({ firstMs: options.retryMs ?? options.intervalMs, maxMs: options.intervalMs })
     this.#watch = options.watch?.(() => this.kick()) ?? null
     this.#armProbe()
     this.#arm(options.intervalMs)
@@ -80,17 +85,16 @@ export class Reconciler {
     this.#isChecking = true
     this.#isKicked = false
     this.#begunMs = this.#options.clock.bootMs()
-    const found = await this.#options.check()
+    const result = await this.#options.check()
     this.#isChecking = false
-    this.#arm(this.#isKicked ? (this.#options.restMs ?? 0) : this.#delayAfter(found))
+    this.#arm(this.#isKicked ? (this.#options.restMs ?? 0) : this.#delayAfter(result))
   }
 
-  #delayAfter(found: boolean | number): number {
-    const { intervalMs, retryMs = intervalMs } = this.#options
-    if (typeof found === 'number') return found
-    const delayMs = found ? intervalMs : this.#retryMs
-    this.#retryMs = found ? retryMs : Math.min(2 * this.#retryMs, intervalMs)
-    return delayMs
+  #delayAfter(result: CheckResult): number {
+    if (result === 'retry') return this.#backoff.next()
+    if (result !== 'in-sync') return result.retryInMs
+    this.#backoff.reset()
+    return this.#options.intervalMs
   }
 
   #restLeftMs(): number {

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
-import { EXIT, type FlanneletteError } from '../base/errors.ts'
+import { EXIT, type FlanneletteError, inOneLine } from '../base/errors.ts'
 import { redrawScreen } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
 import { pluralize } from '../base/text.ts'
@@ -98,8 +98,8 @@ async function watch(location: StatusLocation, form: Output, { out, err }: Write
     const text = await readReport(location).then(
       (report) => render(report, form),
       (error: FlanneletteError) => {
-        if (isScreen) return `${error.oneLine}\n`
-        err(`${error.oneLine}\n`)
+        if (isScreen) return `${inOneLine(error)}\n`
+        err(`${inOneLine(error)}\n`)
         return ''
       },
     )
@@ -118,7 +118,7 @@ async function wait(location: StatusLocation, flags: Flags, form: Output, { out,
   for (;;) {
     const report = await readReport(location).catch((error: FlanneletteError) => {
       if (!error.retryable) throw error
-      why = `: ${error.oneLine}`
+      why = `: ${inOneLine(error)}`
       return null
     })
     if (report !== null && isReached(report, flags.for)) {

@@ -2,12 +2,12 @@
 // changed; the caller reads the present state. An error of the program counts as a change: it means that the kernel dropped
 // messages (ENOBUFS), and the program continues. A program that cannot run reports nothing: callers check periodically as well.
 import { type ChildProcess, spawn } from 'node:child_process'
+import { Backoff } from '../base/backoff.ts'
 import type { Watch } from '../base/reconciler.ts'
 import { endingWithParent } from './command.ts'
 
-/** Pause before a program that ended is started again, milliseconds: doubled each time, up to the longest. */
-const FIRST_RESTART_MS = 250
-const LONGEST_RESTART_MS = 4000
+/** Pauses before a program that ended is started again. */
+const RESTARTS = { firstMs: 250, maxMs: 4000 }
 /**
  * Milliseconds after which a started program listens, also on a busy host; nothing reports when it begins to. After this
  * time the next pause is the first one again.
@@ -46,7 +46,7 @@ export function sharedMonitor(objects: readonly string[]) {
 function monitor(objects: readonly string[], onLines: OnLines): Watch {
   let child: ChildProcess | null = null
   let timer: NodeJS.Timeout | undefined
-  let pauseMs = FIRST_RESTART_MS
+  const backoff = new Backoff(RESTARTS)
   let stopped = false
   const later = (delayMs: number, work: () => void) => {
     if (stopped) return
@@ -54,15 +54,14 @@ function monitor(objects: readonly string[], onLines: OnLines): Watch {
     timer = setTimeout(work, delayMs).unref()
   }
   const again = () => {
-    later(pauseMs, () => {
+    later(backoff.next(), () => {
       start()
       onLines(null) // for changes in the meantime
     })
-    pauseMs = Math.min(2 * pauseMs, LONGEST_RESTART_MS)
   }
   const start = () => {
     later(STARTUP_MS, () => {
-      pauseMs = FIRST_RESTART_MS
+      backoff.reset()
       onLines(null) // for changes before it listened
     })
     try {

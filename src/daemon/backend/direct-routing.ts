@@ -7,8 +7,10 @@
 // has a route to each of its peers, and is given only those that take the tunnel.
 //
 // Without `DirectRouting` every peer takes the tunnel, and direct routes of an earlier run are removed with the first peers.
+
+import { inOneLine } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { RouteInfo } from '../../host/ip.ts'
 import type { Lease } from '../../model/lease/lease.ts'
@@ -116,17 +118,17 @@ export class DirectRouting implements TunnelBackend {
     try {
       this.#areStaleRoutesRemoved = await this.#running.routes.remove()
     } catch (error) {
-      this.#tools.log.warn('routes-unreadable', `cannot remove routes of an earlier run: ${(error as Error).message}`)
+      this.#tools.log.warn('routes-unreadable', `cannot remove routes of an earlier run: ${inOneLine(error)}`)
     }
   }
 
   /** Never rejects: a failure is logged, and the next check is soon. */
-  async #checkSafely(): Promise<boolean> {
+  async #checkSafely(): Promise<CheckResult> {
     try {
-      return await this.#check(null)
+      return (await this.#check(null)) ? 'in-sync' : 'retry'
     } catch (error) {
-      this.#tools.log.warn('paths-unchanged', `cannot change the paths to peers: ${(error as Error).message}`)
-      return false
+      this.#tools.log.warn('paths-unchanged', `cannot change the paths to peers: ${inOneLine(error)}`)
+      return 'retry'
     }
   }
 
@@ -164,7 +166,7 @@ export class DirectRouting implements TunnelBackend {
     try {
       hops = await this.#tools.table.routesTo(routes.map(({ gateway }) => gateway))
     } catch (error) {
-      this.#tools.log.warn('routes-unreadable', `cannot look up the routes to peers: ${(error as Error).message}`)
+      this.#tools.log.warn('routes-unreadable', `cannot look up the routes to peers: ${inOneLine(error)}`)
       return { wanted: routes.filter(({ subnet }) => this.#isDirect(subnet)), isRead: false }
     }
     const judged = routes.map((route) => ({ route, obstacle: obstacleTo(route, hops.get(route.gateway)) }))

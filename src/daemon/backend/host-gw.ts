@@ -1,7 +1,7 @@
 // The backend `host-gw`: no device and no encapsulation. Each peer's public address is the gateway to its subnets, by routes
 // on the underlay interface; all nodes must be neighbours on one link.
 import { memoizeLast } from '../../base/memoize.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { requireNetworkAdmin } from '../../host/process.ts'
 import { refuseNetworkOverlap } from '../../host/routes/network-overlap.ts'
 import type { Lease } from '../../model/lease/lease.ts'
@@ -70,11 +70,11 @@ export class HostGateway implements Backend {
     }
   }
 
-  /** Resolves with whether every peer has its routes. */
-  async #check(): Promise<boolean> {
-    if (this.#peers === null) return true
+  async #check(): Promise<CheckResult> {
+    if (this.#peers === null) return 'in-sync'
     const { routes, node } = this.#running!
-    return routes.keep(this.#peers.flatMap((peer) => routesTo(peer, node)))
+    const isComplete = await routes.keep(this.#peers.flatMap((peer) => routesTo(peer, node)))
+    return isComplete ? 'in-sync' : 'retry'
   }
 }
 

@@ -2,7 +2,7 @@
 // another config later, or none, a condition says what has changed and what it takes to use it.
 import { FlanneletteError } from '../../base/errors.ts'
 import { memoizeLast } from '../../base/memoize.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { maskSecrets } from '../../base/secrets.ts'
 import { sanitize } from '../../base/text.ts'
 import { type JsonNode, parseJson, toPlain } from '../../config/json-document.ts'
@@ -52,19 +52,19 @@ export class ConfigCheck {
     void this.#loop.stop()
   }
 
-  async #check(): Promise<true> {
+  async #check(): Promise<CheckResult> {
     const { store, state, clock, isReachable } = this.#options
-    if (!isReachable()) return true
+    if (!isReachable()) return 'in-sync'
     try {
       this.#conditions = this.#compare(await withDeadline(clock, store.readNetworkConfig(), store.name), this.#options)
     } catch (error) {
       // The watch reports a store that cannot be read.
-      if (!(error instanceof FlanneletteError) || error.code !== 'config-missing') return true
+      if (!(error instanceof FlanneletteError) || error.code !== 'config-missing') return 'in-sync'
       const remedy = `write it again: "Config" in ${state.path}/lease.json has its text`
       this.#conditions = [condition('config-deleted', SUBJECT, { remedy })]
     }
     this.#conditionLog.replace(this.#conditions)
-    return true
+    return 'in-sync'
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { formatAddress } from '../../../dataplane/index.ts'
 import { type Clock, systemClock } from '../../base/clock.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { type Log, silentLog } from '../../base/log.ts'
 import { decodeBackend } from '../../config/backend-config.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
@@ -36,7 +36,7 @@ export async function checkOnHost(
   const persisted = new StateDirectory(options.stateDirectory, log, store.locations).readLease()
   const assignment = await store.readAssignment?.().catch((error: unknown) => {
     if (!(error instanceof FlanneletteError) || !error.retryable) throw error
-    warnings.push(`a start would wait: ${error.oneLine}`)
+    warnings.push(`a start would wait: ${inOneLine(error)}`)
   })
   if (assignment) assignedSubnets(config, assignment)
   const annotated = assignment?.addresses ?? NO_ANNOTATED_ADDRESSES

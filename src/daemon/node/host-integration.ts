@@ -1,8 +1,8 @@
 // The firewall rules and the blackhole route of a node: written once the lease is known, and checked every few seconds, since
 // other processes flush rules that they did not write. The checks of what the daemon leaves alone on its host start here too.
 import { formatPrefix } from '../../../dataplane/index.ts'
-import { FlanneletteError, inOneLine } from '../../base/errors.ts'
-import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { FlanneletteError, inOneLine, withRemedy } from '../../base/errors.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { FirewallRules, usableMode } from '../../host/firewall/firewall-rules.ts'
@@ -76,7 +76,7 @@ export class HostIntegration implements HostWork {
     if (mode !== configured) log.info('firewall-mode', 'iptables is missing; writing firewall rules with nft')
     if (mode === 'iptables') {
       const missing = bridgeNetfilterProblem(networks.map(({ family }) => family))
-      if (missing !== null) log.warn('bridge-netfilter-missing', `${missing.message}; ${missing.remedy}`)
+      if (missing !== null) log.warn('bridge-netfilter-missing', withRemedy(missing.message, missing.remedy))
     }
     const rules = new FirewallRules({
       mode,
@@ -148,10 +148,10 @@ export class HostIntegration implements HostWork {
     return this.#bridgeWatch.run()
   }
 
-  async #check(): Promise<true> {
+  async #check(): Promise<CheckResult> {
     this.#conditions = [...(await this.#checkRules()), ...(await this.#checkRoutes())]
     this.#conditionLog.replace(this.#conditions)
-    return true
+    return 'in-sync'
   }
 
   /** Resolves with the rules that are missing. Most hosts forward even without forward rules. */

@@ -19,7 +19,7 @@
 // changed MTU. Each validated snapshot goes to the backend. A lost lease ends the node: forwarding stops and subnet.env
 // is removed, since it would give pods addresses of another node.
 import { formatMac } from '../../../dataplane/index.ts'
-import type { FlanneletteError } from '../../base/errors.ts'
+import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
 import {
   addressFamily,
@@ -267,7 +267,7 @@ export class NodeAgent {
   async #onLost(error: FlanneletteError): Promise<void> {
     const { log, hostWork } = this.#options
     this.#end('lost')
-    log.error('lease-lost', error.oneLine)
+    log.error('lease-lost', inOneLine(error))
     withdrawSubnet(this.#options)
     await this.#moving.catch(() => {})
     const stopped = Promise.all([this.#openedBackend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
@@ -299,7 +299,7 @@ export class NodeAgent {
       state: this.state,
     }
     log.info('ready', 'ready, forwarding packets', fields)
-    store.publishReady().catch((error: unknown) => log.warn('ready-unpublished', String(error)))
+    store.publishReady().catch((error: unknown) => log.warn('ready-unpublished', inOneLine(error)))
   }
 
   #follow(plan: StartPlan): void {
@@ -393,7 +393,7 @@ export class NodeAgent {
       await withDeadline(clock, store.release(lease), store.name)
       log.info('lease-released', `lease ${subnetsInWords(lease)} was given back`)
     } catch (error) {
-      log.debug('lease-kept', `lease ${subnetsInWords(lease)} could not be given back: ${String(error)}`)
+      log.debug('lease-kept', `lease ${subnetsInWords(lease)} could not be given back: ${inOneLine(error)}`)
     }
   }
 }

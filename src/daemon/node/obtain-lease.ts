@@ -1,7 +1,8 @@
 // The lease of a start: acquired from the store, inherited, or the persisted one while the store is unreachable.
 import { formatMac } from '../../../dataplane/index.ts'
+import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
 import { vxlanData } from '../../model/lease/flannel-json.ts'
 import {
@@ -18,7 +19,7 @@ import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease } from './inherited-node.ts'
 import { previousLeaseTest } from './previous-lease.ts'
-import { FIRST_RETRY_MS, isOutage, LONGEST_RETRY_MS, outageDelayMs } from './start-config.ts'
+import { isOutage, outageDelayMs, START_RETRIES } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
 
 export interface ObtainedLease {
@@ -58,7 +59,7 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   }
   const lease = usableLease(plan)
   if (lease === null) throw outage
-  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${outage.oneLine}`)
+  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${inOneLine(outage)}`)
   return { lease, isNew: false, isConfirmed: false }
 }
 
@@ -89,7 +90,8 @@ async function acquire(search: LeaseSearch) {
       return ownAttributes(search, existing)
     },
   }
-  for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
+  const backoff = new Backoff(START_RETRIES)
+  while (true) {
     try {
       const lease = await withDeadline(clock, store.acquire(request), store.name)
       onStore(true, null)
@@ -97,10 +99,10 @@ async function acquire(search: LeaseSearch) {
     } catch (error) {
       if (!(error instanceof FlanneletteError) || signal.aborted) throw error
       onStore(!isOutage(error), error)
-      const { retryable, oneLine } = error
-      const isRetried = retryable && (!isOutage(error) || (store.remote && usableLease(plan) === null))
+      const isRetried = error.retryable && (!isOutage(error) || (store.remote && usableLease(plan) === null))
       if (!isRetried) throw error
-      log.error('lease-unavailable', `no lease yet, trying again: ${oneLine}`)
+      log.error('lease-unavailable', `no lease yet, trying again: ${inOneLine(error)}`)
+      const backoffMs = backoff.next()
       await delay(clock, isOutage(error) ? outageDelayMs(store, backoffMs) : backoffMs, signal)
     }
   }

@@ -2,7 +2,7 @@
 // this host into the tunnel that leads to it. Checked at the start, before a move to another underlay address, and for a
 // config that appears in the store later.
 import { containsAddress, formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { type BackendConfig, decodeBackend } from '../../config/backend-config.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
@@ -86,7 +86,7 @@ export function whyNotStart(rawConfig: string, own: OwnAddresses): string {
     refusePodAddresses(podNetworks(config), decodeBackend(config), own)
     return ''
   } catch (error) {
-    if (error instanceof FlanneletteError) return error.oneLine
+    if (error instanceof FlanneletteError) return inOneLine(error)
     throw error
   }
 }

@@ -2,10 +2,11 @@
 // the latest counts. A hand-over that fails is retried.
 import { formatPrefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
+import { inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { LogFields } from '../../base/log-line.ts'
 import { memoizeLast } from '../../base/memoize.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { pluralize } from '../../base/text.ts'
 import { diffLeases, type LeaseDiff } from '../../model/lease/diff.ts'
 import { identityInWords, identityOf, type Lease, nameOf, sameSubnet } from '../../model/lease/lease.ts'
@@ -114,11 +115,10 @@ export class PeerUpdates {
     void this.#loop.stop()
   }
 
-  /** Resolves with `true`, or after a failure with the delay until the set is handed over again. */
-  async #handOver(): Promise<true | number> {
+  async #handOver(): Promise<CheckResult> {
     const { setPeers, log, clock } = this.#options
     const wanted = this.#wanted
-    if (wanted === null) return true
+    if (wanted === null) return 'in-sync'
     this.#wanted = null
     const { peers, why } = wanted
     const diff = diffLeases(this.#peers ?? [], peers)
@@ -126,7 +126,7 @@ export class PeerUpdates {
     if (isSame && this.#failure === null) {
       // Revisions and expiries may differ, which the status shows.
       this.#peers = peers
-      return true
+      return 'in-sync'
     }
     const cause = describeCause(why, diff)
     try {
@@ -138,11 +138,11 @@ export class PeerUpdates {
       this.#setFailure(null)
       const fields = { generation: this.#generation, peers: peers.length, cause }
       log.info('peers-replaced', `forwarding to ${pluralize(peers.length, 'peer')}`, fields)
-      return true
+      return 'in-sync'
     } catch (error) {
-      this.#setFailure(condition('peers-not-programmed', 'peers', { cause: (error as Error).message }))
+      this.#setFailure(condition('peers-not-programmed', 'peers', { cause: inOneLine(error) }))
       this.#wanted ??= wanted
-      return RETRY_MS
+      return { retryInMs: RETRY_MS }
     }
   }
 

@@ -4,7 +4,7 @@ import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
-import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { hostFailureOf } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
@@ -66,7 +66,7 @@ export class PolicyRoutingWatch {
     return this.#loop.stop()
   }
 
-  async #check(): Promise<boolean> {
+  async #check(): Promise<CheckResult> {
     try {
       this.#conditions = conditionsOf(await this.#routedFlows())
     } catch (error) {
@@ -76,7 +76,7 @@ export class PolicyRoutingWatch {
       this.#options.log.debug('policy-rules-unreadable', `cannot check policy rules: ${inOneLine(error)}`)
     }
     this.#conditionLog.replace(this.#conditions)
-    return this.#conditions.every(({ code }) => code !== 'check-failed')
+    return this.#conditions.some(({ code }) => code === 'check-failed') ? 'retry' : 'in-sync'
   }
 
   async #routedFlows(): Promise<Flow[]> {

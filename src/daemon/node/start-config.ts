@@ -1,7 +1,9 @@
 // The network config of a start: read from the store, waited for, or the one that was persisted with the lease. Where
 // the cluster assigns subnets, the start waits for its own as well.
+
+import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { type BackendConfig, decodeBackend } from '../../config/backend-config.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from '../../model/lease/assignment.ts'
@@ -10,8 +12,7 @@ import { withdrawSubnet } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
 import type { AgentOptions } from './agent-options.ts'
 
-export const FIRST_RETRY_MS = 1000
-export const LONGEST_RETRY_MS = 30_000
+export const START_RETRIES = { firstMs: 1000, maxMs: 30_000 }
 /** Delay between two calls to a server that does not answer, as with flannel. */
 const UNREACHABLE_RETRY_MS = 1000
 
@@ -47,7 +48,8 @@ export async function readConfig(
   const { store, clock, log, inherited } = options
   if (inherited !== undefined) return decode(inherited.config)
   const known = persisted === null ? null : decodeOrNull(persisted.config)
-  for (let backoffMs = FIRST_RETRY_MS; ; backoffMs = Math.min(2 * backoffMs, LONGEST_RETRY_MS)) {
+  const backoff = new Backoff(START_RETRIES)
+  while (true) {
     let assignment: Assignment | null = null
     try {
       if (store.readAssignment !== undefined) assignment = await withDeadline(clock, store.readAssignment(), store.name)
@@ -56,20 +58,21 @@ export async function readConfig(
       return { ...read, assignment }
     } catch (error) {
       if (!(error instanceof FlanneletteError)) throw error
-      const { code, oneLine } = error
+      const { code } = error
       onStore(!isOutage(error), error)
       const isUnusable = store.remote && code === 'config-invalid'
       if ((isOutage(error) || isUnusable) && known !== null) return { ...known, assignment, outage: error }
       if (signal.aborted) throw error
+      const backoffMs = backoff.next()
       if (code === 'config-missing') {
-        log.warn(code, `waiting for the network config: ${oneLine}`)
+        log.warn(code, `waiting for the network config: ${inOneLine(error)}`)
         await awaitChange(options, (end) => store.awaitNetworkConfig(end), backoffMs, signal)
       } else if (code === 'subnet-unassigned') {
         withdrawSubnet(options)
-        log.warn(code, `waiting for a subnet: ${oneLine}`)
+        log.warn(code, `waiting for a subnet: ${inOneLine(error)}`)
         await awaitChange(options, async (end) => store.awaitAssignment?.(end), backoffMs, signal)
       } else if (store.remote && isOutage(error) && error.retryable) {
-        log.warn('store-awaited', `waiting for the store: ${oneLine}`)
+        log.warn('store-awaited', `waiting for the store: ${inOneLine(error)}`)
         await delay(clock, outageDelayMs(store, backoffMs), signal)
       } else {
         throw error

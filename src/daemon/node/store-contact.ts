@@ -1,5 +1,5 @@
 // Whether the store answers, and why not: for the report, the conditions and the log of a node.
-import type { FlanneletteError } from '../../base/errors.ts'
+import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { LeaseStore, OnStore } from '../../model/lease/lease-store.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
@@ -29,7 +29,7 @@ export class StoreContact {
     const { name } = this.#store
     const note = localStoreNote(name)
     if (error === null) this.#log.info('store-connected', `store ${name} answers${note === null ? '' : ` (${note})`}`)
-    else this.#log.warn('store-disconnected', `forwarding continues without the store: ${error.oneLine}`)
+    else this.#log.warn('store-disconnected', `forwarding continues without the store: ${inOneLine(error)}`)
   }
 
   report(): StoreReport {

@@ -1,7 +1,8 @@
 // Keeps subnet.env and the Docker options of a running node as they were published: without them no pod starts, and with
 // other values pods get wrong addresses. Each report compares the files, and each resync restores them.
 
-import { Reconciler } from '../../base/reconciler.ts'
+import { inOneLine } from '../../base/errors.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { type FileFault, findFileFaults, publishSubnet } from '../../model/state/published-subnet.ts'
 import type { SubnetFile } from '../../model/state/subnet-file.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
@@ -52,18 +53,18 @@ export class SubnetPublisher {
     return this.#loop === null || this.#subnet === null ? [] : findFileFaults(this.#options, this.#subnet)
   }
 
-  #restore(): true {
+  #restore(): CheckResult {
     const { log } = this.#options
     const faults = this.#faults().map(({ path, fault }) => `${path} ${fault}`)
     this.#failure = null
-    if (this.#subnet === null || faults.length === 0) return true
+    if (this.#subnet === null || faults.length === 0) return 'in-sync'
     try {
       publishSubnet(this.#options, this.#subnet)
       log.warn('published-file-restored', `${faults.join(', ')}; restored`)
     } catch (error) {
-      this.#failure = (error as Error).message
+      this.#failure = inOneLine(error)
       log.error('published-file-unwritable', this.#failure)
     }
-    return true
+    return 'in-sync'
   }
 }

@@ -7,7 +7,7 @@ import { formatAddress, type UnderlayAddress } from '../../../dataplane/index.ts
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
-import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { addressOf, carries, looksVirtual, usableAddresses } from '../../host/underlay/addresses.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
@@ -85,8 +85,7 @@ export class UnderlayFollower {
     void this.#loop.stop()
   }
 
-  /** Resolves with the milliseconds until the next check. */
-  async #check(): Promise<number> {
+  async #check(): Promise<CheckResult> {
     let delayMs = CHECK_MS
     try {
       delayMs = await this.#follow()
@@ -96,10 +95,10 @@ export class UnderlayFollower {
       this.#unfollowed = condition('underlay-unfollowed', this.#current.name, { cause })
     }
     this.#conditionLog.replace(this.conditions)
-    return delayMs
+    return { retryInMs: delayMs }
   }
 
-  /** Compares the interface with the present underlay, and moves if it is time to. Resolves as #check. */
+  /** Compares the interface with the present underlay, and moves if it is time to. Resolves with the milliseconds until the next check. */
   async #follow(): Promise<number> {
     const { name, addresses, loopback } = this.#current
     const link = await this.#options.readLink(loopback ?? name)
@@ -138,7 +137,7 @@ export class UnderlayFollower {
     return { ...this.#current, vrf: vrfOf(link), mtuBytes: link.mtu }
   }
 
-  /** Moves to the selected underlay, if there is one, and reports the missing addresses until then. Resolves as #check. */
+  /** Moves to the selected underlay, if there is one, and reports the missing addresses until then. Resolves with the milliseconds until the next check. */
   async #leave(missing: readonly UnderlayAddress[], to: UnderlayInterface | null): Promise<number> {
     const { clock, fixed } = this.#options
     const { name } = this.#current

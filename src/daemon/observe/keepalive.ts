@@ -6,7 +6,7 @@ import { monotonicClock } from '../../../dataplane/index.ts'
 import { type EchoSocket, openEchoSocket } from '../../../dataplane/internal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
-import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { addressFamily, type TunnelFamily } from '../../model/lease/lease.ts'
 import type { PeerWatch } from '../../model/status/peer-watch.ts'
 
@@ -18,11 +18,11 @@ const MOST_PER_ROUND = 8
 export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Watch> {
   const sockets = { ipv4: await open('ipv4'), ipv6: await open('ipv6') }
   const monotonicMs = monotonicClock()
-  const check = async () => {
+  const check = async (): Promise<CheckResult> => {
     const replied = new Set(Object.values(sockets).flatMap((socket) => socket?.replies() ?? []))
     const due = watch.nextKeepalives(replied, MOST_PER_ROUND, monotonicMs())
     for (const address of due) sockets[addressFamily(address)]?.send(address)
-    return true
+    return 'in-sync'
   }
   const loop = new Reconciler({ clock, check, intervalMs: ROUND_MS })
   return {

@@ -6,7 +6,7 @@ import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { fileProblem, removeOwnFile } from '../../base/own-file.ts'
-import { Reconciler, type Watch } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
@@ -131,7 +131,10 @@ export class Operations {
     this.#publishUrl(this.#page)
     this.#sendStatusLine()
     if (this.#systemd === null) return
-    const check = async () => this.#sendStatusLine(this.#lastStatus)
+    const check = async (): Promise<CheckResult> => {
+      this.#sendStatusLine(this.#lastStatus)
+      return 'in-sync'
+    }
     this.#statusLine = new Reconciler({ clock, check, intervalMs: STATUS_LINE_MS })
   }
 
@@ -210,12 +213,11 @@ export class Operations {
   }
 
   /** A failure is ignored: the next line follows within a second. */
-  #sendStatusLine(known: DaemonStatus | null = null): true {
+  #sendStatusLine(known: DaemonStatus | null = null): void {
     try {
       this.#systemd?.status(statusLine(known ?? this.#status()))
     } catch {
       // The kernel's counters cannot be read while the process has no file descriptor left.
     }
-    return true
   }
 }

@@ -4,7 +4,7 @@
 import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import type { Clock } from '../../base/clock.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
@@ -109,8 +109,7 @@ export class StatusFile {
     return this.#loop.run()
   }
 
-  /** Resolves with the delay until the next check, milliseconds. */
-  async #check(): Promise<number> {
+  async #check(): Promise<CheckResult> {
     const start = this.#clock.bootMs()
     this.write()
     const tookMs = this.#clock.bootMs() - start
@@ -118,7 +117,7 @@ export class StatusFile {
     const costMs = Math.min(tookMs, this.#lastCheckMs)
     this.#lastCheckMs = tookMs
     const periodMs = this.#checksSinceChange++ < IDLE_AFTER_CHECKS ? PERIOD_MS : IDLE_PERIOD_MS
-    return Math.max(periodMs, costMs / LARGEST_SHARE)
+    return { retryInMs: Math.max(periodMs, costMs / LARGEST_SHARE) }
   }
 
   /** Writes the file if anything but the time differs. A failure is ignored: the next check tries again. */

@@ -5,7 +5,7 @@ import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix, overlaps, parseIpPrefix } from '../../../dataplane/index.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { openLocked } from '../../base/file-lock.ts'
 import type { Log } from '../../base/log.ts'
 import { ForeignFileError, isForeignFile, removeOwnFile } from '../../base/own-file.ts'
@@ -191,7 +191,7 @@ export class OwnInstance {
       await work()
     } catch (error) {
       if (error instanceof FlanneletteError && !(error instanceof ForeignFileError)) throw error
-      const why = (error as Error).message
+      const why = inOneLine(error)
       this.#log.warn('registry-unwritable', `cannot check for conflicts with other daemons on this host: ${why}`)
     } finally {
       release?.()

@@ -2,7 +2,7 @@
 // one line has their count and a few examples, and further entries wait for the next line.
 import type { Clock } from '../../base/clock.ts'
 import { type Log, REPEAT_WINDOW_MS } from '../../base/log.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { pluralize, sanitize } from '../../base/text.ts'
 import type { UnreadableEntry } from './lease-store.ts'
 
@@ -37,16 +37,16 @@ export class UnreadableLog {
     void this.#loop.stop()
   }
 
-  #logNewEntries(): true {
+  #logNewEntries(): CheckResult {
     const count = this.#entries.length
     const examples = this.#entries
       .filter(({ name, why }) => this.#logged.get(name) !== why)
       .slice(0, EXAMPLES_IN_A_LINE)
       .map(({ name, why }) => `${sanitize(name, MOST_CHARACTERS)} (${sanitize(why, MOST_CHARACTERS)})`)
     this.#logged = new Map(this.#entries.map(({ name, why }) => [name, why]))
-    if (examples.length === 0) return true
+    if (examples.length === 0) return 'in-sync'
     const which = `${examples.length < count ? ', such as' : ':'} ${examples.join(', ')}`
     this.#log.warn('lease-unreadable', `cannot read ${pluralize(count, 'lease')} in the store${which}`, { count })
-    return true
+    return 'in-sync'
   }
 }

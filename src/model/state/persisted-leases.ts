@@ -3,7 +3,7 @@
 // the latest follows within REST_MS and the time of the write. A process that is killed in between leaves a set that was
 // in force a moment before, as if it had been killed then; docs/decisions/0022.
 import type { Clock } from '../../base/clock.ts'
-import { Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import type { Lease } from '../lease/lease.ts'
 import type { StateDirectory } from './state-directory.ts'
 
@@ -43,10 +43,10 @@ export class PersistedLeases {
     await this.#write()
   }
 
-  async #write(): Promise<true> {
+  async #write(): Promise<CheckResult> {
     const leases = this.#unwritten
     this.#unwritten = null
     if (leases !== null) await this.#storage.writeLeases(leases)
-    return true
+    return 'in-sync'
   }
 }

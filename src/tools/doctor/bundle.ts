@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
 import { isDirectory } from '../../base/directories.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { readFileEnd, readOwnFile } from '../../base/own-file.ts'
 import { maskSecrets, maskWords } from '../../base/secrets.ts'
 import { escapeForTerminal } from '../../base/terminal.ts'
@@ -142,7 +142,7 @@ async function outputOf(command: string): Promise<string> {
     const { stdout, stderr, exitCode } = await attempt(command.split(' '), { timeoutMs: PROGRAM_MS })
     return `${heading}${stdout}${stderr}${exitCode === 0 ? '' : `exit code ${exitCode}\n`}`
   } catch (error) {
-    return `${heading}${(error as Error).message}\n`
+    return `${heading}${inOneLine(error)}\n`
   }
 }
 
@@ -153,7 +153,7 @@ function fileText(path: string, read = (file: string) => readFileEnd(file, LOG_B
     const text = read(path)
     return skipped > 0 ? `(${skipped} bytes before this are left out)\n${text.slice(-LOG_BYTES)}` : text
   } catch (error) {
-    return `${(error as Error).message}\n`
+    return `${inOneLine(error)}\n`
   }
 }
 
@@ -180,6 +180,6 @@ function daemonProcess({ view }: Facts): string {
       fileText(`/proc/${pid}/status`),
     ].join('\n')
   } catch (error) {
-    return `pid ${pid}: ${(error as Error).message}\n`
+    return `pid ${pid}: ${inOneLine(error)}\n`
   }
 }

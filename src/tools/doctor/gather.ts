@@ -7,7 +7,7 @@ import { release } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../../dataplane/index.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { inOneLine } from '../../base/errors.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { attempt, firstLine, isInstalled, MissingProgramError, run } from '../../host/command.ts'
 import { readFeatures } from '../../host/interface.ts'
@@ -127,7 +127,7 @@ async function attemptRead<T>(read: () => Promise<T>): Promise<Reading<T>> {
   try {
     return { readable: true, value: await read() }
   } catch (error) {
-    return unread(error instanceof FlanneletteError ? error.oneLine : (error as Error).message)
+    return unread(inOneLine(error))
   }
 }
 

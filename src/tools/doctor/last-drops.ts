@@ -1,5 +1,6 @@
 // The last drops of the daemon for the bundle: addresses, ports and steps, without the bytes of the packets.
 import { describeLayers, type RecordedStep } from '../../../dataplane/index.ts'
+import { inOneLine } from '../../base/errors.ts'
 import { stepFields } from '../trace/journey/json-lines.ts'
 import { ipLayerByVersion } from '../trace/packet-summary.ts'
 import { readLastDrops } from '../trace/trace-stream.ts'
@@ -20,7 +21,7 @@ export async function lastDropsText(view: Pick<NodeView, 'status' | 'stateDirect
     })
     return `${lines.join('\n')}\n`
   } catch (error) {
-    return `${(error as Error).message}\n`
+    return `${inOneLine(error)}\n`
   }
 }
 

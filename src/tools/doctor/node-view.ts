@@ -2,6 +2,7 @@
 // else its status.json, else the leases that a previous daemon persisted. `flannelette doctor` and `flannelette ping`
 // start with it.
 import { readFileSync } from 'node:fs'
+import { inOneLine } from '../../base/errors.ts'
 import { getFromSocket, isSocketDenied } from '../../base/local-socket.ts'
 import { silentLog } from '../../base/log.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
@@ -43,7 +44,7 @@ export async function askNodeView(stateDirectory: string): Promise<NodeView> {
     if (view.alive) return isSocketDenied(error) ? view : { ...view, answers: false }
     const running = await instanceOf(stateDirectory)
     if (running === undefined || running.pid === view.status?.pid || view.statusProblem !== null) return view
-    const statusProblem = `the running daemon (pid ${running.pid}) has not written it, and its socket fails: ${(error as Error).message}`
+    const statusProblem = `the running daemon (pid ${running.pid}) has not written it, and its socket fails: ${inOneLine(error)}`
     return { ...view, status: null, statusProblem }
   }
 }

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { formatAddress } from '../../../dataplane/wire/address.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
-import { LONGEST_BACKOFF_MS } from '../../../src/daemon/store/etcd/lease-watch.ts'
+import { MAX_BACKOFF_MS } from '../../../src/daemon/store/etcd/lease-watch.ts'
 import { identityOf, leaseKey, subnetTexts } from '../../../src/model/lease/lease.ts'
 import { leaseStoreCompliance } from '../../compliance/lease-store.ts'
 import { EtcdHarness } from '../../support/etcd/etcd-harness.ts'
@@ -103,7 +103,7 @@ describe('a real server', () => {
     server.ctl('put', '/elsewhere', 'x')
     server.ctl('compact', String(server.revision))
     harness.setOutage(false)
-    await harness.clock.advance(2 * LONGEST_BACKOFF_MS)
+    await harness.clock.advance(2 * MAX_BACKOFF_MS)
     expect(latest()).toEqual(['10.244.2.0/24'])
     harness.put(peerLease('10.244.3.0/24', A, MAC))
     await harness.clock.advance(100)

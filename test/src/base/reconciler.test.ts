@@ -1,6 +1,6 @@
 // When a reconciler checks: after a kick, after an interval, sooner while something is wrong, and never twice at a time.
 import { describe, expect, test } from 'vitest'
-import { Reconciler, type ReconcilerOptions } from '../../../src/base/reconciler.ts'
+import { type CheckResult, Reconciler, type ReconcilerOptions } from '../../../src/base/reconciler.ts'
 import { SerialQueue } from '../../../src/base/serial-queue.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'
 
@@ -8,7 +8,7 @@ function reconciler(options: Partial<ReconcilerOptions> = {}) {
   const clock = new VirtualClock()
   const checks: number[] = []
   const watch = { kick: () => {}, stopped: 0 }
-  const host: { found: boolean | number } = { found: true }
+  const host: { found: CheckResult } = { found: 'in-sync' }
   const loop = new Reconciler({
     clock,
     intervalMs: 10_000,
@@ -48,18 +48,18 @@ describe('a reconciler', () => {
 
   test('retries with growing delays up to the interval, and returns to the interval when all is well', async () => {
     const { clock, checks, watch, host } = reconciler()
-    host.found = false
+    host.found = 'retry'
     watch.kick()
     await clock.advance(20_000)
     expect(checks).toEqual([0, 1000, 3000, 7000, 15_000])
-    host.found = true
+    host.found = 'in-sync'
     await clock.advance(20_000)
     expect(checks.slice(5)).toEqual([25_000, 35_000])
   })
 
   test('takes the delay that a check asks for, unless it is kicked before', async () => {
     const { clock, checks, watch, host } = reconciler()
-    host.found = 3000
+    host.found = { retryInMs: 3000 }
     watch.kick()
     await clock.advance(7000)
     expect(checks).toEqual([0, 3000, 6000])
@@ -92,7 +92,7 @@ describe('a reconciler', () => {
       check: async () => {
         checks.push(clock.bootMs())
         if (checks.length === 1) watch.kick()
-        return true
+        return 'in-sync'
       },
     })
     watch.kick()
@@ -114,7 +114,7 @@ describe('a reconciler', () => {
   })
 
   test('stops with its watch and its timers, after the check that is under way', async () => {
-    let release = (_: boolean) => {}
+    let release = (_: CheckResult) => {}
     const { clock, loop, watch } = reconciler({
       ...probed(() => false),
       check: () => new Promise((resolve) => (release = resolve)),
@@ -125,7 +125,7 @@ describe('a reconciler', () => {
     const stopped = loop.stop().then(() => (isStopped = true))
     await clock.advance(0)
     expect(isStopped).toBe(false)
-    release(true)
+    release('in-sync')
     await stopped
     watch.kick()
     await clock.advance(60_000)

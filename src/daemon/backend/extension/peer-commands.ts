@@ -2,8 +2,10 @@
 // the other, a failure is retried with back-off, and no other peer waits for it. A peer that changed is removed and added
 // again; a change during a command takes effect when the command has ended. Peers that an earlier run has added are added
 // again, because the result of that run is unknown; those that are no longer wanted are removed.
+
+import { backoffMs } from '../../../base/backoff.ts'
 import type { Clock } from '../../../base/clock.ts'
-import { Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 
 export interface PeerWork<Peer> {
   /** Resolves with `null`, or with why it failed. */
@@ -35,8 +37,7 @@ export interface PeerEvent extends Readonly<Attempt> {
 
 /** Commands that run at the same time: ten thousand peers must not start ten thousand processes. */
 const MAX_CONCURRENT = 16
-const FIRST_RETRY_MS = 500
-const LONGEST_RETRY_MS = 60_000
+const RETRIES = { firstMs: 500, maxMs: 60_000 }
 /** A peer that cannot be removed after so many attempts is most likely gone. */
 const MAX_REMOVAL_ATTEMPTS = 4
 
@@ -147,7 +148,7 @@ export class PeerCommands<Peer> {
   }
 
   /** Runs commands until none is left to run, or one has failed and is to be retried: then resolves with the delay. */
-  async #settle(name: string, state: PeerState<Peer>): Promise<true | number> {
+  async #settle(name: string, state: PeerState<Peer>): Promise<CheckResult> {
     while (!this.#isClosed) {
       const { wanted, present } = state
       let delayMs: number | null
@@ -158,13 +159,13 @@ export class PeerCommands<Peer> {
       } else {
         break
       }
-      if (delayMs !== null) return delayMs
+      if (delayMs !== null) return { retryInMs: delayMs }
     }
     if (state.wanted === null && state.present === null) {
       this.#states.delete(name)
       void state.loop.stop()
     }
-    return true
+    return 'in-sync'
   }
 
   async #remove(name: string, state: PeerState<Peer>, present: Peer): Promise<number | null> {
@@ -202,7 +203,7 @@ export class PeerCommands<Peer> {
     if (failure === null && before === 0) return null
     const failures = failure === null ? before : state.failures
     this.#work.report({ peer: name, what: state.what, failure, failures, givenUp })
-    return failure === null || givenUp ? null : Math.min(FIRST_RETRY_MS * 2 ** before, LONGEST_RETRY_MS)
+    return failure === null || givenUp ? null : backoffMs(RETRIES, failures)
   }
 
   /** Resolves as the work does; with `undefined` after a close that came before its turn. */

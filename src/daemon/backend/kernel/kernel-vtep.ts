@@ -4,7 +4,7 @@ import { type Clock, systemClock } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
-import { Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
@@ -164,11 +164,11 @@ export class KernelVtep implements TunnelBackend {
     }
   }
 
-  async #check(): Promise<true | number> {
+  async #check(): Promise<CheckResult> {
     const { entries, node } = this.#running!
     if (!this.#readsDevice || (await this.#repairDevice(node, entries))) return entries.pass()
     if (!entries.areSettled) await entries.pass()
-    return REST_MS
+    return { retryInMs: REST_MS }
   }
 
   /**

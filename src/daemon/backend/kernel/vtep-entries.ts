@@ -2,7 +2,11 @@
 // pass compares it with the kernel's tables and runs only the difference, so a repeated, late or interrupted pass does no
 // harm. A peer whose commands fail stays pending and is tried again with back-off, without delaying other peers. vtep-plan.ts
 // computes the commands; kernel-vtep.ts decides when a pass runs.
+
+import { backoffMs } from '../../../base/backoff.ts'
+import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
+import type { CheckResult } from '../../../base/reconciler.ts'
 import type { IpTool } from '../../../host/ip.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -21,9 +25,7 @@ import {
   subnetsOf,
 } from './vtep-plan.ts'
 
-/** Delay of the first retry, milliseconds; doubled each time, up to the longest. */
-const FIRST_RETRY_MS = 100
-const LONGEST_RETRY_MS = 30_000
+const RETRIES = { firstMs: 100, maxMs: 30_000 }
 
 export interface VtepEntriesOptions {
   readonly log: Log
@@ -87,20 +89,17 @@ export class VtepEntries {
     this.#settledRows = null
   }
 
-  /**
-   * Not to be called again before it has resolved. Never rejects: what failed is pending. Resolves with the milliseconds until
-   * it is to be tried again, with `true` when nothing failed.
-   */
-  async pass(): Promise<true | number> {
+  /** Programs the wanted rows. Calls must not overlap. Never rejects: a peer that failed is pending. */
+  async pass(): Promise<CheckResult> {
     const rows = this.#rows
-    if (rows === null) return true
+    if (rows === null) return 'in-sync'
     try {
       await this.#program(rows, await this.#read())
       this.#failedPasses = 0
     } catch (error) {
       this.#failedPasses += 1
       // While the tables cannot be read, programmed rows are believed to be unchanged.
-      if (this.#unreadable === null || !this.areSettled) this.#failAll((error as Error).message)
+      if (this.#unreadable === null || !this.areSettled) this.#failAll(inOneLine(error))
     }
     this.#update()
     const known = new Set(subnetsOf(this.rows))
@@ -109,7 +108,7 @@ export class VtepEntries {
       conditions.filter((one) => one !== null),
       (subnet) => known.has(subnet),
     )
-    return this.#untilRetry()
+    return this.#passResult()
   }
 
   async #read(): Promise<PresentRows> {
@@ -193,11 +192,11 @@ export class VtepEntries {
   }
 
   /** The peer with the fewest failures decides, so that one that always fails does not delay the rest. */
-  #untilRetry(): true | number {
-    if (this.#failures.size + this.#failedPasses === 0) return true
+  #passResult(): CheckResult {
+    if (this.#failures.size + this.#failedPasses === 0) return 'in-sync'
     let attempts = this.#failedPasses === 0 ? Number.POSITIVE_INFINITY : this.#failedPasses
     for (const failure of this.#failures.values()) attempts = Math.min(attempts, failure.attempts)
-    return Math.min(FIRST_RETRY_MS * 2 ** (attempts - 1), LONGEST_RETRY_MS)
+    return { retryInMs: backoffMs(RETRIES, attempts) }
   }
 }
 

@@ -4,6 +4,7 @@
 // or that a conflicting route blocks, delays no other one.
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
+import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { Watch } from '../../../base/reconciler.ts'
 import type { RouteInfo } from '../../../host/ip.ts'
@@ -81,7 +82,7 @@ export class PeerRoutes {
       this.#unreadable = null
     } catch (error) {
       this.#unreadable = hostUnreadable('routes', "the kernel's routes", error)
-      paths = new Map(wanted.map((route) => [route.subnet, this.#pathUnread(route, (error as Error).message)]))
+      paths = new Map(wanted.map((route) => [route.subnet, this.#pathUnread(route, inOneLine(error))]))
     }
     this.#wanted = new Map(wanted.map((route) => [route.subnet, route]))
     this.#paths = paths

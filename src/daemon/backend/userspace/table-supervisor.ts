@@ -2,7 +2,7 @@
 // read again whenever they change. table-additions.ts computes the table; the dataplane hands it to its workers.
 import { isDeepStrictEqual } from 'node:util'
 import { inOneLine } from '../../../base/errors.ts'
-import { Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { pluralize } from '../../../base/text.ts'
 import { isLocalRoute, isRouting } from '../../../host/route-monitor.ts'
@@ -79,21 +79,22 @@ export class TableSupervisor {
     await this.#loop?.stop()
   }
 
-  async #check(device: string, replaceTable: () => Promise<unknown>): Promise<boolean> {
+  async #check(device: string, replaceTable: () => Promise<unknown>): Promise<CheckResult> {
     const before = this.#routing
     await this.read(device)
-    if (this.#last === null || isDeepStrictEqual(before, this.#routing)) return this.#unreadable === null
+    if (this.#last === null || isDeepStrictEqual(before, this.#routing))
+      return this.#unreadable === null ? 'in-sync' : 'retry'
     const { peers, local, table } = this.#last
-    if (isDeepStrictEqual(this.plan(peers, local).additions, table.additions)) return true
+    if (isDeepStrictEqual(this.plan(peers, local).additions, table.additions)) return 'in-sync'
     try {
       await replaceTable()
-      return true
+      return 'in-sync'
     } catch (error) {
       this.#tools.log.warn('routes-not-followed', `cannot follow the routes into ${device}: ${inOneLine(error)}`)
       // The next check then finds the same difference.
       this.#routing = before
       this.plan(this.#last.peers, this.#last.local)
-      return false
+      return 'retry'
     }
   }
 

@@ -11,7 +11,7 @@ import {
   unsupportedFeature,
 } from '../../../../dataplane/linux.ts'
 import type { Clock } from '../../../base/clock.ts'
-import { Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { readFeatures } from '../../../host/interface.ts'
 import { batch, readLink } from '../../../host/ip.ts'
@@ -97,7 +97,7 @@ export class TunnelGsoSupervisor {
     return this.#options.superPackets() === this.#superPackets
   }
 
-  async #check(): Promise<true> {
+  async #check(): Promise<CheckResult> {
     this.#superPackets = this.#options.superPackets()
     const { readNftGeneration } = await tunnelTapCalls()
     const generation = readNftGeneration()
@@ -110,7 +110,7 @@ export class TunnelGsoSupervisor {
         : unsupportedFeature('tunnel-gso', obstacle)
     if (feature.why !== this.#why) this.#options.onFeature(feature)
     this.#why = feature.why
-    return true
+    return 'in-sync'
   }
 
   async #findObstacle(): Promise<string | null> {

@@ -8,7 +8,7 @@ import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../
 import type { Feature, FeatureName } from '../../../../dataplane/linux.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import { Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
@@ -389,19 +389,19 @@ export class UserspaceBackend implements TunnelBackend {
     this.#loop.kick() // a change before the monitor started was not reported
   }
 
-  async #check(): Promise<true | number> {
+  async #check(): Promise<CheckResult> {
     const workers = this.#workers
     const node = this.#node
-    if (node === null) return true
+    if (node === null) return 'in-sync'
     if (this.#stoppedEngine !== null) {
       // Back to the previous address; the next update tries the new one.
       await this.#move(node).catch(() => {})
-      return true
+      return 'in-sync'
     }
-    if (workers === null) return true
+    if (workers === null) return 'in-sync'
     const isDeviceRead = await this.#device.repair(node, (fds) => workers.replaceDevice(fds))
     const areRoutesRead = await this.#conflicts.check(node, this.#peers)
-    return isDeviceRead && areRoutesRead ? true : REST_MS
+    return isDeviceRead && areRoutesRead ? 'in-sync' : { retryInMs: REST_MS }
   }
 }
 

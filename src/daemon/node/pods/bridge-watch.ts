@@ -2,7 +2,7 @@
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
-import { Reconciler, type Watch } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../../base/reconciler.ts'
 import { bridgeFaults, type PodSubnet } from '../../../host/bridge-faults.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
@@ -60,13 +60,14 @@ export class BridgeWatch {
   }
 
   /** A new fault counts when two checks have found it: the CNI plugin attaches the first pod before it adds the address. */
-  async #check(): Promise<boolean> {
+  async #check(): Promise<CheckResult> {
     const found = await this.#findFaults().catch((error: unknown) => this.#afterFailure(error))
     const before = this.#suspected ?? found
     this.#suspected = found
     this.#conditions = found.filter((one) => before.some(({ subject }) => subject === one.subject))
     this.#conditionLog.replace(this.#conditions)
-    return this.#conditions.length === found.length && found.every(({ code }) => code !== 'check-failed')
+    const isSettled = this.#conditions.length === found.length && found.every(({ code }) => code !== 'check-failed')
+    return isSettled ? 'in-sync' : 'retry'
   }
 
   async #findFaults(): Promise<Condition[]> {

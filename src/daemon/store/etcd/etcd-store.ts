@@ -5,7 +5,7 @@
 // Every write is a transaction whose conditions are the values read before. A write that loses a race revokes its etcd
 // lease and reads again. A write that succeeds revokes the etcd lease that the key had before.
 import { delay } from '../../../base/clock.ts'
-import { FlanneletteError } from '../../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { shellWord } from '../../../base/text.ts'
 import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
 import { chooseSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
@@ -357,7 +357,7 @@ export class EtcdStore implements LeaseStore {
   async #revoke(id: string | null): Promise<void> {
     if (id === null) return
     await this.#calls.revoke(id).catch((error: unknown) => {
-      this.#options.log.debug('etcd-lease-left', `etcd lease ${id} could not be revoked: ${String(error)}`)
+      this.#options.log.debug('etcd-lease-left', `etcd lease ${id} could not be revoked: ${inOneLine(error)}`)
     })
   }
 }

@@ -6,6 +6,8 @@
 // whose stream cannot be opened. A stream that gives no sign of life is compared with a listing, and replaced if they differ.
 //
 // The pause between streams grows while they fail, and grows further when a listing succeeds and its stream breaks at once.
+
+import { Backoff } from '../../../base/backoff.ts'
 import { type Clock, delay } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { LeaseNews } from '../../../model/lease/lease-store.ts'
@@ -14,9 +16,9 @@ import { type LeaseKeys, LeaseTable } from './lease-table.ts'
 import { WatchSession, watchError } from './watch-session.ts'
 
 const FIRST_BACKOFF_MS = 100
-export const LONGEST_BACKOFF_MS = 5000
+export const MAX_BACKOFF_MS = 5000
 /** Longest pause, milliseconds, for streams that break within {@link STEADY_MS} of their listing. */
-export const LONGEST_FLAP_BACKOFF_MS = 20_000
+export const MAX_FLAP_BACKOFF_MS = 20_000
 const STEADY_MS = 10_000
 
 export interface LeaseWatchOptions {
@@ -38,11 +40,13 @@ export class LeaseWatch {
   #restored: string | null = null
   /** True if a listing has changed the table since the last snapshot. */
   #isUnreported = false
-  #backoffMs = FIRST_BACKOFF_MS
+  readonly #backoff: Backoff
 
   constructor(options: LeaseWatchOptions) {
     this.#options = options
     this.#table = new LeaseTable(options.keys)
+    const { random } = options
+    this.#backoff = new Backoff({ firstMs: FIRST_BACKOFF_MS, maxMs: MAX_BACKOFF_MS, jitter: 1 / 2, random })
   }
 
   /** See `LeaseStore.watch`. */
@@ -120,11 +124,8 @@ export class LeaseWatch {
 
   /** Returns the milliseconds to wait after a failure. */
   #nextPauseMs(): number {
-    const { clock, random } = this.#options
-    if (this.#listedAtMs !== null && clock.bootMs() - this.#listedAtMs >= STEADY_MS) this.#backoffMs = FIRST_BACKOFF_MS
-    const longest = this.#listedAtMs === null ? LONGEST_BACKOFF_MS : LONGEST_FLAP_BACKOFF_MS
-    const pauseMs = Math.min(this.#backoffMs, longest)
-    this.#backoffMs = Math.min(2 * this.#backoffMs, longest)
-    return pauseMs * (1 - random() / 2)
+    if (this.#listedAtMs === null) return this.#backoff.next()
+    if (this.#options.clock.bootMs() - this.#listedAtMs >= STEADY_MS) this.#backoff.reset()
+    return this.#backoff.next(MAX_FLAP_BACKOFF_MS)
   }
 }

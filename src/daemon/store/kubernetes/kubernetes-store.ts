@@ -6,7 +6,7 @@
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../../base/errors.ts'
-import { Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { sanitize } from '../../../base/text.ts'
 import { DEFAULT_ANNOTATION_PREFIX } from '../../../config/flag-table.ts'
 import type { KubernetesOptions } from '../../../config/kubernetes-options.ts'
@@ -30,7 +30,7 @@ import { NetConfFile } from './net-conf.ts'
 import { NodeApi, type NodeObject } from './node-api.ts'
 import { pollNode } from './node-poll.ts'
 import { NodeTable } from './node-table.ts'
-import { LONGEST_PAUSE_MS, type NodeCache, NodeWatch } from './node-watch.ts'
+import { MAX_PAUSE_MS, type NodeCache, NodeWatch } from './node-watch.ts'
 
 /** Writes that may lose against another writer of the Node, such as the kubelet, before the call fails. */
 const WRITE_ATTEMPTS = 5
@@ -59,7 +59,7 @@ export class KubernetesStore implements LeaseStore {
   readonly locations: readonly string[]
   readonly client = 'kubectl'
   readonly remote = true
-  readonly longestRetryMs = LONGEST_PAUSE_MS
+  readonly longestRetryMs = MAX_PAUSE_MS
   readonly #api: NodeApi
   readonly #annotations: Annotations
   readonly #config: NetConfFile
@@ -276,14 +276,13 @@ export class KubernetesStore implements LeaseStore {
     return this.#api.patchStatus(name, { metadata: { annotations, resourceVersion } })
   }
 
-  /** Resolves with `true`, or after a failure with the delay until the next attempt. */
-  async #setCondition(): Promise<true | number> {
+  async #setCondition(): Promise<CheckResult> {
     const { clock, log } = this.#options
     try {
       const node = await this.#api.get(await this.#nodeName())
       const present = node?.status?.conditions?.find(({ type }) => type === NETWORK_IS_UP.type)
       if (node === null || (present?.status === NETWORK_IS_UP.status && present.reason === NETWORK_IS_UP.reason))
-        return true
+        return 'in-sync'
       const now = new Date(clock.wallMs()).toISOString().replace(/\.\d+/, '')
       const conditions = [{ ...NETWORK_IS_UP, lastHeartbeatTime: now, lastTransitionTime: now }]
       await this.#api.patchStatus(node.metadata.name, { status: { conditions } })
@@ -293,14 +292,14 @@ export class KubernetesStore implements LeaseStore {
           `replaced the node condition ${before} of another program: --set-node-network-unavailable=false leaves it`,
         )
       }
-      return true
+      return 'in-sync'
     } catch (error) {
-      if (this.#conditionLoop === null || hasStatus(error, 404)) return true
+      if (this.#conditionLoop === null || hasStatus(error, 404)) return 'in-sync'
       log.warn(
         'ready-unpublished',
         `cannot set the node condition ${NETWORK_IS_UP.type}, trying again: ${inOneLine(error)}`,
       )
-      return CONDITION_RETRY_MS
+      return { retryInMs: CONDITION_RETRY_MS }
     }
   }
 }

@@ -3,7 +3,7 @@
 import { delay } from '../../../base/clock.ts'
 import type { FlanneletteError } from '../../../base/errors.ts'
 import type { NodeObject } from './node-api.ts'
-import { LONGEST_PAUSE_MS, type NodeWatchOptions } from './node-watch.ts'
+import { MAX_PAUSE_MS, type NodeWatchOptions } from './node-watch.ts'
 
 export interface NodePollOptions extends Pick<NodeWatchOptions, 'cache' | 'clock' | 'random' | 'signal'> {
   /** Resolves with the name of the Node, and with the Node unless it does not exist. */
@@ -26,6 +26,6 @@ export async function* pollNode(options: NodePollOptions): AsyncGenerator<string
     const isChanged = !isError && cache.set(found.name, found.node)
     if (isChanged || message !== reported) yield isError ? found : resourceVersion
     reported = message
-    await delay(clock, (isError ? LONGEST_PAUSE_MS : intervalMs) * (1 - random() / 4), signal)
+    await delay(clock, (isError ? MAX_PAUSE_MS : intervalMs) * (1 - random() / 4), signal)
   }
 }

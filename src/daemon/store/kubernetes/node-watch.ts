@@ -5,6 +5,8 @@
 // listing. After any error the next attempt lists: the events may be gone (410), or etcd may have been restored. Only a server
 // that asks for a wait gets no listing, which would add to its load. The pause between attempts grows until a stream has
 // lasted, and is never shorter than the server has asked.
+
+import { Backoff } from '../../../base/backoff.ts'
 import { type Clock, delay } from '../../../base/clock.ts'
 import type { FlanneletteError } from '../../../base/errors.ts'
 import { ApiStatusError, hasStatus } from './failure.ts'
@@ -26,7 +28,7 @@ export interface NodeWatchOptions extends NodeScope {
 
 const FIRST_PAUSE_MS = 1000
 /** With this pause, a server that is down for a minute gets at most twelve requests. */
-export const LONGEST_PAUSE_MS = 8000
+export const MAX_PAUSE_MS = 8000
 const STEADY_MS = 10_000
 
 export class NodeWatch {
@@ -38,10 +40,12 @@ export class NodeWatch {
   #isFirst = true
   /** Boot-clock time at which the stream of this attempt opened; `null` before. */
   #openedAtMs: number | null = null
-  #pauseMs = FIRST_PAUSE_MS
+  readonly #backoff: Backoff
 
   constructor(options: NodeWatchOptions) {
     this.#options = options
+    const { random } = options
+    this.#backoff = new Backoff({ firstMs: FIRST_PAUSE_MS, maxMs: MAX_PAUSE_MS, jitter: 1 / 8, random })
   }
 
   /** Yields the resourceVersion whenever the cache has changed, and each new reason for which it cannot be followed. */
@@ -62,8 +66,8 @@ export class NodeWatch {
         // A 504 with a wait says that the server has not reached the resourceVersion, as after a restore.
         if (askedMs === 0 || hasStatus(error, 504)) this.#resourceVersion = null
         // A 410 and a short wait are routine, unless three attempts in a row have ended early before them.
-        const isBrief = hasStatus(error, 410) || (askedMs > 0 && askedMs <= LONGEST_PAUSE_MS)
-        const isRoutine = isBrief && this.#pauseMs <= 4 * FIRST_PAUSE_MS
+        const isBrief = hasStatus(error, 410) || (askedMs > 0 && askedMs <= MAX_PAUSE_MS)
+        const isRoutine = isBrief && this.#backoff.failures < 3
         if (!signal.aborted && !isRoutine && message !== reported) {
           reported = message
           this.#hasNews = true
@@ -120,11 +124,9 @@ export class NodeWatch {
   #nextPauseMs(): number {
     const { clock, random } = this.#options
     if (this.#openedAtMs !== null && clock.bootMs() - this.#openedAtMs >= STEADY_MS) {
-      this.#pauseMs = FIRST_PAUSE_MS
+      this.#backoff.reset()
       return (FIRST_PAUSE_MS / 4) * random()
     }
-    const pauseMs = this.#pauseMs
-    this.#pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)
-    return pauseMs * (1 - random() / 8)
+    return this.#backoff.next()
   }
 }

@@ -1,5 +1,6 @@
 // Every check of `flannelette doctor`.
 
+import { inOneLine } from '../../../base/errors.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
@@ -50,6 +51,6 @@ function findingsOf({ id, judge }: Check, facts: Facts): readonly Finding[] {
   try {
     return judge(facts)
   } catch (cause) {
-    return [unreadable(`the check ${id} failed: ${(cause as Error).message}`, 'please report it with doctor --bundle')]
+    return [unreadable(`the check ${id} failed: ${inOneLine(cause)}`, 'please report it with doctor --bundle')]
   }
 }

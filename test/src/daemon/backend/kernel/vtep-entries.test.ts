@@ -1,5 +1,6 @@
 // Entries of peers in tables that refuse commands: a peer that cannot be programmed delays no other peer, and is tried again.
 import { describe, expect, test } from 'vitest'
+import type { CheckResult } from '../../../../../src/base/reconciler.ts'
 import { VtepEntries } from '../../../../../src/daemon/backend/kernel/vtep-entries.ts'
 import { desiredRows } from '../../../../../src/daemon/backend/kernel/vtep-plan.ts'
 import type { Lease } from '../../../../../src/model/lease/lease.ts'
@@ -11,11 +12,12 @@ import { RecordingLog } from '../../../../support/host/recording-log.ts'
 
 const LOCAL = localVtep()
 
+const retriesIn = (...delaysMs: number[]) => delaysMs.map((retryInMs) => ({ retryInMs }))
+
 function vtepEntries() {
   const tables = new RecordingTables()
   const entries = new VtepEntries({ log: new RecordingLog(), tables, device: 'flannel.1' })
-  /** What each pass has resolved with: `true`, or the delay until a retry. */
-  const passes: (true | number)[] = []
+  const passes: CheckResult[] = []
   const pass = async () => void passes.push(await entries.pass())
   const replace = (...peers: Lease[]) => {
     entries.want(desiredRows(peers, LOCAL))
@@ -41,7 +43,7 @@ describe('entries of peers', () => {
     const routes = tables.take('ip route')
     expect(routes).toEqual(['ip route add 10.244.3.0/24 via 10.244.3.0 dev flannel.1 onlink proto 142'])
     expect(pending()).toEqual(['10.244.2.0/24'])
-    expect(passes).toEqual([100])
+    expect(passes).toEqual(retriesIn(100))
   })
 
   test('of a failed peer are tried again with back-off until the kernel accepts them', async () => {
@@ -54,7 +56,7 @@ describe('entries of peers', () => {
     expect(pending()).toHaveLength(1)
     await pass()
     expect(pending()).toEqual([])
-    expect(passes).toEqual([100, 200, 400, true])
+    expect(passes).toEqual([...retriesIn(100, 200, 400), 'in-sync'])
     expect(tables.commands.at(-1)).toContain('route add 10.244.2.0/24')
   })
 
@@ -74,7 +76,7 @@ describe('entries of peers', () => {
     const first = replace(HOST2)
     entries.want([])
     await first
-    expect([pending(), passes]).toEqual([[], [true]])
+    expect([pending(), passes]).toEqual([[], ['in-sync']])
   })
 
   test('are pending while the tables cannot be read', async () => {
@@ -93,12 +95,12 @@ describe('entries of peers', () => {
     tables.readable = false
     await pass()
     await pass()
-    expect([pending(), passes]).toEqual([[], [true, 100, 200]])
+    expect([pending(), passes]).toEqual([[], ['in-sync', ...retriesIn(100, 200)]])
     const cause = 'Device "flannel.1" does not exist.'
     expect(entries.unreadable).toMatchObject({ code: 'host-unreadable', data: { what: 'tables', cause } })
     tables.readable = true
     await pass()
-    expect([pending(), passes.at(-1), entries.unreadable]).toEqual([[], true, null])
+    expect([pending(), passes.at(-1), entries.unreadable]).toEqual([[], 'in-sync', null])
     tables.readable = false
     entries.forget() // a device that was created again
     await entries.pass()
@@ -136,5 +138,5 @@ test('200,000 peers that all fail are tried again with the delay of one', async 
   const subnetOf = (index: number) => ({ subnet: `subnet ${index}`, gateway: `gateway ${index}` })
   entries.want(Array.from({ length: 200_000 }, (_, index) => ({ ...row!, subnets: [subnetOf(index)] })))
   await pass()
-  expect([pending().length, passes]).toEqual([200_000, [100]])
+  expect([pending().length, passes]).toEqual([200_000, retriesIn(100)])
 })

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { WatchMessage } from '../../../../../src/daemon/store/etcd/calls.ts'
 import { LeaseKeys, LeaseTable } from '../../../../../src/daemon/store/etcd/lease-table.ts'
-import { LONGEST_BACKOFF_MS, LONGEST_FLAP_BACKOFF_MS } from '../../../../../src/daemon/store/etcd/lease-watch.ts'
+import { MAX_BACKOFF_MS, MAX_FLAP_BACKOFF_MS } from '../../../../../src/daemon/store/etcd/lease-watch.ts'
 import { OPEN_LIMIT_MS, PROGRESS_MS, SILENCE_LIMIT_MS } from '../../../../../src/daemon/store/etcd/watch-session.ts'
 import { sortedLeases } from '../../../../../src/model/lease/diff.ts'
 import { formatLeaseValue } from '../../../../../src/model/lease/flannel-json.ts'
@@ -54,7 +54,7 @@ describe('after a break', () => {
     const { clock, etcd, subnets, put } = await following()
     etcd.breakStreams()
     put('10.244.2.0/24')
-    await clock.advance(LONGEST_BACKOFF_MS)
+    await clock.advance(MAX_BACKOFF_MS)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
     expect(etcd.asked).toEqual(['range', 'watch from 2', 'range', 'watch from 3'])
   })
@@ -62,7 +62,7 @@ describe('after a break', () => {
   test('the break and the reconnection are reported, though nothing changed', async () => {
     const { clock, etcd, news } = await following()
     etcd.breakStreams()
-    await clock.advance(LONGEST_BACKOFF_MS)
+    await clock.advance(MAX_BACKOFF_MS)
     expect(news.map(({ type }) => type)).toEqual(['snapshot', 'disconnected', 'snapshot'])
   })
 })
@@ -82,7 +82,7 @@ describe('compaction meanwhile', () => {
     etcd.compact()
     etcd.away = false
     etcd.asked.length = 0
-    await clock.advance(LONGEST_BACKOFF_MS)
+    await clock.advance(MAX_BACKOFF_MS)
     expect(etcd.asked).toEqual(['range', 'range at 3', `watch from ${etcd.revision}`])
     expect(news.at(-1)).toMatchObject({
       type: 'snapshot',
@@ -151,7 +151,7 @@ describe('a silent stream', () => {
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
     expect(news.slice(length)).toMatchObject([{ outage: { message: 'etcd: no watch within 5 s' } }])
     etcd.mute = false
-    await clock.advance(OPEN_LIMIT_MS + LONGEST_FLAP_BACKOFF_MS)
+    await clock.advance(OPEN_LIMIT_MS + MAX_FLAP_BACKOFF_MS)
     expect(news.slice(length + 1)).toEqual([expect.not.objectContaining({ outage: expect.anything() })])
   })
 
@@ -195,13 +195,13 @@ describe('many failures', () => {
       expect(clock.timers).toBeLessThanOrEqual(2)
     }
     expect(process.memoryUsage().heapUsed - heap).toBeLessThan(50e6)
-    expect(ms / etcd.asked.length).toBeGreaterThan(LONGEST_BACKOFF_MS / 2)
-    expect(ms / etcd.asked.length).toBeLessThan(LONGEST_BACKOFF_MS)
+    expect(ms / etcd.asked.length).toBeGreaterThan(MAX_BACKOFF_MS / 2)
+    expect(ms / etcd.asked.length).toBeLessThan(MAX_BACKOFF_MS)
     expect(news.filter(({ type }) => type === 'disconnected')).toHaveLength(1)
     expect(log.lines).toEqual([])
     put('10.244.2.0/24')
     etcd.away = false
-    await clock.advance(LONGEST_BACKOFF_MS)
+    await clock.advance(MAX_BACKOFF_MS)
     expect(subnets()).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
     expect(etcd.streams).toBe(1)
   })
@@ -225,7 +225,7 @@ describe('many failures', () => {
       etcd.breakStreams()
     }
     const disconnects = news.filter(({ type }) => type === 'disconnected').length
-    expect(disconnects).toBeLessThan(1_000_000 / (LONGEST_FLAP_BACKOFF_MS / 2))
+    expect(disconnects).toBeLessThan(1_000_000 / (MAX_FLAP_BACKOFF_MS / 2))
     expect(disconnects).toBeGreaterThan(10)
   })
 
@@ -248,7 +248,7 @@ describe('many failures', () => {
     expect(subnets()).toBe('disconnected')
     put('10.244.1.0/24')
     etcd.away = false
-    await clock.advance(LONGEST_BACKOFF_MS)
+    await clock.advance(MAX_BACKOFF_MS)
     expect(subnets()).toEqual(['10.244.1.0/24'])
   })
 })

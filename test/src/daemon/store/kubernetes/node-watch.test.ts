@@ -2,7 +2,7 @@
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
 import { WATCH_SILENCE_MS } from '../../../../../src/daemon/store/kubernetes/node-api.ts'
-import { LONGEST_PAUSE_MS } from '../../../../../src/daemon/store/kubernetes/node-watch.ts'
+import { MAX_PAUSE_MS } from '../../../../../src/daemon/store/kubernetes/node-watch.ts'
 import { collectNews, subnetsOf } from '../../../../support/etcd/store-harness.ts'
 import { answerOf, MemoryCluster } from '../../../../support/kubernetes/memory-cluster.ts'
 import { flannelNode, nodeObject, vxlanAnnotations } from '../../../../support/kubernetes/objects.ts'
@@ -85,7 +85,7 @@ test.each([0, 0.999])(
     await cluster.clock.advance(60_000)
     expect(cluster.requests.length).toBeLessThanOrEqual(12)
     cluster.setOutage(false)
-    await cluster.clock.advance(LONGEST_PAUSE_MS)
+    await cluster.clock.advance(MAX_PAUSE_MS)
     expect([cluster.model.openWatches, seen()]).toEqual([1, [TWO, 'disconnected', TWO]])
   },
 )

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { systemClock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { IP_FAMILIES } from '../base/ip-family.ts'
 import { silentLog } from '../base/log.ts'
 import { withPort } from '../base/text.ts'
 import { decodeBackend } from '../config/backend-config.ts'
@@ -32,7 +33,7 @@ export async function readStartFacts({ options, origin }: StartRequest, isRunnin
   try {
     const rawConfig = await readStoredConfig(options)
     const config = parseNetworkConfig(rawConfig)
-    const families = [...(config.ipv4 ? ['IPv4' as const] : []), ...(config.ipv6 ? ['IPv6' as const] : [])]
+    const families = IP_FAMILIES.filter((family) => config[family] !== null)
     network = { port: decodeBackend(config).port, families }
     underlay = await checkOnHost(rawConfig, options, openStore)
   } catch (error) {

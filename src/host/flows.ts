@@ -2,10 +2,11 @@
 // the kernel gives them. The daemon, `doctor` and `ping` judge the same flows.
 
 import { formatAddress, formatPrefix, type Prefix, parseIpv6, prefixBehind } from '../../dataplane/index.ts'
+import type { IpFamily } from '../base/ip-family.ts'
 import { shellWord } from '../base/text.ts'
 import type { HostRuleset } from './firewall/verdict/ruleset.ts'
 import { routingMark } from './firewall/verdict/verdict.ts'
-import { type DescribedPacket, describePacket, type IpFamily, type NeededPacket } from './packet.ts'
+import { type DescribedPacket, describePacket, type NeededPacket } from './packet.ts'
 import type { PolicyRule, RouteQuery } from './routes/policy-rules.ts'
 import {
   describeDecision,
@@ -126,7 +127,7 @@ export function podFlows(
 
 /** Returns the messages by which an IPv6 pod and its bridge find each other. Unlike ARP, they pass the firewall. */
 export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow[] {
-  if (family !== 'IPv6' || subnet === undefined || bridge === undefined) return []
+  if (family !== 'ipv6' || subnet === undefined || bridge === undefined) return []
   const ofPod: DescribedPacket = {
     family,
     direction: 'input',
@@ -145,7 +146,7 @@ export function neighbourFlows({ family, subnet, bridge, pod }: LocalPods): Flow
 }
 
 /** Addresses for documentation (RFC 5737, RFC 3849) stand for the internet. */
-const OUTSIDE = { IPv4: '203.0.113.77', IPv6: '2001:db8:ffff::77' } as const
+const OUTSIDE = { ipv4: '203.0.113.77', ipv6: '2001:db8:ffff::77' } as const
 
 /** Returns a connection of a pod to the internet, which leaves by `device`. */
 export function outsideFlow(pods: LocalPods, device: string): Flow {
@@ -304,13 +305,13 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   if (routing === undefined || expected === undefined) return null
   const { hops, rule, reverse } = routing
   const what = describePacket(packet)
-  const ip = packet.family === 'IPv6' ? 'ip -6' : 'ip'
+  const ip = packet.family === 'ipv6' ? 'ip -6' : 'ip'
   const ask = `${ip} route get ${queryWords(routing.query)}`
   if (routing.isMarkUnknown) {
     const cause = `the route of ${what} is not known: it depends on a mark that the firewall may set`
     return { effect: 'unknown', rule: null, cause, remedy: `try the marks of ${ip} rule show: ${ask} mark MARK` }
   }
-  if (hops.length === 0 && packet.hasReversePath === false && packet.family === 'IPv4' && reverse !== null) {
+  if (hops.length === 0 && packet.hasReversePath === false && packet.family === 'ipv4' && reverse !== null) {
     const cause = `rp_filter discards ${what} on ${packet.inputDevice}: the reply ${describeDecision(reverse)}`
     const setting = deviceSysctl('ipv4', packet.inputDevice ?? 'all', 'rp_filter')
     return {
@@ -321,7 +322,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
     }
   }
   if (hops.length === 0 && routing.route === null && rule === null && packet.direction === 'forward') {
-    const setting = packet.family === 'IPv4' ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding'
+    const setting = packet.family === 'ipv4' ? 'net.ipv4.ip_forward' : 'net.ipv6.conf.all.forwarding'
     return {
       effect: 'lost',
       rule,

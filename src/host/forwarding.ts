@@ -1,5 +1,6 @@
 // Whether the kernel forwards the packets of pods, by its settings (ip-sysctl.rst). The daemon and doctor share this verdict.
-import type { IpFamily } from './packet.ts'
+
+import type { IpFamily } from '../base/ip-family.ts'
 import { deviceSysctl } from './sysctl.ts'
 
 /** Returns a setting by its path below /proc/sys, without the line feed; `undefined` if there is no such setting. */
@@ -7,8 +8,8 @@ export type ReadSetting = (path: string) => string | undefined
 
 /** The switch of all devices, and the setting by which a single device forwards without it. */
 const SETTINGS = {
-  IPv4: { all: 'net.ipv4.ip_forward', ofDevice: (name: string) => `net/ipv4/conf/${name}/forwarding` },
-  IPv6: { all: 'net.ipv6.conf.all.forwarding', ofDevice: (name: string) => `net/ipv6/conf/${name}/force_forwarding` },
+  ipv4: { all: 'net.ipv4.ip_forward', ofDevice: (name: string) => `net/ipv4/conf/${name}/forwarding` },
+  ipv6: { all: 'net.ipv6.conf.all.forwarding', ofDevice: (name: string) => `net/ipv6/conf/${name}/force_forwarding` },
 } as const
 
 /** The devices by which the packets of pods enter this host. */
@@ -37,7 +38,7 @@ export function closedSettings(family: IpFamily, ingress: IngressDevices, read: 
     return isEachOpen ? [] : [{ setting: all, device: null }]
   }
   // Only IPv4 lets a device opt out; the device by which a packet enters decides.
-  if (family === 'IPv6') return []
+  if (family === 'ipv6') return []
   return devices
     .filter((name) => read(ofDevice(name)) === '0')
     .map((device) => ({ setting: deviceSysctl('ipv4', device, 'forwarding'), device }))

@@ -102,7 +102,7 @@ export async function configureOverlayLink(overlay: OverlayLink, where: InNamesp
     readLink(overlay.name, where),
     showFamilies<RouteInfo>(['route', 'show'], where),
   ])
-  if (overlay.networks.some(({ address }) => familyOf(address) === 'inet6')) {
+  if (overlay.networks.some(({ address }) => inetFamilyOf(address) === 'inet6')) {
     if (link !== null && lacksIpv6(link.mtu))
       await batch('ip', [`link set dev ${overlay.name} mtu ${overlay.mtuBytes}`], where)
     await allowIpv6(overlay.name, where)
@@ -181,7 +181,7 @@ function planFamily(
   link: LinkInfo | null,
   routes: readonly RouteInfo[],
 ): string[] {
-  const wanted = networks.find(({ address }) => familyOf(address) === family) ?? null
+  const wanted = networks.find(({ address }) => inetFamilyOf(address) === family) ?? null
   const ofFamily = routes.filter(({ dst }) => dst.includes(':') === (family === 'inet6'))
   const ownRoutes = ofFamily.filter((route) => isOurPeerRoute(route) && route.dev === name)
   const inside = wanted === null ? [] : addressesIn(link, wanted.network)
@@ -205,7 +205,7 @@ function planFamily(
   return plan
 }
 
-function familyOf(address: number | bigint): AddressInfo['family'] {
+function inetFamilyOf(address: number | bigint): AddressInfo['family'] {
   return typeof address === 'number' ? 'inet' : 'inet6'
 }
 

@@ -1,7 +1,6 @@
 // A packet described by its headers and devices: the question that the firewall verdict (firewall/verdict/) and the
 // route lookup (routes/route-lookup.ts) answer. No such packet is sent.
-
-export type IpFamily = 'IPv4' | 'IPv6'
+import type { IpFamily } from '../base/ip-family.ts'
 
 /** An unfragmented unicast packet without IP options or extension headers. An optional field that is absent is not known. */
 export interface DescribedPacket {
@@ -39,11 +38,6 @@ export interface NeededPacket {
   /** The network in which the peer of a tunnel is expected, text form; only where `peer` is absent. */
   readonly underlayNetwork?: string | undefined
   readonly packet: DescribedPacket
-}
-
-/** Returns the family of an address or a prefix in text form. */
-export function familyOf(address: string): IpFamily {
-  return address.includes(':') ? 'IPv6' : 'IPv4'
 }
 
 /** Returns `UDP from 192.0.2.2 to 192.0.2.1 port 8472`. */

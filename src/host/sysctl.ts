@@ -1,6 +1,7 @@
 // Kernel settings below /proc/sys. Paths have slashes: interface names may contain dots.
 import { existsSync, readFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
+import type { IpFamily } from '../base/ip-family.ts'
 import { type InNamespace, run } from './command.ts'
 
 /** Writes a setting. @throws FlanneletteError `host-command`, or the file system's error without a namespace */
@@ -10,7 +11,7 @@ export async function writeSetting(path: string, value: string | number, where: 
 }
 
 /** Returns `net.ipv4.conf.flannel/1.rp_filter`: sysctl(8) takes a slash for a dot inside the name of a device. */
-export function deviceSysctl(family: 'ipv4' | 'ipv6', device: string, setting: string): string {
+export function deviceSysctl(family: IpFamily, device: string, setting: string): string {
   return `net.${family}.conf.${device.replaceAll('.', '/')}.${setting}`
 }
 

@@ -2,12 +2,13 @@
 import { spawn } from 'node:child_process'
 import { checkCount } from '../base/check-count.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import type { IpFamily } from '../base/ip-family.ts'
 import { attempt, commandFailure, inNamespace, run } from '../host/command.ts'
-import type { AddressFamily, Endpoint } from './ping.ts'
+import type { Endpoint } from './ping.ts'
 
 export interface IperfOptions {
   /** Default 4. */
-  readonly family?: AddressFamily
+  readonly family?: IpFamily
   readonly udp?: boolean | undefined
   /** Bits per second as iperf3 takes them: `100M`. Default: 1 Mbit/s for UDP, no limit for TCP. */
   readonly bitrate?: string | undefined

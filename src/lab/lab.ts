@@ -4,6 +4,7 @@
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { holdFileLock } from '../base/file-lock.ts'
+import type { IpFamily } from '../base/ip-family.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
@@ -34,7 +35,7 @@ import {
 } from './lab-state.ts'
 import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpContext } from './lifecycle.ts'
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
-import { type AddressFamily, type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
+import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
 
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
@@ -155,18 +156,18 @@ export class Lab {
    * A pod by its address in the overlay, a host by its address on the underlay; both may also be given as an address.
    * @throws FlanneletteError `usage` for an unknown name, and for a member without an address of that family
    */
-  endpoint(name: string, family: AddressFamily = 4): Endpoint {
+  endpoint(name: string, family: IpFamily = 'ipv4'): Endpoint {
     const { pods, hosts } = this.#state
     const pod = pods.find((candidate) => [candidate.name, candidate.address, candidate.ipv6Address].includes(name))
     if (pod !== undefined) {
-      const address = family === 6 || name === pod.ipv6Address ? pod.ipv6Address : pod.address
+      const address = family === 'ipv6' || name === pod.ipv6Address ? pod.ipv6Address : pod.address
       if (address === null)
         throw usageError(`${name} has no IPv6 address`, 'bring the lab up with --ipv6 or --family dual')
       return { name: pod.name, namespace: pod.namespace, address }
     }
     const host = hosts.find((one) => [one.name, one.underlayAddress, one.underlayIpv6].includes(name))
     if (host !== undefined) {
-      const address = family === 6 || name === host.underlayIpv6 ? host.underlayIpv6 : host.underlayAddress
+      const address = family === 'ipv6' || name === host.underlayIpv6 ? host.underlayIpv6 : host.underlayAddress
       if (address === null) throw usageError(`${name} has no IPv6 address`, 'the underlay is IPv4: name pods')
       return { name: host.name, namespace: host.namespace, address }
     }

@@ -2,6 +2,7 @@
 
 import { checkCount } from '../base/check-count.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import type { IpFamily } from '../base/ip-family.ts'
 import { mapConcurrently } from '../base/serial-queue.ts'
 import { type EchoOptions, echo, echoHeaderBytes } from '../host/echo.ts'
 
@@ -12,12 +13,9 @@ export interface Endpoint {
   readonly address: string
 }
 
-/** Address family of a member. */
-export type AddressFamily = 4 | 6
-
 export interface PingOptions {
   /** Default 4. */
-  readonly family?: AddressFamily
+  readonly family?: IpFamily
   /** Echo requests per pair, 1 to 10,000; default 1. */
   readonly count?: number
   /** Payload bytes, 0 to 65,507; default 56, as ping's own. */

@@ -2,6 +2,7 @@
 // the kernel's VTEP, so that addresses and MACs are equal; its peer captures both frames on the underlay.
 import { describeLayers, type FieldNote } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { IP_VERSIONS, type IpFamily } from '../base/ip-family.ts'
 import { run } from '../host/command.ts'
 import { loadRuleset, replaceTable } from '../host/firewall/nftables.ts'
 import { vxlanObstacle } from '../host/vxlan-support.ts'
@@ -16,15 +17,12 @@ export interface TwinFrames {
 }
 
 /** Uses a temporary lab of that name. @throws FlanneletteError `host-command` without vxlan or tcpdump, and as `Lab.up` */
-export async function captureTwins(name: string, family: 4 | 6, context: UpContext): Promise<TwinFrames> {
+export async function captureTwins(name: string, family: IpFamily, context: UpContext): Promise<TwinFrames> {
   const obstacle = await vxlanObstacle()
   if (obstacle !== null) throw new FlanneletteError('host-command', obstacle, { remedy: 'modprobe vxlan' })
   await run(['tcpdump', '--version'])
   // On a `wire` the sender completes its checksums.
-  const lab = await Lab.up(
-    { name, hosts: 2, pods: 1, underlay: 'wire', family: `ipv${family}` },
-    { ...context, owned: true },
-  )
+  const lab = await Lab.up({ name, hosts: 2, pods: 1, underlay: 'wire', family: family }, { ...context, owned: true })
   try {
     // The pod's kernel would give each datagram another identification, and each socket another flow label.
     const chain = 'chain out { type filter hook output priority 0; ip id set 1; ip6 flowlabel set 1; }'
@@ -46,9 +44,9 @@ const SENDER = `const socket = require('node:dgram').createSocket(process.argv[2
 setInterval(() => socket.send('one packet, two VTEPs', 9, process.argv[1]), 50)
 setTimeout(process.exit, 20000)`
 
-async function captureFrame(lab: Lab, family: 4 | 6, signal: AbortSignal | undefined): Promise<Uint8Array> {
+async function captureFrame(lab: Lab, family: IpFamily, signal: AbortSignal | undefined): Promise<Uint8Array> {
   const captured = new AbortController()
-  const sender = [process.execPath, '-e', SENDER, lab.endpoint('pod2.1').address, `udp${family}`]
+  const sender = [process.execPath, '-e', SENDER, lab.endpoint('pod2.1').address, `udp${IP_VERSIONS[family]}`]
   const sending = lab.exec('pod1.1', sender, { signal: captured.signal }).catch(() => {})
   try {
     const tcpdump = ['tcpdump', '-qnx', '--immediate-mode', '-c', '1', '-i', UNDERLAY_INTERFACE]

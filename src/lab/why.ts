@@ -1,11 +1,11 @@
 // `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces. Only the faults of links
 // are taken from the lab's state, because their rules depend on chance and on lengths.
 
+import { familyOf } from '../base/ip-family.ts'
 import { shellWord } from '../base/text.ts'
 import { type ChainName, describeRule } from '../host/firewall/verdict/ruleset.ts'
 import { bridgeVerdict } from '../host/firewall/verdict/verdict.ts'
 import type { LinkInfo } from '../host/ip.ts'
-import { familyOf } from '../host/packet.ts'
 import { covers } from '../host/routes/policy-rules.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
 import type { Course, ImaginedPacket } from '../tools/why/course.ts'
@@ -23,7 +23,7 @@ const VLAN_TAG_BYTES = 4
 
 /** `from` and `to` are members or addresses. @throws FlanneletteError */
 export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
-  const family = flags[6] || [from, to].some((word) => familyOf(word) === 'IPv6') ? 6 : 4
+  const family = flags[6] || [from, to].some((word) => familyOf(word) === 'ipv6') ? 'ipv6' : 'ipv4'
   const sender = lab.endpoint(addressIn(from) ?? from, family)
   const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)
   const scope = new LabScope(lab)
@@ -179,7 +179,7 @@ async function crossBridge(
     record.mayStop(`${rule} may drop the frame of this ${packet.sizeBytes}-byte packet`, listing(verdict.rule))
   }
   if (ports.every((port) => port?.linkinfo?.info_slave_data?.isolated)) return record.stop('both ports are isolated')
-  const setting = `net/bridge/bridge-nf-call-${packet.family === 'IPv4' ? 'iptables' : 'ip6tables'}`
+  const setting = `net/bridge/bridge-nf-call-${packet.family === 'ipv4' ? 'iptables' : 'ip6tables'}`
   if ((await sysctlOf(owner, setting)) === 0) return null
   const devices = { inputDevice: bridge?.ifname, outputDevice: bridge?.ifname }
   return passFirewall(course, owner, { ...packet, ...devices, direction: 'forward' })

@@ -152,7 +152,7 @@ function pingCommand(): CliCommand {
     .action(async (from: string, to: string | undefined, flags: PingFlags) => {
       checkPair(from, to)
       const lab = Lab.enter(flags.name)
-      const options: PingOptions = { family: flags[6] ? 6 : 4, count: flags.count, sizeBytes: flags.size }
+      const options: PingOptions = { family: flags[6] ? 'ipv6' : 'ipv4', count: flags.count, sizeBytes: flags.size }
       const lostSince = await lab.watchLosses()
       const results = to === undefined ? await lab.pingAll(options) : [await lab.ping(from, to, options)]
       const terminal = terminalOf(process.stdout)
@@ -202,7 +202,7 @@ function iperfCommand(): CliCommand {
     .option('-P, --streams <n>', 'parallel streams', wholeNumber)
     .action(async (from: string, to: string, flags: IperfFlags) => {
       const { udp, bitrate, length: lengthBytes, time: seconds, streams } = flags
-      const options: IperfOptions = { family: flags[6] ? 6 : 4, udp, bitrate, lengthBytes, seconds, streams }
+      const options: IperfOptions = { family: flags[6] ? 'ipv6' : 'ipv4', udp, bitrate, lengthBytes, seconds, streams }
       const lab = Lab.enter(flags.name)
       const lostSince = await lab.watchLosses()
       const result = await lab.iperf(from, to, { ...options, signal: interruption() })

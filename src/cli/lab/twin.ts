@@ -19,7 +19,7 @@ export function twinCommand(): CliCommand {
     .outputForms()
     .action(async (flags: LabFlags & { readonly 6?: true }) => {
       const progress = (line: string) => void process.stderr.write(`${line}\n`)
-      const frames = await captureTwins(flags.name, flags[6] ? 6 : 4, { progress, signal: interruption() })
+      const frames = await captureTwins(flags.name, flags[6] ? 'ipv6' : 'ipv4', { progress, signal: interruption() })
       const differences = compareTwins(frames)
       const hex = (frame: Uint8Array) => Buffer.from(frame).toString('hex')
       const data = { kernel: hex(frames.kernel), userspace: hex(frames.userspace), differences }

@@ -1,14 +1,16 @@
 // The answer of `flannelette why` for terminals, programs and browsers.
+
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, headingOf, VERDICTS } from '../../tools/why/wording.ts'
+import { packetData } from '../../tools/why/course.ts'
 
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
 
 export function whyData({ legs, ...answer }: WhyAnswer) {
-  return { ...answer, legs: legs.map(({ name, packet, decisions }) => ({ name, packet, decisions })) }
+  return { ...answer, legs: legs.map(({ name, packet, decisions }) => ({ name, packet: packetData(packet), decisions })) }
 }
 
 /** The verdict comes last, where it stays on the screen. */
@@ -39,6 +41,6 @@ function blocksOf({ decisions, frame, packet }: WhyLeg): Block[] {
   const rows = decisions.map(({ where, step, result, text }) => [where, step, result, text])
   const path: Block = { kind: 'table', caption: 'Decisions', columns: ['Where', 'Step', 'Result', 'Detail'], rows }
   if (frame === null) return [path]
-  const first = frame.encapsulation === 'vxlan' ? 'vxlan' : packet.family === 'IPv4' ? 'ipv4' : 'ipv6'
+  const first = frame.encapsulation === 'vxlan' ? 'vxlan' : packet.family
   return [path, { kind: 'bytes', caption: 'The UDP payload in the tunnel', frame: { bytes: frame.bytes, first } }]
 }

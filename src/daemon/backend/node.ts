@@ -1,9 +1,9 @@
 // The node as its backend knows it: a plan before the lease is acquired, then the node with its lease. What differs per overlay
 // device or per address family is an entry of a list, IPv4 first. Addresses are unsigned numbers, those of IPv6 bigints.
 import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import type { PlainBackend } from '../../config/backend-config.ts'
 import type { Encapsulation } from '../../config/mtu.ts'
-import type { TunnelFamily } from '../../model/lease/lease.ts'
 
 export interface NodePlan {
   readonly encapsulation: Encapsulation
@@ -40,7 +40,7 @@ export interface PlannedTunnel {
 
 /** A pod network. */
 export interface PlannedNetwork {
-  readonly family: TunnelFamily
+  readonly family: IpFamily
   readonly network: Prefix
 }
 
@@ -57,7 +57,7 @@ export interface LocalTunnel extends PlannedTunnel {
 
 export type LocalNetwork = FamilyNetwork<'ipv4', Ipv4Prefix> | FamilyNetwork<'ipv6', Ipv6Prefix>
 
-interface FamilyNetwork<Family extends TunnelFamily, P extends Prefix> {
+interface FamilyNetwork<Family extends IpFamily, P extends Prefix> {
   readonly family: Family
   readonly network: P
   /** Subnet of this node. Its first address is the overlay address, on the device as /32 or /128. */
@@ -92,7 +92,7 @@ export function localNetworks({ tunnels }: LocalNode): LocalNetwork[] {
 }
 
 /** The network of a family and this node's subnet of it; `undefined` where that family is not carried. */
-export function networkFor<Family extends TunnelFamily>(
+export function networkFor<Family extends IpFamily>(
   networks: readonly LocalNetwork[],
   family: Family,
 ): Extract<LocalNetwork, { family: Family }> | undefined {

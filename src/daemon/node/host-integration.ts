@@ -70,7 +70,7 @@ export class HostIntegration implements HostWork {
   async start(node: LocalNode, configured: FirewallMode): Promise<void> {
     const { ipMasq, ipMasqExclude, ipMasqFullyRandom, iptablesForwardRules, log, instance } = this.#options
     const { blackholeRoute, iptablesResyncSeconds, clock } = this.#options
-    const networks = networksOf(node)
+    const networks = leasedNetworks(node)
     this.#networks = networks
     const mode = usableMode(configured)
     if (mode !== configured) log.info('firewall-mode', 'iptables is missing; writing firewall rules with nft')
@@ -247,12 +247,6 @@ export class HostIntegration implements HostWork {
       log.warn('leftovers-kept', `cannot remove rules, devices and routes of an earlier start: ${inOneLine(error)}`)
     }
   }
-}
-
-function networksOf(node: LocalNode): FamilyNetworks[] {
-  return leasedNetworks(node).map(({ family, network, subnet }) => {
-    return { family: family === 'ipv4' ? 'ip' : 'ip6', network, subnet }
-  })
 }
 
 /** The remedy of an error, `null` without one. */

@@ -20,15 +20,9 @@
 // is removed, since it would give pods addresses of another node.
 import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
-import {
-  addressFamily,
-  identityInWords,
-  identityOf,
-  type Lease,
-  nameOf,
-  subnetsInWords,
-} from '../../model/lease/lease.ts'
+import { identityInWords, identityOf, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
 import { LeaseManager } from '../../model/lease/lease-manager.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
 import type { SelectionConfig } from '../../model/lease/peer-selection.ts'
@@ -281,7 +275,7 @@ export class NodeAgent {
     if (lease === undefined) return
     const { state } = this.#options
     state.writeLease({ lease, config: rawConfig, annotated })
-    for (const { mac, underlayAddress } of tunnels) if (mac !== 0) state.writeMac(mac, addressFamily(underlayAddress))
+    for (const { mac, underlayAddress } of tunnels) if (mac !== 0) state.writeMac(mac, familyOf(underlayAddress))
   }
 
   #becomeReady(lease: Lease, { tunnels: [tunnel] }: LocalNode): void {

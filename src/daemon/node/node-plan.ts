@@ -2,20 +2,14 @@
 // when the underlay changes.
 import { formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { chooseMtu, followMtu, smallestOverlayBytes } from '../../config/mtu.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
 import type { NetworkResources } from '../../model/instances/registry.ts'
-import {
-  addressFamily,
-  type Lease,
-  networkOf,
-  type PodNetworks,
-  type TunnelFamily,
-  tunnelFor,
-} from '../../model/lease/lease.ts'
+import { type Lease, networkOf, type PodNetworks, tunnelFor } from '../../model/lease/lease.ts'
 import type { NodeSubnets } from '../../model/state/subnet-file.ts'
 import type { DataplaneName } from '../../model/status/daemon-status.ts'
 import {
@@ -29,8 +23,6 @@ import {
   type PlannedNetwork,
   type PlannedTunnel,
 } from '../backend/node.ts'
-
-const FAMILIES: readonly TunnelFamily[] = ['ipv4', 'ipv6']
 
 export function podNetworks({ ipv4, ipv6 }: NetworkConfig): PodNetworks {
   return { network: ipv4?.network ?? null, ipv6Network: ipv6?.network ?? null }
@@ -66,9 +58,9 @@ function planTunnel(
   underlay: UnderlayInterface,
   log: Log,
 ): PlannedTunnel {
-  const family = addressFamily(underlayAddress)
+  const family = familyOf(underlayAddress)
   const carriesOwnFamily = backend.underlay === 'dual' || backend.encapsulation === 'udp'
-  const networks = planNetworks(config, carriesOwnFamily ? [family] : FAMILIES)
+  const networks = planNetworks(config, carriesOwnFamily ? [family] : IP_FAMILIES)
   const isSecond = backend.underlay === 'dual' && family === 'ipv6'
   const mtu = chooseMtu(backend.encapsulation, underlay.mtuBytes, backend.mtuBytes, family === 'ipv6')
   const least = smallestOverlayBytes(carriesIpv6(networks))
@@ -85,7 +77,7 @@ function planTunnel(
   return { deviceName, underlayAddress, mtuBytes: mtu.overlayBytes, networks }
 }
 
-function planNetworks(config: NetworkConfig, families: readonly TunnelFamily[]): PlannedNetwork[] {
+function planNetworks(config: NetworkConfig, families: readonly IpFamily[]): PlannedNetwork[] {
   return families.flatMap((family) => {
     const network = networkOf(podNetworks(config), family)
     return network === null ? [] : [{ family, network }]
@@ -104,7 +96,7 @@ export function localNode(plan: NodePlan, lease: Lease): LocalNode {
   }
   const tunnels = mapTunnels(plan.tunnels, (tunnel): LocalTunnel => {
     const networks = tunnel.networks.flatMap(withSubnet)
-    return { ...tunnel, networks, mac: tunnelFor(lease, addressFamily(tunnel.underlayAddress))?.vtepMac ?? 0 }
+    return { ...tunnel, networks, mac: tunnelFor(lease, familyOf(tunnel.underlayAddress))?.vtepMac ?? 0 }
   })
   return { ...plan, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
 }
@@ -119,8 +111,8 @@ export function subnetsOfNode(node: LocalNode): NodeSubnets {
 /** The node on another interface, or with other addresses of it. */
 export function movedTo(node: LocalNode, { name, loopback, addresses }: UnderlayInterface): LocalNode {
   const tunnels = mapTunnels(node.tunnels, (tunnel): LocalTunnel => {
-    const family = addressFamily(tunnel.underlayAddress)
-    const underlayAddress = addresses.find((address) => addressFamily(address) === family)
+    const family = familyOf(tunnel.underlayAddress)
+    const underlayAddress = addresses.find((address) => familyOf(address) === family)
     return { ...tunnel, underlayAddress: underlayAddress ?? tunnel.underlayAddress }
   })
   return { ...node, underlayInterface: name, underlayLoopback: loopback, tunnels }
@@ -143,7 +135,7 @@ export interface UnderlayMtu {
 /** The tunnels follow together or not at all, because one Backend.MTU applies to all. */
 export function withUnderlayMtu(node: LocalNode, underlayBytes: number, backend: BackendConfig): UnderlayMtu {
   const changes = node.tunnels.map(({ mtuBytes, networks, underlayAddress }) => {
-    const running = { mtuBytes, hasIpv6: carriesIpv6(networks), overIpv6: addressFamily(underlayAddress) === 'ipv6' }
+    const running = { mtuBytes, hasIpv6: carriesIpv6(networks), overIpv6: familyOf(underlayAddress) === 'ipv6' }
     return followMtu(backend.encapsulation, underlayBytes, backend.mtuBytes, running)
   })
   const unchanged = changes.find(({ overlayBytes }, index) => overlayBytes === node.tunnels[index]?.mtuBytes)

@@ -3,16 +3,15 @@ import { formatMac } from '../../../dataplane/index.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { fitsNetwork } from '../../model/lease/allocate.ts'
 import { vxlanData } from '../../model/lease/flannel-json.ts'
 import {
-  addressFamily,
   identityOf,
   type Lease,
   type LeaseAttributes,
   leaseKey,
   subnetsInWords,
-  type TunnelFamily,
   tunnelFor,
 } from '../../model/lease/lease.ts'
 import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
@@ -115,7 +114,7 @@ function ownAttributes(search: LeaseSearch, existing: Lease | null): LeaseAttrib
   for (const { underlayAddress, networks } of node.tunnels) {
     const ofTunnel =
       backend.encapsulation === 'vxlan'
-        ? vxlanData(backend.vni, vtepMac(search, existing, addressFamily(underlayAddress)))
+        ? vxlanData(backend.vni, vtepMac(search, existing, familyOf(underlayAddress)))
         : search.leaseData
     for (const { family } of networks) data[family] = ofTunnel
   }
@@ -132,7 +131,7 @@ function ownAttributes(search: LeaseSearch, existing: Lease | null): LeaseAttrib
  * persisted under another public address is not used: the lease of that time may live for a day, or it is the lease of the
  * host that this one is a copy of, and a kernel that finds a MAC in two leases sends to one of them only.
  */
-function vtepMac({ plan, options }: LeaseSearch, existing: Lease | null, family: TunnelFamily): number {
+function vtepMac({ plan, options }: LeaseSearch, existing: Lease | null, family: IpFamily): number {
   const { persisted, addresses } = plan
   const isSameNode = persisted === null || identityOf(persisted.lease.attributes) === identityOf(addresses)
   const own = isSameNode ? options.state.readMac(family) : null
@@ -140,7 +139,7 @@ function vtepMac({ plan, options }: LeaseSearch, existing: Lease | null, family:
 }
 
 /** The MAC of the device over that family in a lease; `null` where IPv6 packets went through the device over IPv4. */
-function deviceMac(lease: Lease, family: TunnelFamily): number | null {
+function deviceMac(lease: Lease, family: IpFamily): number | null {
   const mac = tunnelFor(lease, family)?.vtepMac ?? null
   return family === 'ipv6' && mac === tunnelFor(lease, 'ipv4')?.vtepMac ? null : mac
 }

@@ -3,10 +3,11 @@
 // config that appears in the store later.
 import { containsAddress, formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { type BackendConfig, decodeBackend } from '../../config/backend-config.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
-import { addressFamily, networkOf, type PodNetworks, type PublicAddresses } from '../../model/lease/lease.ts'
+import { networkOf, type PodNetworks, type PublicAddresses } from '../../model/lease/lease.ts'
 import { podNetworks } from './node-plan.ts'
 
 /** The addresses of this host: those of the underlay interface, and those that the operator has set. */
@@ -19,7 +20,7 @@ export interface OwnAddresses {
 /** Addresses for the own lease. */
 export function addressesOfLease({ publicAddresses, underlay }: OwnAddresses): PublicAddresses {
   const addresses = underlay.addresses.map((address) => {
-    return publicAddresses.find((one) => addressFamily(one) === addressFamily(address)) ?? address
+    return publicAddresses.find((one) => familyOf(one) === familyOf(address)) ?? address
   })
   return {
     publicIp: addresses.find((address) => typeof address === 'number') ?? 0,
@@ -37,13 +38,13 @@ export function refusePodAddresses(networks: PodNetworks, backend: BackendConfig
   if (!addsRoutes(backend)) return
   for (const address of own.underlay.addresses) refuseInside(networks, address, null)
   for (const address of own.publicAddresses) {
-    const isUsed = backend.underlay === 'dual' || backend.underlay === addressFamily(address)
+    const isUsed = backend.underlay === 'dual' || backend.underlay === familyOf(address)
     if (isUsed) refuseInside(networks, address, publicAddressFlag(address))
   }
 }
 
 function refuseInside(networks: PodNetworks, address: UnderlayAddress, flag: string | null) {
-  const family = addressFamily(address)
+  const family = familyOf(address)
   const pods = networkOf(networks, family)
   if (pods === null || !containsAddress(pods, address)) return
   const network = formatPrefix(pods)

@@ -1,8 +1,9 @@
 // Names the addresses of a Kubernetes Node that a start does not use, and the flags that its annotations overrule.
 import { formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { publicAddressFlag } from '../../host/underlay/choice.ts'
 import type { Assignment } from '../../model/lease/assignment.ts'
-import { addressFamily, networkOf, type PodNetworks } from '../../model/lease/lease.ts'
+import { networkOf, type PodNetworks } from '../../model/lease/lease.ts'
 import type { OwnAddresses } from './own-addresses.ts'
 
 interface Choice {
@@ -15,7 +16,7 @@ interface Choice {
 /** Returns one sentence for each address or podCIDR without effect. */
 export function passedOverAddresses(assignment: Assignment | null, choice: Choice): string[] {
   if (assignment === null) return []
-  const unused = assignment.subnets.filter(({ address }) => networkOf(choice.networks, addressFamily(address)) === null)
+  const unused = assignment.subnets.filter(({ address }) => networkOf(choice.networks, familyOf(address)) === null)
   return [
     ...[...ofFamily('ipv4', assignment, choice), ...ofFamily('ipv6', assignment, choice)],
     ...unused.map(
@@ -24,9 +25,9 @@ export function passedOverAddresses(assignment: Assignment | null, choice: Choic
   ]
 }
 
-function* ofFamily(family: 'ipv4' | 'ipv6', assignment: Assignment, { underlay, flagged }: Choice): Generator<string> {
+function* ofFamily(family: IpFamily, assignment: Assignment, { underlay, flagged }: Choice): Generator<string> {
   const { nodeName, addresses, internalAddresses = [] } = assignment
-  const only = (list: readonly UnderlayAddress[]) => list.filter((address) => addressFamily(address) === family)
+  const only = (list: readonly UnderlayAddress[]) => list.filter((address) => familyOf(address) === family)
   const [used] = only(underlay.addresses)
   const [flag] = only(flagged)
   const [local] = only(addresses.local)

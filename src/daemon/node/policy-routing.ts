@@ -3,6 +3,7 @@
 import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
+import { FAMILY_NAMES, familyOf } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { hostFailureOf } from '../../host/command.ts'
@@ -17,7 +18,6 @@ import {
   tunnelFlows,
 } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { familyOf } from '../../host/packet.ts'
 import { bridgedPods } from '../../host/pod-bridge.ts'
 import { isOrdinary, readPolicyRules } from '../../host/routes/policy-rules.ts'
 import { ConditionLog } from '../../model/status/condition-log.ts'
@@ -98,7 +98,7 @@ function conditionsOf(flows: readonly Flow[]): Condition[] {
   for (const found of flows.map(misroutingOf)) {
     if (found?.effect !== 'lost' || found.rule === null) continue
     const { rule, cause, remedy } = found
-    const subject = `${rule.family} rule ${rule.priority}`
+    const subject = `${FAMILY_NAMES[rule.family]} rule ${rule.priority}`
     if (!byRule.has(subject)) byRule.set(subject, condition('policy-rule-conflict', subject, { cause, remedy }))
   }
   return [...byRule.values()]
@@ -106,7 +106,7 @@ function conditionsOf(flows: readonly Flow[]): Condition[] {
 
 /** Returns the pods of one of the node's networks. */
 export function podsIn({ family, network, subnet }: LocalNetwork, links: readonly LinkInfo[]): LocalPods {
-  return { family: family === 'ipv4' ? 'IPv4' : 'IPv6', network, subnet, ...bridgedPods(subnet, links)[0] }
+  return { family, network, subnet, ...bridgedPods(subnet, links)[0] }
 }
 
 function flowsOf(

@@ -1,11 +1,12 @@
 // What a start finds out before it opens the backend: the state directory, the network config, the underlay, and the plan of
 // the node that follows from them.
 import { formatAddress, formatIpv6, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
 import { type AnnotatedAddresses, assignedSubnets, NO_ANNOTATED_ADDRESSES } from '../../model/lease/assignment.ts'
-import { addressFamily, hasKey, identityInWords, type PublicAddresses, tunnelFor } from '../../model/lease/lease.ts'
+import { hasKey, identityInWords, type PublicAddresses, tunnelFor } from '../../model/lease/lease.ts'
 import type { OnStore } from '../../model/lease/lease-store.ts'
 import { tryPublishing, withdrawStale } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
@@ -103,7 +104,7 @@ function logUnderlay(
     publicIp: identityInWords(addresses),
     ...(ipv6 === null ? {} : { publicIpv6: formatIpv6(ipv6) }),
   })
-  if (ipv6 === null && publicAddresses.some((address) => addressFamily(address) === 'ipv6')) {
+  if (ipv6 === null && publicAddresses.some((address) => familyOf(address) === 'ipv6')) {
     log.warn('option-without-effect', '--public-ipv6 has no effect: the network config has no tunnel over IPv6')
   }
 }

@@ -6,8 +6,8 @@ import { monotonicClock } from '../../../dataplane/index.ts'
 import { type EchoSocket, openEchoSocket } from '../../../dataplane/internal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
-import { addressFamily, type TunnelFamily } from '../../model/lease/lease.ts'
 import type { PeerWatch } from '../../model/status/peer-watch.ts'
 
 const ROUND_MS = 1000
@@ -21,7 +21,7 @@ export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Wa
   const check = async (): Promise<CheckResult> => {
     const replied = new Set(Object.values(sockets).flatMap((socket) => socket?.replies() ?? []))
     const due = watch.nextKeepalives(replied, MOST_PER_ROUND, monotonicMs())
-    for (const address of due) sockets[addressFamily(address)]?.send(address)
+    for (const address of due) sockets[familyOf(address)]?.send(address)
     return 'in-sync'
   }
   const loop = new Reconciler({ clock, check, intervalMs: ROUND_MS })
@@ -34,7 +34,7 @@ export async function startKeepalive(watch: PeerWatch, clock: Clock): Promise<Wa
 }
 
 /** Resolves with `null` if the kernel lacks the family: then no tunnel has it. */
-async function open(family: TunnelFamily): Promise<EchoSocket | null> {
+async function open(family: IpFamily): Promise<EchoSocket | null> {
   const socket = await openEchoSocket(family)
   if (typeof socket !== 'number') return socket
   if (socket === constants.errno.EAFNOSUPPORT) return null

@@ -1,9 +1,10 @@
 // Peers as the status document has them: lease, state, traffic, the paths to their subnets, and pending subnets.
 import { monotonicClock, type PeerTraffic, sumTraffic, type UnderlayAddress } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
-import { addressFamily, type Lease, subnetTexts, type TunnelFamily } from '../../model/lease/lease.ts'
+import { type Lease, subnetTexts } from '../../model/lease/lease.ts'
 import type { PeerStatus, TrafficStatus, WayStatus } from '../../model/status/daemon-status.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
 import { type PeerPaths, reasonStatus } from '../../model/status/peer-paths.ts'
@@ -27,7 +28,7 @@ export function peerStatuses(
   const traffic = backend.traffic?.() ?? null
   const limits = backend.pathLimits()
   const devices = (node?.tunnels ?? []).filter(({ deviceName }) => deviceName !== '')
-  const families = devices.map(({ underlayAddress }) => addressFamily(underlayAddress))
+  const families = devices.map(({ underlayAddress }) => familyOf(underlayAddress))
   const wallOffsetMs = watch.wallOffset(clock.wallMs() - nowMs)
   const iso = (atMs: number) => (atMs === 0 ? null : new Date(atMs + wallOffsetMs).toISOString())
   const trafficStatus = (seen: PeerTraffic): TrafficStatus => {
@@ -88,7 +89,7 @@ function pathsTo(lease: Lease, paths: PeerPaths): PeerStatus['ways'] {
 /** Returns the tunnels to a peer over the underlay `families` for which this node has an overlay device. */
 function tunnelsTo(
   lease: Lease,
-  families: readonly TunnelFamily[],
+  families: readonly IpFamily[],
   paths: PeerPaths,
   traffic: ReadonlyMap<UnderlayAddress, PeerTraffic> | null,
 ): TunnelSample[] {

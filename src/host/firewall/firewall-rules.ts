@@ -2,11 +2,11 @@
 // removed.
 import type { Prefix } from '../../../dataplane/index.ts'
 import { nftGeneration } from '../../../dataplane/internal.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import { type InNamespace, isInstalled, run } from '../command.ts'
 import { Iptables } from './iptables.ts'
 import { Nftables, tableRemovals } from './nftables.ts'
 import {
-  type Family,
   type FamilyNetworks,
   type Firewall,
   type FirewallCommand,
@@ -15,6 +15,7 @@ import {
   forwardRules,
   kernelFamilies,
   masqueradeRules,
+  NETFILTER_NAMES,
   type RuleSet,
 } from './rules.ts'
 
@@ -188,12 +189,12 @@ async function removals(where: InNamespace, isRemoved: IsRemoved): Promise<Remov
   return { commands: (await Promise.all(pending)).flat(), unlisted }
 }
 
-function programOf(family: Family, variant: 'nft' | 'legacy'): string {
-  return `${family === 'ip' ? 'iptables' : 'ip6tables'}-${variant}`
+function programOf(family: IpFamily, variant: 'nft' | 'legacy'): string {
+  return `${NETFILTER_NAMES[family]}tables-${variant}`
 }
 
 /** Uses the name of the variant if such a program exists, else the plain name if that is this variant. */
-async function chainRemovals(family: Family, variant: 'nft' | 'legacy', where: InNamespace, isRemoved: IsRemoved) {
+async function chainRemovals(family: IpFamily, variant: 'nft' | 'legacy', where: InNamespace, isRemoved: IsRemoved) {
   const program = programOf(family, variant)
   const alternative = isInstalled(program) ? (`-${variant}` as const) : ''
   const iptables = new Iptables(family, { alternative }, where)

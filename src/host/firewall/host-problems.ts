@@ -1,15 +1,11 @@
 // Problems of a host that make the rules of a node ineffective: a missing kernel module, and chains of other programs
 // that drop packets.
 import { existsSync } from 'node:fs'
+import type { IpFamily } from '../../base/ip-family.ts'
 import type { NeededPacket } from '../packet.ts'
 import { findObstacles } from './remedy/obstacles.ts'
-import type { Family } from './rules.ts'
+import { NETFILTER_NAMES } from './rules.ts'
 import type { HostRuleset } from './verdict/ruleset.ts'
-
-const BRIDGE_SETTINGS: Readonly<Record<Family, string>> = {
-  ip: 'bridge-nf-call-iptables',
-  ip6: 'bridge-nf-call-ip6tables',
-}
 
 /**
  * Reports that the kernel does not pass packets between pods of one bridge to iptables (br_netfilter, bridge(8)): rules
@@ -17,10 +13,10 @@ const BRIDGE_SETTINGS: Readonly<Record<Family, string>> = {
  * mode.
  */
 export function bridgeNetfilterProblem(
-  families: readonly Family[],
+  families: readonly IpFamily[],
   directory = '/proc/sys/net/bridge',
 ): { readonly message: string; readonly remedy: string } | null {
-  const paths = families.map((family) => `${directory}/${BRIDGE_SETTINGS[family]}`)
+  const paths = families.map((family) => `${directory}/bridge-nf-call-${NETFILTER_NAMES[family]}tables`)
   const missing = paths.filter((path) => !existsSync(path))
   if (missing.length === 0) return null
   return {

@@ -1,6 +1,8 @@
 // Reads and writes rules with iptables or ip6tables, of either variant: reads by `-S`, writes by iptables-restore,
 // which changes a table in one step and keeps all chains that are not in its input. It waits for the lock that all
 // users of these programs share.
+
+import type { IpFamily } from '../../base/ip-family.ts'
 import { attempt, type InNamespace } from '../command.ts'
 import {
   type Chain,
@@ -15,7 +17,14 @@ import {
   type Repair,
 } from './iptables-text.ts'
 import { programFailure, runProgram } from './program-failure.ts'
-import type { Family, Firewall, FirewallCommand, FirewallSettings, RuleSet, RuleSetName } from './rules.ts'
+import {
+  type Firewall,
+  type FirewallCommand,
+  type FirewallSettings,
+  NETFILTER_NAMES,
+  type RuleSet,
+  type RuleSetName,
+} from './rules.ts'
 
 /** Seconds to wait for the lock of another program that changes rules. */
 const LOCK_WAIT_S = 5
@@ -58,7 +67,7 @@ type ChainRepair = Repair & { readonly chain: Chain; readonly wanted: ChainText 
 
 export class Iptables implements Firewall {
   readonly program: string
-  readonly #family: Family
+  readonly #family: IpFamily
   readonly #options: IptablesOptions
   readonly #where: InNamespace
   readonly #chains: Chains
@@ -67,10 +76,10 @@ export class Iptables implements Firewall {
   #areUnwantedRemoved = false
   readonly #printed = new Map<Chain, ChainText>()
 
-  constructor(family: Family, options: IptablesOptions, where: InNamespace = {}) {
+  constructor(family: IpFamily, options: IptablesOptions, where: InNamespace = {}) {
     this.#family = family
     this.#options = options
-    this.program = `${family === 'ip' ? 'iptables' : 'ip6tables'}${options.alternative ?? ''}`
+    this.program = `${NETFILTER_NAMES[family]}tables${options.alternative ?? ''}`
     this.#where = where
     this.#chains = chainsOf(options.instance ?? 1)
   }
@@ -139,7 +148,7 @@ export class Iptables implements Firewall {
   /** Listing a table creates it in the legacy variant (and a nat table slows down every connection). */
   async #mayList(table: string): Promise<boolean> {
     if ((await this.variant()) !== 'legacy') return true
-    const names = await attempt(['cat', `/proc/net/${this.#family}_tables_names`], this.#where)
+    const names = await attempt(['cat', `/proc/net/${NETFILTER_NAMES[this.#family]}_tables_names`], this.#where)
     return names.stdout.split('\n').includes(table)
   }
 

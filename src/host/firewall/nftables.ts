@@ -1,14 +1,16 @@
 // Reads and writes rules with nft: one table of this daemon for each family, replaced as a whole in one transaction.
+
+import type { IpFamily } from '../../base/ip-family.ts'
 import { attempt, type InNamespace } from '../command.ts'
 import { programFailure, runProgram } from './program-failure.ts'
 import {
   type AddressMatch,
-  type Family,
   type Firewall,
   type FirewallCommand,
   type FirewallSettings,
   kernelFamilies,
   MASQUERADE_MARK,
+  NETFILTER_NAMES,
   type Rule,
   type RuleSet,
 } from './rules.ts'
@@ -31,8 +33,8 @@ export function replaceTable(family: string, name: string, body: string): string
 }
 
 /** The tables of the first instance have flannel's names. */
-function tableName(family: Family, instance = 1): string {
-  return `flannel-${family === 'ip' ? 'ipv4' : 'ipv6'}${instance === 1 ? '' : `-${instance}`}`
+function tableName(family: IpFamily, instance = 1): string {
+  return `flannel-${family}${instance === 1 ? '' : `-${instance}`}`
 }
 
 /**
@@ -73,7 +75,7 @@ interface Dialect {
 
 /** Returns the lines of a family's table between its braces, in the order and spelling of `nft list` (nft(8)). */
 function tableBody(
-  family: Family,
+  family: IpFamily,
   table: string,
   sets: readonly RuleSet[],
   { isCurrent, randomFully }: Dialect,
@@ -89,7 +91,7 @@ function tableBody(
   return (isCurrent ? [`\tcomment "rules for ${table}"`, ...chains] : chains).join('\n\n') || '\t'
 }
 
-function ruleText(family: Family, { marked, source, destination, verdict }: Rule, randomFully: boolean): string {
+function ruleText(family: IpFamily, { marked, source, destination, verdict }: Rule, randomFully: boolean): string {
   const words: string[] = []
   if (marked) words.push(`meta mark 0x${MASQUERADE_MARK.slice(2).padStart(8, '0')}`)
   if (source !== undefined) words.push(matchText(family, 'saddr', source))
@@ -97,8 +99,8 @@ function ruleText(family: Family, { marked, source, destination, verdict }: Rule
   return [...words, verdict, ...(verdict === 'masquerade' && randomFully ? ['fully-random'] : [])].join(' ')
 }
 
-function matchText(family: Family, field: string, { not, prefix }: AddressMatch): string {
-  return `${family} ${field} ${not ? '!= ' : ''}${prefix}`
+function matchText(family: IpFamily, field: string, { not, prefix }: AddressMatch): string {
+  return `${NETFILTER_NAMES[family]} ${field} ${not ? '!= ' : ''}${prefix}`
 }
 
 export class Nftables implements Firewall {
@@ -106,7 +108,7 @@ export class Nftables implements Firewall {
   readonly #options: FirewallSettings
   readonly #where: InNamespace
   /** nft's listing of a table right after it was written: it may differ from the loaded text. */
-  readonly #listed = new Map<Family, string>()
+  readonly #listed = new Map<IpFamily, string>()
   #dialect: Dialect | null = null
 
   constructor(options: FirewallSettings, where: InNamespace = {}) {
@@ -123,13 +125,14 @@ export class Nftables implements Firewall {
     const texts: string[] = []
     const families = kernelFamilies()
     for (const family of families) {
+      const nftFamily = NETFILTER_NAMES[family]
       const table = tableName(family, this.#options.instance)
       const body = tableBody(family, table, wanted, this.#dialect)
       const present = await this.#list(family)
-      const right = this.#listed.get(family) ?? normalized(`table ${family} ${table} {\n${body}\n}`)
+      const right = this.#listed.get(family) ?? normalized(`table ${nftFamily} ${table} {\n${body}\n}`)
       if (present === right) continue
-      faults.push(`table ${family} ${table} ${present === null ? 'is missing' : 'differs'}`)
-      texts.push(replaceTable(family, table, body))
+      faults.push(`table ${nftFamily} ${table} ${present === null ? 'is missing' : 'differs'}`)
+      texts.push(replaceTable(nftFamily, table, body))
     }
     if (texts.length === 0) return []
     await loadRuleset(texts.join(''), this.#where)
@@ -141,8 +144,8 @@ export class Nftables implements Firewall {
   }
 
   /** Returns a table as nft lists it, `null` when there is none. */
-  async #list(family: Family): Promise<string | null> {
-    const argv = ['nft', 'list', 'table', family, tableName(family, this.#options.instance)]
+  async #list(family: IpFamily): Promise<string | null> {
+    const argv = ['nft', 'list', 'table', NETFILTER_NAMES[family], tableName(family, this.#options.instance)]
     const result = await attempt(argv, this.#where)
     if (result.exitCode === 0) return normalized(result.stdout)
     if (/No such file or directory/.test(result.stderr)) return null
@@ -152,7 +155,7 @@ export class Nftables implements Firewall {
   /** Tried with `--check`, which loads nothing. */
   async #knowsFullyRandom(): Promise<boolean> {
     const chain = `chain masqueradeTest { ${CHAINS.masquerade.numericHook} masquerade fully-random; }`
-    const input = `table ip ${tableName('ip', this.#options.instance)} { ${chain}; }\n`
+    const input = `table ip ${tableName('ipv4', this.#options.instance)} { ${chain}; }\n`
     return (await attempt(['nft', '--check', '-f', '-'], { ...this.#where, input })).exitCode === 0
   }
 }

@@ -1,21 +1,23 @@
 // The wanted firewall rules of a node, as data: flannel's masquerade and forward rules, in flannel's order; and the
 // common interface of the programs that write them. iptables.ts and nftables.ts contain the programs' syntax.
 import { formatPrefix, type Prefix } from '../../../dataplane/index.ts'
+import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { kernelHasIpv6 } from '../sysctl.ts'
 
 /** Mark that service proxies set on packets which they masquerade themselves (kube-proxy's default). */
 export const MASQUERADE_MARK = '0x4000'
 
-export type Family = 'ip' | 'ip6'
+/** The names of the families in nft, which also begin the names of programs and files: `ip6tables`. */
+export const NETFILTER_NAMES = { ipv4: 'ip', ipv6: 'ip6' } as const
 
 /** The families that the kernel has. */
-export function kernelFamilies(): readonly Family[] {
-  return kernelHasIpv6() ? ['ip', 'ip6'] : ['ip']
+export function kernelFamilies(): readonly IpFamily[] {
+  return kernelHasIpv6() ? IP_FAMILIES : ['ipv4']
 }
 
 /** The network of all pods and this node's part of it, of one family. */
 export interface FamilyNetworks {
-  readonly family: Family
+  readonly family: IpFamily
   readonly network: Prefix
   readonly subnet: Prefix
 }
@@ -39,7 +41,7 @@ export type RuleSetName = 'masquerade' | 'forward'
 /** The rules of one purpose and family, in order. */
 export interface RuleSet {
   readonly name: RuleSetName
-  readonly family: Family
+  readonly family: IpFamily
   readonly rules: readonly Rule[]
 }
 
@@ -71,7 +73,7 @@ export interface FirewallCommand {
   readonly input?: string
 }
 
-const MULTICAST: Readonly<Record<Family, string>> = { ip: '224.0.0.0/4', ip6: 'ff00::/8' }
+const MULTICAST: Readonly<Record<IpFamily, string>> = { ipv4: '224.0.0.0/4', ipv6: 'ff00::/8' }
 
 /**
  * Packets between pods and multicast keep their source address, as do packets from outside to this node's pods; all
@@ -89,7 +91,7 @@ export function masqueradeRules(
     { source: within(network), destination: within(subnet), verdict: 'return' },
     { source: outside(network), destination: within(subnet), verdict: 'return' },
     ...excluded
-      .filter(({ address }) => (typeof address === 'number' ? 'ip' : 'ip6') === family)
+      .filter(({ address }) => familyOf(address) === family)
       .map((prefix) => ({ source: within(network), destination: within(prefix), verdict: 'return' }) as const),
     { source: within(network), destination: { not: true, prefix: MULTICAST[family] }, verdict: 'masquerade' },
     { source: outside(network), destination: within(network), verdict: 'masquerade' },

@@ -1,9 +1,10 @@
 // The rules of the routing policy database (ip-rule(8)). The kernel says which table it has used for a packet, but not
 // which rule has led there: the rules are read only to name that one.
 import { containsPrefix } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import type { InNamespace } from '../command.ts'
 import { ipFamilies, showJson } from '../ip.ts'
-import type { DescribedPacket, IpFamily } from '../packet.ts'
+import type { DescribedPacket } from '../packet.ts'
 import { parseDestination } from './network-overlap.ts'
 
 type Range = 'sport' | 'dport' | 'uid'
@@ -48,7 +49,7 @@ export async function readPolicyRules(where: InNamespace = {}): Promise<PolicyRu
       if (/not supported/.test(String(error))) return [] // a kernel with a single table
       throw error
     })
-    return rules.map((rule): PolicyRule => ({ ...rule, family: option === '-4' ? 'IPv4' : 'IPv6' }))
+    return rules.map((rule): PolicyRule => ({ ...rule, family: option === '-4' ? 'ipv4' : 'ipv6' }))
   })
   return (await Promise.all(lists)).flat()
 }

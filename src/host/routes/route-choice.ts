@@ -1,6 +1,7 @@
 // The routes by which the kernel may send packets to a destination, when source, mark and ports are not known: the policy
 // rules are followed in their order, and each table is searched as the kernel does it (ip-rule(8)). Pure.
 import { containsPrefix, formatPrefix, type Prefix, prefixAround } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import type { HostRouting, TableRoute } from './host-routing.ts'
 import { parseDestination } from './network-overlap.ts'
 import type { PolicyRule } from './policy-rules.ts'
@@ -38,7 +39,7 @@ export class RouteChoice {
 
   /** Returns the routes that contain all of `destination` and that some packets take, in the order of the rules. */
   possibleRoutes(destination: Prefix): PossibleRoute[] {
-    const family = typeof destination.address === 'number' ? 'IPv4' : 'IPv6'
+    const family = familyOf(destination.address)
     const rules = this.#rules.filter((rule) => rule.family === family)
     const found: PossibleRoute[] = []
     let skippedBefore = 0

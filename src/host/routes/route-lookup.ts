@@ -37,7 +37,7 @@ export async function lookUpRoutes(
   const answers = await askKernel(commands, where)
   const refused = queries.filter((_, index) => answers[2 * index] === undefined)
   const discarding = await discardingRoutes(
-    new Set(refused.map(({ packet }) => (packet.family === 'IPv4' ? '-4' : '-6'))),
+    new Set(refused.map(({ packet }) => (packet.family === 'ipv4' ? '-4' : '-6'))),
     where,
   )
   return queries.map((query, index) => {
@@ -63,7 +63,7 @@ export function queryWords({ packet, mark, boundDevice }: RouteQuery): string {
     oif: boundDevice,
     mark,
     // Names of protocols would need /etc/protocols.
-    ipproto: { tcp: 6, udp: 17, icmp: family === 'IPv4' ? 1 : 58 }[protocol],
+    ipproto: { tcp: 6, udp: 17, icmp: family === 'ipv4' ? 1 : 58 }[protocol],
     sport: packet.sourcePort,
     dport: packet.destinationPort,
   }

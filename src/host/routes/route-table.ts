@@ -22,10 +22,10 @@ export function routeTable(where: InNamespace = {}): RouteTable {
   const families = ipFamilies()
   return {
     read: async (networks) => {
-      const readable = networks.map(formatPrefix).filter((text) => families.includes(familyOf(text)))
+      const readable = networks.map(formatPrefix).filter((text) => families.includes(ipOptionOf(text)))
       const lists = readable.map((text) => {
         // A host may have all routes of the internet: only routes into these networks are read.
-        return showJson<RouteInfo>('ip', [familyOf(text), 'route', 'show', 'root', text], where)
+        return showJson<RouteInfo>('ip', [ipOptionOf(text), 'route', 'show', 'root', text], where)
       })
       return (await Promise.all(lists)).flat()
     },
@@ -44,6 +44,6 @@ export function routeTable(where: InNamespace = {}): RouteTable {
   }
 }
 
-function familyOf(text: string): '-4' | '-6' {
+function ipOptionOf(text: string): '-4' | '-6' {
   return text.includes(':') ? '-6' : '-4'
 }

@@ -19,7 +19,7 @@ import {
   byPattern,
   byReach,
   byWord,
-  FAMILY_NAMES,
+  INET_NAMES,
   type Proposal,
   type UnderlayRule,
 } from './rules.ts'
@@ -246,7 +246,7 @@ class Choice {
     const usable = [...new Set([...offered, ...local])].filter((info) => addressObstacle(info) === null)
     if (usable.length === 0) {
       const why = offered[0] === undefined ? '' : `: ${offered[0].local} ${addressObstacle(offered[0])}`
-      return `interface ${link.ifname} has no usable ${FAMILY_NAMES[family]} address${why}`
+      return `interface ${link.ifname} has no usable ${INET_NAMES[family]} address${why}`
     }
     const { best, rejected } = preferredAddress(usable, { published, previous: this.#request.previous, source })
     return { best, rejected, holder: holders.find((one) => carries(one, addressOf(best))) ?? link }
@@ -258,7 +258,7 @@ class Choice {
       if (typeof outcome === 'string') return []
       return [`${link.ifname} (${outcome.underlay.addresses.map(formatAddress).join(', ')})`]
     })
-    const kinds = this.#families.map((family) => FAMILY_NAMES[family]).join(' and an ')
+    const kinds = this.#families.map((family) => INET_NAMES[family]).join(' and an ')
     const isPublicAlone = this.#rulesOfFlags()[0]?.name.startsWith('--public-ip') === true
     const flag = this.#annotated === undefined ? '--iface' : 'the annotation'
     const advice = isPublicAlone

@@ -6,7 +6,7 @@ import type { AddressInfo, LinkInfo } from '../ip.ts'
 import { addressOf, carries, usableAddresses } from './addresses.ts'
 import { defaultRoutes, hopsOf, isLoopback, isPort, type UnderlayFacts } from './topology.ts'
 
-export const FAMILY_NAMES = { inet: 'IPv4', inet6: 'IPv6' } as const
+export const INET_NAMES = { inet: 'IPv4', inet6: 'IPv6' } as const
 
 export interface Proposal {
   readonly link: LinkInfo
@@ -79,12 +79,12 @@ export function byDefaultRoute(families: readonly AddressInfo['family'][], facts
   const missing = families.find((_, index) => lists[index]!.length === 0)
   if (missing !== undefined) {
     const type = defaultRoutes(facts.routes[missing])[0]?.type
-    const route = `${FAMILY_NAMES[missing]} default route`
+    const route = `${INET_NAMES[missing]} default route`
     const whyNone = type === undefined ? `there is no ${route} in the main table` : `the ${route} is of type ${type}`
     return { name, proposals: [], whyNone }
   }
   const proposals = lists[0]!.filter(({ link }) => lists.every((list) => list.some((other) => other.link === link)))
-  const used = families.map((family, index) => `${FAMILY_NAMES[family]} ${namesOf(lists[index]!)}`)
+  const used = families.map((family, index) => `${INET_NAMES[family]} ${namesOf(lists[index]!)}`)
   return { name, proposals, whyNone: `the default routes use different interfaces, ${used.join(' and ')}` }
 }
 

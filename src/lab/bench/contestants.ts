@@ -1,4 +1,6 @@
 // The table of what can forward the packets, and the lab of each: two hosts with one pod each, joined by one link.
+
+import type { IpFamily } from '../../base/ip-family.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
 import { readStatus } from '../daemon-process.ts'
 import { Lab } from '../lab.ts'
@@ -39,7 +41,7 @@ export const CONTESTANTS = {
 export interface BenchSetting {
   readonly underlay: UnderlayKind
   /** Of pods and underlay. */
-  readonly family: 'ipv4' | 'ipv6'
+  readonly family: IpFamily
   /** Of the underlay. */
   readonly mtuBytes: number
 }

@@ -13,9 +13,10 @@ import {
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { SubnetRange } from '../../config/subnet-range.ts'
-import { addressFamily, identityInWords, identityOf, type Lease, type LeaseKey, leaseKey } from './lease.ts'
+import { identityInWords, identityOf, type Lease, type LeaseKey, leaseKey } from './lease.ts'
 import type { AcquireRequest } from './lease-store.ts'
 
 /**
@@ -81,7 +82,7 @@ function rangesOf({ ipv4, ipv6 }: NetworkRanges): readonly FamilyRange[] {
 }
 
 function isOfFamily({ subnetMin }: FamilyRange, { address }: Prefix): boolean {
-  return addressFamily(address) === addressFamily(subnetMin)
+  return familyOf(address) === familyOf(subnetMin)
 }
 
 /**
@@ -154,7 +155,7 @@ function outOfSubnets(range: FamilyRange, leases: readonly Lease[], blockedCount
   const bounds = `${formatAddress(subnetMin)}-${formatAddress(subnetMax)}`
   const unreadable = blockedCount === 0 ? '' : `, ${blockedCount} more that cannot be read`
   const message = `out of subnets: all /${subnetLength} of ${bounds} are taken (${leases.length} leases${unreadable}, ${soonest})`
-  const network = addressFamily(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
+  const network = familyOf(subnetMin) === 'ipv4' ? 'Network' : 'IPv6Network'
   const remedy = `remove leases of dead nodes, or enlarge ${network}`
   return new FlanneletteError('out-of-subnets', message, { remedy, retryable: true })
 }

@@ -2,8 +2,9 @@
 // addresses that the operator has annotated.
 import { containsPrefix, formatPrefix, type Prefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
-import { addressFamily, type LeaseKey } from './lease.ts'
+import type { LeaseKey } from './lease.ts'
 
 /** At most one address of each family in each list. */
 export interface AnnotatedAddresses {
@@ -31,9 +32,9 @@ export function assignedSubnets(
 ): LeaseKey {
   const networks = [ipv4, ipv6].flatMap((range) => range?.network ?? [])
   const subnetOf = (network: Prefix): Prefix => {
-    const family = addressFamily(network.address)
+    const family = familyOf(network.address)
     const [key, version] = family === 'ipv4' ? ['Network', 'IPv4'] : ['IPv6Network', 'IPv6']
-    const subnet = subnets.find(({ address }) => addressFamily(address) === family)
+    const subnet = subnets.find(({ address }) => familyOf(address) === family)
     if (subnet === undefined) {
       const remedy = `add ${formatPrefix(network)} to --cluster-cidr of kube-controller-manager and create the Node again, or set Enable${version} to false`
       throw new FlanneletteError('config-invalid', `the Node ${nodeName} has no ${version} podCIDR`, { remedy })

@@ -15,9 +15,10 @@ import {
   prefixAround,
 } from '../../../dataplane/index.ts'
 import { refusePastLimit } from '../../base/input-limits.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { parseJson, toPlain } from '../../config/json-document.ts'
 import { JsonFields } from '../../config/json-fields.ts'
-import { addressFamily, type Lease, type LeaseAttributes, type LeaseKey, type Tunnel } from './lease.ts'
+import type { Lease, LeaseAttributes, LeaseKey, Tunnel } from './lease.ts'
 
 /** Makes a lease of a key and a value. */
 export function makeLease(
@@ -38,7 +39,7 @@ function tunnelTo(subnet: Prefix, attributes: LeaseAttributes): Tunnel {
 }
 
 function isIpv4(prefix: Prefix): prefix is Ipv4Prefix {
-  return addressFamily(prefix.address) === 'ipv4'
+  return familyOf(prefix.address) === 'ipv4'
 }
 
 /** flannel's placeholder for an IPv4 subnet where IPv4 is off: every key has an IPv4 part. */

@@ -9,14 +9,8 @@ import {
   samePrefix,
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-
-export type TunnelFamily = 'ipv4' | 'ipv6'
-
-/** The family of an address or of the addresses of a prefix: IPv4 addresses are numbers, IPv6 addresses bigints. */
-export function addressFamily(address: UnderlayAddress): TunnelFamily {
-  return typeof address === 'number' ? 'ipv4' : 'ipv6'
-}
 
 /** The value of a lease: the attributes that a node publishes. */
 export interface LeaseAttributes {
@@ -37,7 +31,7 @@ export interface LeaseAttributes {
 /** A subnet of the node, and the end of the tunnel that receives packets for it. */
 export type Tunnel = FamilyTunnel<'ipv4', number> | FamilyTunnel<'ipv6', bigint>
 
-interface FamilyTunnel<F extends TunnelFamily, Address> {
+interface FamilyTunnel<F extends IpFamily, Address> {
   readonly family: F
   readonly subnet: { readonly address: Address; readonly length: number }
   /** Address of that family that peers send to; `null` if packets go through the tunnel of the other family. */
@@ -84,7 +78,7 @@ export function leaseKey({ tunnels }: Lease): LeaseKey {
 }
 
 /** Returns the tunnel for packets of a family; `undefined` when the node has no subnet of that family. */
-export function tunnelFor<F extends TunnelFamily>(
+export function tunnelFor<F extends IpFamily>(
   { tunnels }: Lease,
   family: F,
 ): Extract<Tunnel, { family: F }> | undefined {
@@ -92,7 +86,7 @@ export function tunnelFor<F extends TunnelFamily>(
 }
 
 /** The pod network of a family. */
-export function networkOf({ network, ipv6Network }: PodNetworks, family: TunnelFamily): Prefix | null {
+export function networkOf({ network, ipv6Network }: PodNetworks, family: IpFamily): Prefix | null {
   return family === 'ipv4' ? network : ipv6Network
 }
 

@@ -16,6 +16,7 @@ import {
   type Prefix,
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import { sanitize } from '../../base/text.ts'
 import { byAddress, byPrecedence, sortedLeases } from './diff.ts'
 import {
@@ -27,7 +28,6 @@ import {
   type PodNetworks,
   sameSubnet,
   type Tunnel,
-  type TunnelFamily,
   tunnelFor,
 } from './lease.ts'
 
@@ -84,7 +84,7 @@ export const MOST_CONFLICTS = 1000
 export function selectPeers(leases: readonly Lease[], own: Lease, config: SelectionConfig): PeerSelection {
   const candidates: Lease[] = []
   const leftOut: LeftOutPeer[] = []
-  const claims: Readonly<Record<TunnelFamily, Claim[]>> = { ipv4: [], ipv6: [] }
+  const claims: Readonly<Record<IpFamily, Claim[]>> = { ipv4: [], ipv6: [] }
   for (const lease of sortedLeases(leases)) {
     for (const { family, subnet } of lease.tunnels) {
       if (whyOutside(networkOf(config, family), subnet) === null) claims[family].push({ lease, subnet })
@@ -132,7 +132,7 @@ function whyNotLease(lease: Lease, own: Lease, config: SelectionConfig): Verdict
   return { reason: 'other-family', detail: 'it has no IPv4 address, and this node no tunnel over IPv6' }
 }
 
-const NON_UNICAST: Readonly<Record<TunnelFamily, readonly Prefix[]>> = {
+const NON_UNICAST: Readonly<Record<IpFamily, readonly Prefix[]>> = {
   ipv4: NON_UNICAST_PREFIXES,
   ipv6: NON_UNICAST_IPV6_PREFIXES,
 }
@@ -263,7 +263,7 @@ function withoutTunnels(leases: readonly Lease[], unusable: ReadonlySet<Tunnel>)
   return sortedLeases(left)
 }
 
-function findConflicts(claims: Readonly<Record<TunnelFamily, Claim[]>>): LeaseConflict[] {
+function findConflicts(claims: Readonly<Record<IpFamily, Claim[]>>): LeaseConflict[] {
   const ipv4 = overlapping(claims.ipv4)
   const ipv6 = overlapping(claims.ipv6.sort((a, b) => byAddress(a.subnet, b.subnet)))
   if (ipv6.length === 0) return ipv4

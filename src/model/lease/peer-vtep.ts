@@ -1,12 +1,13 @@
 // Determines which subnets of a peer lie behind which VTEP of one tunnel device. Both our engine and the kernel's
 // forwarding entries are derived from this reading of leases.
 import type { ForwardingEntry, Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import type { Encapsulation } from '../../config/mtu.ts'
-import { addressFamily, type Lease, type Tunnel, type TunnelFamily, tunnelFor } from './lease.ts'
+import { type Lease, type Tunnel, tunnelFor } from './lease.ts'
 
 /** The networks that a tunnel device of this node carries, by family. */
 export interface Carrier {
-  readonly networks: readonly { readonly family: TunnelFamily }[]
+  readonly networks: readonly { readonly family: IpFamily }[]
 }
 
 /** A tunnel device of this node. */
@@ -24,7 +25,7 @@ export interface PeerVtep {
 
 /** Returns `null` for a lease without a subnet behind this device, or without a VTEP that packets can be sent to. */
 export function peerVtep(lease: Lease, local: OwnTunnel): PeerVtep | null {
-  const tunnel = tunnelFor(lease, addressFamily(local.underlayAddress))
+  const tunnel = tunnelFor(lease, familyOf(local.underlayAddress))
   const mac = local.encapsulation === 'udp' ? 0 : (tunnel?.vtepMac ?? null)
   const underlayAddress = tunnel?.publicAddress ?? null
   if (mac === null || underlayAddress === null) return null

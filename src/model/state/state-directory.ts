@@ -7,6 +7,7 @@ import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from 
 import { isDirectory, makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { openLockedWithDirectory } from '../../base/file-lock.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
@@ -14,7 +15,7 @@ import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { sanitize } from '../../base/text.ts'
 import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
-import { type Lease, leaseKey, type TunnelFamily } from '../lease/lease.ts'
+import { type Lease, leaseKey } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
 
 /** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
@@ -29,7 +30,7 @@ const CLAIM_TIMEOUT_MS = 2000
 export const STATE_VERSION = 1
 
 /** MACs by the family of the tunnel's underlay addresses. */
-const MAC_FILES: Readonly<Record<TunnelFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
+const MAC_FILES: Readonly<Record<IpFamily, string>> = { ipv4: 'mac', ipv6: 'mac-v6' }
 
 /** The own lease and the raw network config that it belongs to. */
 export interface PersistedLease {
@@ -116,7 +117,7 @@ export class StateDirectory {
   }
 
   /** The MAC of the tunnel device over that family; call `readLease` first, whose store it belongs to. */
-  readMac(family: TunnelFamily): number | null {
+  readMac(family: IpFamily): number | null {
     if (this.#hasForeignLease) return null
     return this.#read(MAC_FILES[family], (text) => {
       const mac = parseMac(text.trim())
@@ -125,7 +126,7 @@ export class StateDirectory {
     })
   }
 
-  writeMac(mac: number, family: TunnelFamily): void {
+  writeMac(mac: number, family: IpFamily): void {
     this.#write(MAC_FILES[family], `${formatMac(mac)}\n`)
   }
 

@@ -1,7 +1,7 @@
 // Determines if packets pass between this node and each peer, by the counters of the dataplane and the replies to
 // keepalives, and decides when a keepalive is due. Updated about once a second; times are those of the dataplane's clock.
 import type { PeerTraffic, UnderlayAddress } from '../../../dataplane/index.ts'
-import { addressFamily } from '../lease/lease.ts'
+import { familyOf } from '../../base/ip-family.ts'
 
 /**
  * By descending priority: of two tunnels to a peer the one that fails is reported.
@@ -210,7 +210,7 @@ class TunnelHistory {
 function podPackets(before: PeerTraffic | undefined, { traffic, overlayAddress }: TunnelSample) {
   if (traffic === before) return { sent: 0, received: 0 }
   const growth = (name: keyof PeerTraffic) => (traffic?.[name] ?? 0) - (before?.[name] ?? 0)
-  const keepaliveBytes = KEEPALIVE_BYTES[addressFamily(overlayAddress)]
+  const keepaliveBytes = KEEPALIVE_BYTES[familyOf(overlayAddress)]
   const ofPods = (packets: number, bytes: number) => (bytes === packets * keepaliveBytes ? 0 : packets)
   const received = ofPods(growth('receivedPackets'), growth('receivedBytes'))
   // This host answers each keepalive, with a larger ICMP error if its firewall rejects it.

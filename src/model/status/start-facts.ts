@@ -1,5 +1,5 @@
 // What a start with given flags would meet. The code of the daemon finds it out; `doctor` and `config check` report it.
-import type { IpFamily } from '../../host/packet.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 
 /** What a start would choose on this host. */
 export interface HostChoice {

@@ -2,9 +2,9 @@
 // check is a function of plain data.
 
 import type { Prefix } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../base/ip-family.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
-import type { IpFamily } from '../../host/packet.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { Finding } from './finding.ts'
 import type { NodeView } from './node-view.ts'

@@ -1,19 +1,19 @@
 // The address families as data, for checks that are the same for both.
 import { type Prefix, parseIpAddress, parseIpv6Prefix, parsePrefix } from '../../../dataplane/index.ts'
-import { familyOf, type IpFamily } from '../../host/packet.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import type { NodeView } from './node-view.ts'
 import { leaseSubnets } from './path.ts'
 
 /** Files and programs by which operators read and change the settings of a family. */
 export const FAMILY_TOOLS = {
-  IPv4: {
+  ipv4: {
     networkKey: 'Network',
     showRoutes: 'ip route show',
     filterProgram: 'iptables',
     forwarding: 'net.ipv4.ip_forward',
     forwardingIsOn: 'ip_forward is on',
   },
-  IPv6: {
+  ipv6: {
     networkKey: 'IPv6Network',
     showRoutes: 'ip -6 route show',
     filterProgram: 'ip6tables',
@@ -41,8 +41,8 @@ export function carriedNetworks({ view }: { readonly view: NodeView }): CarriedN
   const ipv6Device = node.ipv6Device ?? node
   const subnets = view.status?.lease ? leaseSubnets(view.status.lease) : []
   return [
-    ...carried('IPv4', parsePrefix(node.network), subnets, node),
-    ...carried('IPv6', parseIpv6Prefix(node.ipv6Network ?? node.network), subnets, ipv6Device),
+    ...carried('ipv4', parsePrefix(node.network), subnets, node),
+    ...carried('ipv6', parseIpv6Prefix(node.ipv6Network ?? node.network), subnets, ipv6Device),
   ]
 }
 
@@ -60,6 +60,6 @@ function carried(
 /** The families of the tunnel packets; IPv4, flannel's default, before a daemon has reported them. */
 export function tunnelFamilies({ view }: { readonly view: NodeView }): IpFamily[] {
   const node = view.status?.node ?? null
-  if (node === null) return ['IPv4']
+  if (node === null) return ['ipv4']
   return [node, ...(node.ipv6Device ? [node.ipv6Device] : [])].map(({ underlayAddress }) => familyOf(underlayAddress))
 }

@@ -241,7 +241,7 @@ async function readNetwork(view: NodeView, readHere: ReadHere, judgesAllPeers: b
   const paths = local === null ? undefined : view.peers.flatMap((peer) => pathsTo(peer, local))
   return awaitAll({
     links: readHere(() => showJson<LinkInfo>('ip', ['address', 'show'])),
-    routes: awaitAll({ IPv4: showRoutes('-4'), IPv6: showRoutes('-6') }),
+    routes: awaitAll({ ipv4: showRoutes('-4'), ipv6: showRoutes('-6') }),
     offloads: underlay === undefined ? noUnderlay : readOffloads(underlay),
     udpPorts: readHere(async () => parsePorts(await run(['ss', '-Hulnp'], { timeoutMs: PROGRAM_MS }))),
     hostFlows: readHere(() => readHostFlows(view, paths)),

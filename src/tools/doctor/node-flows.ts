@@ -1,4 +1,6 @@
 // The flows (host/flows.ts) of the node in a daemon's status, and the firewall and routes that they meet on this host.
+
+import { familyOf } from '../../base/ip-family.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
   type Flow,
@@ -10,7 +12,6 @@ import {
   tunnelFlows,
 } from '../../host/flows.ts'
 import { type LinkInfo, showJson } from '../../host/ip.ts'
-import { familyOf } from '../../host/packet.ts'
 import { bridgedPods } from '../../host/pod-bridge.ts'
 import { readPolicyRules } from '../../host/routes/policy-rules.ts'
 import type { Hop } from '../../host/routes/route-lookup.ts'

@@ -2,8 +2,8 @@
 // through a tunnel or along a direct route. A path contains the steps that check it (ping/steps.ts) and all values that
 // differ between families and kinds.
 import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix } from '../../../dataplane/index.ts'
+import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
-import { familyOf, type IpFamily } from '../../host/packet.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { PeerView } from './node-view.ts'
 
@@ -86,7 +86,7 @@ export function leaseSubnets({ subnet, ipv6Subnet = null }: Subnets): Prefix[] {
 export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
   const subnet = subnetOf(peer.subnet)
   if (subnet === null) return []
-  const family = typeof subnet.address === 'bigint' ? 'IPv6' : 'IPv4'
+  const family = familyOf(subnet.address)
   const tunnel = local.tunnels[family]
   const { isRoute, ...reach } = reachOf(peer, peer.subnet, tunnel)
   const [vtepIp, bridgeIp] = addressesIn(subnet)
@@ -124,13 +124,13 @@ function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
   const { ipv6Subnet, publicIpv6 = null } = peer
   const prefix = parseIpv6Prefix(ipv6Subnet ?? '')
   if (!local.carriesIpv6 || ipv6Subnet === null || prefix === null || ipv6Subnet === peer.subnet) return null
-  const { IPv4, IPv6 } = local.tunnels
-  const { isRoute, ...reach } = reachOf(peer, ipv6Subnet, IPv4)
+  const { ipv4, ipv6 } = local.tunnels
+  const { isRoute, ...reach } = reachOf(peer, ipv6Subnet, ipv4)
   const [vtepIp, bridgeIp] = addressesIn(prefix)
   const shared: Path = {
     ...first,
     kind: 'tunnel',
-    family: 'IPv6',
+    family: 'ipv6',
     steps: kind === 'tunnel' ? ['vtep'] : ['vtep', 'sizes'],
     suffix: '-ipv6',
     answeringIp: vtepIp,
@@ -142,11 +142,11 @@ function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
   if (reach.isPending && kind === 'tunnel') return shared
   if (isRoute && publicIpv6 !== null) {
     const host = { publicIp: publicIpv6, answeringIp: publicIpv6, port: 0 }
-    return { ...shared, ...host, kind: 'route', tunnel: IPv6, steps: ROUTE_STEPS }
+    return { ...shared, ...host, kind: 'route', tunnel: ipv6, steps: ROUTE_STEPS }
   }
   if (isRoute && kind === 'route') return reach.isPending ? { ...shared, kind: 'route', steps: ['route'] } : null
-  if (publicIpv6 === null || IPv6.device === IPv4.device) return shared
-  return { ...shared, tunnel: IPv6, publicIp: publicIpv6, steps: ['underlay', 'vtep', 'sizes'] }
+  if (publicIpv6 === null || ipv6.device === ipv4.device) return shared
+  return { ...shared, tunnel: ipv6, publicIp: publicIpv6, steps: ['underlay', 'vtep', 'sizes'] }
 }
 
 /** How packets reach a subnet of a peer, according to the daemon. */
@@ -175,17 +175,17 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
     port: node.port,
     outerDf: status.outerDf ?? 'clear',
     carriesIpv6: node.overlayIpv6 !== null,
-    tunnels: { IPv4: tunnel, IPv6: node.ipv6Device ? tunnelOf(node.ipv6Device) : tunnel },
+    tunnels: { ipv4: tunnel, ipv6: node.ipv6Device ? tunnelOf(node.ipv6Device) : tunnel },
   }
 }
 
 /** Bytes that this node's tunnel adds to each packet; 0 without a tunnel. */
 export function overheadOf(node: { device: string; vni: number; underlayAddress: string }): number {
   if (node.device === '') return 0
-  return overheadBytes(node.vni === 0 ? 'udp' : 'vxlan', familyOf(node.underlayAddress) === 'IPv6')
+  return overheadBytes(node.vni === 0 ? 'udp' : 'vxlan', familyOf(node.underlayAddress) === 'ipv6')
 }
 
 /** The smallest valid Backend.MTU: all tunnels derive their MTU from it, and pods with IPv6 need 1280 bytes in each. */
 export function leastUnderlayBytes({ carriesIpv6, tunnels }: PathOrigin): number {
-  return smallestOverlayBytes(carriesIpv6) + tunnels.IPv6.overheadBytes
+  return smallestOverlayBytes(carriesIpv6) + tunnels.ipv6.overheadBytes
 }

@@ -1,6 +1,7 @@
 // An imagined packet, and the decisions that it meets in one direction.
 import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
+import { FAMILY_NAMES } from '../../base/ip-family.ts'
 
 export interface ImaginedPacket
   extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'sourcePort' | 'destinationPort'> {
@@ -13,6 +14,11 @@ export interface ImaginedPacket
   readonly mayFragment: boolean
   /** Kernels that have forwarded the packet so far. Default: 0. */
   readonly hops?: number
+}
+
+/** Returns the packet as the JSON of an answer has it. */
+export function packetData(packet: ImaginedPacket) {
+  return { ...packet, family: FAMILY_NAMES[packet.family] }
 }
 
 export interface Decision {
@@ -69,7 +75,7 @@ export function forwarded(packet: ImaginedPacket): ImaginedPacket {
   return { ...packet, hops: (packet.hops ?? 0) + 1 }
 }
 
-export const IP_HEADER_BYTES = { IPv4: 20, IPv6: 40 } as const
+export const IP_HEADER_BYTES = { ipv4: 20, ipv6: 40 } as const
 
 /** Returns the bytes of the IP and the transport header. */
 export function headerBytesOf({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {

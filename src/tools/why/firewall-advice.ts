@@ -43,7 +43,7 @@ function overlayFlows({ view }: Stack, packet: DescribedPacket): Flow[] {
     const isPeer = view!.peers.some(({ publicIp, publicIpv6 }) => peer === publicIp || peer === publicIpv6)
     return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet }] : []
   }
-  const network = packet.family === 'IPv4' ? node.network : (node.ipv6Network ?? node.network)
+  const network = packet.family === 'ipv4' ? node.network : (node.ipv6Network ?? node.network)
   const prefix = parseIpPrefix(network)
   const isPod = (text = '') => {
     const address = parseIpAddress(text)

@@ -1,4 +1,6 @@
 // What the kernel of one stack does with a packet: route, firewall, MTU, devices, and delivery to a socket.
+
+import { FAMILY_NAMES } from '../../base/ip-family.ts'
 import { shellWord } from '../../base/text.ts'
 import { run } from '../../host/command.ts'
 import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
@@ -118,11 +120,11 @@ export async function routeDetails(stack: Stack, query: RouteQuery): Promise<Rou
 /** `ip route get` ignores this setting for IPv6. */
 async function checkForwarding(course: Course, { stack, packet, inputDevice }: Position): Promise<void> {
   const ofIpv6 = ['net/ipv6/conf/all/forwarding', `net/ipv6/conf/${inputDevice}/force_forwarding`]
-  const paths = packet.family === 'IPv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
+  const paths = packet.family === 'ipv4' ? [`net/ipv4/conf/${inputDevice}/forwarding`] : ofIpv6
   for (const path of paths) if ((await sysctlOf(stack, path)) !== 0) return
-  const isOffForAll = packet.family === 'IPv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
+  const isOffForAll = packet.family === 'ipv4' && (await sysctlOf(stack, 'net/ipv4/ip_forward')) === 0
   const remedy = `sysctl -w ${isOffForAll ? 'net.ipv4.ip_forward' : shellWord(paths[0]!)}=1`
-  course.at(stack.name, 'route').stop(`${packet.family} forwarding is off for ${inputDevice}`, { remedy })
+  course.at(stack.name, 'route').stop(`${FAMILY_NAMES[packet.family]} forwarding is off for ${inputDevice}`, { remedy })
 }
 
 type Routing = RouteDecision & { readonly query: RouteQuery; readonly reverse: RouteDecision | null }
@@ -133,7 +135,7 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
   const record = course.at(stack.name, 'route')
   const text = `${packet.destination} ${describeDecision(routing)}`
   const isMarkUnknown = query.mark === undefined
-  const isFiltered = packet.family === 'IPv4' && packet.hasReversePath === false && route === null && rule === null
+  const isFiltered = packet.family === 'ipv4' && packet.hasReversePath === false && route === null && rule === null
   if (isMarkUnknown || (hops.length === 0 && isFiltered)) {
     const expected = { device: 'lo', gateway: null }
     const { cause, remedy } = misroutingOf({ kind: 'pods', packet, expected, routing: { ...routing, isMarkUnknown } })!
@@ -179,7 +181,7 @@ function fitMtu(course: Course, { stack, packet, inputDevice }: Position, link: 
   const record = course.at(stack.name, 'size')
   const text = `${packet.sizeBytes} bytes exceed the MTU ${mtu} of ${mtu === link.mtu ? link.ifname : 'the route'}`
   const isSender = inputDevice === undefined
-  if (packet.mayFragment && (packet.family === 'IPv4' || isSender)) {
+  if (packet.mayFragment && (packet.family === 'ipv4' || isSender)) {
     record.pass(`${text}: fragmented; the largest fragment is followed`)
     return { ...packet, sizeBytes: mtu - ((mtu - IP_HEADER_BYTES[packet.family]) % 8) }
   }
@@ -213,14 +215,14 @@ export async function checkReceiver(course: Course, { stack, packet }: Position)
   const record = course.at(stack.name, 'deliver')
   if (packet.state === 'established') return record.pass('the reply arrives')
   if (protocol === 'icmp') {
-    const path = family === 'IPv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
+    const path = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
     if ((await sysctlOf(stack, path)) === 0) return record.pass('the kernel answers the echo request')
     return record.stop('the kernel ignores echo requests', { remedy: `sysctl -w ${shellWord(path)}=0` })
   }
   const listing = await run(['ss', '-Hln', `--${protocol}`, `sport = :${port}`], stack)
   const bound = listing.split('\n').flatMap((line) => line.split(/\s+/)[3] ?? [])
   const accepting =
-    family === 'IPv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
+    family === 'ipv4' ? ['*', '0.0.0.0', destination, `[::ffff:${destination}]`] : ['*', '[::]', `[${destination}]`]
   const socket = bound.find((one) => accepting.includes(one.replace(/(%.*)?:\d+$/, '')))
   if (socket !== undefined) return record.pass(`a socket listens on ${socket}`)
   return record.stop(`no socket listens on ${protocol.toUpperCase()} port ${port}`, {

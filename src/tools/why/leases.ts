@@ -1,7 +1,7 @@
 // What a node's leases say about an address: its peer, or the nearest subnets and what happened to its own.
 import { containsAddress, lastAddress } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
-import { familyOf } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { historyOfAddress } from '../../model/api/history.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
@@ -64,7 +64,7 @@ function nearestSubnets(peers: readonly LeaseStatus[], address: string): string[
   const value = addressValue(address)
   const subnets = peers
     .flatMap(({ subnet, ipv6Subnet, publicIp }) => {
-      const text = familyOf(address) === 'IPv6' ? ipv6Subnet : subnet
+      const text = familyOf(address) === 'ipv6' ? ipv6Subnet : subnet
       return text === null ? [] : { last: lastAddress(subnetOf(text)!), text: `${text} at ${publicIp}` }
     })
     .sort((a, b) => (a.last < b.last ? -1 : 1))

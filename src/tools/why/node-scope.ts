@@ -1,6 +1,6 @@
 // One real node: its pods, the underlay and its peers cannot be read, but the node may have evidence against them.
 import { formatAddress } from '../../../dataplane/index.ts'
-import { familyOf } from '../../host/packet.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import { leaseSubnets } from '../doctor/path.ts'
@@ -49,7 +49,7 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
 function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPacket): string | undefined {
   const peer = stack.view?.peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(source))
   if (peer === undefined || !isInOwnSubnet(stack, destination)) return undefined
-  const subnet = leaseSubnets(peer).find(({ address }) => familyOf(formatAddress(address)) === family)
+  const subnet = leaseSubnets(peer).find(({ address }) => familyOf(address) === family)
   return subnet && formatAddress(subnet.address)
 }
 
@@ -57,7 +57,7 @@ function leave(course: Course, { stack, packet, link, nextHop }: Departure): nul
   const { destination } = packet
   const record = course.at(stack.name, 'leave')
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
-    const text = `${nextHop} did not answer the last ${packet.family === 'IPv4' ? 'ARP request' : 'solicitation'}`
+    const text = `${nextHop} did not answer the last ${packet.family === 'ipv4' ? 'ARP request' : 'solicitation'}`
     course
       .at(stack.name, 'neighbour')
       .mayStop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })

@@ -2,7 +2,7 @@
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
-import { familyOf } from '../../host/packet.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { askNodeView } from '../doctor/node-view.ts'

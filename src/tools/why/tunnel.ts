@@ -9,8 +9,8 @@ import {
   prefixAround,
   type RemoteVtep,
 } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
-import { familyOf } from '../../host/packet.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { sourceAdvice } from '../../model/status/source-advice.ts'
@@ -104,7 +104,7 @@ export async function enterTunnel(course: Course, departure: Departure): Promise
   if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner: packet })
   const sent = tunnelled(course, engine, packet, simulation)!
   if (!isKernelVtep(link)) checkGateway(course, departure, engine, sent.outer.destination)
-  const mayFragment = stack.view?.status?.outerDf !== 'set' || (packet.mayFragment && packet.family === 'IPv4')
+  const mayFragment = stack.view?.status?.outerDf !== 'set' || (packet.mayFragment && packet.family === 'ipv4')
   const boundDevice = link.linkinfo?.info_data?.link as string | undefined
   return { ...sent, outer: { ...sent.outer, mayFragment }, boundDevice }
 }

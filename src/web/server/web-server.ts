@@ -27,6 +27,7 @@ import {
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
+import { packetData } from '../../tools/why/course.ts'
 
 /** Half of the traces that a daemon allows. */
 const MOST_TRACES = 4
@@ -206,7 +207,8 @@ export class WebServer {
   async #why(text: (name: string) => string): Promise<unknown> {
     const packet = WHY_PACKETS.get(text('protocol'))
     if (packet === undefined) throw usageError('the protocol is not known', 'use icmp, tcp or udp')
-    return this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
+    const answer = await this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
+ return { ...answer, legs: answer.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
   }
 
   /** Questions run programs, so they are answered one at a time. */

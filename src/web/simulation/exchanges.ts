@@ -23,7 +23,7 @@ export class Exchanges {
 
   constructor(send: Send) {
     this.#send = send
-    this.#payloadBytes = Math.max(0, send.sizeBytes - headerBytesOf({ family: 'IPv4', protocol: send.protocol }))
+    this.#payloadBytes = Math.max(0, send.sizeBytes - headerBytesOf({ family: 'ipv4', protocol: send.protocol }))
   }
 
   get completed(): number {

@@ -57,7 +57,7 @@ function isStopped({ traces, underlayDiscard, stackDiscard }: Transit): boolean 
 function outsideOverlay({ state }: SimulatedCluster, { from, to, protocol, sizeBytes }: Send): WhyAnswer {
   const { host, member } = findMember(state, from)
   const ends = { source: formatIpv4(member.source), destination: formatIpv4(destinationAddress(state, to)) }
-  const packet = { ...ends, family: 'IPv4', state: 'new', protocol, sizeBytes, mayFragment: false } as const
+  const packet = { ...ends, family: 'ipv4', state: 'new', protocol, sizeBytes, mayFragment: false } as const
   const course = new Course()
   course.at(host.name, 'route').outOfSight(`${ends.destination} lies outside the pod network, and needs no tunnel`)
   const leg = { name: 'request', packet, decisions: course.decisions, frame: null } as const
@@ -65,7 +65,7 @@ function outsideOverlay({ state }: SimulatedCluster, { from, to, protocol, sizeB
 }
 
 function packetOf({ leg, message }: Transit): ImaginedPacket {
-  const kind = { family: 'IPv4', protocol: message.protocol } as const
+  const kind = { family: 'ipv4', protocol: message.protocol } as const
   return {
     ...kind,
     ...(message.protocol === 'icmp'

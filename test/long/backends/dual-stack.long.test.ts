@@ -8,6 +8,7 @@ import { fold, sumPseudoHeader6, sumWords } from '../../../dataplane/wire/intern
 import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
+import { IP_FAMILIES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import type { LinkInfo } from '../../../src/host/ip.ts'
 import { labFiles } from '../../../src/lab/lab-state.ts'
 import { ip6, viewOf } from '../../support/engine/packets.ts'
@@ -78,13 +79,13 @@ describe('hosts with a tunnel of each family', () => {
   test('of the kernel have the entries of each family on its device, and no others', () => {
     const namespace = lab().namespace('host3')
     for (const [family, device] of [
-      [4, 'flannel.1'],
-      [6, 'flannel-v6.1'],
+      ['ipv4', 'flannel.1'],
+      ['ipv6', 'flannel-v6.1'],
     ] as const) {
       const peers = [1, 2, 4].map((host) => ({
-        subnet: family === 4 ? `10.244.${host}.0/24` : `${SUBNET(host)}/64`,
-        mac: family === 4 ? node(`host${host}`).mac : node(`host${host}`).ipv6Device!.mac,
-        underlayAddress: family === 4 ? `192.168.56.1${host}` : UNDERLAY(host),
+        subnet: family === 'ipv4' ? `10.244.${host}.0/24` : `${SUBNET(host)}/64`,
+        mac: family === 'ipv4' ? node(`host${host}`).mac : node(`host${host}`).ipv6Device!.mac,
+        underlayAddress: family === 'ipv4' ? `192.168.56.1${host}` : UNDERLAY(host),
       }))
       expect(kernelEntries(namespace, family, device)).toEqual(expectedEntries(peers, family))
     }
@@ -97,19 +98,19 @@ describe('hosts with a tunnel of each family', () => {
     expect(node('host4').ipv6Device?.device).toBe('flannel-v6.1')
   })
 
-  test.each([4, 6] as const)('let pods of every pair of hosts reach each other by IPv%i', (family) =>
+  test.each(IP_FAMILIES)('let pods of every pair of hosts reach each other by %s', (family) =>
     expectPodsReachEachOther(lab(), 3, family),
   )
 
   // To the kernel and back: forwarding-matrix.test.ts.
   test('transfer bytes unharmed over IPv6 between userspace hosts', () =>
-    expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1', 6), 1))
+    expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1', 'ipv6'), 1))
 
   test('send VXLAN in UDP over IPv6, with a correct checksum, to the MAC of that device', async () => {
     const namespace = lab().namespace('host1')
     const filter = `ip6 and udp dst port ${PORT}`
     const capture = await Capture.start({ namespace, direction: 'out', filter, count: 3 })
-    await lab().ping('pod1.1', 'pod2.1', { family: 6, count: 3 })
+    await lab().ping('pod1.1', 'pod2.1', { family: 'ipv6', count: 3 })
     const frames = await capture.stop(3)
     for (const frame of frames) {
       const view = viewOf(frame)
@@ -132,10 +133,11 @@ describe('hosts with a tunnel of each family', () => {
   })
 
   test('tell pods at once what is too large for IPv6', async () => {
-    const output = await onePing(lab(), 'pod2.1', lab().endpoint('pod3.1', 6).address, 1450)
+    const output = await onePing(lab(), 'pod2.1', lab().endpoint('pod3.1', 'ipv6').address, 1450)
     expect(output).toContain('Packet too big: mtu=1430')
-    await lab().ping('pod2.1', 'pod3.1', { family: 6, sizeBytes: 4000, waitMs: 2000 }) // the other pod learns it by its first answer
-    const large = async () => (await lab().ping('pod2.1', 'pod3.1', { family: 6, count: 2, sizeBytes: 4000 })).received
+    await lab().ping('pod2.1', 'pod3.1', { family: 'ipv6', sizeBytes: 4000, waitMs: 2000 }) // the other pod learns it by its first answer
+    const large = async () =>
+      (await lab().ping('pod2.1', 'pod3.1', { family: 'ipv6', count: 2, sizeBytes: 4000 })).received
     await expect.poll(large).toBe(2)
   })
 
@@ -183,7 +185,7 @@ describe('hosts with a tunnel of each family', () => {
   })
 
   test('have one status: peers with both addresses, counters of both devices', async () => {
-    for (const family of [4, 6] as const) await lab().pingAll({ family }) // makes both tunnels to each peer active
+    for (const family of IP_FAMILIES) await lab().pingAll({ family }) // makes both tunnels to each peer active
     await eventually(() => {
       const { peers } = statusOf(lab(), 'host1')
       expect(peers.map(({ publicIp, publicIpv6, state }) => [publicIp, publicIpv6, state])).toEqual([
@@ -213,14 +215,16 @@ describe('hosts with a tunnel of each family', () => {
       ['pod1.1', 'pod3.1'],
       ['pod3.1', 'pod2.1'],
     ] as const) {
-      await untilAnswered(lab().namespace(from), lab().endpoint(to, 6).address, 15_000)
+      await untilAnswered(lab().namespace(from), lab().endpoint(to, 'ipv6').address, 15_000)
     }
   })
 
   test('lose no IPv4 packet when IPv6 between the hosts breaks, and recover', async () => {
     ipOn(lab(), 'host2', '-6', 'address', 'del', `${UNDERLAY(2)}/64`, 'dev', 'eth0')
     expect(await lab().ping('pod1.1', 'pod2.1', { count: 2 })).toMatchObject({ received: 2 })
-    expect(await lab().ping('pod1.1', 'pod2.1', { family: 6, count: 1, waitMs: 2000 })).toMatchObject({ received: 0 })
+    expect(await lab().ping('pod1.1', 'pod2.1', { family: 'ipv6', count: 1, waitMs: 2000 })).toMatchObject({
+      received: 0,
+    })
     const { steps } = await askPing(lab(), 'host1', 'host2', '--count', '1')
     expect(steps.filter(({ verdict }) => verdict === 'bad')).toMatchObject([
       { name: 'underlay-ipv6', next: expect.stringContaining(UNDERLAY(2)) },
@@ -228,7 +232,7 @@ describe('hosts with a tunnel of each family', () => {
     ])
     ipOn(lab(), 'host2', '-6', 'address', 'add', `${UNDERLAY(2)}/64`, 'dev', 'eth0', 'nodad')
     await expectState(lab(), 'host2', 'ready')
-    const answered = async () => (await lab().ping('pod1.1', 'pod2.1', { family: 6, count: 2 })).received
+    const answered = async () => (await lab().ping('pod1.1', 'pod2.1', { family: 'ipv6', count: 2 })).received
     await expect.poll(answered, { timeout: 15_000, interval: 200 }).toBe(2)
   })
 })
@@ -256,8 +260,9 @@ describe('hosts without any IPv4', () => {
 
   test('open no IPv4 socket for the tunnel, and have no device of IPv4', async () => {
     for (const host of ['host1', 'host3']) {
-      const sockets = (family: 4 | 6) => linesOn(lab(), host, 'ss', `-Hlnu${family}`, 'sport', '=', `:${PORT}`)
-      expect([await sockets(4), (await sockets(6)).length > 0]).toEqual([[], true])
+      const sockets = (family: IpFamily) =>
+        linesOn(lab(), host, 'ss', `-Hlnu${IP_VERSIONS[family]}`, 'sport', '=', `:${PORT}`)
+      expect([await sockets('ipv4'), (await sockets('ipv6')).length > 0]).toEqual([[], true])
       expect((await lab().exec(host, ['ip', 'link', 'show', 'flannel.1'])).exitCode).not.toBe(0)
     }
   })

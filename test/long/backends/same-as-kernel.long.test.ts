@@ -2,6 +2,7 @@
 //
 //   pod1.1 ─ host1 ═ tunnel ═ host2 ─ router ─(MTU 1300)─ server
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { IP_VERSIONS } from '../../../src/base/ip-family.ts'
 import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
@@ -11,7 +12,7 @@ import { counter, eventually, labUnderTest, outputOn, statusOf, warningsOf } fro
 
 const FAMILIES = [
   {
-    family: 4,
+    family: 'ipv4',
     nft: 'ip',
     device: 'flannel.1',
     overlay: (host: number, last: number | '' = 0) => `10.244.${host}.${last}`,
@@ -22,7 +23,7 @@ const FAMILIES = [
     tooBig: /Frag needed and DF set \(mtu = 1300\)/,
   },
   {
-    family: 6,
+    family: 'ipv6',
     nft: 'ip6',
     device: 'flannel-v6.1',
     overlay: (host: number, last: number | '' = '') => `fd00:10:244:${host}::${last}`,
@@ -49,9 +50,9 @@ function addNetworkBehind(gateway: string): void {
   join(ROUTER, SERVER, 1300)
   execIn(ROUTER, 'sysctl', '-qw', 'net.ipv4.ip_forward=1', 'net.ipv6.conf.all.forwarding=1')
   for (const { family, transit, beyond, length } of FAMILIES) {
-    const on = (namespace: string, words: string) => ip(`-${family}`, '-n', namespace, ...words.split(' '))
+    const on = (namespace: string, words: string) => ip(`-${IP_VERSIONS[family]}`, '-n', namespace, ...words.split(' '))
     const address = (text: string, device: string) =>
-      `address add ${text}/${length} dev ${device}${family === 6 ? ' nodad' : ''}`
+      `address add ${text}/${length} dev ${device}${family === 'ipv6' ? ' nodad' : ''}`
     on(gateway, address(transit(1), 'out'))
     on(ROUTER, address(transit(2), 'in'))
     on(ROUTER, address(beyond(1), 'out'))
@@ -88,142 +89,142 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
   })
   const routeConditions = () => statusOf(lab(), 'host1').conditions?.filter(({ about }) => about === 'route')
 
-  describe.each(FAMILIES)(
-    'IPv$family',
-    ({ family, nft, device, overlay, underlay, transit, beyond, length, tooBig }) => {
-      const pod = overlay(1, 2)
-      const server = beyond(7)
-      const range = `${beyond(0)}/${length}`
-      const via = (host: number) => `via ${overlay(host)} dev ${device} onlink`
-      const ipOn = (host: string, words: string) => ip(`-${family}`, '-n', lab().namespace(host), ...words.split(' '))
-      /** Adds a route, rule or address until the test ends. */
-      const add = (host: string, object: string, words: string) => {
-        ipOn(host, `${object} add ${words}`)
-        onTestFinished(() => void ipOn(host, `${object} delete ${words.replace(' nodad', '')}`))
-      }
-      const addRule = async (host: string, hook: string, rule: string) => {
-        await outputOn(lab(), host, 'nft', `table ${nft} test { chain one { ${hook}; ${rule}; }; }`)
-        onTestFinished(async () => void (await outputOn(lab(), host, 'nft', `delete table ${nft} test`)))
-      }
-      const SNAT = 'type nat hook postrouting priority 90'
-      const DNAT = 'type nat hook prerouting priority -110'
+  describe.each(FAMILIES)('$family', ({ family, nft, device, overlay, underlay, transit, beyond, length, tooBig }) => {
+    const pod = overlay(1, 2)
+    const server = beyond(7)
+    const range = `${beyond(0)}/${length}`
+    const via = (host: number) => `via ${overlay(host)} dev ${device} onlink`
+    const ipOn = (host: string, words: string) =>
+      ip(`-${IP_VERSIONS[family]}`, '-n', lab().namespace(host), ...words.split(' '))
+    /** Adds a route, rule or address until the test ends. */
+    const add = (host: string, object: string, words: string) => {
+      ipOn(host, `${object} add ${words}`)
+      onTestFinished(() => void ipOn(host, `${object} delete ${words.replace(' nodad', '')}`))
+    }
+    const addRule = async (host: string, hook: string, rule: string) => {
+      await outputOn(lab(), host, 'nft', `table ${nft} test { chain one { ${hook}; ${rule}; }; }`)
+      onTestFinished(async () => void (await outputOn(lab(), host, 'nft', `delete table ${nft} test`)))
+    }
+    const SNAT = 'type nat hook postrouting priority 90'
+    const DNAT = 'type nat hook prerouting priority -110'
 
-      test("a pod reaches another node's address, which answers through the tunnel", async () => {
-        await expectPing(lab(), 'pod1.1', underlay(12))
-        await expectPing(lab(), 'host2', `-I ${underlay(12)} ${pod}`)
-        const { verdict, legs } = await whyOn(lab(), 'host1', pod, underlay(12))
-        expect([verdict, legs[1]?.decisions.map(({ step }) => step)]).toEqual([
-          'not-here',
-          expect.arrayContaining(['decap']),
-        ])
-      })
+    test("a pod reaches another node's address, which answers through the tunnel", async () => {
+      await expectPing(lab(), 'pod1.1', underlay(12))
+      await expectPing(lab(), 'host2', `-I ${underlay(12)} ${pod}`)
+      const { verdict, legs } = await whyOn(lab(), 'host1', pod, underlay(12))
+      expect([verdict, legs[1]?.decisions.map(({ step }) => step)]).toEqual([
+        'not-here',
+        expect.arrayContaining(['decap']),
+      ])
+    })
 
-      test('a route through the VTEP address of a peer carries packets, fragments, and the errors of routers', async () => {
-        add('host1', 'route', `${range} ${via(2)}`)
-        await expectPing(lab(), 'pod1.1', server)
-        await expectPing(lab(), 'host1', server)
-        await expectPing(lab(), 'pod1.1', `-t 2 ${server}`, /exceeded/)
-        await expectPing(lab(), 'pod1.1', `-t 3 ${server}`, new RegExp(`From ${transit(2)} .*exceeded`))
-        await expectPing(lab(), 'pod1.1', `-M do -s 1350 ${server}`, tooBig)
-        await expectPing(lab(), 'pod1.1', `-M dont -s 4000 ${server}`)
-        expect(execIn(SERVER, 'ping', '-nc1', '-w10', pod)).toMatch(ANSWERED)
-        for (const host of ['host1', 'host2']) expect((await whyOn(lab(), host, pod, server)).verdict).toBe('not-here')
-        expect(routeConditions()).toEqual([])
-      })
+    test('a route through the VTEP address of a peer carries packets, fragments, and the errors of routers', async () => {
+      add('host1', 'route', `${range} ${via(2)}`)
+      await expectPing(lab(), 'pod1.1', server)
+      await expectPing(lab(), 'host1', server)
+      await expectPing(lab(), 'pod1.1', `-t 2 ${server}`, /exceeded/)
+      await expectPing(lab(), 'pod1.1', `-t 3 ${server}`, new RegExp(`From ${transit(2)} .*exceeded`))
+      await expectPing(lab(), 'pod1.1', `-M do -s 1350 ${server}`, tooBig)
+      await expectPing(lab(), 'pod1.1', `-M dont -s 4000 ${server}`)
+      expect(execIn(SERVER, 'ping', '-nc1', '-w10', pod)).toMatch(ANSWERED)
+      for (const host of ['host1', 'host2']) expect((await whyOn(lab(), host, pod, server)).verdict).toBe('not-here')
+      expect(routeConditions()).toEqual([])
+    })
 
-      test('a route that is changed takes its packets with it', async () => {
-        add('host3', 'address', `${server} dev lo`)
-        ipOn('host1', `route add ${range} ${via(2)}`)
-        onTestFinished(() => void ipOn('host1', `route delete ${range}`))
-        await expectPing(lab(), 'pod1.1', server, /ttl=61/)
-        ipOn('host1', `route replace ${range} ${via(3)}`)
-        await expectPing(lab(), 'pod1.1', server, /ttl=63/)
-      })
+    test('a route that is changed takes its packets with it', async () => {
+      add('host3', 'address', `${server} dev lo`)
+      ipOn('host1', `route add ${range} ${via(2)}`)
+      onTestFinished(() => void ipOn('host1', `route delete ${range}`))
+      await expectPing(lab(), 'pod1.1', server, /ttl=61/)
+      ipOn('host1', `route replace ${range} ${via(3)}`)
+      await expectPing(lab(), 'pod1.1', server, /ttl=63/)
+    })
 
-      test('a default route of a policy table leads to an egress gateway that masquerades', async () => {
-        add('host1', 'route', `default ${via(2)} table 100`)
-        add('host1', 'rule', 'priority 90 lookup main suppress_prefixlength 0')
-        add('host1', 'rule', `priority 100 from ${pod} lookup 100`)
-        await addRule('host2', SNAT, 'oifname out masquerade')
-        await expectPing(lab(), 'pod1.1', server)
-        await expectPing(lab(), 'pod1.1', overlay(3, 2))
-        const { verdict, legs } = await whyOn(lab(), 'host1', pod, server)
-        expect([verdict, legs[1]?.decisions.map(({ step }) => step)]).toEqual([
-          'not-here',
-          expect.arrayContaining(['decap']),
-        ])
-        expect(routeConditions()).toEqual([])
-      })
+    test('a default route of a policy table leads to an egress gateway that masquerades', async () => {
+      add('host1', 'route', `default ${via(2)} table 100`)
+      add('host1', 'rule', 'priority 90 lookup main suppress_prefixlength 0')
+      add('host1', 'rule', `priority 100 from ${pod} lookup 100`)
+      await addRule('host2', SNAT, 'oifname out masquerade')
+      await expectPing(lab(), 'pod1.1', server)
+      await expectPing(lab(), 'pod1.1', overlay(3, 2))
+      const { verdict, legs } = await whyOn(lab(), 'host1', pod, server)
+      expect([verdict, legs[1]?.decisions.map(({ step }) => step)]).toEqual([
+        'not-here',
+        expect.arrayContaining(['decap']),
+      ])
+      expect(routeConditions()).toEqual([])
+    })
 
-      test('a peer relays between two nodes', async () => {
-        add('host1', 'route', `${overlay(3, 2)} ${via(2)}`)
-        add('host3', 'route', `${pod} ${via(2)}`)
-        await expectPing(lab(), 'pod1.1', overlay(3, 2), /ttl=61/)
-      })
+    test('a peer relays between two nodes', async () => {
+      add('host1', 'route', `${overlay(3, 2)} ${via(2)}`)
+      add('host3', 'route', `${pod} ${via(2)}`)
+      await expectPing(lab(), 'pod1.1', overlay(3, 2), /ttl=61/)
+    })
 
-      test('a part of the pod network without a lease is routed to a peer', async () => {
-        add('host2', 'address', `${overlay(200, 1)} dev lo`)
-        add('host1', 'route', `${overlay(200)}/${length} ${via(2)}`)
-        await expectPing(lab(), 'pod1.1', overlay(200, 1))
-        expect((await whyOn(lab(), 'host1', pod, overlay(200, 1))).verdict).toBe('not-here')
-      })
+    test('a part of the pod network without a lease is routed to a peer', async () => {
+      add('host2', 'address', `${overlay(200, 1)} dev lo`)
+      add('host1', 'route', `${overlay(200)}/${length} ${via(2)}`)
+      await expectPing(lab(), 'pod1.1', overlay(200, 1))
+      expect((await whyOn(lab(), 'host1', pod, overlay(200, 1))).verdict).toBe('not-here')
+    })
 
-      test.each([
-        [
-          'the sender translates the destination',
-          'host1',
-          DNAT,
-          `daddr ${transit(9)} dnat to ${overlay(2, 2)}`,
-          transit(9),
-        ],
-        ['the sender masquerades', 'host1', SNAT, `daddr ${overlay(3, 2)} masquerade`, overlay(3, 2)],
-        [
-          'the receiver translates its own address',
-          'host3',
-          DNAT,
-          `daddr ${underlay(13)} dnat to ${overlay(3, 2)}`,
-          underlay(13),
-        ],
-      ])('%s', async (_, host, hook, rule, to) => {
-        await addRule(host, hook, `${nft} saddr ${pod} ${nft} ${rule}`)
-        await expectPing(lab(), 'pod1.1', to)
-      })
+    test.each([
+      [
+        'the sender translates the destination',
+        'host1',
+        DNAT,
+        `daddr ${transit(9)} dnat to ${overlay(2, 2)}`,
+        transit(9),
+      ],
+      ['the sender masquerades', 'host1', SNAT, `daddr ${overlay(3, 2)} masquerade`, overlay(3, 2)],
+      [
+        'the receiver translates its own address',
+        'host3',
+        DNAT,
+        `daddr ${underlay(13)} dnat to ${overlay(3, 2)}`,
+        underlay(13),
+      ],
+    ])('%s', async (_, host, hook, rule, to) => {
+      await addRule(host, hook, `${nft} saddr ${pod} ${nft} ${rule}`)
+      await expectPing(lab(), 'pod1.1', to)
+    })
 
-      test("a peer's secondary address answers, or doctor names the flag that admits it", async () => {
-        add('host2', 'address', `${underlay(112)}/${length} dev eth0${family === 6 ? ' nodad' : ''}`)
-        if (isKernel) return expectPing(lab(), 'pod1.1', underlay(112))
-        await eventually(async () => {
-          await expectPing(lab(), 'pod1.1', underlay(112), / 0 received/)
-          expect(statusOf(lab(), 'host1').offenders[0]?.innerSource).toBe(underlay(112))
-        })
-        expect(await doctorOn(lab(), 'host1')).toContain(`--source-allow ${underlay(112)}/${family === 4 ? 32 : 128}`)
+    test("a peer's secondary address answers, or doctor names the flag that admits it", async () => {
+      add('host2', 'address', `${underlay(112)}/${length} dev eth0${family === 'ipv6' ? ' nodad' : ''}`)
+      if (isKernel) return expectPing(lab(), 'pod1.1', underlay(112))
+      await eventually(async () => {
+        await expectPing(lab(), 'pod1.1', underlay(112), / 0 received/)
+        expect(statusOf(lab(), 'host1').offenders[0]?.innerSource).toBe(underlay(112))
       })
+      expect(await doctorOn(lab(), 'host1')).toContain(
+        `--source-allow ${underlay(112)}/${family === 'ipv4' ? 32 : 128}`,
+      )
+    })
 
-      test('two gateways to one range are chosen by source, or a condition names the route and the cure', async () => {
-        add('host3', 'address', `${server} dev lo`)
-        add('host1', 'route', `${range} ${via(2)}`)
-        add('host1', 'route', `${range} ${via(3)} table 100`)
-        add('host1', 'rule', `priority 100 from ${pod} lookup 100`)
-        await expectPing(lab(), 'pod1.1', server, isKernel ? /ttl=63/ : /ttl=61/)
-        if (isKernel) return
-        const route = `${range} table 100 via ${overlay(3)} dev ${device}`
-        await eventually(() => expect(routeConditions()).toMatchObject([{ code: 'route-ambiguous', subject: route }]))
-        expect(await doctorOn(lab(), 'host1')).toMatch(
-          new RegExp(`the route "${route}" is not followed.*--dataplane kernel`),
-        )
-        const { obstacle } = await whyOn(lab(), 'host1', pod, server)
-        expect(obstacle?.text).toContain(`the engine sends the packet to ${underlay(12)}`)
-      })
+    test('two gateways to one range are chosen by source, or a condition names the route and the cure', async () => {
+      add('host3', 'address', `${server} dev lo`)
+      add('host1', 'route', `${range} ${via(2)}`)
+      add('host1', 'route', `${range} ${via(3)} table 100`)
+      add('host1', 'rule', `priority 100 from ${pod} lookup 100`)
+      await expectPing(lab(), 'pod1.1', server, isKernel ? /ttl=63/ : /ttl=61/)
+      if (isKernel) return
+      const route = `${range} table 100 via ${overlay(3)} dev ${device}`
+      await eventually(() => expect(routeConditions()).toMatchObject([{ code: 'route-ambiguous', subject: route }]))
+      expect(await doctorOn(lab(), 'host1')).toMatch(
+        new RegExp(`the route "${route}" is not followed.*--dataplane kernel`),
+      )
+      const { obstacle } = await whyOn(lab(), 'host1', pod, server)
+      expect(obstacle?.text).toContain(`the engine sends the packet to ${underlay(12)}`)
+    })
 
-      test('a gateway that is no VTEP address carries nothing', async () => {
-        add('host1', 'route', `${range} via ${overlay(2, 2)} dev ${device} onlink`)
-        if (!isKernel) await eventually(() => expect(routeConditions()).toMatchObject([{ code: 'route-not-followed' }]))
-        await expectPing(lab(), 'pod1.1', server, / 0 received/)
-        const { verdict, obstacle } = await whyOn(lab(), 'host1', pod, server)
-        expect([verdict, JSON.stringify(obstacle)]).toEqual(['no', expect.stringContaining(overlay(2, 2))])
-      })
-    },
-  )
+    test('a gateway that is no VTEP address carries nothing', async () => {
+      add('host1', 'route', `${range} via ${overlay(2, 2)} dev ${device} onlink`)
+      if (!isKernel) await eventually(() => expect(routeConditions()).toMatchObject([{ code: 'route-not-followed' }]))
+      await expectPing(lab(), 'pod1.1', server, / 0 received/)
+      const { verdict, obstacle } = await whyOn(lab(), 'host1', pod, server)
+      expect([verdict, JSON.stringify(obstacle)]).toEqual(['no', expect.stringContaining(overlay(2, 2))])
+    })
+  })
 
   test("a route of a peer's public address into the tunnel does not multiply packets", async () => {
     const route = (verb: string) =>

@@ -1,15 +1,16 @@
 // DF set on a node with a tunnel of each family: each tunnel has its own path MTU, and the status of a peer has the smaller.
 import { expect, onTestFinished, test } from 'vitest'
+import { IP_FAMILIES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import { echoHeaderBytes } from '../../../src/host/echo.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { eventually, ipOn, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'dualway', hosts: 2, pods: 1, family: 'dual', daemonArguments: ['--outer-df', 'set'] })
 /** Underlay addresses of host2. */
-const PEER = { 4: '192.168.56.12', 6: 'fd00:192:168:56::12' }
+const PEER = { ipv4: '192.168.56.12', ipv6: 'fd00:192:168:56::12' }
 
 /** Two pings with DF of whole packets of so many bytes: the first may arrive before the change. */
-async function pings(family: 4 | 6, bytes: number): Promise<string> {
+async function pings(family: IpFamily, bytes: number): Promise<string> {
   const { address } = lab().endpoint('pod2.1', family)
   const size = String(bytes - echoHeaderBytes(address))
   const ping = ['ping', '-nc2', '-i0.2', '-W1', '-M', 'do', '-s', size, address]
@@ -18,8 +19,8 @@ async function pings(family: 4 | 6, bytes: number): Promise<string> {
 }
 
 /** Limits the path to host2 in that family by a route, as an operator may do. */
-function limit(family: 4 | 6, mtuBytes: number): void {
-  ipOn(lab(), 'host1', `-${family}`, 'route', 'add', PEER[family], 'dev', 'eth0', 'mtu', String(mtuBytes))
+function limit(family: IpFamily, mtuBytes: number): void {
+  ipOn(lab(), 'host1', `-${IP_VERSIONS[family]}`, 'route', 'add', PEER[family], 'dev', 'eth0', 'mtu', String(mtuBytes))
 }
 
 const pathMtu = () => statusOf(lab(), 'host1').peers[0]?.pathMtu
@@ -49,23 +50,23 @@ test('an MTU black hole of the IPv6 path is measured by ping, and reported by do
   expect(await peerFindings()).toMatchObject([
     {
       severity: 'error',
-      message: expect.stringContaining(`${PEER[6]} (fd00:10:244:2::/64) answers packets of pods up to 1330 bytes`),
+      message: expect.stringContaining(`${PEER.ipv6} (fd00:10:244:2::/64) answers packets of pods up to 1330 bytes`),
       remedy: expect.stringMatching(/set Backend\.MTU to 1400 .* let ICMPv6 "packet too big"/),
     },
   ])
 })
 
 test('the IPv4 path and the IPv6 path have separate limits', async () => {
-  for (const family of [4, 6] as const) expect(await pings(family, 1430)).toContain('2 received')
-  limit(4, 1400)
-  expect(await pings(4, 1430)).toMatch(/mtu ?[=:] ?1350\b/)
-  expect(await pings(6, 1430)).toContain('2 received')
+  for (const family of IP_FAMILIES) expect(await pings(family, 1430)).toContain('2 received')
+  limit('ipv4', 1400)
+  expect(await pings('ipv4', 1430)).toMatch(/mtu ?[=:] ?1350\b/)
+  expect(await pings('ipv6', 1430)).toContain('2 received')
   await eventually(() => expect(pathMtu()).toBe(1350))
-  limit(6, 1380)
-  expect(await pings(6, 1430)).toMatch(/mtu ?[=:] ?1310\b/)
+  limit('ipv6', 1380)
+  expect(await pings('ipv6', 1430)).toMatch(/mtu ?[=:] ?1310\b/)
   await eventually(() => expect(pathMtu()).toBe(1310))
-  expect(await pings(4, 1350)).toContain('2 received')
-  expect(await pings(6, 1310)).toContain('2 received')
+  expect(await pings('ipv4', 1350)).toContain('2 received')
+  expect(await pings('ipv6', 1310)).toContain('2 received')
   expect(await sizeSteps()).toMatchObject([
     {
       verdict: 'warning',

@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { isKernelAtLeast } from '../../../dataplane/linux.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { run } from '../../../src/host/command.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { countingBytes, fromTun, superFromTun, type TcpOptions, tcpPacket } from '../../support/engine/packets.ts'
@@ -61,7 +62,7 @@ beforeEach((context) => {
 })
 
 /** The frames that leave host1 for one flow in which single packets and super-packets alternate. */
-async function framesOf(lab: Lab, family: 4 | 6): Promise<Uint8Array[]> {
+async function framesOf(lab: Lab, family: IpFamily): Promise<Uint8Array[]> {
   const flow = { source: lab.endpoint('pod1.1', family).address, destination: lab.endpoint('pod2.1', family).address }
   const reads = SHAPES.flatMap(([bytes, gsoSize, options]) => [
     fromTun(tcpPacket(flow)),
@@ -81,7 +82,7 @@ describe('frames', () => {
   test('are those of a kernel VTEP, also when the TAP refuses them', async (context) => {
     const reason = whyNoTshark()
     if (reason !== undefined) context.skip(reason)
-    const bothFamilies = async () => [...(await framesOf(lab(), 4)), ...(await framesOf(lab(), 6))]
+    const bothFamilies = async () => [...(await framesOf(lab(), 'ipv4')), ...(await framesOf(lab(), 'ipv6'))]
     const whole = await bothFamilies()
     await eventually(() => expect(counter(lab(), 'host1', SENT)).toBe(2 * SHAPES.length))
     const fields = dissect(whole, ['udp.checksum.status', 'ip.checksum.status', 'udp.srcport'])

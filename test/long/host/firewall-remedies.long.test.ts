@@ -9,11 +9,11 @@ const SHAPES = [
   ['k3s', 16],
 ] as const
 
-test.each((['IPv4', 'IPv6'] as const).flatMap((family) => SHAPES.map(([shape, count]) => ({ shape, family, count }))))(
+test.each((['ipv4', 'ipv6'] as const).flatMap((family) => SHAPES.map(([shape, count]) => ({ shape, family, count }))))(
   'one round of remedies restores the overlay and opens nothing else: $count sets of $shape rules, $family',
   { timeout: 900_000 },
   async ({ shape, family, count }) => {
-    const counts = await compareRemedies(shape, family, count, family === 'IPv4' ? 4 : 6)
+    const counts = await compareRemedies(shape, family, count, family === 'ipv4' ? 4 : 6)
     console.log(shape, family, JSON.stringify(counts))
     // The rules must leave something to cure, and something to keep closed.
     expect(counts.setsWithRemedy / count).toBeGreaterThan(shape === 'random' ? 0.6 : 0.99)

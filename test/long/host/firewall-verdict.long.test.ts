@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { compareRandomRules } from '../../support/firewall/kernel-comparison.ts'
 
-const FAMILIES = ['IPv4', 'IPv6', 'IPv4', 'IPv6'] as const
+const FAMILIES = ['ipv4', 'ipv6', 'ipv4', 'ipv6'] as const
 const SETS = 2000
 
 test('no real packet contradicts its verdict, and at most 1 in 20 is not known', { timeout: 2_400_000 }, async () => {

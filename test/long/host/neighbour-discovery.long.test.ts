@@ -26,7 +26,7 @@ test.for([
     })
     return JSON.parse(stdout).findings.filter(({ check, severity }) => check === 'forward-policy' && severity !== 'ok')
   }
-  const pod = lab.endpoint('pod2.1', 6).address
+  const pod = lab.endpoint('pod2.1', 'ipv6').address
   await outputOn(lab, 'host1', 'sh', '-ec', rules)
   await forget()
   expect(await answers(pod)).toBe(false)
@@ -36,6 +36,6 @@ test.for([
   for (const { remedy } of found) await outputOn(lab, 'host1', 'sh', '-ec', remedy)
   await forget()
   await expect.poll(() => answers(pod), { timeout: 30_000 }).toBe(true)
-  expect(await answers(lab.endpoint('pod1.1', 6).address.replace(/2$/, '1'))).toBe(false)
+  expect(await answers(lab.endpoint('pod1.1', 'ipv6').address.replace(/2$/, '1'))).toBe(false)
   expect(await errors()).toEqual([])
 })

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import { DROP_REASONS } from '../../../dataplane/index.ts'
+import { IP_FAMILIES, IP_VERSIONS } from '../../../src/base/ip-family.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { askStatus, readStatusFile } from '../../../src/model/instances/status-source.ts'
 import { API_SOCKET } from '../../../src/model/state/state-directory.ts'
@@ -26,18 +27,15 @@ describe('in a dual-stack lab with a kernel host', () => {
     await action().finally(() => process.kill(pid, 'SIGCONT'))
   }
 
-  test.each([4, 6] as const)(
-    'the entries of a kernel VTEP are those that the kernel host has, IPv%i',
-    async (family) => {
-      const { stdout, stderr } = await inLab('-c 1 src host pod1.1', () => lab().ping('pod1.1', 'pod2.1', { family }))
-      const tables = await outputOn(lab(), 'host3', 'sh', '-c', `ip -${family} route; ip neigh; bridge fdb`)
-      const rows = [...stdout.matchAll(/^ +(?:route|neighbour|FDB) +(.*)/gm)]
-      expect(rows).toHaveLength(3)
-      for (const [, row] of rows) expect(tables.replace(/ (metric|proto) \w+/g, '')).toContain(row)
-      expect(stdout).toContain(`= ${family === 4 ? 134 : 174} bytes`)
-      expect(stderr).toContain('not traced: the packets of host3')
-    },
-  )
+  test.each(IP_FAMILIES)('the entries of a kernel VTEP are those that the kernel host has, %s', async (family) => {
+    const { stdout, stderr } = await inLab('-c 1 src host pod1.1', () => lab().ping('pod1.1', 'pod2.1', { family }))
+    const tables = await outputOn(lab(), 'host3', 'sh', '-c', `ip -${IP_VERSIONS[family]} route; ip neigh; bridge fdb`)
+    const rows = [...stdout.matchAll(/^ +(?:route|neighbour|FDB) +(.*)/gm)]
+    expect(rows).toHaveLength(3)
+    for (const [, row] of rows) expect(tables.replace(/ (metric|proto) \w+/g, '')).toContain(row)
+    expect(stdout).toContain(`= ${family === 'ipv4' ? 134 : 174} bytes`)
+    expect(stderr).toContain('not traced: the packets of host3')
+  })
 
   test('packets to and from the kernel host have the steps of one node', async () => {
     const result = await inLab('-c 2 -o json --peer host3', () => ping().then(() => lab().ping('pod1.1', 'pod3.1')))
@@ -141,7 +139,9 @@ describe('in a dual-stack lab with a kernel host', () => {
     expect(await changes('-c 1 udp', 'echo >/dev/udp/10.96.0.10/53')).toContain(
       'destination from 10.96.0.10:53 to 10.244.2.2:53',
     )
-    const plain = await inLab('--nat -c 2 -o json host pod1.1', () => lab().ping('pod1.1', 'pod2.1', { family: 6 }))
+    const plain = await inLab('--nat -c 2 -o json host pod1.1', () =>
+      lab().ping('pod1.1', 'pod2.1', { family: 'ipv6' }),
+    )
     expect(packetLines(plain).flatMap(({ traces }) => traces.map(({ nat }) => nat))).toEqual(Array(4).fill(null))
   })
 
@@ -204,7 +204,7 @@ describe('in a dual-stack lab with a kernel host', () => {
   test("a drop on the IPv6 underlay is kept for --last-drops and for doctor's bundle", async () => {
     await lab().fault({ kind: 'vni', host: 'host2' })
     const words = '-c 1 --reason vni-unknown --peer host1 --outer ip6 src host pod1.1'
-    const live = await inLab(words, () => lab().ping('pod1.1', 'pod2.1', { family: 6, waitMs: 500 }))
+    const live = await inLab(words, () => lab().ping('pod1.1', 'pod2.1', { family: 'ipv6', waitMs: 500 }))
     for (const { stdout } of [live, await inLab(`--last-drops ${words}`)])
       expect(stdout).toMatch(/126 bytes from \[fd00:192:168:56::11\].*dropped on host2: vni-unknown/s)
     const archive = `${temporaryDirectory()}/bundle.tar.gz`

@@ -38,10 +38,10 @@ describe('in a dual-stack lab', () => {
   }
 
   test.each([
-    [4, 'flannel.1', 'ip', 98, 148],
-    [6, 'flannel-v6.1', 'ipv6', 118, 188],
+    ['ipv4', 'flannel.1', 'ip', 98, 148],
+    ['ipv6', 'flannel-v6.1', 'ipv6', 118, 188],
   ] as const)(
-    'the packet ID of the trace joins all capture points of a ping, IPv%i',
+    'the packet ID of the trace joins all capture points of a ping, %s',
     async (family, device, ip, inner, outer) => {
       const file = captureFile()
       const words = '--lab shark --max-delay 30s -c 2 host pod1.1'

@@ -2,7 +2,7 @@
 import { describeForwarding, FORWARDING_CASES } from '../../support/scenarios/forwarding-matrix.ts'
 
 const SHORT = FORWARDING_CASES.filter(({ name, family, peer }) => {
-  return name === 'udp' || (name === 'dual' && family === 6 && peer === 'kernel')
+  return name === 'udp' || (name === 'dual' && family === 'ipv6' && peer === 'kernel')
 })
 
 for (const row of SHORT) describeForwarding(row, 1)

@@ -77,7 +77,7 @@ describe('hosts that carry IPv6 of their pods', () => {
       mac: statusOf(lab(), `host${host}`).node!.mac,
       underlayAddress: `192.168.56.1${host}`,
     }))
-    expect(kernelEntries(lab().namespace('host2'), 6, 'flannel.1')).toEqual(expectedEntries(peers, 6))
+    expect(kernelEntries(lab().namespace('host2'), 'ipv6', 'flannel.1')).toEqual(expectedEntries(peers, 'ipv6'))
   })
 
   test('are reached from pods by their overlay addresses', async () => {
@@ -92,7 +92,7 @@ describe('hosts that carry IPv6 of their pods', () => {
 
   test.each(DIRECTIONS)('carry fragments from %s to %s', async (from, to) => {
     for (const sizeBytes of [1403, 4000, 60_000]) {
-      expect(await lab().ping(from, to, { family: 6, count: 3, sizeBytes })).toMatchObject({ received: 3 })
+      expect(await lab().ping(from, to, { family: 'ipv6', count: 3, sizeBytes })).toMatchObject({ received: 3 })
     }
   })
 
@@ -101,9 +101,9 @@ describe('hosts that carry IPv6 of their pods', () => {
     ['pod2.1', 'pod1.1'],
     ['pod1.1', 'pod2.1'],
   ])('deliver packets of every kind from %s to %s as they were sent', async (from, to) => {
-    const source = lab().endpoint(from, 6).address
-    const destination = lab().endpoint(to, 6).address
-    await lab().ping(from, to, { family: 6 }) // from then on the kernels know their neighbours
+    const source = lab().endpoint(from, 'ipv6').address
+    const destination = lab().endpoint(to, 'ipv6').address
+    await lab().ping(from, to, { family: 'ipv6' }) // from then on the kernels know their neighbours
     const namespace = lab().namespace(to)
     const capture = await Capture.start({ namespace, direction: 'in', filter: `ip6 src ${source}` })
     const sender = NamespaceSocket.ipv6(lab().namespace(from), destination)
@@ -158,7 +158,7 @@ describe('hosts that carry IPv6 of their pods', () => {
     const onHost1 = (...more: string[]) => ipOn(lab(), 'host1', ...more)
     onHost1(...args)
     const timeout = 3 * BACK_WITHIN_MS
-    await untilAnswered(lab().namespace('pod1.1'), lab().endpoint('pod3.1', 6).address, timeout)
+    await untilAnswered(lab().namespace('pod1.1'), lab().endpoint('pod3.1', 'ipv6').address, timeout)
     const route = () => onHost1('-6', 'route', 'show', 'fd00:10:244::/48')
     await expect.poll(route, { timeout }).toContain(`src ${SUBNET(1)}`)
     expect(onHost1('-6', 'address', 'show', 'flannel.1')).toContain(`${SUBNET(1)}/128`)
@@ -169,7 +169,7 @@ describe('hosts that carry IPv6 of their pods', () => {
     const identity = () => ({ ...identityOf(lab(), host), ipv6Subnet: statusOf(lab(), host).lease?.ipv6Subnet })
     const before = identity()
     const size = { mebibytes: 8, seconds: 3, held: true }
-    const transfer = await startTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1', 6), size)
+    const transfer = await startTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1', 'ipv6'), size)
     await transfer.begun
     await killDaemon(lab(), host)
     await lab().restart(host)
@@ -187,12 +187,12 @@ describe('hosts that carry IPv6 of their pods', () => {
       ['pod2.1', 'pod3.1'],
     ])('tell them the MTU, from %s to %s', (from, to) => {
       letPodsSendMore(lab())
-      return expectSizes(lab(), from, to, sizes, { family: 6 })
+      return expectSizes(lab(), from, to, sizes, { family: 'ipv6' })
     })
 
     test('tell them the MTU by the daemon’s own ICMP where the device has a larger one; TCP arrives', async () => {
       letPodsSendMore(lab())
-      const { address } = lab().endpoint('pod3.1', 6)
+      const { address } = lab().endpoint('pod3.1', 'ipv6')
       const pingThroughLargerDevice = () => {
         for (const host of ['host1', 'host3']) ipOn(lab(), host, 'link', 'set', 'flannel.1', 'mtu', '1500')
         ipOn(lab(), 'pod1.1', '-6', 'route', 'flush', 'cache')
@@ -202,7 +202,7 @@ describe('hosts that carry IPv6 of their pods', () => {
       const ownAnswer = /From fd00:10:244:1:: .*Packet too big: mtu=1450/
       await expect.poll(pingThroughLargerDevice, { timeout: 40_000, interval: 0 }).toMatch(ownAnswer)
       expect(ipOn(lab(), 'pod1.1', '-6', 'route', 'get', address)).toMatch(/\bmtu 1450\b/)
-      await expectTransfer(lab().endpoint('pod3.1'), lab().endpoint('pod1.1', 6), 4)
+      await expectTransfer(lab().endpoint('pod3.1'), lab().endpoint('pod1.1', 'ipv6'), 4)
     })
   })
 

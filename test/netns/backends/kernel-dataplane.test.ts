@@ -36,7 +36,7 @@ test('its counters are those of the device, and it reports nothing that the kern
 
 test('a device without its address is restored within 5 s, with entries, routes and MTU', async () => {
   const shape = () => [
-    kernelEntries(lab().namespace('host2'), 4, 'flannel.1'),
+    kernelEntries(lab().namespace('host2'), 'ipv4', 'flannel.1'),
     onHost2('-4', '-br', 'address', 'show', 'dev', 'flannel.1').replace(/^(\S+) +\S+/, '$1'),
     / mtu \d+ .*/.exec(onHost2('link', 'show', 'flannel.1'))?.[0],
   ]

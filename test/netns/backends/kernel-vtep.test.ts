@@ -2,6 +2,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { parseIpv4, parseMac } from '../../../dataplane/index.ts'
 import type { FlanneletteError } from '../../../src/base/errors.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { KernelVtep } from '../../../src/daemon/backend/kernel/kernel-vtep.ts'
 import { vxlanObstacle } from '../../../src/host/vxlan-support.ts'
@@ -42,11 +43,11 @@ async function startIn(namespace: string, host: number, options: VtepOptions = {
 }
 
 /** The entries on flannel.1, and those for peers, of which only the given MACs differ from their number. */
-const entries = (namespace: string, family: 4 | 6 = 4) => kernelEntries(namespace, family, 'flannel.1')
-const entriesOf = (hosts: readonly number[], family: 4 | 6 = 4, mac = MAC) =>
+const entries = (namespace: string, family: IpFamily = 'ipv4') => kernelEntries(namespace, family, 'flannel.1')
+const entriesOf = (hosts: readonly number[], family: IpFamily = 'ipv4', mac = MAC) =>
   expectedEntries(
     hosts.map((host) => ({
-      subnet: family === 4 ? SUBNET(host) : IPV6_SUBNET(host),
+      subnet: family === 'ipv4' ? SUBNET(host) : IPV6_SUBNET(host),
       mac: mac(host),
       underlayAddress: UNDERLAY(host),
     })),
@@ -86,10 +87,10 @@ describe('two kernel VTEPs that carry IPv6 as well', () => {
     const vtep = await startIn(first, 1, { ipv6: true })
     const newMac = () => '02:00:00:00:00:77'
     await vtep.setPeers([dualLease(3, newMac())])
-    expect(entries(first, 6)).toEqual(entriesOf([3], 6, newMac))
+    expect(entries(first, 'ipv6')).toEqual(entriesOf([3], 'ipv6', newMac))
     await vtep.setPeers([lease(3, newMac())])
-    expect(entries(first, 6)).toMatchObject({ routes: [], neighbours: [] })
-    expect(entries(first)).toEqual(entriesOf([3], 4, newMac))
+    expect(entries(first, 'ipv6')).toMatchObject({ routes: [], neighbours: [] })
+    expect(entries(first)).toEqual(entriesOf([3], 'ipv4', newMac))
   })
 
   test('have IPv6 also where new devices are made without', async () => {
@@ -110,7 +111,7 @@ describe('the kernel’s tables', () => {
     expect(entries(first)).toEqual(entriesOf([2]))
     const newMac = () => '02:00:00:00:00:77'
     await vtep.setPeers([lease(2, newMac())])
-    expect(entries(first)).toEqual(entriesOf([2], 4, newMac))
+    expect(entries(first)).toEqual(entriesOf([2], 'ipv4', newMac))
   })
 
   test('lose entries of a previous run for peers that have left, and keep those of other programs', async () => {
@@ -123,7 +124,7 @@ describe('the kernel’s tables', () => {
     await vtep.setPeers([lease(3)])
     expect(shown(first, 'route', 'show', '10.9.0.0/16')).toContain('dev flannel.1 proto static')
     const isUnrelated = ({ protocol }: TableRow) => protocol === 'static'
-    expect(kernelEntries(first, 4, 'flannel.1', isUnrelated)).toEqual(entriesOf([3]))
+    expect(kernelEntries(first, 'ipv4', 'flannel.1', isUnrelated)).toEqual(entriesOf([3]))
   })
 
   test('lack a peer that the kernel refuses, and no other; it is added once the kernel accepts it', async () => {

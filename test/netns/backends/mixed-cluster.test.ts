@@ -1,6 +1,7 @@
 // Three nodes with IPv4 and IPv6, each with another dataplane: all pods reach each other by both families, and a node
 // changes its dataplane and remains the same node.
 import { expect, test } from 'vitest'
+import { IP_FAMILIES } from '../../../src/base/ip-family.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { type Host, linkKindOf, readyDaemon } from '../../support/lab/daemon-under-test.ts'
@@ -16,7 +17,7 @@ import {
 const lab = labUnderTest({ name: 'mixed', hosts: 3, pods: 1, kernel: ['host1'], auto: ['host3'], family: 'dual' })
 
 async function expectAllReached(): Promise<void> {
-  for (const family of [4, 6] as const) await expectPodsReachEachOther(lab(), 5, family)
+  for (const family of IP_FAMILIES) await expectPodsReachEachOther(lab(), 5, family)
 }
 
 test('pods of a kernel node, a userspace node and one with auto reach each other, also with strict filters', async () => {

@@ -2,10 +2,10 @@
 // with the userspace and with the kernel dataplane, and the frames on its link are compared.
 import { beforeAll, describe, expect, test } from 'vitest'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { signal, waitGone } from '../../../src/host/process.ts'
 import { startDaemon, waitReady } from '../../../src/lab/daemon-process.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import { LAB_DEFAULTS } from '../../../src/lab/plan.ts'
 import { IPV6_PACKETS, type Packets } from '../../support/engine/ipv6-kinds.ts'
 import { countingBytes, icmpEcho, tcpPacket, udpPacket, viewOf } from '../../support/engine/packets.ts'
@@ -51,9 +51,9 @@ const IPV4_PACKETS: Packets = {
   'IPv4 options': (path) => udpPacket({ ...path, options: new Uint8Array(8).fill(1), payload: payload(20) }),
 }
 
-const FAMILIES: readonly (readonly [AddressFamily, Packets])[] = [
-  [4, IPV4_PACKETS],
-  [6, IPV6_PACKETS],
+const FAMILIES: readonly (readonly [IpFamily, Packets])[] = [
+  ['ipv4', IPV4_PACKETS],
+  ['ipv6', IPV6_PACKETS],
 ]
 const NAMES = FAMILIES.flatMap(([, packets]) => Object.keys(packets))
 
@@ -67,7 +67,7 @@ async function framesOf(lab: Lab, [family, packets]: (typeof FAMILIES)[number]):
     direction: 'out',
     filter: 'udp dst port 8472',
   })
-  const sender = NamespaceSocket[family === 4 ? 'ipv4' : 'ipv6'](lab.namespace('pod1.1'), destination)
+  const sender = NamespaceSocket[family](lab.namespace('pod1.1'), destination)
   for (const [index, build] of Object.values(packets).entries()) {
     const number = FIRST_NUMBER + index
     await sender.write(build({ source, destination, ttl: 64, identification: number, flowLabel: number }))
@@ -135,5 +135,5 @@ describe('the frame on the wire', () => {
   })
 })
 
-describeWireChecksums({ frames: 5000, family: 4 })
-describeWireChecksums({ frames: 5000, family: 6 })
+describeWireChecksums({ frames: 5000, family: 'ipv4' })
+describeWireChecksums({ frames: 5000, family: 'ipv6' })

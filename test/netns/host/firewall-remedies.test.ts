@@ -9,11 +9,11 @@ import { compareRemedies } from '../../support/firewall/remedy-twin.ts'
 import { routerRules } from '../../support/firewall/typical-rules.ts'
 
 test.each([
-  ['router', 'IPv4', 3],
-  ['Docker', 'IPv4', 2],
-  ['k3s', 'IPv6', 2],
-  ['random', 'IPv4', 5],
-  ['random', 'IPv6', 5],
+  ['router', 'ipv4', 3],
+  ['Docker', 'ipv4', 2],
+  ['k3s', 'ipv6', 2],
+  ['random', 'ipv4', 5],
+  ['random', 'ipv6', 5],
 ] as const)(
   'one round of remedies restores the overlay and opens nothing else: %s rules, %s',
   async (shape, family, count) => {
@@ -25,8 +25,8 @@ test.each([
 /** Returns the commands for the tunnel and for pods under these rules. */
 async function commandsUnder(files: readonly RuleFile[]): Promise<string[][]> {
   await (await FirewallHost.enter()).load(files)
-  const tunnel = { kind: 'tunnel', packet: packetOn('from a peer', 'IPv4') } as const
-  const flows = [tunnel, ...flowsBetween(packetOn('from a pod', 'IPv4'), '10.244.0.0/16')]
+  const tunnel = { kind: 'tunnel', packet: packetOn('from a peer', 'ipv4') } as const
+  const flows = [tunnel, ...flowsBetween(packetOn('from a pod', 'ipv4'), '10.244.0.0/16')]
   return findObstacles(flows, await readRuleset()).map(({ command }) => command?.split('; ') ?? [])
 }
 
@@ -47,7 +47,7 @@ test('the table of firewalld gets a rich rule for the peer, and a zone that forw
 
 test('the table of fw4 gets rules in its configuration, bound to devices and addresses', async () => {
   const pick = <T>(...values: T[]) => values[0]!
-  const site = { family: 'IPv4', addresses: ADDRESSES.IPv4, network: '10.244.0.0/16', pick } as const
+  const site = { family: 'ipv4', addresses: ADDRESSES.ipv4, network: '10.244.0.0/16', pick } as const
   const [tunnel, pods] = await commandsUnder(routerRules(site, 'inet fw4'))
   const options = (commands: string[] = []) =>
     commands.map((one) => one.replace(/^uci \w+ '?firewall\.\w+\.?|'$/g, '')).join(' ')

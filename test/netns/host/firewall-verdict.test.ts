@@ -1,8 +1,8 @@
 // The firewall verdict against real packets: under the rules of common programs, special cases, and a few random sets.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { describeRule } from '../../../src/host/firewall/verdict/ruleset.ts'
-import type { IpFamily } from '../../../src/host/packet.ts'
 import { packetOn } from '../../support/firewall/firewall-host.ts'
 import { compareRandomRules, provenVerdicts, readyHost } from '../../support/firewall/kernel-comparison.ts'
 
@@ -24,8 +24,8 @@ const golden = (name: string) => readFileSync(`test/golden/firewall/${name}`, 'u
 const droppedBy = (pattern: string) => expect.stringMatching(`^dropped: .*${pattern}`)
 
 test.each([
-  ['IPv4', 'iptables', 'ufw.v4'],
-  ['IPv6', 'ip6tables', 'ufw.v6'],
+  ['ipv4', 'iptables', 'ufw.v4'],
+  ['ipv6', 'ip6tables', 'ufw.v6'],
 ] as const)('names the deciding rule of firewalld and ufw for %s', async (family, program, ufw) => {
   const judge = await judgeOn(family)
   expect(await judge('nft', golden('firewalld.nft'))).toEqual([
@@ -45,7 +45,7 @@ test.each([
 test.each(['iptables-nft', 'iptables-legacy'])(
   'names the deciding rule of a cloud image, Docker and kube-proxy in %s',
   async (program) => {
-    const judge = await judgeOn('IPv4')
+    const judge = await judgeOn('ipv4')
     expect(await judge(program, golden('cloud-image.v4'))).toEqual([
       droppedBy('INPUT rule 6 .-j REJECT'),
       'accepted',
@@ -60,7 +60,7 @@ test.each(['iptables-nft', 'iptables-legacy'])(
 )
 
 test('reads dormant tables, maps, changing sets, and native rules in the tables of iptables', async () => {
-  const judge = await judgeOn('IPv4')
+  const judge = await judgeOn('ipv4')
   const input = (rules: string, name = 'c') => `chain ${name} { type filter hook input priority 0; ${rules}; }`
   const map =
     'map m { type ipv4_addr . inet_proto . inet_service : verdict; elements = { 192.0.2.1 . udp . 8472 : goto d }; }'
@@ -87,7 +87,7 @@ test('reads dormant tables, maps, changing sets, and native rules in the tables 
   }
 })
 
-test.each(['IPv4', 'IPv6'] as const)('no real %s packet contradicts its verdict under random rules', async (family) => {
-  const { lost, arrived, packets } = await compareRandomRules(family, 15, family === 'IPv4' ? 44 : 66)
+test.each(['ipv4', 'ipv6'] as const)('no real %s packet contradicts its verdict under random rules', async (family) => {
+  const { lost, arrived, packets } = await compareRandomRules(family, 15, family === 'ipv4' ? 44 : 66)
   expect(Math.min(lost, arrived) / packets).toBeGreaterThan(0.2)
 })

@@ -45,7 +45,7 @@ test('the table chooses the peer that the kernel chooses, or a condition is rais
   expect(await batchEach('ip', [...devices, 'address add 10.244.1.0/32 dev flannel.1'], where)).toEqual([])
   const random = seededRandom(1)
   const packets = DESTINATIONS.map(
-    (destination) => ({ family: 'IPv4', protocol: 'icmp', state: 'new', direction: 'output', destination }) as const,
+    (destination) => ({ family: 'ipv4', protocol: 'icmp', state: 'new', direction: 'output', destination }) as const,
   )
   const queries = [0, 1].flatMap((mark) => packets.map((packet) => ({ packet, mark })))
   let compared = 0

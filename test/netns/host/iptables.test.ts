@@ -15,8 +15,8 @@ import { execIn, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryPath } from '../../support/host/this-process.ts'
 
 const NETWORKS = {
-  ip: { family: 'ip', network: parsePrefix(IPV4.network)!, subnet: parsePrefix(IPV4.subnet)! },
-  ip6: { family: 'ip6', network: parseIpv6Prefix(IPV6.network)!, subnet: parseIpv6Prefix(IPV6.subnet)! },
+  ipv4: { family: 'ipv4', network: parsePrefix(IPV4.network)!, subnet: parsePrefix(IPV4.subnet)! },
+  ipv6: { family: 'ipv6', network: parseIpv6Prefix(IPV6.network)!, subnet: parseIpv6Prefix(IPV6.subnet)! },
 } as const
 /** Held by every program that changes rules of the legacy variant. */
 const LOCK = '/run/xtables.lock'
@@ -26,12 +26,12 @@ function list(namespace: string, program: string, table: string): string[] {
 }
 
 describe.each(['-nft', '-legacy'] as const)('iptables%s', (alternative) => {
-  test.each(['ip', 'ip6'] as const)(
+  test.each(['ipv4', 'ipv6'] as const)(
     'writes the rules of family %s once, and removes no rules of other programs',
     async (family) => {
       const namespace = ownNamespace()
-      const program = `${family}tables${alternative}`
-      const expected = family === 'ip' ? IPV4 : IPV6
+      const program = `${family === 'ipv4' ? 'iptables' : 'ip6tables'}${alternative}`
+      const expected = family === 'ipv4' ? IPV4 : IPV6
       const wanted = [masqueradeRules(NETWORKS[family]), forwardRules(NETWORKS[family])]
       const iptables = new Iptables(family, { randomFully: true, alternative }, { namespace })
       expect(await iptables.sync(wanted)).toHaveLength(4)
@@ -59,7 +59,7 @@ test.each(['iptables', 'nftables'] as const)('exceptions come before the masquer
     parsePrefix('198.51.100.7/32')!,
     parseIpv6Prefix('fd00:56::/64')!,
   ]
-  const networks = [NETWORKS.ip, NETWORKS.ip6]
+  const networks = [NETWORKS.ipv4, NETWORKS.ipv6]
   const options = { networks, mode, masquerade: true, unmasqueraded, forward: false, randomFully: true }
   const firewall = new FirewallRules(options, { namespace })
   expect((await firewall.sync()).failures).toEqual([])
@@ -76,14 +76,14 @@ test.each(['iptables', 'nftables'] as const)('exceptions come before the masquer
 test('rules of a variant that is no longer used are found and removed; reading makes no tables', async () => {
   const namespace = ownNamespace()
   const legacyTables = () => execIn(namespace, 'cat', '/proc/net/ip_tables_names')
-  const options = { networks: [NETWORKS.ip], masquerade: true, forward: true, randomFully: true }
+  const options = { networks: [NETWORKS.ipv4], masquerade: true, forward: true, randomFully: true }
   const firewall = new FirewallRules({ ...options, mode: 'nftables' }, { namespace })
-  const legacy = new Iptables('ip', { alternative: '-legacy' }, { namespace })
+  const legacy = new Iptables('ipv4', { alternative: '-legacy' }, { namespace })
   await firewall.removeStale()
   const leave = enterNetwork(namespace)
   expect([(await readRuleset().finally(leave)).chains, legacyTables()]).toEqual([[], ''])
-  await legacy.sync([masqueradeRules(NETWORKS.ip)])
-  await new Iptables('ip', { alternative: '-nft' }, { namespace }).sync([forwardRules(NETWORKS.ip)])
+  await legacy.sync([masqueradeRules(NETWORKS.ipv4)])
+  await new Iptables('ipv4', { alternative: '-nft' }, { namespace }).sync([forwardRules(NETWORKS.ipv4)])
   expect((await firewall.removeStale()).commands).toHaveLength(2)
   expect(list(namespace, 'iptables-legacy', 'nat')).toEqual(natListing(IPV4).slice(0, 4))
   expect(list(namespace, 'iptables-nft', 'filter')).toEqual(filterListing(IPV4).slice(0, 3))
@@ -93,7 +93,7 @@ test.each(['iptables', 'nftables'] as const)(
   'two instances have separate rules with %s, and those of a third, which does not run, are removed',
   async (mode) => {
     const namespace = ownNamespace()
-    const options = { networks: [NETWORKS.ip], masquerade: true, forward: true, randomFully: true, mode }
+    const options = { networks: [NETWORKS.ipv4], masquerade: true, forward: true, randomFully: true, mode }
     const firewalls = [1, 2, 3].map((instance) => new FirewallRules({ ...options, instance }, { namespace }))
     for (const firewall of firewalls) await firewall.sync()
     const suffixes = () => {
@@ -121,8 +121,8 @@ test('another process that changes rules is waited for', async () => {
   const release = await holdFileLock(LOCK, 30_000)
   expect(release).not.toBeNull()
   let done = false
-  const writing = new Iptables('ip', { alternative: '-legacy' }, { namespace })
-    .sync([forwardRules(NETWORKS.ip)])
+  const writing = new Iptables('ipv4', { alternative: '-legacy' }, { namespace })
+    .sync([forwardRules(NETWORKS.ipv4)])
     .then(() => {
       done = true
     })
@@ -146,7 +146,7 @@ test.each([
       writeFileSync(`${bin}/iptables${suffix}`, script, { mode: 0o755 })
     }
     onTestFinished(enterNetwork(namespace))
-    const rules = new FirewallRules({ mode: 'iptables', networks: [NETWORKS.ip], masquerade: false, forward: true })
+    const rules = new FirewallRules({ mode: 'iptables', networks: [NETWORKS.ipv4], masquerade: false, forward: true })
     await rules.sync()
     // The first write has changed the generation.
     await rules.sync()

@@ -1,22 +1,22 @@
 // Routes of flows as a real kernel decides them, with the rule and the table that are named for them.
 import { expect, test } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { run } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { misroutingOf, podFlows, routeFlows, tunnelFlows } from '../../../src/host/flows.ts'
-import type { IpFamily } from '../../../src/host/packet.ts'
 import { readPolicyRules } from '../../../src/host/routes/policy-rules.ts'
 import { subnetOf } from '../../../src/tools/doctor/path.ts'
 import { savedRules } from '../../support/firewall/described-host.ts'
 import { ADDRESSES } from '../../support/firewall/firewall-host.ts'
 import { readyHost } from '../../support/firewall/kernel-comparison.ts'
 
-const FAMILIES = ['IPv4', 'IPv6'] as const
+const FAMILIES = ['ipv4', 'ipv6'] as const
 
 async function hostOf(family: IpFamily) {
   const host = await readyHost(family)
   const { eth0, cni0, 'flannel.1': overlay } = ADDRESSES[family]
-  const [own, remote] = [cni0, overlay].map((start) => `${start}0/${family === 'IPv4' ? 24 : 64}`)
+  const [own, remote] = [cni0, overlay].map((start) => `${start}0/${family === 'ipv4' ? 24 : 64}`)
   const peer = `${eth0}2`
   const flows = [
     ...podFlows(
@@ -27,7 +27,7 @@ async function hostOf(family: IpFamily) {
     ...tunnelFlows({ family, local: `${eth0}1`, peer, port: 8472, underlayInterface: 'eth0', isBound: false }),
   ]
   const ip = (...lines: string[]) =>
-    run(['ip', family === 'IPv4' ? '-4' : '-6', '-batch', '-'], { input: `${lines.join('\n')}\n` })
+    run(['ip', family === 'ipv4' ? '-4' : '-6', '-batch', '-'], { input: `${lines.join('\n')}\n` })
   /** Returns the first misrouting while this rule exists. */
   const under = async (rule: string, ruleset = savedRules(family)) => {
     await ip(`rule add priority 100 ${rule}`)
@@ -86,7 +86,7 @@ test.each(FAMILIES)(
 )
 
 test('a strict reverse-path filter is named with the rule that routes the reply', async () => {
-  const { under, peer } = await hostOf('IPv4')
+  const { under, peer } = await hostOf('ipv4')
   await run(['sysctl', '-w', 'net.ipv4.conf.all.rp_filter=0', 'net.ipv4.conf.eth0.rp_filter=1'])
   expect(await under(`to ${peer} lookup 53`)).toMatch(
     /^lost: rp_filter discards UDP .* on eth0: the reply goes to cni0 by rule "100/,

@@ -26,7 +26,7 @@ async function serve(requestMs = 20_000) {
     snapshot: vi.fn().mockResolvedValue({ name: 'one' }),
     trace: vi.fn<ClusterReader['trace']>(async (_, signal) => oneJourney(signal)),
     tables: vi.fn().mockRejectedValue(usageError('no such host', 'name another')),
-    why: vi.fn().mockResolvedValue({ verdict: 'yes' }),
+    why: vi.fn().mockResolvedValue({ verdict: 'yes', legs: [] }),
   }
   const server = new WebServer(reader, { token: 'secret', requestMs })
   const { url } = await server.listen({ host: '127.0.0.1', port: 0 }, '--listen')

@@ -14,9 +14,9 @@ import { findTarget } from '../../../src/tools/doctor/ping/target.ts'
 import { routed, savedRules } from '../firewall/described-host.ts'
 import { NOW, withIpv6 } from './doctor-facts.ts'
 
-const IPV4_TUNNEL: TunnelDevice = { underlayFamily: 'IPv4', device: 'flannel.1', mtuBytes: 1450, overheadBytes: 50 }
-const IPV6_TUNNEL: TunnelDevice = { underlayFamily: 'IPv6', device: 'flannel-v6.1', mtuBytes: 1430, overheadBytes: 70 }
-const NO_TUNNEL: TunnelDevice = { underlayFamily: 'IPv4', device: '', mtuBytes: 1500, overheadBytes: 0 }
+const IPV4_TUNNEL: TunnelDevice = { underlayFamily: 'ipv4', device: 'flannel.1', mtuBytes: 1450, overheadBytes: 50 }
+const IPV6_TUNNEL: TunnelDevice = { underlayFamily: 'ipv6', device: 'flannel-v6.1', mtuBytes: 1430, overheadBytes: 70 }
+const NO_TUNNEL: TunnelDevice = { underlayFamily: 'ipv4', device: '', mtuBytes: 1500, overheadBytes: 0 }
 
 /** A node with IPv4 only. */
 export const LOCAL: PathOrigin = {
@@ -25,7 +25,7 @@ export const LOCAL: PathOrigin = {
   port: 8472,
   outerDf: 'clear',
   carriesIpv6: false,
-  tunnels: { IPv4: IPV4_TUNNEL, IPv6: IPV4_TUNNEL },
+  tunnels: { ipv4: IPV4_TUNNEL, ipv6: IPV4_TUNNEL },
 }
 
 export const WITH_DF: PathOrigin = { ...LOCAL, outerDf: 'set' }
@@ -34,18 +34,18 @@ export const WITH_DF: PathOrigin = { ...LOCAL, outerDf: 'set' }
 export const TWO_TUNNELS: PathOrigin = {
   ...LOCAL,
   carriesIpv6: true,
-  tunnels: { IPv4: IPV4_TUNNEL, IPv6: IPV6_TUNNEL },
+  tunnels: { ipv4: IPV4_TUNNEL, ipv6: IPV6_TUNNEL },
 }
 
 /** A node whose IPv6 packets take the tunnel of IPv4. */
 export const ONE_TUNNEL: PathOrigin = { ...LOCAL, carriesIpv6: true }
 
 /** A node without a tunnel. */
-export const HOST_GW: PathOrigin = { ...LOCAL, port: 0, tunnels: { IPv4: NO_TUNNEL, IPv6: NO_TUNNEL } }
+export const HOST_GW: PathOrigin = { ...LOCAL, port: 0, tunnels: { ipv4: NO_TUNNEL, ipv6: NO_TUNNEL } }
 
 /** The node, with pods that send less than the tunnel could take. */
 export function withMtu(local: PathOrigin, mtuBytes: number): PathOrigin {
-  return { ...local, tunnels: { ...local.tunnels, IPv4: { ...local.tunnels.IPv4, mtuBytes } } }
+  return { ...local, tunnels: { ...local.tunnels, ipv4: { ...local.tunnels.ipv4, mtuBytes } } }
 }
 
 export interface Network {
@@ -95,7 +95,7 @@ export function probesOf(network: Network) {
       return refused ? 'refused' : 'silent'
     },
     flowsAlong: async (path) => ({
-      ruleset: savedRules('IPv4', ...(network.rules ?? [])),
+      ruleset: savedRules('ipv4', ...(network.rules ?? [])),
       flows: flowsOf(path, network),
     }),
     traceDrop: async () => null,

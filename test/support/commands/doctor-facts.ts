@@ -1,7 +1,7 @@
 // A healthy host as doctor's facts, and builders that change one fact at a time.
 import { expect, test } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import type { LinkInfo, RouteInfo } from '../../../src/host/ip.ts'
-import type { IpFamily } from '../../../src/host/packet.ts'
 import type { DaemonStatus, PeerStatus } from '../../../src/model/status/daemon-status.ts'
 import { examine } from '../../../src/tools/doctor/checks/all.ts'
 import { type Facts, readableLinks } from '../../../src/tools/doctor/facts.ts'
@@ -214,8 +214,8 @@ export function routesOf(family: IpFamily, reading: Facts['routes'][IpFamily]): 
 const firewall = (family: IpFamily, lines: string[]) => ({
   hostFlows: readable({ ruleset: savedRules(family, ...lines), flows: [] }),
 })
-export const iptables = (...lines: string[]) => firewall('IPv4', lines)
-export const ip6tables = (...lines: string[]) => firewall('IPv6', lines)
+export const iptables = (...lines: string[]) => firewall('ipv4', lines)
+export const ip6tables = (...lines: string[]) => firewall('ipv6', lines)
 
 /** Adds the flows of the status, unless the facts have routed ones. */
 function withFlows(facts: Facts): Facts {
@@ -257,7 +257,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     apiAnswers: readable(true),
     laterCounters: null,
     links: readable(LINKS),
-    routes: { IPv4: readable(ROUTES), IPv6: readable(IPV6_ROUTES) },
+    routes: { ipv4: readable(ROUTES), ipv6: readable(IPV6_ROUTES) },
     settings: new Map(SETTINGS),
     offloads: readable({ 'generic-receive-offload': true, 'tx-udp-segmentation': true }),
     udpPorts: readable([{ port: 8472, address: '192.0.2.1', holders: [{ pid: PID, program: 'node' }] }]),

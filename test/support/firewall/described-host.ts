@@ -1,14 +1,15 @@
 // Firewall rules and routes of a host that exists only as data.
+
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { iptablesChains, parseIptablesSave } from '../../../src/host/firewall/verdict/iptables-save.ts'
 import type { HostRuleset } from '../../../src/host/firewall/verdict/ruleset.ts'
 import type { Flow } from '../../../src/host/flows.ts'
-import type { IpFamily } from '../../../src/host/packet.ts'
 import type { RouteDecision } from '../../../src/host/routes/route-lookup.ts'
 
 /** Parses lines of iptables-save that follow the accepting built-in chains of the table filter. */
 export function savedRules(family: IpFamily, ...lines: string[]): HostRuleset {
   const listing = ['*filter', ':INPUT ACCEPT', ':FORWARD ACCEPT', ':OUTPUT ACCEPT', ...lines].join('\n')
-  const saved = parseIptablesSave(listing, family === 'IPv4' ? 'iptables' : 'ip6tables', family)
+  const saved = parseIptablesSave(listing, family === 'ipv4' ? 'iptables' : 'ip6tables', family)
   return { chains: iptablesChains(saved), bridges: [], unread: [] }
 }
 

@@ -4,19 +4,20 @@ import { writeFileSync } from 'node:fs'
 import koffi from 'koffi'
 import { onTestFinished } from 'vitest'
 import { parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { run } from '../../../src/host/command.ts'
 import { batch } from '../../../src/host/ip.ts'
-import type { DescribedPacket, IpFamily } from '../../../src/host/packet.ts'
+import type { DescribedPacket } from '../../../src/host/packet.ts'
 import { closeAtEnd, enterNetwork, inNetwork } from '../host/namespace-socket.ts'
 import { ownNamespace } from '../host/own-namespace.ts'
 
 /** The start of the addresses on each link: the host's ends with 1, the neighbour's with 2. */
 export const ADDRESSES = {
-  IPv4: { eth0: '192.0.2.', cni0: '10.244.1.', 'flannel.1': '10.244.2.' },
-  IPv6: { eth0: '2001:db8::', cni0: 'fd00:10:244:1::', 'flannel.1': 'fd00:10:244:2::' },
+  ipv4: { eth0: '192.0.2.', cni0: '10.244.1.', 'flannel.1': '10.244.2.' },
+  ipv6: { eth0: '2001:db8::', cni0: 'fd00:10:244:1::', 'flannel.1': 'fd00:10:244:2::' },
 } as const
 
-type Device = keyof typeof ADDRESSES.IPv4
+type Device = keyof typeof ADDRESSES.ipv4
 
 /** The links of a host, in the form of {@link ADDRESSES}. */
 export type Links = Readonly<Record<IpFamily, Readonly<Record<string, string>>>>
@@ -73,8 +74,8 @@ const IPPROTO_RAW = 255
 const LONGEST_BYTES = 48
 /** Protocol numbers, and the place of the address in a sockaddr (ip(7), ipv6(7)). */
 const KERNEL = {
-  IPv4: { domain: 2, addressAt: 4, tcp: 6, udp: 17, icmp: 1, echo: 8 },
-  IPv6: { domain: 10, addressAt: 8, tcp: 6, udp: 17, icmp: 58, echo: 128 },
+  ipv4: { domain: 2, addressAt: 4, tcp: 6, udp: 17, icmp: 1, echo: 8 },
+  ipv6: { domain: 10, addressAt: 8, tcp: 6, udp: 17, icmp: 58, echo: 128 },
 }
 /** A rule that no packet passes keeps connection tracking on. */
 const NO_RULES = 'flush ruleset\ntable inet tracking { chain unused { ct state new; }; }\n'
@@ -97,11 +98,11 @@ export class FirewallHost {
   /** Builds the host, and moves this thread and the programs that it starts into it until the test ends. */
   static async enter(links: Links = ADDRESSES): Promise<FirewallHost> {
     const host = new FirewallHost(links)
-    for (const device of [undefined, ...Object.keys(links.IPv4)]) host.#namespaces.set(device, ownNamespace())
+    for (const device of [undefined, ...Object.keys(links.ipv4)]) host.#namespaces.set(device, ownNamespace())
     onTestFinished(enterNetwork(host.#namespaces.get(undefined)!))
     for (const [device, namespace] of host.#namespaces) if (device) await connect(device, namespace, links)
     await host.load([])
-    for (const device of ['all', ...Object.keys(links.IPv4)])
+    for (const device of ['all', ...Object.keys(links.ipv4)])
       writeFileSync(`/proc/sys/net/ipv4/conf/${device}/rp_filter`, '0')
     writeFileSync('/proc/sys/net/ipv4/ip_forward', '1')
     writeFileSync('/proc/sys/net/ipv6/conf/all/forwarding', '1')
@@ -170,8 +171,8 @@ const POLICIES = '*filter\n:INPUT ACCEPT [0:0]\n:FORWARD ACCEPT [0:0]\n:OUTPUT A
 async function connect(device: string, namespace: string, links: Links): Promise<void> {
   const setUp = (end: number) => [
     `link set ${device} address 02:00:00:00:00:01 arp off up`,
-    `address add ${links.IPv4[device]}${end}/24 dev ${device}`,
-    `address add ${links.IPv6[device]}${end}/64 dev ${device} nodad`,
+    `address add ${links.ipv4[device]}${end}/24 dev ${device}`,
+    `address add ${links.ipv6[device]}${end}/64 dev ${device} nodad`,
   ]
   await batch('ip', [`link add ${device} type veth peer name ${device} netns ${namespace}`, ...setUp(1)])
   await batch('ip', [...setUp(2), `route add 0.0.0.0/0 dev ${device}`, `route add ::/0 dev ${device}`], { namespace })
@@ -186,7 +187,7 @@ function bytesOf(address: string): Buffer {
 function ipHeader({ family, protocol, source, destination }: DescribedPacket, payloadBytes: number): Buffer {
   const number = KERNEL[family][protocol]
   const start =
-    family === 'IPv4' ? [0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, number, 0, 0] : [0x60, 0, 0, 0, 0, payloadBytes, number, 64]
+    family === 'ipv4' ? [0x45, 0, 0, 0, 0, 0, 0x40, 0, 64, number, 0, 0] : [0x60, 0, 0, 0, 0, payloadBytes, number, 64]
   return Buffer.concat([Buffer.from(start), bytesOf(source!), bytesOf(destination!)])
 }
 
@@ -204,7 +205,7 @@ function transportBytes(packet: DescribedPacket, payload: string): Buffer {
     bytesOf(packet.destination!),
     Buffer.of(0, KERNEL[family][protocol], 0, bytes.length),
   ]
-  const summed = Buffer.concat(protocol === 'icmp' && family === 'IPv4' ? [bytes] : [...pseudo, bytes])
+  const summed = Buffer.concat(protocol === 'icmp' && family === 'ipv4' ? [bytes] : [...pseudo, bytes])
   const sum = summed.reduce((all, byte, index) => all + (index % 2 === 0 ? byte << 8 : byte), 0)
   bytes.writeUInt16BE(0xffff - (sum % 0xffff), checksumAt)
   return bytes

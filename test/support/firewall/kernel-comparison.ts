@@ -1,8 +1,9 @@
 // Compares the firewall verdict with what the kernel does to real packets.
 import { expect } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { type FirewallVerdict, firewallVerdict } from '../../../src/host/firewall/verdict/verdict.ts'
-import type { DescribedPacket, IpFamily } from '../../../src/host/packet.ts'
+import type { DescribedPacket } from '../../../src/host/packet.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { COURSES, type Course, type Fate, FirewallHost, packetOn, type RuleFile } from './firewall-host.ts'
 import { RandomRules } from './random-rules.ts'

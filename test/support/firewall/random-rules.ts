@@ -1,6 +1,7 @@
 // Random rule sets for iptables (both variants) and nftables, written without regard to what the verdict's model reads.
 // Their values are near those of the packets of firewall-host.ts, so that about half of all matches hold.
-import type { IpFamily } from '../../../src/host/packet.ts'
+
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { ADDRESSES, type RuleFile } from './firewall-host.ts'
 
 /** Share of matches that no model can decide from a listing: rates, times, lengths, payloads, chance. */
@@ -90,7 +91,7 @@ export class RandomRules {
     this.#family = family
     const networks = Object.values(ADDRESSES[family])
     const addresses = networks.flatMap((network) => [`${network}1`, `${network}2`])
-    const isIpv4 = family === 'IPv4'
+    const isIpv4 = family === 'ipv4'
     const lengths = isIpv4 ? [8, 13, 24, 31] : [16, 45, 64, 127]
     this.#values = {
       ADDRESS: addresses,
@@ -148,9 +149,7 @@ export class RandomRules {
     })
     return [
       this.#expand(`table [inet|${isIngress ? 'netdev' : '$IP'}] ${name} {`),
-      this.#expand(
-        `set hosts { type ${this.#family.toLowerCase()}_addr; flags interval; elements = { $PREFIX, $FAR }; }`,
-      ),
+      this.#expand(`set hosts { type ${this.#family}_addr; flags interval; elements = { $PREFIX, $FAR }; }`),
       ...USER_CHAINS.toReversed().map((chain) => `chain ${chain} {\n${rulesOf(chain)}\n}`),
       ...chains,
       '}\n',

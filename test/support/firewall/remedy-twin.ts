@@ -2,11 +2,12 @@
 // and all others must keep their fate.
 import { expect } from 'vitest'
 import { parseIpPrefix } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { attempt } from '../../../src/host/command.ts'
 import { findObstacles } from '../../../src/host/firewall/remedy/obstacles.ts'
 import { readRuleset } from '../../../src/host/firewall/verdict/read-ruleset.ts'
 import { type Flow, podFlows, tunnelFlows } from '../../../src/host/flows.ts'
-import type { DescribedPacket, IpFamily } from '../../../src/host/packet.ts'
+import type { DescribedPacket } from '../../../src/host/packet.ts'
 import { firewallObstacles } from '../../../src/tools/doctor/obstacles.ts'
 import { seededRandom } from '../wire/seeded-random.ts'
 import { ADDRESSES, FirewallHost, type Links, type RuleFile } from './firewall-host.ts'
@@ -16,10 +17,10 @@ import { CLOSED_PORT, dockerRules, k3sRules, OTHER_BRIDGE, routerRules, type Sit
 const TYPICAL = { router: routerRules, Docker: dockerRules, k3s: k3sRules }
 export type Shape = 'random' | keyof typeof TYPICAL
 
-const NETWORKS = { IPv4: '10.244.0.0/16', IPv6: 'fd00:10:244::/48' }
+const NETWORKS = { ipv4: '10.244.0.0/16', ipv6: 'fd00:10:244::/48' }
 const OUTSIDE = {
-  IPv4: { wan0: '198.51.100.', [OTHER_BRIDGE]: '172.18.0.' },
-  IPv6: { wan0: '2001:db8:ff::', [OTHER_BRIDGE]: 'fd00:172:18::' },
+  ipv4: { wan0: '198.51.100.', [OTHER_BRIDGE]: '172.18.0.' },
+  ipv6: { wan0: '2001:db8:ff::', [OTHER_BRIDGE]: 'fd00:172:18::' },
 }
 
 const NO_COUNTS = {
@@ -66,7 +67,7 @@ class Twin {
     this.#host = host
     this.#bridge = bridge
     this.site = { family, addresses, network: NETWORKS[family] }
-    const subnetOn = (device: string) => parseIpPrefix(`${addresses[device]}0/${family === 'IPv4' ? 24 : 64}`)!
+    const subnetOn = (device: string) => parseIpPrefix(`${addresses[device]}0/${family === 'ipv4' ? 24 : 64}`)!
     const peer = `${addresses.eth0}2`
     const pods = { family, network: parseIpPrefix(NETWORKS[family])!, subnet: subnetOn(bridge), bridge }
     this.#checks = [
@@ -82,7 +83,7 @@ class Twin {
       const { cni0, ...others } = ADDRESSES[one]
       return { ...others, ...OUTSIDE[one], [bridge]: cni0 }
     }
-    const links: Links = { IPv4: linksOf('IPv4'), IPv6: linksOf('IPv6') }
+    const links: Links = { ipv4: linksOf('ipv4'), ipv6: linksOf('ipv6') }
     const twin = new Twin(await FirewallHost.enter(links), family, links[family], bridge)
     // Without rules every probe arrives, so that none is lost for another reason.
     const lost = () =>

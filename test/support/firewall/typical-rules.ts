@@ -1,5 +1,6 @@
 // Rule sets in the shape of a router distribution's, Docker 28's and k3s's, with random details. Each stops the overlay.
-import type { IpFamily } from '../../../src/host/packet.ts'
+
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import type { RuleFile } from './firewall-host.ts'
 
 /** What the rules are written for. */
@@ -119,6 +120,6 @@ function ownRules({ network, pick }: Site): string[] {
 function iptablesFile({ family, pick }: Site, tables: Readonly<Record<string, readonly string[]>>): RuleFile[] {
   const text = Object.entries(tables).flatMap(([table, lines]) => [`*${table}`, ...lines, 'COMMIT'])
   return [
-    { program: `${family === 'IPv4' ? 'ip' : 'ip6'}tables-${pick('nft', 'legacy')}`, text: `${text.join('\n')}\n` },
+    { program: `${family === 'ipv4' ? 'ip' : 'ip6'}tables-${pick('nft', 'legacy')}`, text: `${text.join('\n')}\n` },
   ]
 }

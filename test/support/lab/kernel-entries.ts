@@ -1,4 +1,6 @@
 // The entries of a kernel VTEP for its peers, and those that leases ask for, as lines that can be compared.
+
+import { IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import { bridge, ip } from '../host/own-namespace.ts'
 
 /** What the entries of a peer contain. The gateway of its subnet is the subnet's first address. */
@@ -28,13 +30,14 @@ export function gatewayOf(subnet: string): string {
 /** Routes, permanent neighbours and FDB entries on a device, but for those of the kernel itself and the `ignored`. */
 export function kernelEntries(
   namespace: string,
-  family: 4 | 6,
+  family: IpFamily,
   device: string,
   ignored: (row: TableRow) => boolean = () => false,
 ) {
   const rows = (text: string) =>
     (JSON.parse(text || '[]') as TableRow[]).filter((row) => row.protocol !== 'kernel' && !ignored(row))
-  const shown = (...args: string[]) => rows(ip('-n', namespace, '-json', `-${family}`, ...args, 'dev', device))
+  const shown = (...args: string[]) =>
+    rows(ip('-n', namespace, '-json', `-${IP_VERSIONS[family]}`, ...args, 'dev', device))
   const fdb = rows(bridge(namespace, '-json', 'fdb', 'show', 'dev', device)).filter(({ dst }) => dst !== undefined)
   return {
     routes: shown('route', 'show').map(routeLine).sort(),
@@ -44,9 +47,9 @@ export function kernelEntries(
 }
 
 /** The entries that the dataplane makes for these peers. */
-export function expectedEntries(peers: readonly PeerEntry[], family: 4 | 6): ReturnType<typeof kernelEntries> {
+export function expectedEntries(peers: readonly PeerEntry[], family: IpFamily): ReturnType<typeof kernelEntries> {
   const protocol = '142'
-  const metric = family === 6 ? { metric: 1024 } : {}
+  const metric = family === 'ipv6' ? { metric: 1024 } : {}
   return {
     routes: peers
       .map(({ subnet }) =>

@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs'
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, vi } from 'vitest'
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { signal, waitGone } from '../../../src/host/process.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { hostFiles, labFiles } from '../../../src/lab/lab-state.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
 import { ip, linesOf } from '../host/own-namespace.ts'
@@ -185,7 +185,7 @@ export function identityOf(lab: Lab, host: string): { subnet: string; mac: strin
 }
 
 /** Sends so many pings between all pods and checks that all are answered. */
-export async function expectPodsReachEachOther(lab: Lab, count: number, family: AddressFamily = 4): Promise<void> {
+export async function expectPodsReachEachOther(lab: Lab, count: number, family: IpFamily = 'ipv4'): Promise<void> {
   const results = await lab.pingAll({ count, family })
   expect(results).toHaveLength(lab.pods.length * (lab.pods.length - 1))
   expect(results.filter(({ sent, received }) => sent !== count || received !== count)).toEqual([])

@@ -1,6 +1,7 @@
 // host3 of a lab as a peer that changes: its daemon is dead, the VTEP in its kernel remains, and the test changes both the
 // VTEP and the lease. All changes concern one address family: its part of the lease, its address and its device.
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { IP_VERSIONS } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { labFiles } from '../../../src/lab/lab-state.ts'
 import { gatewayOf, type PeerEntry } from '../lab/kernel-entries.ts'
@@ -13,7 +14,7 @@ const HOST = 'host3'
 export function peerEntryOf(lab: Lab, host: string, { family }: OverlayFamily): PeerEntry {
   const { lease, node } = statusOf(lab, host)
   if (lease == null) throw new Error(`${host} has no lease`)
-  return family === 4
+  return family === 'ipv4'
     ? { subnet: lease.subnet, mac: lease.vtepMac!, underlayAddress: lease.publicIp }
     : { subnet: lease.ipv6Subnet!, mac: node!.ipv6Device!.mac, underlayAddress: lease.publicIpv6! }
 }
@@ -52,7 +53,7 @@ export class ChangingPeer implements PeerEntry {
   /** When a device's MAC changes the kernel forgets all its neighbours. */
   changeMac(mac: string): void {
     const { family, device } = this.#overlay
-    const neighbors = this.#ip(`-${family}`, 'neigh', 'show', 'dev', device, 'nud', 'permanent')
+    const neighbors = this.#ip(`-${IP_VERSIONS[family]}`, 'neigh', 'show', 'dev', device, 'nud', 'permanent')
     this.#ip('link', 'set', device, 'address', mac)
     for (const [, address, lladdr] of neighbors.matchAll(/^(\S+) lladdr (\S+)/gm)) {
       this.#ip('neigh', 'add', address!, 'lladdr', lladdr!, 'dev', device, 'nud', 'permanent')
@@ -106,7 +107,7 @@ export class ChangingPeer implements PeerEntry {
   #publish(): void {
     const data = { VNI: 1, VtepMAC: this.mac }
     const changed =
-      this.#overlay.family === 4
+      this.#overlay.family === 'ipv4'
         ? { PublicIP: this.underlayAddress, BackendData: data }
         : { PublicIPv6: this.underlayAddress, BackendV6Data: data }
     const draft = `${this.#directory}/.draft`

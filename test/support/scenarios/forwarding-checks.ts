@@ -4,18 +4,18 @@ import { formatMac, parseMac } from '../../../dataplane/index.ts'
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
 import { hexOf } from '../../../dataplane/wire/field.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import { countingBytes, type IpOptions, udpPacket, viewOf } from '../engine/packets.ts'
 import { NamespaceSocket } from '../host/namespace-socket.ts'
 import { Capture } from '../lab/capture.ts'
 import { expectedEntries, kernelEntries } from '../lab/kernel-entries.ts'
 import { statusOf } from '../lab/lab-under-test.ts'
 
-export type ForwardingCheck = (lab: Lab, family: AddressFamily) => Promise<void>
+export type ForwardingCheck = (lab: Lab, family: IpFamily) => Promise<void>
 
 const UDP_HEADER = 8
-const OUTER_HEADER: Readonly<Record<AddressFamily, number>> = { 4: 20, 6: 40 }
+const OUTER_HEADER: Readonly<Record<IpFamily, number>> = { ipv4: 20, ipv6: 40 }
 /** Destination port of the pod's packet. */
 const POD_PORT = 5077
 const TTL = 64
@@ -27,7 +27,7 @@ const TTL = 64
  */
 export function expectOnUnderlay(
   encapsulation: 'vxlan' | 'udp' | 'none',
-  underlay: AddressFamily = 4,
+  underlay: IpFamily = 'ipv4',
 ): ForwardingCheck {
   return async (lab, family) => {
     const path = { source: lab.endpoint('pod1.1', family).address, destination: lab.endpoint('pod2.1', family).address }
@@ -36,9 +36,9 @@ export function expectOnUnderlay(
     const capture = await Capture.start({
       namespace: lab.namespace('host1'),
       direction: 'out',
-      filter: underlay === 4 ? 'ip' : 'ip6',
+      filter: underlay === 'ipv4' ? 'ip' : 'ip6',
     })
-    const sender = NamespaceSocket[family === 4 ? 'ipv4' : 'ipv6'](lab.namespace('pod1.1'), path.destination)
+    const sender = NamespaceSocket[family](lab.namespace('pod1.1'), path.destination)
     await sender.write(build(TTL))
     sender.close()
     const inner = build(encapsulation === 'udp' ? TTL - 2 : TTL - 1)
@@ -53,20 +53,20 @@ export function expectOnUnderlay(
 }
 
 /** A host's tunnel that carries this family: where IPv6 has its own device, that one. */
-function tunnelOf(lab: Lab, host: string, family: AddressFamily) {
+function tunnelOf(lab: Lab, host: string, family: IpFamily) {
   const node = statusOf(lab, host).node!
-  const { device, mac, underlayAddress } = (family === 6 ? node.ipv6Device : null) ?? node
+  const { device, mac, underlayAddress } = (family === 'ipv6' ? node.ipv6Device : null) ?? node
   return { device, mac: parseMac(mac) ?? 0, underlayAddress, vni: node.vni }
 }
 
 /** The VXLAN header and frame from host1 to host2 around a packet. */
-function inVxlan(lab: Lab, family: AddressFamily, inner: Uint8Array): Uint8Array {
+function inVxlan(lab: Lab, family: IpFamily, inner: Uint8Array): Uint8Array {
   const from = tunnelOf(lab, 'host1', family)
   const to = tunnelOf(lab, 'host2', family)
   const encap = vxlan.HEADER_LEN + ethernet.HEADER_LEN
   const frame = new Uint8Array(encap + inner.length)
   vxlan.emit({ flags: vxlan.FLAG_VNI_VALID, reserved1: 0, vni: from.vni, reserved2: 0 }, frame, 0)
-  const type = family === 4 ? ethernet.ETHERTYPE_IPV4 : ethernet.ETHERTYPE_IPV6
+  const type = family === 'ipv4' ? ethernet.ETHERTYPE_IPV4 : ethernet.ETHERTYPE_IPV6
   ethernet.write(viewOf(frame), vxlan.HEADER_LEN, to.mac, from.mac, type)
   frame.set(inner, encap)
   return frame
@@ -77,7 +77,7 @@ export const expectKernelEntries: ForwardingCheck = async (lab, family) => {
   const { device } = tunnelOf(lab, 'host2', family)
   const { mac, underlayAddress } = tunnelOf(lab, 'host1', family)
   const { lease } = statusOf(lab, 'host1')
-  const subnet = family === 4 ? lease!.subnet : lease!.ipv6Subnet!
+  const subnet = family === 'ipv4' ? lease!.subnet : lease!.ipv6Subnet!
   const peer = { subnet, mac: formatMac(mac), underlayAddress }
   expect(kernelEntries(lab.namespace('host2'), family, device)).toEqual(expectedEntries([peer], family))
 }

@@ -2,8 +2,8 @@
 // this kind besides what must hold for all. The long suite tests all rows, the short one some of them; a new backend is a
 // row.
 import { describe, expect, test } from 'vitest'
+import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { LabOptions } from '../../../src/lab/plan.ts'
 import {
   BOTH_DIRECTIONS,
@@ -21,7 +21,7 @@ export interface ForwardingCase {
   readonly name: string
   readonly lab: Partial<LabOptions>
   /** Of the pods' addresses. */
-  readonly family: AddressFamily
+  readonly family: IpFamily
   /** `kernel`: host1 has the userspace dataplane and host2 the kernel's; else both have the userspace dataplane. */
   readonly peer: 'userspace' | 'kernel'
   /** False where neither host has an engine that forwards packets. */
@@ -31,37 +31,37 @@ export interface ForwardingCase {
 
 const VXLAN = { 'sends VXLAN frames, byte for byte as flannel’s kernel does': expectOnUnderlay('vxlan') }
 const OVER_IPV6 = {
-  'sends VXLAN frames over IPv6, byte for byte as flannel’s kernel does': expectOnUnderlay('vxlan', 6),
+  'sends VXLAN frames over IPv6, byte for byte as flannel’s kernel does': expectOnUnderlay('vxlan', 'ipv6'),
 }
 const UDP = { 'sends the packets of pods in UDP, and nothing else': expectOnUnderlay('udp') }
 const PLAIN = { 'sends the packets of pods as they are': expectOnUnderlay('none') }
-const PLAIN_IPV6 = { 'sends the packets of pods as they are': expectOnUnderlay('none', 6) }
+const PLAIN_IPV6 = { 'sends the packets of pods as they are': expectOnUnderlay('none', 'ipv6') }
 const ENTRIES = { 'has neighbours, FDB and routes in the kernel as flannel has them': expectKernelEntries }
 
 export const FORWARDING_CASES: readonly ForwardingCase[] = [
-  { name: 'vxlan', lab: {}, family: 4, peer: 'userspace', checks: VXLAN },
-  { name: 'vxlan', lab: {}, family: 4, peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
-  { name: 'over4', lab: { ipv6: true }, family: 6, peer: 'userspace', checks: VXLAN },
-  { name: 'over4', lab: { ipv6: true }, family: 6, peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
-  { name: 'dual', lab: { family: 'dual' }, family: 4, peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
-  { name: 'dual', lab: { family: 'dual' }, family: 6, peer: 'userspace', checks: OVER_IPV6 },
-  { name: 'dual', lab: { family: 'dual' }, family: 6, peer: 'kernel', checks: { ...OVER_IPV6, ...ENTRIES } },
-  { name: 'ipv6', lab: { family: 'ipv6' }, family: 6, peer: 'userspace', checks: OVER_IPV6 },
-  { name: 'ipv6', lab: { family: 'ipv6' }, family: 6, peer: 'kernel', checks: { ...OVER_IPV6, ...ENTRIES } },
-  { name: 'auto', lab: { auto: ['host2'] }, family: 4, peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
-  { name: 'udp', lab: { backend: 'udp' }, family: 4, peer: 'userspace', checks: UDP },
-  { name: 'hostgw', lab: { backend: 'host-gw' }, family: 4, peer: 'userspace', engine: false, checks: PLAIN },
+  { name: 'vxlan', lab: {}, family: 'ipv4', peer: 'userspace', checks: VXLAN },
+  { name: 'vxlan', lab: {}, family: 'ipv4', peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
+  { name: 'over4', lab: { ipv6: true }, family: 'ipv6', peer: 'userspace', checks: VXLAN },
+  { name: 'over4', lab: { ipv6: true }, family: 'ipv6', peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
+  { name: 'dual', lab: { family: 'dual' }, family: 'ipv4', peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
+  { name: 'dual', lab: { family: 'dual' }, family: 'ipv6', peer: 'userspace', checks: OVER_IPV6 },
+  { name: 'dual', lab: { family: 'dual' }, family: 'ipv6', peer: 'kernel', checks: { ...OVER_IPV6, ...ENTRIES } },
+  { name: 'ipv6', lab: { family: 'ipv6' }, family: 'ipv6', peer: 'userspace', checks: OVER_IPV6 },
+  { name: 'ipv6', lab: { family: 'ipv6' }, family: 'ipv6', peer: 'kernel', checks: { ...OVER_IPV6, ...ENTRIES } },
+  { name: 'auto', lab: { auto: ['host2'] }, family: 'ipv4', peer: 'kernel', checks: { ...VXLAN, ...ENTRIES } },
+  { name: 'udp', lab: { backend: 'udp' }, family: 'ipv4', peer: 'userspace', checks: UDP },
+  { name: 'hostgw', lab: { backend: 'host-gw' }, family: 'ipv4', peer: 'userspace', engine: false, checks: PLAIN },
   {
     name: 'hostgw',
     lab: { backend: 'host-gw', family: 'dual' },
-    family: 6,
+    family: 'ipv6',
     peer: 'userspace',
     engine: false,
     checks: PLAIN_IPV6,
   },
-  { name: 'direct', lab: { directRouting: true }, family: 4, peer: 'userspace', checks: PLAIN },
-  { name: 'direct', lab: { directRouting: true }, family: 4, peer: 'kernel', checks: PLAIN },
-  { name: 'direct', lab: { directRouting: true, family: 'dual' }, family: 6, peer: 'kernel', checks: PLAIN_IPV6 },
+  { name: 'direct', lab: { directRouting: true }, family: 'ipv4', peer: 'userspace', checks: PLAIN },
+  { name: 'direct', lab: { directRouting: true }, family: 'ipv4', peer: 'kernel', checks: PLAIN },
+  { name: 'direct', lab: { directRouting: true, family: 'dual' }, family: 'ipv6', peer: 'kernel', checks: PLAIN_IPV6 },
 ]
 
 const PINGS = 10
@@ -74,10 +74,16 @@ export function describeForwarding(
   { name, lab: options, family, peer, checks, engine = true }: ForwardingCase,
   seconds: number,
 ): void {
-  describe(`${name}, IPv${family} inside, from a userspace to a ${peer} node`, () => {
+  describe(`${name}, ${FAMILY_NAMES[family]} inside, from a userspace to a ${peer} node`, () => {
     const kernel = peer === 'kernel' && options.auto === undefined ? ['host2'] : []
     // Frames as they are on a wire: segmented and with complete checksums.
-    const common = { name: `fwd${name}${family}${peer[0]}`, hosts: 2, pods: 1, underlay: 'wire', kernel } as const
+    const common = {
+      name: `fwd${name}${IP_VERSIONS[family]}${peer[0]}`,
+      hosts: 2,
+      pods: 1,
+      underlay: 'wire',
+      kernel,
+    } as const
     const lab = labUnderTest({ ...common, ...options })
 
     test('answers every ping', () => expectPodsReachEachOther(lab(), PINGS, family))
@@ -88,7 +94,9 @@ export function describeForwarding(
         await expectTransfer(lab().endpoint(from), lab().endpoint(to, family), 1)
         const measure = async () => {
           const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, { seconds, family })
-          console.log(`${name} IPv${family} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`)
+          console.log(
+            `${name} ${FAMILY_NAMES[family]} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`,
+          )
           return (retransmits! * SEGMENT_BYTES) / bytes
         }
         // On a busy machine a process may get no time during a measurement, which is then repeated.

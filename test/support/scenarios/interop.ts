@@ -2,10 +2,10 @@
 // on every underlay, with and without outer checksums, for the short and the long suite.
 import { describe, expect, test } from 'vitest'
 import type { WorkerDriver } from '../../../dataplane/index.ts'
+import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import { sendDatagrams } from '../../../src/lab/bench/measures.ts'
 import { startResponder } from '../../../src/lab/bench/responders.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import type { UnderlayKind } from '../../../src/lab/plan.ts'
 import {
   countersOf,
@@ -49,16 +49,16 @@ export interface InteropOptions {
   /** Of the userspace hosts. */
   readonly driver?: WorkerDriver
   /** Which addresses of the pods are used; 4 when left out. */
-  readonly family?: AddressFamily
+  readonly family?: IpFamily
 }
 
 export function describeInterop(options: InteropOptions): void {
-  const { underlay, udpChecksum, directions, seconds, driver = 'offload', family = 4 } = options
+  const { underlay, udpChecksum, directions, seconds, driver = 'offload', family = 'ipv4' } = options
   const checksum = udpChecksum ? 'udpcsum' : 'noudpcsum'
-  describe(`a kernel peer of the ${driver} driver over ${underlay}, ${checksum}, IPv${family} inside`, () => {
+  describe(`a kernel peer of the ${driver} driver over ${underlay}, ${checksum}, ${FAMILY_NAMES[family]} inside`, () => {
     const daemonArguments = ['--driver', driver]
-    const name = `${driver === 'offload' ? 'interop' : driver}${underlay}${family}`
-    const ipv6 = family === 6
+    const name = `${driver === 'offload' ? 'interop' : driver}${underlay}${IP_VERSIONS[family]}`
+    const ipv6 = family === 'ipv6'
     const lab = labUnderTest({ name, pods: 1, kernel: ['host2'], underlay, ipv6, udpChecksum, daemonArguments })
 
     test('has the kind of outer checksum that was configured', () => {
@@ -102,7 +102,7 @@ interface UdpLoad {
   readonly from: string
   readonly to: string
   readonly seconds: number
-  readonly family: AddressFamily
+  readonly family: IpFamily
 }
 
 async function expectNoLoss(load: UdpLoad, label: string): Promise<void> {

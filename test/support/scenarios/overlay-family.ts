@@ -1,6 +1,7 @@
 // The address family in which a peer changes: its tunnel device and the addresses that the test uses.
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 export interface OverlayFamily {
-  readonly family: 4 | 6
+  readonly family: IpFamily
   readonly device: string
   /** The whole pod network. */
   readonly network: string
@@ -19,7 +20,7 @@ export interface OverlayFamily {
 }
 
 export const OVERLAY_IPV4: OverlayFamily = {
-  family: 4,
+  family: 'ipv4',
   device: 'flannel.1',
   network: '10.244.0.0/16',
   hostLength: 32,
@@ -31,7 +32,7 @@ export const OVERLAY_IPV4: OverlayFamily = {
 }
 
 export const OVERLAY_IPV6: OverlayFamily = {
-  family: 6,
+  family: 'ipv6',
   device: 'flannel-v6.1',
   network: 'fd00:10:244::/48',
   hostLength: 128,

@@ -3,6 +3,7 @@
 // ones, and the unrelated entries that were there; packets between the two must not get lost. For the short and the long
 // suite.
 import { describe, expect, test } from 'vitest'
+import { IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
 import { bridge, ip } from '../host/own-namespace.ts'
 import { expectedEntries, gatewayOf, kernelEntries, type TableRow } from '../lab/kernel-entries.ts'
@@ -64,7 +65,7 @@ export const DEVICE_EVENTS = {
 class Host {
   readonly namespace: string
   readonly device: string
-  readonly #family: 4 | 6
+  readonly #family: IpFamily
 
   constructor(lab: Lab, name: string, { device, family }: OverlayFamily) {
     this.namespace = lab.namespace(name)
@@ -78,7 +79,7 @@ class Host {
 
   /** `ip` in the address family of the events. */
   ipOfFamily(...args: string[]): string {
-    return this.ip(`-${this.#family}`, ...args)
+    return this.ip(`-${IP_VERSIONS[this.#family]}`, ...args)
   }
 
   bridge(...args: string[]): string {
@@ -112,7 +113,7 @@ export interface EventOptions extends EventLists {
 
 export function describePeerEvents({ overlay = OVERLAY_IPV4, ...options }: EventOptions): void {
   const { device } = overlay
-  const family = overlay.family === 4 ? 'ipv4' : 'dual'
+  const family = overlay.family === 'ipv4' ? 'ipv4' : 'dual'
   describe(`in a cluster of a kernel node, a userspace node and one with auto, the ${device} of the first`, () => {
     const lab = labUnderTest({ name: options.name, hosts: 3, pods: 1, kernel: ['host1'], auto: ['host3'], family })
     let cluster: Cluster | null = null
@@ -296,7 +297,7 @@ async function expectConverged(cluster: Cluster, pods: readonly string[], start 
     expectEntries(cluster)
     // The status has one MAC of each peer, that over IPv4.
     const known = statusOf(lab, 'host2').peers.map((one) =>
-      overlay.family === 4 ? [one.subnet, one.publicIp, one.vtepMac] : [one.ipv6Subnet, one.publicIpv6, peer.mac],
+      overlay.family === 'ipv4' ? [one.subnet, one.publicIp, one.vtepMac] : [one.ipv6Subnet, one.publicIpv6, peer.mac],
     )
     expect(known.slice(1)).toEqual(peer.present ? [[peer.subnet, peer.underlayAddress, peer.mac]] : [])
     for (const pod of pods) {

@@ -1,9 +1,9 @@
 // Pings of many sizes between pods whose own MTU is larger than the tunnel's: each is answered, or the pod is told the MTU.
 // The short suite has sizes around the MTU, the long one all of them.
 import { beforeAll, describe, expect, test } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
 import { echoHeaderBytes } from '../../../src/host/echo.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import { ip } from '../host/own-namespace.ts'
 import { labUnderTest } from '../lab/lab-under-test.ts'
 
@@ -49,7 +49,7 @@ export async function expectSizes(
   from: string,
   to: string,
   sizes: readonly number[],
-  { family = 4, limit = OVERLAY_MTU }: { readonly family?: AddressFamily; readonly limit?: number } = {},
+  { family = 'ipv4', limit = OVERLAY_MTU }: { readonly family?: IpFamily; readonly limit?: number } = {},
 ): Promise<void> {
   const expected = sizes.map((size) => [size, size <= limit ? 'delivered' : 'told'])
   expect(await sweep(lab, from, to, sizes, 'do', family, limit)).toEqual(expected)
@@ -67,7 +67,7 @@ async function sweep(
   to: string,
   sizes: readonly number[],
   dontFragment: 'do' | 'dont',
-  family: AddressFamily = 4,
+  family: IpFamily = 'ipv4',
   limit = OVERLAY_MTU,
 ): Promise<(readonly [number, Outcome])[]> {
   const outcomes: (readonly [number, Outcome])[] = []

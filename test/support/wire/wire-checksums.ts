@@ -1,8 +1,8 @@
 // Every packet that a host sends under load, verified by tshark with all of its checksum checks. One captured frame is
 // damaged on purpose, which proves that the checks are on. For the short and the long suite.
 import { describe, expect, test } from 'vitest'
+import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
 import type { Lab } from '../../../src/lab/lab.ts'
-import type { AddressFamily } from '../../../src/lab/ping.ts'
 import { ip } from '../host/own-namespace.ts'
 import { Capture } from '../lab/capture.ts'
 import { labUnderTest } from '../lab/lab-under-test.ts'
@@ -17,13 +17,13 @@ const GOOD = '1'
 export interface BusyWire {
   readonly frames: number
   /** The family of the pods' addresses. */
-  readonly family: AddressFamily
+  readonly family: IpFamily
 }
 
 export function describeWireChecksums({ frames: wanted, family }: BusyWire): void {
-  describe(`${wanted} frames of a busy host with IPv${family} inside, read by tshark`, () => {
-    const ipv6 = family === 6
-    const lab = labUnderTest({ name: `checksums${family}`, hosts: 2, pods: 2, ipv6, underlay: 'wire' })
+  describe(`${wanted} frames of a busy host with ${FAMILY_NAMES[family]} inside, read by tshark`, () => {
+    const ipv6 = family === 'ipv6'
+    const lab = labUnderTest({ name: `checksums${IP_VERSIONS[family]}`, hosts: 2, pods: 2, ipv6, underlay: 'wire' })
     /** IPv6 has no header checksum. */
     const headers = ipv6 ? GOOD : `${GOOD},${GOOD}`
     const echo = `${ipv6 ? 'icmpv6' : 'icmp'}.checksum.status`
@@ -56,7 +56,7 @@ export function describeWireChecksums({ frames: wanted, family }: BusyWire): voi
 }
 
 /** Frames that leave host1 while its pods send TCP, UDP, datagrams in fragments and pings. */
-async function busyFrames(lab: Lab, count: number, family: AddressFamily): Promise<Uint8Array[]> {
+async function busyFrames(lab: Lab, count: number, family: IpFamily): Promise<Uint8Array[]> {
   for (const host of ['host1', 'host2']) {
     ip('netns', 'exec', lab.namespace(host), 'ethtool', '-K', 'eth0', 'gro', 'off')
   }

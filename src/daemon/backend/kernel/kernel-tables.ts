@@ -1,5 +1,7 @@
 // The tables of one device, its neighbours, FDB and routes, and its counters. The tables are behind an interface, so that tests
 // can let commands fail.
+
+import { familyOf } from '../../../base/ip-family.ts'
 import type { InNamespace } from '../../../host/command.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import {
@@ -29,7 +31,7 @@ export interface KernelTables {
  */
 export function kernelTables({ deviceName: device, networks }: LocalVtep, where: InNamespace = {}): KernelTables {
   const isOfNetworks = ({ dst, dev }: RouteInfo) => {
-    const routeFamily = dst.includes(':') ? 'ipv6' : 'ipv4'
+    const routeFamily = familyOf(dst)
     return dev === device || networks.some(({ family }) => family === routeFamily)
   }
   return {

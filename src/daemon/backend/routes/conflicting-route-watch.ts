@@ -3,10 +3,11 @@
 // new route does it run `ip`, which shows the routing protocol. Conflicting routes are left alone and reported.
 import { readFileSync } from 'node:fs'
 import { containsPrefix, formatPrefix } from '../../../../dataplane/index.ts'
+import type { IpFamily } from '../../../base/ip-family.ts'
 import type { Log } from '../../../base/log.ts'
 import { type ListedRoute, listedRoutes } from '../../../host/routes/proc-route.ts'
 import type { RouteTable } from '../../../host/routes/route-table.ts'
-import type { Lease, TunnelFamily } from '../../../model/lease/lease.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
 import { NO_PATHS, type PeerPaths } from '../../../model/status/peer-paths.ts'
@@ -26,7 +27,7 @@ export interface ConflictingRouteWatchOptions {
   readonly table: Pick<RouteTable, 'read'>
   readonly log: Log
   /** Replaces /proc/net in tests. */
-  readonly readList?: (family: TunnelFamily) => string
+  readonly readList?: (family: IpFamily) => string
 }
 
 export class ConflictingRouteWatch {
@@ -120,7 +121,7 @@ function suspectsIn(lists: string, local: LocalVtep): ParsedRoute[] {
   })
 }
 
-function readProcList(family: TunnelFamily): string {
+function readProcList(family: IpFamily): string {
   return readFileSync(`/proc/thread-self/net/${family === 'ipv4' ? 'route' : 'ipv6_route'}`, 'latin1')
 }
 

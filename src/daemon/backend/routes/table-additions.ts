@@ -9,10 +9,11 @@ import {
   prefixAround,
   type TableAdditions,
 } from '../../../../dataplane/index.ts'
+import type { IpFamily } from '../../../base/ip-family.ts'
 import type { HostRouting } from '../../../host/routes/host-routing.ts'
 import { parseDestination } from '../../../host/routes/network-overlap.ts'
 import { isOurRoute } from '../../../host/routes/route-entry.ts'
-import type { Lease, TunnelFamily } from '../../../model/lease/lease.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
 import { forwardingEntries, type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
 import type { Condition } from '../../../model/status/conditions.ts'
 import { followRoutes } from './followed-routes.ts'
@@ -22,7 +23,7 @@ export interface TableOwner extends OwnTunnel {
   readonly deviceName: string
   readonly port: number
   readonly vni: number
-  readonly networks: readonly { readonly family: TunnelFamily; readonly network: Prefix; readonly subnet: Prefix }[]
+  readonly networks: readonly { readonly family: IpFamily; readonly network: Prefix; readonly subnet: Prefix }[]
 }
 
 export interface PlannedTable {

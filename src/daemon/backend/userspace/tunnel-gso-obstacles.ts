@@ -45,7 +45,7 @@ export async function forwardingObstacle(
 ): Promise<string | null> {
   const ruleset = await readRuleset()
   const toAnyPeer: DescribedPacket = {
-    family: 'IPv4',
+    family: 'ipv4',
     direction: 'forward',
     protocol: 'udp',
     state: 'new',

@@ -1,6 +1,7 @@
 // Reports settings by which the kernel does not forward the packets of pods. They belong to the operator and are left alone.
 // The check reads a few files of /proc whenever the node's state is read: it needs no timer, and is never out of date.
 import { readFileSync } from 'node:fs'
+import { FAMILY_NAMES, type IpFamily } from '../../../base/ip-family.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { closedSettings, type ReadSetting } from '../../../host/forwarding.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -28,14 +29,14 @@ export class ForwardingCheck {
     }
   }
 
-  #check(family: 'ipv4' | 'ipv6', bridges: readonly string[]): Condition[] {
+  #check(family: IpFamily, bridges: readonly string[]): Condition[] {
     const { tunnels, underlayInterface, directRouting, plain } = this.#node
     const carrying = tunnels.filter(({ networks }) => networks.some((one) => one.family === family))
     const devices = carrying.map(({ deviceName }) => deviceName).filter(Boolean)
     const isRouted = directRouting === true || plain?.type === 'host-gw'
     const fromPeers = isRouted ? [...devices, underlayInterface] : devices
-    const name = family === 'ipv4' ? 'IPv4' : 'IPv6'
-    const closed = closedSettings(name, { fromPeers, bridges }, this.#read)
+    const name = FAMILY_NAMES[family]
+    const closed = closedSettings(family, { fromPeers, bridges }, this.#read)
     if (closed === null) {
       return [condition('check-failed', `${name} forwarding`, { cause: `/proc/sys/net/${family} is missing` })]
     }

@@ -13,18 +13,12 @@ import {
 } from '../../../../dataplane/index.ts'
 import { usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
+import { familyOf, IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { sanitize, shellWord } from '../../../base/text.ts'
 import { parseJson, toPlain } from '../../../config/json-document.ts'
 import type { AnnotatedAddresses } from '../../../model/lease/assignment.ts'
 import { formatGoJson, makeLease } from '../../../model/lease/flannel-json.ts'
-import {
-  addressFamily,
-  type Lease,
-  type LeaseAttributes,
-  type LeaseKey,
-  MOST_NODE_ADDRESSES,
-  type TunnelFamily,
-} from '../../../model/lease/lease.ts'
+import { type Lease, type LeaseAttributes, type LeaseKey, MOST_NODE_ADDRESSES } from '../../../model/lease/lease.ts'
 import { LARGEST_REVISION } from '../../../model/lease/lease-file.ts'
 import type { NodeObject } from './node-api.ts'
 
@@ -41,14 +35,12 @@ const WRITTEN = [
 const CHOSEN = ['node-public-ip', 'node-public-ipv6', 'public-ip-overwrite', 'public-ipv6-overwrite']
 type Written = Readonly<Partial<Record<(typeof WRITTEN)[number], string>>>
 
-export const BOTH_FAMILIES: readonly TunnelFamily[] = ['ipv4', 'ipv6']
-
 /** Returns the first podCIDR of each family, IPv4 first in whatever order the Node has them; `null` without any. */
-export function podCidrsOf({ spec }: NodeObject, families = BOTH_FAMILIES): LeaseKey | null {
+export function podCidrsOf({ spec }: NodeObject, families = IP_FAMILIES): LeaseKey | null {
   const texts = spec?.podCIDRs?.length ? spec.podCIDRs : [spec?.podCIDR ?? '']
   const prefixes = texts.flatMap((text): Prefix | [] => parseIpPrefix(text) ?? [])
   const [first, ...more] = families.flatMap(
-    (family) => prefixes.find(({ address }) => addressFamily(address) === family) ?? [],
+    (family) => prefixes.find(({ address }) => familyOf(address) === family) ?? [],
   )
   return first === undefined ? null : [first, ...more]
 }
@@ -90,7 +82,7 @@ export class Annotations {
    * Returns the lease as far as it concerns `families`; `null` if no daemon has annotated the Node; for annotations that
    * are not a lease the reason, as a clause.
    */
-  leaseOf(node: NodeObject, families: readonly TunnelFamily[]): Lease | string | null {
+  leaseOf(node: NodeObject, families: readonly IpFamily[]): Lease | string | null {
     if (this.#read(node, 'kube-subnet-manager') !== 'true') return null
     const subnets = podCidrsOf(node, families)
     if (subnets === null) return 'it has no podCIDR of the pod network’s address family'
@@ -151,7 +143,7 @@ export class Annotations {
     }
   }
 
-  #attributesOf(node: NodeObject, families: readonly TunnelFamily[]): LeaseAttributes {
+  #attributesOf(node: NodeObject, families: readonly IpFamily[]): LeaseAttributes {
     const hasIpv4 = families.includes('ipv4')
     const hasIpv6 = families.includes('ipv6')
     const publicIp = (hasIpv4 ? this.#address(node, 'public-ip', parseIpv4) : null) ?? 0

@@ -6,6 +6,7 @@
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine, usageError } from '../../../base/errors.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { sanitize } from '../../../base/text.ts'
 import { DEFAULT_ANNOTATION_PREFIX } from '../../../config/flag-table.ts'
@@ -14,7 +15,6 @@ import { type Assignment, assignedSubnets } from '../../../model/lease/assignmen
 import { isUnchanged } from '../../../model/lease/diff.ts'
 import { makeLease } from '../../../model/lease/flannel-json.ts'
 import {
-  addressFamily,
   hasKey,
   type Lease,
   type LeaseAttributes,
@@ -249,7 +249,7 @@ export class KubernetesStore implements LeaseStore {
   #leaseOf(node: NodeObject, subnets: LeaseKey): Lease | null {
     const found = this.#annotations.leaseOf(
       node,
-      subnets.map(({ address }) => addressFamily(address)),
+      subnets.map(({ address }) => familyOf(address)),
     )
     return found !== null && typeof found !== 'string' && hasKey(found, subnets) ? found : null
   }

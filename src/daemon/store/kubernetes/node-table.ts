@@ -1,9 +1,11 @@
 // The leases of all Nodes, kept up to date by listings and events. Most events are status reports of kubelets, which
 // change no lease and cause no snapshot.
+
+import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { replaceLease } from '../../../model/lease/diff.ts'
-import { hasKey, type Lease, type LeaseKey, type TunnelFamily } from '../../../model/lease/lease.ts'
+import { hasKey, type Lease, type LeaseKey } from '../../../model/lease/lease.ts'
 import type { LeaseNews, UnreadableEntry } from '../../../model/lease/lease-store.ts'
-import { type Annotations, BOTH_FAMILIES, podCidrsOf, revisionNumber } from './annotations.ts'
+import { type Annotations, podCidrsOf, revisionNumber } from './annotations.ts'
 import type { NodeObject } from './node-api.ts'
 import type { NodeCache } from './node-watch.ts'
 
@@ -19,7 +21,7 @@ interface Entry {
 
 export class NodeTable implements NodeCache {
   readonly #annotations: Annotations
-  readonly #families: readonly TunnelFamily[]
+  readonly #families: readonly IpFamily[]
   readonly #own: Lease | undefined
   readonly #onOwnNode: OnOwnNode
   #assigned: LeaseKey | undefined
@@ -31,7 +33,7 @@ export class NodeTable implements NodeCache {
   constructor(annotations: Annotations, own: Lease | undefined, onOwnNode: OnOwnNode) {
     this.#onOwnNode = onOwnNode
     this.#annotations = annotations
-    this.#families = own?.tunnels.map(({ family }) => family) ?? BOTH_FAMILIES
+    this.#families = own?.tunnels.map(({ family }) => family) ?? IP_FAMILIES
     this.#own = own
   }
 

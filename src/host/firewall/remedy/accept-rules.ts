@@ -1,6 +1,7 @@
 // Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
 // zones, so that a rule in them would open more.
 import { shellWord } from '../../../base/text.ts'
+import { NETFILTER_NAMES } from '../rules.ts'
 import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
 import type { BaseChain } from '../verdict/ruleset.ts'
 import type { Passage } from './passage.ts'
@@ -71,7 +72,7 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
   const addresses = (field: string, all: readonly string[]) =>
     all.length === 0
       ? []
-      : [`${family === 'IPv4' ? 'ip' : 'ip6'} ${field} ${all.length === 1 ? all[0] : `{ ${all.join(', ')} }`}`]
+      : [`${NETFILTER_NAMES[family]} ${field} ${all.length === 1 ? all[0] : `{ ${all.join(', ')} }`}`]
   const words = [
     index === rules.length ? 'add' : 'insert',
     `rule ${name.table} ${name.chain}`,

@@ -1,5 +1,7 @@
 // Remedies for rules of programs that manage a firewall. These programs replace rules that they did not write, or have a
 // place for the rules of the operator.
+
+import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
 import type { DescribedPacket } from '../../packet.ts'
 import { fieldsOf } from '../verdict/fields.ts'
@@ -51,7 +53,7 @@ function fw4Commands({ passages }: Blockage): string[] {
       const { kind, family, direction, inputDevice, outputDevice, sources, destinations, udpPort } = passage
       const isOutgoing = direction === 'output' || kind === 'outside'
       const device = isOutgoing ? outputDevice : inputDevice
-      const section = `firewall.${['flannel', kind, direction, family, device].join('_').replace(/\W/g, '_')}`
+      const section = `firewall.${['flannel', kind, direction, FAMILY_NAMES[family], device].join('_').replace(/\W/g, '_')}`
       const options = [
         ...(direction === 'output' ? [] : ['src=*']),
         ...(direction === 'input' ? [] : ['dest=*']),
@@ -77,7 +79,7 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
     const rules = passages.flatMap(({ family, sources, udpPort }) =>
       (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
         (source) =>
-          `--add-rich-rule=rule priority=-1 family=${family.toLowerCase()}${source} port port=${udpPort} protocol=udp accept`,
+          `--add-rich-rule=rule priority=-1 family=${family}${source} port port=${udpPort} protocol=udp accept`,
       ),
     )
     const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]

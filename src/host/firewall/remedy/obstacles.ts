@@ -1,6 +1,8 @@
 // Finds everything in a firewall that stops flows, each with its remedy. A remedy is applied to the model of the rules
 // and the flows are judged again, until all pass: one round of commands is then enough on the host.
-import { describePacket, familyOf, type NeededPacket } from '../../packet.ts'
+
+import { familyOf } from '../../../base/ip-family.ts'
+import { describePacket, type NeededPacket } from '../../packet.ts'
 import {
   always,
   type BaseChain,

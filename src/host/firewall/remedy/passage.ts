@@ -1,6 +1,7 @@
 // The packets that a remedy lets through: those of the stopped flows, bound to their devices, and no others.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
-import type { IpFamily, NeededPacket } from '../../packet.ts'
+import type { IpFamily } from '../../../base/ip-family.ts'
+import type { NeededPacket } from '../../packet.ts'
 
 /** Packets in one direction. A field that is absent or empty allows every value. */
 export interface Passage {

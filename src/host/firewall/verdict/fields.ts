@@ -35,8 +35,8 @@ export const TCP_FLAGS = { fin: 1n, syn: 2n, rst: 4n, psh: 8n, ack: 16n, urg: 32
 export const ADDRESS_TYPES = { unicast: 1n, local: 2n, broadcast: 3n, anycast: 4n, multicast: 5n } as const
 /** RFC 792, RFC 4443 §4. */
 export const ECHO_TYPES = {
-  IPv4: { 'echo-request': 8n, 'echo-reply': 0n },
-  IPv6: { 'echo-request': 128n, 'echo-reply': 129n },
+  ipv4: { 'echo-request': 8n, 'echo-reply': 0n },
+  ipv6: { 'echo-request': 128n, 'echo-reply': 129n },
 } as const
 /** RFC 4861 §4.3, §4.4. */
 export const NEIGHBOUR_TYPES = { 'nd-neighbor-solicit': 135n, 'nd-neighbor-advert': 136n } as const
@@ -71,8 +71,8 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
   const isNew = packet.state === 'new'
   const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
   return {
-    family: NETFILTER_FAMILIES[family === 'IPv4' ? 'ipv4' : 'ipv6'],
-    protocol: PROTOCOLS[protocol === 'icmp' && family === 'IPv6' ? 'icmpv6' : protocol],
+    family: NETFILTER_FAMILIES[family],
+    protocol: PROTOCOLS[protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
     source: numberOf(packet.source ?? ''),
     destination: numberOf(packet.destination ?? ''),
     sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],

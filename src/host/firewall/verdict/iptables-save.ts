@@ -1,5 +1,6 @@
 // The tables and chains in the output of iptables-save and ip6tables-save, of either variant.
-import type { IpFamily } from '../../packet.ts'
+
+import type { IpFamily } from '../../../base/ip-family.ts'
 import { parseIptablesRule } from './iptables-rule.ts'
 import type { BaseChain, ChainName, ParsedRule } from './ruleset.ts'
 

@@ -1,7 +1,9 @@
 // The tables, chains and sets of nf_tables. nft lists all of them, those of iptables-nft included, but not the options of
 // iptables' extensions: these rules are taken from iptables-save.
+
+import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { parseToolJson } from '../../command.ts'
-import type { IpFamily } from '../../packet.ts'
+import { NETFILTER_NAMES } from '../rules.ts'
 import { parseIptablesRule } from './iptables-rule.ts'
 import type { SavedChain } from './iptables-save.ts'
 import type { NftExpression } from './nft-expression.ts'
@@ -43,7 +45,7 @@ interface NftItem {
   readonly map?: NftSet
 }
 
-const FAMILIES: Readonly<Record<string, readonly IpFamily[]>> = { ip: ['IPv4'], ip6: ['IPv6'], arp: [] }
+const FAMILIES: Readonly<Record<string, readonly IpFamily[]>> = { ip: ['ipv4'], ip6: ['ipv6'], arp: [] }
 
 /**
  * Returns the base chains, whose rules lead to the other chains.
@@ -54,7 +56,7 @@ export function nftChains({ json, text }: NftListing, saved: readonly SavedChain
   const { nftables: items } = parseToolJson<{ nftables: readonly NftItem[] }>(json)
   const texts = readText(text)
   const ofIptables = new Map(
-    saved.map((one) => [`${one.family === 'IPv4' ? 'ip' : 'ip6'} ${one.name.table} ${one.name.chain}`, one]),
+    saved.map((one) => [`${NETFILTER_NAMES[one.family]} ${one.name.table} ${one.name.chain}`, one]),
   )
   const chains = new Map<string, { chain: NftChain; listed: NftRule[]; rules: ParsedRule[] }>()
   const sets = new Map<string, NftExpression[]>()
@@ -84,7 +86,7 @@ export function nftChains({ json, text }: NftListing, saved: readonly SavedChain
     const { family, type = 'filter', prio: priority = 0, policy = 'accept' } = chain
     const hook = family === 'bridge' ? `bridge-${chain.hook}` : chain.hook
     const devices = texts.devices.get(id) ?? null
-    return [{ name, families: FAMILIES[family] ?? ['IPv4', 'IPv6'], hook, devices, type, priority, policy, rules }]
+    return [{ name, families: FAMILIES[family] ?? IP_FAMILIES, hook, devices, type, priority, policy, rules }]
   })
 }
 

@@ -3,8 +3,9 @@
 // (`flags owner`, Linux 5.12), and that process ends with its input, so not even a killed caller leaves the table.
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { familyOf } from '../../../base/ip-family.ts'
 import { endingWithParent } from '../../command.ts'
-import { familyOf } from '../../packet.ts'
+import { NETFILTER_NAMES } from '../rules.ts'
 
 /** `trace id 5c1e inet filter input rule udp dport 8472 drop (verdict drop)`, `trace id 5c1e ip filter INPUT policy drop` */
 const DROPPED = /^trace id \w+ (\S+ \S+ \S+) (?:(?:unknown )?rule (.*) \(verdict drop\)|(policy drop))/
@@ -14,7 +15,7 @@ const DROPPED = /^trace id \w+ (\S+ \S+ \S+) (?:(?:unknown )?rule (.*) \(verdict
  * form of describeRule; `null` if none did, or if this host cannot trace. Legacy iptables is not traced.
  */
 export async function traceDrop(peer: string, port: number, probe: () => Promise<unknown>): Promise<string | null> {
-  const header = familyOf(peer) === 'IPv4' ? 'ip' : 'ip6'
+  const header = NETFILTER_NAMES[familyOf(peer)]
   const table = `${header} flannelette-trace-${process.pid}`
   const chain = (hook: string, field: string) =>
     `chain ${hook} { type filter hook ${hook} priority -1000; ${header} ${field} ${peer} udp dport ${port} limit rate 20/second meta nftrace set 1; }`

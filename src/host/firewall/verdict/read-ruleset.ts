@@ -2,23 +2,22 @@
 // side whichever variant `iptables` is. Reading creates no table.
 import { existsSync, readFileSync } from 'node:fs'
 import { inOneLine } from '../../../base/errors.ts'
+import { IP_FAMILIES, type IpFamily } from '../../../base/ip-family.ts'
 import { attempt, type InNamespace, run } from '../../command.ts'
 import { type LinkInfo, showJson } from '../../ip.ts'
-import type { IpFamily } from '../../packet.ts'
 import { Iptables, type IptablesVersion } from '../iptables.ts'
 import { programFailure, runProgram } from '../program-failure.ts'
+import { NETFILTER_NAMES } from '../rules.ts'
 import { iptablesChains, parseIptablesSave, type SavedChain } from './iptables-save.ts'
 import { nftChains } from './nft-listing.ts'
 import type { BaseChain, HostRuleset } from './ruleset.ts'
 
-const FAMILIES = ['IPv4', 'IPv6'] as const
-const PREFIXES = { IPv4: 'ip', IPv6: 'ip6' } as const
 const LIST_AS_JSON = ['nft', '--json', 'list', 'ruleset']
 
 /** Never rejects: what cannot be read is listed in `unread`. */
 export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset> {
   const unread: HostRuleset['unread'][number][] = []
-  const failed = (error: Error, families: readonly IpFamily[] = FAMILIES) => {
+  const failed = (error: Error, families: readonly IpFamily[] = IP_FAMILIES) => {
     unread.push(...families.map((family) => ({ family, why: inOneLine(error) })))
     return []
   }
@@ -26,9 +25,9 @@ export async function readRuleset(where: InNamespace = {}): Promise<HostRuleset>
     // Without nft, iptables-save still lists the part of nf_tables that iptables wrote.
     readNfTables(where).catch(async (error) => [
       ...failed(error),
-      ...(await saveNfTables(FAMILIES, where)).flatMap(iptablesChains),
+      ...(await saveNfTables(IP_FAMILIES, where)).flatMap(iptablesChains),
     ]),
-    ...FAMILIES.map((family) => readLegacy(family, where).catch((error) => failed(error, [family]))),
+    ...IP_FAMILIES.map((family) => readLegacy(family, where).catch((error) => failed(error, [family]))),
   ])
   const chains = lists.flat()
   const filtersBridges = chains.some(({ hook }) => hook.startsWith('bridge-'))
@@ -52,10 +51,10 @@ async function readNfTables(where: InNamespace): Promise<BaseChain[]> {
   const text = result.stdout
   if (!text.includes(' hook ')) return []
   const hasIptables = (family: IpFamily) =>
-    new RegExp(`^table ${PREFIXES[family]} (filter|nat|mangle|raw|security) `, 'm').test(text)
+    new RegExp(`^table ${NETFILTER_NAMES[family]} (filter|nat|mangle|raw|security) `, 'm').test(text)
   const [json, saved] = await Promise.all([
     runProgram(LIST_AS_JSON, where),
-    saveNfTables(FAMILIES.filter(hasIptables), where),
+    saveNfTables(IP_FAMILIES.filter(hasIptables), where),
   ])
   try {
     return nftChains({ json, text }, saved.flat())
@@ -70,19 +69,19 @@ function saveNfTables(families: readonly IpFamily[], where: InNamespace): Promis
 }
 
 async function readLegacy(family: IpFamily, where: InNamespace): Promise<BaseChain[]> {
-  const names = `/proc/thread-self/net/${PREFIXES[family]}_tables_names`
+  const names = `/proc/thread-self/net/${NETFILTER_NAMES[family]}_tables_names`
   if (!existsSync(names)) return []
   const tables = where.namespace === undefined ? readFileSync(names, 'latin1') : await run(['cat', names], where)
   if (tables === '') return []
   const saved = await save(family, 'legacy', where)
   if (saved.length > 0) return iptablesChains(saved)
   const stderr = 'it lists no table, although the kernel has legacy tables'
-  throw programFailure([`${PREFIXES[family]}tables-legacy-save`], { exitCode: 0, stdout: '', stderr })
+  throw programFailure([`${NETFILTER_NAMES[family]}tables-legacy-save`], { exitCode: 0, stdout: '', stderr })
 }
 
 /** Runs `iptables-save` if that is the wanted variant, else `iptables-nft-save` or `iptables-legacy-save`. */
 async function save(family: IpFamily, variant: IptablesVersion['variant'], where: InNamespace): Promise<SavedChain[]> {
-  const plain = new Iptables(PREFIXES[family], {})
+  const plain = new Iptables(family, {})
   const program = (await plain.variant().catch(() => null)) === variant ? plain.program : `${plain.program}-${variant}`
   return parseIptablesSave(await runProgram([`${program}-save`], where), program, family)
 }

@@ -1,7 +1,8 @@
 // One model for the rules of iptables and nftables. As in the kernel's nf_tables, a rule is a list of statements, and a
 // match is a statement that may end its rule. A statement that depends on something unknown has several effects.
+
+import type { IpFamily } from '../../../base/ip-family.ts'
 import { sanitize } from '../../../base/text.ts'
-import type { IpFamily } from '../../packet.ts'
 import type { PacketFields, Truth } from './fields.ts'
 
 export interface HostRuleset {

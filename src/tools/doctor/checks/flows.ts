@@ -1,6 +1,7 @@
 // Checks of what the firewall and the routing of this host do to the packets of the tunnel and of pods. The tables of the
 // other files list them, each in its group.
 import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
+import type { IpFamily } from '../../../base/ip-family.ts'
 import { findMasquerading } from '../../../host/firewall/remedy/masquerading.ts'
 import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
@@ -12,7 +13,7 @@ import {
   podFlows,
   tunnelFlows,
 } from '../../../host/flows.ts'
-import { describePacket, type IpFamily } from '../../../host/packet.ts'
+import { describePacket } from '../../../host/packet.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -153,11 +154,11 @@ function flowsOfTunnel(facts: Facts): Flow[] {
 /** Before a daemon has run, with flannel's defaults. */
 function flowsOfAnyTunnel(facts: Facts): Flow[] {
   if (facts.view.status?.node != null) return tunnelFlowsOf(facts.view)
-  const underlayInterface = defaultDevice(facts, 'IPv4')
+  const underlayInterface = defaultDevice(facts, 'ipv4')
   const addresses = readableLinks(facts).find(({ ifname }) => ifname === underlayInterface)?.addr_info
   const local = addresses?.find(({ family }) => family === 'inet')?.local
   return tunnelFlows({
-    family: 'IPv4',
+    family: 'ipv4',
     local,
     peer: undefined,
     port: tunnelPort(facts),
@@ -171,7 +172,7 @@ function flowsOfPods(facts: Facts): Flow[] {
   const ofPeers = flowsOfPeers(facts, 'pods').filter(({ packet }) => packet.direction === 'forward')
   if (ofPeers.length > 0) return ofPeers
   const node = facts.view.status?.node
-  if (node == null) return podFlows({ family: 'IPv4' }, { device: overlayName(facts), gateway: null })
+  if (node == null) return podFlows({ family: 'ipv4' }, { device: overlayName(facts), gateway: null })
   return carriedNetworks(facts).flatMap((carried) =>
     podsOfBridges(carried, readableLinks(facts)).flatMap((pods) =>
       podFlows(pods, { device: carried.device || node.underlayInterface, gateway: null }),

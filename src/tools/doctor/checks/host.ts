@@ -1,8 +1,8 @@
 // Checks of this host's forwarding of pod packets: forwarding settings, filters, programs that manage its devices.
 
+import type { IpFamily } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
 import { closedSettings } from '../../../host/forwarding.ts'
-import type { IpFamily } from '../../../host/packet.ts'
 import { type Check, type Facts, overlayNames } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -20,7 +20,7 @@ export const HOST_CHECKS: readonly Check[] = [
 
 function ipForward(facts: Facts): Finding[] {
   const carried = carriedNetworks(facts).map(({ family }) => family)
-  const families = carried.length > 0 ? carried : (facts.start?.network?.families ?? ['IPv4' as const])
+  const families = carried.length > 0 ? carried : (facts.start?.network?.families ?? ['ipv4' as const])
   return families.flatMap((family) => judgeForwarding(family, facts))
 }
 
@@ -33,7 +33,7 @@ function judgeForwarding(family: IpFamily, facts: Facts): Finding[] {
   return closed.map(({ setting, device }) => {
     const change = shellWord(`${setting}=1`)
     if (device !== null) return error(`${device} does not forward although ip_forward is 1`, `sysctl -w ${change}`)
-    const changes = [...(family === 'IPv6' ? settingsBeforeForwarding(facts) : []), change]
+    const changes = [...(family === 'ipv6' ? settingsBeforeForwarding(facts) : []), change]
     const remedy = `sysctl -w ${changes.join(' ')} # and in /etc/sysctl.d for the next boot`
     return error(`${setting} is 0: packets of pods are not forwarded`, remedy)
   })

@@ -8,6 +8,7 @@ import {
   parsePrefix,
   samePrefix,
 } from '../../../../dataplane/index.ts'
+import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
 import type { LinkInfo, RouteInfo } from '../../../host/ip.ts'
 import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
@@ -94,7 +95,7 @@ function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
   const { view, routes: all } = facts
   const { family, network, device: deviceName, underlayAddress } = carried
   const routes = all[family]
-  if (!routes.readable) return [unreadable(`routes of ${family}: ${routes.why}`)]
+  if (!routes.readable) return [unreadable(`routes of ${FAMILY_NAMES[family]}: ${routes.why}`)]
   const underlayInterface = view.status?.node?.underlayInterface ?? ''
   const overlap = findNetworkOverlap({ network, deviceName, underlayInterface, underlayAddress }, routes.value)
   const text = formatPrefix(network)
@@ -171,7 +172,7 @@ function judgePending(group: PendingGroup, { status }: NodeView): Finding[] {
 
 function rpFilter(facts: Facts): Finding[] {
   const { view, settings } = facts
-  const routes = facts.routes.IPv4
+  const routes = facts.routes.ipv4
   const node = view.status?.node ?? null
   if (node === null) return []
   const read = (name: string) => Number(settings.get(`net/ipv4/conf/${name}/rp_filter`) ?? Number.NaN)

@@ -35,10 +35,10 @@ function about({ publicIp, subnet }: TunnelRow, findings: readonly Finding[]): P
 
 function judgePeer(row: MatrixRow, local: PathOrigin, port: number): PeerFinding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
-  const found = about(row, judgeTunnel(row, local.tunnels.IPv4, local, port))
+  const found = about(row, judgeTunnel(row, local.tunnels.ipv4, local, port))
   if (ipv6Tunnel !== undefined) {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.IPv6, local, port))]
+    return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.ipv6, local, port))]
   }
   if (vtepMs === null || ipv6Ms !== null) return found
   return about(row, [

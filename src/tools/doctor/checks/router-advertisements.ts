@@ -9,7 +9,7 @@ import { error, type Finding, ok, unreadable, warning } from '../finding.ts'
 
 /** Interfaces whose route or address the kernel took from advertisements. A network manager sets accept_ra to 0. */
 function dependentInterfaces({ links, routes, settings }: Facts) {
-  const advertised = routes.IPv6.readable ? routes.IPv6.value.filter(({ protocol }) => protocol === 'ra') : []
+  const advertised = routes.ipv6.readable ? routes.ipv6.value.filter(({ protocol }) => protocol === 'ra') : []
   return (links.readable ? links.value : []).flatMap(({ ifname: name, addr_info = [] }) => {
     if (settings.get(`net/ipv6/conf/${name}/accept_ra`) !== '1') return []
     const route = advertised.find(({ dev }) => dev === name)
@@ -35,7 +35,7 @@ export function routerAdvertisements(facts: Facts): Finding[] {
     return facts.settings.get(`net/ipv6/conf/${name}/forwarding`) === '1'
   })
   if (ignoring.length === 0) return [ok('no route or address depends on router advertisements that are ignored')]
-  const finding = tunnelFamilies(facts).includes('IPv6') ? error : warning
+  const finding = tunnelFamilies(facts).includes('ipv6') ? error : warning
   return ignoring.map(({ name, what, seconds }) => {
     const end = seconds === undefined ? 'is not renewed' : `expires in ${formatSpan(seconds * 1000)}`
     const message = `${name} ignores router advertisements because it forwards: its ${what} ${end}`

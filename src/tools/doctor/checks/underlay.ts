@@ -1,8 +1,8 @@
 // Checks of the interface below the tunnel: sizes, offloads, the UDP port, and filters on the host.
 import { formatAddress } from '../../../../dataplane/index.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
-import { familyOf } from '../../../host/packet.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
@@ -35,11 +35,11 @@ function underlayInterface({ view, links, routes, start }: Facts): Finding[] {
   if (chosen)
     return [ok(`the underlay would be ${chosen.interface} (${chosen.addresses.join(', ')}, by ${chosen.how})`)]
   // The check of the start says why the flags lead to no interface.
-  return start?.namesInterface ? [] : [likelyUnderlay(links.value, routes.IPv4)]
+  return start?.namesInterface ? [] : [likelyUnderlay(links.value, routes.ipv4)]
 }
 
 /** The interface that a daemon would choose. */
-function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['IPv4']): Finding {
+function likelyUnderlay(links: readonly LinkInfo[], routes: Facts['routes']['ipv4']): Finding {
   if (!routes.readable) return unreadable(`routes: ${routes.why}`)
   try {
     const facts = { links, routes: { inet: routes.value, inet6: [] }, nexthops: [], routeToReach: null }

@@ -1,5 +1,7 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
+
+import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { formatSpan, shellWord } from '../../../base/text.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
@@ -86,7 +88,7 @@ function inOrder(paths: readonly Path[]): (readonly [Path, StepKind])[] {
 
 function skipped({ kind, beside, tunnel }: Path, step: StepKind): Outcome {
   if (kind === 'route') return outcome('skipped', 'no packet gets there')
-  const which = step === 'sizes' && beside?.kind === 'tunnel' ? `over ${tunnel.underlayFamily}: ` : ''
+  const which = step === 'sizes' && beside?.kind === 'tunnel' ? `over ${FAMILY_NAMES[tunnel.underlayFamily]}: ` : ''
   return outcome('skipped', `${which}nothing passes the tunnel`)
 }
 

@@ -1,12 +1,12 @@
 // The probes of the network along paths, and their implementation with programs. Tests provide a simulated network
 // instead.
 import { icmpv4 } from '../../../../dataplane/index.ts'
+import { familyOf } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import { traceDrop } from '../../../host/firewall/verdict/nft-trace.ts'
 import type { HostFlows } from '../../../host/flows.ts'
 import { readLink } from '../../../host/ip.ts'
-import { familyOf } from '../../../host/packet.ts'
 import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { readHostFlows } from '../node-flows.ts'

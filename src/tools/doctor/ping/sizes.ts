@@ -111,7 +111,7 @@ export function judgeTunnelSizes(
     return outcome('warning', text, next)
   }
   if (isPathSmaller) {
-    const where = tunnel.underlayFamily === 'IPv6' ? 'before they leave' : 'on the path'
+    const where = tunnel.underlayFamily === 'ipv6' ? 'before they leave' : 'on the path'
     const next = smallPathAdvice(tunnel, local, path)
     return outcome('warning', `${text} of ${whole}: large packets are fragmented ${where}`, next)
   }
@@ -168,7 +168,7 @@ export function icmpAdvice(
   { underlayFamily }: Pick<TunnelDevice, 'underlayFamily'>,
   { outerDf }: Pick<PathOrigin, 'outerDf'>,
 ): string {
-  if (underlayFamily === 'IPv6') return '; or let ICMPv6 "packet too big" of the routers reach the nodes'
+  if (underlayFamily === 'ipv6') return '; or let ICMPv6 "packet too big" of the routers reach the nodes'
   if (outerDf === 'clear') return ''
   return '; or let ICMP "fragmentation needed" of the routers reach the nodes; or run them with --outer-df clear'
 }

@@ -1,5 +1,7 @@
 // The steps that check a path to a peer, one function each: underlay, VTEP or route, sizes, pod side. Each probes the
 // network and interprets the answer or its absence. check-paths.ts runs them in order.
+
+import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
 import { overheadBytes } from '../../../config/mtu.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
@@ -189,7 +191,7 @@ async function tunnelSizesStep(path: Path, run: PingRun): Promise<Outcome> {
   const judged = judgeTunnelSizes(path, inTunnel, above, onUnderlay)
   const measured = run.paths.filter(({ kind, steps }) => kind === 'tunnel' && steps.includes('sizes'))
   if (measured.length === 1 && path.beside === null) return judged
-  return { ...judged, text: `over ${tunnel.underlayFamily}: ${judged.text}` }
+  return { ...judged, text: `over ${FAMILY_NAMES[tunnel.underlayFamily]}: ${judged.text}` }
 }
 
 /** Measures the link to the peer's host, since the peer may have no pod yet that could answer. */

@@ -13,7 +13,7 @@ import { masqueradeRules } from '../../../../src/host/firewall/rules.ts'
 import { networkOf } from '../../../support/host/local-vtep.ts'
 
 const CHAIN = chainsOf(1).masquerade
-const networks = (network: string, subnet: string) => ({ ...networkOf(network, subnet), family: 'ip' as const })
+const networks = (network: string, subnet: string) => ({ ...networkOf(network, subnet), family: 'ipv4' as const })
 const WANTED = chainText(masqueradeRules(networks('10.244.0.0/16', '10.244.1.0/24')), true)
 const EARLIER = chainText(masqueradeRules(networks('10.1.0.0/16', '10.1.7.0/24')), false)
 const OTHER_PROGRAMS = [

@@ -20,8 +20,8 @@ test.each([
 })
 
 test.each([
-  ['iptables', 'iptables', () => new Iptables('ip', { randomFully: true })],
-  ['ip6tables', 'iptables', () => new Iptables('ip6', { randomFully: true })],
+  ['iptables', 'iptables', () => new Iptables('ipv4', { randomFully: true })],
+  ['ip6tables', 'iptables', () => new Iptables('ipv6', { randomFully: true })],
   ['nft', 'nftables', () => new Nftables({ randomFully: true })],
 ])('without %s the error names the package %s', async (program, debianPackage, make) => {
   temporaryPath()

@@ -5,8 +5,8 @@ import { containsAddress, parseIpv6Prefix, parsePrefix } from '../../../../datap
 import { type AddressMatch, forwardRules, masqueradeRules, type RuleSet } from '../../../../src/host/firewall/rules.ts'
 import { IPV4_NETWORK, IPV6_NETWORK } from '../../../support/host/local-vtep.ts'
 
-const IPV4 = { ...IPV4_NETWORK, family: 'ip' } as const
-const IPV6 = { ...IPV6_NETWORK, family: 'ip6' } as const
+const IPV4 = { ...IPV4_NETWORK, family: 'ipv4' } as const
+const IPV6 = { ...IPV6_NETWORK, family: 'ipv6' } as const
 
 /** The first rule that fits decides; `pass` where none does. */
 function verdictOf({ rules }: RuleSet, source: string, destination: string, marked = false): string {

@@ -2,13 +2,8 @@
 import { describe, expect, test } from 'vitest'
 import { formatAddress, formatMac } from '../../../../dataplane/wire/address.ts'
 import { formatPrefix } from '../../../../dataplane/wire/prefix.ts'
-import {
-  type Lease,
-  type LeaseAttributes,
-  nameOf,
-  subnetTexts,
-  type TunnelFamily,
-} from '../../../../src/model/lease/lease.ts'
+import type { IpFamily } from '../../../../src/base/ip-family.ts'
+import { type Lease, type LeaseAttributes, nameOf, subnetTexts } from '../../../../src/model/lease/lease.ts'
 import { selectPeers } from '../../../../src/model/lease/peer-selection.ts'
 import { forwardingEntries } from '../../../../src/model/lease/peer-vtep.ts'
 import { ip, ip6 } from '../../../support/engine/packets.ts'
@@ -83,7 +78,7 @@ describe('a node with both tunnels', () => {
 
   test('has entries of each family by its own address and MAC', () => {
     const tunnel = { encapsulation: 'vxlan', port: 8472, vni: 1 } as const
-    const text = (underlayAddress: number | bigint, family: TunnelFamily) =>
+    const text = (underlayAddress: number | bigint, family: IpFamily) =>
       forwardingEntries([dualLease(2), IPV4_ALONE, ipv6Lease(7)], {
         ...tunnel,
         networks: [{ family }],

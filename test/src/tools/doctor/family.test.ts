@@ -19,9 +19,9 @@ import {
   withStatus,
 } from '../../../support/commands/doctor-facts.ts'
 
-const routes = (...more: RouteInfo[]) => routesOf('IPv6', readable([...IPV6_ROUTES, ...more]))
+const routes = (...more: RouteInfo[]) => routesOf('ipv6', readable([...IPV6_ROUTES, ...more]))
 const WITHOUT_NETWORK = IPV6_ROUTES.filter(({ dst }) => dst !== 'fd00:10:244::/48')
-const NO_NETWORK_ROUTE = routesOf('IPv6', readable(WITHOUT_NETWORK))
+const NO_NETWORK_ROUTE = routesOf('ipv6', readable(WITHOUT_NETWORK))
 const OFF: Partial<Facts> = sysctl('net/ipv6/conf/all/forwarding', '0')
 const DROP = '-A INPUT -p udp -m udp --dport 8472 -j DROP'
 
@@ -58,7 +58,7 @@ describe.each(HOSTS)('routes of IPv6 %s', (_, node, third) => {
       'ok',
       'leads into flannel-v6.1',
     ],
-    ['unreadable', node(routesOf('IPv6', UNREADABLE)), 'unseen', /routes of IPv6: not permitted/],
+    ['unreadable', node(routesOf('ipv6', UNREADABLE)), 'unseen', /routes of IPv6: not permitted/],
   ])
 })
 

@@ -63,10 +63,10 @@ describe('paths to a peer', () => {
   })
 
   test('of a node with IPv6 alone is one, through its device', () => {
-    const local = { ...TWO_TUNNELS, tunnels: { IPv4: TWO_TUNNELS.tunnels.IPv6, IPv6: TWO_TUNNELS.tunnels.IPv6 } }
+    const local = { ...TWO_TUNNELS, tunnels: { ipv4: TWO_TUNNELS.tunnels.ipv6, ipv6: TWO_TUNNELS.tunnels.ipv6 } }
     const [one] = withIpv6Alone().view.peers
     const [path, ...more] = pathsTo(one!, local)
-    expect(path).toMatchObject({ family: 'IPv6', answeringIp: VTEP6, bridgeIp: 'fd00:10:244:2::1', publicIp: HOST6 })
+    expect(path).toMatchObject({ family: 'ipv6', answeringIp: VTEP6, bridgeIp: 'fd00:10:244:2::1', publicIp: HOST6 })
     expect(more).toEqual([])
     const pending = { ...one!, ways: [{ subnet: one!.subnet, way: 'none', why: '' } as const] }
     expect(described(pathsTo(pending, local))).toEqual([['route', 'flannel-v6.1', HOST6, ROUTE[3]]])

@@ -1,9 +1,9 @@
 // Routes that conflict with the one of the userspace dataplane: how they are reported, and when a check runs a program.
 import { describe, expect, test, vi } from 'vitest'
 import { maskOf } from '../../../../../dataplane/wire/prefix.ts'
+import type { IpFamily } from '../../../../../src/base/ip-family.ts'
 import { ConflictingRouteWatch } from '../../../../../src/daemon/backend/routes/conflicting-route-watch.ts'
 import type { RouteInfo } from '../../../../../src/host/ip.ts'
-import type { TunnelFamily } from '../../../../../src/model/lease/lease.ts'
 import { condition } from '../../../../../src/model/status/conditions.ts'
 import { NO_PATHS } from '../../../../../src/model/status/peer-paths.ts'
 import { ip } from '../../../../support/engine/packets.ts'
@@ -24,7 +24,7 @@ const OURS: RouteInfo = { dst: '10.244.0.0/16', dev: 'flannel.1' }
 const PART: RouteInfo = { dst: '10.244.2.128/25', dev: 'eth0', protocol: 'static' }
 
 /** As the kernel lists them (proc(5)), without routing protocols. */
-function listed(routes: readonly RouteInfo[], family: TunnelFamily, uses = 1): string {
+function listed(routes: readonly RouteInfo[], family: IpFamily, uses = 1): string {
   const hex = (address: number) => Buffer.from(Uint32Array.of(address).buffer).toString('hex')
   const zeros = '0'.repeat(32)
   const ofFamily = routes.filter(({ dst }) => dst.includes(':') === (family === 'ipv6'))
@@ -41,7 +41,7 @@ function watching(...routes: RouteInfo[]) {
   const table = new FakeRouteTable()
   const log = new RecordingLog()
   table.routes = [OURS, ...routes]
-  const readList = vi.fn((family: TunnelFamily) => listed(table.routes, family))
+  const readList = vi.fn((family: IpFamily) => listed(table.routes, family))
   const watch = new ConflictingRouteWatch({ table, log, readList })
   const check = () => watch.check(LOCAL, PEERS)
   return { table, log, watch, check, readList }

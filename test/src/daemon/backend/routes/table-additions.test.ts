@@ -27,7 +27,7 @@ const via = (dst: string, host: number, more: Partial<TableRoute> = {}): TableRo
   return { dst, gateway, dev: 'flannel.1', ...more }
 }
 const rule = (priority: number, table: string, more: Partial<PolicyRule> = {}): PolicyRule => {
-  return { family: 'IPv4', priority, src: 'all', table, ...more }
+  return { family: 'ipv4', priority, src: 'all', table, ...more }
 }
 
 function nodeWith(routes: readonly TableRoute[], rules: readonly PolicyRule[] = []) {

@@ -11,15 +11,15 @@ const NETWORK = '-s 10.244.0.0/16 -d 10.244.0.0/16'
 
 function pods(bridge = 'cni0') {
   const local = { network: parsePrefix('10.244.0.0/16')!, subnet: parsePrefix('10.244.1.0/24')!, bridge }
-  return podFlows({ ...local, family: 'IPv4' }, { device: 'flannel.1', gateway: null })
+  return podFlows({ ...local, family: 'ipv4' }, { device: 'flannel.1', gateway: null })
 }
 
 function tunnel(...peers: string[]) {
-  const ends = { family: 'IPv4', local: '192.0.2.1', port: 8472, underlayInterface: 'eth0', isBound: false } as const
+  const ends = { family: 'ipv4', local: '192.0.2.1', port: 8472, underlayInterface: 'eth0', isBound: false } as const
   return peers.flatMap((peer) => tunnelFlows({ ...ends, peer }))
 }
 
-const rules = (...lines: string[]) => savedRules('IPv4', ...lines)
+const rules = (...lines: string[]) => savedRules('ipv4', ...lines)
 /** Returns a chain with one rule, and the jump to it. */
 const called = (hook: string, chain: string, rule: string) => [
   `:${chain} -`,

@@ -38,7 +38,7 @@ test('works on a host that no daemon has run on, without root: unreadable, never
   const blind = neverRun({
     root: false,
     links: UNREADABLE,
-    routes: { IPv4: UNREADABLE, IPv6: UNREADABLE },
+    routes: { ipv4: UNREADABLE, ipv6: UNREADABLE },
     udpPorts: UNREADABLE,
     hostFlows: UNREADABLE,
     managed: UNREADABLE,

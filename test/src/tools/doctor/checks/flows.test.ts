@@ -23,7 +23,7 @@ import { routed, savedRules } from '../../../../support/firewall/described-host.
 
 const OPEN = '-A INPUT -p udp -m udp --dport 8472 -j ACCEPT'
 const REJECT = '-A INPUT -j REJECT'
-const PARTLY_READ = { ...savedRules('IPv4'), unread: [{ family: 'IPv4', why: 'nft is missing' }] } as const
+const PARTLY_READ = { ...savedRules('ipv4'), unread: [{ family: 'ipv4', why: 'nft is missing' }] } as const
 
 testCheck('firewall-port', [
   ['a policy', iptables(':INPUT DROP'), 'error', 'dropped by iptables filter INPUT (policy drop)'],
@@ -152,10 +152,10 @@ function routing(kind: Flow['kind'], decision: Partial<RouteDecision>) {
   const flows = flowsAlong(judgedPaths(facts.view), facts.view, readableLinks(facts))
     .filter((flow) => flow.kind === kind && flow.packet.direction === 'output')
     .map((flow) => routed(flow, decision))
-  return { hostFlows: readable({ ruleset: savedRules('IPv4'), flows }) }
+  return { hostFlows: readable({ ruleset: savedRules('ipv4'), flows }) }
 }
 
-const VPN = { hops: [into('wg0')], rule: { family: 'IPv4', priority: 5270, src: 'all', table: '52' } } as const
+const VPN = { hops: [into('wg0')], rule: { family: 'ipv4', priority: 5270, src: 'all', table: '52' } } as const
 
 testCheck('route-lookup', [
   ['pods in a VPN', routing('pods', VPN), 'error', 'goes to wg0 by rule "5270: from all lookup 52", not to flannel.1'],

@@ -11,7 +11,7 @@ import {
   withIpv6,
 } from '../../../../support/commands/doctor-facts.ts'
 
-const ROUTE = routesOf('IPv6', readable([{ dst: 'default', dev: 'eth0', protocol: 'ra', expires: 40 }]))
+const ROUTE = routesOf('ipv6', readable([{ dst: 'default', dev: 'eth0', protocol: 'ra', expires: 40 }]))
 const SLAAC = { family: 'inet6', local: '2001:db8::1', prefixlen: 64, scope: 'global' } as const
 const ADDRESS = links(link('eth0', { addr_info: [{ ...SLAAC, dynamic: true, mngtmpaddr: true, valid_life_time: 50 }] }))
 

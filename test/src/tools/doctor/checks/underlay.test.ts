@@ -39,7 +39,7 @@ testCheck('underlay-interface', [
   ['another address', eth0({ addr_info: [] }), 'error', /no longer has/],
   ['unreadable', { links: UNREADABLE }, 'unseen', /not permitted/],
   ['not chosen yet', neverRun(), 'ok', 'would be eth0 (192.0.2.1, by default route)'],
-  ['none to choose', neverRun(routesOf('IPv4', readable([]))), 'warning', /no IPv4 default route/],
+  ['none to choose', neverRun(routesOf('ipv4', readable([]))), 'warning', /no IPv4 default route/],
 ])
 
 testCheck('mtu', [

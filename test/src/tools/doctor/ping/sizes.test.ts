@@ -88,7 +88,7 @@ describe('the search', () => {
 const largest = (largestBytes: number | null, namedBytes: number | null = null) => ({ largestBytes, namedBytes })
 const refused = { passes: false, limitBytes: 1450 }
 const judge = (local: PathOrigin, ...measured: [ReturnType<typeof largest>, ReturnType<typeof largest> | null]) => {
-  return judgeTunnelSizes({ local, tunnel: local.tunnels.IPv4 }, measured[0], refused, measured[1])
+  return judgeTunnelSizes({ local, tunnel: local.tunnels.ipv4 }, measured[0], refused, measured[1])
 }
 
 test.each([

@@ -66,9 +66,9 @@ test('alert rules are complete, query metrics that exist, and have a description
   }
 })
 
-test('docs/operations.md names only metrics of its table', () => {
+test('docs/monitoring.md names only metrics of its table', () => {
   expect(METRIC_NAMES.length).toBeGreaterThan(15)
-  expect(unknownMetrics(read('operations.md'))).toEqual([])
+  expect(unknownMetrics(read('monitoring.md'))).toEqual([])
 })
 
 describe.each(UNITS)('%s', (name) => {

@@ -1,10 +1,10 @@
 // Names, seeds and pages of the exercises.
-import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { EXERCISE_NAMES, EXERCISES } from '../../../src/lab/exercise-catalog.ts'
 import { parseExercise } from '../../../src/lab/exercises/exercise.ts'
 import { variantOf } from '../../../src/lab/exercises/scenes.ts'
 import { LAB_DEFAULTS, planLab } from '../../../src/lab/plan.ts'
+import { textOf } from '../../support/rules/source-tree.ts'
 
 test('an exercise is chosen by number or name', () => {
   expect(['1', '8', 'mtu'].map(parseExercise)).toEqual(['port', 'checksum', 'mtu'])
@@ -22,12 +22,12 @@ test('seeds reach every pair of hosts, and give addresses that end in the number
   }
 })
 
-test.each(EXERCISE_NAMES)('the page of %s has the texts of the catalog, and the host of its seed', (name) => {
-  const page = readFileSync(`docs/exercises/exercise-${EXERCISE_NAMES.indexOf(name) + 1}.md`, 'utf8')
-  const [, seed, host] = /With `--seed (\w+)`, (\w+) has the fault/.exec(page)!
-  expect(variantOf(name, seed!).host).toBe(host)
-  const { title, story, prediction, explanation } = EXERCISES[name]
-  for (const text of [title, story, prediction.question, ...prediction.choices, explanation]) {
-    expect(page.replaceAll('\n', ' ')).toContain(text)
-  }
+test('a seed that a teacher has handed out keeps its faulty host', () => {
+  const seeds = ['7', '2', '5', '2', '2', '2', '2', '2']
+  expect(EXERCISE_NAMES.map((name, index) => variantOf(name, seeds[index]!).host)).toEqual(seeds.map(() => 'host2'))
+})
+
+test('the page of solutions has the numbers and titles of the catalog', () => {
+  const headings = EXERCISE_NAMES.map((name, index) => `## ${index + 1}. ${EXERCISES[name].title}`)
+  expect(textOf('docs/exercises/solutions.md').match(/^## .*/gm)).toEqual(headings)
 })

@@ -20,7 +20,8 @@ export async function offeredBy(root: string): Promise<string[]> {
     ...found('unit-variable', units.match(/^ExecStart=.*/gm)!.join(' '), /\$(\w+)/g),
     ...found('unit-file', units, /^EnvironmentFile=-?(.*)/gm),
     ...found('alert', read('docs/deploy/alerts.yaml'), /alert: (\w+)/g),
-    ...found('metric', read('docs/operations.md'), /^\| `(flannelette_\w+)/gm),
+    // Releases 0.1.0 and 0.2.0 list their metrics in operations.md.
+    ...found('metric', read('docs/monitoring.md') || read('docs/operations.md'), /^\| `(flannelette_\w+)/gm),
     ...found('log-event', textBelow(root, 'src', '.ts'), LOG_CALL),
     ...['status', 'trace', 'bench'].flatMap((name) =>
       schemaFields(JSON.parse(read(`docs/${name}.schema.json`) || '{}')).map((field) => `field ${name} ${field}`),

@@ -1,0 +1,28 @@
+// Every page and anchor of the manual that this build or a release prints must exist. The tests of doctor and of the
+// drop reasons cover the anchors that this build computes.
+import { expect, test } from 'vitest'
+import { RELEASES, recorded } from './support/compat/releases.ts'
+import { deadLinks } from './support/docs/docs-rules.ts'
+import { projectFiles } from './support/rules/source-tree.ts'
+
+const FILES = projectFiles()
+const PAGES = FILES.filter(({ path }) => path.endsWith('.md'))
+
+/** Returns the links, given from the root of the repository, that lead nowhere. */
+function deadAmong(links: readonly string[]): string[] {
+  const printed = { path: 'printed.md', text: links.map((link) => `[link](${link})`).join('\n') }
+  return deadLinks([printed, ...PAGES]).filter((complaint) => complaint.startsWith(printed.path))
+}
+
+test('the pages and anchors that sources, alerts and schemas name exist', () => {
+  const shipped = FILES.filter(({ path }) => /^(src|dataplane|docs)\//.test(path) && !path.endsWith('.md'))
+  const links = shipped.flatMap(({ text }) => text.match(/\bdocs\/[\w/-]+\.md(?:#[\w-]*\w(?![\w$-]))?/g) ?? [])
+  expect(links).toContain('docs/troubleshooting/dataplane.md#low-throughput')
+  expect(deadAmong(links)).toEqual([])
+})
+
+test.each(RELEASES)('the pages and anchors that version $version prints exist', (release) => {
+  const links = recorded(release, 'docs-links.txt').trimEnd().split('\n')
+  const missing = 'docs/troubleshooting.md#planted'
+  expect(deadAmong([...links, missing])).toEqual([`printed.md: ${missing}`])
+})

@@ -1,0 +1,90 @@
+// Generates docs/commands.md: prose from here, commands and flags from the definitions of the command line.
+import type { Option } from 'commander'
+import type { CliCommand } from '../../../src/cli/usage/command.ts'
+import { defaultOf } from '../../../src/cli/usage/page.ts'
+import { FLAGS } from '../../../src/config/flag-table.ts'
+import { program } from '../../../src/main.ts'
+
+const INTRODUCTION = `# Commands
+
+\`flannelette COMMAND --help\` and the man pages explain each flag, with examples and [exit codes](configuration.md#exit-codes).
+The table leaves out the flags that many commands share:
+
+- \`-o text|json|yaml\` selects the form of a result, and \`--json\` is \`-o json\`. Each document is an object with \`version\`.
+  Results go to standard output, everything else to standard error.
+- \`--name\` selects a [lab](lab.md).
+- \`--state-dir\` selects a daemon. The default is the daemon of \`/var/lib/flannelette\`, or the only one that runs.
+
+\`-n\` is a dry run and \`-c\` is a count, except in \`docker-opts\`, which has the flags of flannel's script. A duration is
+\`5\`, \`5s\`, \`2m\` or \`1m30s\`; a plain number is seconds, unless the help names another unit.
+
+Text fits the terminal, or \`COLUMNS\`: a narrow table leaves out minor columns. A pipe gets every column. \`NO_COLOR\` and
+\`TERM=dumb\` turn colour off, and \`FORCE_COLOR\` turns it on. Output is ASCII unless the locale is UTF-8.
+\`flannelette man-pages DIR\` writes the man pages.`
+
+const RUN = `## Flags of run
+
+Flags have flannel's notations: \`-iface=eth1\`, \`--iface eth1\`, \`--ip-masq\`, \`--ip-masq=false\`, \`-v=4\`.
+
+A flag that is not given is read from the variable \`FLANNELETTE_NAME\`, or else from \`FLANNELLETTE_NAME\`, the spelling of
+version 0.1.0. flannel's flags are also read from \`FLANNELD_NAME\`, such as \`FLANNELD_ETCD_ENDPOINTS\`; \`FLANNELETTE_NAME\`
+wins. An empty variable counts as not set, and the variable of a repeatable flag holds one value. A wrong value ends the
+start with exit code 2. \`flannelette config show --origin\` prints the value and the origin of every flag.`
+
+const SOURCE_CHECK = `With \`--source-check strict\`, a received packet must come from the peer behind which its inner source lies. With \`peer\`,
+any node with a lease may send any inner source. \`off\` accepts every sender, as the kernel's VXLAN does.`
+
+const SHARED_FLAGS = ['--output', '--json', '--name', '--state-dir']
+
+const code = (text: string): string => `\`${text}\``
+const row = (...cells: string[]): string => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
+const table = (titles: string[], rows: string[]): string =>
+  [row(...titles), `|${'---|'.repeat(titles.length)}`, ...rows].join('\n')
+const isRunFlag = ({ long }: Option): boolean => FLAGS.some(({ name }) => long === `--${name}`)
+
+/** Lists the flags by name. A command that reads the store as `run` does shares many flags with it, which are summed up. */
+function flagNames(command: CliCommand): string {
+  const listed = command.options.filter(({ hidden, long }) => !hidden && !SHARED_FLAGS.includes(long ?? ''))
+  const readsStore = listed.some(({ long }) => long === '--store')
+  const names = listed
+    .filter((option) => !readsStore || !isRunFlag(option))
+    .map(({ long, short }) => code(long ?? short!))
+  return [...names, ...(readsStore ? ['[flags of run](#flags-of-run)'] : [])].join(', ')
+}
+
+/** Returns the rows of a command and of its subcommands. docs/lab.md lists the faults. */
+function commandRows(command: CliCommand): string[] {
+  const path = command.path.slice(1).join(' ')
+  if (path === 'lab fault') return [row(code(path), 'cause one of the [faults](lab.md#faults)', '')]
+  if (command.listedCommands.length > 0) return command.listedCommands.flatMap(commandRows)
+  const words = command.registeredArguments.map((word) => (word.required ? `<${word.name()}>` : `[${word.name()}]`))
+  return [row(code([path, ...words].join(' ')), command.description(), flagNames(command))]
+}
+
+function runFlagRow(option: Option): string {
+  const choices = option.argChoices === undefined ? '' : ` (${option.argChoices.map(code).join(', ')})`
+  const flags = option.flags.replace(' [true|false]', '')
+  return row(code(flags), defaultOf(option).replace(/.+/, code), option.description + choices)
+}
+
+/** Returns the whole page. */
+export function commandsPage(): string {
+  const root = program({ out: () => {}, err: () => {} }, () => {})
+  const run = root.listedCommands.find((command) => command.name() === 'run')!
+  const runFlags = (areFlannels: boolean) => {
+    const flags = FLAGS.filter(({ from }) => (from === 'flannel') === areFlannels)
+    const rows = flags.map(({ name }) => runFlagRow(run.options.find(({ long }) => long === `--${name}`)!))
+    return table(['flag', 'default', 'meaning'], rows)
+  }
+  const parts = [
+    INTRODUCTION,
+    table(['command', 'purpose', 'flags'], commandRows(root)),
+    RUN,
+    "### flannel's flags",
+    runFlags(true),
+    "### flannelette's flags",
+    runFlags(false),
+    SOURCE_CHECK,
+  ]
+  return `${parts.join('\n\n')}\n`
+}

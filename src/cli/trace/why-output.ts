@@ -3,14 +3,17 @@
 import { markColumn, paint, type Terminal } from '../../base/terminal.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
+import { packetData } from '../../tools/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { conclusionOf, headingOf, VERDICTS } from '../../tools/why/wording.ts'
-import { packetData } from '../../tools/why/course.ts'
 
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
 
 export function whyData({ legs, ...answer }: WhyAnswer) {
-  return { ...answer, legs: legs.map(({ name, packet, decisions }) => ({ name, packet: packetData(packet), decisions })) }
+  return {
+    ...answer,
+    legs: legs.map(({ name, packet, decisions }) => ({ name, packet: packetData(packet), decisions })),
+  }
 }
 
 /** The verdict comes last, where it stays on the screen. */

@@ -1,7 +1,7 @@
 // An imagined packet, and the decisions that it meets in one direction.
 import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
-import type { DescribedPacket } from '../../host/packet.ts'
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
 
 export interface ImaginedPacket
   extends Pick<DescribedPacket, 'family' | 'protocol' | 'state' | 'sourcePort' | 'destinationPort'> {

@@ -24,10 +24,10 @@ import {
   isAllowedHost,
   refuseRequest,
 } from '../../daemon/observe/http-server.ts'
+import { packetData } from '../../tools/why/course.ts'
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
-import { packetData } from '../../tools/why/course.ts'
 
 /** Half of the traces that a daemon allows. */
 const MOST_TRACES = 4
@@ -208,7 +208,7 @@ export class WebServer {
     const packet = WHY_PACKETS.get(text('protocol'))
     if (packet === undefined) throw usageError('the protocol is not known', 'use icmp, tcp or udp')
     const answer = await this.#reader.why(text('from'), text('to'), { ...packet, size: Number(text('sizeBytes')) })
- return { ...answer, legs: answer.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
+    return { ...answer, legs: answer.legs.map((leg) => ({ ...leg, packet: packetData(leg.packet) })) }
   }
 
   /** Questions run programs, so they are answered one at a time. */

@@ -1,5 +1,5 @@
 // The daemon's local socket: HTTP on a Unix socket of mode 0600, for commands that root runs on this host.
-// docs/operations.md describes it.
+// docs/monitoring.md describes it.
 //
 //   GET /status             the status of the node, as in status.json
 //   GET /engines            settings and forwarding table of each userspace tunnel

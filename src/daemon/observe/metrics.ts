@@ -1,4 +1,4 @@
-// Prometheus metrics of a node; names, units and labels are stable (docs/operations.md). Each scrape reads the counters of
+// Prometheus metrics of a node; names, units and labels are stable (docs/monitoring.md). Each scrape reads the counters of
 // node and store; a metric that is not counted is absent, rather than 0. Loaded only by a daemon that serves
 // metrics.
 import { Counter, Gauge, Registry } from 'prom-client'

@@ -1,74 +1,75 @@
-// The life cycle of a node: start, changes at run time, stop.
-// It is longer than 400 lines: the order of these steps is one subject.
+// The life cycle of a node: start, takeover, loss of the lease, stop.
 //
 // Theory of operation. A start takes these steps, each after the one before:
 //   1. state         MAC, own lease and last leases from the state directory; a subnet.env that contradicts them is removed;
 //                    the start fails where subnet.env cannot be written
-//   2. config        from the store: the start waits for a missing one, and in Kubernetes for its podCIDR; without
-//                    the store a persisted lease will do
-//   3. underlay      interface, address, MTU
-//   4. backend       opened for the network config; it opens device and socket: a start that fails must not write to the
+//   2. early         a restarted daemon forwards from that state, see early-forwarding.ts; steps 5 and 7 are then left out,
+//                    unless the store's answers change the node
+//   3. config        from the store: the start waits for a missing one, and for its subnet where the store assigns that;
+//                    without the store a persisted lease will do
+//   4. underlay      interface, address, MTU
+//   5. backend       opened for the network config; it opens device and socket: a start that fails must not write to the
 //                    store, where a node that runs on this host would take the write for another host's; then the public
 //                    address is claimed among the daemons of this host
-//   5. lease         acquired from the store, or persisted: then the node is `degraded` until the store confirms it
-//   6. device        the backend is started: address and route; the device is persistent from here on
-//   7. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile
-//   8. subnet.env    and Docker options made from it: pods may start; `ready`
-// A start that fails after step 5 releases a new lease. A takeover inherits config and lease, see inherited-node.ts.
-// A running node follows the underlay: sockets and lease take a changed address; device, workers and subnet.env take a
-// changed MTU. Each validated snapshot goes to the backend. A lost lease ends the node: forwarding stops and subnet.env
-// is removed, since it would give pods addresses of another node.
+//   6. lease         acquired from the store, or persisted: then the node is `degraded` until the store confirms it
+//   7. device        the backend is started: address and route; the device is persistent from here on
+//   8. peers         from the first snapshot, or from the persisted leases; rules and routes of the host meanwhile
+//   9. subnet.env    and Docker options made from it: pods may start; `ready`
+// A start that fails after step 6 releases a new lease. A takeover inherits config and lease, see inherited-node.ts.
+// A running node follows the underlay, and each validated snapshot goes to the backend. A lost lease ends the node:
+// forwarding stops and subnet.env is removed, since it would give pods addresses of another node.
 import { formatMac } from '../../../dataplane/index.ts'
 import { type FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
-import type { UnderlayInterface } from '../../host/underlay/choice.ts'
-import { identityInWords, identityOf, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
+import { identityInWords, type Lease, nameOf, subnetsInWords } from '../../model/lease/lease.ts'
 import { LeaseManager } from '../../model/lease/lease-manager.ts'
-import { withDeadline } from '../../model/lease/lease-store.ts'
-import type { SelectionConfig } from '../../model/lease/peer-selection.ts'
+import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { PersistedLeases } from '../../model/state/persisted-leases.ts'
 import { withdrawSubnet } from '../../model/state/published-subnet.ts'
+import type { PersistedLease } from '../../model/state/state-directory.ts'
 import { type Condition, condition, messageOf } from '../../model/status/conditions.ts'
 import { leaseStatus } from '../../model/status/lease-status.ts'
 import { type AgentState, type NodeStage, needsAttention, stateOf } from '../../model/status/node-state.ts'
-import type { Backend, BackendReport } from '../backend/backend.ts'
+import type { Backend } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
+import { Availability } from './availability.ts'
 import { ConfigCheck } from './config-check.ts'
-import { describeNode, type InheritedNode, invariantsOf, refuseChanges } from './inherited-node.ts'
-import { localNode, movedTo, podNetworks, subnetsOfNode, usesUnderlay, withUnderlayMtu } from './node-plan.ts'
-import { leaseConditions, type NodeReport, networkConditions } from './node-report.ts'
+import { EarlyForwarding } from './early-forwarding.ts'
+import { Forwarder, prepareBackend } from './forwarder.ts'
+import { describeNode, type InheritedNode } from './inherited-node.ts'
+import { localNode, subnetsOfNode } from './node-plan.ts'
+import { dataplaneConditions, leaseConditions, NO_PEERS, type NodeReport, networkConditions } from './node-report.ts'
 import { type ObtainedLease, obtainLease } from './obtain-lease.ts'
-import { addressesOfLease, refusePodAddresses, whyNotStart } from './own-addresses.ts'
-import { PeerUpdates } from './peer-updates.ts'
-import { underlayRequest } from './previous-lease.ts'
-import { planStart, removeStaleFiles, type StartPlan } from './start-plan.ts'
+import { whyNotStart } from './own-addresses.ts'
+import { planStart, readPreviousRun, removeStaleFiles, type StartPlan } from './start-plan.ts'
 import { StoreContact } from './store-contact.ts'
 import { SubnetPublisher } from './subnet-publisher.ts'
-import { UnderlayFollower } from './underlay-follower.ts'
+import { UnderlayChanges } from './underlay-changes.ts'
+
+/** A node that has its lease and a started backend. */
+interface Joined {
+  readonly name: 'joined'
+  readonly plan: StartPlan
+  readonly forwarder: Forwarder
+  readonly manager: LeaseManager
+  readonly configCheck: ConfigCheck
+  readonly changes: UnderlayChanges
+}
+
+/** How far the start has come. A stop leaves the phase as it is: the last report shows what the node was. */
+type Phase = { readonly name: 'planning' } | { readonly name: 'opened'; readonly backend: Backend } | Joined
 
 export class NodeAgent {
   readonly #options: AgentOptions
-  readonly #peers: PeerUpdates
+  readonly #store: StoreContact
+  readonly #early: EarlyForwarding
   readonly #persisted: PersistedLeases
   readonly #publisher: SubnetPublisher
+  readonly #availability: Availability
   readonly #stopping = new AbortController()
   #stage: NodeStage = 'starting'
-  readonly #store: StoreContact
-  /** `null` until the network config is known. */
-  #backend: Backend | null = null
-  /** `null` until the backend is started. */
-  #node: LocalNode | null = null
-  #rawConfig = ''
-  #manager: LeaseManager | null = null
-  #configCheck: ConfigCheck | null = null
-  /** The underlay after a move; `null` before. */
-  #underlay: UnderlayInterface | null = null
-  #follower: UnderlayFollower | null = null
-  /** The last move to another underlay address or MTU; a stop waits for it. */
-  #moving: Promise<void> = Promise.resolve()
-  /** A new lease of this start, which is released if the start fails. */
-  #newLease: Lease | null = null
+  #phase: Phase = { name: 'planning' }
   #resolveFirstSnapshot!: () => void
   #resolveLost!: (error: FlanneletteError) => void
   readonly #firstSnapshot = new Promise<void>((resolve) => {
@@ -83,49 +84,52 @@ export class NodeAgent {
     this.#options = options
     const { clock, log, store, state } = options
     this.#store = new StoreContact(store, log)
-    this.#peers = new PeerUpdates({
-      clock,
-      log,
-      setPeers: (peers, cause) => this.#openedBackend.setPeers(peers, cause),
-    })
+    this.#early = new EarlyForwarding(options)
     this.#publisher = new SubnetPublisher(options)
     this.#persisted = new PersistedLeases(state, clock)
+    this.#availability = new Availability(options, () => this.report())
   }
 
-  /** Resolves once the node forwards packets. @throws FlanneletteError after it has undone what it had started */
+  /** Resolves once the node is ready for pods. @throws FlanneletteError after it has undone what it had started */
   async start(): Promise<void> {
+    const options = this.#options
+    const { signal } = this.#stopping
+    let obtained: ObtainedLease | null = null
     try {
-      const { signal } = this.#stopping
-      const plan = await planStart(this.#options, signal, this.#store.onCall)
-      this.#rawConfig = plan.rawConfig
-      const obtained = await this.#join(plan)
-      if (obtained.isNew) this.#newLease = obtained.lease
-      const node = localNode(plan.node, obtained.lease)
-      removeStaleFiles(subnetsOfNode(node), this.#options)
-      if (signal.aborted) return await this.#openedBackend.stop('keep')
-      await this.#openedBackend.start(node)
-      this.#node = node
-      const mode = plan.config.enableNftables ? 'nftables' : 'iptables'
-      await Promise.all([this.#forward(plan, obtained), this.#options.hostWork.start(node, mode)])
+      const previous = readPreviousRun(options)
+      // A subnet.env without our state is that of flanneld, which may still be running.
+      const isAlone = options.inherited === undefined && (previous.persisted !== null || previous.file === null)
+      if (isAlone) this.#availability.watch()
+      await this.#early.begin(previous)
       if (signal.aborted) return
-      this.#publisher.publish(node)
-      this.#publisher.start()
-      if (obtained.isConfirmed) this.#persist(node, plan)
-      this.#becomeReady(obtained.lease, node)
-      this.#follow(plan)
+      const plan = await planStart(options, previous, signal, this.#onStartCall)
+      await this.#early.compare(plan)
+      const prepared = this.#early.forwarder === null ? await this.#prepare(plan) : null
+      obtained = await obtainLease({
+        options,
+        plan,
+        leaseData: prepared?.leaseData,
+        signal,
+        onStore: this.#onStartCall,
+      })
+      const node = localNode(plan.node, obtained.lease)
+      removeStaleFiles(subnetsOfNode(node), options)
+      if (signal.aborted) return await prepared?.backend.stop('keep')
+      const forwarder =
+        (await this.#early.take(node)) ??
+        (await Forwarder.start((prepared ?? (await this.#prepare(plan))).backend, node, plan, options))
+      await this.#join(plan, forwarder, obtained)
     } catch (error) {
-      // After a stop the lease remains for the next start.
-      if (this.#stopping.signal.aborted) this.#newLease = null
-      await this.#undoStart()
+      // After a stop the lease remains for the next start, and the cluster is told nothing.
+      await this.#undoStart(signal.aborted ? null : { error, newLease: obtained?.isNew ? obtained.lease : null })
       throw error
     }
   }
 
   /** Stops forwarding by this process. `remove` also removes device, routes and subnet.env. */
   async stop(mode: 'keep' | 'remove'): Promise<void> {
-    this.#end('stopping')
-    await this.#moving.catch(() => {})
-    const backendStopped = this.#node === null ? null : this.#openedBackend.stop(mode)
+    await this.#end('stopping')
+    const backendStopped = this.#joined?.forwarder.backend.stop(mode)
     await Promise.all([backendStopped, this.#options.hostWork.stop(mode), this.#persisted.close()])
     if (mode === 'remove') withdrawSubnet(this.#options)
     await this.#options.store.close()
@@ -134,28 +138,31 @@ export class NodeAgent {
   /** Leaves lease, peers and files to a successor; the backend forwards by its last table. */
   async pause(): Promise<InheritedNode> {
     this.#publisher.stop()
-    await this.#manager?.pause()
+    await this.#joined?.manager.pause()
     await this.#persisted.flush()
-    return describeNode(this.report(), this.#rawConfig)
+    return describeNode(this.report(), this.#joined?.plan.rawConfig ?? '')
   }
 
   /** Continues after a successor has failed, and restores what that has changed. */
   resume(): void {
-    this.#manager?.resume()
-    if (this.#stage === 'running') this.#publisher.start()
+    this.#joined?.manager.resume()
+    if (this.#stage === 'running') {
+      this.#publisher.start()
+      this.#availability.announce()
+    }
     this.resync()
   }
 
   /** Called after the machine was suspended. Resolves with whether the lease is not lost. */
   async wake(): Promise<boolean> {
-    return (await this.#manager?.wake()) ?? true
+    return (await this.#joined?.manager.wake()) ?? true
   }
 
   /** Checks the host, the published files and the config in the store now. */
   resync(): void {
     this.#options.hostWork.resync()
     this.#publisher.resync()
-    this.#configCheck?.resync()
+    this.#joined?.configCheck.resync()
   }
 
   get state(): AgentState {
@@ -163,226 +170,189 @@ export class NodeAgent {
   }
 
   report(): NodeReport {
+    const joined = this.#joined
+    const forwarder = joined?.forwarder ?? this.#early.forwarder
+    const opened = this.#phase.name === 'opened' ? this.#phase.backend : forwarder?.backend
+    const backend = opened?.report() ?? this.#options.unopenedBackend
+    const node = forwarder?.node ?? null
+    const lease = joined?.manager.report() ?? null
     const missing = this.#options.hostWork.conditions()
-    const backend = this.#backend?.report() ?? this.#options.unopenedBackend
-    const lease = this.#manager?.report() ?? null
-    const peers = this.#peers.report(backend.paths)
     const hostProblem = missing.find(needsAttention)
+    const conditions: Condition[] = [
+      ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
+      ...this.#store.conditions(lease !== null),
+      ...(joined?.configCheck.conditions ?? []),
+      ...leaseConditions(lease),
+      ...this.#publisher.conditions(),
+      ...networkConditions(node),
+      ...(forwarder?.peers.conditions(backend.paths) ?? [condition('table-missing', 'table', {})]),
+      ...dataplaneConditions(node, backend, joined?.changes.conditions ?? []),
+      ...missing,
+    ]
     return {
       stage: this.#stage,
-      conditions: [
-        ...(this.#stage === 'running' ? [] : [condition('node-not-running', 'node', { stage: this.#stage })]),
-        ...this.#store.conditions(lease !== null),
-        ...(this.#configCheck?.conditions ?? []),
-        ...leaseConditions(lease),
-        ...this.#publisher.conditions(),
-        ...networkConditions(this.#node),
-        ...this.#peers.conditions(backend.paths),
-        ...this.#backendConditions(backend),
-        ...missing,
-      ],
+      conditions,
       store: this.#store.report(),
-      node: this.#node,
+      node,
       lease,
-      peers,
+      peers: forwarder?.peers.report(backend.paths) ?? NO_PEERS,
       backend,
       hostProblem: hostProblem === undefined ? null : messageOf(hostProblem),
     }
   }
 
-  /** Lists a missing underlay address once: the backend's condition replaces the follower's. */
-  #backendConditions({ conditions }: BackendReport): readonly Condition[] {
-    if (this.#node === null) return [condition('dataplane-not-started', 'dataplane', {})]
-    const gone = new Set(conditions.flatMap(({ code, subject }) => (code === 'underlay-gone' ? [subject] : [])))
-    const underlay = this.#follower?.conditions ?? []
-    return [...conditions, ...underlay.filter(({ code, subject }) => code !== 'underlay-missing' || !gone.has(subject))]
+  get #joined(): Joined | null {
+    return this.#phase.name === 'joined' ? this.#phase : null
   }
 
-  /** @throws Error before the network config is known */
-  get #openedBackend(): Backend {
-    if (this.#backend === null) throw new Error('the backend is not open')
-    return this.#backend
+  /**
+   * A store that answers and makes the start wait has not confirmed the lease, and nothing watches the lease meanwhile.
+   * With an invalid config the start does not wait: it takes the persisted one, or fails.
+   */
+  readonly #onStartCall: OnStore = (isReachable, error) => {
+    this.#store.onCall(isReachable, error)
+    if (isReachable && error !== null && error.code !== 'config-invalid') void this.#early.end()
   }
 
-  /** Opens the backend, and obtains the lease once everything that may be refused was tried. */
-  async #join(plan: StartPlan): Promise<ObtainedLease> {
-    const { openBackend, claimResources, claimIdentity, inherited } = this.#options
-    const backend = await openBackend(plan.backend)
-    this.#backend = backend
-    const { dataplane } = backend.report()
-    refuseChanges(inherited?.invariants ?? {}, invariantsOf(plan.node, plan.addresses, dataplane))
-    await claimResources?.(plan.node, dataplane)
-    const leaseData = await backend.prepare(plan.node)
-    await claimIdentity(identityOf(plan.addresses))
+  async #prepare(plan: StartPlan): Promise<{ readonly backend: Backend; readonly leaseData: unknown }> {
+    const backend = await this.#options.openBackend(plan.backend)
+    this.#phase = { name: 'opened', backend }
+    return { backend, leaseData: await prepareBackend(backend, plan, this.#options) }
+  }
+
+  /** Steps 8 and 9. */
+  async #join(plan: StartPlan, forwarder: Forwarder, { lease, isConfirmed }: ObtainedLease): Promise<void> {
+    const { hostWork, state } = this.#options
     const { signal } = this.#stopping
-    return obtainLease({ options: this.#options, plan, leaseData, signal, onStore: this.#store.onCall })
+    const { node } = forwarder
+    const joined = this.#assemble(plan, forwarder, lease, isConfirmed)
+    this.#phase = joined
+    if (signal.aborted) return this.stop('keep')
+    const forward = async () => {
+      const needsTable = !isConfirmed && forwarder.peers.generation === 0
+      if (needsTable) await forwarder.offer(state.readLeases(), lease, 'persisted leases')
+      joined.manager.start()
+      if (isConfirmed) await this.#firstSnapshot
+    }
+    await Promise.all([forward(), hostWork.start(node, plan.config.enableNftables ? 'nftables' : 'iptables')])
+    if (signal.aborted) return
+    this.#publisher.publish(node)
+    this.#publisher.start()
+    // A start that fails must not persist the lease that it acquired.
+    if (isConfirmed) this.#persist(joined)
+    this.#becomeReady(joined)
+    joined.changes.follow()
   }
 
-  async #forward(plan: StartPlan, { lease, isConfirmed }: ObtainedLease): Promise<void> {
-    const { store, clock, log, state, renewMarginMs } = this.#options
-    const hasNetworkRoute = this.#openedBackend.report().dataplane === 'userspace'
-    const selection = { ...podNetworks(plan.config), hasNetworkRoute }
-    if (!isConfirmed) await this.#peers.offer(state.readLeases(), lease, selection, 'persisted leases')
-    this.#manager = new LeaseManager(lease, isConfirmed, {
+  #assemble(plan: StartPlan, forwarder: Forwarder, lease: Lease, isConfirmed: boolean): Joined {
+    const options = this.#options
+    const { store, clock, log, state, renewMarginMs } = options
+    let isFirstSnapshot = true
+    const manager: LeaseManager = new LeaseManager(lease, isConfirmed, {
       store,
       clock,
       log,
       renewMarginMs,
-      onLeases: (leases) => this.#onLeases(leases, selection),
-      onOwnLease: (own) => state.writeLease({ lease: own, config: plan.rawConfig, annotated: plan.annotated }),
+      onLeases: (leases) => {
+        void this.#onLeases(joined, leases, isFirstSnapshot)
+        isFirstSnapshot = false
+      },
+      onOwnLease: () => state.writeLease(persistedOf(joined)),
       onStore: (isReachable, error) => {
         this.#store.onWatch(isReachable, error)
         // A start with the persisted config says at once what is wrong with the stored one.
-        if (plan.outage !== null) this.#configCheck?.resync()
+        if (plan.outage !== null) configCheck.resync()
       },
-      onLost: (error) => void this.#onLost(error),
+      onLost: (error) => void this.#onLost(joined, error),
     })
-    this.#manager.start()
-    this.#configCheck = new ConfigCheck({
-      ...this.#options,
+    const publish = (node: LocalNode) => this.#publisher.publish(node)
+    const changes = new UnderlayChanges({ plan, forwarder, manager, publish }, options)
+    const configCheck = new ConfigCheck({
+      ...options,
       isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
-      whyNotStart: (raw) => whyNotStart(raw, { ...plan, underlay: this.#underlay ?? plan.underlay }),
+      whyNotStart: (raw) => whyNotStart(raw, { ...plan, underlay: changes.underlay }),
     })
-    if (isConfirmed) await this.#firstSnapshot
+    const joined: Joined = { name: 'joined', plan, forwarder, manager, configCheck, changes }
+    return joined
   }
 
-  #onLeases(leases: readonly Lease[], selection: SelectionConfig): void {
-    const own = this.#manager?.lease
-    if (own === undefined || this.#stopping.signal.aborted) return
-    const generation = this.#peers.generation
-    const why = generation === 0 ? 'first leases' : 'lease change'
-    void this.#peers.offer(leases, own, selection, why).then(async () => {
-      if (this.#peers.generation !== generation) await this.#persisted.offer(leases)
-      this.#resolveFirstSnapshot()
-    })
+  async #onLeases({ forwarder, manager }: Joined, leases: readonly Lease[], isFirst: boolean): Promise<void> {
+    if (this.#stopping.signal.aborted) return
+    const { generation } = forwarder.peers
+    await forwarder.offer(leases, manager.lease, generation === 0 ? 'first leases' : 'lease change')
+    if (isFirst || forwarder.peers.generation !== generation) await this.#persisted.offer(leases)
+    this.#resolveFirstSnapshot()
   }
 
-  async #onLost(error: FlanneletteError): Promise<void> {
-    const { log, hostWork } = this.#options
-    this.#end('lost')
+  async #onLost(joined: Joined, error: FlanneletteError): Promise<void> {
+    const { log, hostWork, state } = this.#options
+    const ended = this.#end('lost')
     log.error('lease-lost', inOneLine(error))
     withdrawSubnet(this.#options)
-    await this.#moving.catch(() => {})
-    const stopped = Promise.all([this.#openedBackend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
-    await stopped.catch((failure: unknown) => log.error('stop-failed', String(failure)))
+    state.writeLease({ ...persistedOf(joined), isLost: true })
+    await ended
+    const stopped = Promise.all([joined.forwarder.backend.stop('keep'), hostWork.stop('keep'), this.#persisted.close()])
+    await stopped.catch((failure: unknown) => log.error('stop-failed', inOneLine(failure)))
     this.#resolveLost(error)
   }
 
-  /** Called at the end of a start: a failed one must not persist the lease that it acquired. */
-  #persist({ tunnels }: LocalNode, { rawConfig, annotated }: StartPlan): void {
-    const lease = this.#manager?.lease
-    if (lease === undefined) return
+  #persist(joined: Joined): void {
     const { state } = this.#options
-    state.writeLease({ lease, config: rawConfig, annotated })
-    for (const { mac, underlayAddress } of tunnels) if (mac !== 0) state.writeMac(mac, familyOf(underlayAddress))
+    state.writeLease(persistedOf(joined))
+    for (const { mac, underlayAddress } of joined.forwarder.node.tunnels) {
+      if (mac !== 0) state.writeMac(mac, familyOf(underlayAddress))
+    }
   }
 
-  #becomeReady(lease: Lease, { tunnels: [tunnel] }: LocalNode): void {
-    const { log, store } = this.#options
+  #becomeReady({ forwarder, manager: { lease } }: Joined): void {
+    const { backend, node, peers } = forwarder
     this.#stage = 'running'
+    peers.watchCompletion(() => backend.report().paths)
+    const [tunnel] = node.tunnels
     const { ipv6Subnet } = leaseStatus(lease)
-    const fields = {
+    this.#options.log.info('ready', 'ready, forwarding packets', {
       subnet: nameOf(lease),
       ...(ipv6Subnet === null ? {} : { ipv6Subnet }),
       publicIp: identityInWords(lease.attributes),
       device: tunnel.deviceName,
       mac: formatMac(tunnel.mac),
       mtu: tunnel.mtuBytes,
-      dataplane: this.#openedBackend.report().dataplane,
+      dataplane: backend.report().dataplane,
       state: this.state,
-    }
-    log.info('ready', 'ready, forwarding packets', fields)
-    store.publishReady().catch((error: unknown) => log.warn('ready-unpublished', inOneLine(error)))
-  }
-
-  #follow(plan: StartPlan): void {
-    const { underlayWatch, clock, log, selectUnderlay } = this.#options
-    if (underlayWatch === undefined || this.#stopping.signal.aborted) return
-    const { underlay, config, backend, publicAddresses, annotated } = plan
-    this.#follower = new UnderlayFollower(underlay, {
-      ...underlayWatch,
-      clock,
-      log,
-      select: (previous) =>
-        selectUnderlay({
-          ...underlayRequest(config, backend, null),
-          annotated: annotated.local,
-          previous,
-          isRunning: true,
-        }),
-      fixed: underlay.addresses.filter((address) => [...publicAddresses, ...annotated.local].includes(address)),
-      move: (to) => {
-        this.#moving = this.#moveUnderlay(to, plan)
-        return this.#moving
-      },
-      onMtu: (mtuBytes) => {
-        this.#moving = this.#changeMtu(mtuBytes, plan)
-        return this.#moving
-      },
     })
+    this.#availability.announce()
   }
 
-  /** Moves the sockets before the lease: peers send to the new address as soon as they see it. */
-  async #moveUnderlay(to: UnderlayInterface, plan: StartPlan): Promise<void> {
-    const { claimIdentity, claimResources } = this.#options
-    const node = this.#node
-    const manager = this.#manager
-    if (node === null || manager === null || this.#stopping.signal.aborted) return
-    const own = { ...plan, underlay: to }
-    refusePodAddresses(podNetworks(plan.config), plan.backend, own)
-    const addresses = addressesOfLease(own)
-    const { attributes } = manager.lease
-    if (identityOf(addresses) !== identityOf(attributes)) await claimIdentity(identityOf(addresses))
-    if (!usesUnderlay(node, to)) {
-      const moved = movedTo(node, to)
-      await claimResources?.(moved, this.#openedBackend.report().dataplane)
-      await this.#openedBackend.update(moved)
-      this.#node = moved
-    }
-    this.#underlay = to
-    await manager.rewrite({ ...attributes, ...addresses })
-  }
-
-  /** Changes device and workers before subnet.env: pods that start meanwhile use an MTU that is in force. */
-  async #changeMtu(underlayBytes: number, plan: StartPlan): Promise<void> {
-    const { log } = this.#options
-    const node = this.#node
-    if (node === null || this.#stopping.signal.aborted) return
-    const { changed, sentence } = withUnderlayMtu(node, underlayBytes, plan.backend)
-    if (sentence === null) return
-    if (changed === null) return log.warn('underlay-mtu-unfollowed', sentence)
-    await this.#openedBackend.update(changed)
-    this.#node = changed
-    if (this.#stage === 'lost') return // subnet.env stays removed
-    this.#publisher.publish(changed)
-    log.info('mtu-changed', sentence)
-  }
-
-  #end(stage: NodeStage): void {
+  /** Ends all checks at once. Resolves when the early forwarding has ended and no change of the underlay is under way. */
+  async #end(stage: NodeStage): Promise<void> {
+    const joined = this.#joined
     this.#stage = stage
-    this.#follower?.stop()
     this.#stopping.abort()
-    this.#manager?.stop()
     this.#publisher.stop()
-    this.#configCheck?.stop()
-    this.#peers.close()
+    this.#availability.stop()
+    joined?.manager.stop()
+    joined?.configCheck.stop()
+    joined?.forwarder.peers.close()
     this.#resolveFirstSnapshot()
+    await Promise.all([joined?.changes.stop(), this.#early.end()])
   }
 
-  async #undoStart(): Promise<void> {
-    this.#end('stopping')
+  /** `failure` is `null` for a start that was stopped. */
+  async #undoStart(failure: { readonly error: unknown; readonly newLease: Lease | null } | null): Promise<void> {
+    await this.#end('stopping')
     const { hostWork, store, inherited } = this.#options
-    const mode = this.#node === null || inherited !== undefined ? 'keep' : 'remove'
-    await Promise.allSettled([this.#backend?.stop(mode), hostWork.stop(mode), this.#persisted.close()])
-    await this.#releaseNewLease()
+    const joined = this.#joined
+    const backend = this.#phase.name === 'opened' ? this.#phase.backend : joined?.forwarder.backend
+    const mode = joined === null || inherited !== undefined ? 'keep' : 'remove'
+    await Promise.allSettled([backend?.stop(mode), hostWork.stop(mode), this.#persisted.close()])
+    if (failure?.newLease) await this.#release(joined?.manager.lease ?? failure.newLease)
+    if (failure !== null) await this.#availability.startFailed(failure.error)
     await store.close()
   }
 
-  async #releaseNewLease(): Promise<void> {
-    if (this.#newLease === null) return
+  async #release(lease: Lease): Promise<void> {
     const { store, clock, log } = this.#options
-    const lease = this.#manager?.lease ?? this.#newLease
     try {
       await withDeadline(clock, store.release(lease), store.name)
       log.info('lease-released', `lease ${subnetsInWords(lease)} was given back`)
@@ -390,4 +360,9 @@ export class NodeAgent {
       log.debug('lease-kept', `lease ${subnetsInWords(lease)} could not be given back: ${inOneLine(error)}`)
     }
   }
+}
+
+function persistedOf({ plan, forwarder, manager }: Joined): PersistedLease {
+  const { underlayAddress } = forwarder.node.tunnels[0]
+  return { lease: manager.lease, config: plan.rawConfig, annotated: plan.annotated, underlayAddress }
 }

@@ -4,6 +4,7 @@ import type { History } from '../../model/api/history.ts'
 import { type Lease, nameOf } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
 import type { LeaseConflict, LeftOutPeer } from '../../model/lease/peer-selection.ts'
+import { TableHistory } from '../../model/lease/table-history.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { NodeStage } from '../../model/status/node-state.ts'
 import type { BackendReport } from '../backend/backend.ts'
@@ -47,6 +48,17 @@ export interface PeersReport {
   readonly conflicts: readonly LeaseConflict[]
 }
 
+/** The report before a backend has started. */
+export const NO_PEERS: PeersReport = {
+  peers: [],
+  pendingCount: 0,
+  generation: 0,
+  changedWallMs: null,
+  history: new TableHistory().current,
+  leftOut: [],
+  conflicts: [],
+}
+
 export function leaseConditions(report: LeaseReport | null): readonly Condition[] {
   if (report === null) return [condition('lease-missing', 'lease', {})]
   const subnet = nameOf(report.lease)
@@ -63,4 +75,15 @@ export function leaseConditions(report: LeaseReport | null): readonly Condition[
 
 export function networkConditions(node: LocalNode | null): readonly Condition[] {
   return (node?.untunnelled ?? []).map(({ network }) => condition('network-untunnelled', formatPrefix(network), {}))
+}
+
+/** Lists a missing underlay address once: the backend's condition replaces that of the underlay. */
+export function dataplaneConditions(
+  node: LocalNode | null,
+  { conditions }: BackendReport,
+  ofUnderlay: readonly Condition[],
+): readonly Condition[] {
+  if (node === null) return [condition('dataplane-not-started', 'dataplane', {})]
+  const gone = new Set(conditions.flatMap(({ code, subject }) => (code === 'underlay-gone' ? [subject] : [])))
+  return [...conditions, ...ofUnderlay.filter(({ code, subject }) => code !== 'underlay-missing' || !gone.has(subject))]
 }

@@ -63,8 +63,8 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
 }
 
 /** The persisted lease, if this node may start from it. */
-function usableLease({ persisted, addresses, config }: StartPlan): Lease | null {
-  if (persisted === null) return null
+export function usableLease({ persisted, addresses, config }: StartPlan): Lease | null {
+  if (persisted === null || persisted.isLost) return null
   const { lease } = persisted
   return identityOf(lease.attributes) === identityOf(addresses) && fitsNetwork(config, lease) ? lease : null
 }
@@ -83,7 +83,7 @@ async function acquire(search: LeaseSearch) {
     network: plan.config,
     publicIp: identityOf(plan.addresses),
     previousSubnets,
-    isPrevious: previousLeaseTest(previousSubnets, plan.underlay, options),
+    isPrevious: previousLeaseTest(previousSubnets, plan, options),
     attributes: (existing: Lease | null) => {
       isNew = existing === null
       return ownAttributes(search, existing)

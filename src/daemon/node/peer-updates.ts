@@ -1,7 +1,7 @@
 // Gives the backend the peers of each validated snapshot, one set at a time. Of the snapshots that arrive in the meantime only
 // the latest counts. A hand-over that fails is retried.
 import { formatPrefix } from '../../../dataplane/index.ts'
-import type { Clock } from '../../base/clock.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
 import type { LogFields } from '../../base/log-line.ts'
@@ -9,7 +9,7 @@ import { memoizeLast } from '../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { pluralize } from '../../base/text.ts'
 import { diffLeases, type LeaseDiff } from '../../model/lease/diff.ts'
-import { identityInWords, identityOf, type Lease, nameOf, sameSubnet } from '../../model/lease/lease.ts'
+import { holderOf, identityInWords, type Lease, nameOf, sameHolder, sameSubnet } from '../../model/lease/lease.ts'
 import {
   describeConflict,
   type LeaseConflict,
@@ -25,6 +25,8 @@ import type { Backend } from '../backend/backend.ts'
 import type { PeersReport } from './node-report.ts'
 
 const RETRY_MS = 5000
+/** Interval at which the paths are read until all peers are programmed, milliseconds. */
+const COMPLETION_POLL_MS = 1000
 /** Lines of one event that one set of leases may cause; the rest is counted, so that invalid leases cannot fill a disk. */
 const MOST_LINES = 20
 /** Subnets named in a cause before the rest is only counted. */
@@ -54,6 +56,7 @@ export class PeerUpdates {
   #changedWallMs: number | null = null
   readonly #history = new TableHistory()
   readonly #loop: Reconciler
+  #completionTimer: Timer | null = null
 
   constructor(options: PeerUpdatesOptions) {
     this.#options = options
@@ -67,7 +70,6 @@ export class PeerUpdates {
     return this.#generation
   }
 
-  /** `paths`: those that the backend reports. */
   report(paths: PeerPaths): PeersReport {
     const peers = this.#peers ?? []
     return {
@@ -85,10 +87,9 @@ export class PeerUpdates {
   conditions(paths: PeerPaths): readonly Condition[] {
     const { peers, conflicts } = this.report(paths)
     const count = this.#countPendingHere(peers, paths)
-    this.#wasComplete ||= this.#generation > 0 && count === 0
     const conditions: Condition[] = []
     if (this.#generation === 0) conditions.push(condition('table-missing', 'table', {}))
-    else if (!this.#wasComplete) {
+    else if (!this.#wasComplete && count > 0) {
       conditions.push(condition('peers-incomplete', 'peers', { known: peers.length, pending: count }))
     }
     if (count > 0) conditions.push(condition('peers-pending', 'peers', { count }))
@@ -111,7 +112,15 @@ export class PeerUpdates {
     return this.#loop.run()
   }
 
+  /** Reads the backend's paths until no peer is pending. A backend does not announce that a path has changed. */
+  watchCompletion(paths: () => PeerPaths): void {
+    this.#wasComplete = this.#generation > 0 && this.#countPendingHere(this.#peers ?? [], paths()) === 0
+    if (this.#wasComplete) return
+    this.#completionTimer = this.#options.clock.after(COMPLETION_POLL_MS, () => this.watchCompletion(paths))
+  }
+
   close(): void {
+    this.#completionTimer?.cancel()
     void this.#loop.stop()
   }
 
@@ -184,12 +193,12 @@ export class PeerUpdates {
 
 /** The first conflict that this node is part of; `null` if all are between other nodes. */
 function ownConflict(conflicts: readonly LeaseConflict[], own: Lease): Condition | null {
-  const isOwn = (lease: Lease) => sameSubnet(lease, own) && identityOf(lease.attributes) === identityOf(own.attributes)
+  const isOwn = (lease: Lease) => sameSubnet(lease, own) && sameHolder(lease, own)
   for (const { a, b } of conflicts) {
     const { ours, theirs } = isOwn(a.lease) ? { ours: a, theirs: b } : { ours: b, theirs: a }
     if (!isOwn(ours.lease)) continue
     return condition('own-lease-conflict', formatPrefix(ours.subnet), {
-      rival: theirs.lease.nodeName ?? identityInWords(theirs.lease.attributes),
+      rival: holderOf(theirs.lease),
     })
   }
   return null

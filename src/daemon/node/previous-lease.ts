@@ -6,6 +6,7 @@ import type { BackendConfig } from '../../config/backend-config.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
 import type { UnderlayInterface, UnderlayRequest } from '../../host/underlay/choice.ts'
 import type { AnnotatedAddresses } from '../../model/lease/assignment.ts'
+import { isUnchanged } from '../../model/lease/diff.ts'
 import { identityOf, type Lease, leaseKey } from '../../model/lease/lease.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
@@ -68,19 +69,27 @@ async function readLeases({ store, clock, log }: StoreAccess): Promise<readonly 
 }
 
 /**
- * Returns the test for this node's lease from before `--public-ip` or `--iface` changed: it has an address of this host, a
- * remembered subnet and the persisted MAC. The MAC alone proves nothing, since a clone of the host has it too.
+ * Returns the test for this node's lease from before `--public-ip` or `--iface` changed: it has a remembered subnet and the
+ * persisted MAC, and was written by this host. The MAC alone proves nothing, since a clone of the host has it too.
  */
 export function previousLeaseTest(
   subnets: readonly Prefix[],
-  underlay: Pick<UnderlayInterface, 'addresses' | 'hostAddresses'>,
+  { underlay, persisted }: { readonly underlay: UnderlayInterface; readonly persisted: PersistedLease | null },
   { state }: Pick<AgentOptions, 'state'>,
 ): (lease: Lease) => boolean {
   const addresses = underlay.hostAddresses ?? underlay.addresses
-  return ({ attributes, tunnels: [{ subnet, vtepMac }] }) =>
-    addresses.includes(identityOf(attributes)) &&
+  // Behind NAT the lease has no address of this host. It counts if it is the very write that the state directory records,
+  // and the host still has the address from which that run sent.
+  const isLastWrite = (lease: Lease) =>
+    persisted?.underlayAddress !== undefined &&
+    addresses.includes(persisted.underlayAddress) &&
+    lease.revision === persisted.lease.revision &&
+    isUnchanged(lease, persisted.lease)
+  const hasOwnSubnetAndMac = ({ tunnels: [{ subnet, vtepMac }] }: Lease) =>
     subnets.some((one) => samePrefix(one, subnet)) &&
     (vtepMac === null || vtepMac === state.readMac('ipv4') || vtepMac === state.readMac('ipv6'))
+  return (lease) =>
+    (addresses.includes(identityOf(lease.attributes)) || isLastWrite(lease)) && hasOwnSubnetAndMac(lease)
 }
 
 /** What the choice of the underlay needs to know of the network config and of the previous lease. */

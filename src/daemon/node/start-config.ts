@@ -47,7 +47,7 @@ export async function readConfig(
 ): Promise<StartConfig> {
   const { store, clock, log, inherited } = options
   if (inherited !== undefined) return decode(inherited.config)
-  const known = persisted === null ? null : decodeOrNull(persisted.config)
+  const known = persisted === null ? null : persistedConfig(persisted)
   const backoff = new Backoff(START_RETRIES)
   while (true) {
     let assignment: Assignment | null = null
@@ -102,9 +102,11 @@ function decode(rawConfig: string): StartConfig {
   return { rawConfig, config, backend: decodeBackend(config), assignment: null, outage: null }
 }
 
-function decodeOrNull(rawConfig: string): StartConfig | null {
+/** Returns the config of an earlier run; `null` if it cannot be decoded, or the node cannot start from its lease. */
+export function persistedConfig({ config, isLost }: PersistedLease): StartConfig | null {
+  if (isLost) return null
   try {
-    return decode(rawConfig)
+    return decode(config)
   } catch {
     return null
   }

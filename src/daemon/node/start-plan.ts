@@ -10,7 +10,7 @@ import { hasKey, identityInWords, type PublicAddresses, tunnelFor } from '../../
 import type { OnStore } from '../../model/lease/lease-store.ts'
 import { tryPublishing, withdrawStale } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
-import { type KnownSubnets, readSubnetFile } from '../../model/state/subnet-file.ts'
+import { type KnownSubnets, type ReadSubnets, readSubnetFile } from '../../model/state/subnet-file.ts'
 import type { NodePlan } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { planNode, podNetworks } from './node-plan.ts'
@@ -33,23 +33,48 @@ export interface StartPlan extends StartConfig {
   readonly published: readonly Prefix[]
 }
 
-/** @throws FlanneletteError when the node cannot start */
-export async function planStart(options: AgentOptions, signal: AbortSignal, onStore: OnStore): Promise<StartPlan> {
-  const { state, log } = options
-  state.prepare()
-  const stored = state.readLease()
+/** What an earlier run has left on this host. */
+export interface PreviousRun {
+  readonly persisted: PersistedLease | null
+  /** subnet.env as it was before this start. */
+  readonly file: ReadSubnets | null
+  /** The subnets in that file, IPv4 first. */
+  readonly published: readonly Prefix[]
+}
+
+/** Also removes published files that contradict the state directory. @throws FlanneletteError `usage` */
+export function readPreviousRun(options: AgentOptions): PreviousRun {
+  options.state.prepare()
+  const persisted = options.state.readLease()
   // Read before a stale file is removed: a wrong line must not cost the subnet that another line names.
   const file = readSubnetFile(options.subnetFile)
   const published = [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
-  removeStaleFiles(stored === null ? {} : { subnet: tunnelFor(stored.lease, 'ipv4')?.subnet ?? null }, options)
+  removeStaleFiles(persisted === null ? {} : { subnet: tunnelFor(persisted.lease, 'ipv4')?.subnet ?? null }, options)
   tryPublishing(options)
-  const start = await readConfig(options, stored, signal, onStore)
-  const { rawConfig, config, backend, assignment } = start
-  const persisted = applyAssignment(start, stored, options)
-  const annotated = assignment?.addresses ?? stored?.annotated ?? NO_ANNOTATED_ADDRESSES
-  for (const { message } of checkNetworkConfig(rawConfig).findings) log.warn('config-notice', message)
+  return { persisted, file, published }
+}
+
+/** Asks the store, and removes published files that contradict it. @throws FlanneletteError when the node cannot start */
+export async function planStart(
+  options: AgentOptions,
+  previous: PreviousRun,
+  signal: AbortSignal,
+  onStore: OnStore,
+): Promise<StartPlan> {
+  const start = await readConfig(options, previous.persisted, signal, onStore)
+  const persisted = applyAssignment(start, previous.persisted, options)
+  for (const { message } of checkNetworkConfig(start.rawConfig).findings) options.log.warn('config-notice', message)
+  removeStaleFiles(podNetworks(start.config), options)
+  return planOnHost(start, { ...previous, persisted }, options)
+}
+
+/** Chooses the underlay and plans the node for a config. Changes nothing. @throws FlanneletteError as `planStart` */
+export async function planOnHost(start: StartConfig, previous: PreviousRun, options: AgentOptions): Promise<StartPlan> {
+  const { log } = options
+  const { config, backend, assignment } = start
+  const { persisted, file, published } = previous
+  const annotated = assignment?.addresses ?? persisted?.annotated ?? NO_ANNOTATED_ADDRESSES
   const networks = podNetworks(config)
-  removeStaleFiles(networks, options)
   const request = await requestOfStart(config, backend, { persisted, file, annotated }, options)
   const underlay = await options.selectUnderlay(request)
   const publicAddresses = [...annotated.published, ...options.publicAddresses]

@@ -21,6 +21,7 @@ export class MeteredStore implements LeaseStore {
   readonly client: string | null
   readonly longestRetryMs: number | undefined
   readonly remote: boolean
+  readonly publishUnavailable: LeaseStore['publishUnavailable']
   readonly #store: LeaseStore
   readonly #clock: Clock
   readonly #counts = new Map(STORE_OPERATIONS.map((operation) => [operation, { ok: 0, failed: 0 }]))
@@ -32,6 +33,7 @@ export class MeteredStore implements LeaseStore {
     this.client = store.client
     this.longestRetryMs = store.longestRetryMs
     this.remote = store.remote
+    this.publishUnavailable = store.publishUnavailable?.bind(store)
     this.#store = store
     this.#clock = clock
   }

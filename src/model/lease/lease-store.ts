@@ -106,8 +106,10 @@ export interface LeaseStore {
    * Survives outages. A store that assigns subnets reports those of the families of `own`; without it, all.
    */
   watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews>
-  /** Called once the node forwards packets (Kubernetes: node condition). */
+  /** Tells the cluster that the node forwards packets. A store without a place for this does nothing. */
   publishReady(): Promise<void>
+  /** Tells the cluster why the node does not forward, until `publishReady`. Absent in a store without a place for this. */
+  readonly publishUnavailable?: ((why: string) => Promise<void>) | undefined
   close(): Promise<void>
 }
 

@@ -118,6 +118,16 @@ export function identityInWords(addresses: PublicAddresses): string {
   return formatAddress(identityOf(addresses))
 }
 
+/** The node that holds a lease, for operators: its name where the store has names, else its public address. */
+export function holderOf({ nodeName, attributes }: Lease): string {
+  return nodeName ?? identityInWords(attributes)
+}
+
+/** Returns whether one node holds both leases. A name counts before the address, which another program may edit. */
+export function sameHolder(a: Lease, b: Lease): boolean {
+  return (a.nodeName ?? identityOf(a.attributes)) === (b.nodeName ?? identityOf(b.attributes))
+}
+
 /** Each subnet as text: `10.244.1.0/24`, `fd00:1::/64`. Memoized: each status and each metrics scrape asks for all peers. */
 export const subnetTexts = memoizeByObject((lease: Lease): readonly string[] => leaseKey(lease).map(formatPrefix))
 

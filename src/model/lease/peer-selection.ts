@@ -20,12 +20,14 @@ import type { IpFamily } from '../../base/ip-family.ts'
 import { sanitize } from '../../base/text.ts'
 import { byAddress, byPrecedence, sortedLeases } from './diff.ts'
 import {
+  holderOf,
   identityInWords,
   identityOf,
   type Lease,
   nameOf,
   networkOf,
   type PodNetworks,
+  sameHolder,
   sameSubnet,
   type Tunnel,
   tunnelFor,
@@ -89,7 +91,7 @@ export function selectPeers(leases: readonly Lease[], own: Lease, config: Select
     for (const { family, subnet } of lease.tunnels) {
       if (whyOutside(networkOf(config, family), subnet) === null) claims[family].push({ lease, subnet })
     }
-    if (sameSubnet(lease, own) && identityOf(lease.attributes) === identityOf(own.attributes)) continue
+    if (sameSubnet(lease, own) && sameHolder(lease, own)) continue
     const verdict = whyNotLease(lease, own, config)
     if (verdict !== null) {
       leftOut.push({ lease, subnet: nameOf(lease), ...verdict })
@@ -311,6 +313,6 @@ function overlapping(claims: readonly Claim[]): LeaseConflict[] {
 export function describeConflict({ a, b }: LeaseConflict): string {
   const one = formatPrefix(a.subnet)
   const other = formatPrefix(b.subnet)
-  const owners = [a, b].map(({ lease }) => lease.nodeName ?? identityInWords(lease.attributes))
+  const owners = [a, b].map(({ lease }) => holderOf(lease))
   return `${one} of ${owners[0]} and ${other} of ${owners[1]} ${one === other ? 'are the same subnet' : 'overlap'}`
 }

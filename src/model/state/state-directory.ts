@@ -2,7 +2,7 @@
 // network config under which it was granted, and the last set of leases. With these a daemon forwards again while its
 // store is unreachable. Files are replaced as a whole; an unreadable one is warned about and counts as absent. So does
 // a file that was written for another store or key prefix. A file of a newer version is named, and is never replaced.
-import { formatAddress, formatMac, parseIpAddress, parseMac } from '../../../dataplane/index.ts'
+import { formatAddress, formatMac, parseIpAddress, parseMac, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { sweepTemporaryFiles, writeFileAtomically, writeFileInBackground } from '../../base/atomic-file.ts'
 import { isDirectory, makeDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
@@ -38,6 +38,10 @@ export interface PersistedLease {
   readonly config: string
   /** For a start during an outage, and for a takeover. Default: none. */
   readonly annotated?: AnnotatedAddresses
+  /** The address from which the node sent; behind NAT the lease has another. Default: it is not known. */
+  readonly underlayAddress?: UnderlayAddress
+  /** True if another host has taken the subnet: no start forwards by this lease. Default: false. */
+  readonly isLost?: boolean
 }
 
 type WrittenAddresses = Readonly<Record<'Local' | 'Published', readonly string[]>>
@@ -133,26 +137,43 @@ export class StateDirectory {
   readLease(): PersistedLease | null {
     if (this.#isNewer('lease.json')) return null
     return this.#read('lease.json', (text) => {
-      const { Store, Config, Lease, Annotated } = JSON.parse(text) as StateFile & {
+      const { Store, Config, Lease, Annotated, Underlay, Lost } = JSON.parse(text) as StateFile & {
         Config: unknown
         Lease: WrittenLease
         Annotated?: WrittenAddresses
+        Underlay?: unknown
+        Lost?: unknown
       }
       if (typeof Config !== 'string') throw new Error('it has no Config')
       this.#hasForeignLease = !this.#isOwnStore(Store)
-      if (!this.#hasForeignLease)
-        return { config: Config, lease: fromWritten(Lease), ...(Annotated && { annotated: readAddresses(Annotated) }) }
+      if (!this.#hasForeignLease) {
+        const underlayAddress = typeof Underlay === 'string' ? parseIpAddress(Underlay) : null
+        return {
+          config: Config,
+          lease: fromWritten(Lease),
+          ...(Annotated && { annotated: readAddresses(Annotated) }),
+          ...(underlayAddress !== null && { underlayAddress }),
+          ...(Lost === true && { isLost: true }),
+        }
+      }
       const message = `ignored lease, MAC and peers in ${this.path}: they belong to the store ${sanitize(`${Store}`, 200)}`
       this.#log.warn('state-of-another-store', message)
       return null
     })
   }
 
-  writeLease({ lease, config, annotated }: PersistedLease): void {
+  writeLease({ lease, config, annotated, underlayAddress, isLost }: PersistedLease): void {
     if (this.#isNewer('lease.json')) return
-    const Annotated = lease.nodeName &&
-      annotated && { Local: annotated.local.map(formatAddress), Published: annotated.published.map(formatAddress) }
-    const content = { Version: STATE_VERSION, Store: this.#store, Config: config, Lease: toWritten(lease), Annotated }
+    // JSON leaves out the fields that are undefined.
+    const content = {
+      Version: STATE_VERSION,
+      Store: this.#store,
+      Config: config,
+      Lease: toWritten(lease),
+      Annotated: annotated && writtenAddresses(annotated),
+      Underlay: underlayAddress === undefined ? undefined : formatAddress(underlayAddress),
+      Lost: isLost || undefined,
+    }
     this.#write('lease.json', `${JSON.stringify(content)}\n`)
   }
 
@@ -232,6 +253,11 @@ export function warnIfNewer(path: string, text: () => string, log: Log): boolean
   } catch {
     return false
   }
+}
+
+function writtenAddresses({ local, published }: AnnotatedAddresses): WrittenAddresses | undefined {
+  if (local.length + published.length === 0) return undefined
+  return { Local: local.map(formatAddress), Published: published.map(formatAddress) }
 }
 
 function readAddresses({ Local, Published }: WrittenAddresses): AnnotatedAddresses {

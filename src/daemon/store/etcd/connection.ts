@@ -20,12 +20,15 @@ import {
   type WatchMessage,
   type WatchStream,
 } from './calls.ts'
-import { EtcdClient } from './client.ts'
+import type { EtcdClient } from './client.ts'
+import { readTlsMaterial } from './credentials.ts'
 import { type EtcdFailure, failureOf, storeError } from './failure.ts'
 
 export class EtcdConnection implements EtcdCalls {
   readonly #options: EtcdOptions
   readonly #log: Log
+  /** The endpoints that have answered a call. */
+  readonly #answered = new Set<string>()
   #index = 0
   #link: EtcdClient | null = null
   #withAuth = true
@@ -35,7 +38,7 @@ export class EtcdConnection implements EtcdCalls {
   constructor(options: EtcdOptions, log: Log) {
     this.#options = options
     this.#log = log
-    this.#current()
+    if (options.endpoints[0]?.startsWith('https:')) readTlsMaterial(options)
   }
 
   async range(request: RangeRequest): Promise<RangeAnswer> {
@@ -72,13 +75,13 @@ export class EtcdConnection implements EtcdCalls {
   }
 
   async watch(range: KeyRange, fromRevision: number, listener: WatchListener): Promise<WatchStream> {
-    const link = this.#current()
+    const link = await this.#current()
     let over = false
     const end = (error: Error) => {
       if (over) return
       over = true
       this.#disconnect(link)
-      const failure = failureOf(error, link.endpoint, this.#options)
+      const failure = failureOf(error, link.endpoint, this.#options, this.#answered.has(link.endpoint))
       listener.onEnd(failure.kind === 'compacted' ? new CompactedError(0) : storeError([failure], error))
     }
     try {
@@ -116,11 +119,13 @@ export class EtcdConnection implements EtcdCalls {
     // A single endpoint is tried twice: its connection may have died unnoticed.
     let left = Math.max(2, this.#options.endpoints.length)
     for (;;) {
-      const link = this.#current()
+      const link = await this.#current()
       try {
-        return await link.call(perform)
+        const answer = await link.call(perform)
+        this.#answered.add(link.endpoint)
+        return answer
       } catch (error) {
-        const failure = failureOf(error, link.endpoint, this.#options)
+        const failure = failureOf(error, link.endpoint, this.#options, this.#answered.has(link.endpoint))
         if (failure.kind === 'compacted') throw new CompactedError(0)
         failures.push(failure)
         this.#disconnect(link)
@@ -133,7 +138,9 @@ export class EtcdConnection implements EtcdCalls {
     }
   }
 
-  #current(): EtcdClient {
+  /** Loads the client at the first call: that takes longer than all that a restarted daemon does before it forwards. */
+  async #current(): Promise<EtcdClient> {
+    const { EtcdClient } = await import('./client.ts')
     if (this.#closed) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
     const endpoint = this.#options.endpoints[this.#index % this.#options.endpoints.length]!
     this.#link ??= new EtcdClient(endpoint, this.#withAuth ? this.#options : { ...this.#options, username: null })

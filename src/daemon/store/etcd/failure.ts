@@ -17,8 +17,8 @@ const STATUS = /^(?:\w*Error: ?)?(\d+) ([A-Z_]+): (.*)$/s
 
 const CERTIFICATE = /certificate|self-signed|altnames|Hostname\/IP|\bCERT_|\bssl3?_|tlsv1|SSL routines|EPROTO/i
 
-/** Returns the kind of failure of an etcd3 error. */
-export function failureOf(error: unknown, endpoint: string, options: EtcdOptions): EtcdFailure {
+/** Returns the kind of failure of an etcd3 error. `hasAnswered`: the endpoint has answered an earlier call. */
+export function failureOf(error: unknown, endpoint: string, options: EtcdOptions, hasAnswered = false): EtcdFailure {
   const text = error instanceof Error ? error.message : String(error)
   const [, , status = '', details = text] = STATUS.exec(text) ?? []
   const base = { endpoint, why: details, remedy: 'check that etcd runs there, and --etcd-endpoints' }
@@ -26,7 +26,7 @@ export function failureOf(error: unknown, endpoint: string, options: EtcdOptions
   if (/authentication is not enabled/.test(text)) return { ...base, kind: 'auth-disabled', tryNext: false }
   return (
     loginFailure(text, base, options) ??
-    tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base, options) }
+    tlsFailure(text, base) ?? { ...base, ...connectionFailure(status, text, base, options, hasAnswered) }
   )
 }
 
@@ -64,6 +64,7 @@ function connectionFailure(
   text: string,
   base: Base,
   options: EtcdOptions,
+  hasAnswered: boolean,
 ): Omit<EtcdFailure, 'endpoint'> {
   const unreachable = { kind: 'unreachable', tryNext: true, remedy: base.remedy } as const
   if (/ECONNREFUSED/.test(text)) return { ...unreachable, why: 'connection refused' }
@@ -85,6 +86,11 @@ function connectionFailure(
       text,
     )
   ) {
+    // The scheme of an endpoint that has answered is right.
+    if (hasAnswered) {
+      const remedy = 'check that etcd runs there, and that no firewall or proxy on the way drops connections'
+      return { ...unreachable, why: 'the connection broke', remedy }
+    }
     const [other, speaks] = base.endpoint.startsWith('https:') ? ['http', 'does not speak'] : ['https', 'speaks']
     const remedy = `check that etcd runs there; if it ${speaks} TLS, give ${other}:// in --etcd-endpoints`
     return { ...unreachable, why: 'it closed the connection', remedy }

@@ -79,13 +79,23 @@ function parseContent(saved: string): unknown {
   const lineCounter = new LineCounter()
   const reporting = { lineCounter, prettyErrors: false, logLevel: 'silent' } as const
   // kubectl follows merge keys, and lets the last of two equal keys count.
-  const [document] = parseAllDocuments(text, { merge: true, uniqueKeys: false, ...reporting }).filter(
-    ({ contents }) => contents?.range[0] !== contents?.range[1],
-  )
+  const documents = withoutStackTraces(() => parseAllDocuments(text, { merge: true, uniqueKeys: false, ...reporting }))
+  const document = documents.find(({ contents }) => contents?.range[0] !== contents?.range[1])
   const [error] = document?.errors ?? []
   if (error === undefined) return document === undefined ? null : plainValue(document)
   const { line, col } = lineCounter.linePos(error.pos[0])
   throw new Error(`it is not YAML at line ${line}, column ${col} (${error.code.toLowerCase().replaceAll('_', ' ')})`)
+}
+
+/** The parser makes an Error for each wrong token, and capturing their stacks takes seconds for a large file. */
+function withoutStackTraces<T>(work: () => T): T {
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = 0
+  try {
+    return work()
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit
+  }
 }
 
 function plainValue(document: Document): unknown {

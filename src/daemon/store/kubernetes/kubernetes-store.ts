@@ -5,10 +5,8 @@
 // read: it never annotates a Node that was created again with another podCIDR in between.
 import { formatPrefix } from '../../../../dataplane/index.ts'
 import { delay } from '../../../base/clock.ts'
-import { FlanneletteError, inOneLine, usageError } from '../../../base/errors.ts'
+import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { familyOf } from '../../../base/ip-family.ts'
-import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
-import { sanitize } from '../../../base/text.ts'
 import { DEFAULT_ANNOTATION_PREFIX } from '../../../config/flag-table.ts'
 import type { KubernetesOptions } from '../../../config/kubernetes-options.ts'
 import { type Assignment, assignedSubnets } from '../../../model/lease/assignment.ts'
@@ -28,6 +26,7 @@ import { type ApiConnection, HttpConnection } from './connection.ts'
 import { hasStatus } from './failure.ts'
 import { NetConfFile } from './net-conf.ts'
 import { NodeApi, type NodeObject } from './node-api.ts'
+import { NodeCondition } from './node-condition.ts'
 import { pollNode } from './node-poll.ts'
 import { NodeTable } from './node-table.ts'
 import { MAX_PAUSE_MS, type NodeCache, NodeWatch } from './node-watch.ts'
@@ -36,18 +35,9 @@ import { MAX_PAUSE_MS, type NodeCache, NodeWatch } from './node-watch.ts'
 const WRITE_ATTEMPTS = 5
 /** Milliseconds between two reads of a missing config file. */
 const CONFIG_POLL_MS = 1000
-/** Milliseconds between two attempts to set the node condition. */
-const CONDITION_RETRY_MS = 30_000
 /** With `alloc`: milliseconds between two reads of the own Node, before it has a podCIDR and afterwards. */
 const UNASSIGNED_POLL_MS = 3000
 const ASSIGNED_POLL_MS = 60_000
-/** With flannel's reason and message, for which tools wait. */
-const NETWORK_IS_UP = {
-  type: 'NetworkUnavailable',
-  status: 'False',
-  reason: 'FlannelIsUp',
-  message: 'Flannel is running on this node',
-} as const
 
 /** @throws FlanneletteError `usage` without a server or a node name */
 export function openKubernetesStore(kubernetes: KubernetesOptions, options: StoreOptions): LeaseStore {
@@ -64,10 +54,9 @@ export class KubernetesStore implements LeaseStore {
   readonly #annotations: Annotations
   readonly #config: NetConfFile
   readonly #options: StoreOptions
-  readonly #setsNodeCondition: boolean
+  /** `null` if the operator has switched it off. */
+  readonly #condition: NodeCondition | null
   #node: NonNullable<KubernetesOptions['node']>
-  /** Sets the node condition; `null` until the node forwards packets. */
-  #conditionLoop: Reconciler | null = null
   /** The notices that were logged. */
   readonly #notices = new Set<string>()
   /** The annotations that chose the addresses of this node at its start, or at their last change; `null` before. */
@@ -83,7 +72,8 @@ export class KubernetesStore implements LeaseStore {
     this.#annotations = new Annotations(prefix)
     this.#config = new NetConfFile(kubernetes.netConfigPath, options.log)
     this.#options = options
-    this.#setsNodeCondition = kubernetes.setsNodeCondition
+    const access = { api: this.#api, nodeName: () => this.#nodeName(), notice: (text: string) => this.#notice(text) }
+    this.#condition = kubernetes.setsNodeCondition ? new NodeCondition({ ...options, ...access }) : null
     this.#node = node
   }
 
@@ -166,7 +156,7 @@ export class KubernetesStore implements LeaseStore {
 
   async *watch(signal: AbortSignal, own?: Lease): AsyncIterable<LeaseNews> {
     const cache = new NodeTable(this.#annotations, own, (node, isChanged) => {
-      if (isChanged) this.#conditionLoop?.kick()
+      if (isChanged) this.#condition?.resync()
       if (node !== null) this.#noticeNewChoice(node)
     })
     // The file may have changed since the start. A lease with a backend type is not one of `alloc`.
@@ -179,21 +169,16 @@ export class KubernetesStore implements LeaseStore {
     }
   }
 
-  /** Resolves after the first attempt; after a failure the store tries again by itself. */
   async publishReady(): Promise<void> {
-    if (!this.#setsNodeCondition) return
-    const { clock } = this.#options
-    this.#conditionLoop ??= new Reconciler({
-      clock,
-      check: () => this.#setCondition(),
-      intervalMs: Number.POSITIVE_INFINITY,
-    })
-    await this.#conditionLoop.run()
+    await this.#condition?.publish(null)
+  }
+
+  async publishUnavailable(why: string): Promise<void> {
+    await this.#condition?.publish(why)
   }
 
   async close(): Promise<void> {
-    const stopped = this.#conditionLoop?.stop()
-    this.#conditionLoop = null
+    const stopped = this.#condition?.stop()
     this.#api.close()
     await stopped
   }
@@ -274,32 +259,5 @@ export class KubernetesStore implements LeaseStore {
     if (Object.keys(annotations).length === 0) return node
     const { name, resourceVersion } = node.metadata
     return this.#api.patchStatus(name, { metadata: { annotations, resourceVersion } })
-  }
-
-  async #setCondition(): Promise<CheckResult> {
-    const { clock, log } = this.#options
-    try {
-      const node = await this.#api.get(await this.#nodeName())
-      const present = node?.status?.conditions?.find(({ type }) => type === NETWORK_IS_UP.type)
-      if (node === null || (present?.status === NETWORK_IS_UP.status && present.reason === NETWORK_IS_UP.reason))
-        return 'in-sync'
-      const now = new Date(clock.wallMs()).toISOString().replace(/\.\d+/, '')
-      const conditions = [{ ...NETWORK_IS_UP, lastHeartbeatTime: now, lastTransitionTime: now }]
-      await this.#api.patchStatus(node.metadata.name, { status: { conditions } })
-      if (present?.reason && present.reason !== NETWORK_IS_UP.reason) {
-        const before = sanitize(`${present.type}=${present.status} (${present.reason})`)
-        this.#notice(
-          `replaced the node condition ${before} of another program: --set-node-network-unavailable=false leaves it`,
-        )
-      }
-      return 'in-sync'
-    } catch (error) {
-      if (this.#conditionLoop === null || hasStatus(error, 404)) return 'in-sync'
-      log.warn(
-        'ready-unpublished',
-        `cannot set the node condition ${NETWORK_IS_UP.type}, trying again: ${inOneLine(error)}`,
-      )
-      return { retryInMs: CONDITION_RETRY_MS }
-    }
   }
 }

@@ -62,6 +62,7 @@ test('peers that were never programmed make a node unready, later ones degraded'
   expect(codes(agent.report())).toEqual(['peers-incomplete', 'peers-pending'])
   delete backend.reported.paths
   expect(codes(agent.report())).toEqual([])
+  await host.clock.advance(1000)
   backend.reported.paths = pendingWith({ [SUBNET]: REFUSED })
   expect(codes(agent.report())).toEqual(['peers-pending'])
 })

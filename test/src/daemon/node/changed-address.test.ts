@@ -36,3 +36,27 @@ test('a host with the same private address behind another NAT, which has another
   new StateDirectory(`${host.directory}/state`, host.log).writeMac(0x0200_0000_0099, 'ipv4')
   expect((await started(host, BEHIND_NAT)).status().peers).toMatchObject([{ subnet, publicIp: '192.0.2.1' }])
 })
+
+test.each([
+  ['drops', [], '192.0.2.1'],
+  ['changes', [parseIpv4('203.0.113.8')!], '203.0.113.8'],
+])('a node behind NAT that %s --public-ip keeps subnet and MAC', async (_, publicAddresses, publicIp) => {
+  const { host, first } = await stopped(BEHIND_NAT)
+  const { subnet, vtepMac } = first.status().lease!
+  const { status } = await started(host, { publicAddresses })
+  expect(status()).toMatchObject({ state: 'ready', lease: { subnet, vtepMac, publicIp }, peers: [] })
+})
+
+test('a clone of a node behind NAT, which has another private address, leaves its lease alone', async () => {
+  const { host, first } = await stopped(BEHIND_NAT)
+  const selectUnderlay = async () => ({ ...ETH0, addresses: [parseIpv4('192.0.2.50')!] as const })
+  const { peers } = (await started(host, { selectUnderlay })).status()
+  expect(peers).toMatchObject([{ subnet: first.status().lease!.subnet, publicIp: '203.0.113.7' }])
+})
+
+test('a copy of the state of a node behind NAT leaves alone a lease that the node has written since', async () => {
+  const { host, first } = await stopped(BEHIND_NAT)
+  await host.shared.open().renew(host.shared.leases()[0]!)
+  const { peers } = (await started(host)).status()
+  expect(peers).toMatchObject([{ subnet: first.status().lease!.subnet, publicIp: '203.0.113.7' }])
+})

@@ -122,7 +122,8 @@ describe('a start', () => {
   test('that fails keeps a lease that was ours before', async () => {
     const { host, first } = await stopped()
     const { agent, backend } = host.boot()
-    backend.startFailures.push(new FlanneletteError('host-command', 'no'))
+    // The backend is started twice: before the store is asked, and with its answer.
+    backend.startFailures.push(...Array(2).fill(new FlanneletteError('host-command', 'no')))
     await expect(agent.start()).rejects.toMatchObject({ code: 'host-command' })
     expect(host.shared.leases()).toMatchObject([{ tunnels: [{ subnet: subnetOf(first.agent.report().node) }] }])
   })

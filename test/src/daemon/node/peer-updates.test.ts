@@ -181,3 +181,10 @@ test('the history is bounded, and counts what it leaves out', async () => {
   expect([generations.length, forgotten]).toEqual([256, 4])
   expect(generations.at(-1)).toMatchObject({ generation: 260, peers: 40, changes: { length: 32 }, moreChanges: 8 })
 })
+
+test('the lease of the own Node is no peer after another program has edited its address', async () => {
+  const { updates, log, report } = make()
+  const edited = { ...hostLease(9, '10.244.1.0/24'), nodeName: 'one' }
+  await updates.offer([edited], { ...OWN, nodeName: 'one' }, POD_NETWORKS, 'lease change')
+  expect([report().peers, report().leftOut, log.of('peer-left-out')]).toEqual([[], [], []])
+})

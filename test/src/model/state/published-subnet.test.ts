@@ -4,7 +4,15 @@ import { dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import type { FlanneletteError } from '../../../../src/base/errors.ts'
 import { publishedFiles } from '../../../../src/model/state/published-subnet.ts'
-import { closeGate, healthOf, makeHost, RESYNC_MS, reassignSubnet, started } from '../../../support/host/agent-host.ts'
+import {
+  closeGate,
+  FakeHostWork,
+  healthOf,
+  makeHost,
+  RESYNC_MS,
+  reassignSubnet,
+  started,
+} from '../../../support/host/agent-host.ts'
 import { settle } from '../../../support/host/virtual-clock.ts'
 
 const OLD = 'DOCKER_OPTS=" --bip=10.244.77.1/24 --ip-masq=true --mtu=1450"\n'
@@ -50,9 +58,9 @@ describe('a start', () => {
     await first.agent.stop('keep')
     expect(options()).toBe(before)
     reassignSubnet(host, first.agent)
-    const second = host.boot(wanted)
-    const open = closeGate(second.backend)
-    const starting = second.agent.start()
+    const hostWork = new FakeHostWork()
+    const open = closeGate(hostWork)
+    const starting = host.boot({ ...wanted, hostWork }).agent.start()
     await settle()
     expect([options(), host.env()]).toEqual([null, null])
     open()

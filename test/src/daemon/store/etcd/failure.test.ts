@@ -46,3 +46,13 @@ test.each([
   expect(oneLine).toContain(`(https://a:1: ${why})`)
   expect(oneLine.match(/a:1/g)).toHaveLength(1)
 })
+
+test.each(['Connection dropped', 'read ECONNRESET'])(
+  '%j suggests another scheme only before the first answer',
+  (text) => {
+    const remedy = (hasAnswered: boolean) =>
+      failureOf(new Error(`14 UNAVAILABLE: ${text}`), 'http://a:1', OPTIONS, hasAnswered).remedy
+    expect(remedy(false)).toContain('TLS')
+    expect(remedy(true)).toMatch(/^(?!.*TLS).*firewall/)
+  },
+)

@@ -1,0 +1,87 @@
+// Tells the cluster whether this node forwards packets, so that no new pods are placed on a node that does not. A fault is
+// reported after PATIENCE_MS, and a stop is not reported: restarts and repairs leave the cluster's view as it is.
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
+import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import { withDeadline } from '../../model/lease/lease-store.ts'
+import { type Condition, messageOf } from '../../model/status/conditions.ts'
+import { failedCheck } from '../../model/status/node-state.ts'
+import type { AgentOptions } from './agent-options.ts'
+import type { NodeReport } from './node-report.ts'
+import { isOutage } from './start-config.ts'
+
+const CHECK_MS = 2000
+const PATIENCE_MS = 10_000
+/** Longest time for which a failed start waits for the store to take its reason, milliseconds. */
+const LAST_CALL_MS = 2000
+
+type AvailabilityOptions = Pick<AgentOptions, 'store' | 'clock' | 'log'>
+
+export class Availability {
+  readonly #options: AvailabilityOptions
+  readonly #report: () => NodeReport
+  /** `null` while another daemon may serve the node, and with a store that cannot be told. */
+  #loop: Reconciler | null = null
+  /** Boot-clock time of the first check that found the present fault; `null` without a fault. */
+  #faultSinceMs: number | null = null
+  /** What the store was told last; `null` before the first call. */
+  #published: 'forwarding' | Condition['code'] | null = null
+
+  constructor(options: AvailabilityOptions, report: () => NodeReport) {
+    this.#options = options
+    this.#report = report
+  }
+
+  /** Starts to report faults. Call it once no other daemon serves the node. */
+  watch(): void {
+    const { store, clock } = this.#options
+    if (store.publishUnavailable === undefined) return
+    this.#loop ??= new Reconciler({ clock, intervalMs: CHECK_MS, check: async () => this.#check() })
+  }
+
+  /** Called at the end of the start, and after a failed successor, which may have told the cluster something else. */
+  announce(): void {
+    this.#published = null
+    this.watch()
+    this.#check()
+  }
+
+  /** Reports why the start has failed, unless another process holds device or port: that one may be forwarding. */
+  async startFailed(error: unknown): Promise<void> {
+    const { store, clock } = this.#options
+    const isBusy = error instanceof FlanneletteError && ['device-busy', 'port-busy'].includes(error.code)
+    if (this.#loop === null || store.publishUnavailable === undefined || isBusy || isOutage(error)) return
+    const call = store.publishUnavailable(`the start has failed: ${inOneLine(error)}`)
+    await withDeadline(clock, call, store.name, LAST_CALL_MS).catch(this.#warn)
+  }
+
+  stop(): void {
+    void this.#loop?.stop()
+  }
+
+  #check(): CheckResult {
+    const { store, clock } = this.#options
+    const report = this.#report()
+    const fault = faultOf(report)
+    if (fault === undefined) {
+      this.#faultSinceMs = null
+      if (report.stage !== 'running' || this.#published === 'forwarding') return 'in-sync'
+      this.#published = 'forwarding'
+      store.publishReady().catch(this.#warn)
+      return 'in-sync'
+    }
+    this.#faultSinceMs ??= clock.bootMs()
+    const isLasting = clock.bootMs() - this.#faultSinceMs >= PATIENCE_MS
+    if (!isLasting || !report.store.isReachable || this.#published === fault.code) return 'in-sync'
+    this.#published = fault.code
+    store.publishUnavailable?.(messageOf(fault)).catch(this.#warn)
+    return 'in-sync'
+  }
+
+  readonly #warn = (error: unknown) => this.#options.log.warn('ready-unpublished', inOneLine(error))
+}
+
+/** Returns the condition that stops all packets. A pending peer or a silent store does not. */
+function faultOf({ conditions, node }: NodeReport): Condition | undefined {
+  const waiting = node === null ? conditions.find(({ code }) => code === 'store-waiting') : undefined
+  return waiting ?? conditions.find((found) => failedCheck(found) === 'device')
+}

@@ -1,0 +1,79 @@
+// What a node tells the cluster about its forwarding, and when it says nothing.
+import { rmSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { FlanneletteError } from '../../../../src/base/errors.ts'
+import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
+import { condition } from '../../../../src/model/status/conditions.ts'
+import { CONFIG, type Host, makeHost, remote, running, stopped } from '../../../support/host/agent-host.ts'
+
+const NO_TUN = new FlanneletteError('tun-unavailable', 'no /dev/net/tun')
+
+/** A node whose store records what it is told. */
+function boot(host: Host, changes: Partial<AgentOptions> = {}) {
+  const told: string[] = []
+  const publishUnavailable = async (why: string) => void told.push(why)
+  const store = { ...remote(host), publishUnavailable, publishReady: () => publishUnavailable('up') }
+  return { told, ...host.boot({ store, ...changes }) }
+}
+
+test('a lasting fault of the device is reported once, and so is its end; a short one and a stop are not', async () => {
+  const host = makeHost()
+  const { agent, backend, told } = boot(host)
+  await agent.start()
+  for (const faultMs of [6000, 6000, 60_000]) {
+    expect(told).toEqual(['up'])
+    backend.reported.conditions = [condition('device-lost', 'flannel.1', {})]
+    await host.clock.advance(faultMs)
+    backend.reported.conditions = []
+    await host.clock.advance(4000)
+  }
+  await agent.stop('keep')
+  await host.clock.advance(60_000)
+  expect(told).toEqual(['up', expect.stringContaining('flannel.1'), 'up'])
+})
+
+test('a start that waits says what for', async () => {
+  const host = makeHost(null)
+  const { agent, told } = boot(host)
+  const starting = agent.start()
+  await host.clock.advance(15_000)
+  host.shared.config = CONFIG
+  await host.clock.advance(1000)
+  await starting
+  expect(told).toEqual([expect.stringContaining('no network config'), 'up'])
+})
+
+test('a restart that forwards while the store is slow reports no fault', async () => {
+  const { host } = await stopped()
+  const told: string[] = []
+  const publishUnavailable = async (why: string) => void told.push(why)
+  const { agent } = host.boot({ store: { ...remote(host), publishUnavailable, acquire: () => new Promise(() => {}) } })
+  const starting = agent.start()
+  await host.clock.advance(20_000)
+  await starting
+  expect(told).toEqual([])
+})
+
+async function toldByFailedStart(host: Host, error: Error, changes: Partial<AgentOptions> = {}) {
+  const { agent, told } = boot(host, { openBackend: () => Promise.reject(error), ...changes })
+  await expect(agent.start()).rejects.toBe(error)
+  return told
+}
+
+test('a start that fails says why', async () => {
+  for (const host of [makeHost(), (await stopped()).host]) {
+    expect(await toldByFailedStart(host, NO_TUN)).toEqual(['the start has failed: no /dev/net/tun'])
+  }
+})
+
+test('a successor that fails says nothing', async () => {
+  const { host, agent } = await running()
+  expect(await toldByFailedStart(host, NO_TUN, { inherited: await agent.pause() })).toEqual([])
+})
+
+test('a start that fails beside another daemon, or beside the subnet.env of flanneld, says nothing', async () => {
+  const { host } = await stopped()
+  expect(await toldByFailedStart(host, new FlanneletteError('port-busy', 'the port is busy'))).toEqual([])
+  rmSync(`${host.directory}/state`, { recursive: true })
+  expect(await toldByFailedStart(host, NO_TUN)).toEqual([])
+})

@@ -1,5 +1,5 @@
 // A second way to the underlay, beside the socket: it takes a TCP super-packet whole, and the kernel or the network card
-// segments it inside its tunnel headers (decision 0057).
+// segments it inside its tunnel headers (docs/design/dataplane.md#tunnel-gso).
 
 /** A super-packet of two or more segments, with a partial checksum. The engine fills it again for each send. */
 export class TunnelSuperPacket {

@@ -1,4 +1,4 @@
-// `flannelette install-cni`: puts the CNI plugin on a host that may have no Node.js (docs/decisions/0061-cni-plugin.md).
+// `flannelette install-cni`: puts the CNI plugin on a host that may have no Node.js (docs/design/packaging.md).
 import { chmodSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'

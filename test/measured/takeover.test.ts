@@ -1,5 +1,5 @@
 // What pods notice when the daemon of their node is replaced: by takeovers under load, and by restarts. For upgrade and roll
-// back, the latest release is used, or the dist directory in OLDER_BUILD. docs/install.md has the figures.
+// back, the latest release is used, or the dist directory in OLDER_BUILD. docs/benchmarks.md has the figures.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'

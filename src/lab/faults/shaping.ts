@@ -1,5 +1,5 @@
 // Delay, jitter, reordering and rate of the frames that each host receives: by netem at the far end of its link, else by
-// a delay line there. The daemons take no part (docs/decisions/0041-lab-faults.md).
+// a delay line there. The daemons take no part (docs/design/tracing-and-lab.md).
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../../base/errors.ts'

@@ -1,6 +1,6 @@
 // Traces on a daemon's local socket. The daemon passes on the records of its workers unchanged, so that the reader's
 // process does the decoding. A body is a sequence of chunks: worker, records lost, length in words (32 bits each, in the
-// byte order of the machine), and these words. docs/decisions/0050-trace-rings.md has the reasons.
+// byte order of the machine), and these words. docs/design/tracing-and-lab.md has the reasons.
 import { createHash } from 'node:crypto'
 import { isBpfProgram, RECORD_FORMAT, type RecordingOptions, type TakenRecords } from '../../../dataplane/index.ts'
 

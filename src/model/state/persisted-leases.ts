@@ -1,7 +1,7 @@
 // The last leases of all nodes in the state directory, written after changes instead of with each: with ten thousand
 // leases a write takes longer than the change. The first set of a run is on disk before the node is ready; of later sets
 // the latest follows within REST_MS and the time of the write. A process that is killed in between leaves a set that was
-// in force a moment before, as if it had been killed then; docs/decisions/0022.
+// in force a moment before, as if it had been killed then (docs/design/stores.md#outages).
 import type { Clock } from '../../base/clock.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import type { Lease } from '../lease/lease.ts'

@@ -1,5 +1,5 @@
 // Reasons against tunnel GSO, each as a clause for the status, or `null`. The kernel drops a forwarded packet without an
-// error to the writer, so firewall and routes are judged before the TAP is used (decision 0057).
+// error to the writer, so firewall and routes are judged before the TAP is used (docs/design/dataplane.md).
 
 import { formatAddress, type OperatorSettings, type UnderlayAddress } from '../../../../dataplane/index.ts'
 import { shellWord } from '../../../base/text.ts'

@@ -1,5 +1,5 @@
 // The TAP of `--tunnel-gso`: creates and repairs it, and tells the workers whether to use it. Device, address and settings
-// end with the descriptor, so that neither a crash nor a takeover leaves anything on the host (decision 0057).
+// end with the descriptor, so that neither a crash nor a takeover leaves anything on the host.
 import { formatMac, type OperatorSettings } from '../../../../dataplane/index.ts'
 import {
   closeDescriptor,

@@ -2,7 +2,7 @@
 //
 // Theory of operation. A listing yields a table at a revision, and a stream delivers the later changes. Consumers receive
 // whole tables. Every stream begins with a listing: behind a new connection there may be a cluster that was restored from
-// a backup, where the known revision stands for other keys (docs/decisions/0013). Every listing is reported, also one
+// a backup, where the known revision stands for other keys (docs/design/stores.md). Every listing is reported, also one
 // whose stream cannot be opened. A stream that gives no sign of life is compared with a listing, and replaced if they differ.
 //
 // The pause between streams grows while they fail, and grows further when a listing succeeds and its stream breaks at once.

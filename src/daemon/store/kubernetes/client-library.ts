@@ -1,5 +1,5 @@
 // The two rare parts of a kubeconfig that @kubernetes/client-node serves: an `auth-provider`, and a SOCKS proxy. This file
-// is loaded only for them (docs/decisions/0060-kubernetes-store.md).
+// is loaded only for them (docs/design/stores.md#kubernetes).
 import type { RequestOptions } from 'node:https'
 import { KubeConfig } from '@kubernetes/client-node/dist/config.js'
 import type { KubeUser } from './kubeconfig.ts'

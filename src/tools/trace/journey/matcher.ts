@@ -1,5 +1,5 @@
 // Matches the frames that one node sent with those that another received, by their bytes: the underlay does not change
-// a UDP payload. Traces may come in any order. docs/decisions/0051-journeys.md says when a packet counts as lost.
+// a UDP payload. Traces may come in any order. docs/design/tracing-and-lab.md says when a packet counts as lost.
 
 import { type BpfMatcher, type BpfProgram, bpfMatcher, formatAddress } from '../../../../dataplane/index.ts'
 import { equalBytes } from '../../../base/bytes.ts'

@@ -85,14 +85,12 @@ const DEFINES_NAMES = /^(src|dataplane|bench)\/|^package\.json$/
 /** Names in pages of docs, as `lease-lost`, `--ip-masq` or `pendingPeers`, that no source defines or uses. */
 export function unknownNames(files: readonly SourceFile[]): string[] {
   const sources = files.filter(({ path }) => DEFINES_NAMES.test(path)).map(({ text }) => text)
-  return documents(files)
-    .filter(({ path }) => !path.startsWith('docs/decisions/'))
-    .flatMap(({ path, text }) =>
-      [...text.replace(UPGRADE_STEPS, '').matchAll(NAME_IN_CODE)]
-        .map(([, name = '']) => name)
-        .filter((name) => !sources.some((source) => source.includes(name)))
-        .map((name) => `${path}: ${name}`),
-    )
+  return documents(files).flatMap(({ path, text }) =>
+    [...text.replace(UPGRADE_STEPS, '').matchAll(NAME_IN_CODE)]
+      .map(([, name = '']) => name)
+      .filter((name) => !sources.some((source) => source.includes(name)))
+      .map((name) => `${path}: ${name}`),
+  )
 }
 
 const SOURCE_PATH = /`((?:src|dataplane|test|bench|docs)\/[\w./-]+)`/g

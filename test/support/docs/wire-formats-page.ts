@@ -1,26 +1,27 @@
-// Generates docs/wire-formats.md from the field tables and from one golden frame.
+// Generates docs/wire-formats.md from the field tables.
+import { isDeepStrictEqual } from 'node:util'
 import * as arp from '../../../dataplane/wire/arp.ts'
 import * as ethernet from '../../../dataplane/wire/ethernet.ts'
-import type { Field, FieldNote } from '../../../dataplane/wire/field.ts'
+import type { Field } from '../../../dataplane/wire/field.ts'
 import * as icmpv4 from '../../../dataplane/wire/icmpv4.ts'
 import * as icmpv6 from '../../../dataplane/wire/icmpv6.ts'
 import * as ipv4 from '../../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../../dataplane/wire/ipv6.ts'
 import * as extension from '../../../dataplane/wire/ipv6-extension.ts'
 import * as fragment from '../../../dataplane/wire/ipv6-fragment.ts'
-import { describeLayers, hexDump } from '../../../dataplane/wire/layers.ts'
 import * as link from '../../../dataplane/wire/link-headers.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
-import { GOLDEN_FILES, goldenFrame } from '../wire/golden-frames.ts'
 
 interface Section {
   readonly title: string
   readonly file: string
   readonly source: string
   readonly fields: readonly Field[]
+  /** The section whose first fields this header shares; they are not listed again. */
+  readonly variantOf?: string
   readonly note?: string
 }
 
@@ -48,13 +49,14 @@ const SECTIONS: readonly Section[] = [
   { title: 'VXLAN', file: 'vxlan.ts', source: 'RFC 7348', fields: vxlan.FIELDS },
   { title: 'TCP', file: 'tcp.ts', source: 'RFC 9293, 3168, 9768', fields: tcp.FIELDS, note: OPTIONS },
   { title: 'ICMP', ...ICMP, fields: icmpv4.FIELDS },
-  { title: 'ICMP echo', ...ICMP, fields: icmpv4.ECHO_FIELDS },
-  { title: 'ICMP too big', file: 'icmpv4.ts', source: 'RFC 1191', fields: icmpv4.TOO_BIG_FIELDS },
+  { title: 'ICMP echo', variantOf: 'ICMP', ...ICMP, fields: icmpv4.ECHO_FIELDS },
+  { title: 'ICMP too big', variantOf: 'ICMP', file: 'icmpv4.ts', source: 'RFC 1191', fields: icmpv4.TOO_BIG_FIELDS },
   { title: 'ICMPv6', ...ICMPV6, fields: icmpv6.FIELDS },
-  { title: 'ICMPv6 echo', ...ICMPV6, fields: icmpv6.ECHO_FIELDS },
-  { title: 'ICMPv6 too big', ...ICMPV6, fields: icmpv6.TOO_BIG_FIELDS },
+  { title: 'ICMPv6 echo', variantOf: 'ICMPv6', ...ICMPV6, fields: icmpv6.ECHO_FIELDS },
+  { title: 'ICMPv6 too big', variantOf: 'ICMPv6', ...ICMPV6, fields: icmpv6.TOO_BIG_FIELDS },
   {
     title: 'Neighbour solicitation and advertisement',
+    variantOf: 'ICMPv6',
     file: 'icmpv6.ts',
     source: 'RFC 4861',
     fields: icmpv6.NEIGHBOUR_FIELDS,
@@ -81,12 +83,15 @@ function bitsInWords({ bit, bits }: Field): string {
   return bit % 8 === 0 && bits % 8 === 0 ? bytes : `${bytes}, bit ${bit % 8}`
 }
 
-function sectionText({ title, file, source, fields, note }: Section): string {
-  const rows = fields.map(
+function sectionText({ title, file, source, fields, variantOf, note }: Section): string {
+  const shared = SECTIONS.find((section) => section.title === variantOf)?.fields ?? []
+  const own = fields.filter((field) => !shared.some((other) => isDeepStrictEqual(other, field)))
+  const rows = own.map(
     (field) => `| ${bitsInWords(field)} | ${field.bits} | \`${field.name}\` | ${cell(field.about)} |`,
   )
   const table = ['| byte | bits | field | meaning |', '|---|---|---|---|', ...rows].join('\n')
-  const parts = [`## ${title}`, `\`dataplane/wire/${file}\`, after ${source}.`, table]
+  const start = variantOf === undefined ? '' : ` It begins as ${variantOf} does.`
+  const parts = [`## ${title}`, `\`dataplane/wire/${file}\`, after ${source}.${start}`, table]
   return (note === undefined ? parts : [...parts, note]).join('\n\n')
 }
 
@@ -106,28 +111,13 @@ function overheadText(): string {
   ].join('\n\n')
 }
 
-function noteLine(note: FieldNote): string {
-  const place = String(note.at).padStart(4)
-  return `${place}  ${note.layer.padEnd(9)} ${note.name.padEnd(16)} ${note.value.padEnd(18)} ${note.about}`.trimEnd()
-}
-
-function exampleText(): string {
-  const frame = goldenFrame('vxlan-udpcsum/icmp-echo-request')
-  const provenance = GOLDEN_FILES.get('vxlan-udpcsum')?.provenance
-  return [
-    '## One ping on the underlay',
-    `Captured frame: ${provenance?.captured}, ${provenance?.kernel}. The first column is the first byte of each field.`,
-    ['```', ...hexDump(frame, 0, frame.length), '```'].join('\n'),
-    ['```', ...describeLayers(frame, 0, frame.length, 'ethernet').map(noteLine), '```'].join('\n'),
-  ].join('\n\n')
-}
-
 /** The whole page. */
 export function wireFormatsPage(): string {
   const introduction = [
     'Generated from the field tables in `dataplane/wire/` by `npm run vitest -- run test/wire-formats-page.test.ts -u`. Do not edit this page.',
     'Bytes are counted from the beginning of the header, bits from the most significant bit of the byte.',
+    'The [packet walk](packet-walk.md#one-ping) shows these fields in a captured frame.',
   ].join('\n')
-  const parts = ['# Wire formats', introduction, overheadText(), ...SECTIONS.map(sectionText), exampleText()]
+  const parts = ['# Wire formats', introduction, overheadText(), ...SECTIONS.map(sectionText)]
   return `${parts.join('\n\n')}\n`
 }

@@ -144,6 +144,18 @@ function storeRules(server: Server): void {
     expect(await server().annotationsOf('node1')).toEqual({})
   })
 
+  test('says why the node does not forward, and takes it back', async () => {
+    const conditions = async () => (await server().call('GET', 'nodes/node1')).status.conditions
+    await server().create(flannelNode(1))
+    const store = openStore(server().kubeconfig())
+    for (const message of ['the device is gone', 'the address is gone']) {
+      await store.publishUnavailable?.(message)
+      expect(await conditions()).toMatchObject([{ status: 'True', reason: 'FlannelIsDown', message }])
+    }
+    await store.publishReady()
+    expect(await conditions()).toMatchObject([{ type: 'NetworkUnavailable', status: 'False', reason: 'FlannelIsUp' }])
+  })
+
   test('follows Nodes that join and leave', async () => {
     await server().create(flannelNode(2))
     const { news, stop } = collectNews(openStore(server().kubeconfig()))

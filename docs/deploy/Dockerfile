@@ -1,18 +1,22 @@
 # The image of the DaemonSet. From the top of a clone:
 #   docker build -f docs/deploy/Dockerfile -t flannelette:0.2.0 .
 # package-lock.json pins the npm packages, and the tag pins Node.js.
-ARG BUILD_IMAGE=docker.io/library/node:22.20.0-bookworm
+ARG BUILD_IMAGE=docker.io/library/node:24.16.0-bookworm
 # The image's nft reads the rules that the host's nft wrote. Debian 12's nft 1.0.6 crashes on named sets of nft 1.1.
 ARG BASE_IMAGE=docker.io/library/debian:13-slim
 
-FROM ${BUILD_IMAGE} AS build
+FROM ${BUILD_IMAGE} AS modules
 WORKDIR /src
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
+
+FROM modules AS build
 COPY . .
+# Node.js comes with a symbol table that only a debugger reads. Each node also keeps a copy of it for the CNI plugin.
 RUN npm run dist -- --out /release \
  && mkdir /tree && tar -xzf /release/*.tar.gz -C /tree --strip-components=1 \
- && rm -r /tree/install /tree/share /tree/lib/systemd
+ && rm -r /tree/install /tree/share /tree/lib/systemd \
+ && strip /tree/lib/flannelette/node
 
 FROM ${BASE_IMAGE}
 RUN apt-get update \

@@ -1,5 +1,5 @@
 // How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
-// as well: measured (first, while the machine is at its quietest), uml, k8s, compat and long.
+// as well: measured (first, while the machine is at its quietest), uml, k8s, cluster, compat and long.
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
@@ -8,9 +8,10 @@ const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const NETNS = 'test/netns/**/*.test.ts'
 const UML = 'test/uml/**/*.test.ts'
 const K8S = 'test/k8s/**/*.test.ts'
+const CLUSTER = 'test/cluster/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
 const COMPAT = 'test/compat/**/*.test.ts'
-const NOT_UNIT = [NETNS, UML, K8S, COMPAT, MEASURED, ...LONG]
+const NOT_UNIT = [NETNS, UML, K8S, CLUSTER, COMPAT, MEASURED, ...LONG]
 
 /** A file cannot share its process if it replaces modules or timers, or measures memory. */
 const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
@@ -43,6 +44,8 @@ const PROJECTS: Record<string, TestUserConfig> = {
   uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
   // A real API server for each file.
   k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
+  // A cluster with real kubelets for each file.
+  cluster: { ...POOL, include: [CLUSTER], testTimeout: 900_000, hookTimeout: 900_000 },
   // Against builds of the released commits.
   compat: { ...POOL, include: [COMPAT], testTimeout: 600_000, hookTimeout: 300_000 },
   // Minutes each: gigabytes, millions of packets, outages, whole matrices.

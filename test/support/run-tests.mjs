@@ -17,6 +17,7 @@ import { startVitest } from 'vitest/node'
 
 const SELF = fileURLToPath(import.meta.url)
 const CONFIG = fileURLToPath(new URL('../vitest.config.ts', import.meta.url))
+const SWEEP = fileURLToPath(new URL('cluster/sweep.sh', import.meta.url))
 const INSIDE = 'FLANNELETTE_TEST_RUN'
 /** The projects that need no privilege. */
 const UNIT = ['unit', 'isolated']
@@ -38,11 +39,13 @@ function parse(argv) {
       minutes: { type: 'string' },
     },
   })
-  const usual = values.all ? [...UNIT, 'measured', 'netns', 'uml', 'k8s', 'compat', 'long'] : [...UNIT, 'netns']
+  const usual = values.all
+    ? [...UNIT, 'measured', 'netns', 'uml', 'k8s', 'cluster', 'compat', 'long']
+    : [...UNIT, 'netns']
   return {
     filters: positionals,
     root: values.root,
-    minutes: Number(values.minutes ?? (values.all ? 120 : 10)),
+    minutes: Number(values.minutes ?? (values.all ? 180 : 10)),
     projects: values.project ?? usual,
   }
 }
@@ -57,8 +60,11 @@ async function outside() {
   }
   // All of /run: a mount on a directory in it would vanish when a process outside removes that directory.
   // bash is process 1 of the namespace because it reaps orphans, which node would not.
+  // The new /sys covers the cgroups, which the nodes of a test cluster need.
   const script = `ip link set lo up
-    mount -t tmpfs tmpfs /run && mkdir /run/netns /run/flannelette && mount -t sysfs sysfs /sys
+    mount -t tmpfs tmpfs /run && mkdir /run/netns /run/flannelette /run/cgroup
+    mount --rbind /sys/fs/cgroup /run/cgroup
+    mount -t sysfs sysfs /sys
     "$@" & wait $!`
   // With extra certificates every Node process parses all certificates at its start, for a network that the run lacks.
   const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, [INSIDE]: String(process.pid) }
@@ -76,6 +82,8 @@ async function outside() {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => kill(signal))
   const code = await new Promise((resolve) => child.on('exit', (status) => resolve(status ?? 1)))
   clearTimeout(limit)
+  // Cgroups belong to no namespace, so those of a test cluster outlive a run that was killed.
+  spawnSync('bash', [SWEEP], { stdio: 'inherit' })
   if (killed === '') return code
   console.log(`\nstopped by ${killed}; all processes and namespaces of the run are gone with it`)
   console.log('0 passed, 1 failed, 0 skipped')

@@ -4,7 +4,7 @@
 # Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
 # all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
 # `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge, `npm run test:compat` mode compat: as
-# test, with builds of the released commits.
+# test, with builds of the released commits, `npm run test:cluster` mode cluster: as both, with a container runtime and images.
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
@@ -16,13 +16,14 @@ TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
+CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
 LONG_COMMANDS='git:git sockperf:sockperf nebula:nebula wireguard-go:wireguard-go wg:wireguard-tools'
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots this root and never writes to it.
 CACHE=/var/cache/flannelette-test
 CLEAN_ROOT=$CACHE/bookworm
-KUBERNETES='kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
+KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
 UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
@@ -178,15 +179,21 @@ install_from_conda() { # folder in the cache, a program that it must hold, packa
     fail "micromamba could not install $*" 'see its words above; is there a network?'
 }
 
+build_images() {
+  bash test/support/cluster/images.sh </dev/null ||
+    fail 'the images of the test cluster could not be built' 'see the words above; is there a network?'
+}
+
 case $MODE in
   demo) commands=$DEMO_COMMANDS ;;
   test | uml) commands=$TEST_COMMANDS ;;
   k8s) commands="$TEST_COMMANDS $K8S_COMMANDS" ;;
+  cluster) commands="$TEST_COMMANDS $CLUSTER_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
   pictures) commands="$TEST_COMMANDS chromium:chromium pngquant:pngquant" ;;
-  all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | compat | package | pictures | all' ;;
+  all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | cluster | compat | package | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
@@ -202,9 +209,10 @@ install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | all) make_clean_root ;; esac
-case $MODE in compat | all) bash test/support/compat/build-releases.sh ;; esac
+case $MODE in compat | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
-case $MODE in k8s | all) install_from_conda kubernetes kube-apiserver $KUBERNETES ;; esac
+case $MODE in k8s | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
+case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
   for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done
 fi

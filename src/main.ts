@@ -1,5 +1,4 @@
 #!/usr/bin/env node
-// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'
@@ -9,46 +8,32 @@ import { readerOf } from './base/log-line.ts'
 import { escapeWrites } from './base/standard-streams.ts'
 import { terminalOf } from './base/terminal.ts'
 import { packageVersion } from './base/version.ts'
-import { benchCommand } from './cli/bench.ts'
-import { cleanupCommand } from './cli/cleanup.ts'
-import { candidatesCommand, completionCommand } from './cli/completion/commands.ts'
-import { configCommand } from './cli/config.ts'
-import { dockerOptsCommand } from './cli/docker-opts.ts'
-import { doctorCommand } from './cli/doctor.ts'
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
+import { addCommands } from './cli/command-table.ts'
 import { classifyFailure, type Failure, type FailureForm, failureFormOf, failureLine } from './cli/failure-line.ts'
-import { installCniCommand } from './cli/install-cni.ts'
 import { drain, interrupt, interruption, outputLoss } from './cli/interruption.ts'
-import { labCommand } from './cli/lab/lab.ts'
-import { pingNodeCommand } from './cli/ping-node.ts'
-import { runCommand } from './cli/run.ts'
-import { statusCommand } from './cli/status.ts'
-import { explainCommand } from './cli/trace/explain.ts'
-import { extcapCommand } from './cli/trace/extcap.ts'
-import { historyCommand } from './cli/trace/history.ts'
-import { traceCommand } from './cli/trace/trace.ts'
-import { whyCommand } from './cli/trace/why.ts'
 import { CliCommand } from './cli/usage/command.ts'
 import { helpText } from './cli/usage/help.ts'
-import { manPagesCommand } from './cli/usage/man-pages.ts'
 import type { Writers } from './cli/usage/result.ts'
-import { versionCommand } from './cli/version.ts'
 import { fromGoFlags } from './config/flag-values.ts'
-import { runDaemon } from './daemon/daemon.ts'
-import type { ServePage } from './daemon/observe/operations.ts'
 
 /** Milliseconds for which a daemon, or an interrupted command, waits for a reader that has stalled. */
 const DRAIN_LIMIT_MS = 1000
-
-/** Only a daemon with `--web-listen` loads the server. */
-const servePage: ServePage = async (...given) => (await import('./web/server/node-page.ts')).serveNodePage(...given)
 
 export interface Output extends Writers {
   /** Format of the line about a failure; default: for operators. */
   readonly form?: FailureForm
 }
 
-/** The whole command line. `exit` receives the exit code of a command that sets one. */
-export function program(output: Output, exit: (code: number) => void): CliCommand {
+/**
+ * Returns the tree of commands: the part that `argv` needs, by default all of it. `exit` receives the exit code of a
+ * command that sets one.
+ */
+export async function program(
+  output: Output,
+  exit: (code: number) => void,
+  argv: readonly string[] = [],
+): Promise<CliCommand> {
   const root = new CliCommand('flannelette')
     .description('flannel with a userspace dataplane')
     .version(packageVersion(), '-V, --version', 'print the version')
@@ -63,31 +48,7 @@ export function program(output: Output, exit: (code: number) => void): CliComman
       notPermitted: 'not permitted',
       interrupted: 'interrupted',
     })
-    .addCommand(
-      runCommand((options) => runDaemon(options, servePage), exit).version(
-        packageVersion(),
-        '--version',
-        'print the version',
-      ),
-    )
-    .addCommand(statusCommand(output, exit))
-    .addCommand(labCommand())
-    .addCommand(configCommand(output.out, exit))
-    .addCommand(dockerOptsCommand())
-    .addCommand(installCniCommand(output))
-    .addCommand(pingNodeCommand(exit))
-    .addCommand(traceCommand(exit))
-    .addCommand(doctorCommand(exit))
-    .addCommand(whyCommand(output, exit))
-    .addCommand(historyCommand(output))
-    .addCommand(explainCommand(output, exit))
-    .addCommand(benchCommand(output, exit))
-    .addCommand(cleanupCommand())
-    .addCommand(versionCommand(output))
-    .addCommand(completionCommand(output))
-    .addCommand(candidatesCommand(output), { hidden: true })
-    .addCommand(extcapCommand(output, exit), { hidden: true })
-    .addCommand(manPagesCommand(), { hidden: true })
+  await addCommands(root, argv, output, exit)
   for (const command of withSubcommands(root)) {
     command
       .exitOverride()
@@ -106,10 +67,11 @@ export function program(output: Output, exit: (code: number) => void): CliComman
 /** Runs one command line. Resolves with the exit code, or `undefined` when the command leaves it as it is. */
 export async function main(argv: readonly string[], output: Output): Promise<number | undefined> {
   let code: number | undefined
+  const exit = (given: number) => {
+    code = given
+  }
   try {
-    const root = program(output, (given) => {
-      code = given
-    })
+    const root = await program(output, exit, argv)
     if (argv.length === 0) {
       output.err(root.helpInformation())
       return EXIT.usage

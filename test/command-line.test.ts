@@ -4,7 +4,7 @@ import { helpText } from '../src/cli/usage/help.ts'
 import { normalizeFlags } from '../src/main.ts'
 import { commandTree } from './support/commands/command-line.ts'
 
-const COMMANDS = commandTree().map((command) => [command.path.join(' '), command] as const)
+const COMMANDS = (await commandTree()).map((command) => [command.path.join(' '), command] as const)
 
 /** Commands whose output is a log, or that of another program. */
 const WITHOUT_RESULT = ['run', 'web', 'serve', 'exec', 'shell']
@@ -25,9 +25,9 @@ describe.each(COMMANDS)('%s', (name, command) => {
     expect(help(80)).toMatch(/^Usage: .*\nOptions:\n.*\nExamples:\n.*\nExit codes:\n/s)
   })
 
-  test('accepts its examples', () => {
+  test('accepts its examples', async () => {
     for (const { line } of command.examples) {
-      const tree = commandTree()
+      const tree = await commandTree()
       const action = vi.fn()
       for (const leaf of tree.filter(({ commands }) => commands.length === 0)) leaf.action(action)
       const words = /flannelette ([^|)>&]*)/.exec(line)![1]!.match(/(?:'[^']*'|\S)+/g)!

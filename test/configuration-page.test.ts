@@ -6,7 +6,7 @@ import { textOf } from './support/rules/source-tree.ts'
 
 test('docs/commands.md is generated from the command definitions', async () => {
   // `npm run vitest -- run test/configuration-page.test.ts -u` writes it.
-  await expect(commandsPage()).toMatchFileSnapshot('../docs/commands.md')
+  await expect(await commandsPage()).toMatchFileSnapshot('../docs/commands.md')
 })
 
 test('docs/configuration.md lists every exit code', () => {

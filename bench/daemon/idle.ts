@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { watchCpu } from '../../src/lab/bench/machine.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { hostFiles } from '../../src/lab/lab-state.ts'
-import { WEB_URL_FILE } from '../../src/model/state/state-directory.ts'
+import { WEB_URL_FILE } from '../../src/model/state/file-names.ts'
 import { LAB_NAME, ROUNDS, summary } from './rounds.ts'
 
 /** V8 compacts the heap of the start within this time. */

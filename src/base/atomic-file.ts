@@ -1,6 +1,5 @@
 // Writes files that other processes read at any time: a reader sees the old content or the new content, never a part of
 // it.
-import { randomBytes } from 'node:crypto'
 import {
   closeSync,
   fchmodSync,
@@ -129,7 +128,9 @@ function nearestDirectory(path: string): string {
 }
 
 function temporaryIn(directory: string): string {
-  return `${directory}/.${process.pid}-${randomBytes(8).toString('hex')}.tmp`
+  // The global `crypto` is loaded by its first use, so a command that only reads does not pay for it.
+  const random = Buffer.from(crypto.getRandomValues(new Uint8Array(8))).toString('hex')
+  return `${directory}/.${process.pid}-${random}.tmp`
 }
 
 /** Removes temporary files of killed writers from a directory. Call it only under a lock that all its writers take. */

@@ -1,5 +1,5 @@
 // Last step of the build: replaces dist/src/main.js by a bundle of everything that it imports. Node needs about a
-// millisecond for each module, which is most of the time of a short command (docs/decisions/0004-toolchain.md).
+// millisecond for each module, which is most of the time of a short command.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -8,8 +8,28 @@ import { build } from 'rolldown'
 const MAIN = fileURLToPath(new URL('../../dist/src/main.js', import.meta.url))
 const DIRECTORY = dirname(MAIN)
 const { dependencies, optionalDependencies } = JSON.parse(readFileSync(`${DIRECTORY}/../../package.json`, 'utf8'))
-/** npm installs and updates these. Of the Kubernetes client only what is used is bundled (decision 0060). */
+/** npm installs and updates these. Of the Kubernetes client only what is used is bundled (docs/design/packaging.md). */
 const INSTALLED = Object.keys({ ...dependencies, ...optionalDependencies })
+
+/** Any other module is left out unless one of its exports is used, so that an entry file of the dataplane costs nothing. */
+const MAY_HAVE_EFFECTS = /\/node_modules\/(?!@kubernetes\/client-node\/dist\/gen\/)/
+
+/**
+ * Left alone, the bundler makes a chunk for each set of commands that share a module: about 200. A group joins modules,
+ * with all that they import, into one chunk; the first group that matches wins.
+ */
+const GROUPS = [
+  // What every command needs.
+  { name: 'core', tags: ['$initial'], test: (path) => path !== MAIN },
+  // What it takes to find a daemon and to print its status.
+  {
+    name: 'node-status',
+    test: /\/src\/(base\/atomic-file|model\/(instances\/status-source|status\/status-(text|report)))\.js$/,
+  },
+  // Drivers and workers stay apart, because they import native code, which is loaded by its first use.
+  { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/)[^/]+\//, minShareCount: 2 },
+  { name: 'shared', test: /\/dist\/src\/(base|config|host|model)\//, minShareCount: 2 },
+]
 
 const packageOf = (specifier) => specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
 
@@ -20,13 +40,25 @@ const keepModuleUrls = {
     code.replaceAll('import.meta.url', `new URL('${relative(DIRECTORY, path)}', import.meta.url).href`),
 }
 
+/** Heads a chunk with the paths of our modules in it, by which a reader or a test sees what a process has loaded. */
+function listModules({ moduleIds }) {
+  const own = moduleIds.filter((path) => path.startsWith(dirname(DIRECTORY)) && !path.includes('/node_modules/'))
+  return own.map((path) => `// module ${relative(dirname(DIRECTORY), path)}`).join('\n')
+}
+
 const { output } = await build({
   input: MAIN,
   platform: 'node',
   external: (name, importer) => !importer?.includes('/node_modules/') && INSTALLED.includes(packageOf(name)),
-  treeshake: { moduleSideEffects: [{ test: /client-node\/dist\/gen\//, sideEffects: false }] },
+  treeshake: { moduleSideEffects: (path, isExternal) => !isExternal && MAY_HAVE_EFFECTS.test(path) },
   plugins: [keepModuleUrls],
-  output: { dir: DIRECTORY, chunkFileNames: 'main-[name].js' },
+  output: {
+    dir: DIRECTORY,
+    chunkFileNames: 'main-[name].js',
+    banner: listModules,
+    minifyInternalExports: false,
+    codeSplitting: { groups: GROUPS },
+  },
 })
 
 const modules = output.flatMap(({ moduleIds = [] }) => moduleIds)

@@ -9,8 +9,6 @@ import { type ConfigReport, checkConfigFile } from '../config/check-network-conf
 import { FLAGS, KUBERNETES_FLAGS } from '../config/flag-table.ts'
 import { type Environment, FlagValues, shownValues } from '../config/flag-values.ts'
 import { type RunOptions, runOptions } from '../config/options.ts'
-import { openStore } from '../daemon/daemon.ts'
-import { checkOnHost } from '../daemon/node/host-check.ts'
 import type { HostChoice } from '../model/status/start-facts.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
@@ -87,6 +85,8 @@ function checkCommand(
 }
 
 async function hostOutcome(rawConfig: string, options: RunOptions): Promise<HostOutcome> {
+  const { openStore } = await import('../daemon/daemon.ts')
+  const { checkOnHost } = await import('../daemon/node/host-check.ts')
   try {
     return await checkOnHost(rawConfig, options, openStore)
   } catch (error) {

@@ -8,7 +8,7 @@ import { FlanneletteError } from '../base/errors.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
-import { STATUS_FILE } from '../model/state/state-directory.ts'
+import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { ExerciseName } from './exercise-catalog.ts'
 import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 

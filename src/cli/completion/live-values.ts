@@ -1,7 +1,7 @@
 // Values for completion that depend on this host, by the placeholder of the argument or flag. Nothing here writes.
+
 import { networkInterfaces } from 'node:os'
-import { currentLabHost, labNames, readLabState } from '../../lab/lab-state.ts'
-import { impliedLab } from '../../lab/lifecycle.ts'
+import { currentLabHost, type LabState, labNames, readLabState } from '../../lab/lab-state.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
@@ -12,13 +12,13 @@ const SOURCES: Readonly<Record<string, (flags: TypedFlags) => Completion[] | Pro
   'name|address': () => Object.entries(networkInterfaces()).map(([name, all]) => [name, all?.[0]?.address ?? '']),
   node: peers,
   lab: () => labNames().map((name) => [name]),
-  host: hosts,
-  other: hosts,
-  member: (flags) => [...members(flags), ...(labOf(flags)?.switchNamespace ? [['switch'] as const] : [])],
-  from: members,
-  'from|all': (flags) => [['all', 'every pair of pods'], ...members(flags)],
-  to: members,
-  what: (flags) => [...(labOf(flags)?.faults ?? []).map(({ kind }): Completion => [kind]), ...hosts(flags)],
+  host: ofLab(hosts),
+  other: ofLab(hosts),
+  member: ofLab((lab) => [...members(lab), ...(lab?.switchNamespace ? [['switch'] as const] : [])]),
+  from: ofLab(members),
+  'from|all': ofLab((lab) => [['all', 'every pair of pods'], ...members(lab)]),
+  to: ofLab(members),
+  what: ofLab((lab) => [...(lab?.faults ?? []).map(({ kind }): Completion => [kind]), ...hosts(lab)]),
 }
 
 /** Resolves with no values for an unknown placeholder, and if they cannot be read: a prompt has no place for errors. */
@@ -38,14 +38,18 @@ async function peers(flags: TypedFlags): Promise<Completion[]> {
   return [...(labHost?.names ?? []), ...addresses]
 }
 
-function labOf(flags: TypedFlags) {
-  return readLabState(flags.get('name') ?? impliedLab())
+/** Returns a source that lists parts of the lab which the command line is about. Only such a Tab loads the lab's code. */
+function ofLab(list: (lab: LabState | null) => Completion[]): (flags: TypedFlags) => Promise<Completion[]> {
+  return async (flags) => {
+    const { impliedLab } = await import('../../lab/lifecycle.ts')
+    return list(readLabState(flags.get('name') ?? impliedLab()))
+  }
 }
 
-function hosts(flags: TypedFlags): Completion[] {
-  return (labOf(flags)?.hosts ?? []).map(({ name, underlayAddress }) => [name, underlayAddress])
+function hosts(lab: LabState | null): Completion[] {
+  return (lab?.hosts ?? []).map(({ name, underlayAddress }) => [name, underlayAddress])
 }
 
-function members(flags: TypedFlags): Completion[] {
-  return [...hosts(flags), ...(labOf(flags)?.pods ?? []).map(({ name, address }): Completion => [name, address])]
+function members(lab: LabState | null): Completion[] {
+  return [...hosts(lab), ...(lab?.pods ?? []).map(({ name, address }): Completion => [name, address])]
 }

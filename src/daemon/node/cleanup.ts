@@ -22,8 +22,9 @@ import {
   staleRecords,
   sweepRegistry,
 } from '../../model/instances/registry.ts'
+import { API_SOCKET, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-names.ts'
 import { publishedFiles } from '../../model/state/published-subnet.ts'
-import { API_SOCKET, STATUS_FILE, StateDirectory, WEB_URL_FILE } from '../../model/state/state-directory.ts'
+import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { JOURNAL_FILE } from '../backend/extension/journal.ts'

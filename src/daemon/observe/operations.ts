@@ -10,7 +10,7 @@ import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
-import { API_SOCKET, WEB_URL_FILE } from '../../model/state/state-directory.ts'
+import { API_SOCKET, WEB_URL_FILE } from '../../model/state/file-names.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { PeerWatch } from '../../model/status/peer-watch.ts'
 import { statusLine } from '../../model/status/status-line.ts'

@@ -1,7 +1,7 @@
 // Flags and variables of a running daemon, read from its process.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { API_SOCKET } from '../state/state-directory.ts'
+import { API_SOCKET } from '../state/file-names.ts'
 
 /** Returns the command line of a process. @throws Error when there is no such process, or it may not be read */
 export function wordsOf(pid: number): string[] {

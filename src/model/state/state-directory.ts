@@ -17,12 +17,8 @@ import type { AnnotatedAddresses } from '../lease/assignment.ts'
 import { formatSubnetKey, parseSubnetKey } from '../lease/flannel-json.ts'
 import { type Lease, leaseKey } from '../lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../lease/lease-file.ts'
+import { STATUS_FILE } from './file-names.ts'
 
-/** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
-export const API_SOCKET = 'api.sock'
-/** Holds the URL of the web page, with its token. */
-export const WEB_URL_FILE = 'web-url'
-export const STATUS_FILE = 'status.json'
 /** Longest wait for a daemon that is stopping, milliseconds. */
 const CLAIM_TIMEOUT_MS = 2000
 

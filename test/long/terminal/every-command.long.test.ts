@@ -53,8 +53,8 @@ afterAll(() => Lab.down('changes'))
 
 const command = (line: string) => flannelette(...line.split(' '))
 
-test('no command is missing here', () => {
-  const names = commandTree()
+test('no command is missing here', async () => {
+  const names = (await commandTree())
     .filter(
       ({ options, parent }) =>
         options.some(({ short, hidden }) => short === '-o' && !hidden) && parent?.name() !== 'fault',

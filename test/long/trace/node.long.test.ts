@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { expect, test } from 'vitest'
 import { attempt, inNamespace, run } from '../../../src/host/command.ts'
-import { API_SOCKET } from '../../../src/model/state/state-directory.ts'
+import { API_SOCKET } from '../../../src/model/state/file-names.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette, RunningDaemon, runDaemons, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { captureFile, readAll } from '../../support/trace/capture-tools.ts'

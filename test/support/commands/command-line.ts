@@ -10,6 +10,6 @@ export async function runMain(...argv: string[]) {
 }
 
 /** Returns new instances of all commands, the root first; they print nothing. */
-export function commandTree() {
-  return program({ out: () => {}, err: () => {} }, () => {}).tree
+export async function commandTree() {
+  return (await program({ out: () => {}, err: () => {} }, () => {})).tree
 }

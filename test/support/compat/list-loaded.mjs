@@ -18,7 +18,7 @@ function listCommand(command, words) {
 
 const { program } = await load('dist/src/main.js')
 const ignore = () => {}
-listCommand(program({ out: ignore, err: ignore }, ignore), 'flannelette')
+listCommand(await program({ out: ignore, err: ignore }, ignore), 'flannelette')
 
 const { FLAGS, variablesOf, variableOf } = await load('dist/src/config/flag-table.js')
 for (const flag of FLAGS) {

@@ -68,8 +68,8 @@ function runFlagRow(option: Option): string {
 }
 
 /** Returns the whole page. */
-export function commandsPage(): string {
-  const root = program({ out: () => {}, err: () => {} }, () => {})
+export async function commandsPage(): Promise<string> {
+  const root = await program({ out: () => {}, err: () => {} }, () => {})
   const run = root.listedCommands.find((command) => command.name() === 'run')!
   const runFlags = (areFlannels: boolean) => {
     const flags = FLAGS.filter(({ from }) => (from === 'flannel') === areFlannels)

@@ -9,7 +9,7 @@ async function candidates(line: string): Promise<string[]> {
 }
 
 test('every command and every flag is offered', async () => {
-  for (const command of commandTree().slice(1)) {
+  for (const command of (await commandTree()).slice(1)) {
     const words = command.path.slice(1).join(' ')
     expect(await candidates(words.slice(0, -1))).toContain(command.name())
     expect(await candidates(`${words} -`)).toEqual([

@@ -11,7 +11,7 @@ test('each command has a page without warnings, in 80 columns, whose flags and e
   if (spawnSync('groff', ['--version']).error) skip('groff is not installed')
   const directory = join(temporaryDirectory(), 'man1')
   await runMain('man-pages', directory)
-  const commands = commandTree()
+  const commands = await commandTree()
   const files = commands.map(({ path }) => join(directory, `${path.join('-')}.1`))
   const { stdout, stderr } = spawnSync('groff', ['-man', '-ww', '-Tutf8', '-P-cbou', ...files], { encoding: 'utf8' })
   expect(stderr).toBe('')

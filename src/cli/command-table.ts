@@ -1,0 +1,66 @@
+// The commands of `flannelette`. A process loads only the command that it runs: the code of all commands takes longer to
+// load than `status` takes to run, and a daemon would keep the lab and the tools in its memory.
+import { packageVersion } from '../base/version.ts'
+import type { RunOptions } from '../config/options.ts'
+import type { ServePage } from '../daemon/observe/operations.ts'
+import type { CliCommand } from './usage/command.ts'
+import type { Writers } from './usage/result.ts'
+
+/** Loads and creates a command. `exit` receives the exit code of a command that sets one. */
+type LoadCommand = (output: Writers, exit: (code: number) => void) => Promise<CliCommand>
+
+/** By name, in the order of the help. */
+const COMMANDS: Readonly<Record<string, LoadCommand>> = {
+  run: async (_, exit) =>
+    (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
+  status: async (output, exit) => (await import('./status.ts')).statusCommand(output, exit),
+  lab: async () => (await import('./lab/lab.ts')).labCommand(),
+  config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),
+  'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),
+  'install-cni': async (output) => (await import('./install-cni.ts')).installCniCommand(output),
+  ping: async (_, exit) => (await import('./ping-node.ts')).pingNodeCommand(exit),
+  trace: async (_, exit) => (await import('./trace/trace.ts')).traceCommand(exit),
+  doctor: async (_, exit) => (await import('./doctor.ts')).doctorCommand(exit),
+  why: async (output, exit) => (await import('./trace/why.ts')).whyCommand(output, exit),
+  history: async (output) => (await import('./trace/history.ts')).historyCommand(output),
+  explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
+  bench: async (output, exit) => (await import('./bench.ts')).benchCommand(output, exit),
+  cleanup: async () => (await import('./cleanup.ts')).cleanupCommand(),
+  version: async (output) => (await import('./version.ts')).versionCommand(output),
+  completion: async (output) => (await import('./completion/commands.ts')).completionCommand(output),
+  __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
+  extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
+  'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),
+}
+
+/** Other programs call these commands, and the help leaves them out. */
+const HIDDEN = ['__complete', 'extcap', 'man-pages']
+
+/** Only a daemon with `--web-listen` loads the server. */
+const servePage: ServePage = async (...given) => (await import('../web/server/node-page.ts')).serveNodePage(...given)
+
+/** `run --help` and the other commands with the flags of `run` do not load the daemon. */
+async function runNode(options: RunOptions): Promise<number> {
+  const { runDaemon } = await import('../daemon/daemon.ts')
+  return runDaemon(options, servePage)
+}
+
+/** Returns the commands that a command line needs. The main help, the man pages and a mistyped name need all. */
+function neededFor([name = '', ...rest]: readonly string[]): string[] {
+  if (!Object.hasOwn(COMMANDS, name) || name === 'man-pages') return Object.keys(COMMANDS)
+  if (name !== '__complete') return [name]
+  // The last word is the one at the cursor, which may be the beginning of any name.
+  const typed = rest.slice(rest[0] === '--' ? 1 : 0, -1)
+  return [...new Set([...neededFor(typed), name])]
+}
+
+/** Adds the commands that `argv` needs to the root; all of them for an empty `argv`. */
+export async function addCommands(
+  root: CliCommand,
+  argv: readonly string[],
+  output: Writers,
+  exit: (code: number) => void,
+): Promise<void> {
+  const commands = await Promise.all(neededFor(argv).map((name) => COMMANDS[name]!(output, exit)))
+  for (const command of commands) root.addCommand(command, { hidden: HIDDEN.includes(command.name()) })
+}

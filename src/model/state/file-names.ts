@@ -1,0 +1,7 @@
+// The files of a state directory by which commands find the daemon. Commands read them without the code that writes them.
+
+/** Name of the local socket in the state directory, unless `--api-socket` sets another path. */
+export const API_SOCKET = 'api.sock'
+/** Holds the URL of the web page, with its token. */
+export const WEB_URL_FILE = 'web-url'
+export const STATUS_FILE = 'status.json'

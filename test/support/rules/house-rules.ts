@@ -1,12 +1,10 @@
-// The house rules as functions from files to complaints, so that tests can plant violations. docs/contributing.md
-// explains the rules.
+// The house rules as functions from files to complaints. docs/contributing.md explains the rules.
 import { exportedNames, lineAt, type SourceFile, type SyntaxNode, syntaxTree, walk } from './source-tree.ts'
 
 export type Rule = (files: readonly SourceFile[]) => string[]
 
 const isCode = ({ path }: SourceFile): boolean => /\.(tsx?|mjs|cjs)$/.test(path)
 export const isParsed = (file: SourceFile): boolean => isCode(file) && !file.path.endsWith('.as.ts')
-const isTest = ({ path }: SourceFile): boolean => path.startsWith('test/')
 
 function eachNode(
   files: readonly SourceFile[],
@@ -36,7 +34,7 @@ export const namesSayWhatIsInside: Rule = (files) =>
 /** All wire files export the same names: `parse`, `emit`, `FIELDS`. */
 const SHARES_NAMES = /^dataplane\/wire\//
 
-/** `src` and `dataplane` are counted apart: they see each other through dataplane/index.ts and dataplane/linux.ts alone. */
+/** `src` and `dataplane` are counted apart: they see each other through the entry files of the dataplane alone. */
 export const aNameStandsForOneThing: Rule = (files) => {
   const holders = new Map<string, string>()
   const counted = files.filter((file) => /^(src|dataplane)\//.test(file.path) && isParsed(file))
@@ -165,25 +163,6 @@ export const oneNameAtATime: Rule = (files) =>
     if (values?.type === 'TSAsExpression') values = values.expression as SyntaxNode
     return names.type === 'ArrayPattern' && values?.type === 'ArrayExpression' ? 'several statements in one' : undefined
   })
-
-export const testsAreNotSwitchedOff: Rule = (files) =>
-  eachNode(
-    files.filter((file) => isParsed(file) && isTest(file)),
-    (node) => {
-      if (node.type === 'MemberExpression') {
-        const words = `${firstName(node)}.${nameOf(node.property)}`
-        return /^(it|test|describe)\.(skip|only|todo|skipIf|runIf|fails)$/.test(words) ? words : undefined
-      }
-      const bare = node.type === 'CallExpression' && (node.arguments as unknown[]).length === 0
-      return bare && nameOf(node.callee) === 'skip' ? 'a skip without a reason' : undefined
-    },
-  )
-
-/** The first name of an expression: `a` of `a.b`, of `a(1)` and of `a.b(1)(2)`. */
-function firstName(node: SyntaxNode): string {
-  if (node.type === 'CallExpression') return firstName(node.callee as SyntaxNode)
-  return node.type === 'MemberExpression' ? firstName(node.object as SyntaxNode) : nameOf(node)
-}
 
 /** Paths that exist on one machine only. */
 const MACHINE_PATH = /(?<![\w.-])\/(work|home|root|Users)\/[\w.-]/

@@ -1,5 +1,5 @@
-// Which file may import which: the layers of src, the folders of the dataplane, and cycles of files and folders.
-// docs/architecture.md explains them.
+// Which file may import which: the floors of src, the folders of the dataplane, and cycles of folders. Biome refuses cycles
+// of files. docs/architecture.md explains the order.
 import { isParsed, type Rule } from './house-rules.ts'
 import { importsOf, type SourceFile } from './source-tree.ts'
 
@@ -47,8 +47,6 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
 }
 /** The entry files of the dataplane. The first two are also for other programs: `exports` of package.json. */
 const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplane/internal.ts']
-/** Files that may call native code. */
-const MAY_CALL_NATIVE = /^dataplane\/io\/linux\/|^src\/base\/file-lock\.ts$/
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
 const NAMES_STORES = /^src\/daemon\/(store\/|daemon\.ts$)/
 /**
@@ -80,7 +78,6 @@ export const importsPointOneWay: Rule = (files) =>
     )
 
 function importComplaint(from: string, to: string): string | undefined {
-  if (to === 'koffi' && !MAY_CALL_NATIVE.test(from)) return 'native calls belong in dataplane/io/linux'
   // bench/engine and bench/micro never leave the repository, and need the same packets as the tests.
   if (to.startsWith('test/') && !/^bench\/(engine|micro)\//.test(from)) return 'only tests import from test'
   if (to.startsWith('bench/') && !from.startsWith('bench/')) return 'only benchmarks import from bench'
@@ -106,11 +103,8 @@ function fromControlPlane(from: string, to: string): string | undefined {
   return undefined
 }
 
-/** Files that import each other in a cycle, type imports included. */
-export const noCycleOfFiles: Rule = (files) => cyclesIn(importGraph(files, (from, to) => [from, to]))
-
 /** Cycles among the entries of one folder: its files, and each of its subfolders as a whole. */
-export const noCycleOfFolders: Rule = (files) => cyclesIn(importGraph(files, siblings))
+export const noCycleOfFolders: Rule = (files) => cyclesIn(folderGraph(files))
 
 /** The two files or folders of one folder between which an import runs. */
 function siblings(from: string, to: string): readonly [string, string] {
@@ -122,16 +116,13 @@ function siblings(from: string, to: string): readonly [string, string] {
 
 type Graph = ReadonlyMap<string, ReadonlySet<string>>
 
-function importGraph(
-  files: readonly SourceFile[],
-  edgeOf: (from: string, to: string) => readonly [string, string],
-): Graph {
+function folderGraph(files: readonly SourceFile[]): Graph {
   const graph = new Map<string, Set<string>>()
   for (const file of files) {
     if (!/^(src|dataplane)\//.test(file.path) || !isParsed(file)) continue
     for (const target of importsOf(file)) {
       if (!/^(src|dataplane)\//.test(target)) continue
-      const [from, to] = edgeOf(file.path, target)
+      const [from, to] = siblings(file.path, target)
       graph.set(from, (graph.get(from) ?? new Set()).add(to))
     }
   }

@@ -1,4 +1,5 @@
 #!/usr/bin/env node
+// Maps argv to a command and an exit code. A failure is one line on stderr, never a stack trace.
 import { realpathSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { CommanderError } from 'commander'

@@ -1,17 +1,12 @@
-// The userspace dataplane as a backend: a TUN (device-supervisor.ts), UDP sockets (underlay-sockets.ts), workers between them,
-// and their counters (worker-counters.ts). What the kernel may refuse is tried before the host is changed. Device, addresses
-// and routes are checked whenever the host changes, as another process may have changed them.
-//
-// Longer than 400 lines: it orders start, move and stop of all these parts.
-
-import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
-import type { Feature, FeatureName } from '../../../../dataplane/linux.ts'
+// The userspace dataplane as a backend: orders start, move and stop of a TUN (device-supervisor.ts), UDP sockets
+// (underlay-sockets.ts) and the workers between them (worker-supervisor.ts). What the kernel may refuse is tried before the host
+// is changed. Device, addresses and routes are checked whenever the host changes, as another process may have changed them.
+import type { OperatorSettings } from '../../../../dataplane/index.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
-import { tunnelOf } from '../../../config/mtu.ts'
 import { removeOverlayLink } from '../../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
@@ -21,12 +16,11 @@ import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { BackendReport, TunnelBackend } from '../backend.ts'
 import { underlayGone } from '../host-conditions.ts'
-import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
+import type { LocalVtep, VtepPlan } from '../node.ts'
 import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
-import { findFeatures } from './driver-features.ts'
 import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { TableSupervisor } from './table-supervisor.ts'
 import { TunnelGsoSupervisor } from './tunnel-gso.ts'
@@ -36,10 +30,9 @@ import {
   entropyOf,
   offerSockets,
   openSockets,
-  socketsOfWorker,
   type UnderlaySockets,
 } from './underlay-sockets.ts'
-import { RecentRejections, WorkerCounters } from './worker-counters.ts'
+import { nodeSettings, WorkerSupervisor } from './worker-supervisor.ts'
 
 export interface UserspaceOptions {
   /** True if the VTEP that flanneld has left is replaced. Default: it is refused. */
@@ -57,36 +50,43 @@ export interface UserspaceOptions {
 /** Longest and shortest time between two checks, milliseconds. What cannot be read is read again after REST_MS. */
 const RESYNC_MS = 30_000
 const REST_MS = 1000
-/** Time that a worker must run after repeated deaths until the node is ready again, milliseconds. */
-const RECOVERY_MS = 3000
+
+interface Started {
+  readonly name: 'started'
+  /** Replaced by a move, and by a change of the MTU. */
+  node: LocalVtep
+  /** `null` where tunnel GSO is not used. */
+  tunnelGso: TunnelGsoSupervisor | null
+  /** Set when a move failed after it had stopped the workers: there are none until the next move. */
+  stoppedEngine: Condition | null
+}
+
+/**
+ * `held-by-vtep`: a kernel VTEP of an earlier run has the name and the port, so nothing is open yet. A stop leaves the phase
+ * as it is: the last report shows what the backend was.
+ */
+type Phase =
+  | { readonly name: 'new' | 'held-by-vtep' }
+  | { readonly name: 'open'; readonly sockets: UnderlaySockets }
+  | Started
 
 export class UserspaceBackend implements TunnelBackend {
   readonly #options: UserspaceOptions
   readonly #settings: OperatorSettings
   readonly #log: Log
-  readonly #counters: WorkerCounters
-  readonly #rejections: RecentRejections
   readonly #device: DeviceSupervisor
+  readonly #workers: WorkerSupervisor
   readonly #table: TableSupervisor
   readonly #conflicts: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
-  #node: LocalVtep | null = null
-  #workers: WorkerGroup | null = null
+  #phase: Phase = { name: 'new' }
+  /** The sockets that are open; a move replaces them. */
   #sockets: UnderlaySockets | null = null
-  #tunnelGso: TunnelGsoSupervisor | null = null
-  /** A kernel VTEP of an earlier run has the name of the device. */
-  #replacesVtep = false
   /** Resolves when the current move, if any, is complete. */
   #moved: Promise<void> = Promise.resolve()
-  /** Set when a move failed after it had stopped the workers: there are none until the next move. */
-  #stoppedEngine: Condition | null = null
-  /** The last repeated death of a worker, and the boot time until which it counts. */
-  #failingWorker: { readonly reason: Condition; readonly untilMs: number } | null = null
   #peers: readonly Lease[] = []
   readonly #allPending = memoizeLast(allCarried)
   readonly #allCounters = memoizeLast(allCounters)
-  /** Generation of the table in force, 0 before the first. */
-  #generation = 0
   /** Counters at the time when the workers ended. */
   #lastCounters: Readonly<Record<string, number>> = {}
   #loop: Reconciler | null = null
@@ -94,14 +94,14 @@ export class UserspaceBackend implements TunnelBackend {
   readonly #queue = new SerialQueue()
 
   constructor(options: UserspaceOptions) {
-    const { settings, tools } = options
-    const { log, table } = tools
+    const { settings, tools, onStall = async () => true } = options
+    const { clock, log, table } = tools
     this.#options = options
     this.#settings = settings
     this.#log = log
-    this.#counters = new WorkerCounters(log)
-    this.#rejections = new RecentRejections(log)
     this.#device = new DeviceSupervisor(settings, log)
+    const onDeviceFailed = (deviceName: string, errno: number) => this.#device.lose(deviceName, errno)
+    this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed })
     this.#table = new TableSupervisor(tools)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
@@ -113,9 +113,12 @@ export class UserspaceBackend implements TunnelBackend {
     refuseGroupPolicy(plan)
     await refuseNetworkOverlap(plan)
     try {
-      this.#replacesVtep = await findOwnVtep(plan, this.#options.replacesFlannel)
-      if (this.#replacesVtep) await this.#device.openTrial()
-      else await this.#open(plan)
+      if (await findOwnVtep(plan, this.#options.replacesFlannel)) {
+        await this.#device.openTrial()
+        this.#phase = { name: 'held-by-vtep' }
+      } else {
+        await this.#open(plan)
+      }
     } catch (error) {
       await this.stop('keep')
       throw error
@@ -124,73 +127,63 @@ export class UserspaceBackend implements TunnelBackend {
 
   async #open(plan: VtepPlan): Promise<void> {
     const { settings, descriptors = new SharedDescriptors() } = this.#options
-    this.#sockets = (await adoptSockets(plan, settings, descriptors)) ?? (await openSockets(plan, settings, this.#log))
+    const sockets = (await adoptSockets(plan, settings, descriptors)) ?? (await openSockets(plan, settings, this.#log))
+    this.#sockets = sockets
     offerSockets(plan.deviceName, () => this.#sockets, descriptors)
-    descriptors.onStandby((isStandby) => this.#workers?.setStandby(isStandby))
+    descriptors.onStandby((isStandby) => this.#workers.group?.setStandby(isStandby))
     await this.#device.open(plan.deviceName, descriptors)
+    this.#phase = { name: 'open', sockets }
   }
 
   async start(node: LocalVtep): Promise<void> {
-    if (this.#replacesVtep) {
+    if (this.#phase.name === 'held-by-vtep') {
       await removeOwnVtep(node.deviceName, this.#log)
       await this.#open(node)
     }
-    const sockets = this.#sockets
-    const [tun] = this.#device.queues
-    if (tun === undefined || sockets === null) throw new Error('the backend is not prepared')
-    this.#node = node
+    if (this.#phase.name !== 'open') throw new Error('the backend is not prepared')
+    const { sockets } = this.#phase
+    const started: Started = { name: 'started', node, tunnelGso: null, stoppedEngine: null }
+    this.#phase = started
     await configureDevice(node, this.#log)
-    if (this.#settings.tunnelGso) await this.#openTunnelGso(node)
+    if (this.#settings.tunnelGso) started.tunnelGso = await this.#openTunnelGso(started)
     // The first table has the routes that the device has kept, so that a restart or takeover loses none of their packets.
-    const [{ maxSegments }] = await Promise.all([this.#startWorkers(node, sockets), this.#table.read(node.deviceName)])
+    const [maxSegments] = await Promise.all([this.#startWorkers(started, sockets), this.#table.read(node.deviceName)])
     await this.#device.keep(node)
     const { receivesMerged, receiveBufferBytes } = sockets.receiving[0]!
     this.#log.info('dataplane-started', `userspace dataplane on ${node.deviceName}`, {
       driver: this.#settings.driver,
       workers: this.#device.queues.length,
       entropy: entropyOf(sockets),
-      offloads: tun.offloads,
+      offloads: this.#device.queues[0]!.offloads,
       maxSegments,
       receivesMerged,
       receiveBufferBytes,
     })
-    this.#startChecks()
-    this.#table.watch(node.deviceName, this.#queue, () => this.#handOverTable())
+    this.#startChecks(started)
+    this.#table.watch(node.deviceName, this.#queue, () => this.#workers.replaceTable(this.#table.table))
   }
 
-  async #openTunnelGso(node: LocalVtep): Promise<void> {
-    this.#tunnelGso = await TunnelGsoSupervisor.open({
+  #openTunnelGso(started: Started): Promise<TunnelGsoSupervisor | null> {
+    return TunnelGsoSupervisor.open({
       settings: this.#settings,
       clock: this.#options.tools.clock,
-      node: () => this.#node ?? node,
+      node: () => started.node,
       peers: () => this.#peers,
-      superPackets: () => this.#workers?.counters()['outbound.super-packets'] ?? 0,
-      onFeature: (feature) => this.#counters.switch(feature),
+      superPackets: () => this.#workers.group?.counters()['outbound.super-packets'] ?? 0,
+      onFeature: (feature) => this.#workers.counters.switch(feature),
     })
   }
 
-  async #startWorkers(node: LocalVtep, sockets: UnderlaySockets): Promise<{ maxSegments: number }> {
-    const { queues } = this.#device
-    const descriptors = { tun: queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
-    const { maxSegments, features } = await findFeatures(this.#settings, descriptors)
-    this.#counters.begin(features)
-    const warmUp = this.#settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
-    this.#workers = await WorkerGroup.start({
-      settings: { ...this.#settings, ...nodeSettings(node, features), maxSegments, warmUp, rawPorts: sockets.rawPorts },
-      queues: queues.map(({ fd }, index) => ({
-        tunFd: fd,
-        tap: this.#tunnelGso?.tap,
-        ...socketsOfWorker(sockets, index),
-      })),
-      senderFds: sockets.sendingFds,
-      // New workers receive the same table, which keeps its generation.
-      generation: Math.max(this.#generation - 1, 0),
-      onReport: (report) => this.#onWorkerReport(report),
-      onWorkerDeath: (error, delayMs) => this.#onWorkerDeath(error, delayMs),
-    })
-    this.#counters.open(this.#workers)
-    if (this.#options.descriptors?.isStandby) await this.#workers.setStandby(true)
-    return { maxSegments }
+  async #startWorkers({ node, tunnelGso }: Started, sockets: UnderlaySockets): Promise<number> {
+    const maxSegments = await this.#workers.start(node, { queues: this.#device.queues, sockets, tap: tunnelGso?.tap })
+    if (this.#options.descriptors?.isStandby) await this.#workers.group?.setStandby(true)
+    return maxSegments
+  }
+
+  /** @throws Error before the start and after a stop */
+  #running(): Started {
+    if (this.#phase.name !== 'started' || this.#loop === null) throw new Error('the backend is not started')
+    return this.#phase
   }
 
   update(node: LocalVtep): Promise<void> {
@@ -200,31 +193,31 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   async #updateNow(node: LocalVtep): Promise<void> {
-    const before = this.#node
-    if (before === null) throw new Error('the backend is not started')
+    const started = this.#running()
+    const before = started.node
     const moved = { ...node, mtuBytes: before.mtuBytes }
     // Sockets are bound to the address, not to the interface, and cannot be opened a second time.
-    if (node.underlayAddress !== before.underlayAddress || this.#stoppedEngine !== null) await this.#move(moved)
-    else this.#node = moved
-    if (node.mtuBytes !== before.mtuBytes) await this.#changeMtu(node, before.mtuBytes)
+    if (node.underlayAddress !== before.underlayAddress || started.stoppedEngine !== null)
+      await this.#move(started, moved)
+    else started.node = moved
+    if (node.mtuBytes !== before.mtuBytes) await this.#changeMtu(started, node)
   }
 
   /** Opens new sockets first, which may fail; then starts workers with them and the existing device and peers. */
-  async #move(node: LocalVtep): Promise<void> {
-    if (this.#device.queues.length === 0) throw new Error('the backend is not started')
-    const before = this.#node
+  async #move(started: Started, node: LocalVtep): Promise<void> {
+    const before = started.node
     const opened = await openSockets(node, this.#settings, this.#log)
     try {
       await this.#stopWorkers()
       await this.#closeSockets()
       this.#sockets = opened
-      this.#node = node
-      await this.#startWorkers(node, opened)
-      await this.#setPeersNow(this.#peers)
-      this.#setStopped(null)
+      started.node = node
+      await this.#startWorkers(started, opened)
+      await this.#setPeersNow(started, this.#peers)
+      this.#setStopped(started, null)
     } catch (error) {
-      this.#setStopped(condition('engine-stopped', node.deviceName, {}))
-      this.#node = before
+      this.#setStopped(started, condition('engine-stopped', node.deviceName, {}))
+      started.node = before
       await this.#stopWorkers()
       await this.#closeSockets() // the next call opens them
       throw error
@@ -232,18 +225,17 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   /** No packet is lost: workers accept the larger size before the device sends it, and until after it has stopped. */
-  async #changeMtu(node: LocalVtep, previousBytes: number): Promise<void> {
-    const workers = this.#workers
-    if (workers === null) throw new Error('the backend is not started')
-    if (node.mtuBytes > previousBytes) await workers.setMtu(node.mtuBytes)
+  async #changeMtu(started: Started, node: LocalVtep): Promise<void> {
+    const { group, counters } = this.#workers
+    if (node.mtuBytes > started.node.mtuBytes) await group?.setMtu(node.mtuBytes)
     await configureDevice(node, this.#log)
-    await workers.setMtu(node.mtuBytes)
-    this.#node = node
-    this.#counters.tryAgain()
+    await group?.setMtu(node.mtuBytes)
+    started.node = node
+    counters.tryAgain()
   }
 
-  #setStopped(stopped: Condition | null): void {
-    this.#stoppedEngine = stopped
+  #setStopped(started: Started, stopped: Condition | null): void {
+    started.stoppedEngine = stopped
     this.#conditionLog.replace(stopped === null ? [] : [stopped])
   }
 
@@ -253,51 +245,49 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   async #stopWorkers(): Promise<void> {
-    await this.#workers?.stop()
+    if (this.#workers.group === null) return
+    await this.#workers.stop()
     this.#lastCounters = this.#readCounters()
-    this.#counters.close()
-    this.#workers = null
   }
 
   async setPeers(peers: readonly Lease[]): Promise<number> {
     await this.#moved // during a move there are no workers
-    return this.#setPeersNow(peers)
+    return this.#setPeersNow(this.#running(), peers)
   }
 
-  async #setPeersNow(peers: readonly Lease[]): Promise<number> {
-    if (this.#workers === null || this.#node === null) throw new Error('the backend is not started')
+  async #setPeersNow({ node, tunnelGso }: Started, peers: readonly Lease[]): Promise<number> {
+    if (this.#workers.group === null) throw new Error('no dataplane worker is running')
     this.#peers = peers
     this.#loop?.kick() // there may be routes that conflict with new peers
-    this.#table.plan(peers, this.#node)
-    await this.#handOverTable()
-    await this.#tunnelGso?.recheck()
-    return this.#generation
-  }
-
-  async #handOverTable(): Promise<void> {
-    const { table } = this.#table
-    if (this.#workers === null || table === null) return
-    this.#generation = await this.#workers.replaceTable(table.entries, table.additions)
+    await this.#workers.replaceTable(this.#table.plan(peers, node))
+    await tunnelGso?.recheck()
+    return this.#workers.generation
   }
 
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     await this.#loop?.stop()
+    this.#loop = null
     await this.#table.stop()
     await this.#queue.idle()
     await this.#stopWorkers()
-    await this.#tunnelGso?.close()
-    this.#tunnelGso = null
-    if (mode === 'remove' && this.#node !== null) await removeOverlayLink(this.#node.deviceName)
+    const phase = this.#phase
+    if (phase.name === 'started') {
+      await phase.tunnelGso?.close()
+      phase.tunnelGso = null
+      if (mode === 'remove') await removeOverlayLink(phase.node.deviceName)
+    }
     await this.#device.close()
     await this.#closeSockets()
   }
 
   report(): BackendReport {
     const { driver, outerDf, sourceCheck } = this.#settings
-    const node = this.#node
-    const reason = this.#impairment()
+    const started = this.#phase.name === 'started' ? this.#phase : null
+    const reason = started === null ? null : this.#impairment(started)
     const unreadable = [this.#device.unreadable, this.#conflicts.unreadable ?? this.#table.unreadable]
-    const conditions = [reason, ...unreadable, ...(this.#table.table?.conditions ?? [])].filter((one) => one !== null)
+    const conditions = [reason, ...unreadable, ...(this.#table.table?.conditions ?? [])].filter(
+      (found) => found !== null,
+    )
     return {
       dataplane: 'userspace',
       why: this.#options.why ?? null,
@@ -307,99 +297,60 @@ export class UserspaceBackend implements TunnelBackend {
       entropy: this.#sockets === null ? 'none' : entropyOf(this.#sockets),
       conditions,
       // The engine accepts all peers at once: single subnets are pending only by conflicting routes.
-      paths: reason === null || node === null ? this.#conflicts.paths : this.#allPending(this.#peers, node, reason),
-      features: this.#counters.features(),
-      workerRestarts: this.#counters.workerRestarts(),
-      workerThreads: this.#workers?.workers.map(({ threadId }) => threadId) ?? [],
-      rejectedSources: this.#rejections.list,
-      tracer: {
-        isStarted: this.#workers !== null && this.#generation > 0,
-        workers: () => this.#workers?.workers.map(({ traces }) => traces) ?? [],
-      },
-      counters: () => this.#readCounters(),
-      traffic: () => this.#counters.traffic(),
-      pathLimits: () => this.#counters.pathLimits(),
-      engines: () => (node === null || this.#workers === null ? [] : [this.#engineState(node)]),
+      paths:
+        started === null || reason === null
+          ? this.#conflicts.paths
+          : this.#allPending(this.#peers, started.node, reason),
+      ...this.#workers.report(),
+      counters: () => (this.#workers.group === null ? this.#lastCounters : this.#readCounters()),
+      engines: () => (started === null || this.#workers.group === null ? [] : [this.#engineState(started.node)]),
     }
   }
 
   #engineState(node: LocalVtep): EngineState {
+    const { counters, generation } = this.#workers
     return {
-      settings: { ...this.#settings, ...nodeSettings(node, this.#counters.features()) },
+      settings: { ...this.#settings, ...nodeSettings(node, counters.features()) },
       port: node.port,
       entries: this.#table.table?.entries ?? [],
       additions: this.#table.table?.additions,
-      generation: this.#generation,
-      pathLimits: [...this.#counters.pathLimits()],
+      generation,
+      pathLimits: [...counters.pathLimits()],
     }
   }
 
   #readCounters(): Readonly<Record<string, number>> {
-    if (this.#workers === null || this.#node === null) return this.#lastCounters
-    const lost = transmitDropped(this.#node.deviceName)
-    return this.#allCounters(this.#counters.counters(), lost, this.#sockets?.missingPorts ?? 0)
+    const lost = this.#phase.name === 'started' ? transmitDropped(this.#phase.node.deviceName) : 0
+    return this.#allCounters(this.#workers.counters.counters(), lost, this.#sockets?.missingPorts ?? 0)
   }
 
   /** The condition that stops all packets, `null` without one. */
-  #impairment(): Condition | null {
-    const gone = this.#node === null ? null : underlayGone(this.#node)
-    const failing = this.#failingWorker
-    const isFailing = failing !== null && this.#options.tools.clock.bootMs() < failing.untilMs
-    return gone ?? this.#stoppedEngine ?? this.#device.impairment ?? (isFailing ? failing.reason : null)
+  #impairment({ node, stoppedEngine }: Started): Condition | null {
+    return underlayGone(node) ?? stoppedEngine ?? this.#device.impairment ?? this.#workers.impairment
   }
 
-  #onWorkerReport(report: WorkerReport): void {
-    if (report.type === 'device-failed') {
-      this.#device.lose(this.#node?.deviceName ?? '', report.errno)
-    } else if (report.type === 'socket-failed') {
-      this.#log.error('socket-failed', `receiving failed (errno ${report.errno})`)
-    } else if (report.type === 'warmed-up') {
-      this.#log.info('worker-warmed-up', 'warmed up a dataplane worker', { packets: report.packets })
-    } else if (report.type === 'stalled') {
-      void this.#resume(report.stallMs)
-    } else if (report.type === 'rejected-sources') {
-      this.#rejections.note(report.rejectedSources)
-    }
-  }
-
-  async #resume(stallMs: number): Promise<void> {
-    const { onStall } = this.#options
-    if (onStall === undefined || (await onStall(stallMs))) this.#workers?.resume()
-  }
-
-  #onWorkerDeath(error: Error, delayMs: number): void {
-    const next = delayMs === 0 ? 'restarting it' : `restarting it in ${delayMs} ms`
-    this.#log.error('worker-died', `a dataplane worker died, ${next}: ${error.message}`)
-    if (delayMs === 0) return
-    const reason = condition('worker-failing', this.#node?.deviceName ?? '', { cause: error.message })
-    this.#failingWorker = { reason, untilMs: this.#options.tools.clock.bootMs() + delayMs + RECOVERY_MS }
-  }
-
-  #startChecks(): void {
+  #startChecks(started: Started): void {
     const { clock, watch } = this.#options.tools
     this.#loop = new Reconciler({
       clock,
       watch,
       queue: this.#queue,
-      check: () => this.#check(),
-      probe: { everyMs: REST_MS, isIntact: () => this.#impairment() === null },
+      check: () => this.#check(started),
+      probe: { everyMs: REST_MS, isIntact: () => this.#impairment(started) === null },
       intervalMs: RESYNC_MS,
       restMs: REST_MS,
     })
     this.#loop.kick() // a change before the monitor started was not reported
   }
 
-  async #check(): Promise<CheckResult> {
-    const workers = this.#workers
-    const node = this.#node
-    if (node === null) return 'in-sync'
-    if (this.#stoppedEngine !== null) {
+  async #check(started: Started): Promise<CheckResult> {
+    const { node, stoppedEngine } = started
+    if (stoppedEngine !== null) {
       // Back to the previous address; the next update tries the new one.
-      await this.#move(node).catch(() => {})
+      await this.#move(started, node).catch(() => {})
       return 'in-sync'
     }
-    if (workers === null) return 'in-sync'
-    const isDeviceRead = await this.#device.repair(node, (fds) => workers.replaceDevice(fds))
+    const isDeviceRead = await this.#device.repair(node, (fds) => this.#workers.group?.replaceDevice(fds))
     const areRoutesRead = await this.#conflicts.check(node, this.#peers)
     return isDeviceRead && areRoutesRead ? 'in-sync' : { retryInMs: REST_MS }
   }
@@ -408,24 +359,4 @@ export class UserspaceBackend implements TunnelBackend {
 /** `lost`: packets that the kernel lost before the engine could read them. */
 function allCounters(ofWorkers: Readonly<Record<string, number>>, lost: number, missingPorts: number) {
   return { ...ofWorkers, 'outbound.lost.tun-queue-full': lost, 'downgrade.source-ports': missingPorts }
-}
-
-/** The settings of workers that follow from the node and from the offloads that the kernel grants. */
-function nodeSettings(local: LocalVtep, features: readonly Feature[]) {
-  const subnet = networkFor(local.networks, 'ipv4')?.subnet ?? null
-  const ipv6Subnet = networkFor(local.networks, 'ipv6')?.subnet ?? null
-  const isOn = (name: FeatureName) => features.some((feature) => feature.name === name && feature.on)
-  return {
-    encapsulation: tunnelOf(local.encapsulation),
-    vni: local.vni,
-    mac: local.mac,
-    underlayAddress: local.underlayAddress,
-    overlayAddress: subnet?.address ?? null,
-    overlayIpv6: ipv6Subnet?.address ?? null,
-    subnet,
-    ipv6Subnet,
-    mtuBytes: local.mtuBytes,
-    mergeTcp: isOn('tun-gso-tcp4'),
-    mergeUdp: isOn('tun-gso-udp'),
-  }
 }

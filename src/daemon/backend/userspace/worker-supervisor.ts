@@ -1,0 +1,163 @@
+// The workers of the userspace dataplane: their start and stop, their table, and what they report. Counters and the
+// generation of the table continue when a move replaces the workers.
+import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
+import type { Feature, FeatureName, OpenTun } from '../../../../dataplane/linux.ts'
+import { tunnelOf } from '../../../config/mtu.ts'
+import { type Condition, condition } from '../../../model/status/conditions.ts'
+import type { BackendReport } from '../backend.ts'
+import { type LocalVtep, networkFor } from '../node.ts'
+import type { RouteTools } from '../routes/peer-routes.ts'
+import type { PlannedTable } from '../routes/table-additions.ts'
+import { findFeatures } from './driver-features.ts'
+import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
+import { socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
+import { RecentRejections, WorkerCounters } from './worker-counters.ts'
+
+/** Time that a worker must run after repeated deaths until the node is ready again, milliseconds. */
+const RECOVERY_MS = 3000
+
+export interface WorkerSupervisorOptions extends Pick<RouteTools, 'clock' | 'log'> {
+  readonly settings: OperatorSettings
+  /** Called when a worker cannot read the device any more. */
+  readonly onDeviceFailed: (deviceName: string, errno: number) => void
+  /** Called after workers stalled for so many milliseconds; resolves with whether they may resume. */
+  readonly onStall: (stallMs: number) => Promise<boolean>
+}
+
+/** The descriptors between which workers move packets. */
+export interface WorkerDescriptors {
+  readonly queues: readonly OpenTun[]
+  readonly sockets: UnderlaySockets
+  readonly tap: TunnelGsoSupervisor['tap'] | undefined
+}
+
+type WorkersReport = Pick<
+  BackendReport,
+  'features' | 'workerRestarts' | 'workerThreads' | 'rejectedSources' | 'tracer' | 'traffic' | 'pathLimits'
+>
+
+export class WorkerSupervisor {
+  readonly counters: WorkerCounters
+  readonly #options: WorkerSupervisorOptions
+  readonly #rejections: RecentRejections
+  #group: WorkerGroup | null = null
+  #generation = 0
+  /** The last repeated death of a worker, and the boot time until which it counts. */
+  #failing: { readonly reason: Condition; readonly untilMs: number } | null = null
+
+  constructor(options: WorkerSupervisorOptions) {
+    this.#options = options
+    this.counters = new WorkerCounters(options.log)
+    this.#rejections = new RecentRejections(options.log)
+  }
+
+  /** `null` before the start, during a move, and after a stop. */
+  get group(): WorkerGroup | null {
+    return this.#group
+  }
+
+  /** Generation of the table in force, 0 before the first. */
+  get generation(): number {
+    return this.#generation
+  }
+
+  /** Set while workers die repeatedly. */
+  get impairment(): Condition | null {
+    const failing = this.#failing
+    return failing !== null && this.#options.clock.bootMs() < failing.untilMs ? failing.reason : null
+  }
+
+  /** The workers read no packet before their first table. Resolves with the most segments that one send may carry. */
+  async start(node: LocalVtep, { queues, sockets, tap }: WorkerDescriptors): Promise<number> {
+    const { settings } = this.#options
+    const descriptors = { tun: queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
+    const { maxSegments, features } = await findFeatures(settings, descriptors)
+    this.counters.begin(features)
+    const warmUp = settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
+    this.#group = await WorkerGroup.start({
+      settings: { ...settings, ...nodeSettings(node, features), maxSegments, warmUp, rawPorts: sockets.rawPorts },
+      queues: queues.map(({ fd }, index) => ({ tunFd: fd, tap, ...socketsOfWorker(sockets, index) })),
+      senderFds: sockets.sendingFds,
+      // New workers receive the same table, which keeps its generation.
+      generation: Math.max(this.#generation - 1, 0),
+      onReport: (report) => this.#onReport(node.deviceName, report),
+      onWorkerDeath: (error, delayMs) => this.#onDeath(node.deviceName, error, delayMs),
+    })
+    this.counters.open(this.#group)
+    return maxSegments
+  }
+
+  async replaceTable(table: PlannedTable | null): Promise<void> {
+    if (this.#group === null || table === null) return
+    this.#generation = await this.#group.replaceTable(table.entries, table.additions)
+  }
+
+  async stop(): Promise<void> {
+    await this.#group?.stop()
+    this.counters.close()
+    this.#group = null
+  }
+
+  report(): WorkersReport {
+    return {
+      features: this.counters.features(),
+      workerRestarts: this.counters.workerRestarts(),
+      workerThreads: this.#group?.workers.map(({ threadId }) => threadId) ?? [],
+      rejectedSources: this.#rejections.list,
+      tracer: {
+        isStarted: this.#group !== null && this.#generation > 0,
+        workers: () => this.#group?.workers.map(({ traces }) => traces) ?? [],
+      },
+      traffic: () => this.counters.traffic(),
+      pathLimits: () => this.counters.pathLimits(),
+    }
+  }
+
+  #onReport(deviceName: string, report: WorkerReport): void {
+    const { log, onDeviceFailed } = this.#options
+    if (report.type === 'device-failed') {
+      onDeviceFailed(deviceName, report.errno)
+    } else if (report.type === 'socket-failed') {
+      log.error('socket-failed', `receiving failed (errno ${report.errno})`)
+    } else if (report.type === 'warmed-up') {
+      log.info('worker-warmed-up', 'warmed up a dataplane worker', { packets: report.packets })
+    } else if (report.type === 'stalled') {
+      void this.#resume(report.stallMs)
+    } else if (report.type === 'rejected-sources') {
+      this.#rejections.note(report.rejectedSources)
+    }
+  }
+
+  async #resume(stallMs: number): Promise<void> {
+    if (await this.#options.onStall(stallMs)) this.#group?.resume()
+  }
+
+  #onDeath(deviceName: string, error: Error, delayMs: number): void {
+    const { clock, log } = this.#options
+    const next = delayMs === 0 ? 'restarting it' : `restarting it in ${delayMs} ms`
+    log.error('worker-died', `a dataplane worker died, ${next}: ${error.message}`)
+    if (delayMs === 0) return
+    const reason = condition('worker-failing', deviceName, { cause: error.message })
+    this.#failing = { reason, untilMs: clock.bootMs() + delayMs + RECOVERY_MS }
+  }
+}
+
+/** The settings of workers that follow from the node and from the offloads that the kernel grants. */
+export function nodeSettings(local: LocalVtep, features: readonly Feature[]) {
+  const subnet = networkFor(local.networks, 'ipv4')?.subnet ?? null
+  const ipv6Subnet = networkFor(local.networks, 'ipv6')?.subnet ?? null
+  const isOn = (name: FeatureName) => features.some((feature) => feature.name === name && feature.on)
+  return {
+    encapsulation: tunnelOf(local.encapsulation),
+    vni: local.vni,
+    mac: local.mac,
+    underlayAddress: local.underlayAddress,
+    overlayAddress: subnet?.address ?? null,
+    overlayIpv6: ipv6Subnet?.address ?? null,
+    subnet,
+    ipv6Subnet,
+    mtuBytes: local.mtuBytes,
+    mergeTcp: isOn('tun-gso-tcp4'),
+    mergeUdp: isOn('tun-gso-udp'),
+  }
+}

@@ -12,7 +12,7 @@ const KEPT_CHARACTERS = 65_536
 
 /** Returns the path of a built program of dataplane/io/linux/load. */
 export function loadProgram(name: 'blast' | 'requests'): string {
-  return join(mainProgram(), `../../../dataplane/io/linux/load/${name}.js`)
+  return join(mainProgram(), `../../dataplane/io/linux/load/${name}.js`)
 }
 
 /** Returns the UDP ports of that many flows, with commas. */

@@ -12,10 +12,17 @@ import { emptyReport } from './report.ts'
 import { allCarried, routesTo } from './routes/peer-route-plan.ts'
 import { PeerRoutes, ROUTE_CHECKS, type RouteTools } from './routes/peer-routes.ts'
 
+/** What the start creates. */
+interface Running {
+  readonly routes: PeerRoutes
+  readonly loop: Reconciler
+  /** Has all networks of the node. */
+  node: LocalVtep
+}
+
 export class HostGateway implements Backend {
   readonly #tools: RouteTools
-  /** Set by the start. `node` has all networks of the node. */
-  #running: { readonly routes: PeerRoutes; readonly loop: Reconciler; node: LocalVtep } | null = null
+  #running: Running | null = null
   /** `null` until the first set is known; routes of an earlier run stay until then. */
   #peers: readonly Lease[] | null = null
   readonly #allPending = memoizeLast(allCarried)
@@ -34,8 +41,9 @@ export class HostGateway implements Backend {
   async start(node: LocalNode): Promise<void> {
     const { table, log, clock, watch } = this.#tools
     const routes = new PeerRoutes({ table, log, networks: localNetworks(node).map(({ network }) => network) })
-    const loop = new Reconciler({ ...ROUTE_CHECKS, clock, watch, check: () => this.#check() })
-    this.#running = { routes, loop, node: withAllNetworks(node) }
+    const loop = new Reconciler({ ...ROUTE_CHECKS, clock, watch, check: () => this.#check(running) })
+    const running: Running = { routes, loop, node: withAllNetworks(node) }
+    this.#running = running
   }
 
   async update(node: LocalNode): Promise<void> {
@@ -70,9 +78,8 @@ export class HostGateway implements Backend {
     }
   }
 
-  async #check(): Promise<CheckResult> {
+  async #check({ routes, node }: Running): Promise<CheckResult> {
     if (this.#peers === null) return 'in-sync'
-    const { routes, node } = this.#running!
     const isComplete = await routes.keep(this.#peers.flatMap((peer) => routesTo(peer, node)))
     return isComplete ? 'in-sync' : 'retry'
   }

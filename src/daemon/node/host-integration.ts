@@ -42,19 +42,23 @@ export interface HostIntegrationOptions extends Pick<RunOptions, RuleFlag | 'bla
   readonly readSetting?: ReadSetting
 }
 
+/** What the start creates. */
+interface Running {
+  readonly rules: FirewallRules
+  readonly loop: Reconciler
+  /** Removes what other starts have left. */
+  readonly sweep: () => Promise<void>
+  readonly policyRouting: PolicyRoutingWatch
+  readonly bridgeWatch: BridgeWatch
+  readonly forwarding: ForwardingCheck
+}
+
 export class HostIntegration implements HostWork {
   readonly #options: HostIntegrationOptions
-  /** `null` before the start. */
-  #rules: FirewallRules | null = null
+  #running: Running | null = null
   #networks: readonly FamilyNetworks[] = []
-  #loop: Reconciler | null = null
-  /** Removes what other starts have left; `null` before the start. */
-  #sweep: (() => Promise<void>) | null = null
-  #policyRouting: PolicyRoutingWatch | null = null
-  #bridgeWatch: BridgeWatch | null = null
-  #forwarding: ForwardingCheck | null = null
   #isStopped = false
-  /** All rules were complete once: another process has changed what differs later. */
+  /** True once all rules were in place. A difference after that is the work of another process. */
   #wasComplete = false
   /** No blackhole route of an earlier start is left. */
   #areRoutesClean = false
@@ -88,16 +92,21 @@ export class HostIntegration implements HostWork {
       instance: instance.number,
     })
     if (this.#isStopped) return
-    this.#rules = rules
     const queue = new SerialQueue()
     const intervalMs = rules.isWanted || blackholeRoute ? iptablesResyncSeconds * 1000 : Number.POSITIVE_INFINITY
-    this.#loop = new Reconciler({ clock, queue, intervalMs, check: () => this.#check() })
-    void this.#loop.run()
     const devices = node.tunnels.map(({ deviceName }) => deviceName)
-    const policyRouting = new PolicyRoutingWatch(this.#options)
-    this.#policyRouting = policyRouting
-    this.#sweep = () => queue.run(() => this.#removeStale(rules, devices))
-    await Promise.all([this.#sweep(), policyRouting.run(), this.#watchPods(node)])
+    const running: Running = {
+      rules,
+      loop: new Reconciler({ clock, queue, intervalMs, check: () => this.#check(rules) }),
+      sweep: () => queue.run(() => this.#removeStale(rules, devices)),
+      policyRouting: new PolicyRoutingWatch(this.#options),
+      bridgeWatch: this.#watchBridges(node),
+      forwarding: new ForwardingCheck(node, this.#options.readSetting),
+    }
+    this.#running = running
+    // The sweep follows the first check in the queue, so waiting for it waits for both.
+    void running.loop.run()
+    await Promise.all([running.sweep(), running.policyRouting.run(), running.bridgeWatch.run()])
     if (iptablesForwardRules) void this.#warnOfDrops(node)
   }
 
@@ -107,12 +116,13 @@ export class HostIntegration implements HostWork {
    */
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     this.#isStopped = true
-    await Promise.all([this.#loop?.stop(), this.#policyRouting?.stop(), this.#bridgeWatch?.stop()])
-    if (mode === 'keep') return
-    if (this.#rules !== null) {
-      await Promise.all([this.#rules.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
+    if (this.#running !== null) {
+      const { rules, loop, policyRouting, bridgeWatch } = this.#running
+      await Promise.all([loop.stop(), policyRouting.stop(), bridgeWatch.stop()])
+      if (mode === 'remove') await Promise.all([rules.remove(), syncBlackholeRoutes([], (dst) => this.#isOwn(dst))])
       return
     }
+    if (mode === 'keep') return
     const inUse = await this.#usedByOtherDaemons()
     if (inUse === null) return // another daemon may use entries that look stale
     const { commands } = await findStaleEntries({}, inUse)
@@ -122,42 +132,44 @@ export class HostIntegration implements HostWork {
   /** Also removes the rules and the route that a failed successor with other flags has written. */
   resync(): void {
     this.#areRoutesClean = false
-    void this.#sweep?.()
-    this.#loop?.kick()
-    void this.#policyRouting?.run()
-    void this.#bridgeWatch?.run()
+    if (this.#running === null) return
+    const { sweep, loop, policyRouting, bridgeWatch } = this.#running
+    void sweep()
+    loop.kick()
+    void policyRouting.run()
+    void bridgeWatch.run()
   }
 
   conditions(): readonly Condition[] {
+    if (this.#running === null) return []
+    const { forwarding, bridgeWatch, policyRouting } = this.#running
     return [
-      ...(this.#forwarding?.conditions(this.#bridgeWatch?.bridges ?? []) ?? []),
-      ...(this.#bridgeWatch?.conditions ?? []),
+      ...forwarding.conditions(bridgeWatch.bridges),
+      ...bridgeWatch.conditions,
       ...this.#conditions,
-      ...(this.#policyRouting?.conditions ?? []),
+      ...policyRouting.conditions,
     ]
   }
 
-  #watchPods(node: LocalNode): Promise<void> {
-    const { clock, log, instance, readSetting, watchLinks: watch = () => ({ stop: () => {} }) } = this.#options
+  #watchBridges(node: LocalNode): BridgeWatch {
+    const { clock, log, instance, watchLinks: watch = () => ({ stop: () => {} }) } = this.#options
     const foreignNetworks = async () => {
       const known = (await instance.others()).filter(({ resources }) => resources !== null)
       return inUseBy(known)?.networks ?? []
     }
-    this.#forwarding = new ForwardingCheck(node, readSetting)
-    this.#bridgeWatch = new BridgeWatch({ clock, log, watch, subnets: localNetworks(node), foreignNetworks })
-    return this.#bridgeWatch.run()
+    return new BridgeWatch({ clock, log, watch, subnets: localNetworks(node), foreignNetworks })
   }
 
-  async #check(): Promise<CheckResult> {
-    this.#conditions = [...(await this.#checkRules()), ...(await this.#checkRoutes())]
+  async #check(rules: FirewallRules): Promise<CheckResult> {
+    this.#conditions = [...(await this.#checkRules(rules)), ...(await this.#checkRoutes())]
     this.#conditionLog.replace(this.#conditions)
     return 'in-sync'
   }
 
   /** Resolves with the rules that are missing. Most hosts forward even without forward rules. */
-  async #checkRules(): Promise<readonly Condition[]> {
+  async #checkRules(rules: FirewallRules): Promise<readonly Condition[]> {
     const { log, ipMasq } = this.#options
-    const { repaired = [], failures = [] } = (await this.#rules?.sync()) ?? {}
+    const { repaired, failures } = await rules.sync()
     if (repaired.length > 0) {
       const faults = { faults: repaired.join('; ') }
       if (!this.#wasComplete) log.info('firewall-written', 'firewall rules were written', faults)

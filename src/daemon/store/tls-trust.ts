@@ -1,9 +1,10 @@
 // Which servers a TLS client of a store trusts, by the rules of Go's crypto/tls that flanneld, etcdctl and kubectl follow.
 import { X509Certificate } from 'node:crypto'
-import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { type ConnectionOptions, checkServerIdentity, type PeerCertificate, rootCertificates } from 'node:tls'
+import { readTextFile } from '../../base/text-input.ts'
 
 /** Paths of the list of CAs on Debian, Fedora, SUSE and Alpine. */
 const SYSTEM_LISTS = [
@@ -12,8 +13,6 @@ const SYSTEM_LISTS = [
   '/etc/ssl/ca-bundle.pem',
   '/etc/ssl/cert.pem',
 ]
-/** Bytes above which a file is no list of CAs; the list of Debian has 220,000. */
-const LARGEST_LIST = 16 * 1024 * 1024
 
 export type TlsTrust = Required<
   Pick<ConnectionOptions, 'ca' | 'allowPartialTrustChain' | 'servername' | 'checkServerIdentity'>
@@ -69,11 +68,10 @@ function systemRoots(): string[] {
   return [...new Set([...(list.length > 0 ? list : rootCertificates), ...further])]
 }
 
-/** As in Go, a list that is missing or unreadable contributes nothing. */
+/** As in Go, a list that is missing or unreadable contributes nothing; nor does one past the limit of its size. */
 function blocksOf(path: string): string[] {
   try {
-    const file = statSync(path)
-    return file.isFile() && file.size <= LARGEST_LIST ? pemBlocks(readFileSync(path, 'utf8')) : []
+    return statSync(path).isFile() ? pemBlocks(readTextFile(path, 'certificate')) : []
   } catch {
     return []
   }

@@ -306,7 +306,7 @@ export function misroutingOf(flow: Flow): Misrouting | null {
   const { hops, rule, reverse } = routing
   const what = describePacket(packet)
   const ip = packet.family === 'ipv6' ? 'ip -6' : 'ip'
-  const ask = `${ip} route get ${queryWords(routing.query)}`
+  const ask = `${ip} route get ${queryWords(routing.query).join(' ')}`
   if (routing.isMarkUnknown) {
     const cause = `the route of ${what} is not known: it depends on a mark that the firewall may set`
     return { effect: 'unknown', rule: null, cause, remedy: `try the marks of ${ip} rule show: ${ask} mark MARK` }

@@ -11,9 +11,10 @@ import {
   parseIpv6,
 } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
+import { familyOf, IP_FAMILIES, type IpFamily } from '../base/ip-family.ts'
 import { shellWord } from '../base/text.ts'
 import type { InNamespace } from './command.ts'
-import { type AddressInfo, batch, type LinkInfo, type RouteInfo, readLink, showFamilies } from './ip.ts'
+import { batch, type LinkInfo, type RouteInfo, readLink, showFamilies } from './ip.ts'
 import {
   DEVICE_ALIAS,
   deleteRoute,
@@ -102,7 +103,7 @@ export async function configureOverlayLink(overlay: OverlayLink, where: InNamesp
     readLink(overlay.name, where),
     showFamilies<RouteInfo>(['route', 'show'], where),
   ])
-  if (overlay.networks.some(({ address }) => inetFamilyOf(address) === 'inet6')) {
+  if (overlay.networks.some(({ address }) => familyOf(address) === 'ipv6')) {
     if (link !== null && lacksIpv6(link.mtu))
       await batch('ip', [`link set dev ${overlay.name} mtu ${overlay.mtuBytes}`], where)
     await allowIpv6(overlay.name, where)
@@ -115,7 +116,7 @@ export async function configureOverlayLink(overlay: OverlayLink, where: InNamesp
     const conflicting = findConflicting(routes, formatPrefix(network), overlay.name)
     if (conflicting !== null) throw new RouteConflictError(formatPrefix(network), conflicting)
   }
-  return addressesDeletedBy(plan)
+  return IP_FAMILIES.flatMap((family) => familyState(overlay, family, link, routes).surplusAddresses)
 }
 
 /**
@@ -154,7 +155,7 @@ export function planOverlayLink(
   }
   if (hasIpv6) plan.push(...planNoLinkLocal(name, link, mtuBytes))
   if (link?.flags.includes('UP') !== true) plan.push(`link set dev ${name} up`)
-  for (const family of ['inet', 'inet6'] as const) plan.push(...planFamily(overlay, family, link, routes))
+  for (const family of IP_FAMILIES) plan.push(...planFamily(overlay, family, link, routes))
   return plan
 }
 
@@ -174,39 +175,59 @@ export function planNoLinkLocal(name: string, link: LinkInfo | null, mtuBytes: n
   return lacksIpv6(link.mtu) ? [generateNone, `address flush dev ${name} to fe80::/64`] : []
 }
 
-/** Commands for address and route of one family; those of a family that the device does not carry are deleted. */
-function planFamily(
+/** What the device should have in one family, and what it has that belongs to the daemon. */
+interface FamilyState {
+  /** `null` for a family that the device does not carry. */
+  readonly wanted: OverlayLink['networks'][number] | null
+  readonly ownRoutes: readonly RouteInfo[]
+  /** Addresses with their lengths: `10.244.1.0/32`. */
+  readonly ownAddresses: readonly string[]
+  /** Those of `ownAddresses` that are not wanted. */
+  readonly surplusAddresses: readonly string[]
+}
+
+function familyState(
   { name, networks }: OverlayLink,
-  family: AddressInfo['family'],
+  family: IpFamily,
+  link: LinkInfo | null,
+  routes: readonly RouteInfo[],
+): FamilyState {
+  const wanted = networks.find(({ address }) => familyOf(address) === family) ?? null
+  const ownRoutes = routes.filter(
+    (route) => familyOf(route.dst) === family && isOurPeerRoute(route) && route.dev === name,
+  )
+  const inside = wanted === null ? [] : addressesIn(link, wanted.network)
+  const ownAddresses = [...new Set([...inside, ...staleAddresses(link, ownRoutes)])]
+  const surplusAddresses = ownAddresses.filter((address) => wanted === null || address !== formatHost(wanted.address))
+  return { wanted, ownRoutes, ownAddresses, surplusAddresses }
+}
+
+/** Returns the commands for address and route of one family; those of a family that is not carried are deleted. */
+function planFamily(
+  overlay: OverlayLink,
+  family: IpFamily,
   link: LinkInfo | null,
   routes: readonly RouteInfo[],
 ): string[] {
-  const wanted = networks.find(({ address }) => inetFamilyOf(address) === family) ?? null
-  const ofFamily = routes.filter(({ dst }) => dst.includes(':') === (family === 'inet6'))
-  const ownRoutes = ofFamily.filter((route) => isOurPeerRoute(route) && route.dev === name)
-  const inside = wanted === null ? [] : addressesIn(link, wanted.network)
-  const addresses = [...new Set([...inside, ...staleAddresses(link, ownRoutes)])]
+  const { name } = overlay
+  const { wanted, ownRoutes, ownAddresses, surplusAddresses } = familyState(overlay, family, link, routes)
   const plan: string[] = []
   const address = wanted === null ? null : formatHost(wanted.address)
   const destination = wanted === null ? null : formatPrefix(wanted.network)
-  if (address !== null && !addresses.includes(address)) plan.push(addAddress(address, name))
+  if (address !== null && !ownAddresses.includes(address)) plan.push(addAddress(address, name))
   const present = routes.filter((route) => route.dst === destination && hasDefaultMetric(route))
   // The operator may have changed our route, to give it an MTU or a congestion control: it is left alone.
   const isTuned = present.some(({ dev, metrics }) => dev === name && metrics !== undefined)
   if (wanted !== null && destination !== null && !isTuned && findConflicting(routes, destination, name) === null) {
     // Always replaced: the kernel deletes an IPv4 route together with its source address, without a message.
-    const scope = family === 'inet' ? ' scope link' : ''
+    const scope = family === 'ipv4' ? ' scope link' : ''
     const entry = `${destination} dev ${name} proto ${ROUTE_PROTOCOL}${scope} src ${formatAddress(wanted.address)}`
     plan.push(`route ${verbFor(present.length > 0)} ${entry}`)
   }
   for (const route of ownRoutes) if (route.dst !== destination) plan.push(deleteRoute(route))
   // Last: when the kernel deletes an address, it also deletes the routes that use it as source.
-  for (const old of addresses) if (old !== address) plan.push(`address delete ${old} dev ${name}`)
+  for (const old of surplusAddresses) plan.push(`address delete ${old} dev ${name}`)
   return plan
-}
-
-function inetFamilyOf(address: number | bigint): AddressInfo['family'] {
-  return typeof address === 'number' ? 'inet' : 'inet6'
 }
 
 /** An address with the prefix length of a single address: `10.244.1.0/32`, `fd00:1::/128`. */
@@ -217,11 +238,6 @@ export function formatHost(address: number | bigint): string {
 /** Command for an address with its length. No other node has the address: IPv6 needs no duplicate address detection. */
 export function addAddress(address: string, device: string): string {
   return `address add ${address} dev ${device}${address.includes(':') ? ' nodad' : ''}`
-}
-
-/** Returns the addresses, with their lengths, that these commands delete. */
-export function addressesDeletedBy(plan: readonly string[]): string[] {
-  return plan.flatMap((command) => /^address delete (\S+)/.exec(command)?.[1] ?? [])
 }
 
 /** Source addresses of our routes into the device, which may be those of an earlier network config. */

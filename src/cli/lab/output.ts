@@ -165,14 +165,12 @@ export function suggestions(report: LabReport, command = invocation()): string {
   const [first] = report.pods
   const last = report.pods.at(-1)
   const name = report.name === LAB_DEFAULTS.name ? '' : ` --name ${report.name}`
-  const words = ['status', 'ping all']
+  const line = (words: string, program = '') => `  ${command} lab ${words}${name}${program}`
+  const lines = [line('status'), line('ping all')]
   if (first !== undefined && last !== undefined && first !== last) {
-    words.push(`iperf ${first.name} ${last.name}`, `exec ${first.name} -- ping -c 3 ${last.address}`)
+    lines.push(line(`iperf ${first.name} ${last.name}`), line(`exec ${first.name}`, ` -- ping -c 3 ${last.address}`))
   }
-  words.push('web', 'fault loss 1', 'heal', 'down')
-  const lines = words.map(
-    (text) => `  ${command} lab ${text.includes(' -- ') ? text.replace(' -- ', `${name} -- `) : text + name}`,
-  )
+  lines.push(line('web'), line('fault loss 1'), line('heal'), line('down'))
   return `try next:\n${lines.join('\n')}\n`
 }
 

@@ -19,6 +19,8 @@ export interface RouteDecision {
   readonly hops: readonly Hop[]
   /** The route that has decided, as `ip route` prints it; `null` without one. */
   readonly route: string | null
+  /** The destination of that route: `default`, a prefix or an address. */
+  readonly routeDestination?: string | undefined
   /** The policy rule that has decided or has selected the table; `null` for the ordinary tables. */
   readonly rule: PolicyRule | null
 }
@@ -33,7 +35,10 @@ export async function lookUpRoutes(
   rules: readonly PolicyRule[],
   where: InNamespace = {},
 ): Promise<RouteDecision[]> {
-  const commands = queries.map(queryWords).flatMap((words) => [`route get ${words}`, `route get fibmatch ${words}`])
+  const commands = queries.flatMap((query) => {
+    const words = queryWords(query).join(' ')
+    return [`route get ${words}`, `route get fibmatch ${words}`]
+  })
   const answers = await askKernel(commands, where)
   const refused = queries.filter((_, index) => answers[2 * index] === undefined)
   const discarding = await discardingRoutes(
@@ -55,7 +60,7 @@ export async function lookUpRoutes(
 }
 
 /** Returns the arguments of `ip route get`. */
-export function queryWords({ packet, mark, boundDevice }: RouteQuery): string {
+export function queryWords({ packet, mark, boundDevice }: RouteQuery): string[] {
   const { destination, source, direction, inputDevice, protocol, family } = packet
   const parts = {
     from: source,
@@ -67,12 +72,8 @@ export function queryWords({ packet, mark, boundDevice }: RouteQuery): string {
     sport: packet.sourcePort,
     dport: packet.destinationPort,
   }
-  return [
-    destination,
-    ...Object.entries(parts)
-      .filter(([, value]) => value)
-      .flat(),
-  ].join(' ')
+  const given = Object.entries(parts).filter(([, value]) => value)
+  return [destination ?? '', ...given.flat().map(String)]
 }
 
 /** Returns the route for each command; `undefined` where the kernel answers with an error. */
@@ -116,6 +117,7 @@ function decision(hops: readonly Hop[], route: RouteInfo | undefined, rule: Poli
   return {
     hops,
     route: route === undefined ? null : `${describeRoute(route)} table ${route.table ?? 'main'}`,
+    routeDestination: route?.dst,
     rule: rule === undefined || isOrdinary(rule) ? null : rule,
   }
 }

@@ -60,7 +60,7 @@ export async function passKernel(course: Course, position: Position): Promise<De
   const missing = missingLease(stack, packet.destination)
   const link = linkNamed(stack, hop.device)!
   // Another program may route a part of the pod network that has no lease.
-  const isRouted = isInPodNetwork(stack, decision.route?.split(/[ /]/)[0] ?? '')
+  const isRouted = isInPodNetwork(stack, decision.routeDestination?.split('/')[0] ?? '')
   if (missing !== undefined && link.linkinfo?.info_kind !== 'tun' && !isLocal && !isRouted) {
     course.at(stack.name, 'lease').mayStop(`no lease covers ${packet.destination}`, missing)
   }
@@ -113,7 +113,7 @@ async function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<Rout
 
 /** Returns the route with its source address and MTU; `undefined` if the kernel refuses the packet. */
 export async function routeDetails(stack: Stack, query: RouteQuery): Promise<RouteInfo | undefined> {
-  const words = ['route', 'get', ...queryWords(query).split(' ')]
+  const words = ['route', 'get', ...queryWords(query)]
   return (await showJson<RouteInfo>('ip', words, stack).catch(() => []))[0]
 }
 
@@ -145,7 +145,7 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
     const missing = missingLease(stack, packet.destination)
     if (missing !== undefined) return record.stop(`${text}: no lease covers it`, missing)
     return record.stop(text, {
-      remedy: `correct the route; check it with: ip route get ${queryWords(query).split(' ').map(shellWord).join(' ')}`,
+      remedy: `correct the route; check it with: ip route get ${queryWords(query).map(shellWord).join(' ')}`,
     })
   }
   if (hops.length > 1) record.mayStop(`${text}; only the first of these paths is followed`)

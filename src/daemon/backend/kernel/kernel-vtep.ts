@@ -8,7 +8,6 @@ import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
-import { addressesDeletedBy } from '../../../host/overlay-link.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import { isElsewhere, sharedMonitor } from '../../../host/route-monitor.ts'
 import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
@@ -62,7 +61,7 @@ function deviceIncomplete(node: LocalVtep): Condition | null {
   return carriesAddress(node.networks[0]!.subnet.address, node.deviceName) ? null : incomplete(node)
 }
 
-/** Set by the start. */
+/** What the start creates. */
 interface Running {
   readonly entries: VtepEntries
   readonly loop: Reconciler
@@ -109,12 +108,13 @@ export class KernelVtep implements TunnelBackend {
     const loop = new Reconciler({
       clock,
       queue: this.#queue,
-      check: () => this.#check(),
+      check: () => this.#check(running),
       intervalMs: RESYNC_MS,
       restMs: REST_MS,
       ...(this.#readsDevice ? { probe, watch: watchDevice(node.deviceName) } : {}),
     })
-    this.#running = { entries, loop, node }
+    const running: Running = { entries, loop, node }
+    this.#running = running
   }
 
   async update(node: LocalVtep): Promise<void> {
@@ -164,8 +164,7 @@ export class KernelVtep implements TunnelBackend {
     }
   }
 
-  async #check(): Promise<CheckResult> {
-    const { entries, node } = this.#running!
+  async #check({ entries, node }: Running): Promise<CheckResult> {
     if (!this.#readsDevice || (await this.#repairDevice(node, entries))) return entries.pass()
     if (!entries.areSettled) await entries.pass()
     return { retryInMs: REST_MS }
@@ -209,8 +208,13 @@ export class KernelVtep implements TunnelBackend {
   /** @throws FlanneletteError as ensureKernelDevice */
   async #ensureDevice(node: LocalVtep): Promise<void> {
     const { namespace, udpChecksum = true } = this.#options
-    const { what, why, lostRoutes = '' } = await ensureKernelDevice(node, udpChecksum, { namespace })
-    if (what === 'repaired') warnOfRemovedAddresses(addressesDeletedBy(why), node, this.#log)
+    const {
+      what,
+      why,
+      lostRoutes = '',
+      removedAddresses = [],
+    } = await ensureKernelDevice(node, udpChecksum, { namespace })
+    warnOfRemovedAddresses(removedAddresses, node, this.#log)
     if (what !== 'recreated') return
     const message = `created ${node.deviceName} again, it did not fit (${why.join('; ')}); packets are lost for a moment`
     this.#log.warn('device-recreated', message + lostRoutes)

@@ -2,14 +2,9 @@
 // by pure functions; ensureKernelDevice runs it.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import {
-  formatAddress,
-  formatMac,
-  IPV4_OVERHEAD_BYTES,
-  IPV6_OVERHEAD_BYTES,
-  type Prefix,
-} from '../../../../dataplane/index.ts'
+import { formatAddress, formatMac, IPV4_OVERHEAD_BYTES, IPV6_OVERHEAD_BYTES } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
+import { IP_FAMILIES } from '../../../base/ip-family.ts'
 import type { InNamespace } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import {
@@ -103,31 +98,34 @@ export function planDevice(local: LocalVtep, link: LinkInfo | null, udpChecksum:
   return plan
 }
 
-/** Commands that give the device one address of each family, and set it up; empty when it is so already. */
+/** Returns the commands that give the device one address of each family and set it up; none if it is so already. */
 export function planAddresses(local: LocalVtep, link: LinkInfo | null): string[] {
-  const { deviceName: name, networks } = local
+  const name = local.deviceName
+  const commands = addressChanges(local, link).flatMap(({ missing, surplus }) => [
+    ...missing.map((address) => addAddress(address, name)),
+    ...surplus.map((address) => `address delete ${address} dev ${name}`),
+  ])
+  return link?.flags.includes('UP') === true ? commands : [...commands, `link set dev ${name} up`]
+}
+
+/** Compares the addresses of the device with the first address of the node's subnet, for each family. */
+function addressChanges({ networks }: LocalVtep, link: LinkInfo | null): { missing: string[]; surplus: string[] }[] {
   const ipv4 = networkFor(networks, 'ipv4')
-  return [
-    ...planAddress(name, ipv4 === undefined ? [] : addressesIn(link, ipv4.network), ipv4?.subnet),
-    // As in flannel: all but link-local addresses are replaced.
-    ...planAddress(name, globalIpv6Addresses(link), networkFor(networks, 'ipv6')?.subnet),
-    ...(link?.flags.includes('UP') === true ? [] : [`link set dev ${name} up`]),
-  ]
+  // As in flannel, the daemon owns the IPv4 addresses in the pod network, and all IPv6 addresses but link-local ones.
+  const owned = { ipv4: ipv4 === undefined ? [] : addressesIn(link, ipv4.network), ipv6: globalIpv6Addresses(link) }
+  return IP_FAMILIES.map((family) => {
+    const subnet = networkFor(networks, family)?.subnet
+    const wanted = subnet === undefined ? [] : [formatHost(subnet.address)]
+    return {
+      missing: wanted.filter((address) => !owned[family].includes(address)),
+      surplus: owned[family].filter((address) => !wanted.includes(address)),
+    }
+  })
 }
 
 function globalIpv6Addresses(link: LinkInfo | null): string[] {
   const ipv6 = (link?.addr_info ?? []).filter(({ family, scope }) => family === 'inet6' && scope === 'global')
   return ipv6.map(({ local, prefixlen }) => `${local}/${prefixlen}`)
-}
-
-/** Commands after which the device has the first address of `subnet` only, of the addresses in `present`. */
-function planAddress(name: string, present: readonly string[], subnet: Prefix | undefined): string[] {
-  const address = subnet === undefined ? null : formatHost(subnet.address)
-  const old = present.filter((other) => other !== address)
-  return [
-    ...(address === null || present.includes(address) ? [] : [addAddress(address, name)]),
-    ...old.map((other) => `address delete ${other} dev ${name}`),
-  ]
 }
 
 /**
@@ -193,7 +191,12 @@ export async function ensureKernelDevice(
   await ignoreRouterAdvertisements(name, where)
   if (differences.length > 0) return { what: 'recreated', why: differences, lostRoutes }
   if (link === null) return { what: 'created', why: [] }
-  return plan.length === 0 ? { what: 'kept', why: [] } : { what: 'repaired', why: plan }
+  if (plan.length === 0) return { what: 'kept', why: [] }
+  return {
+    what: 'repaired',
+    why: plan,
+    removedAddresses: addressChanges(local, link).flatMap(({ surplus }) => surplus),
+  }
 }
 
 export interface DeviceWork {
@@ -202,6 +205,8 @@ export interface DeviceWork {
   readonly why: readonly string[]
   /** For a device that was created again: see `lostRoutesClause`. */
   readonly lostRoutes?: string
+  /** For a repaired device: the addresses that were deleted, with their lengths. */
+  readonly removedAddresses?: readonly string[]
 }
 
 /**
@@ -212,8 +217,8 @@ async function withFittingMtu(local: LocalVtep, link: LinkInfo | null, where: In
   if (link?.mtu === local.mtuBytes) return local
   const lower = await readLink(local.underlayInterface, where)
   const overhead = isOverIpv6(local) ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES
-  const mostBytes = (lower?.mtu ?? Number.POSITIVE_INFINITY) - overhead.vxlan
-  return { ...local, mtuBytes: Math.min(local.mtuBytes, mostBytes) }
+  const maxBytes = (lower?.mtu ?? Number.POSITIVE_INFINITY) - overhead.vxlan
+  return { ...local, mtuBytes: Math.min(local.mtuBytes, maxBytes) }
 }
 
 /**

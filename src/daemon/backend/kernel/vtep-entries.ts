@@ -147,9 +147,8 @@ export class VtepEntries {
 
   /** Deletes wrong routes of this daemon that the kernel did not replace, and adds the right ones. */
   async #deleteAndAdd(refused: readonly PeerCommand[], failed: Map<string, Condition>): Promise<void> {
-    const wrong = refused.filter(({ instead }) => instead != null)
-    const removals = wrong.map(({ instead }) => instead!)
-    const again = wrong.map(({ subnet, command }) => ({ subnet, command: command.replace('replace', 'add') }))
+    const removals = refused.flatMap(({ fallback }) => fallback?.removal ?? [])
+    const again = refused.flatMap(({ subnet, fallback }) => (fallback ? { subnet, command: fallback.addition } : []))
     await this.#remove('ip', removals)
     for (const { subnet } of again) failed.delete(subnet)
     await program(this.#options.tables, 'ip', again, failed)

@@ -6,7 +6,7 @@ import { deleteRoute, isOurPeerRoute, isOurRoute, ROUTE_PROTOCOL } from '../../.
 import type { Lease } from '../../../model/lease/lease.ts'
 import { type OwnTunnel, peerVtep } from '../../../model/lease/peer-vtep.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
-import { planPeerRoutes } from '../routes/peer-route-plan.ts'
+import { planPeerRoutes, routeCommand } from '../routes/peer-route-plan.ts'
 
 /** A subnet of a peer and the gateway to it, in iproute2's text forms. */
 interface SubnetRow {
@@ -95,10 +95,10 @@ export interface PeerCommand {
   readonly subnet: string
   readonly command: string
   /**
-   * Deletes the daemon's wrong route, should the kernel refuse the command. The kernel refuses to replace an IPv6
-   * route, since it resolves the gateway by the existing one (ip6_route_check_nh_onlink in net/ipv6/route.c).
+   * Deletes the daemon's wrong route and adds the right one, should the kernel refuse `command`. The kernel refuses to
+   * replace an IPv6 route, since it resolves the gateway by the existing one (ip6_route_check_nh_onlink in net/ipv6/route.c).
    */
-  readonly instead?: string | null
+  readonly fallback?: { readonly removal: string; readonly addition: string } | null
 }
 
 /**
@@ -135,9 +135,13 @@ export function planProgram(device: string, rows: readonly PeerRow[], present: P
   const wanted = rows.flatMap(({ subnets }) => subnets).map((row) => ({ ...row, device, onlink: true }))
   const blocked = new Map<string, Condition>()
   // Unwanted routes of the daemon are removed by planRemoval.
-  for (const [subnet, step] of planPeerRoutes(wanted, present.routes, () => false).steps) {
-    if (step.kind === 'run') plan.routes.push({ subnet, command: step.command, instead: step.instead })
-    if (step.kind === 'blocked') blocked.set(subnet, condition('route-conflict', subnet, { route: step.route }))
+  const { steps } = planPeerRoutes(wanted, present.routes, () => false)
+  for (const [subnet, route] of new Map(wanted.map((route) => [route.subnet, route]))) {
+    const step = steps.get(subnet)
+    if (step?.kind === 'blocked') blocked.set(subnet, condition('route-conflict', subnet, { route: step.route }))
+    if (step?.kind !== 'run') continue
+    const fallback = step.instead === null ? null : { removal: step.instead, addition: routeCommand('add', route) }
+    plan.routes.push({ subnet, command: step.command, fallback })
   }
   return { ...plan, blocked }
 }

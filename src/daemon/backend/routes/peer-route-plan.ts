@@ -84,9 +84,9 @@ export function planPeerRoutes(
   const steps = new Map<string, RouteStep>()
   const removals: string[] = []
   for (const route of wanted) {
-    const there = bySubnet.get(route.subnet) ?? []
+    const toSubnet = bySubnet.get(route.subnet) ?? []
     bySubnet.delete(route.subnet)
-    const { step, spare } = planOne(route, there)
+    const { step, spare } = planOne(route, toSubnet)
     steps.set(route.subnet, step)
     removals.push(...spare.map(removeRoute))
   }
@@ -96,31 +96,35 @@ export function planPeerRoutes(
   return { steps, removals }
 }
 
-/** `spare`: routes of the daemon that are not needed. */
-function planOne(wanted: PeerRoute, there: readonly RouteInfo[]): { step: RouteStep; spare: readonly RouteInfo[] } {
-  const ours = there.filter(isOurPeerRoute)
-  const left = wanted.onlink === true ? there.find((route) => isLeftByFlannel(route, wanted)) : undefined
-  // The kernel uses a route with a higher metric only without the daemon's.
-  const rivals = there.filter(
-    (route) => !isOurPeerRoute(route) && route !== left && metricOf(route) <= defaultMetric(wanted.subnet),
+/** Compares a wanted route with the routes to its subnet. `spare` lists those of the daemon that are not needed. */
+function planOne(wanted: PeerRoute, toSubnet: readonly RouteInfo[]): { step: RouteStep; spare: readonly RouteInfo[] } {
+  const ours = toSubnet.filter(isOurPeerRoute)
+  const ofFlannel = wanted.onlink === true ? toSubnet.find((route) => isLeftByFlannel(route, wanted)) : undefined
+  // A route with a higher metric does not compete: the kernel prefers the daemon's. One with a lower metric always wins.
+  const rivals = toSubnet.filter(
+    (route) => !isOurPeerRoute(route) && route !== ofFlannel && metricOf(route) <= defaultMetric(wanted.subnet),
   )
-  const shadow = rivals.find((route) => !hasDefaultMetric(route))
+  const preferred = rivals.find((route) => !hasDefaultMetric(route))
   const right = ours.find((route) => isTheSame(route, wanted) && hasDefaultMetric(route))
-  if (right !== undefined && shadow === undefined) {
+  if (right !== undefined && preferred === undefined) {
     return { step: { kind: 'none' }, spare: ours.filter((route) => route !== right) }
   }
-  const rival = shadow ?? rivals[0]
+  const rival = preferred ?? rivals[0]
   if (rival !== undefined) {
     const step: RouteStep = isTheSame(rival, wanted)
       ? { kind: 'served' }
       : { kind: 'blocked', route: describeRoute(rival) }
     return { step, spare: ours }
   }
-  const words = `${wanted.subnet} via ${wanted.gateway} dev ${wanted.device}${wanted.onlink === true ? ' onlink' : ''}`
   const wrong = ours.find(hasDefaultMetric)
-  const command = `route ${verbFor(wrong !== undefined || left !== undefined)} ${words} proto ${ROUTE_PROTOCOL}`
+  const command = routeCommand(verbFor(wrong !== undefined || ofFlannel !== undefined), wanted)
   const instead = wrong === undefined ? null : removeRoute(wrong)
   return { step: { kind: 'run', command, instead }, spare: ours.filter((route) => route !== wrong) }
+}
+
+/** Returns the command of `ip` that writes a route with the daemon's tag. */
+export function routeCommand(verb: 'add' | 'replace', { subnet, gateway, device, onlink }: PeerRoute): string {
+  return `route ${verb} ${subnet} via ${gateway} dev ${device}${onlink === true ? ' onlink' : ''} proto ${ROUTE_PROTOCOL}`
 }
 
 function isTheSame(route: RouteInfo, { gateway, device }: PeerRoute): boolean {

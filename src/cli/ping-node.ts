@@ -1,4 +1,5 @@
 // `flannelette ping NODE`: checks the paths to a node step by step, each step with its verdict and remedy.
+
 import { setMaxListeners } from 'node:events'
 import { InvalidArgumentError, Option } from 'commander'
 import { checkCount } from '../base/check-count.ts'
@@ -9,6 +10,7 @@ import { paragraph } from '../base/wrap.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
 import { sharesNetwork } from '../host/process.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
+import { storeTermsOf } from '../model/status/store-terms.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
 import { checkPaths } from '../tools/doctor/ping/check-paths.ts'
 import type { StepName, StepResult } from '../tools/doctor/ping/outcome.ts'
@@ -61,7 +63,7 @@ async function pingNode(word: string, flags: Flags): Promise<number> {
   const pid = view.alive ? view.status?.pid : undefined
   if (pid !== undefined && !sharesNetwork(pid)) throw otherNamespace(word, pid, view.stateDirectory)
   const target = findTarget(word, view, labHost?.names)
-  if (target === null && view.status?.lease?.nodeName !== undefined) throw unannotatedNode(word)
+  if (target === null && storeTermsOf(view.status?.lease).assignsSubnets) throw unannotatedNode(word)
   if (target === null) throw unknownNode(word, [...(labHost?.names.keys() ?? [])])
   const terminal = terminalOf(process.stdout)
   const text = flags.output === 'text'

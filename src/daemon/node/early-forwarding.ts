@@ -50,7 +50,7 @@ export class EarlyForwarding {
   async compare(plan: StartPlan): Promise<void> {
     const early = this.#running?.plan
     const isSame = isDeepStrictEqual([early?.backend, early?.node], [plan.backend, plan.node])
-    if (!isSame || usableLease(plan) === null) await this.end()
+    if (!isSame || usableLease(plan, this.#options.store) === null) await this.end()
   }
 
   /** Hands the forwarder to the caller if it serves this node; otherwise ends it and returns `null`. */
@@ -77,7 +77,7 @@ export class EarlyForwarding {
   async #begin(previous: PreviousRun): Promise<void> {
     const options = this.#options
     const plan = await this.#plan(previous)
-    const lease = plan === null ? null : usableLease(plan)
+    const lease = plan === null ? null : usableLease(plan, this.#options.store)
     if (plan === null || lease === null) return
     const backend = await options.openBackend(plan.backend)
     // The kernel's entries have outlived the previous daemon, and may be newer than the persisted leases.

@@ -14,7 +14,7 @@ import {
   subnetsInWords,
   tunnelFor,
 } from '../../model/lease/lease.ts'
-import { type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
+import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import type { AgentOptions } from './agent-options.ts'
 import { confirmLease } from './inherited-node.ts'
 import { previousLeaseTest } from './previous-lease.ts'
@@ -56,17 +56,18 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
       outage = error
     }
   }
-  const lease = usableLease(plan)
+  const lease = usableLease(plan, store)
   if (lease === null) throw outage
   log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${inOneLine(outage)}`)
   return { lease, isNew: false, isConfirmed: false }
 }
 
 /** The persisted lease, if this node may start from it. */
-export function usableLease({ persisted, addresses, config }: StartPlan): Lease | null {
+export function usableLease({ persisted, addresses, config }: StartPlan, store: LeaseStore): Lease | null {
   if (persisted === null || persisted.isLost) return null
   const { lease } = persisted
-  return identityOf(lease.attributes) === identityOf(addresses) && fitsNetwork(config, lease) ? lease : null
+  const hasOwnAddress = identityOf(lease.attributes) === identityOf(addresses)
+  return hasOwnAddress && fitsNetwork(config, lease, store.assignsSubnets) ? lease : null
 }
 
 /**
@@ -98,7 +99,7 @@ async function acquire(search: LeaseSearch) {
     } catch (error) {
       if (!(error instanceof FlanneletteError) || signal.aborted) throw error
       onStore(!isOutage(error), error)
-      const isRetried = error.retryable && (!isOutage(error) || (store.remote && usableLease(plan) === null))
+      const isRetried = error.retryable && (!isOutage(error) || (store.remote && usableLease(plan, store) === null))
       if (!isRetried) throw error
       log.error('lease-unavailable', `no lease yet, trying again: ${inOneLine(error)}`)
       const backoffMs = backoff.next()

@@ -6,7 +6,7 @@ import { memoizeByObject } from '../../base/memoize.ts'
 import { vniIn } from '../../model/lease/flannel-json.ts'
 import { type Lease, subnetTexts } from '../../model/lease/lease.ts'
 import type { PeerStatus, TrafficStatus, WayStatus } from '../../model/status/daemon-status.ts'
-import { leaseStatus } from '../../model/status/lease-status.ts'
+import { leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { type PeerPaths, reasonStatus } from '../../model/status/peer-paths.ts'
 import { PEER_STATES, type PeerWatch, type TunnelSample } from '../../model/status/peer-watch.ts'
 import type { NodeReport } from '../node/node-report.ts'
@@ -59,8 +59,7 @@ export function peerStatuses(
     } = leaseStatus(lease)
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
-    const name = lease.nodeName === undefined ? null : { nodeName: lease.nodeName }
-    return Object.assign(fields, name, differingVni(lease, node?.vni ?? 0), {
+    return Object.assign(fields, nameField(lease), differingVni(lease, node?.vni ?? 0), {
       state,
       traffic: inTraffic,
       pathMtu,

@@ -11,7 +11,7 @@ import { describeConflict } from '../../model/lease/peer-selection.ts'
 import { STATUS_FILE } from '../../model/state/file-names.ts'
 import { conditionStatuses } from '../../model/status/condition-status.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
-import { isoOrNull, leaseStatus } from '../../model/status/lease-status.ts'
+import { isoOrNull, leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { stateOf } from '../../model/status/node-state.ts'
 import { noticesOf } from '../../model/status/notices.ts'
 import { peerConditions } from '../../model/status/peer-paths.ts'
@@ -65,8 +65,7 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     pendingPeers: peers.pendingCount,
     keepaliveSeconds: watch.keepaliveMs / 1000,
     leftOut: peers.leftOut.map(({ lease, subnet, reason, detail }) => {
-      const name = lease.nodeName === undefined ? {} : { nodeName: lease.nodeName }
-      return { subnet, publicIp: identityInWords(lease.attributes), ...name, reason, detail }
+      return { subnet, publicIp: identityInWords(lease.attributes), ...nameField(lease), reason, detail }
     }),
     conflicts: peers.conflicts.map(describeConflict),
     unreadableLeases: unreadableLeases(report.lease?.unreadable ?? []),

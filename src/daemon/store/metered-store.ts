@@ -21,6 +21,8 @@ export class MeteredStore implements LeaseStore {
   readonly client: string | null
   readonly longestRetryMs: number | undefined
   readonly remote: boolean
+  readonly assignsSubnets: boolean
+  readonly replacesFlannel: boolean
   readonly publishUnavailable: LeaseStore['publishUnavailable']
   readonly #store: LeaseStore
   readonly #clock: Clock
@@ -33,6 +35,8 @@ export class MeteredStore implements LeaseStore {
     this.client = store.client
     this.longestRetryMs = store.longestRetryMs
     this.remote = store.remote
+    this.assignsSubnets = store.assignsSubnets
+    this.replacesFlannel = store.replacesFlannel
     this.publishUnavailable = store.publishUnavailable?.bind(store)
     this.#store = store
     this.#clock = clock

@@ -119,11 +119,11 @@ export function fitsRange(range: FamilyRange, subnet: Prefix): boolean {
   return subnet.address >= subnetMin && subnet.address <= subnetMax && subnet.length === subnetLength
 }
 
-/** Returns whether a lease has a subnet of each range of the network, and no other. A podCIDR may be any part of it. */
-export function fitsNetwork(network: NetworkRanges, { tunnels, nodeName }: Lease): boolean {
+/** Returns whether a lease has a subnet of each range of the network, and no other. An assigned one may be any part of it. */
+export function fitsNetwork(network: NetworkRanges, { tunnels }: Lease, isAssigned = false): boolean {
   const ranges = rangesOf(network)
   const fits = (range: FamilyRange, subnet: Prefix) =>
-    nodeName === undefined ? fitsRange(range, subnet) : containsPrefix(range.network, subnet)
+    isAssigned ? containsPrefix(range.network, subnet) : fitsRange(range, subnet)
   return ranges.length === tunnels.length && ranges.every((range, index) => fits(range, tunnels[index]!.subnet))
 }
 

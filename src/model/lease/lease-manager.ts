@@ -22,7 +22,7 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import { LEASE_TTL_MS } from './allocations.ts'
 import { isUnchanged, leaseFor, sameAttributes } from './diff.ts'
 import { makeLease } from './flannel-json.ts'
-import { hasKey, type Lease, type LeaseAttributes, leaseKey, nameOf } from './lease.ts'
+import { hasKey, type Lease, type LeaseAttributes, leaseKey, nameOf, sameHolder } from './lease.ts'
 import { type LeaseNews, type LeaseStore, type OnStore, type UnreadableEntry, withDeadline } from './lease-store.ts'
 import { judgeOwnKey, type LeaseState, leaseState, nextState, type OwnLease, type OwnLeaseEvent } from './own-lease.ts'
 import { UnreadableLog } from './unreadable-log.ts'
@@ -263,7 +263,7 @@ export class LeaseManager {
     }
     const found = leaseFor(leases, this.lease)
     // Another Node with the same podCIDR does not take the subnet from a Node that still has it.
-    const inSnapshot = assigned !== undefined && found?.nodeName !== this.lease.nodeName ? null : found
+    const inSnapshot = assigned !== undefined && found !== null && !sameHolder(found, this.lease) ? null : found
     // A snapshot from before the reconnection, or from before our last write, does not show the current own key.
     const isOutdated = revision < this.lease.revision
     const mustRead = isOutdated || this.#store?.reachable === false
@@ -291,17 +291,20 @@ export class LeaseManager {
 
   /** `seen` is the current lease at the own key in the store; `storeRevision` is for the log only. */
   async #validate(seen: Lease | null, storeRevision: number | null): Promise<void> {
-    const { log } = this.#options
+    const { log, store } = this.#options
     if (this.#done || this.#own.kind === 'lost') return
     if (seen === null) {
       const cause = this.report().isExpired ? 'expired' : 'deleted by another program'
       const fields = storeRevision === null ? { cause } : { cause, revision: storeRevision }
       log.error('lease-gone', `own lease ${nameOf(this.lease)} is gone (${cause}): writing it again`, fields)
       // A controller may remove annotations as fast as the daemon writes them.
-      await (this.lease.nodeName === undefined ? this.#writeBack(this.lease) : this.#writeBackSparingly())
+      await (store.assignsSubnets ? this.#writeBackSparingly() : this.#writeBack(this.lease))
       return
     }
-    const verdict = judgeOwnKey(seen, this.#own, this.#store?.reachable === false)
+    const verdict = judgeOwnKey(seen, this.#own, {
+      isReturning: this.#store?.reachable === false,
+      isAssigned: store.assignsSubnets,
+    })
     if (verdict === 'ours') this.#confirm(seen)
     else if (verdict === 'outdated') await this.#replaceOutdated(seen)
     else if (verdict === 'overwritten') await this.#replaceOverwritten(storeRevision)
@@ -313,7 +316,8 @@ export class LeaseManager {
     if (this.#done) return
     this.#apply({ type: 'write-sent', attributes: null, renewal: false })
     const seen = await this.#call(this.#options.store.read(this.lease))
-    // It has not written, so the next write is that of another host.
+    // The failed successor did not write the lease. Confirm it now, so that a later write counts as that of another
+    // host and not as a late write of the successor.
     if (seen?.revision === this.lease.revision && isUnchanged(seen, this.lease)) this.#confirm(seen)
     else await this.#validate(seen, null)
   }
@@ -328,7 +332,8 @@ export class LeaseManager {
   }
 
   #isOutdated(seen: Lease): boolean {
-    return seen.revision < this.lease.revision || (seen.nodeName === undefined && !isUnchanged(seen, this.lease))
+    const { assignsSubnets } = this.#options.store
+    return seen.revision < this.lease.revision || (!assignsSubnets && !isUnchanged(seen, this.lease))
   }
 
   async #replaceOutdated({ revision }: Lease): Promise<void> {

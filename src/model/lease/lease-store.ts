@@ -1,5 +1,5 @@
-// The daemon's interface to a datastore. The store allocates subnets: etcd, file and memory choose a free subnet (with
-// the shared, pure `allocate`), Kubernetes assigns the node's podCIDR. test/compliance/lease-store.ts tests that every
+// The daemon's interface to a datastore. The store allocates subnets: it chooses a free subnet (with
+// the shared, pure `allocate`), or it knows the one that its cluster has assigned. test/compliance/lease-store.ts tests that every
 // implementation behaves in the same way.
 import type { Prefix, UnderlayAddress } from '../../../dataplane/index.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -69,6 +69,13 @@ export interface LeaseStore {
    * error of the operator.
    */
   readonly remote: boolean
+  /**
+   * True if the store assigns each node its subnets and knows the node by name. The node's entry is then its own whatever
+   * another program writes into it, and a subnet may be any part of the network.
+   */
+  readonly assignsSubnets: boolean
+  /** True if flanneld has been stopped wherever this daemon runs, so that the daemon may replace flanneld's device. */
+  readonly replacesFlannel: boolean
   /** Longest pause of a start between two calls that are not answered, milliseconds. Default: 1000, as with flannel. */
   readonly longestRetryMs?: number | undefined
   /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */

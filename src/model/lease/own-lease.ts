@@ -18,10 +18,20 @@
 //                                  earlier MAC or address of this node
 //   our address, another MAC       at our revision (the file was edited), or found on the return from an outage (a dump was
 //                                  loaded, with new revisions): written again. A host that has our address writes later, too
-//   of our Kubernetes Node         taken over if it is unchanged, otherwise written again: the name decides, not the address
+//   assigned to our name           taken over if it is unchanged, otherwise written again: the name decides, not the address
 import { FlanneletteError } from '../../base/errors.ts'
 import { isUnchanged, sameAttributes } from './diff.ts'
-import { hasKey, identityInWords, identityOf, type Lease, type LeaseAttributes, leaseKey, nameOf } from './lease.ts'
+import {
+  hasKey,
+  holderOf,
+  identityInWords,
+  identityOf,
+  type Lease,
+  type LeaseAttributes,
+  leaseKey,
+  nameOf,
+  sameHolder,
+} from './lease.ts'
 
 /** Writes sent since the store last confirmed the lease; none of them was answered. */
 interface Unanswered {
@@ -105,17 +115,28 @@ export function leaseState(own: OwnLease, nowMs: number): LeaseState {
  */
 export type OwnKeyVerdict = 'same' | 'ours' | 'outdated' | 'overwritten' | FlanneletteError
 
-/** Judges `seen`, the current lease at the own key. `isReturning`: the store was unreachable until this read. */
-export function judgeOwnKey(seen: Lease, own: ClaimedLease, isReturning = false): OwnKeyVerdict {
+export interface Circumstances {
+  /** True if the store was unreachable until this read. */
+  readonly isReturning?: boolean
+  /** True if the store assigns subnets. */
+  readonly isAssigned?: boolean
+}
+
+/** Judges `seen`, the current lease at the own key. */
+export function judgeOwnKey(
+  seen: Lease,
+  own: ClaimedLease,
+  { isReturning, isAssigned }: Circumstances = {},
+): OwnKeyVerdict {
   const { lease, kind, unanswered } = own
   const isConfirmed = kind === 'held' || kind === 'renewal-failed'
   const isEqual = isUnchanged(seen, lease)
   // A restored store uses revisions a second time.
   if (seen.revision === lease.revision && isEqual && isConfirmed) return 'same'
-  if (seen.nodeName !== lease.nodeName) return ownerChanged(lease, seen)
+  if (isAssigned && !sameHolder(seen, lease)) return ownerChanged(lease, seen)
   const attempted = unanswered?.attributes ?? null
   if (attempted !== null && sameAttributes(seen.attributes, attempted)) return 'ours'
-  if (lease.nodeName !== undefined) return isEqual ? 'ours' : 'overwritten'
+  if (isAssigned) return isEqual ? 'ours' : 'overwritten'
   if (!isEqual && isEarlierLease(seen, lease, isReturning || kind === 'unconfirmed')) return 'outdated'
   if (identityOf(seen.attributes) !== identityOf(lease.attributes)) return ownerChanged(lease, seen)
   const isReserved = seen.expiresAtMs === null || lease.expiresAtMs === null
@@ -135,7 +156,7 @@ function isEarlierLease(seen: Lease, own: Lease, isReturning: boolean): boolean 
 }
 
 function ownerChanged(own: Lease, seen: Lease): FlanneletteError {
-  const owner = `${seen.nodeName ?? identityInWords(seen.attributes)} (revision ${seen.revision})`
+  const owner = `${holderOf(seen)} (revision ${seen.revision})`
   const message = `own lease ${nameOf(own)} was lost (owner changed): it belongs to ${owner} now`
   return new FlanneletteError('lease-conflict', message, { remedy: 'start again to get another subnet' })
 }

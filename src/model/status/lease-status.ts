@@ -37,9 +37,14 @@ export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
     vtepMac: vtepMac === null ? null : formatMac(vtepMac),
     expiresAt: isoOrNull(lease.expiresAtMs),
     revision: lease.revision,
-    ...(lease.nodeName === undefined ? {} : { nodeName: lease.nodeName }),
+    ...nameField(lease),
   }
 })
+
+/** The field that names the holder of a lease in a status; no field where the store has no names. */
+export function nameField({ nodeName }: Lease): Pick<LeaseStatus, 'nodeName'> {
+  return nodeName === undefined ? {} : { nodeName }
+}
 
 /** ISO 8601. */
 export function isoOrNull(wallMs: number | null): string | null {

@@ -12,6 +12,7 @@ import { noticesOf } from './notices.ts'
 import { isWarned, pendingGroups, pendingSentences } from './peer-paths.ts'
 import { isSilent } from './peer-watch.ts'
 import { endInWords, endOf } from './status-line.ts'
+import { holderName } from './store-terms.ts'
 
 export interface StatusReport {
   /** Incremented by incompatible changes: fields are added, never renamed. */
@@ -101,7 +102,7 @@ function nextCommandIfDead(status: DaemonStatus, flags: readonly string[]): stri
 /** A command that waits is suggested only if its event can come without the operator. */
 function nextArguments(status: DaemonStatus): string[] {
   const { peers, state, store, dataplane } = status
-  const ping = ({ nodeName, publicIp }: DaemonStatus['peers'][number]) => ['ping', nodeName ?? publicIp]
+  const ping = (peer: DaemonStatus['peers'][number]) => ['ping', holderName(peer)]
   const silent = peers.find(isSilent)
   if (silent !== undefined) return ping(silent)
   const isBlocked = status.conditions?.some(({ code, remedy }) => code === 'store-waiting' && remedy) === true

@@ -66,3 +66,30 @@ test('the unit passes the flags in both spellings, and lets iptables-legacy take
 test('the drop-in lets iptables-legacy take its lock in a unit with a read-only /run', async (context) => {
   expect(await resultOf(await bootedMachine(context), 'flanneld')).toBe('run --ip-masq iptables=0')
 })
+
+test.for(['flannelette', 'flanneld'])(
+  '%s restarts after each crash, and pauses after a failed start',
+  async (unit, context) => {
+    const machine = await bootedMachine(context)
+    /** Returns the milliseconds between the starts of a daemon that ends at once by this command. */
+    const gapsAfter = async (end: string, starts: number) => {
+      const times = await machine.run(`
+      printf '#!/bin/sh\\ndate +%%s%%3N >>${RESULT}\\n${end}\\n' >/usr/local/bin/flannelette
+      mkdir -p /var/lib/flannelette && : >${RESULT}
+      systemctl start --no-block ${unit}
+      timeout 90 sh -c 'until test $(wc -l <${RESULT}) -ge ${starts}; do sleep 0.1; done'
+      systemctl stop ${unit}
+      cat ${RESULT}`)
+      const all = times.split('\n').map(Number)
+      return all.slice(1).map((time, index) => time - all[index]!)
+    }
+    // By default systemd gives up after five starts.
+    const afterCrash = await gapsAfter('kill -KILL $$', 8)
+    const afterFailure = await gapsAfter('exit 2', 2)
+    console.log(
+      `restart after a crash: ${afterCrash.join(', ')} ms; after a failed start: ${afterFailure.join(', ')} ms`,
+    )
+    expect(Math.min(...afterFailure)).toBeGreaterThanOrEqual(3000)
+    expect(Math.min(...afterCrash)).toBeLessThan(Math.min(...afterFailure))
+  },
+)

@@ -56,6 +56,8 @@ export class MemoryLeases implements PolledSource {
       locations: ['memory'],
       client: null,
       remote: false,
+      assignsSubnets: false,
+      replacesFlannel: false,
       readNetworkConfig: async () => this.#readConfig(),
       awaitNetworkConfig: (signal) => awaitConfig(this, () => this.#config !== null, signal),
       acquire: (request) => this.#change((allocations) => allocations.acquire(request, random, note)),

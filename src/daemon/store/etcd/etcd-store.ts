@@ -62,6 +62,8 @@ export class EtcdStore implements LeaseStore {
   readonly locations: readonly string[]
   readonly client: string
   readonly remote = true
+  readonly assignsSubnets = false
+  readonly replacesFlannel = false
   readonly #prefix: string
   readonly #configKey: KeyRange
   readonly #calls: EtcdCalls

@@ -42,6 +42,8 @@ export class FileStore implements LeaseStore {
   readonly locations: readonly string[]
   readonly client = null
   readonly remote = false
+  readonly assignsSubnets = false
+  readonly replacesFlannel = false
   readonly #directory: string
   readonly #options: StoreOptions
   readonly #files: LeaseFiles

@@ -49,6 +49,9 @@ export class KubernetesStore implements LeaseStore {
   readonly locations: readonly string[]
   readonly client = 'kubectl'
   readonly remote = true
+  readonly assignsSubnets = true
+  /** The DaemonSet has stopped flanneld, and no operator is there to delete its device. */
+  readonly replacesFlannel = true
   readonly longestRetryMs = MAX_PAUSE_MS
   readonly #api: NodeApi
   readonly #annotations: Annotations

@@ -1,4 +1,5 @@
 // Checks of the cluster's view of this node: store, own lease, and subnet.env that is derived from it.
+
 import { containsPrefix, formatPrefix, samePrefix } from '../../../../dataplane/index.ts'
 import { formatSpan, sanitize, shellWord } from '../../../base/text.ts'
 import { optionOf } from '../../../model/instances/daemon-arguments.ts'
@@ -8,6 +9,7 @@ import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import { outageInWords } from '../../../model/status/status-line.ts'
+import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { unreadableCondition } from '../../../model/status/unreadable-leases.ts'
 import { type Check, type Facts, readableLinks } from '../facts.ts'
 import { carriedNetworks } from '../family.ts'
@@ -66,33 +68,26 @@ function lease(facts: Facts): Finding[] {
   return [...found, judgeExpiry(own, facts.now)]
 }
 
-function judgePublicIp(
-  facts: Facts,
-  { node, dataplane }: DaemonStatus,
-  { publicIp, nodeName }: LeaseStatus,
-): Finding[] {
+function judgePublicIp(facts: Facts, { node, dataplane }: DaemonStatus, lease: LeaseStatus): Finding[] {
+  const { publicIp } = lease
+  const terms = storeTermsOf(lease)
   if (node === null || publicIp === node.underlayAddress || !facts.links.readable) return []
   if (!hasAddress(facts, publicIp)) {
     const message = `peers send to ${publicIp}, which is not an address of this host (the socket has ${node.underlayAddress})`
-    const remedy =
-      nodeName === undefined ? 'leave --public-ip out' : 'remove --public-ip or the annotation public-ip-overwrite'
-    return [note(message, `this is correct behind NAT; otherwise ${remedy}`)]
+    return [note(message, `this is correct behind NAT; otherwise ${terms.unsetPublicIp}`)]
   }
   // The kernel's VTEP receives on all addresses.
   if (dataplane !== 'userspace') return []
   const message = `peers send to ${publicIp}, an address of this host, but the socket has ${node.underlayAddress}`
-  const setting = nodeName === undefined ? `--iface ${publicIp}` : 'the annotation node-public-ip'
-  return [error(message, `select that address with ${setting}, and restart the daemon`)]
+  return [error(message, `select that address with ${terms.selectAddress(publicIp)}, and restart the daemon`)]
 }
 
 /** Remaining lifetime below which an overdue renewal is a warning, milliseconds. */
 const LATE_MS = 30 * 60_000
 
-function judgeExpiry(
-  { subnet, expiresAt, renewsAt, state, nodeName }: NonNullable<DaemonStatus['lease']>,
-  now: number,
-): Finding {
-  if (nodeName !== undefined) return ok(`lease ${subnet}, the podCIDR of the Node ${nodeName}`)
+function judgeExpiry(lease: NonNullable<DaemonStatus['lease']>, now: number): Finding {
+  const { subnet, expiresAt, renewsAt, state } = lease
+  if (storeTermsOf(lease).assignsSubnets) return ok(`lease ${subnet}, the podCIDR of the Node ${holderName(lease)}`)
   if (expiresAt === null) return ok(`lease ${subnet}, never expires`)
   const left = Date.parse(expiresAt) - now
   const remedy = 'restore the connection to the store, then restart the daemon'

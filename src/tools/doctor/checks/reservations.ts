@@ -1,5 +1,7 @@
 // Compares the addresses that host-local has reserved with the pods on the bridge.
+
 import { countReserved, describeUse, podAddressesOf, remedyForUse, type SubnetUse } from '../../../host/reservations.ts'
+import { storeTermsOf } from '../../../model/status/store-terms.ts'
 import type { Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { ownSubnets, podBridges } from './pod-bridges.ts'
@@ -22,7 +24,7 @@ export function podReservations(facts: Facts): Finding[] {
   const found = uses.filter(({ reserved }) => reserved > 0).map(judgeUse)
   if (found.length > 0) return found
   // The pod of the daemon has only the default folder of its host.
-  if (ports && facts.view.status?.lease?.nodeName !== undefined) {
+  if (ports && storeTermsOf(facts.view.status?.lease).assignsSubnets) {
     return [
       unreadable(
         'addresses that host-local has reserved: this node has pods, but doctor sees none; run it on the host',

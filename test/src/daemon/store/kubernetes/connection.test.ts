@@ -80,6 +80,12 @@ test.each(['[', '- a\n'])('refuses a kubeconfig of a million times %j before it 
   expect(message).toContain('it has more than 200000 tokens, the limit for a kubeconfig')
 })
 
+test('refuses a kubeconfig in which every token is wrong at the first one, and keeps the stacks of later errors', () => {
+  const path = kubeconfigOf(`a: b\n${']'.repeat(190_000)}`)
+  expect(refusalOf(() => readKubeconfig(path)).message).toContain('it is not YAML at line 2, column 1')
+  expect(new Error('later').stack).toContain('connection.test.ts')
+})
+
 test('refuses a kubeconfig past its limit, also one without end', () => {
   const path = kubeconfigOf('')
   truncateSync(path, 700 * 2 ** 20)

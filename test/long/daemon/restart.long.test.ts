@@ -6,7 +6,8 @@ import { CONFIG, readyDaemon, runDaemons, twoHosts, writeConfig } from '../../su
 
 test('after a crash pods are reached again while etcd is frozen', async () => {
   const underlay = new Underlay()
-  const [first, second] = [underlay.host(1), underlay.host(2)]
+  const first = underlay.host(1)
+  const second = underlay.host(2)
   const etcd = await underlay.etcd()
   // The first set of leases is on the disk when a daemon is ready, so the peer starts first.
   const peer = startOnEtcd(second, [etcd])

@@ -1,11 +1,11 @@
 // Reads the cluster and the user of the current context from a kubeconfig, with the keys and the rules of kubectl.
 import { dirname, resolve } from 'node:path'
-import { type Document, Lexer, LineCounter, parseAllDocuments } from 'yaml'
 import { usageError } from '../../../base/errors.ts'
-import { InputTooLargeError, refusePastLimit } from '../../../base/input-limits.ts'
+import { InputTooLargeError } from '../../../base/input-limits.ts'
 import { repairJson } from '../../../base/json-repair.ts'
 import { sanitize } from '../../../base/text.ts'
 import { decodeText, readTextFile } from '../../../base/text-input.ts'
+import { parseYaml } from './kubeconfig-yaml.ts'
 
 /** PEM text inside the kubeconfig, or the path of a file that is read for each request; `null` without either. */
 export type PemSource = { readonly text: string } | { readonly path: string } | null
@@ -70,40 +70,9 @@ export function readKubeconfig(path: string): KubeContext | string {
   }
 }
 
-/** No error quotes the text, which holds secrets. */
 function parseContent(saved: string): unknown {
   const text = saved.trimStart().startsWith('{') ? asJsonOrYaml(saved) : withPlainPunctuation(saved)
-  let tokens = 0
-  for (const _ of new Lexer().lex(text)) refusePastLimit('the kubeconfig', 'kubeconfigTokens', ++tokens)
-  // A pretty error copies its line, which takes minutes for a long line with many errors.
-  const lineCounter = new LineCounter()
-  const reporting = { lineCounter, prettyErrors: false, logLevel: 'silent' } as const
-  // kubectl follows merge keys, and lets the last of two equal keys count.
-  const documents = withoutStackTraces(() => parseAllDocuments(text, { merge: true, uniqueKeys: false, ...reporting }))
-  const document = documents.find(({ contents }) => contents?.range[0] !== contents?.range[1])
-  const [error] = document?.errors ?? []
-  if (error === undefined) return document === undefined ? null : plainValue(document)
-  const { line, col } = lineCounter.linePos(error.pos[0])
-  throw new Error(`it is not YAML at line ${line}, column ${col} (${error.code.toLowerCase().replaceAll('_', ' ')})`)
-}
-
-/** The parser makes an Error for each wrong token, and capturing their stacks takes seconds for a large file. */
-function withoutStackTraces<T>(work: () => T): T {
-  const { stackTraceLimit } = Error
-  Error.stackTraceLimit = 0
-  try {
-    return work()
-  } finally {
-    Error.stackTraceLimit = stackTraceLimit
-  }
-}
-
-function plainValue(document: Document): unknown {
-  try {
-    return document.toJS()
-  } catch {
-    throw new Error('it has an alias that cannot be resolved, or too many of them')
-  }
+  return parseYaml(text)
 }
 
 /** A text in braces is JSON, or YAML in flow style. */

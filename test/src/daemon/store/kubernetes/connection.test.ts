@@ -80,10 +80,14 @@ test.each(['[', '- a\n'])('refuses a kubeconfig of a million times %j before it 
   expect(message).toContain('it has more than 200000 tokens, the limit for a kubeconfig')
 })
 
-test('refuses a kubeconfig in which every token is wrong at the first one, and keeps the stacks of later errors', () => {
-  const path = kubeconfigOf(`a: b\n${']'.repeat(190_000)}`)
-  expect(refusalOf(() => readKubeconfig(path)).message).toContain('it is not YAML at line 2, column 1')
-  expect(new Error('later').stack).toContain('connection.test.ts')
+test.each([
+  [']', 190_000, 'it is not YAML at line 1, column 1'],
+  ['[', 190_000, 'it is nested more than 100 levels deep'],
+  ['- ', 90_000, 'it is nested more than 100 levels deep'],
+  ['---\n', 90_000, 'it begins with 100 empty documents'],
+])('refuses a kubeconfig of %j, %i times, without reading on', (part, times, fault) => {
+  expect(refusalOf(() => readKubeconfig(kubeconfigOf(part.repeat(times)))).message).toContain(fault)
+  expect(new Error('a later error keeps its stack').stack).toContain('connection.test.ts')
 })
 
 test('refuses a kubeconfig past its limit, also one without end', () => {

@@ -43,12 +43,15 @@ test('the daemon accepts the shipped flags and network config without a notice',
   expect(checkNetworkConfig(shippedObject('ConfigMap').data['net-conf.json']).findings).toEqual([])
 })
 
-test.each(['kubernetes/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])('%s names this version', (file) => {
-  const found = readFileSync(`${ROOT}/docs/deploy/${file}`, 'utf8').matchAll(
-    /(?:flannelette:|^(?:appV|v)ersion: )(\S+)/gm,
-  )
-  expect(new Set([...found].map(([, version]) => version))).toEqual(new Set([packageVersion()]))
-})
+test.each(['kubernetes/daemonset.yaml', 'uninstall/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])(
+  '%s names this version',
+  (file) => {
+    const found = readFileSync(`${ROOT}/docs/deploy/${file}`, 'utf8').matchAll(
+      /(?:flannelette:|^(?:appV|v)ersion: )(\S+)/gm,
+    )
+    expect(new Set([...found].map(([, version]) => version))).toEqual(new Set([packageVersion()]))
+  },
+)
 
 test('the image has an nft that reads the named sets of a current host: that of Debian 13 or newer', () => {
   const dockerfile = readFileSync(`${ROOT}/docs/deploy/Dockerfile`, 'utf8')

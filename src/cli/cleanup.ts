@@ -1,7 +1,9 @@
 // `flannelette cleanup`: shows and removes all devices, routes, rules and files of flannelette on this host.
+import { resolve } from 'node:path'
 import { createInterface } from 'node:readline/promises'
-import { usageError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
+import { type CniRemoval, findCniRemoval } from '../cni/removal.ts'
 import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../config/flag-table.ts'
 import {
   type CleanupOptions,
@@ -11,6 +13,7 @@ import {
   runCleanup,
   stepText,
 } from '../daemon/node/cleanup.ts'
+import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { nodeFile } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -21,6 +24,8 @@ interface Flags {
   readonly dryRun?: boolean
   readonly state?: boolean
   readonly dockerOptsFile?: string
+  readonly cniPlugin?: string
+  readonly cniDir: string
 }
 
 export function cleanupCommand(): CliCommand {
@@ -31,7 +36,7 @@ export function cleanupCommand(): CliCommand {
     .example('flannelette cleanup --yes --state', 'also remove the persisted MAC and lease')
     .exitCodes({
       ok: 'done, also when nothing was there',
-      failed: 'failed, or a daemon runs here',
+      failed: 'failed, a daemon runs here, or pods still need the CNI plugin',
       notPermitted: 'not permitted',
     })
     .option('-y, --yes', 'run the commands without asking')
@@ -39,14 +44,21 @@ export function cleanupCommand(): CliCommand {
     .option('--state', 'also remove MAC, lease and peers of this node: it may get another subnet next time')
     .option('--subnet-file <path>', 'subnet file, removed if it belongs to this node', DEFAULT_SUBNET_FILE)
     .option('--docker-opts-file <path>', 'Docker options, removed if made from the subnet file')
+    .option(
+      '--cni-plugin <path>',
+      'also remove this file of install-cni, with Node.js, 10-flannel.conflist and its bridge',
+    )
+    .option('--cni-dir <path>', 'directory of the CNI configs', DEFAULT_CNI_DIRECTORY)
     .option('--state-dir <path>', 'state directory of the node', DEFAULT_STATE_DIRECTORY)
     .outputForms()
     .action(async (flags: Flags, command: CliCommand) => {
-      const { dockerOptsFile, state = false } = flags
+      const { dockerOptsFile, cniPlugin, cniDir, state = false } = flags
+      const findCni = cniPlugin === undefined ? null : () => findCniRemoval(resolve(cniPlugin), resolve(cniDir))
       const options = {
         subnetFile: nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile),
         stateDirectory: nodeFile(command, 'stateDir', ({ stateDirectory }) => stateDirectory),
         ...(dockerOptsFile === undefined ? {} : { dockerOptsFile }),
+        ...(findCni === null ? {} : { planMore: async () => cniPlan(await findCni()) }),
         state,
       }
       const plan = await planCleanup(options)
@@ -56,13 +68,36 @@ export function cleanupCommand(): CliCommand {
       const steps = plan.steps.map((step) => ({ command: stepText(step), done: done.includes(step) }))
       const script = dryRun ? steps.map(({ command }) => `${command}\n`).join('') : ''
       process.stdout.write(resultText(flags.output, { dryRun, steps, kept: plan.kept }, script))
+      if (!dryRun && findCni !== null) refuseAttachedPods(await findCni())
     })
+}
+
+function cniPlan({ bridges, files, directories, kept }: CniRemoval): CleanupPlan {
+  const steps: CleanupStep[] = [
+    ...bridges.map((bridge) => ({ kind: 'command' as const, argv: ['ip', 'link', 'delete', 'dev', bridge] })),
+    ...files.map((path) => ({ kind: 'file' as const, path })),
+    ...directories.map((path) => ({ kind: 'directory' as const, path })),
+  ]
+  return { steps, kept }
+}
+
+/** Runs after the other steps: without subnet.env the node gets no new pod, so the number of pods can only fall. */
+function refuseAttachedPods({ pods }: CniRemoval): void {
+  if (pods === 0) return
+  throw new FlanneletteError(
+    'device-busy',
+    `cannot remove the CNI plugin: this host still has ${pluralize(pods, 'pod')}`,
+    {
+      remedy: 'delete the pods that do not use the host network (kubectl drain), then repeat the command',
+    },
+  )
 }
 
 /** Runs the plan if the operator agrees. Resolves with the steps that were done. */
 async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolean): Promise<CleanupStep[]> {
   if (plan.steps.length === 0) {
-    process.stderr.write('nothing of flannelette is on this host\n')
+    const isClean = options.planMore === undefined || plan.kept.length === 0
+    process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }
   if (!agreed && !(await confirm(plan))) return []

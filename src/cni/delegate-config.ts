@@ -24,7 +24,8 @@ export function readSubnetEnv(path: string): SubnetEnv {
     new CniError(
       CNI_CODE.tryAgainLater,
       `${path} ${why}`,
-      'the daemon of this node writes it when it is ready; run: flannelette doctor',
+      // A node of Kubernetes has no flannelette outside the daemon's pod.
+      'the daemon of this node writes it when it is ready; its log says why it is not (Kubernetes: kubectl -n kube-flannel logs -l app=flannel --prefix; systemd: journalctl -u flannelette)',
     )
   let values: ReadonlyMap<string, string>
   try {

@@ -24,10 +24,9 @@ import {
   CniError,
   requireVariable,
 } from './protocol.ts'
-import { SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'
+import { DEFAULT_DATA_DIRECTORY, SavedConfigs, USUAL_INTERFACE } from './saved-configs.ts'
 import { withUsedUpSubnet } from './used-up-subnet.ts'
 
-const DEFAULT_DATA_DIRECTORY = '/var/lib/cni/flannel'
 const VALID_ATTACHMENTS = 'cni.dev/valid-attachments'
 /** The keys of the plugin's own config that it reads. */
 const OWN_KEYS = [

@@ -1,13 +1,14 @@
 // The config that each attachment's delegate got, kept from before its ADD until its DEL has succeeded. The file of `eth0`
 // has the path and the content that flannel's plugin gives it, so that either plugin deletes the pods of the other.
 import { closeSync, existsSync, fsyncSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, normalize } from 'node:path'
 import { isDirectory, makeDirectory } from '../base/directories.ts'
 import { type JsonObject, parseJsonObject } from '../base/json-object.ts'
 import { openOwnFile, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { formatDelegateConfig } from './delegate-config.ts'
 import { type Attachment, CNI_CODE, CniError } from './protocol.ts'
 
+export const DEFAULT_DATA_DIRECTORY = '/var/lib/cni/flannel'
 export const USUAL_INTERFACE = 'eth0'
 
 export class SavedConfigs {
@@ -62,6 +63,17 @@ export class SavedConfigs {
       const [, containerID = name, ifname = USUAL_INTERFACE] = /^([^@]+)@(.+)$/.exec(name) ?? []
       return { containerID, ifname }
     })
+  }
+
+  /** Returns the paths of the configs of one network. */
+  filesOf(network: unknown): string[] {
+    const isOfNetwork = (attachment: Attachment) => {
+      const config = this.read(attachment)
+      return config !== null && config.name === network
+    }
+    return this.list()
+      .filter(isOfNetwork)
+      .map((attachment) => normalize(this.#pathOf(attachment)))
   }
 
   #makeDirectory(): void {

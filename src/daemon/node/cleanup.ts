@@ -1,6 +1,6 @@
 // Removes flannelette from a host: everything that carries its tag or name, and nothing else. All of it is found first and
 // becomes a list of steps, which an operator may read before they run.
-import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { formatAddress, samePrefix } from '../../../dataplane/index.ts'
 import { isDirectory, removeEmptyDirectory } from '../../base/directories.ts'
@@ -36,6 +36,8 @@ export interface CleanupOptions {
   readonly stateDirectory: string
   /** Whether MAC, lease and last peers are removed as well. */
   readonly state: boolean
+  /** Plans the removal of what other programs of flannelette have put on the host. Default: nothing. */
+  readonly planMore?: () => Promise<CleanupPlan>
   readonly registryDirectory?: string
   readonly namespace?: string
 }
@@ -103,15 +105,24 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
     else if (existsSync(path)) files.push(path)
   }
   const emptied = (path: string) => readdirSync(path).every((name) => files.includes(`${path}/${name}`))
-  const directories = [registry, stateDirectory].filter((path) => kindAt(path) === 'directory' && emptied(path))
+  const directories = [registry, stateDirectory].filter(
+    (path) => kindAt(path) === 'directory' && emptied(path) && !isMountPoint(path),
+  )
+  const more = (await options.planMore?.()) ?? { steps: [], kept: [] }
   return {
     steps: [
       ...found.commands.map((command) => ({ kind: 'command' as const, ...command })),
       ...files.map((path) => ({ kind: 'file' as const, path })),
       ...directories.map((path) => ({ kind: 'directory' as const, path })),
+      ...more.steps,
     ],
-    kept,
+    kept: [...kept, ...more.kept],
   }
+}
+
+/** A volume of a pod is a mount point, which can be emptied but not removed. */
+function isMountPoint(path: string): boolean {
+  return statSync(path).dev !== statSync(dirname(path)).dev
 }
 
 /**

@@ -24,6 +24,7 @@ import { ownLaunch } from './own-launch.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
 import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
+import { ThrottleWatch } from './throttle-watch.ts'
 
 /** Interval at which systemd receives the status line, milliseconds. */
 const STATUS_LINE_MS = 1000
@@ -73,6 +74,7 @@ export function apiSocketPath(files: { readonly apiSocket?: string | null; reado
 export class Operations {
   readonly #options: OperationsOptions
   readonly #lag = new LoopLag()
+  readonly #throttling: ThrottleWatch
   readonly #health: HealthWatch
   readonly #watch: PeerWatch
   readonly #launch = ownLaunch()
@@ -89,7 +91,12 @@ export class Operations {
   constructor(options: OperationsOptions) {
     const { report, clock, log, run } = options
     this.#options = options
-    this.#health = new HealthWatch(report, () => this.#lag.lagMs, log)
+    this.#throttling = new ThrottleWatch(clock, this.#launch.by)
+    this.#health = new HealthWatch(
+      () => this.#throttling.addTo(report()),
+      () => this.#lag.lagMs,
+      log,
+    )
     this.#watch = new PeerWatch(run.peerKeepaliveSeconds * 1000)
     this.#file = new StatusFile(run.stateDirectory, clock, () => this.#status())
     this.#api = new ApiServer({
@@ -140,6 +147,7 @@ export class Operations {
 
   /** Called when the node forwards packets. */
   ready(): void {
+    this.#throttling.start()
     this.#file.write()
     this.#sendStatusLine()
     this.#systemd?.ready()
@@ -185,6 +193,7 @@ export class Operations {
   }
 
   #stopSending(): void {
+    this.#throttling.stop()
     void this.#statusLine?.stop()
     this.#systemd?.close()
     this.#keepalive?.stop()

@@ -7,6 +7,7 @@ import { needsAttention } from './node-state.ts'
 
 /** Conditions that are computed on each read of the node's state; the reader logs them. */
 export const DERIVED_CONDITIONS: readonly ConditionCode[] = [
+  'cpu-throttled',
   'event-loop-late',
   'forwarding-off',
   'lease-unconfirmed',

@@ -2,6 +2,7 @@
 // programs compare, and whose messages and remedies are for people. State, health, `status`, doctor, metrics, the
 // log and docs/conditions.md are rendered from it. No code compares a message. The rows stand in conditions/.
 
+import { CPU_CONDITIONS } from './conditions/cpu.ts'
 import { DEVICE_CONDITIONS } from './conditions/device.ts'
 import { HOST_CONDITIONS } from './conditions/host.ts'
 import type { ConditionAbout, ConditionLines, ConditionSeverity, Kind } from './conditions/kind.ts'
@@ -19,6 +20,7 @@ export const CONDITIONS = {
   ...STORE_CONDITIONS,
   ...DEVICE_CONDITIONS,
   ...HOST_CONDITIONS,
+  ...CPU_CONDITIONS,
   ...ROUTE_CONDITIONS,
   ...POD_CONDITIONS,
   ...PEER_CONDITIONS,

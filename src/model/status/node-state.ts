@@ -21,7 +21,7 @@ export function needsAttention(one: Pick<Condition, 'code'>): boolean {
 
 /** Returns whether a condition is a setting of the host that holds whichever daemon runs: a new daemon is not to blame. */
 export function isOfHostSetup({ code }: Pick<Condition, 'code'>): boolean {
-  return code === 'forwarding-off' || code === 'pod-bridge-stale' || code === 'pod-bridge-unusable'
+  return ['forwarding-off', 'pod-bridge-stale', 'pod-bridge-unusable', 'cpu-throttled'].includes(code)
 }
 
 /** Returns whether packets of pods are forwarded as they should. */

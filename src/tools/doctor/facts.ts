@@ -3,6 +3,7 @@
 
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
@@ -61,6 +62,8 @@ export interface Facts {
   readonly mayConfigure: Reading<boolean>
   /** Limit of open files of the daemon. */
   readonly openFileLimit: Reading<number>
+  /** CPU limits of the daemon, the innermost first. */
+  readonly cpuLimits: Reading<readonly CpuLimit[]>
   readonly view: NodeView
   /** True if the daemon is in another network namespace than doctor, which then cannot read the daemon's network. */
   readonly inOtherNamespace: boolean

@@ -9,7 +9,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Prefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { readRegularFile } from '../../base/own-file.ts'
+import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { attempt, firstLine, isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
 import { mayConfigureNetwork, sharesNetwork } from '../../host/process.ts'
@@ -17,7 +19,6 @@ import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arg
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
-import { pluginsIn } from './cni-config.ts'
 import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
 import { readHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
@@ -40,7 +41,6 @@ interface GatherOptions {
   readonly readNextStart?: (isRunning: boolean) => Promise<StartFacts | null>
 }
 
-export const DEFAULT_CNI_DIRECTORY = '/etc/cni/net.d'
 /** Output files of mk-docker-opts.sh and similar scripts. */
 const ENGINE_OPTION_FILES = ['/run/docker_opts.env', '/run/flannel/docker', '/run/flannel_docker_opts.env']
 
@@ -174,6 +174,7 @@ async function readSystem(daemon: number | null) {
     tunProblem: tunProblem(),
     vxlan: vxlanSupport(release()),
     mayConfigure: await readProcess('status', mayConfigureNetwork),
+    cpuLimits: await attemptRead(async () => cpuLimitReader(daemon ?? 'self')()),
     openFileLimit: await readProcess('limits', (text) => Number(/^Max open files\s+(\d+)/m.exec(text)?.[1])),
   }
 }
@@ -345,7 +346,7 @@ function readEngineOptions(daemonArguments: Facts['daemonArguments']): Facts['en
 
 function readCniConfigs(directory: string): CniConfig[] | null {
   try {
-    const files = readdirSync(directory).filter((name) => /\.(conf|conflist|json)$/.test(name))
+    const files = readdirSync(directory).filter(isCniConfigName)
     return files.sort().map((file) => ({ file, types: pluginTypes(readOrNull(join(directory, file)) ?? '') }))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null

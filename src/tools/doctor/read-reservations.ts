@@ -2,8 +2,8 @@
 import { join } from 'node:path'
 import { isJsonObject } from '../../base/json-object.ts'
 import { readRegularFile } from '../../base/own-file.ts'
+import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
 import { bridgeOf, HOST_LOCAL_DIRECTORY, namesIn, reservationFolder } from '../../host/reservations.ts'
-import { pluginsIn } from './cni-config.ts'
 
 export interface ReservationFolder {
   readonly path: string
@@ -16,7 +16,7 @@ export interface ReservationFolder {
 /** @throws Error of readdir(3) for a folder of reservations */
 export function readReservations(cniDirectory: string, standard = HOST_LOCAL_DIRECTORY): ReservationFolder[] {
   const usesBridge = new Map(namesIn(standard).map((name) => [join(standard, name), true]))
-  for (const file of namesIn(cniDirectory).filter((name) => /\.(conf|conflist|json)$/.test(name))) {
+  for (const file of namesIn(cniDirectory).filter(isCniConfigName)) {
     for (const { name, type, ipam, delegate } of pluginsIn(readConfig(join(cniDirectory, file)))) {
       const path = type === 'flannel' || type === 'flannelette-cni' ? reservationFolder(String(name), ipam) : null
       if (path !== null) usesBridge.set(path, bridgeOf(isJsonObject(delegate) ? delegate : {}) !== null)

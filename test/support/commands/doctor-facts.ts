@@ -243,6 +243,7 @@ export function healthy(more: Partial<Facts> = {}): Facts {
     vxlan: 'present',
     mayConfigure: readable(true),
     openFileLimit: readable(65536),
+    cpuLimits: readable([]),
     inOtherNamespace: false,
     apiSocket: '/var/lib/flannelette/api.sock',
     stateProblem: null,

@@ -58,6 +58,7 @@ function daemon({ view }: Facts): Finding[] {
 
 /** The check that finds the fault behind a condition. */
 const FOUND_BY: Partial<Readonly<Record<ConditionCode, string>>> = {
+  'cpu-throttled': 'cpu-limit',
   'forwarding-off': 'ip-forward',
   'pod-bridge-stale': 'bridge-address',
   'pod-bridge-unusable': 'bridge-address',
@@ -85,6 +86,7 @@ const REPORTED_ELSEWHERE: Partial<Readonly<Record<ConditionCode, string>>> = {
   'store-refused': 'the store refuses access',
   'store-unreachable': 'the store is unreachable',
   'host-unreadable': 'it cannot read its host',
+  'cpu-throttled': 'a CPU limit throttles it',
 }
 
 /** Returns the daemon's reasons for its state, as the end of a sentence. */

@@ -2,6 +2,7 @@
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { cpuLimit } from './cpu-limit.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'node-version', preflight: true, judge: nodeVersion },
@@ -12,6 +13,7 @@ export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'dataplane', judge: dataplane },
   { id: 'capability', preflight: true, judge: capability },
   { id: 'file-limit', preflight: true, judge: fileLimit },
+  { id: 'cpu-limit', needsTunnel: true, judge: cpuLimit },
   { id: 'udp-segments', preflight: true, needsTunnel: true, judge: udpSegments },
   { id: 'udp-merging', preflight: true, needsTunnel: true, judge: udpMerging },
   { id: 'features', judge: features },

@@ -1,4 +1,6 @@
 // What doctor says of kernel, Node and the features that were found to work, each on a host where one thing is wrong.
+import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
+import { condition } from '../../../../../src/model/status/conditions.ts'
 import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
 import {
   neverRun,
@@ -92,4 +94,23 @@ testCheck('features', [
   ],
   ['one that works', withFeature('udp-gro', true, '6.12.1'), 'ok', /udp-gro is on: because/],
   ["Node's own sockets", withStatus({ driver: 'dgram' }), 'note', /outer ECN is neither sent nor seen/],
+])
+
+testCheck('cpu-limit', [
+  [
+    'a limit that does not throttle at present',
+    { cpuLimits: readable([{ cgroup: '/', millicores: 100, periodMs: 100, throttledPeriods: 7 }]) },
+    'note',
+    /limit of 0.1 CPUs on its container.*so far: 7/,
+  ],
+  [
+    'a throttled daemon, also where doctor cannot read its cgroup',
+    withStatus(
+      conditionStatuses([condition('cpu-throttled', '/', { millicores: 100, percent: 80, startedBy: 'kubernetes' })]),
+      { cpuLimits: UNREADABLE },
+    ),
+    'warning',
+    /packets are delayed.* 80 %/,
+  ],
+  ['unreadable', { cpuLimits: UNREADABLE }, 'unseen', /not permitted/],
 ])

@@ -11,7 +11,8 @@ const PATIENT = { timeout: 90_000, interval: 500 }
 test('throttling is reported by status, log, metrics and doctor until the limit is removed', async (context) => {
   // In version 2, a cgroup with processes cannot pass the controller on to its children.
   const [, controllers, cgroup] = /^\d+:(cpu(?:,cpuacct)?):(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8')) ?? []
-  const own = `/sys/fs/cgroup/${controllers}${cgroup}`
+  // The test runner mounts the machine's cgroups there.
+  const own = `/run/cgroup/${controllers}${cgroup}`
   context.skip(!existsSync(`${own}/cpu.cfs_quota_us`), 'the CPU controller is not mounted as cgroup version 1')
   const parent = mkdtempSync(`${own}/flx-`)
   mkdirSync(`${parent}/daemon`)

@@ -12,7 +12,7 @@ ENV LANG=C.UTF-8
 FROM tools AS lab
 WORKDIR /opt/flannelette
 COPY package.json package-lock.json ./
-RUN npm ci --no-audit --no-fund
+RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
 RUN npm run build && npm link --no-audit --no-fund
 CMD ["flannelette", "lab", "demo"]

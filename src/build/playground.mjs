@@ -13,7 +13,8 @@ function run(command) {
 }
 
 if (!['assemblyscript', 'preact', 'uplot', 'vite'].every((name) => existsSync(new URL(`node_modules/${name}`, root)))) {
-  run('npm ci --include=dev --include=optional --no-audit --no-fund --loglevel=error')
+  // Without scripts: `prepare` would build everything, and needs a POSIX shell.
+  run('npm ci --include=dev --include=optional --ignore-scripts --no-audit --no-fund --loglevel=error')
 }
 run('node dataplane/memory/build-wasm.mjs')
 run('node src/build/web.mjs playground')

@@ -139,19 +139,8 @@ try_raw_socket() { # where it cannot be built, the tests of the raw driver are l
   report 'raw-socket could not be built: the tests of the raw driver are left out'
 }
 
-fingerprint() { # changes with every source file that the build reads; what the build itself writes is left out
-  find src dataplane bench package.json package-lock.json tsconfig.json -type f ! -name '*.generated.ts' \
-    -printf '%p %s %T@\n' | sort | sha256sum
-}
-
 build() {
-  local now
-  now=$(fingerprint)
-  [ "$(cat dist/.fingerprint 2>/dev/null)" != "$now" ] || return 0
-  report 'building'
-  npm run --silent build </dev/null >&2 || fail 'the build failed' 'see the words of the compiler above'
-  mkdir -p dist
-  printf '%s\n' "$now" >dist/.fingerprint
+  node src/build/if-stale.mjs --announce </dev/null >&2 || fail 'the build failed' 'see the words of the compiler above'
 }
 
 make_clean_root() { # the packages of a plain debootstrap

@@ -13,4 +13,4 @@ if [ ! -e node_modules/typescript ]; then
   fi
   npm ci --global=false --location=project --include=dev --include=optional --ignore-scripts --no-audit --no-fund
 fi
-npm run --silent build
+node src/build/if-stale.mjs

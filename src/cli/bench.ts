@@ -27,7 +27,7 @@ import {
   sectionsMarkdown,
   sectionsText,
 } from '../lab/bench/report.ts'
-import type { BenchResult } from '../lab/bench/result.ts'
+import { type BenchResult, isWholeResult } from '../lab/bench/result.ts'
 import { runBench } from '../lab/bench/run.ts'
 import { UNDERLAY_KINDS } from '../lab/plan.ts'
 import { interruption } from './interruption.ts'
@@ -184,7 +184,7 @@ function readResult(path: string): BenchResult {
   try {
     const result = parsePlainJson(readTextFile(path, 'benchResult')) as BenchResult
     resultSections(result) // fails if a part is missing
-    if (result.version === 1) return result
+    if (isWholeResult(result)) return result
   } catch (error) {
     if (error instanceof InputTooLargeError) throw error
     if (error instanceof JsonProblem) throw usageError(`${path} is not JSON: ${error.message}`, remedy)

@@ -8,6 +8,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import {
   type BenchEntry,
+  type BenchMachine,
   type BenchResult,
   entryRatio,
   FIGURES,
@@ -60,16 +61,34 @@ export function unusedGsoNote(status: Pick<DaemonStatus, 'features'> | null, und
   return feature?.on === false ? ` (tunnel GSO is not used on ${underlay}: ${feature.why})` : ''
 }
 
+/** A file may lack any of these descriptions, and some kernels name no CPU. */
+function machineText(machine: Partial<BenchMachine>): string {
+  const named = (key: Exclude<keyof BenchMachine, 'cores'>) => machine[key] || 'unknown'
+  const cores = machine.cores == null ? 'cores' : pluralize(machine.cores, 'core')
+  const parts = [
+    `flannelette ${named('flannelette')}`,
+    `Linux ${named('kernel')}`,
+    machine.system || 'an unknown system',
+    `${cores} of ${machine.cpu || 'an unknown CPU'}`,
+    `Node ${named('node')}`,
+    `iperf ${named('iperf3')}`,
+  ]
+  return `${parts.join(', ')}.`
+}
+
+/** Returns the minute in UTC, so that two runs can be compared. A time without a zone cannot be converted, and stays. */
+function startText(at: string): string {
+  const ms = /T.*(Z|[+-]\d\d:?\d\d)$/i.test(at) ? Date.parse(at) : Number.NaN
+  return Number.isNaN(ms) ? at || 'At an unknown time' : `${new Date(ms).toISOString().slice(0, 16)}Z`
+}
+
 /** Returns the lines without which the figures cannot be interpreted. */
 export function runFacts({ machines, at, rounds, seconds, busyPercent, entries }: BenchResult): string[] {
   const all = entries.flatMap(({ measures }) => Object.values(measures))
   const most = (figure: Figure) => figureText(Math.max(0, ...all.flatMap((series) => series[figure]?.rounds ?? [])))
   return [
-    ...machines.map(
-      ({ flannelette, kernel, system, cores, cpu, node, iperf3 }) =>
-        `flannelette ${flannelette}, Linux ${kernel}, ${system}, ${pluralize(cores, 'core')} of ${cpu}, Node ${node}, iperf ${iperf3}.`,
-    ),
-    `${at.slice(0, 16)}Z: medians of ${pluralize(rounds, 'round')} of ${seconds} s, in turn, after a warm-up.`,
+    ...machines.map(machineText),
+    `${startText(at)}: medians of ${pluralize(rounds, 'round')} of ${seconds} s, in turn, after a warm-up.`,
     `CPU in use before the run: ${busyPercent} %. Highest steal time of a round: ${most('stealPercent')} %. Highest load average: ${most('loadAverage')}.`,
     ...busyWarning(busyPercent),
     ...(rounds < LEAST_ROUNDS

@@ -97,6 +97,13 @@ export interface BenchResult {
   readonly profiles?: Readonly<Record<string, Readonly<Record<string, number>>>>
 }
 
+/** Returns whether a result from a file has the version, numbers and names that a report prints. */
+export function isWholeResult({ version, at, busyPercent, rounds, seconds, entries }: BenchResult): boolean {
+  const texts = [at, ...entries.flatMap(({ setting, contestant }) => [setting, contestant])]
+  const hasNumbers = [busyPercent, rounds, seconds].every(Number.isFinite)
+  return version === 1 && hasNumbers && texts.every((text) => typeof text === 'string')
+}
+
 /** Returns the series of each figure of the rounds, with five digits. Quartiles are interpolated (type 7 of R). */
 export function summarizeRounds(samples: readonly RoundFigures[]): MeasureSeries {
   const short = (value: number) => Number(value.toPrecision(5))

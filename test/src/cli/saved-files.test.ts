@@ -118,6 +118,27 @@ describe('a bench result', () => {
     expect(await compare(save(clean))).toEqual({ ...(await compare(clean)), err: '' })
   })
 
+  const edited = (parts: object) => compare(JSON.stringify({ ...JSON.parse(clean), ...parts }))
+
+  test('names what it does not know about a machine', async () => {
+    const { out } = await edited({ machines: [{ cores: 4 }, { cpu: null }] })
+    expect(out.replace(/\s+/g, ' ')).toContain('4 cores of an unknown CPU')
+    expect(out).not.toMatch(/undefined|null|NaN/)
+  })
+
+  test.each([
+    ['2026-03-01T01:30:00.000Z', '2026-03-01T01:30Z:'],
+    ['2026-03-01T01:30:00+02:00', '2026-02-28T23:30Z:'],
+    ['2026-03-01T01:30:00-0800', '2026-03-01T09:30Z:'],
+    ['2026-03-01T01:30:00', '2026-03-01T01:30:00:'],
+  ])('that started at %s is shown as %s', async (at, shown) => {
+    expect((await edited({ at })).out).toContain(shown)
+  })
+
+  test.each(['at', 'busyPercent', 'rounds', 'seconds'])('without %s is refused', async (name) => {
+    expect(await edited({ [name]: undefined })).toMatchObject({ code: 2, err: expect.stringContaining('not a result') })
+  })
+
   test('that is cut short is refused with the place', async () => {
     expect((await compare(clean.slice(0, 15))).err).toMatch(/is not JSON: line 2, column \d+: the document ends here/)
   })

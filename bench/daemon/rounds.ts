@@ -1,10 +1,8 @@
 // What the measures of this folder share: the lab, the number of rounds, and their summary.
+import { median } from '../median.ts'
+
 export const LAB_NAME = 'daemonbench'
 export const ROUNDS = 5
-
-export function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1]!
-}
 
 /** `0.42 (0.40 to 0.47)`: the median and the range. */
 export function summary(values: readonly number[]): string {

@@ -4,7 +4,8 @@
 import { run } from '../../src/host/command.ts'
 import { LOAD_PORTS, startResponder } from '../../src/lab/bench/responders.ts'
 import { Lab } from '../../src/lab/lab.ts'
-import { LAB_NAME, median, ROUNDS, summary } from './rounds.ts'
+import { median } from '../median.ts'
+import { LAB_NAME, ROUNDS, summary } from './rounds.ts'
 
 const SECONDS = 10
 /** Whole seconds differ too much to show the start. */

@@ -1,10 +1,12 @@
 // The speed of the engine with and without a trace, as a share of an engine without tracing code. All variants take turns
 // in one process. Each runs a separate copy of the built modules, so that the compiler optimises it as in a worker.
+
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { BpfProgram } from '../../dataplane/wire/bpf.ts'
+import { median } from '../median.ts'
 import type { Scenario } from './scenario.ts'
 import type { TracedPair } from './traced-pair.ts'
 
@@ -104,8 +106,4 @@ function removeTracing(folder: string): void {
       .replaceAll(/(?<![.\w])sink ([!=]== null)/g, 'null $1')
     writeFileSync(join(folder, name), source)
   }
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1]!
 }

@@ -1,10 +1,12 @@
 // `npm run bench:round-trip`: the parts of half a round trip between two pods. With pods and workers on one core, nothing
 // overlaps and no core sleeps, so CPU times add up to the round trip. What it takes longer on all cores is their wake-up.
+
 import { readdirSync, readFileSync } from 'node:fs'
 import type { RequestsResult } from '../../dataplane/io/linux/load/requests.ts'
 import { run } from '../../src/host/command.ts'
 import { CONTESTANTS, type OpenContestant, openInLab } from '../../src/lab/bench/contestants.ts'
 import { LOAD_PORTS, loadProgram } from '../../src/lab/bench/responders.ts'
+import { median } from '../median.ts'
 
 const ROUNDS = 5
 const SECONDS = 1.5
@@ -44,8 +46,8 @@ async function partsOf(path: OpenContestant): Promise<number[]> {
 }
 
 function medianAndRange(values: readonly number[]): string {
-  const sorted = values.map(Math.round).sort((a, b) => a - b)
-  return `${sorted[sorted.length >> 1]} (${sorted[0]} to ${sorted.at(-1)})`
+  const whole = values.map(Math.round)
+  return `${median(whole)} (${Math.min(...whole)} to ${Math.max(...whole)})`
 }
 
 const interruption = new AbortController()

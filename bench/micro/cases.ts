@@ -1,9 +1,11 @@
 // The timed functions: parse headers, look up the peer, compute checksums, and each direction of the engine.
+
 import { SLOT_BYTES } from '../../dataplane/driver/receive-slots.ts'
 import type { Counters } from '../../dataplane/engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES } from '../../dataplane/engine/engine.ts'
-import { encodeForwardingTable, ForwardingTable } from '../../dataplane/forwarding/forwarding-table.ts'
+import { encodeForwardingTable, ForwardingTable, NO_ENTRY } from '../../dataplane/forwarding/forwarding-table.ts'
 import { PacketMemory } from '../../dataplane/memory/packet-memory.ts'
+import type { FieldNote } from '../../dataplane/wire/field.ts'
 import * as ipv4 from '../../dataplane/wire/ipv4.ts'
 import * as ipv6 from '../../dataplane/wire/ipv6.ts'
 import * as extension from '../../dataplane/wire/ipv6-extension.ts'
@@ -20,8 +22,8 @@ export interface Subject {
   readonly run: () => unknown
   /** Number of packets (or headers, addresses, byte ranges) per run. */
   readonly packets: number
-  /** For an engine: where every packet must be counted. */
-  readonly counters?: Counters
+  /** Runs once, and returns the number of packets that were handled to the end: a refusal is fast, and must not be timed. */
+  readonly countHandled: () => number
 }
 
 export interface Case {
@@ -35,14 +37,33 @@ const FULL_BYTES = 1400
 const READS = 62
 const LEASES = 1000
 
-/** Runs `once` on each of `values` in turn. */
-function overAll<T>(values: readonly T[], once: (value: T) => unknown): Subject {
+/** Runs `once` on each of `values` in turn. `isHandled` tells the result of the whole work from a refusal. */
+function overAll<T, R>(values: readonly T[], once: (value: T) => R, isHandled: (result: R) => boolean): Subject {
   let last: unknown
   const run = (): unknown => {
     for (const value of values) last = once(value)
     return last
   }
-  return { run, packets: values.length }
+  return {
+    run,
+    packets: values.length,
+    countHandled: () => values.map((value) => once(value)).filter(isHandled).length,
+  }
+}
+
+/** `run` moves `packets` packets through the engine that has these counters. */
+function throughEngine(run: () => void, packets: number, counters: Counters): Subject {
+  const passed = () =>
+    Object.entries(counters.snapshot())
+      .filter(([name]) => name.endsWith('packets.passed'))
+      .reduce((sum, [, value]) => sum + value, 0)
+  const countHandled = (): number => {
+    const before = passed()
+    run()
+    if (counters.imbalance().packets !== 0) throw new Error('the counters of the engine do not add up')
+    return passed() - before
+  }
+  return { run, packets, countHandled }
 }
 
 function engineMemory(): PacketMemory {
@@ -59,7 +80,7 @@ function sender(memory: PacketMemory, packet: Uint8Array, reads: number, packets
     device.replay(at, packet.length, reads)
     while (engine.outbound() > 0);
   }
-  return { run, packets, counters, sink }
+  return { ...throughEngine(run, packets, counters), sink }
 }
 
 /** The receiving node, which receives the GRO batch that `from` sends repeatedly. */
@@ -74,7 +95,7 @@ function receiver(memory: PacketMemory, from: ReturnType<typeof sender>): Subjec
     socket.arm()
     while (engine.inbound() > 0);
   }
-  return { run, packets, counters }
+  return throughEngine(run, packets, counters)
 }
 
 const smallUdp = () => fromTun(udpPacket({ payload: new Uint8Array(SMALL_BYTES) }))
@@ -85,7 +106,13 @@ const SUPER_PACKETS = Math.ceil(SUPER_PAYLOAD_BYTES / MSS_BYTES)
 function sums(bytes: number): Subject {
   const memory = new PacketMemory(4 * SLOT_BYTES)
   const places = Array.from({ length: 32 }, () => memory.reserve(bytes))
-  return overAll(places, (at) => memory.sum(at, bytes))
+  // Each 16-bit word is 1, so the sum counts the words that were read.
+  for (const at of places) for (let low = at + 1; low < at + bytes; low += 2) memory.bytes[low] = 1
+  return overAll(
+    places,
+    (at) => memory.sum(at, bytes),
+    (sum) => sum === bytes / 2,
+  )
 }
 
 function lookups(): Subject {
@@ -96,7 +123,11 @@ function lookups(): Subject {
   const table = new ForwardingTable(encodeForwardingTable(entries, 1))
   // Strides that reach every part of the table, below 2^31, where V8 does not box numbers.
   const addresses = Array.from({ length: 64 }, (_, index) => ip('10.0.0.5') + ((index * 617) % LEASES) * 256)
-  return overAll(addresses, (address) => table.lookup(address))
+  return overAll(
+    addresses,
+    (address) => table.lookup(address),
+    (index) => index !== NO_ENTRY,
+  )
 }
 
 /** An IPv6 packet without payload, with `extensions` destination options headers of 8 bytes. */
@@ -113,23 +144,33 @@ function ipv6Packet(extensions: number): Uint8Array {
   return packet
 }
 
+/** A parser returns the name of a drop reason for a packet that it refuses. */
+const isHeader = (parsed: object | string) => typeof parsed !== 'string'
+const reachesEnd = (walked: number) => walked >= 0 && extension.walkedProtocol(walked) === extension.NO_NEXT_HEADER
+const reachesTcp = (notes: readonly FieldNote[]) => notes.some(({ layer }) => layer === 'TCP')
+
 export const CASES: readonly Case[] = [
   {
     name: 'parse: IPv4 header',
-    prepare: () => overAll([tcpPacket()], (packet) => ipv4.parse(packet, 0, packet.length)),
+    prepare: () => overAll([tcpPacket()], (packet) => ipv4.parse(packet, 0, packet.length), isHeader),
   },
   {
     name: 'parse: IPv6 header',
-    prepare: () => overAll([ipv6Packet(0)], (packet) => ipv6.parse(packet, 0, packet.length)),
+    prepare: () => overAll([ipv6Packet(0)], (packet) => ipv6.parse(packet, 0, packet.length), isHeader),
   },
   {
     name: 'walk: IPv6 extension headers',
     prepare: () =>
-      overAll([0, 1, 2, 3].map(ipv6Packet).map(viewOf), (view) => extension.walkExtensions(view, 0, view.byteLength)),
+      overAll(
+        [0, 1, 2, 3].map(ipv6Packet).map(viewOf),
+        (view) => extension.walkExtensions(view, 0, view.byteLength),
+        reachesEnd,
+      ),
   },
   {
     name: 'describe: a VXLAN frame',
-    prepare: () => overAll([vxlanFrame(tcpPacket())], (frame) => describeLayers(frame, 0, frame.length, 'vxlan')),
+    prepare: () =>
+      overAll([vxlanFrame(tcpPacket())], (frame) => describeLayers(frame, 0, frame.length, 'vxlan'), reachesTcp),
   },
   { name: `lookup: ${LEASES} leases`, prepare: lookups },
   { name: `checksum: ${SMALL_BYTES} bytes`, prepare: () => sums(SMALL_BYTES) },

@@ -17,7 +17,7 @@ const WATCHED_PACKETS = [100_000, 10_000, 1000, 100]
 const WARM_UP = 0.5
 
 /** Measures for about `seconds`. */
-export async function measure({ run, packets }: Subject, seconds: number): Promise<Measured> {
+export async function measure({ run, packets }: Pick<Subject, 'run' | 'packets'>, seconds: number): Promise<Measured> {
   const found: { last: unknown } = { last: null } // never read, which the compiler cannot know
   const once = (): void => {
     found.last = run()

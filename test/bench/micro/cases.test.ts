@@ -4,15 +4,9 @@ import { CASES } from '../../../bench/micro/cases.ts'
 import { measure } from '../../../bench/micro/measure.ts'
 
 test.each(CASES)('$name: each run handles the packets that it is divided by', ({ prepare }) => {
-  const { run, packets, counters } = prepare()
+  const { packets, countHandled } = prepare()
   expect(packets).toBeGreaterThan(0)
-  const before = counters?.snapshot() ?? {}
-  for (let round = 0; round < 3; round++) run()
-  if (counters === undefined) return
-  const grown = Object.entries(counters.snapshot()).map(([name, value]) => [name, value - (before[name] ?? 0)] as const)
-  const passed = grown.filter(([name]) => name.endsWith('packets.passed')).reduce((sum, [, value]) => sum + value, 0)
-  expect(passed).toBe(3 * packets)
-  expect(counters.imbalance()).toMatchObject({ packets: 0 })
+  for (let round = 0; round < 3; round++) expect(countHandled()).toBe(packets)
 })
 
 test('a measurement has a time, a margin, and sees what is left on the heap', async () => {
@@ -21,5 +15,8 @@ test('a measurement has a time, a margin, and sees what is left on the heap', as
   const measured = await measure(wasteful, 0.05)
   expect(measured.nanosecondsPerPacket).toBeGreaterThan(0)
   expect(measured.marginPercent).toBeGreaterThanOrEqual(0)
-  if (measured.heapBytesPerPacket !== null) expect(measured.heapBytesPerPacket).toBeGreaterThan(30)
+  // A collection during each of the four attempts leaves no figure.
+  await expect
+    .poll(async () => (await measure(wasteful, 0.05)).heapBytesPerPacket ?? 0, { timeout: 25_000 })
+    .toBeGreaterThan(30)
 })

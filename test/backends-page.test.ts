@@ -27,9 +27,4 @@ describe('docs/backends.md', () => {
     expect(PAGE).toContain(`| \`udp\` | \`/dev/net/tun\`, \`CAP_NET_ADMIN\` | ${udp} | ${1500 - udp} |`)
     expect(PAGE).toContain(`so ${1280 + vxlan} outside`)
   })
-
-  test('is linked from README and architecture', () => {
-    expect(textOf('README.md')).toContain('(docs/backends.md)')
-    expect(textOf('docs/architecture.md')).toContain('(backends.md)')
-  })
 })

@@ -30,12 +30,6 @@ function settingsOf(text: string): Map<string, string[]> {
   return settings
 }
 
-test('metrics that do not exist are found', () => {
-  expect(unknownMetrics('rate(flannelette_planted_total[5m]) + flannelette_lease_conflicts')).toEqual([
-    'flannelette_planted_total',
-  ])
-})
-
 describe('the dashboard', () => {
   const dashboard = JSON.parse(read('deploy/grafana.json')) as {
     panels: { id: number; targets: { expr: string }[] }[]

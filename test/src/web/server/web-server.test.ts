@@ -7,12 +7,12 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { usageError } from '../../../src/base/errors.ts'
-import type { Journey } from '../../../src/tools/trace/journey/journey.ts'
-import type { ClusterReader } from '../../../src/web/server/cluster-reader.ts'
-import { WebServer } from '../../../src/web/server/web-server.ts'
-import type { RecentJourneys } from '../../../src/web/source.ts'
-import { answerOf, watch } from '../../support/web/served-page.ts'
+import { usageError } from '../../../../src/base/errors.ts'
+import type { Journey } from '../../../../src/tools/trace/journey/journey.ts'
+import type { ClusterReader } from '../../../../src/web/server/cluster-reader.ts'
+import { WebServer } from '../../../../src/web/server/web-server.ts'
+import type { RecentJourneys } from '../../../../src/web/source.ts'
+import { answerOf, watch } from '../../../support/web/served-page.ts'
 
 const JOURNEY = { timeNs: 2n ** 70n, bytes: Uint8Array.of(0, 10, 255), text: 'a\n\n→' } as unknown as Journey
 

@@ -11,7 +11,7 @@ import { CliCommand } from './usage/command.ts'
 
 export const DEFAULT_ENVIRONMENT_FILE = '/etc/default/flannelette'
 
-/** The variables of that file which the unit passes as arguments. */
+/** The variables of that file which the unit passes as arguments. The first is the spelling of version 0.1.0. */
 const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
 
 /** @throws FlanneletteError `usage` for flags that a start would refuse; Error if the file cannot be read */

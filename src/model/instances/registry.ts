@@ -15,7 +15,7 @@ import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { hasEnded, networkNamespaceOf } from '../../host/process.ts'
 import type { InUse } from '../../host/stale-entries.ts'
 
-/** The directory's name comes from earlier versions, whose daemons may run beside this one during an upgrade. */
+/** Versions 0.1.0 and 0.2.0 use this name, and their daemons may run beside this one during an upgrade. */
 export const REGISTRY_DIRECTORY = '/run/flannelette/seats'
 
 const GUARD = 'lock'
@@ -80,7 +80,7 @@ const UNREADABLE: InstanceRecord = {
   identities: [],
 }
 
-/** The stored form of a record: earlier versions read `place`, and write no identities. */
+/** The stored form of a record: versions 0.1.0 and 0.2.0 call the resources `place`, and 0.1.0 writes no identities. */
 type StoredRecord = Omit<InstanceRecord, 'resources' | 'identities'> & {
   readonly place: NetworkResources | null
   readonly identities?: readonly Identity[]

@@ -21,7 +21,7 @@ export interface DaemonStatus {
   /** Time at which this state began, ISO 8601. */
   readonly since: string
   readonly pid: number
-  /** How the daemon was started; absent in older versions. */
+  /** How the daemon was started; absent in the status of version 0.1.0. */
   readonly launch?: Launch
   readonly state: AgentState
   readonly dataplane: DataplaneName
@@ -32,7 +32,7 @@ export interface DaemonStatus {
   readonly driver: WorkerDriver | 'kernel' | 'none'
   /** DF of tunnel packets. */
   readonly outerDf: 'clear' | 'set'
-  /** `off` unless the dataplane is `userspace`; absent in the status of an earlier version. */
+  /** `off` unless the dataplane is `userspace`; absent in the status of version 0.1.0. */
   readonly sourceCheck?: SourceCheckMode
   /** Kernel features that the driver can use, by name; see dataplane/io/feature.ts. */
   readonly features: Readonly<Partial<Record<FeatureName, { readonly on: boolean; readonly why: string }>>>
@@ -76,9 +76,9 @@ export interface DaemonStatus {
   readonly peers: readonly PeerStatus[]
   /** Peers with a pending subnet, whose `way` is `none`. */
   readonly pendingPeers: number
-  /** `--peer-keepalive`, 0 for off; absent in the status of an earlier version. The traffic of peers includes keepalives. */
+  /** `--peer-keepalive`, 0 for off; absent in the status of version 0.1.0. The traffic of peers includes keepalives. */
   readonly keepaliveSeconds?: number
-  /** By descending severity; absent in the status of a daemon of an earlier version. */
+  /** By descending severity; absent in the status of version 0.1.0. */
   readonly conditions?: readonly ConditionStatus[]
   /** Number of further conditions that are not listed. */
   readonly moreConditions?: number
@@ -125,7 +125,7 @@ export interface WayStatus {
   readonly way: 'tunnel' | 'direct' | 'none'
   /** Message of the reason; empty without a reason. */
   readonly why: string
-  /** Code of the reason in the table of conditions, `null` without a reason; absent in the status of an earlier version. */
+  /** Code of the reason in the table of conditions, `null` without a reason; absent in the status of version 0.1.0. */
   readonly code?: ConditionCode | null
   /** `null` or absent without a remedy. */
   readonly remedy?: string | null

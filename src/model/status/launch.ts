@@ -41,7 +41,7 @@ interface LaunchCommands {
   readonly log: string
 }
 
-/** The default is for the status of an older version. */
+/** The default is for the status of version 0.1.0, which has no `launch`. */
 export function commandsOf(launch: Launch = { by: 'systemd', unit: 'flannelette' }): LaunchCommands {
   if (launch.by === 'systemd') {
     const unit = shellWord(launch.unit)

@@ -73,7 +73,7 @@ const WARNED: readonly ConditionCode[] = ['route-conflict-partial', 'direct-rout
 /** Subnets that are pending for one reason. */
 export interface PendingGroup {
   readonly why: string
-  /** `null` in the status of an earlier version. */
+  /** `null` in the status of version 0.1.0. */
   readonly code: ConditionCode | null
   readonly remedy: string | null
   readonly subnets: readonly { readonly subnet: string; readonly publicIp: string }[]

@@ -26,7 +26,7 @@ export interface Stack {
   readonly history: History | null
 }
 
-/** @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` for a daemon of an older version */
+/** @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` for a daemon of version 0.1.0 */
 export async function readStack(name: string, namespace: string | undefined, view: NodeView | null): Promise<Stack> {
   const where = { namespace }
   const socket = view?.alive && view.answers !== false ? socketOfView(view) : null

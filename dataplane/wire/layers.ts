@@ -96,6 +96,8 @@ const LAYERS = {
   vlan: walkLinkHeader('VLAN', link.VLAN_FIELDS),
   sll: walkLinkHeader('Linux cooked', link.SLL_FIELDS),
   sll2: walkLinkHeader('Linux cooked v2', link.SLL2_FIELDS),
+  mpls: walkVarying(link.describeMpls),
+  nsh: walkVarying(link.describeNsh),
   nflog: walkVarying(link.describeNflog),
   arp: walkArp,
   ipv4: walkIpv4,
@@ -171,6 +173,9 @@ const LAYER_OF_ETHERTYPE: Readonly<Record<number, Layer>> = {
   [ethernet.ETHERTYPE_IPV6]: 'ipv6',
   [link.ETHERTYPE_VLAN]: 'vlan',
   [link.ETHERTYPE_SERVICE_VLAN]: 'vlan',
+  [link.ETHERTYPE_MPLS]: 'mpls',
+  [link.ETHERTYPE_MPLS_MULTICAST]: 'mpls',
+  [link.ETHERTYPE_NSH]: 'nsh',
 }
 
 const LAYER_OF_PROTOCOL: Readonly<Record<number, Layer>> = {
@@ -338,10 +343,11 @@ function walkVxlan(stretch: Stretch): Described {
 const BYTES_PER_LINE = 16
 
 /**
- * Lines of 16 bytes: offset from `at` in hex, the bytes in two groups of eight, and printable ASCII characters.
+ * Lines of 16 bytes: offset in hex, the bytes in two groups of eight, and printable ASCII characters.
  * `0010  40 00 40 11 b7 5c c0 a8  38 0b c0 a8 38 0c d4 31  |@.@..\..8...8..1|`
+ * @param firstOffset the offset that is printed for the byte at `at`
  */
-export function hexDump(buf: Uint8Array, at: number, end: number): string[] {
+export function hexDump(buf: Uint8Array, at: number, end: number, firstOffset = 0): string[] {
   const limit = limitOf(buf, end)
   const lines: string[] = []
   for (let start = at; start < limit; start += BYTES_PER_LINE) {
@@ -351,7 +357,7 @@ export function hexDump(buf: Uint8Array, at: number, end: number): string[] {
       hexOf(group, ' ').padEnd(half * 3 - 1),
     )
     const ascii = Array.from(bytes, (byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '.')).join('')
-    lines.push(`${(start - at).toString(16).padStart(4, '0')}  ${groups.join('  ')}  |${ascii}|`)
+    lines.push(`${(firstOffset + start - at).toString(16).padStart(4, '0')}  ${groups.join('  ')}  |${ascii}|`)
   }
   return lines
 }

@@ -1,5 +1,5 @@
-// Headers that occur in captures only: the VLAN tag, the headers that libpcap writes for `tcpdump -i any` and `-i nflog`,
-// and the tunnel headers of other overlays.
+// Headers that occur in captures only: the VLAN tag, MPLS and NSH, the headers that libpcap writes for `tcpdump -i any`
+// and `-i nflog`, and the tunnel headers of other overlays.
 import { ETHERTYPE_ARP, ETHERTYPE_IPV4, ETHERTYPE_IPV6 } from './ethernet.ts'
 import { describeFields, type Field, type FieldNote, hexOf, lengthOf, readFields } from './field.ts'
 
@@ -72,6 +72,71 @@ function describeOptional(note: Omit<FieldNote, 'value'>, buf: Uint8Array, end: 
   return [{ ...note, value: hexOf(buf.subarray(note.at, note.at + note.length)) }]
 }
 
+export const ETHERTYPE_MPLS = 0x8847
+export const ETHERTYPE_MPLS_MULTICAST = 0x8848
+
+/** One entry of a label stack (RFC 3032 §2.1). */
+const MPLS_FIELDS = [
+  { name: 'label', bit: 0, bits: 20, about: 'selects the next hop, in place of the IP destination' },
+  { name: 'trafficClass', bit: 20, bits: 3, about: 'class of service' },
+  { name: 'bottomOfStack', bit: 23, bits: 1, about: '1 in the last label' },
+  { name: 'ttl', bit: 24, bits: 8, about: 'hops that the packet may still take' },
+] as const satisfies readonly Field[]
+
+const ETHERTYPE_OF_IP_VERSION: Readonly<Record<number, number>> = { 4: ETHERTYPE_IPV4, 6: ETHERTYPE_IPV6 }
+
+/** No field names what follows the last label, so the version of IP is taken from the next four bits (RFC 4928 §2). */
+export const describeMpls: DescribeVarying = (buf, at, end) => {
+  const length = lengthOf(MPLS_FIELDS)
+  const version = at + length < end ? buf[at + length]! >> 4 : 0
+  const isLast = readFields(MPLS_FIELDS, buf, at).bottomOfStack === 1
+  const etherType = isLast ? ETHERTYPE_OF_IP_VERSION[version] : ETHERTYPE_MPLS
+  return { notes: describeFields('MPLS', MPLS_FIELDS, buf, at, end), length, etherType }
+}
+
+export const ETHERTYPE_NSH = 0x894f
+
+/** The network service header (RFC 8300 §2.2, §2.3). */
+const NSH_FIELDS = [
+  { name: 'version', bit: 0, bits: 2, about: 'always 0' },
+  { name: 'flags', bit: 2, bits: 2, about: '2 for a packet of operations and maintenance' },
+  { name: 'ttl', bit: 4, bits: 6, about: 'service function forwarders that the packet may still pass' },
+  { name: 'headerWords', bit: 10, bits: 6, about: 'length of the header in 32-bit words' },
+  { name: 'reserved', bit: 16, bits: 4, about: 'sent as zero' },
+  { name: 'metadataType', bit: 20, bits: 4, about: '1 a context of 16 bytes, 2 of any length' },
+  { name: 'nextProtocol', bit: 24, bits: 8, about: 'what follows: 1 IPv4, 2 IPv6, 3 Ethernet, 4 NSH, 5 MPLS' },
+  { name: 'servicePath', bit: 32, bits: 24, about: 'which chain of service functions the packet takes' },
+  { name: 'serviceIndex', bit: 56, bits: 8, about: 'position in the chain; each function subtracts 1' },
+] as const satisfies readonly Field[]
+
+/** NSH and VXLAN-GPE number the next protocol alike. */
+const ETHERTYPE_OF_NEXT_PROTOCOL: Readonly<Record<number, number>> = {
+  1: ETHERTYPE_IPV4,
+  2: ETHERTYPE_IPV6,
+  3: ETHERTYPE_ETHERNET,
+  4: ETHERTYPE_NSH,
+  5: ETHERTYPE_MPLS,
+}
+
+export const describeNsh: DescribeVarying = (buf, at, end) => {
+  const { headerWords, nextProtocol } = readFields(NSH_FIELDS, buf, at)
+  const fixed = lengthOf(NSH_FIELDS)
+  if (4 * headerWords < fixed) {
+    const problems = { headerWords: `shorter than the ${fixed} bytes of the fixed fields` }
+    return { notes: describeFields('NSH', NSH_FIELDS, buf, at, end, problems), length: fixed }
+  }
+  const length = 4 * headerWords
+  const context = {
+    layer: 'NSH',
+    name: 'context',
+    at: at + fixed,
+    length: length - fixed,
+    about: 'metadata of the chain',
+  }
+  const notes = [...describeFields('NSH', NSH_FIELDS, buf, at, end), ...describeOptional(context, buf, end)]
+  return { notes, length, etherType: ETHERTYPE_OF_NEXT_PROTOCOL[nextProtocol] }
+}
+
 const VNI = { name: 'vni', bit: 32, bits: 24, about: 'which overlay network the packet belongs to' } as const
 const LAST_RESERVED = { name: 'reserved2', bit: 56, bits: 8, show: 'hex', about: 'sent as zero' } as const
 
@@ -111,20 +176,21 @@ const GPE_FIELDS = [
 const GPE_NEXT_PROTOCOL_FLAG = 0x04
 /** The reserved bits and the version, which is 0. */
 const GPE_ZERO_FLAGS = 0xf0
-const GPE_ETHERTYPES: Readonly<Record<number, number>> = { 1: ETHERTYPE_IPV4, 2: ETHERTYPE_IPV6, 3: ETHERTYPE_ETHERNET }
 
 /** Returns whether a VXLAN header names a known next protocol, as only VXLAN-GPE does. */
 export function isGpe(buf: Uint8Array, at: number): boolean {
   const { flags, nextProtocol } = readFields(GPE_FIELDS, buf, at)
   return (
-    (flags & (GPE_ZERO_FLAGS | GPE_NEXT_PROTOCOL_FLAG)) === GPE_NEXT_PROTOCOL_FLAG && nextProtocol in GPE_ETHERTYPES
+    (flags & (GPE_ZERO_FLAGS | GPE_NEXT_PROTOCOL_FLAG)) === GPE_NEXT_PROTOCOL_FLAG &&
+    nextProtocol in ETHERTYPE_OF_NEXT_PROTOCOL
   )
 }
 
 export const describeGpe: DescribeVarying = (buf, at, end) => {
   const { flags, nextProtocol } = readFields(GPE_FIELDS, buf, at)
   const problems = (flags & GPE_ZERO_FLAGS) === 0 ? {} : { flags: 'the version is not 0, or reserved bits are set' }
-  const etherType = (flags & GPE_NEXT_PROTOCOL_FLAG) === 0 ? ETHERTYPE_ETHERNET : GPE_ETHERTYPES[nextProtocol]
+  const etherType =
+    (flags & GPE_NEXT_PROTOCOL_FLAG) === 0 ? ETHERTYPE_ETHERNET : ETHERTYPE_OF_NEXT_PROTOCOL[nextProtocol]
   return {
     notes: describeFields('VXLAN-GPE', GPE_FIELDS, buf, at, end, problems),
     length: lengthOf(GPE_FIELDS),

@@ -13,6 +13,7 @@ import {
   leadingTraces,
 } from '../../tools/trace/view/journey-text.ts'
 import { stepRows } from '../../tools/trace/view/step-rows.ts'
+import { stepTitle } from '../../tools/trace/view/step-text.ts'
 
 export function tracePage(journeys: readonly Journey[], source: JourneySource, allSegments: boolean): Page {
   const { coverage, names, lostRecords } = source
@@ -32,7 +33,7 @@ function packetSection(journey: Journey, names: AddressNames, allSegments: boole
   const { id, timeNs } = journey.traces[0]
   const blocks: Block[] = [{ kind: 'text', text: `packet ${id} at ${isoMicroseconds(timeNs)}` }]
   for (const trace of allSegments ? journey.traces : leadingTraces(journey)) {
-    const rows = stepRows(trace, timeNs, allSegments).map(({ time, label, text }) => [time, label.trim(), text])
+    const rows = stepRows(trace, timeNs, allSegments).map((row) => [row.time, stepTitle(row), row.text])
     blocks.push({
       kind: 'table',
       caption: `${trace.node.name}, ${trace.direction}`,

@@ -11,7 +11,7 @@ import { fieldWriter, type Header } from '../trace/dissect/frame.ts'
 import { frameSummary, headerTitle } from '../trace/dissect/header-text.ts'
 import type { Block, Section } from '../trace/html/page.ts'
 import { annotatedHexdump } from '../trace/view/hexdump.ts'
-import { SENTENCE_COLUMN } from '../trace/view/step-text.ts'
+import { type ExplainedStep, stepLabel, stepLine } from '../trace/view/step-text.ts'
 import { hintsFor } from './hints.ts'
 import type { InputPacket } from './input.ts'
 import { type Prediction, predict } from './prediction.ts'
@@ -74,7 +74,7 @@ function undecoded(packet: InputPacket, engines: readonly EngineState[]): Explan
 export function explanationLine(explanation: Explanation, terminal: Terminal): string {
   const { number, frame, summary, problems, prediction, captured } = explanation
   const parts = [
-    timeOf(explanation)?.replace(/.*T(.{15}).*/, '$1Z'),
+    timeOfDay(explanation),
     sanitize(captured?.interfaceName ?? ''),
     `${summary}, ${pluralize(frame.wireLength ?? frame.bytes.length, 'byte')}`,
     problems[0] && `${mark(false, terminal)} ${problems[0]}`,
@@ -88,7 +88,7 @@ export function explanationText(explanation: Explanation, terminal: Terminal): s
   const { number, frame, summary, problems, hints, prediction } = explanation
   const marked = (sign: 'good' | 'bad' | 'i') => (text: string) =>
     paragraph(text, terminal, `${markColumn(sign, terminal)} `)
-  const step = (line: string) => paragraph(line.slice(SENTENCE_COLUMN), terminal, `  ${line.slice(0, SENTENCE_COLUMN)}`)
+  const stepText = (step: ExplainedStep) => paragraph(step.text, terminal, `  ${stepLabel(step)}`)
   return [
     paragraph(summary, terminal, `${paint('bold', `packet ${number}`, terminal)}  `),
     ...originOf(explanation).map((text) => paragraph(text, terminal)),
@@ -98,7 +98,7 @@ export function explanationText(explanation: Explanation, terminal: Terminal): s
     prediction === null
       ? ''
       : `\n${paragraph(prediction.text, terminal, `${paint('bold', 'on the node', terminal)}  `)}`,
-    ...(prediction?.steps.map(step) ?? []),
+    ...(prediction?.steps.map(stepText) ?? []),
   ].join('')
 }
 
@@ -108,11 +108,16 @@ export function explanationSection(explanation: Explanation): Section {
   const blocks = [...originOf(explanation), ...problems.map((text) => `✗ ${text}`)].map(sentence)
   blocks.push({ kind: 'bytes', caption: 'Bytes and fields', frame }, ...hints.map(sentence))
   if (prediction !== null) {
-    blocks.push({ kind: 'lines', caption: 'On the node', text: [...prediction.steps, prediction.text].join('\n') })
+    const lines = [...prediction.steps.map(stepLine), prediction.text]
+    blocks.push({ kind: 'lines', caption: 'On the node', text: lines.join('\n') })
   }
-  const fault =
-    prediction?.verdict === 'dropped' ? prediction.text : problems.length > 0 && pluralize(problems.length, 'problem')
-  return { heading: `Packet ${number}: ${summary}`, verdict: { good: !fault, text: fault || NO_PROBLEM }, blocks }
+  return { heading: `Packet ${number}: ${summary}`, verdict: verdictOf(explanation), blocks }
+}
+
+function verdictOf({ prediction, problems }: Explanation): { good: boolean; text: string } {
+  if (prediction?.verdict === 'dropped') return { good: false, text: prediction.text }
+  if (problems.length > 0) return { good: false, text: pluralize(problems.length, 'problem') }
+  return { good: true, text: NO_PROBLEM }
 }
 
 /** An entry of `packets` in `-o json`; docs/explain.md lists the fields. */
@@ -134,7 +139,7 @@ export function explanationData(explanation: Explanation) {
     })),
     problems,
     hints,
-    prediction,
+    prediction: prediction && { ...prediction, steps: prediction.steps.map(stepLine) },
   }
 }
 
@@ -153,10 +158,16 @@ function originOf(explanation: Explanation): string[] {
   ]
 }
 
-/** ISO 8601 in UTC with nanoseconds; `null` without a time, or with one that no date can hold. */
+/** Returns the time of the capture in ISO 8601, in UTC with nanoseconds; `null` without one, or if no date can hold it. */
 function timeOf({ captured }: InputPacket): string | null {
   const ns = captured?.timeNs ?? -1n
   const date = new Date(Number(ns / 1_000_000n))
   if (ns < 0n || Number.isNaN(date.getTime())) return null
   return date.toISOString().replace('Z', `${String(ns % 1_000_000n).padStart(6, '0')}Z`)
+}
+
+/** Returns `06:19:12.345678Z`; `null` as {@link timeOf} does. */
+function timeOfDay(packet: InputPacket): string | null {
+  const time = timeOf(packet)?.split('T')[1]
+  return time === undefined ? null : `${time.slice(0, 'hh:mm:ss.uuuuuu'.length)}Z`
 }

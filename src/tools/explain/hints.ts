@@ -11,6 +11,7 @@ import {
   marksFragment,
   omitsLength,
 } from '../trace/dissect/frame.ts'
+import { isOfKind } from '../trace/dissect/header-kinds.ts'
 import { IANA_VXLAN_PORT } from '../trace/dissect/tunnels.ts'
 
 const ETHERNET_BYTES = 14
@@ -33,9 +34,9 @@ export function hintsFor({ bytes, wireLength = 0 }: Frame, all: readonly Header[
       `More than ${ETHERNET_MTU_BYTES} bytes: a jumbo frame, or several packets that were captured before segmentation (GSO) or after coalescing (GRO).`,
     headers.some(omitsLength) &&
       'A length of 0 marks a packet that was captured before segmentation or after coalescing: BIG TCP above 64 KiB, or the offload of Windows. It is not on the wire like this, and its transport checksum is not checked.',
-    headers.some(({ layer }) => layer === 'NFLOG') &&
+    headers.some((header) => isOfKind(header, 'nflog')) &&
       'NFLOG shows a packet as a rule of the firewall saw it, once for each rule that logs it. A later rule may drop it.',
-    headers.some(({ layer }) => layer.startsWith('Linux cooked')) &&
+    headers.some((header) => isOfKind(header, 'cooked')) &&
       'tcpdump -i any replaces the link header, and shows a packet once for each interface that it crosses.',
   ]
   return hints.filter((hint) => hint !== false)
@@ -71,8 +72,10 @@ function tunnelHints(headers: readonly Header[]): (string | false)[] {
   ]
 }
 
+/** Explains why captures at different points show different lengths for one packet. */
 function lengthsText(outer: Header, udp: Header, inner: Header): string {
-  const from = (at: number) => inner.at - at + announcedLength(inner)
+  const end = inner.at + announcedLength(inner)
+  const from = (at: number) => end - at
   return (
     `Length by capture point: ${from(inner.at - ETHERNET_BYTES)} bytes at pod and bridge, ${from(inner.at)} at the TUN, ` +
     `${from(udp.at + udp.length)} at the UDP socket, ${from(outer.at)} as outer IP packet, ` +

@@ -12,18 +12,20 @@ import {
   omitsLength,
 } from '../trace/dissect/frame.ts'
 import { type SimulatedPacket, simulate } from '../trace/simulate.ts'
-import { dropSentence, explainGap, explainStep } from '../trace/view/step-text.ts'
+import { dropSentence, type ExplainedStep, explainGap, explainStep } from '../trace/view/step-text.ts'
 
 export interface Prediction {
   readonly verdict: 'sent' | 'delivered' | 'dropped' | 'not-simulated'
   /** `null` unless the engine drops the packet; the kernel's drops have no reason. */
   readonly reason: DropReason | null
   readonly text: string
-  /** Lines as `trace` prints them. */
-  readonly steps: readonly string[]
+  readonly steps: readonly ExplainedStep[]
 }
 
-/** `engines`: one for each tunnel of the node, at least one. */
+/**
+ * Returns what the node would do with the frame.
+ * @param engines one for each tunnel of the node, at least one
+ */
 export function predict(frame: Frame, headers: readonly Header[], engines: readonly EngineState[]): Prediction {
   const [ip, inner] = headers.filter((header) => isIpHeader(header) && header.side !== 'quoted')
   if ((frame.wireLength ?? 0) > frame.bytes.length) return notSimulated('the capture lacks the end of the packet')

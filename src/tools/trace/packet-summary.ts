@@ -1,5 +1,6 @@
 // The few fields by which an operator recognises an IP packet: addresses, ports, protocol, flags.
 import { describeLayers, type FieldNote } from '../../../dataplane/index.ts'
+import { isOfKind } from './dissect/header-kinds.ts'
 import type { CapturedBytes } from './packet-trace.ts'
 
 export interface PacketSummary {
@@ -19,8 +20,6 @@ export interface PacketSummary {
   readonly text: string
 }
 
-/** The layers that carry the payload of a program. */
-export const TRANSPORTS = ['TCP', 'UDP', 'ICMP', 'ICMPv6']
 /** From the least significant bit on (RFC 9293 §3.1). */
 const TCP_FLAGS = ['FIN', 'SYN', 'RST', 'PSH', 'ACK', 'URG', 'ECE', 'CWR']
 
@@ -81,7 +80,7 @@ export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   const source = firstValue(notes, ip, 'source')
   const destination = firstValue(notes, ip, 'destination')
   if (source === null || destination === null) return null
-  const transport = notes.find(({ layer }) => TRANSPORTS.includes(layer)) ?? notes[0]!
+  const transport = notes.find((note) => isOfKind(note, 'transport', 'icmp')) ?? notes[0]!
   const protocol = transport.layer
   const field = (name: string) => {
     const value = firstValue(notes, protocol, name)

@@ -1,5 +1,6 @@
 // The input and the result of a dissection.
 import type { FieldNote, Layer } from '../../../../dataplane/index.ts'
+import { isOfKind } from './header-kinds.ts'
 
 export interface Frame {
   readonly bytes: Uint8Array
@@ -45,17 +46,17 @@ export interface DissectedField extends FieldNote {
 
 export type HeaderFields = Pick<Header, 'layer' | 'fields'>
 
-export function isIpHeader({ layer }: HeaderFields): boolean {
-  return layer === 'IPv4' || layer === 'IPv6'
+export function isIpHeader(header: HeaderFields): boolean {
+  return isOfKind(header, 'ip')
 }
 
-export function isTunnelHeader({ layer }: Pick<Header, 'layer'>): boolean {
-  return ['VXLAN', 'VXLAN-GPE', 'Geneve', 'GRE'].includes(layer)
+export function isTunnelHeader(header: HeaderFields): boolean {
+  return isOfKind(header, 'tunnel')
 }
 
 /** Returns whether `header` begins a packet in a tunnel that has no header: IP directly in UDP or in IP. */
 export function isBareInnerIp(header: HeaderFields, previous: HeaderFields | undefined): boolean {
-  return isIpHeader(header) && previous !== undefined && /^(UDP|IPv)/.test(previous.layer)
+  return isIpHeader(header) && (previous?.layer === 'UDP' || isOfKind(previous, 'ip', 'ip-extension'))
 }
 
 /** Returns whether a length field of the header is 0 because the packet is not segmented yet. */
@@ -82,7 +83,8 @@ export function announcedLength(ip: Header): number {
 
 /** Returns whether the header marks its packet as one of several fragments. */
 export function marksFragment(header: HeaderFields): boolean {
-  const more = header.layer === 'IPv4' ? fieldValue(header, 'flags') : fieldValue(header, 'moreFragments')
+  // "More fragments" is the lowest of the three flags of IPv4.
+  const more = fieldValue(header, header.layer === 'IPv4' ? 'flags' : 'moreFragments')
   return Number(more) % 2 === 1 || Number(fieldValue(header, 'fragmentOffset')) > 0
 }
 

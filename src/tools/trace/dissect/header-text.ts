@@ -11,6 +11,7 @@ import {
   isTunnelHeader,
   marksFragment,
 } from './frame.ts'
+import { isOfKind } from './header-kinds.ts'
 
 /** `outer IPv4`, `VXLAN`. */
 export function headerTitle({ side, layer }: Header): string {
@@ -39,6 +40,10 @@ export function headerSummary(header: Header): string {
       return `group ${value('group')} ${fieldValue(header, 'prefix')}`.trimEnd()
     case 'VLAN':
       return `ID ${value('id')}`
+    case 'MPLS':
+      return `label ${value('label')}`
+    case 'NSH':
+      return `path ${value('servicePath')} index ${value('serviceIndex')}`
     case 'ARP':
       return `${value('operation') === '2' ? 'reply' : 'request'} ${value('senderAddress')} → ${value('targetAddress')}`
     case 'ICMP':
@@ -51,19 +56,28 @@ export function headerSummary(header: Header): string {
 
 /** `10.244.1.2 → 10.244.2.2 ICMP echo request in 192.0.2.1 → 192.0.2.2 VXLAN VNI 1`. */
 export function frameSummary(headers: readonly Header[]): string {
-  const packetText = (own: readonly Header[]) => {
-    const ip = own.find(isIpHeader)
-    const last = own.findLast((header) => header === ip || !marksFragment(header))
-    const words = [ip && headerSummary(ip), last && last !== ip && `${last.layer} ${headerSummary(last)}`]
-    return [...words, own.some(marksFragment) && '(fragment)'].filter(Boolean).join(' ')
-  }
-  return nestedPackets(headers).map(packetText).filter(Boolean).reverse().join(' in ')
+  return nestedPackets(headers).map(packetSummary).filter(Boolean).reverse().join(' in ')
+}
+
+/** Names the addresses of one packet, its last header, and the labels in front of its IP header. */
+function packetSummary(headers: readonly Header[]): string {
+  const named = (header: Header) => `${header.layer} ${headerSummary(header)}`
+  const ip = headers.find(isIpHeader)
+  // The fragment header of IPv6 says nothing about the content, so it does not count as the last one.
+  const last = headers.findLast((header) => header === ip || !marksFragment(header))
+  const labels = headers.filter((header) => header !== last && isOfKind(header, 'label'))
+  const words: string[] = []
+  if (ip !== undefined) words.push(headerSummary(ip))
+  if (last !== undefined && last !== ip) words.push(named(last))
+  if (headers.some(marksFragment)) words.push('(fragment)')
+  for (const label of labels.toReversed()) words.push(`over ${named(label)}`)
+  return words.join(' ')
 }
 
 /** Returns the headers of each packet, the outermost first; a tunnel header belongs to the packet around it. */
 function nestedPackets(all: readonly Header[]): Header[][] {
   const packets: Header[][] = [[]]
-  const headers = all.filter(({ side, layer }) => side !== 'quoted' && layer !== 'payload' && layer !== 'padding')
+  const headers = all.filter((header) => header.side !== 'quoted' && !isOfKind(header, 'rest'))
   for (const [index, header] of headers.entries()) {
     const previous = headers[index - 1]
     if (previous !== undefined && (isTunnelHeader(previous) || isBareInnerIp(header, previous))) packets.push([])

@@ -5,6 +5,7 @@ import { pluralize } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import { dissectFrame } from '../dissect/dissect.ts'
 import { type Frame, type Header, WRITERS } from '../dissect/frame.ts'
+import { isOfKind } from '../dissect/header-kinds.ts'
 import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../dissect/header-text.ts'
 
 /** A MAC address fills one line. */
@@ -29,7 +30,9 @@ export function annotatedHexdump(
     }
     const meaning = meanings ? `  ${paint('dim', fieldMeaning(header, field), terminal)}` : ''
     const problem = field.problem === undefined ? [] : [`${mark(false, terminal)} ${field.problem}`]
-    const value = (field.value.replace(/[\da-f]{32}(?=.)/g, '$& ').padEnd(valueColumns) + meaning).trim()
+    // A blank after every 16 bytes lets a long value in hex wrap.
+    const breakable = field.value.replace(/[\da-f]{32}(?=.)/g, '$& ')
+    const value = (breakable.padEnd(valueColumns) + meaning).trim()
     let text = paragraph(
       value === '' && problem.length > 0 ? problem : [value, ...problem],
       terminal,
@@ -42,19 +45,16 @@ export function annotatedHexdump(
   }
   const headerText = (header: Header) => {
     const title = `${indent}${paint('bold', headerTitle(header), terminal)}  `
-    const body =
-      header.layer === 'payload' || header.layer === 'padding'
-        ? payloadLines(frame.bytes, header).map((line) => `${indent}  ${line}\n`)
-        : header.fields.map((field) => fieldText(header, field))
+    const body = isOfKind(header, 'rest')
+      ? payloadLines(frame.bytes, header).map((line) => `${indent}  ${line}\n`)
+      : header.fields.map((field) => fieldText(header, field))
     return paragraph(`${headerSummary(header)}, written by ${WRITERS[header.writer]}`, terminal, title) + body.join('')
   }
   return dissectFrame(frame).map(headerText).join('')
 }
 
 function payloadLines(bytes: Uint8Array, { at, length }: Header): string[] {
-  const lines = hexDump(bytes, at, at + Math.min(length, SHOWN_PAYLOAD_BYTES)).map((line) =>
-    line.replace(/^\w+/, (offset) => offsetText(at + Number.parseInt(offset, 16))),
-  )
+  const lines = hexDump(bytes, at, at + Math.min(length, SHOWN_PAYLOAD_BYTES), at)
   return length > SHOWN_PAYLOAD_BYTES
     ? [...lines, `and ${pluralize(length - SHOWN_PAYLOAD_BYTES, 'more byte')}`]
     : lines

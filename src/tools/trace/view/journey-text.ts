@@ -10,7 +10,7 @@ import { ipLayerByVersion, summarizePacket } from '../packet-summary.ts'
 import type { AddressNames, PacketTrace } from '../packet-trace.ts'
 import { annotatedHexdump } from './hexdump.ts'
 import { elapsedText, stepRows } from './step-rows.ts'
-import { SENTENCE_COLUMN } from './step-text.ts'
+import { stepLabel } from './step-text.ts'
 
 export interface TreeOptions {
   readonly names: AddressNames
@@ -98,8 +98,9 @@ export function journeyTree(journey: Journey, { names, verbosity }: TreeOptions,
   ]
   for (const trace of verbosity > 0 ? journey.traces : leadingTraces(journey)) {
     lines.push(paragraph(paint('blue', trace.node.name, terminal), terminal))
-    for (const { time, label, text } of stepRows(trace, timeNs, verbosity > 0)) {
-      lines.push(paragraph(text, terminal, `${time.padStart(10)}  ${label.padEnd(SENTENCE_COLUMN)}`))
+    for (const { time, depth, number, name, text } of stepRows(trace, timeNs, verbosity > 0)) {
+      const label = stepLabel({ number, name: depth === 2 ? `  ${name}` : name })
+      lines.push(paragraph(text, terminal, `${time.padStart(10)}  ${label}`))
     }
   }
   lines.push(paragraph(markedVerdict(journey, names, terminal), terminal))

@@ -27,15 +27,18 @@ export interface Stage {
   readonly before: StagePacket | null
 }
 
-/** Returns at least one stage. Of a super-packet they follow the first segment, and the first dropped one. */
+/** Returns at least one stage. The stages of a super-packet follow its first segment, and the first dropped one. */
 export function stagesOf(journey: Journey): Stage[] {
-  const [first] = journey.traces
+  const [sender] = journey.traces
   const stages: Stage[] = []
   for (const trace of leadingTraces(journey)) {
-    const isSameFrame = first.frames.length === 1 || trace.id === first.frames[0]?.id
-    let packet = (isSameFrame && stages.findLast((stage) => stage.trace === first)?.packet) || null
-    for (const { row, details } of groupedRows(stepRows(trace, first.timeNs, false, 'the pcapng file has them'))) {
+    // A receiver continues with the packet of the sender's last stage, unless it has got another segment.
+    const isSameFrame = sender.frames.length === 1 || trace.id === sender.frames[0]?.id
+    const sent = stages.findLast((stage) => stage.trace === sender)?.packet ?? null
+    let packet = isSameFrame ? sent : null
+    for (const { row, details } of groupedRows(stepRows(trace, sender.timeNs, false, 'the pcapng file has them'))) {
       const next = row.recorded === undefined ? null : packetAfter(trace, row.recorded, packet === null)
+      // An ICMP error is a new packet, so its bytes are compared with nothing.
       const before = next?.recorded.step.kind === 'icmp-answer' ? null : packet
       packet = next ?? packet
       stages.push({ trace, row, details, packet, before })
@@ -46,12 +49,11 @@ export function stagesOf(journey: Journey): Stage[] {
 
 /** Details belong to the step above them; those above the first step belong to that one. */
 function groupedRows(rows: readonly StepRow[]): Pick<Stage, 'row' | 'details'>[] {
-  const steps = rows.filter(({ label, recorded }) => recorded !== undefined || !label.startsWith(' '))
-  const groups = steps.map((row) => ({ row, details: [] as StepRow[] }))
-  let group = groups[0]!
+  const groups = rows.filter(({ depth }) => depth === 0).map((row) => ({ row, details: [] as StepRow[] }))
+  let stepsSeen = 0
   for (const row of rows) {
-    if (steps.includes(row)) group = groups[steps.indexOf(row)]!
-    else group.details.push(row)
+    if (row.depth === 0) stepsSeen += 1
+    else groups[Math.max(stepsSeen - 1, 0)]!.details.push(row)
   }
   return groups
 }

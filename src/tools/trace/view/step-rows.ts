@@ -15,14 +15,13 @@ import {
 import { pluralize, withPort } from '../../../base/text.ts'
 import { firstValue } from '../packet-summary.ts'
 import { type PacketTrace, type TracedNode, type Translation, tunnelTowards } from '../packet-trace.ts'
-import { dropSentence, explainGap, explainStep, SENTENCE_COLUMN } from './step-text.ts'
+import { dropSentence, type ExplainedStep, explainGap, explainStep } from './step-text.ts'
 
-export interface StepRow {
+export interface StepRow extends ExplainedStep {
   /** `+17 µs`; empty for a row that is not a recorded step. */
   readonly time: string
-  /** `3 lookup`; a label without a number begins with blanks. */
-  readonly label: string
-  readonly text: string
+  /** 0 for a step, 1 for a detail of a step, 2 for an item of a list of details. The name of a detail may be empty. */
+  readonly depth: 0 | 1 | 2
   readonly recorded?: RecordedStep
 }
 
@@ -34,40 +33,46 @@ export function elapsedText(nanoseconds: bigint): string {
   return Math.abs(microseconds) < 10_000 ? `${microseconds} µs` : `${(microseconds / 1000).toFixed(1)} ms`
 }
 
-/** Times count from `startNs`. Without `allSegments` one row stands for the segments behind the first, with `hint`. */
+/**
+ * Returns the rows of a trace, with times that count from `startNs`.
+ * @param allSegments false: of a super-packet only the first segment gets rows, and one row counts the others
+ * @param hint tells in that row where the other segments can be seen
+ */
 export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boolean, hint = '-v shows them'): StepRow[] {
   const rows = trace.direction === 'outbound' ? natRows(trace.nat) : []
-  let before = trace.steps[0]!.step
-  if (STEPS[before.kind].number !== 1) rows.push(detail('…', 'earlier steps not kept'))
-  let frames = 0
+  let lastNumbered = trace.steps[0]!.step
+  if (STEPS[lastNumbered.kind].number !== 1) rows.push(detail('…', 'earlier steps not kept'))
+  let hasFirstFrame = false
   for (const recorded of trace.steps) {
     const { step, timeNs } = recorded
-    if (!allSegments && frames > 0 && (step.kind === 'segment' || step.kind === 'encap')) continue
-    rows.push(...explainGap(trace.direction, before, step).map((line) => rowOf('', line)))
-    rows.push({
-      ...rowOf(`${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`, explainStep(step)),
-      recorded,
-    })
+    if (!allSegments && hasFirstFrame && (step.kind === 'segment' || step.kind === 'encap')) continue
+    for (const gap of explainGap(trace.direction, lastNumbered, step)) rows.push({ ...gap, time: '', depth: 0 })
+    const time = `${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`
+    rows.push({ ...explainStep(step), time, depth: 0, recorded })
     if (step.kind === 'lookup' && step.entry !== null) rows.push(...kernelRows(trace.node, step.entry))
-    if (step.kind === 'encap' && frames++ === 0) {
+    if (step.kind === 'encap' && !hasFirstFrame) {
+      hasFirstFrame = true
       rows.push(...headerRows(trace, step))
       const more = trace.frames.length - 1
       if (!allSegments && more > 0) rows.push(detail('…', `${pluralize(more, 'more segment')}; ${hint}`))
     }
-    if (STEPS[step.kind].number > 0) before = step
+    if (STEPS[step.kind].number > 0) lastNumbered = step
   }
   return [...rows, ...reasonRows(trace), ...(trace.direction === 'inbound' ? natRows(trace.nat) : [])]
 }
 
-function rowOf(time: string, line: string): StepRow {
-  return { time, label: line.slice(0, SENTENCE_COLUMN).trimEnd(), text: line.slice(SENTENCE_COLUMN) }
+function detail(name: string, text: string): StepRow {
+  return { time: '', depth: 1, number: null, name, text }
 }
 
-function detail(label: string, text: string): StepRow {
-  return { time: '', label: `  ${label}`, text }
+function item(name: string, text: string): StepRow {
+  return { ...detail(name, text), depth: 2 }
 }
 
-/** As `ip route`, `ip neigh` and `bridge fdb` print them. Plain UDP and IPv6 over IPv4 have no counterpart in flannel's kernel VTEP. */
+/**
+ * Returns the entries that flannel's kernel VTEP would use, as `ip route`, `ip neigh` and `bridge fdb` print them. It has
+ * none for plain UDP and for IPv6 over IPv4.
+ */
 function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry): StepRow[] {
   if (node.encapsulation !== 'vxlan' || typeof prefix.address !== typeof vtep.underlayAddress) return []
   const { device } = tunnelTowards(node, vtep.underlayAddress)
@@ -75,27 +80,26 @@ function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry): StepRo
   const mac = formatMac(vtep.mac)
   return [
     detail('', 'a kernel VTEP would use:'),
-    detail('  route', `${formatPrefix(prefix)} via ${gateway} dev ${device} onlink`),
-    detail('  neighbour', `${gateway} dev ${device} lladdr ${mac} PERMANENT`),
-    detail('  FDB', `${mac} dev ${device} dst ${formatAddress(vtep.underlayAddress)} self permanent`),
+    item('route', `${formatPrefix(prefix)} via ${gateway} dev ${device} onlink`),
+    item('neighbour', `${gateway} dev ${device} lladdr ${mac} PERMANENT`),
+    item('FDB', `${mac} dev ${device} dst ${formatAddress(vtep.underlayAddress)} self permanent`),
   ]
 }
 
+/** Returns the outer addresses of the first frame, and the bytes that each of its headers adds. */
 function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'encap' }>): StepRow[] {
   if (peer === null) return []
   const isVxlan = node.encapsulation === 'vxlan'
   const isIpv6 = typeof peer.address === 'bigint'
   const innerBytes = step.length - step.headerLength
   const totalBytes = innerBytes + (isIpv6 ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES)[node.encapsulation]
-  const ip = `${totalBytes - step.length - UDP_HEADER_BYTES} ${isIpv6 ? 'IPv6' : 'IPv4'}`
+  const ipHeaderBytes = totalBytes - step.length - UDP_HEADER_BYTES
+  const ip = `${ipHeaderBytes} ${isIpv6 ? 'IPv6' : 'IPv4'}`
   const parts = [innerBytes, ...(isVxlan ? ['14 Ethernet', '8 VXLAN'] : []), `${UDP_HEADER_BYTES} UDP`, ip]
   const from = tunnelTowards(node, peer.address).underlayAddress
   return [
-    detail(
-      '  outer',
-      `${from} → ${withPort(formatAddress(peer.address), peer.port)}${isVxlan ? `, VNI ${node.vni}` : ''}`,
-    ),
-    detail('  size', `${parts.join(' + ')} = ${totalBytes} bytes`),
+    item('outer', `${from} → ${withPort(formatAddress(peer.address), peer.port)}${isVxlan ? `, VNI ${node.vni}` : ''}`),
+    item('size', `${parts.join(' + ')} = ${totalBytes} bytes`),
   ]
 }
 

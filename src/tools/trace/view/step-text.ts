@@ -16,36 +16,54 @@ import { pluralize, withPort } from '../../../base/text.ts'
 
 const ECN_NAMES = ['Not-ECT', 'ECT(1)', 'ECT(0)', 'CE'] as const
 
-/** `3 lookup   10.244.2.0/24 → 192.0.2.2 …`: number in its direction's flow, name, what happened. */
-export function explainStep(step: Step): string {
-  return line(STEPS[step.kind].number, step.kind, stepSentence(step))
+export interface ExplainedStep {
+  /** The position among the steps of its direction; `null` for a step that may come anywhere, such as a drop. */
+  readonly number: number | null
+  readonly name: string
+  /** What happened. */
+  readonly text: string
 }
 
-/** What it means if a packet reaches a later step of its direction without a trace of this one. */
-const UNTRACED: Readonly<Record<Direction, readonly (readonly [number: number, name: string, sentence: string])[]>> = {
+export function explainStep(step: Step): ExplainedStep {
+  return { number: STEPS[step.kind].number || null, name: step.kind, text: stepSentence(step) }
+}
+
+/** The steps that the engine does not always record, with what their absence means. */
+const UNRECORDED = {
   outbound: [
-    [2, 'check', 'passed: version and lengths are valid'],
-    [5, 'segment', 'skipped: one packet, its checksum is complete'],
+    { number: 2, name: 'check', text: 'passed: version and lengths are valid' },
+    { number: 5, name: 'segment', text: 'skipped: one packet, its checksum is complete' },
   ],
   inbound: [
-    [3, 'source-check', 'skipped: the source check is off'],
-    [5, 'checksum', 'skipped: not a whole TCP or UDP packet'],
-    [6, 'merge', 'skipped: the packet cannot be coalesced'],
+    { number: 3, name: 'source-check', text: 'skipped: the source check is off' },
+    { number: 5, name: 'checksum', text: 'skipped: not a whole TCP or UDP packet' },
+    { number: 6, name: 'merge', text: 'skipped: the packet cannot be coalesced' },
   ],
+} satisfies Record<Direction, ExplainedStep[]>
+
+/** Returns the steps whose numbers lie between two consecutive recorded steps of one packet. */
+export function explainGap(direction: Direction, before: Step, after: Step): ExplainedStep[] {
+  return UNRECORDED[direction].filter(
+    ({ number }) => number > STEPS[before.kind].number && number < STEPS[after.kind].number,
+  )
 }
 
-/** Lines as of {@link explainStep} for the numbers between two consecutive steps of one packet. */
-export function explainGap(direction: Direction, before: Step, after: Step): string[] {
-  return UNTRACED[direction]
-    .filter(([number]) => number > STEPS[before.kind].number && number < STEPS[after.kind].number)
-    .map((untraced) => line(...untraced))
+/** Columns that the number and the name of a step take on a terminal. */
+const LABEL_COLUMNS = 15
+
+/** Returns number and name as they precede the text on a terminal, padded so that all texts begin in one column. */
+export function stepLabel({ number, name }: Pick<ExplainedStep, 'number' | 'name'>): string {
+  return `${number ?? ' '} ${name} `.padEnd(LABEL_COLUMNS)
 }
 
-/** Where the sentence begins in the line of a step, after its number and name. */
-export const SENTENCE_COLUMN = 15
+/** Returns `3 lookup       10.244.2.2 is behind …`. */
+export function stepLine(step: ExplainedStep): string {
+  return stepLabel(step) + step.text
+}
 
-function line(number: number, name: string, sentence: string): string {
-  return `${number === 0 ? ' ' : number} ${name} `.padEnd(SENTENCE_COLUMN) + sentence
+/** Returns number and name for a page: `3 lookup`, `drop`. */
+export function stepTitle({ number, name }: ExplainedStep): string {
+  return number === null ? name : `${number} ${name}`
 }
 
 /** `no-route: no lease covers …`: the name of the counter, and the words that `status` prints for it. */

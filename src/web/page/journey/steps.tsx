@@ -9,6 +9,7 @@ import { type AddressNames, type PacketTrace, tunnelTowards } from '../../../too
 import { journeyTitle, peerLabel } from '../../../tools/trace/view/journey-text.ts'
 import { type Stage, stagesOf } from '../../../tools/trace/view/stages.ts'
 import type { StepRow } from '../../../tools/trace/view/step-rows.ts'
+import { stepTitle } from '../../../tools/trace/view/step-text.ts'
 import { useKeys } from '../hooks.ts'
 import { STEP_PURPOSES } from '../wording.ts'
 import { PacketBytes } from './packet-bytes.tsx'
@@ -61,7 +62,7 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
             </h4>
             <p>{stage.row.text}</p>
             {stage.row.recorded?.step.kind !== 'lookup' && <Rows rows={stage.details} />}
-            <div class="journey-purpose">{STEP_PURPOSES[stepName(stage.row)]}</div>
+            <div class="journey-purpose">{STEP_PURPOSES[stage.row.name]}</div>
           </section>
           {stages
             .filter(({ trace }) => trace === stage.trace)
@@ -80,13 +81,8 @@ function endOf(stages: readonly Stage[]): number {
   return failed >= 0 ? failed : stages.findLastIndex(({ trace }) => trace === stages[0]!.trace)
 }
 
-/** `lookup` for the label `3 lookup`. */
-function stepName({ label }: StepRow): string {
-  return label.split(' ').at(-1)!
-}
-
 function stageName({ trace, row }: Stage): string {
-  return `${trace.node.name}: ${row.label.trim()}`
+  return `${trace.node.name}: ${stepTitle(row)}`
 }
 
 function Lanes({ journey, names, ...position }: JourneyProps & Position) {
@@ -129,12 +125,12 @@ function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace 
                   type="button"
                   tabIndex={-1}
                   class={stageClass(stage, at < index)}
-                  title={STEP_PURPOSES[stepName(stage.row)]}
+                  title={STEP_PURPOSES[stage.row.name]}
                   aria-current={at === index && 'step'}
                   onClick={() => moveTo(at)}
                 >
                   {isFailure(stage) && '✗ '}
-                  {stage.row.label.trim()}
+                  {stepTitle(stage.row)}
                 </button>
               </li>
             ),
@@ -199,11 +195,11 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
   const address = entry === null ? '' : formatAddress(entry.vtep.underlayAddress)
   const cells =
     entry === null
-      ? [{ label: '', text: row.text }]
+      ? [{ name: '', text: row.text }]
       : [
-          { label: 'subnet', text: formatPrefix(entry.prefix) },
-          { label: 'peer', text: `${withPort(address, entry.vtep.port)} ${names.get(address) ?? ''}` },
-          ...(entry.vtep.mac === 0 ? [] : [{ label: 'VTEP MAC', text: formatMac(entry.vtep.mac) }]),
+          { name: 'subnet', text: formatPrefix(entry.prefix) },
+          { name: 'peer', text: `${withPort(address, entry.vtep.port)} ${names.get(address) ?? ''}` },
+          ...(entry.vtep.mac === 0 ? [] : [{ name: 'VTEP MAC', text: formatMac(entry.vtep.mac) }]),
         ]
   return (
     <section aria-label="Table row">
@@ -215,15 +211,15 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
   )
 }
 
-function Rows({ rows }: { rows: readonly Pick<StepRow, 'label' | 'text'>[] }) {
+function Rows({ rows }: { rows: readonly Pick<StepRow, 'name' | 'text'>[] }) {
   return (
     <div class="journey-rows">
-      {rows.map(({ label, text }) =>
-        label.trim() === '' ? (
+      {rows.map(({ name, text }) =>
+        name === '' ? (
           <b key={text}>{text}</b>
         ) : (
           <Fragment key={text}>
-            <span class="dim">{label}</span>
+            <span class="dim">{name}</span>
             <span>{text}</span>
           </Fragment>
         ),

@@ -120,6 +120,37 @@ test('other tunnels, tunnels in tunnels and BIG TCP are decoded as tshark decode
   expect(ours.at(-1)!.hints).toEqual([expect.stringContaining('BIG TCP')])
 })
 
+test('MPLS and NSH are named, with the labels and the packets that tshark finds', async () => {
+  const nsh = (next: string) => `0fc6 01${next} 00004dff ${'00'.repeat(16)}`
+  const frames = [
+    [joined(MACS, '8847 00010040 00011140', PING), 'echo request over MPLS label 17 over MPLS label 16'],
+    [joined(MACS, '8848 00012140', icmpEcho(IPV6)), 'ICMPv6 echo request over MPLS label 18'],
+    [joined(MACS, '894f', nsh('01'), PING), 'echo request over NSH path 77 index 255'],
+    [joined(MACS, '894f', nsh('03'), MACS, '0800', PING), 'echo request over NSH path 77 index 255'],
+    [joined(MACS, '8847 00010140', inVxlan(8472, PING)), 'VXLAN VNI 1 over MPLS label 16'],
+    [
+      joined(MACS, '0800', toPort(4790, '0c000004 00000900', nsh('01'), PING)),
+      'index 255 in 192.0.2.1 → 192.0.2.2 VXLAN-GPE',
+    ],
+  ] as const
+  const file = pcapng(ETHERNET, ...frames.map(([frame]) => packetBlock(frame)))
+  const ours = await expectAsTshark(file)
+  expect(ours.map(({ summary }) => summary)).toEqual(frames.map(([, text]) => expect.stringContaining(text)))
+  const values = ({ headers }: Explanation, name: string) => headers.flatMap((header) => fieldValue(header, name) || [])
+  expect(ours.map((packet) => [values(packet, 'label').join('|'), values(packet, 'servicePath').join('|')])).toEqual(
+    tsharkFields(['-r', captureFile(file)], ['mpls.label', 'nsh.spi']),
+  )
+})
+
+test('MPLS and NSH are named also with unknown content, and at any length', async () => {
+  const frames = [joined(MACS, '8847 00010140 00000000'), joined(MACS, '894f 0fc0 0201 00004dff', PING)]
+  const [mpls, nsh] = await explained(pcapng(ETHERNET, ...frames.map((frame) => packetBlock(frame))))
+  expect([mpls!.summary, mpls!.problems]).toEqual(['MPLS label 16', []])
+  expect([nsh!.summary, nsh!.problems]).toEqual(['NSH path 77 index 255', [expect.stringContaining('NSH headerWords')]])
+  const cut = frames.flatMap((frame) => [15, 16, 17, 18, 21].map((length) => packetBlock(frame.subarray(0, length))))
+  for (const { summary } of await explained(pcapng(ETHERNET, ...cut))) expect(summary).toMatch(/^(MPLS|NSH) /)
+})
+
 test('BIG TCP is whole without a jumbo option, under a snap length, and inside VXLAN', async () => {
   const outer = `4500 0000 0000 4000 4011 b6e9 c0000201 c0000202 c350 2118 0000 0000 08000000 00000100 ${MACS} 0800`
   const packets = [bigTcp(6), bigTcp(4), joined(outer, bigTcp(4))]

@@ -23,6 +23,19 @@ test.each([
   expect(marked(stageOf(stages, 'decap'), 'changed')).toEqual([])
 })
 
+test('each step is a stage, also one without a number or a record, and details belong to the step above them', () => {
+  const { a, journeys } = tracedPair(enginePair())
+  a.send(icmpEcho({ destination: '10.244.99.7' }))
+  const stages = stagesOf(journeys()[0]!).map(({ row, details }) => [row.number, row.name, details.length > 0])
+  expect(stages.slice(0, 3)).toEqual([
+    [1, 'tun-read', false],
+    [2, 'check', false],
+    [3, 'lookup', false],
+  ])
+  expect(stages.slice(3).map(([number, name]) => [number, name])).toContainEqual([null, 'drop'])
+  expect(stages.at(-1)![2]).toBe(true)
+})
+
 test('segmentation changes the length and the checksums', () => {
   const { a, journeys } = tracedPair()
   a.sendFromTun(superFromTun(tcpPacket({ payload: countingBytes(200), checksum: 'partial' }), 100))

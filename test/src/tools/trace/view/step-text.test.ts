@@ -1,7 +1,7 @@
 // Words for steps: every kind has its sentence, with the values of the step in it.
 import { describe, expect, it } from 'vitest'
 import { type ForwardingEntry, STEPS, type Step, type StepKind } from '../../../../../dataplane/index.ts'
-import { explainGap, explainStep, stepSentence } from '../../../../../src/tools/trace/view/step-text.ts'
+import { explainGap, explainStep, stepLine, stepSentence } from '../../../../../src/tools/trace/view/step-text.ts'
 import { enginePair, entryFor, NODE_B, recordSteps } from '../../../../support/engine/engine-pair.ts'
 import { icmpEcho, ip, udpPacket } from '../../../../support/engine/packets.ts'
 
@@ -72,7 +72,7 @@ describe('a step in words', () => {
     const [step, sentence] = EXAMPLES[kind]
     const { number } = STEPS[kind]
     expect(stepSentence(step)).toBe(sentence)
-    expect(explainStep(step)).toBe(`${number === 0 ? ' ' : number} ${kind.padEnd(12)} ${sentence}`)
+    expect(stepLine(explainStep(step))).toBe(`${number === 0 ? ' ' : number} ${kind.padEnd(12)} ${sentence}`)
   })
 
   it.each([
@@ -83,7 +83,7 @@ describe('a step in words', () => {
     [9, 'type 9'],
   ])('names the kind of a super-packet: %i', (gsoType, name) => {
     const write: Step = { kind: 'tun-write', id: 1, packets: 1, bytes: 1500, gsoType, gsoSize: 1398, errno: 0 }
-    expect(explainStep(write)).toContain(
+    expect(stepLine(explainStep(write))).toContain(
       ` 1 packet, 1500 bytes into the TUN, a ${name} super-packet to be segmented at 1398`,
     )
   })
@@ -102,12 +102,12 @@ describe('a step in words', () => {
         ...explainGap(direction, steps[index - 1] ?? step, step),
         explainStep(step),
       ])
-      expect(lines.map((line) => line[0]).join('')).toBe('1234567')
+      expect(lines.map((line) => stepLine(line)[0]).join('')).toBe('1234567')
     }
   })
 
   it('says that no lease covers a destination', () => {
     const miss: Step = { kind: 'lookup', id: 1, destination: ip('10.244.9.7'), generation: 3, entry: null }
-    expect(explainStep(miss)).toContain('no lease covers 10.244.9.7')
+    expect(explainStep(miss).text).toContain('no lease covers 10.244.9.7')
   })
 })

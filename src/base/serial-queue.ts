@@ -19,6 +19,7 @@ export class SerialQueue {
 /** Maps `items` with at most `limit` calls in progress. The results have the order of the items. */
 export async function mapConcurrently<T, R>(items: readonly T[], limit: number, map: (item: T) => Promise<R>) {
   const results: R[] = []
+  // The workers share one iterator, so each item is taken once.
   const remaining = items.entries()
   const worker = async () => {
     for (const [index, item] of remaining) results[index] = await map(item)

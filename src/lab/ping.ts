@@ -14,7 +14,7 @@ export interface Endpoint {
 }
 
 export interface PingOptions {
-  /** Default 4. */
+  /** Default: `ipv4`. */
   readonly family?: IpFamily
   /** Echo requests per pair, 1 to 10,000; default 1. */
   readonly count?: number
@@ -37,17 +37,17 @@ export interface PingResult {
 
 const ANSWER_MS = 4000
 const INTERVAL_MS = 50
-const MOST_PINGS = 10_000
+const MAX_PINGS = 10_000
 /** Bytes of an IPv4 packet without the headers of IPv4 (20 bytes) and ICMP (8). */
-const MOST_PAYLOAD = 65_507
+const MAX_PAYLOAD_BYTES = 65_507
 /** Number of pairs that are pinged at the same time. */
 const PARALLEL = 8
 
 /** @throws FlanneletteError `usage` for a count or size out of range, `host-command` when ping does not run */
 export async function ping(from: Endpoint, to: Endpoint, options: PingOptions = {}): Promise<PingResult> {
   const count = options.count ?? 1
-  checkCount('--count', count, 1, MOST_PINGS)
-  if (options.sizeBytes !== undefined) checkCount('--size', options.sizeBytes, 0, MOST_PAYLOAD)
+  checkCount('--count', count, 1, MAX_PINGS)
+  if (options.sizeBytes !== undefined) checkCount('--size', options.sizeBytes, 0, MAX_PAYLOAD_BYTES)
   const { sizeBytes, dontFragment } = options
   const echoOptions: EchoOptions = {
     count,
@@ -61,7 +61,7 @@ export async function ping(from: Endpoint, to: Endpoint, options: PingOptions = 
   return { from: from.name, to: to.name, sent, received, averageMs }
 }
 
-/** Every ordered pair of different members, in the order of the list. */
+/** Pings every ordered pair of different members, in the order of the list. */
 export async function pingAll(members: readonly Endpoint[], options: PingOptions = {}): Promise<PingResult[]> {
   const pairs = members.flatMap((from) => members.filter((to) => to !== from).map((to) => ({ from, to })))
   return mapConcurrently(pairs, PARALLEL, ({ from, to }) => ping(from, to, options))

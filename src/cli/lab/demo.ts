@@ -20,7 +20,7 @@ import { type LabFlags, printResult } from './subcommand.ts'
 import { serveUntil } from './web.ts'
 
 const TRACED_PINGS = 10
-/** Longest wait for their steps, milliseconds. */
+/** Longest wait for the steps of the traced pings, milliseconds. */
 const TRACE_LIMIT_MS = 10_000
 
 /** Where the tour is printed. */
@@ -57,13 +57,13 @@ async function runDemo(flags: DemoFlags): Promise<number> {
     { progress, signal, owned: true },
   )
   let worked = false
-  let toured = false
+  let isTourComplete = false
   try {
     const stream = flags.output === 'text' ? process.stdout : process.stderr
     worked = await tour(lab, { terminal: terminalOf(stream), show: (text) => stream.write(text) }, signal)
-    toured = !signal.aborted
-    if (toured) printResult(flags, { name: lab.name, worked }, '')
-    if (flags.once !== true && toured) {
+    isTourComplete = !signal.aborted
+    if (isTourComplete) printResult(flags, { name: lab.name, worked }, '')
+    if (flags.once !== true && isTourComplete) {
       await serveUntil(signal, lab, {}, (url) =>
         progress(`\n${suggestions(lab.report())}\nopen in a browser: ${url}\nthe lab stays up until Ctrl-C`),
       )
@@ -75,7 +75,7 @@ async function runDemo(flags: DemoFlags): Promise<number> {
     progress('taking the lab down')
     await lab.down()
   }
-  if (!toured) return EXIT.interrupted
+  if (!isTourComplete) return EXIT.interrupted
   return worked ? EXIT.ok : EXIT.failed
 }
 
@@ -155,7 +155,9 @@ async function followPing(lab: Lab, { terminal, show }: Screen): Promise<boolean
   let requests = 0
   for await (const journey of source.journeys) {
     const [{ node, inner }] = journey.traces
-    if (node.name !== 'host1' || !summarizePacket(inner)?.echo || ++requests < TRACED_PINGS) continue
+    const isRequest = node.name === 'host1' && summarizePacket(inner)?.echo != null
+    if (isRequest) requests += 1
+    if (requests < TRACED_PINGS) continue
     show(journeyTree(journey, { names, verbosity: 3 }, terminal))
     return received === TRACED_PINGS && journey.verdict === 'delivered'
   }

@@ -1,14 +1,15 @@
 // Names the addresses of a Kubernetes Node that a start does not use, and the flags that its annotations overrule.
 import { formatAddress, formatPrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
-import { familyOf, type IpFamily } from '../../base/ip-family.ts'
+import { familyOf, IP_FAMILIES, type IpFamily } from '../../base/ip-family.ts'
 import { publicAddressFlag } from '../../host/underlay/choice.ts'
 import type { Assignment } from '../../model/lease/assignment.ts'
 import { networkOf, type PodNetworks } from '../../model/lease/lease.ts'
 import type { OwnAddresses } from './own-addresses.ts'
 
+/** What the start has chosen. */
 interface Choice {
   readonly underlay: OwnAddresses['underlay'] & { readonly isChosenByOperator?: boolean }
-  /** Those of `--public-ip` and `--public-ipv6`. */
+  /** The addresses of `--public-ip` and `--public-ipv6`. */
   readonly flagged: readonly UnderlayAddress[]
   readonly networks: PodNetworks
 }
@@ -18,20 +19,21 @@ export function passedOverAddresses(assignment: Assignment | null, choice: Choic
   if (assignment === null) return []
   const unused = assignment.subnets.filter(({ address }) => networkOf(choice.networks, familyOf(address)) === null)
   return [
-    ...[...ofFamily('ipv4', assignment, choice), ...ofFamily('ipv6', assignment, choice)],
+    ...IP_FAMILIES.flatMap((family) => [...passedOverIn(family, assignment, choice)]),
     ...unused.map(
-      (one) => `the podCIDR ${formatPrefix(one)} has no effect: the network config does not enable its family`,
+      (subnet) => `the podCIDR ${formatPrefix(subnet)} has no effect: the network config does not enable its family`,
     ),
   ]
 }
 
-function* ofFamily(family: IpFamily, assignment: Assignment, { underlay, flagged }: Choice): Generator<string> {
+/** Yields the sentences for one family. A flag precedes the annotation `node-public-ip`, and `public-ip-overwrite` both. */
+function* passedOverIn(family: IpFamily, assignment: Assignment, { underlay, flagged }: Choice): Generator<string> {
   const { nodeName, addresses, internalAddresses = [] } = assignment
-  const only = (list: readonly UnderlayAddress[]) => list.filter((address) => familyOf(address) === family)
-  const [used] = only(underlay.addresses)
-  const [flag] = only(flagged)
-  const [local] = only(addresses.local)
-  const [published] = only(addresses.published)
+  const ofFamily = (list: readonly UnderlayAddress[]) => list.filter((address) => familyOf(address) === family)
+  const [used] = ofFamily(underlay.addresses)
+  const [flag] = ofFamily(flagged)
+  const [local] = ofFamily(addresses.local)
+  const [published] = ofFamily(addresses.published)
   const version = family === 'ipv4' ? '' : 'v6'
   const localName = `node-public-ip${version}`
   const publishedName = `public-ip${version}-overwrite`
@@ -49,7 +51,7 @@ function* ofFamily(family: IpFamily, assignment: Assignment, { underlay, flagged
   if (flag !== undefined && published !== undefined && published !== flag) {
     yield `peers send to ${formatAddress(published)}: the annotation ${publishedName} precedes ${publicAddressFlag(flag)}`
   }
-  const internal = only(internalAddresses)
+  const internal = ofFamily(internalAddresses)
   const isChosen = underlay.isChosenByOperator || (flag ?? local ?? published) !== undefined
   if (!isChosen && internal.length > 0 && !internal.includes(used)) {
     const address = formatAddress(internal[0]!)

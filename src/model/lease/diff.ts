@@ -14,19 +14,24 @@ export interface LeaseDiff {
 /** Compares by first subnet over all attributes. Both lists are in address order, with one lease for each first subnet. */
 export function diffLeases(before: readonly Lease[], after: readonly Lease[]): LeaseDiff {
   const diff = { added: [] as Lease[], updated: [] as Lease[], removed: [] as Lease[] }
-  let left = 0
-  let right = 0
-  while (left < before.length || right < after.length) {
-    const known = before[left]
-    const lease = after[right]
-    const order = known === lease ? 0 : known === undefined ? 1 : lease === undefined ? -1 : bySubnet(known, lease)
-    if (order < 0) diff.removed.push(known!)
-    else if (order > 0) diff.added.push(lease!)
-    else if (!isUnchanged(known!, lease!) || !sameNodeAddresses(known!, lease!)) diff.updated.push(lease!)
-    if (order <= 0) left += 1
-    if (order >= 0) right += 1
+  let beforeAt = 0
+  let afterAt = 0
+  // Both lists are walked in step, as in a merge sort: of two different subnets, the lower one is in one list only.
+  while (beforeAt < before.length && afterAt < after.length) {
+    const known = before[beforeAt]!
+    const lease = after[afterAt]!
+    const order = known === lease ? 0 : bySubnet(known, lease)
+    if (order < 0) diff.removed.push(known)
+    else if (order > 0) diff.added.push(lease)
+    else if (!isUnchanged(known, lease) || !sameNodeAddresses(known, lease)) diff.updated.push(lease)
+    if (order <= 0) beforeAt += 1
+    if (order >= 0) afterAt += 1
   }
-  return diff
+  return {
+    added: diff.added.concat(after.slice(afterAt)),
+    updated: diff.updated,
+    removed: diff.removed.concat(before.slice(beforeAt)),
+  }
 }
 
 /** Returns whether both have the same subnets and attributes: renewals may differ. */
@@ -67,7 +72,10 @@ export function inAddressOrder(a: Lease, b: Lease): number {
   return bySubnet(a, b) || byPrecedence(a, b)
 }
 
-/** The lease that wins a conflict is last: the later one. Names decide between Nodes, whose revisions differ by reader. */
+/**
+ * Sorts the winner of a conflict last: the lease that was written later. Between Kubernetes Nodes the name decides, because
+ * two daemons may see different revisions of a Node, and must choose the same winner.
+ */
 export function byPrecedence(a: Lease, b: Lease): number {
   if (a.nodeName === b.nodeName) return a.revision - b.revision
   return (a.nodeName ?? '') < (b.nodeName ?? '') ? -1 : 1
@@ -91,10 +99,7 @@ export function byAddress(a: Prefix, b: Prefix): number {
 
 /** Returns the lease for the same subnet in a list in address order: that of the same Node, else the first, else `null`. */
 export function leaseFor(leases: readonly Lease[], own: Lease): Lease | null {
-  const found = leases.slice(
-    lowerBound(leases, own, bySubnet),
-    lowerBound(leases, own, (a, b) => bySubnet(a, b) || -1),
-  )
+  const found = leases.slice(lowerBound(leases, own, bySubnet), upperBound(leases, own, bySubnet))
   return found.find(({ nodeName }) => nodeName === own.nodeName) ?? found[0] ?? null
 }
 
@@ -102,8 +107,12 @@ export function leaseFor(leases: readonly Lease[], own: Lease): Lease | null {
 export function replaceLease(leases: Lease[], old: Lease | null, lease: Lease | null): void {
   if (old === lease) return
   if (old !== null) leases.splice(leases.indexOf(old, lowerBound(leases, old, inAddressOrder)), 1)
-  const afterEquals = (a: Lease, b: Lease) => inAddressOrder(a, b) || -1
-  if (lease !== null) leases.splice(lowerBound(leases, lease, afterEquals), 0, lease)
+  if (lease !== null) leases.splice(upperBound(leases, lease, inAddressOrder), 0, lease)
+}
+
+/** Returns the index of the first lease that is ordered after `lease`. */
+function upperBound(leases: readonly Lease[], lease: Lease, compare: (a: Lease, b: Lease) => number): number {
+  return lowerBound(leases, lease, (a, b) => (compare(a, b) <= 0 ? -1 : 1))
 }
 
 /** Returns the index of the first lease that is not ordered before `lease`, by binary search. */

@@ -4,11 +4,14 @@ import type { PeerTraffic, UnderlayAddress } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 
 /**
- * By descending priority: of two tunnels to a peer the one that fails is reported.
- * `pending`: this node cannot send to the peer. `no-answer`: it keeps sending and receives nothing. `never-answered`: it
- * has sent, and has never received anything. `active`: an answer arrived recently. `receiving`: packets arrived
- * recently, but none proves that the peer receives those of this node. `sending`: packets were sent recently,
- * and an answer may follow. `idle`: no packets recently, which proves nothing.
+ * The states by descending priority: a peer with two tunnels has the state that comes first.
+ * - `pending`: this node cannot send to the peer.
+ * - `no-answer`: this node keeps sending, and receives nothing.
+ * - `never-answered`: this node has sent, and has never received anything.
+ * - `active`: an answer arrived recently.
+ * - `receiving`: packets arrived recently, but none proves that the peer receives those of this node.
+ * - `sending`: packets were sent recently, and an answer may follow.
+ * - `idle`: no packets passed recently, which proves nothing.
  */
 export const PEER_STATES = ['pending', 'no-answer', 'never-answered', 'active', 'receiving', 'sending', 'idle'] as const
 export type PeerState = (typeof PEER_STATES)[number]
@@ -50,7 +53,7 @@ export class PeerWatch {
   /** Time without an answer after which a peer gets a keepalive, milliseconds; 0: none are sent. */
   readonly keepaliveMs: number
   readonly #tunnels = new Map<UnderlayAddress, TunnelHistory>()
-  #wallOffsetMs = Number.NaN
+  #wallOffsetMs: number | null = null
 
   constructor(keepaliveMs = 0) {
     this.keepaliveMs = keepaliveMs
@@ -73,28 +76,36 @@ export class PeerWatch {
   }
 
   /**
-   * Takes the overlay addresses that replied since the last call. Returns the `most` addresses whose keepalive has been
+   * Takes the overlay addresses that replied since the last call. Returns up to `maxCount` addresses whose keepalive has been
    * due longest, and counts these as sent.
    */
-  nextKeepalives(replied: ReadonlySet<UnderlayAddress>, most: number, nowMs: number): UnderlayAddress[] {
+  nextKeepalives(replied: ReadonlySet<UnderlayAddress>, maxCount: number, nowMs: number): UnderlayAddress[] {
     const used = [...this.#tunnels.values()].filter(({ isUsed }) => isUsed)
     for (const tunnel of used) tunnel.checkReply(replied.has(tunnel.overlayAddress), nowMs)
     const due = used
       .filter(({ dueMs }) => dueMs <= nowMs)
       .sort((a, b) => a.dueMs - b.dueMs)
-      .slice(0, most)
+      .slice(0, maxCount)
     for (const tunnel of due) tunnel.countKeepalive(nowMs)
     return due.map(({ overlayAddress }) => overlayAddress)
   }
 
-  /** Returns the offset of the wall clock from the dataplane's clock: the previous one unless the wall clock was set. */
+  /**
+   * Takes a measured offset of the wall clock from the dataplane's clock, and returns the offset to use. That stays the same
+   * until the wall clock is set, so that rounding does not move the times in the status.
+   */
   wallOffset(measuredMs: number): number {
-    if (!(Math.abs(measuredMs - this.#wallOffsetMs) < CLOCK_STEP_MS)) this.#wallOffsetMs = measuredMs
+    if (this.#wallOffsetMs === null || Math.abs(measuredMs - this.#wallOffsetMs) >= CLOCK_STEP_MS) {
+      this.#wallOffsetMs = measuredMs
+    }
     return this.#wallOffsetMs
   }
 }
 
-/** An answer is the reply to a keepalive, or a packet that the dataplane counts as one: an echo reply, progress of TCP. */
+/**
+ * What has passed through one tunnel. An answer proves that the peer receives the packets of this node: it is the reply to
+ * a keepalive, an echo reply to a pod, or progress of a TCP connection.
+ */
 class TunnelHistory {
   // The last sample is copied: keeping ten thousand new objects each second is expensive for the garbage collector.
   overlayAddress: UnderlayAddress = 0
@@ -104,9 +115,9 @@ class TunnelHistory {
   readonly #keepaliveMs: number
   readonly #addedMs: number
   #answeredMs = NEVER
-  /** The last packet of a pod, answer or not. */
+  /** When the last packet for a pod arrived, answer or not. */
   #receivedMs = NEVER
-  /** The first packet of a pod that was ever sent. */
+  /** When the first packet of a pod was sent. */
   #firstSentMs = Number.POSITIVE_INFINITY
   /** Packets of pods that were sent since the last answer, without a pause of {@link RECENT_MS}. */
   #unanswered: { readonly sinceMs: number; lastMs: number; packets: number } | null = null
@@ -152,9 +163,11 @@ class TunnelHistory {
     if (this.#keepaliveSentMs === NEVER) return this.#addedMs + REPLY_MS
     if (this.#isAwaitingReply) return Number.POSITIVE_INFINITY
     const regularMs = Math.max(this.#answeredMs, this.#keepaliveSentMs) + this.#keepaliveMs
+    // A missed keepalive is repeated soon, until the peer counts as silent.
     if (this.#missedKeepalives >= MISSED_KEEPALIVES) return regularMs
     if (this.#missedKeepalives > 0) return this.#keepaliveSentMs + REPLY_MS
-    // The reply distinguishes a one-way flow from a silent peer before UNANSWERED_MS have passed.
+    // While pods send without an answer, an early keepalive tells a one-way flow from a silent peer, before the peer is
+    // reported as silent after UNANSWERED_MS.
     const { packets = 0, sinceMs = 0 } = this.#unanswered ?? {}
     return packets > 1 ? Math.min(regularMs, sinceMs + REPLY_MS) : regularMs
   }
@@ -204,8 +217,9 @@ class TunnelHistory {
 }
 
 /**
- * Returns the packets since the previous sample; 0 for a direction in which all had the size of a keepalive. A keepalive
- * of the peer is not an answer: it also arrives while the peer receives nothing.
+ * Returns the packets of pods since the previous sample. The counters include keepalives, which only their size reveals, so
+ * a direction in which all packets had that size counts as 0. A keepalive of the peer must not count as a sign of life: it
+ * also arrives while the peer receives nothing.
  */
 function podPackets(before: PeerTraffic | undefined, { traffic, overlayAddress }: TunnelSample) {
   if (traffic === before) return { sent: 0, received: 0 }
@@ -213,7 +227,8 @@ function podPackets(before: PeerTraffic | undefined, { traffic, overlayAddress }
   const keepaliveBytes = KEEPALIVE_BYTES[familyOf(overlayAddress)]
   const ofPods = (packets: number, bytes: number) => (bytes === packets * keepaliveBytes ? 0 : packets)
   const received = ofPods(growth('receivedPackets'), growth('receivedBytes'))
-  // This host answers each keepalive, with a larger ICMP error if its firewall rejects it.
+  // This host responds to each keepalive of the peer. The response is larger if it is the ICMP error of a firewall, so
+  // it is subtracted by count.
   const responses = growth('receivedPackets') - received
   return { sent: Math.max(0, ofPods(growth('sentPackets'), growth('sentBytes')) - responses), received }
 }

@@ -4,13 +4,13 @@ import type { ClusterSnapshot } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher } from '../source.ts'
 
-const MOST_JOURNEYS = 200
+const MAX_JOURNEYS = 200
 const RETRY_MS = 1000
 /** Time for which a hidden tab still traces, milliseconds: its user may be sending packets from a terminal. */
 const HIDDEN_TRACE_MS = 600_000
 
 export function liveSource(): ClusterSource {
-  // The packets of the last filter outlast a visit to another view.
+  // The journeys are kept here, so that they are still there when the user returns from another view.
   let recent = NO_JOURNEYS
   let recentFilter = ''
   return {
@@ -33,7 +33,7 @@ export function liveSource(): ClusterSource {
       const onValue = (added: RecentJourneys[]) => {
         const all = recent.journeys.concat(added.flatMap(({ journeys }) => journeys))
         const skipped = added.reduce((sum, { omitted }) => sum + omitted, 0)
-        const journeys = all.slice(-MOST_JOURNEYS)
+        const journeys = all.slice(-MAX_JOURNEYS)
         recent = { journeys, omitted: recent.omitted + skipped + all.length - journeys.length }
         watcher.onValue(recent)
       }
@@ -47,6 +47,7 @@ export function liveSource(): ClusterSource {
   }
 }
 
+/** Resolves with the answer to a question, which the server sends as a stream of one event. */
 async function ask<T>(path: string, query: Record<string, string>): Promise<T> {
   const response = await get(`${path}?${new URLSearchParams(query)}`)
   for await (const [event] of decodeEvents<T>(response.body!)) {
@@ -80,7 +81,10 @@ async function follow<T>(path: string, watcher: Watcher<T[]>, signal: AbortSigna
   }
 }
 
-/** Aborts `run` when the tab has been hidden for `graceMs`, and starts it again with the tab. Returns what ends both. */
+/**
+ * Calls `run`, aborts it when the tab has been hidden for `graceMs`, and calls it again when the tab is visible. Returns a
+ * function that ends this.
+ */
 function whileVisible(graceMs: number, run: (signal: AbortSignal) => Promise<void>): () => void {
   let running: AbortController | null = null
   let timer = 0

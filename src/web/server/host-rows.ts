@@ -19,7 +19,7 @@ export function distinct(...texts: (string | null | undefined)[]): string[] {
   return [...new Set(texts.flatMap((text) => text || []))]
 }
 
-/** A host of which at most the lease is known. */
+/** Returns a host without a status, of which only the lease may be known. */
 export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapshot {
   const addresses = distinct(lease?.publicIp, lease?.publicIpv6)
   const subnets = distinct(lease?.subnet, lease?.ipv6Subnet)
@@ -38,10 +38,11 @@ export function hostOfLease(name: string, lease: LeaseStatus | null): HostSnapsh
 
 export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
   const { lease, dataplane, health, state, conditions = [] } = status
+  const isReady = health?.ready ?? state === 'ready'
   return {
     ...hostOfLease(name, lease),
     dataplane,
-    state: (health?.ready ?? state === 'ready') ? 'ready' : 'not-ready',
+    state: isReady ? 'ready' : 'not-ready',
     conditions: conditions.map(({ message }) => message),
     settings: settingsOf(status),
     traffic: trafficOf(status),
@@ -74,7 +75,7 @@ function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals 
   }
 }
 
-/** An idle daemon reports the same object of counters each second. */
+/** Sums the drops of both directions. Memoized, because an idle daemon reports the same object of counters each second. */
 const dropsByReason = memoizeByObject((counters: DaemonStatus['counters']) => {
   const drops: Partial<Record<DropCount['reason'], number>> = {}
   for (const { reason, packets } of dropCounts(counters))
@@ -101,9 +102,10 @@ export async function readTables(
 }
 
 function userspaceRows(node: Node, engines: readonly EngineState[]): Rows {
+  // The second engine, if there is one, serves the device for IPv6.
   return engineRows(
     engines.map(({ entries, settings: { encapsulation } }, index) => ({
-      device: (index > 0 && node.ipv6Device?.device) || node.device,
+      device: index === 0 ? node.device : (node.ipv6Device?.device ?? node.device),
       encapsulation,
       entries,
     })),

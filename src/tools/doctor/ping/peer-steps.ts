@@ -17,8 +17,8 @@ export interface PeerStep extends StepResult {
 
 /** Number of peers that are checked at the same time. */
 const PARALLEL = 8
-/** A silent peer takes many seconds, and a rule of this host that silences many shows with the first ones. */
-const MOST_SILENT_PEERS = 3
+/** Each silent peer takes many seconds. A rule of this host that silences many peers is found with the first few. */
+const MAX_SILENT_PEERS = 3
 /** Echo requests for each step, as `ping` sends by default. */
 const COUNT = 3
 
@@ -29,24 +29,25 @@ export async function askPeerSteps(
   probes: Probes,
 ): Promise<PeerStep[]> {
   const rowOf = new Map(rows.map((row) => [row.subnet, row]))
+  // A peer with a pending subnet has no path to check.
   const peers = view.peers.filter(({ ways }) => !ways?.some(({ way }) => way === 'none'))
-  const isTraced = ({ obstacle }: StepResult) => obstacle === 'traced'
+  const answering = peers.filter(({ subnet }) => passes(rowOf.get(subnet)))
+  const silent = peers.filter(({ subnet }) => isSilent(rowOf.get(subnet))).slice(0, MAX_SILENT_PEERS)
+  // The matrix reports a silent peer already, so of its steps only one that names the dropping rule adds something.
   const runs = [
-    ...peers.filter(({ subnet }) => passes(rowOf.get(subnet))).map((peer) => ({ peer, counts: isFault })),
-    ...peers
-      .filter(({ subnet }) => isSilent(rowOf.get(subnet)))
-      .slice(0, MOST_SILENT_PEERS)
-      .map((peer) => ({ peer, counts: isTraced })),
+    ...answering.map((peer) => ({ peer, isFinding: isFault })),
+    ...silent.map((peer) => ({ peer, isFinding: hasTracedDrop })),
   ]
-  // All traces of a process use one table.
+  // All traces of a process use one nftables table, so they must not overlap.
   const traces = new SerialQueue()
   const traceDrop: Probes['traceDrop'] = (...given) => traces.run(() => probes.traceDrop(...given))
-  const ask = (peer: PeerView) => stepsTo(peer, view, local, { ...probes, traceDrop })
-  const found = await mapConcurrently(runs, PARALLEL, async ({ peer, counts }) => {
-    const first = (await ask(peer)).filter(counts)
-    // On a busy host an answer may be late.
-    const steps = first.some(({ verdict }) => verdict === 'warning') ? (await ask(peer)).filter(counts) : first
-    return steps.slice(0, 1).map((step) => ({ ...step, publicIp: peer.publicIp, subnet: peer.subnet }))
+  const found = await mapConcurrently(runs, PARALLEL, async ({ peer, isFinding }) => {
+    const ask = async () => (await stepsTo(peer, view, local, { ...probes, traceDrop })).filter(isFinding)
+    let findings = await ask()
+    // A warning may be an answer that was late on a busy host, so the second run decides.
+    if (findings.some(({ verdict }) => verdict === 'warning')) findings = await ask()
+    const [first] = findings
+    return first === undefined ? [] : [{ ...first, publicIp: peer.publicIp, subnet: peer.subnet }]
   })
   return found.flat()
 }
@@ -62,6 +63,7 @@ export function withFlows(probes: Probes, all: HostFlows): Probes {
   return { ...probes, flowsAlong }
 }
 
+/** Returns whether the peer answers packets of the full size in every family that both nodes carry. */
 function passes(row: MatrixRow | undefined): boolean {
   return row !== undefined && !row.refused && row.whole && row.ipv6Ms !== null && (row.ipv6Tunnel?.whole ?? true)
 }
@@ -70,7 +72,11 @@ function isSilent(row: MatrixRow | undefined): boolean {
   return row !== undefined && !row.refused && (row.vtepMs === null || row.ipv6Ms === null)
 }
 
-/** A warning of the step `store` is about this node's daemon, which has its own checks. */
+function hasTracedDrop({ obstacle }: StepResult): boolean {
+  return obstacle === 'traced'
+}
+
+/** Leaves out what other checks report: rules that they have judged, and the daemon's warning about its store. */
 function isFault({ name, verdict, obstacle }: StepResult): boolean {
   return obstacle !== 'judged' && (verdict === 'bad' || (verdict === 'warning' && name !== 'store'))
 }

@@ -3,12 +3,10 @@ import { Option } from 'commander'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { Lab } from '../../lab/lab.ts'
 import { labNames } from '../../lab/lab-state.ts'
-import { impliedLab } from '../../lab/lifecycle.ts'
-import { askLab } from '../../lab/why.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'
+import type { WhyAnswer } from '../../tools/why/walk.ts'
 import { chooseStateDirectory, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
@@ -51,10 +49,18 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
       }
       const isLab = name !== undefined || flags.name !== undefined
       const answer = isLab
-        ? await askLab(Lab.enter(flags.name ?? impliedLab()), from, to, flags)
+        ? await askNamedLab(from, to, flags)
         : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)
       out(resultText(flags.output, whyData(answer), whyText(answer, terminalOf(process.stdout))))
       if (flags.html !== undefined) writePage(flags.html, whyPage(answer, `${from} to ${to}`))
       exit(answer.obstacle === null ? EXIT.ok : EXIT.failed)
     })
+}
+
+/** A question about a node does not load the lab. */
+async function askNamedLab(from: string, to: string, flags: Flags): Promise<WhyAnswer> {
+  const { Lab } = await import('../../lab/lab.ts')
+  const { impliedLab } = await import('../../lab/lifecycle.ts')
+  const { askLab } = await import('../../lab/why.ts')
+  return askLab(Lab.enter(flags.name ?? impliedLab()), from, to, flags)
 }

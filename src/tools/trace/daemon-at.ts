@@ -1,6 +1,7 @@
 // Reads from a daemon's status what a trace needs to know about its node.
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { localSocketError } from '../../base/local-socket.ts'
+import { shellWord } from '../../base/text.ts'
 import { apiSocketOf } from '../../model/instances/daemon-arguments.ts'
 import { findStatus, type StatusLocation } from '../../model/instances/status-source.ts'
 import type { TracedDaemon } from './journey/live.ts'
@@ -25,7 +26,7 @@ export async function daemonAt(location: StatusLocation, hostName?: string): Pro
   if (dataplane !== 'userspace') {
     throw usageError(
       `the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`,
-      `capture them with tcpdump -ni ${underlayInterface}, or trace a peer with the userspace dataplane`,
+      `capture them with tcpdump -ni ${shellWord(underlayInterface)}, or trace a peer with the userspace dataplane`,
     )
   }
   // Leases of plain UDP have no backend type.

@@ -103,7 +103,7 @@ function nodeReasons(conditions: readonly ConditionStatus[]): string[] {
     .map(({ code, message }) => REPORTED_ELSEWHERE[code] ?? message)
 }
 
-/** A daemon of an earlier version lists no conditions; its health contains sentences. */
+/** A daemon of version 0.1.0 lists no conditions; its health contains sentences. */
 function reasonsOfEarlierVersion({ health }: DaemonStatus): string[] {
   const failed = (health?.checks ?? []).filter(({ ok }) => !ok).map(({ about }) => about)
   return [...failed, ...(health?.notes ?? [])]

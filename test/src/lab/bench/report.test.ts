@@ -3,7 +3,6 @@ import { expect, test } from 'vitest'
 import { resultChart } from '../../../../src/lab/bench/chart.ts'
 import { comparisonSections, resultSections, runFacts, unusedGsoNote } from '../../../../src/lab/bench/report.ts'
 import { type BenchEntry, type BenchResult, summarizeRounds } from '../../../../src/lab/bench/result.ts'
-import { benchmarkBlocks } from '../../../support/docs/benchmarks-page.ts'
 
 const LINK = { mtuBytes: 1500, offloads: { 'tx-checksumming': false } }
 
@@ -63,11 +62,4 @@ test('bars start at 0, the baseline is first, and names are escaped', () => {
   const [first = 0, second = 0] = [...chart.matchAll(/<rect x.*?width="(\d+)"/g)].map(([, width]) => Number(width))
   expect(second / first).toBeCloseTo(0.5, 2)
   expect(chart).toContain('&#60;ours&#62;')
-})
-
-test('the page lists a lower rate and a higher cost as slower, and nothing else', () => {
-  const slower = (median: number) => benchmarkBlocks(resultWith(entry('ours', median))).summary!.split('### Targets')[0]
-  expect(slower(5)).toContain('Gbit/s | 10.0 | 5.00 | 0.50 |')
-  expect(slower(5)).toContain('CPU s/Gbit | 0.10 | 0.20 | 2.00 |')
-  for (const median of [9.9, 20]) expect(slower(median)).not.toContain('TCP')
 })

@@ -68,6 +68,17 @@ export class Cluster {
     return stdout
   }
 
+  /** Starts a program that ends with its host. */
+  startOn(host: HostName, argv: readonly string[]): void {
+    this.#host(host).start(argv, `${this.folder}/log/${host}-${argv[0]}.log`)
+  }
+
+  /** Sends a signal to the one process of a host that runs `program`. The search sees no other host. */
+  async signal(host: HostName, program: string, signal: NodeJS.Signals): Promise<void> {
+    const pid = await this.on(host, ['pgrep', '--exact', program])
+    await this.on(host, ['kill', `-${signal}`, pid.trim()])
+  }
+
   kubectl(words: readonly string[], input?: string): Promise<string> {
     return this.on('control', ['env', `--chdir=${process.cwd()}`, 'kubectl', ...words], input)
   }
@@ -106,21 +117,20 @@ export class Cluster {
   async #start(): Promise<void> {
     mkdirSync(`${this.folder}/log`)
     const { etcd, apiServer, controllers } = configure(this.folder, this.#settings)
-    const control = await this.#bootControl()
-    const start = (argv: string[]) => control.start(argv, `${this.folder}/log/${argv[0]}.log`)
-    start(etcd)
-    start(apiServer)
+    await this.#bootControl()
+    this.startOn('control', etcd)
+    this.startOn('control', apiServer)
     for (const node of NODES) await this.#bootNode(node)
     await until('the API server', () => this.kubectl(['get', '--raw=/readyz']))
-    for (const controller of controllers) start(controller)
+    for (const controller of controllers) this.startOn('control', controller)
     for (const node of NODES) this.#startKubelet(node)
     await until('the Nodes and the controllers', () =>
       this.kubectl(['get', 'serviceaccount/default', ...NODES.map((node) => `node/${node}`)]),
     )
   }
 
-  async #bootControl(): Promise<Host> {
-    const control = await this.#boot('control', ['bash', '-c', 'sleep infinity & wait'])
+  async #bootControl(): Promise<void> {
+    await this.#boot('control', ['bash', '-c', 'sleep infinity & wait'])
     const commands = [
       'link set lo up',
       // Without an address of its own, a bridge changes its MAC address with its ports.
@@ -131,7 +141,6 @@ export class Cluster {
       ]),
     ]
     await this.#ip('control', commands)
-    return control
   }
 
   async #bootNode(node: NodeName): Promise<void> {

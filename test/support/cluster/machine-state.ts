@@ -1,7 +1,8 @@
 // The parts of the machine that a kubelet, kube-proxy or containerd would change if a node did not confine them.
+// The network is not among them: a run has its own, in which run-tests.mjs looks for leftovers.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
-import { attempt, run } from '../../../src/host/command.ts'
+import { attempt } from '../../../src/host/command.ts'
 import { CGROUPS } from './workspace.ts'
 
 const SETTINGS = [
@@ -14,8 +15,6 @@ const SETTINGS = [
   '/proc/sys/kernel/hostname',
   '/proc/sys/net/netfilter/nf_conntrack_max',
   '/proc/sys/net/netfilter/nf_conntrack_buckets',
-  '/proc/sys/net/ipv4/ip_forward',
-  '/proc/sys/net/ipv6/conf/all/forwarding',
 ]
 const FOLDERS = ['/etc/cni/net.d', '/opt/cni/bin', '/var/lib/kubelet', '/var/lib/containerd', '/var/log/pods']
 
@@ -23,8 +22,6 @@ export async function machineState(): Promise<object> {
   return {
     settings: SETTINGS.filter(existsSync).map((path) => `${path}: ${readFileSync(path, 'utf8')}`),
     files: FOLDERS.filter(existsSync).map((path) => [path, readdirSync(path)]),
-    links: await run(['ip', '-brief', 'address']),
-    rules: await run(['nft', 'list', 'ruleset']),
     cgroups: await findCgroups('(', '-name', 'flannelette-*', '-prune', ')', '-o', '-name', 'kubepods', '-print'),
   }
 }

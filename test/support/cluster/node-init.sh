@@ -87,6 +87,8 @@ mount --make-rshared /
 # The settings that kubeadm's guide asks for.
 sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
   net.bridge.bridge-nf-call-iptables=1 net.bridge.bridge-nf-call-ip6tables=1
+# Debian's default. A new namespace would inherit the machine's value.
+sysctl -qw net.ipv4.conf.all.rp_filter=2
 ip link set lo up
 
 service containerd --config "$folder/containerd.toml"

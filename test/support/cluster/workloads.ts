@@ -88,7 +88,7 @@ function pod(name: string, nodeName: NodeName): object {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name, labels: { app: name } },
-    spec: { nodeName, terminationGracePeriodSeconds: 1, containers: [container] },
+    spec: { nodeName, dnsPolicy: 'Default', terminationGracePeriodSeconds: 1, containers: [container] },
   }
 }
 

@@ -1,0 +1,166 @@
+// The life of a pod network as steps for one cluster: install, other flags, a reboot, a Node that registers again, uninstall.
+// Each step starts where the one before it ended, because a new cluster costs more than most steps.
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { NODE_NETWORK, NODES } from './addresses.ts'
+import type { Cluster, ClusterOptions } from './cluster.ts'
+import { clusterUnderTest } from './cluster-under-test.ts'
+import { applyKustomization, inDaemonPod, installChart, NAMESPACE, rolledOut } from './install.ts'
+import { clusterInventory, nodeInventory } from './inventory.ts'
+import { expectAllPaths, type Masquerade } from './paths.ts'
+import { PATIENCE_MS, until } from './until.ts'
+import { deleteWorkloads, startWorkloads } from './workloads.ts'
+
+type Installer = 'kustomize' | 'helm'
+
+const UNINSTALL = 'docs/deploy/uninstall'
+const PATIENT = { timeout: PATIENCE_MS / 2, interval: 1000 }
+
+const TITLES: Readonly<Record<Masquerade, string>> = {
+  on: 'with --ip-masq',
+  'except-nodes': 'with --ip-masq-exclude for the nodes',
+  off: 'without --ip-masq',
+}
+
+/** What may stay after an uninstall: the words of the manual, and the lines of the inventory that they cover. */
+const STAYS: Readonly<Record<string, RegExp>> = {
+  '/run/flannel': /: file \/run\/flannel$/,
+  '/run/flannelette': /: file \/run\/flannelette$/,
+  '/var/lib/flannelette': /: file \/var\/lib\/flannelette$/,
+  '/run/xtables.lock': /: file \/run\/xtables\.lock$/,
+  'CNI-HOSTPORT-': /: iptables .*CNI-HOSTPORT-/,
+}
+
+/** Each method declares a test. */
+export class LifeCycle {
+  readonly #cluster: () => Cluster
+  readonly #installer: Installer
+  #beforeInstall: readonly string[] = []
+  #masquerade: Masquerade = 'on'
+
+  constructor(installer: Installer, options: ClusterOptions) {
+    this.#installer = installer
+    this.#cluster = clusterUnderTest(options, async (cluster) => {
+      this.#beforeInstall = await clusterInventory(cluster)
+    })
+  }
+
+  /** Installs, or rolls out other flags. */
+  pathsWork(masquerade: Masquerade): void {
+    test(`every path to a pod works ${TITLES[masquerade]}`, async () => {
+      const cluster = this.#cluster()
+      await this.#install(masquerade)
+      await rolledOut(cluster)
+      // The CNI plugin decides at the start of a pod whether `bridge` masquerades it.
+      if ((masquerade === 'off') !== (this.#masquerade === 'off')) await deleteWorkloads(cluster)
+      this.#masquerade = masquerade
+      await expectAllPaths(cluster, masquerade)
+      for (const node of NODES) await inDaemonPod(cluster, node, ['flannelette', 'doctor'])
+    })
+  }
+
+  rebootLeavesNothing(): void {
+    test('after a power cut a node has its network again, and keeps nothing of its old pods', async () => {
+      const cluster = this.#cluster()
+      const old = (await startWorkloads(cluster)).web2
+      const stored = async () =>
+        (await nodeInventory(cluster, 'node2'))
+          .filter((line) => /^file \/(etc|opt|var)\//.test(line))
+          // The names of a pod's files hold its address or the id of its sandbox.
+          .map((line) => line.replace(/[\da-f]{64}|(?<=\/cbr0\/)[\d.:a-f]+$/, 'POD'))
+          .sort()
+      const before = await stored()
+
+      await cluster.powerOff('node2')
+      await cluster.powerOn('node2')
+
+      expect((await startWorkloads(cluster)).web2.addresses).not.toEqual(old.addresses)
+      await expectAllPaths(cluster, this.#masquerade)
+      await expect.poll(stored, PATIENT).toEqual(before)
+    })
+  }
+
+  newRegistrationLeavesNothing(): void {
+    test('a Node that registers again gets a new subnet, and no node keeps anything of the old one', async () => {
+      const cluster = this.#cluster()
+      const subnets = async (): Promise<string[]> => (await cluster.get(['node/node2'])).spec.podCIDRs
+      const old = await subnets()
+      const prefixes = old.map((subnet) => subnet.replace(/0?\/\d+$/, ''))
+      const mentions = async () => {
+        const search = ['grep', '-rlF', ...prefixes.map((prefix) => `-e${prefix}`)]
+        const lines = await clusterInventory(cluster)
+        const found = lines.filter((line) => prefixes.some((prefix) => line.includes(prefix)))
+        for (const node of NODES) {
+          const { stdout } = await cluster.tryOn(node, [
+            ...search,
+            '/run/flannel',
+            '/var/lib/flannelette',
+            '/var/lib/cni',
+          ])
+          if (stdout !== '') found.push(`${node}: ${stdout}`)
+        }
+        return found
+      }
+      expect(await mentions()).not.toEqual([])
+
+      await cluster.kubectl(['delete', 'node/node2'])
+      // A kubelet registers its Node only at its start.
+      await cluster.signal('node2', 'kubelet', 'SIGTERM')
+      const fresh = await until('the new podCIDR', subnets)
+      expect(fresh.filter((subnet) => old.includes(subnet))).toEqual([])
+      const prefix = fresh[0]!.replace(/0?\/\d+$/, '')
+      await until('the new subnet.env', () => cluster.on('node2', ['grep', '-F', prefix, '/run/flannel/subnet.env']))
+      // The manual asks for both.
+      await deleteWorkloads(cluster)
+      await cluster.on('node2', ['ip', 'link', 'delete', 'cni0'])
+
+      await expectAllPaths(cluster, this.#masquerade)
+      await expect.poll(mentions, PATIENT).toEqual([])
+    })
+  }
+
+  uninstallLeavesNothing(): void {
+    test('an uninstall leaves nothing that the manual does not name', async () => {
+      const cluster = this.#cluster()
+      const leftovers = async () =>
+        (await clusterInventory(cluster)).filter(
+          (line) => !this.#beforeInstall.includes(line) && !Object.values(STAYS).some((stays) => stays.test(line)),
+        )
+      expect(await leftovers()).toEqual(expect.arrayContaining(['node1: device cni0', 'namespace/kube-flannel']))
+      const manual = /^## Uninstall$(.*?)^## /ms.exec(readFileSync('docs/kubernetes.md', 'utf8'))?.[1]
+      for (const words of Object.keys(STAYS)) expect(manual).toContain(words)
+
+      await deleteWorkloads(cluster)
+      await this.#uninstall()
+
+      await expect.poll(leftovers, PATIENT).toEqual([])
+    })
+  }
+
+  async #install(masquerade: Masquerade): Promise<void> {
+    const cluster = this.#cluster()
+    const exclusions = cluster.families.map((family) => `--ip-masq-exclude=${NODE_NETWORK[family]}`)
+    const flags = { on: ['--ip-masq'], 'except-nodes': ['--ip-masq', ...exclusions], off: [] }[masquerade]
+    // `on` is what the manifests and the chart ship.
+    const set = [flags.length === 0 ? 'args=null' : `args={${flags}}`]
+    if (this.#installer === 'helm') return installChart(cluster, masquerade === 'on' ? {} : { set })
+    const editArgs = (args: string[]) => [...args.filter((arg) => arg !== '--ip-masq'), ...flags]
+    return applyKustomization(cluster, masquerade === 'on' ? {} : { editArgs })
+  }
+
+  async #uninstall(): Promise<void> {
+    const cluster = this.#cluster()
+    if (this.#installer === 'helm') {
+      await cluster.helm(['uninstall', 'flannelette', `--namespace=${NAMESPACE}`])
+      await cluster.kubectl(['delete', '--filename=docs/deploy/kubernetes/namespace.yaml'])
+    } else {
+      await cluster.kubectl(['delete', '--kustomize=docs/deploy/kubernetes'])
+    }
+    await cluster.kubectl(['apply', `--filename=${UNINSTALL}/daemonset.yaml`])
+    await cluster.kubectl(['rollout', 'status', `--filename=${UNINSTALL}/daemonset.yaml`, '--timeout=280s'])
+    await cluster.kubectl(['delete', `--filename=${UNINSTALL}/daemonset.yaml`])
+    for (const node of NODES) {
+      await cluster.kubectl(['patch', `node/${node}`, '--subresource=status', `--patch-file=${UNINSTALL}/node.yaml`])
+    }
+  }
+}

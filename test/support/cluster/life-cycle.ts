@@ -27,6 +27,7 @@ const STAYS: Readonly<Record<string, RegExp>> = {
   '/run/flannel': /: file \/run\/flannel$/,
   '/run/flannelette': /: file \/run\/flannelette$/,
   '/var/lib/flannelette': /: file \/var\/lib\/flannelette$/,
+  '/var/lib/cni': /: file \/var\/lib\/cni(\/networks|\/results)?$/,
   '/run/xtables.lock': /: file \/run\/xtables\.lock$/,
   'CNI-HOSTPORT-': /: iptables .*CNI-HOSTPORT-/,
 }
@@ -127,13 +128,13 @@ export class LifeCycle {
           (line) => !this.#beforeInstall.includes(line) && !Object.values(STAYS).some((stays) => stays.test(line)),
         )
       expect(await leftovers()).toEqual(expect.arrayContaining(['node1: device cni0', 'namespace/kube-flannel']))
-      const manual = /^## Uninstall$(.*?)^## /ms.exec(readFileSync('docs/kubernetes.md', 'utf8'))?.[1]
-      for (const words of Object.keys(STAYS)) expect(manual).toContain(words)
 
       await deleteWorkloads(cluster)
       await this.#uninstall()
 
       await expect.poll(leftovers, PATIENT).toEqual([])
+      const manual = /^## Uninstall$(.*?)^## /ms.exec(readFileSync('docs/kubernetes.md', 'utf8'))?.[1]
+      for (const words of Object.keys(STAYS)) expect(manual).toContain(words)
     })
   }
 

@@ -78,9 +78,8 @@ export class EarlyForwarding {
     const options = this.#options
     const plan = await this.#plan(previous)
     const lease = plan === null ? null : usableLease(plan, this.#options.store)
-    if (plan === null || lease === null) return
+    if (plan === null || lease === null || (await this.#hasKernelVtep(plan))) return
     const backend = await options.openBackend(plan.backend)
-    // The kernel's entries have outlived the previous daemon, and may be newer than the persisted leases.
     if (backend.report().dataplane !== 'userspace') return
     try {
       await prepareBackend(backend, plan, options)
@@ -93,6 +92,13 @@ export class EarlyForwarding {
     }
     const message = `forwarding from the persisted lease ${subnetsInWords(lease)} until the store answers`
     options.log.info('forwarding-resumed', message)
+  }
+
+  /** A kernel VTEP forwards without a daemon, and must stay if the store's config makes this start fail. */
+  async #hasKernelVtep({ node }: StartPlan): Promise<boolean> {
+    const { underlayWatch } = this.#options
+    const links = await Promise.all(node.tunnels.map(({ deviceName }) => underlayWatch?.readLink(deviceName)))
+    return links.some((link) => link?.linkinfo?.info_kind === 'vxlan')
   }
 
   /** Resolves with `null` where the daemon must not forward early, or need not. */

@@ -1,4 +1,5 @@
 // Checks of the daemon by its status: running, drops, unused peers.
+
 import type { DropReason } from '../../../../dataplane/index.ts'
 import { pluralize, shellWord } from '../../../base/text.ts'
 import type { ConditionStatus } from '../../../model/status/condition-status.ts'
@@ -11,6 +12,7 @@ import { vniNotice } from '../../../model/status/notices.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import { sourceAdvice } from '../../../model/status/source-advice.ts'
 import { endInWords, isForwarding, stateInWords } from '../../../model/status/status-line.ts'
+import { holderName, storeTermsOf } from '../../../model/status/store-terms.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
@@ -261,10 +263,11 @@ function warningOf(one: Condition): Finding {
 function peers({ view }: Facts): Finding[] {
   const { status } = view
   if (status === null || !view.alive) return []
-  const leftOut = status.leftOut.map(({ subnet, publicIp, nodeName, reason, detail }) => {
+  const leftOut = status.leftOut.map((peer) => {
+    const { subnet, publicIp, reason, detail } = peer
     const owner = publicIp === '0.0.0.0' ? 'with its owner' : `on ${publicIp}`
-    const message = `peer ${nodeName ?? publicIp} (${subnet}) is not used: ${reason}: ${detail}`
-    return warning(message, `correct it ${owner}, or delete its ${nodeName === undefined ? 'lease' : 'Node'}`)
+    const message = `peer ${holderName(peer)} (${subnet}) is not used: ${reason}: ${detail}`
+    return warning(message, `correct it ${owner}, or delete its ${storeTermsOf(peer).entry}`)
   })
   const conflicts = status.conflicts.map((example) =>
     warningOf(condition('leases-conflict', '', { count: 1, example })),

@@ -4,7 +4,7 @@ import { existsSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { formatAddress, samePrefix } from '../../../dataplane/index.ts'
 import { isDirectory, removeEmptyDirectory } from '../../base/directories.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
 import { silentLog } from '../../base/log.ts'
 import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
@@ -85,7 +85,7 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
   if (inUse === null) throw daemonRunningError(instances.find(({ resources }) => resources === null)?.pid || null)
   const found = await findStaleEntries(namespaceOf(options), inUse)
   const kept = instances.map((other) => `what the daemon of ${other.stateDirectory} (pid ${other.pid}) uses stays`)
-  kept.push(...found.unlisted.map(({ program, error }) => `rules of ${program}, if any, stay: ${error.message}`))
+  kept.push(...found.unlisted.map(({ program, error }) => `rules of ${program}, if any, stay: ${inOneLine(error)}`))
   const files: string[] = []
   if (instances.some((other) => other.subnetFile === resolve(subnetFile))) {
     kept.push(`${subnetFile} stays with it`)
@@ -126,8 +126,8 @@ function isMountPoint(path: string): boolean {
 }
 
 /**
- * Runs those of the steps that would be planned now as well: a daemon that was started meanwhile may use what the other steps remove.
- * No daemon registers while they run. A step that fails does not stop the next ones. Resolves with the steps that were left.
+ * Runs a plan. A daemon may have started since it was made, so the plan is made again while no daemon can register, and
+ * only the steps of both plans run. A step that fails does not stop the next ones. Resolves with the steps that were skipped.
  * @throws FlanneletteError `device-busy` when a daemon was started meanwhile on this state directory, or one that has not
  * recorded what it uses; else the error of the first step that failed
  */
@@ -138,38 +138,40 @@ export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan
   const release = isLockable ? await holdFileLock(lockOf(options), 0) : () => {}
   if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
   const failures: unknown[] = []
-  // Last: stale locks, which a daemon may have taken again, and directories, which hold our lock until then.
-  const isLast = (step: CleanupStep) => step.kind === 'directory' || isRegistryFile(step, options)
-  const left: CleanupStep[] = []
+  // Two kinds of step wait until the locks are released: the records of the registry, which `sweepRegistry` removes unless
+  // a daemon has taken them again, and the directories, which are not empty before.
+  const isDeferred = (step: CleanupStep) => step.kind === 'directory' || isRegistryFile(step, options)
+  const skipped: CleanupStep[] = []
+  // Taking the guard creates the parent of the registry, which must not stay behind on a host that had none.
   const runtime = dirname(registry)
-  const isFresh = kindAt(runtime) === null
-  // Where the registry cannot be written, no daemon registers.
+  const createsRuntime = kindAt(runtime) === null
+  // The guard keeps daemons from registering. Where it cannot be taken, they cannot register either.
   const endGuard = await holdGuard(registry).catch(() => null)
   try {
-    const now = new Set((await findAll(options)).steps.map(stepText))
-    const isPlanned = (step: CleanupStep) => now.has(stepText(step))
-    const first = steps.filter((step) => !isLast(step))
-    left.push(...first.filter((step) => !isPlanned(step)))
-    failures.push(...(await runAll(first.filter(isPlanned), options)))
+    const plannedNow = new Set((await findAll(options)).steps.map(stepText))
+    const isPlanned = (step: CleanupStep) => plannedNow.has(stepText(step))
+    const immediate = steps.filter((step) => !isDeferred(step))
+    skipped.push(...immediate.filter((step) => !isPlanned(step)))
+    failures.push(...(await runAll(immediate.filter(isPlanned), options)))
     removeOwnFile(lockOf(options))
   } finally {
     endGuard?.()
     release()
     await sweepRegistry(registry).catch((error: unknown) => failures.push(error))
-    if (isFresh) removeEmptyDirectory(runtime)
+    if (createsRuntime) removeEmptyDirectory(runtime)
   }
   const directories = steps.filter(({ kind }) => kind === 'directory')
   failures.push(...(await runAll(directories, options)))
   if (failures.length > 0) throw failures[0]
-  return [...left, ...steps.filter((step) => isLast(step) && 'path' in step && existsSync(step.path))]
+  return [...skipped, ...steps.filter((step) => isDeferred(step) && 'path' in step && existsSync(step.path))]
 }
 
-/** The lock of an instance, which is removed only while this process holds it. */
+/** Returns whether the step removes a file of an instance, which is safe only while this process holds the instance's lock. */
 function isRegistryFile(step: CleanupStep, options: CleanupOptions): boolean {
   return step.kind === 'file' && dirname(step.path) === registryOf(options)
 }
 
-/** Resolves with the errors. */
+/** Runs every step, also after a failure, and resolves with the errors. */
 async function runAll(steps: readonly CleanupStep[], options: CleanupOptions): Promise<unknown[]> {
   const failures: unknown[] = []
   for (const step of steps) await runStep(step, namespaceOf(options)).catch((error: unknown) => failures.push(error))
@@ -201,7 +203,7 @@ function daemonRunningError(pid: number | null): FlanneletteError {
   })
 }
 
-/** Returns `null` also for a daemon in a container, whose pid is that of another process here. */
+/** Returns the pid in the daemon's status; `null` for a daemon in a container, whose pid means another process here. */
 function pidIn(stateDirectory: string): number | null {
   try {
     const { pid, launch } = JSON.parse(readOwnFile(`${stateDirectory}/${STATUS_FILE}`)) as Partial<DaemonStatus>

@@ -4,6 +4,7 @@ import { createServer, type Server, type ServerResponse } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
+import { inOneLine } from '../../base/errors.ts'
 
 export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
 
@@ -123,7 +124,7 @@ export function refuseRequest(response: ServerResponse, status: number, why: str
 
 function fail(response: ServerResponse, error: Error): void {
   if (response.headersSent) response.destroy()
-  else response.writeHead(500, PLAIN_TEXT).end(`${error.message}\n`)
+  else response.writeHead(500, PLAIN_TEXT).end(`${inOneLine(error)}\n`)
 }
 
 /** Accepts no more clients. Resolves when the accepted ones have their answers; after DRAIN_MS they are disconnected. */

@@ -160,7 +160,7 @@ function fileText(path: string, read = (file: string) => readFileEnd(file, LOG_B
 function tableHistory({ view }: Facts): Promise<string> {
   return askHistory(socketOfView(view))
     .then((history) => historyText(history, { colour: false, unicode: false }))
-    .catch((error: Error) => `${error.message}\n`)
+    .catch((error: unknown) => `${inOneLine(error)}\n`)
 }
 
 /** Variables that the daemon reads; the rest of its environment is not packed. */

@@ -82,8 +82,9 @@ async function outside() {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => kill(signal))
   const code = await new Promise((resolve) => child.on('exit', (status) => resolve(status ?? 1)))
   clearTimeout(limit)
-  // Cgroups belong to no namespace, so those of a test cluster outlive a run that was killed.
-  spawnSync('bash', [SWEEP], { stdio: 'inherit' })
+  // Cgroups belong to no namespace, so those of a test cluster outlive a run that was killed. Its processes end
+  // a moment after unshare.
+  spawnSync('bash', [SWEEP, killed === '' ? '0' : '5'], { stdio: 'inherit' })
   if (killed === '') return code
   console.log(`\nstopped by ${killed}; all processes and namespaces of the run are gone with it`)
   console.log('0 passed, 1 failed, 0 skipped')

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Removes the cgroups and the folder of every test cluster whose process has ended or has released it (workspace.ts).
 # Nothing else of a cluster outlives its processes. run-tests.mjs calls this after a run, also after one that it killed.
+# The argument is the number of seconds to wait for the end of an owner; the default is 0.
 set -euo pipefail
 shopt -s nullglob
 
@@ -22,7 +23,7 @@ remove_cgroup() { # path
 exec 8<"$CLUSTERS"
 flock 8
 for folder in "$CLUSTERS"/*; do
-  flock --nonblock "$folder" true || continue
+  flock --wait "${1:-0}" "$folder" true || continue
   if [ -e "$folder/cgroups" ]; then
     while read -r cgroup; do remove_cgroup "$CGROUPS/$cgroup"; done <"$folder/cgroups"
   fi

@@ -70,10 +70,11 @@ async function running(cluster: Cluster, name: string): Promise<Workload | undef
   const listing = await cluster.on(spec.nodeName, ['ip', '-all', 'netns', 'exec', 'ip', '-brief', 'address'])
   const namespace = listing.split('netns: ').find((section) => section.includes(` ${status.podIPs?.[0]?.ip}/`))
   if (namespace === undefined) return undefined
+  const files = `${cluster.procOf(spec.nodeName)}/root`
   return {
     addresses: byFamily(status.podIPs.map(({ ip }) => ip)),
     clusterIps: byFamily(items[1].spec.clusterIPs),
-    enter: ['nsenter', `--net=${cluster.procOf(spec.nodeName)}/root/run/netns/${namespace.split('\n')[0]}`],
+    enter: ['nsenter', `--net=${files}/run/netns/${namespace.split('\n')[0]}`],
   }
 }
 

@@ -49,7 +49,7 @@ export interface LinkInfo {
   readonly linkinfo?: {
     readonly info_kind?: string
     readonly info_slave_kind?: string
-    readonly info_slave_data?: { readonly state?: string; readonly isolated?: boolean }
+    readonly info_slave_data?: { readonly state?: string; readonly isolated?: boolean; readonly hairpin?: boolean }
     readonly info_data?: Readonly<Record<string, unknown>>
   }
   readonly addr_info?: readonly AddressInfo[]

@@ -25,6 +25,19 @@ export interface DescribedPacket {
   readonly outputDevice?: string | undefined
   /** True if the route to its source leaves by the device on which it arrives. */
   readonly hasReversePath?: boolean | undefined
+  /** Present if NAT changes the destination on this host. The other fields describe the packet after that change. */
+  readonly original?: OriginalDestination | undefined
+  /** For a reply: the source that connection tracking gives it when it leaves, because its request had this destination. */
+  readonly restored?: { readonly source: string; readonly sourcePort: number | undefined } | undefined
+}
+
+interface OriginalDestination {
+  readonly destination: string
+  readonly destinationPort: number | undefined
+  /** True for an address of this host. */
+  readonly isLocal: boolean
+  /** For `output`: the device of the route to this destination. */
+  readonly outputDevice?: string | undefined
 }
 
 /** A packet that a node must pass to work. */

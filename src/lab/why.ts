@@ -9,9 +9,20 @@ import type { LinkInfo } from '../host/ip.ts'
 import { covers } from '../host/routes/policy-rules.ts'
 import { askNodeView } from '../tools/doctor/node-view.ts'
 import type { Course, ImaginedPacket } from '../tools/why/course.ts'
-import { checkDevice, type Departure, type Position, passFirewall, routeDetails } from '../tools/why/kernel.ts'
+import { passFirewall } from '../tools/why/firewall.ts'
+import { checkDevice } from '../tools/why/kernel.ts'
+import { restoreBridged } from '../tools/why/nat.ts'
+import type { Departure, Position } from '../tools/why/position.ts'
 import { addressIn, type PacketOptions, packetOf } from '../tools/why/question.ts'
-import { linkNamed, linkWithAddress, neighbourEntry, readStack, type Stack, sysctlOf } from '../tools/why/stack.ts'
+import {
+  linkNamed,
+  linkWithAddress,
+  neighbourEntry,
+  readStack,
+  routeDetails,
+  type Stack,
+  sysctlOf,
+} from '../tools/why/stack.ts'
 import type { Scope } from '../tools/why/walk.ts'
 import { answerWhy, type WhyAnswer } from '../tools/why/walk.ts'
 import type { Lab } from './lab.ts'
@@ -84,8 +95,10 @@ class LabScope implements Scope {
     if (bridgeOwner !== null) await crossBridge(course, await this.stack(bridgeOwner), [stack.name, next.name], packet)
     if (bridgeOwner === null || bridgeOwner === SWITCH) this.#checkFaults(course, departure, next)
     checkPort(course, next, input, packet)
+    const isBridged = bridgeOwner !== null && ![stack.name, next.name].includes(bridgeOwner)
+    const delivered = isBridged ? restoreBridged(course, await this.stack(bridgeOwner), packet) : packet
     course.at('link', 'cross').pass(`${packet.sizeBytes} bytes to ${input.ifname} of ${next.name}`)
-    return { stack: next, packet, inputDevice: input.ifname }
+    return { stack: next, packet: delivered, inputDevice: input.ifname }
   }
 
   /** Returns the members on the link of a device, and the one that has their bridge. */

@@ -14,6 +14,21 @@ export interface ImaginedPacket
   readonly mayFragment: boolean
   /** Kernels that have forwarded the packet so far. Default: 0. */
   readonly hops?: number
+  /** True for a datagram of a tunnel, which is not followed through NAT: the peer's engine checks its addresses. */
+  readonly isOuter?: true
+}
+
+/** A request as it has entered a stack, and as NAT has changed it there. */
+export interface Translation {
+  readonly where: string
+  readonly before: ImaginedPacket
+  readonly after: ImaginedPacket
+}
+
+/** The destinations among which NAT chooses, each as `ADDRESS:PORT`. */
+export interface Endpoints {
+  readonly followed: string
+  readonly others: readonly string[]
 }
 
 /** Returns the packet as the JSON of an answer has it. */
@@ -43,6 +58,15 @@ export class Course {
   /** The UDP payload of the first tunnel. */
   frame: { readonly bytes: Uint8Array; readonly encapsulation: 'vxlan' | 'udp' } | null = null
   hasEnded = false
+  /** `null` unless NAT has several destinations for the packet. */
+  endpoints: Endpoints | null = null
+  /** In the order of the request's path. */
+  readonly translations: Translation[]
+
+  /** @param translations for the course of a reply, those of its request */
+  constructor(translations: Translation[] = []) {
+    this.translations = translations
+  }
 
   /** Returns the recorders for one step at one place. All return `null`; `stop` and `cannotFollow` end the course. */
   at(where: string, step: string) {

@@ -3,11 +3,9 @@
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
 import { shellWord } from '../../base/text.ts'
 import { run } from '../../host/command.ts'
-import { describeRule } from '../../host/firewall/verdict/ruleset.ts'
 import { firewallVerdict, routingMark } from '../../host/firewall/verdict/verdict.ts'
 import { misroutingOf } from '../../host/flows.ts'
-import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
-import { type DescribedPacket, describePacket } from '../../host/packet.ts'
+import type { LinkInfo } from '../../host/ip.ts'
 import type { RouteQuery } from '../../host/routes/policy-rules.ts'
 import {
   describeDecision,
@@ -17,62 +15,69 @@ import {
   type RouteDecision,
 } from '../../host/routes/route-lookup.ts'
 import { type Course, forwarded, type ImaginedPacket, IP_HEADER_BYTES, replyTo } from './course.ts'
-import { firewallAdvice } from './firewall-advice.ts'
+import { masqueradingRule, passFirewall, recordVerdict, withSourceKept } from './firewall.ts'
 import { bridgeFaultFor, isInOwnSubnet, isInPodNetwork, missingLease } from './leases.ts'
-import { linkNamed, linkWithAddress, type Stack, sysctlOf } from './stack.ts'
+import { checkSameBridge, masquerade, restoreSource, translateDestination } from './nat.ts'
+import type { Departure, Position } from './position.ts'
+import { linkNamed, linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
 
-/** A packet in a stack, before it is routed. */
-export interface Position {
-  readonly stack: Stack
-  readonly packet: ImaginedPacket
-  /** Absent for a packet that this stack sends. */
-  readonly inputDevice?: string | undefined
-  readonly boundDevice?: string | undefined
-}
-
-/** A packet that leaves a stack. */
-export interface Departure {
-  readonly stack: Stack
-  readonly packet: ImaginedPacket
-  readonly link: LinkInfo
-  /** The gateway, or the destination on the link itself. */
-  readonly nextHop: string
-}
-
-/** Returns `local` for a packet that the stack accepts for itself, `null` if the course has ended. */
-export async function passKernel(course: Course, position: Position): Promise<Departure | 'local' | null> {
-  const { stack, packet, inputDevice, boundDevice } = position
+/** Returns a position for a packet that the stack accepts for itself, `null` if the course has ended. */
+export async function passKernel(course: Course, arrival: Position): Promise<Departure | Position | null> {
+  const { stack, inputDevice, boundDevice } = arrival
+  const reverse = inputDevice === undefined ? null : await routeBack(stack, arrival.packet)
+  const hasReversePath = reverse?.hops.some(({ device }) => device === inputDevice)
+  const translated = await translateDestination(course, arrival, hasReversePath)
+  const { packet, nat } = translated
   const isLocal = linkWithAddress(stack, packet.destination) !== undefined
   const direction = inputDevice === undefined ? 'output' : isLocal ? 'input' : 'forward'
-  const reverse = inputDevice === undefined ? null : await routeBack(stack, packet)
-  const hasReversePath = reverse?.hops.some(({ device }) => device === inputDevice)
-  const described = { ...packet, direction, inputDevice, hasReversePath } as const
+  const described = { ...packet, ...nat, direction, inputDevice, hasReversePath } as const
   const readsMark = stack.rules.some(({ family, fwmark }) => family === packet.family && fwmark !== undefined)
   const query = { packet: described, boundDevice, mark: readsMark ? routingMark(stack.ruleset, described) : 0 }
   const decision = (await lookUpRoutes([query], stack.rules, stack))[0]!
   const routed = { ...described, outputDevice: decision.hops[0]?.device }
-  // Destination NAT precedes routing, so the route of the original address decides nothing.
-  if (firewallVerdict(stack.ruleset, routed).kind === 'redirected') return passFirewall(course, stack, routed)
-  if (direction === 'forward') await checkForwarding(course, position)
+  const verdict = firewallVerdict(stack.ruleset, routed)
+  // A redirection precedes routing, so the route of the original address decides nothing, unless the sender has none.
+  const isSent = direction !== 'output' || decision.hops.length > 0
+  if (verdict.kind === 'redirected' && isSent) return recordVerdict(course, stack, routed, verdict)
+  if (direction === 'forward') await checkForwarding(course, arrival)
   if (!isLocal) checkPodRoute(course, stack, packet.destination, decision)
   const hop = checkRoute(course, stack, { ...decision, query, reverse })
   if (hop === null) return null
-  const missing = missingLease(stack, packet.destination)
   const link = linkNamed(stack, hop.device)!
-  // Another program may route a part of the pod network that has no lease.
-  const isRouted = isInPodNetwork(stack, decision.routeDestination?.split('/')[0] ?? '')
-  if (missing !== undefined && link.linkinfo?.info_kind !== 'tun' && !isLocal && !isRouted) {
-    course.at(stack.name, 'lease').mayStop(`no lease covers ${packet.destination}`, missing)
+  if (!isLocal) checkLease(course, stack, packet.destination, link, decision)
+  const masquerading = packet.isOuter ? null : masqueradingRule(verdict)
+  recordVerdict(course, stack, routed, masquerading === null ? verdict : withSourceKept(verdict))
+  if (isLocal) {
+    if (direction === 'output') passFirewall(course, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
+    return conclude(course, arrival, { ...arrival, packet: restoreSource(course, stack, translated) })
   }
-  passFirewall(course, stack, routed)
-  if (isLocal && direction === 'output') {
-    passFirewall(course, stack, { ...packet, direction: 'input', inputDevice: 'lo' })
-  }
-  if (isLocal) return course.hasEnded ? null : 'local'
   const routeMtu = (await routeDetails(stack, query))?.metrics?.[0]?.mtu
-  const fitted = fitMtu(course, position, link, routeMtu ?? link.mtu)
-  const leaving = direction === 'forward' ? forwarded(fitted) : fitted
-  return course.hasEnded ? null : { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
+  const fitted = fitMtu(course, { ...arrival, packet }, link, routeMtu ?? link.mtu)
+  const leaving = restoreSource(course, stack, { nat, packet: direction === 'forward' ? forwarded(fitted) : fitted })
+  const departure = { stack, packet: leaving, link, nextHop: hop.gateway ?? packet.destination }
+  const sent = masquerading === null ? leaving : await masquerade(course, departure, masquerading)
+  if (sent === null) return null
+  const isTurnedBack = packet.state === 'new' && nat.original !== undefined && link.ifname === inputDevice
+  if (isTurnedBack && link.linkinfo?.info_kind === 'bridge') {
+    await checkSameBridge(course, arrival, { ...departure, packet: sent })
+  }
+  return conclude(course, arrival, { ...departure, packet: sent })
+}
+
+/** Returns `next` unless the course has ended, and remembers a translation of the request for its reply. */
+function conclude<Next extends Position>(course: Course, { stack, packet: before }: Position, next: Next): Next | null {
+  const after = next.packet
+  const isChanged = (['source', 'destination', 'destinationPort'] as const).some((key) => before[key] !== after[key])
+  if (isChanged && before.state === 'new') course.translations.push({ where: stack.name, before, after })
+  return course.hasEnded ? null : next
+}
+
+function checkLease(course: Course, stack: Stack, address: string, link: LinkInfo, { route }: RouteDecision): void {
+  const missing = missingLease(stack, address)
+  // Another program may route a part of the pod network that has no lease.
+  const isRouted = isInPodNetwork(stack, route?.split(/[ /]/)[0] ?? '')
+  if (missing === undefined || link.linkinfo?.info_kind === 'tun' || isRouted) return
+  course.at(stack.name, 'lease').mayStop(`no lease covers ${address}`, missing)
 }
 
 /** Ends the course if the address lies in this node's subnet, and no route leads to the pods there. */
@@ -111,12 +116,6 @@ async function routeOf(stack: Stack, packet: RouteQuery['packet']): Promise<Rout
   return (await lookUpRoutes([{ packet }], stack.rules, stack))[0]!
 }
 
-/** Returns the route with its source address and MTU; `undefined` if the kernel refuses the packet. */
-export async function routeDetails(stack: Stack, query: RouteQuery): Promise<RouteInfo | undefined> {
-  const words = ['route', 'get', ...queryWords(query)]
-  return (await showJson<RouteInfo>('ip', words, stack).catch(() => []))[0]
-}
-
 /** `ip route get` ignores this setting for IPv6. */
 async function checkForwarding(course: Course, { stack, packet, inputDevice }: Position): Promise<void> {
   const ofIpv6 = ['net/ipv6/conf/all/forwarding', `net/ipv6/conf/${inputDevice}/force_forwarding`]
@@ -151,28 +150,6 @@ function checkRoute(course: Course, stack: Stack, routing: Routing): Hop | null 
   if (hops.length > 1) record.mayStop(`${text}; only the first of these paths is followed`)
   else if (packet.direction !== 'input') record.pass(text)
   return hops[0]!
-}
-
-export function passFirewall(course: Course, stack: Stack, packet: DescribedPacket): null {
-  const record = course.at(stack.name, 'firewall')
-  const verdict = firewallVerdict(stack.ruleset, packet)
-  const what = describePacket(packet)
-  const remedy =
-    'send a real packet, and watch the receiving node: flannelette trace if it has the userspace dataplane, else tcpdump'
-  if (verdict.kind === 'unread') return record.mayStop(`cannot read the rules: ${verdict.why}`)
-  if (verdict.kind === 'accepted') {
-    const { source, rule } = verdict
-    if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
-    const verb = source.kind === 'translated' ? 'gets' : 'may get'
-    const text = `${what} ${verb} another source from ${describeRule(source.rule)}, and is not followed`
-    return record.cannotFollow(text, { remedy })
-  }
-  const rule = describeRule(verdict.rule)
-  if (verdict.kind === 'unknown') return record.mayStop(`cannot decide what ${rule} does to ${what}`, { remedy })
-  if (verdict.kind === 'redirected') {
-    return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
-  }
-  return record.stop(`${what} is dropped by ${rule}`, firewallAdvice(stack, packet, verdict.rule))
 }
 
 /** Returns the packet, or its largest fragment. IPv6 routers never fragment (RFC 8200 §5). */
@@ -214,6 +191,10 @@ export async function checkReceiver(course: Course, { stack, packet }: Position)
   const { protocol, family, destination, destinationPort: port } = packet
   const record = course.at(stack.name, 'deliver')
   if (packet.state === 'established') return record.pass('the reply arrives')
+  if (linkWithAddress(stack, destination)?.ifname === 'kube-ipvs0') {
+    const remedy = 'ask for one of the endpoints that ipvsadm -Ln lists'
+    return record.cannotFollow(`${destination} is a Service of kube-proxy in IPVS mode, which is not read`, { remedy })
+  }
   if (protocol === 'icmp') {
     const path = family === 'ipv4' ? 'net/ipv4/icmp_echo_ignore_all' : 'net/ipv6/icmp/echo_ignore_all'
     if ((await sysctlOf(stack, path)) === 0) return record.pass('the kernel answers the echo request')

@@ -5,8 +5,9 @@ import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { type Course, forwarded, type ImaginedPacket } from './course.ts'
-import { checkDevice, checkPodRoute, type Departure, type Position, passKernel, routeBack } from './kernel.ts'
+import { checkDevice, checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
+import { type Departure, isDeparture, type Position } from './position.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
 import { isOverlayDevice, leaveTunnel, sentByPeer } from './tunnel.ts'
 import type { Scope } from './walk.ts'
@@ -38,7 +39,8 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
   const sent = await sentByPeer(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
   const outer = sent && (await arrive(course, stack, sent.outer, true))
   if (sent === null || outer === null) return null
-  if ((await passKernel(course, outer)) === 'local') return leaveTunnel(course, stack, sent)
+  const passed = await passKernel(course, outer)
+  if (passed !== null && !isDeparture(passed)) return leaveTunnel(course, stack, sent)
   return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
 }
 

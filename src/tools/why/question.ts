@@ -3,6 +3,8 @@ import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import { checkCount } from '../../base/check-count.ts'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
+import { ownerOf } from '../../host/firewall/remedy/owners.ts'
+import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { askNodeView } from '../doctor/node-view.ts'
@@ -72,7 +74,11 @@ export async function askNode(
   const ends = [packet.source, packet.destination]
   // This node may be the gateway between the pod of a peer and an address outside the pod network.
   const mayForward = ends.some((one) => peerHolding(stack, one)) && ends.some((one) => !isInPodNetwork(stack, one))
-  if (!mayForward && !ends.some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
+  // Each node translates the address of a Service for the packets that reach it first: those of its pods, and from outside.
+  const [target] = destinationTargets(stack.ruleset, { ...packet, direction: 'forward' }, 'possible')
+  const isService = target !== undefined && ownerOf(target.rule)?.name === 'kube-proxy'
+  const isOnPath = isService ? peerHolding(stack, packet.source) === undefined : mayForward
+  if (!isOnPath && !ends.some((one) => isInOwnSubnet(stack, one) || linkWithAddress(stack, one))) {
     const remedy = `run the command on the node of one of them; this node has ${status.lease?.subnet}`
     throw usageError(`neither ${from} nor ${to} belongs to this node`, remedy)
   }

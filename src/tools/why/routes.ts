@@ -3,8 +3,8 @@ import { formatAddress } from '../../../dataplane/index.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { addressValue, type Course, type Decision, type ImaginedPacket } from './course.ts'
-import type { Departure } from './kernel.ts'
 import { peerHolding } from './leases.ts'
+import type { Departure } from './position.ts'
 import type { Stack } from './stack.ts'
 
 /** Records that the engine sends the packet to `peer`, if the kernel's route has the gateway of another peer. */

@@ -2,8 +2,9 @@
 import { attempt, parseToolJson, run } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import type { HostRuleset } from '../../host/firewall/verdict/ruleset.ts'
-import { type LinkInfo, type NeighborInfo, showJson } from '../../host/ip.ts'
-import { type PolicyRule, readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { type LinkInfo, type NeighborInfo, type RouteInfo, showJson } from '../../host/ip.ts'
+import { type PolicyRule, type RouteQuery, readPolicyRules } from '../../host/routes/policy-rules.ts'
+import { queryWords } from '../../host/routes/route-lookup.ts'
 import { askEngines, askHistory } from '../../model/api/daemon-tables.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { History } from '../../model/api/history.ts'
@@ -57,4 +58,10 @@ export function neighbourEntry({ neighbours }: Stack, device: string, address: s
 /** Returns a setting below /proc/sys; 0 if the kernel has no such setting. */
 export async function sysctlOf({ namespace }: Stack, path: string): Promise<number> {
   return Number((await attempt(['cat', `/proc/sys/${path}`], { namespace })).stdout)
+}
+
+/** Returns the route with its source address and MTU; `undefined` if the kernel refuses the packet. */
+export async function routeDetails(stack: Stack, query: RouteQuery): Promise<RouteInfo | undefined> {
+  const words = ['route', 'get', ...queryWords(query)]
+  return (await showJson<RouteInfo>('ip', words, stack).catch(() => []))[0]
 }

@@ -26,8 +26,9 @@ import {
   replyTo,
 } from './course.ts'
 import { DECIDED_BY, recordSteps } from './engine-steps.ts'
-import { checkDevice, type Departure, type Position } from './kernel.ts'
+import { checkDevice } from './kernel.ts'
 import { lastChange, missingLease } from './leases.ts'
+import type { Departure, Position } from './position.ts'
 import { checkGateway, routeAdvice } from './routes.ts'
 import { neighbourEntry, type Stack } from './stack.ts'
 
@@ -84,7 +85,13 @@ function tunnelled(
   const source = formatAddress(underlayAddress)
   const udp = { family: familyOf(source), protocol: 'udp', state: 'new', source, destinationPort: sent.port } as const
   const sizeBytes = headerBytesOf(udp) + sent.bytes.length
-  const outer = { ...udp, destination: formatAddress(sent.address), sizeBytes, mayFragment: true }
+  const outer = {
+    ...udp,
+    destination: formatAddress(sent.address),
+    sizeBytes,
+    mayFragment: true,
+    isOuter: true,
+  } as const
   course.frame ??= { bytes: sent.bytes, encapsulation }
   return { inner, outer, bytes: sent.bytes, vtep: steps.find((step) => step.kind === 'lookup')!.entry!.vtep }
 }

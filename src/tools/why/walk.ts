@@ -1,6 +1,7 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
-import { Course, type Decision, type ImaginedPacket, replyTo } from './course.ts'
-import { checkDevice, checkReceiver, type Departure, type Position, passKernel } from './kernel.ts'
+import { Course, type Decision, type Endpoints, type ImaginedPacket, replyTo } from './course.ts'
+import { checkDevice, checkReceiver, passKernel } from './kernel.ts'
+import { type Departure, isDeparture, type Position } from './position.ts'
 import { enterTunnel, isOverlayDevice, leaveTunnel } from './tunnel.ts'
 
 /** The part of the network that can be read: one node, or a whole lab. Both methods record why they return `null`. */
@@ -18,6 +19,8 @@ export interface WhyAnswer {
   readonly obstacle: Decision | null
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
+  /** Present if the request may get one of several destinations, as for a Service. */
+  readonly endpoints?: Endpoints
 }
 
 export interface WhyLeg extends Pick<Course, 'decisions' | 'frame'> {
@@ -27,20 +30,44 @@ export interface WhyLeg extends Pick<Course, 'decisions' | 'frame'> {
 
 /** Sends no packet. @throws FlanneletteError `host-command`, `not-permitted`, `daemon-unreachable` */
 export async function answerWhy(scope: Scope, request: ImaginedPacket): Promise<WhyAnswer> {
-  const legs: WhyLeg[] = []
-  for (const name of ['request', 'reply'] as const) {
-    const packet = name === 'request' ? request : replyTo(request)
-    const course = new Course()
-    const arrival = await follow(course, scope, await scope.start(course, packet), [])
-    if (arrival !== null) await checkReceiver(course, arrival)
-    legs.push({ name, packet, decisions: course.decisions, frame: course.frame })
-    if (course.hasEnded) break
+  const outward = new Course()
+  const legs = [await followLeg(outward, scope, 'request', request)]
+  if (!outward.hasEnded) {
+    const { source, destination, destinationPort } = outward.translations.at(-1)?.after ?? request
+    const received = { ...request, source, destination, ...(destinationPort === undefined ? {} : { destinationPort }) }
+    legs.push(await followLeg(new Course(outward.translations), scope, 'reply', replyTo(received), request))
   }
+  return { ...judge(legs), legs, ...(outward.endpoints === null ? {} : { endpoints: outward.endpoints }) }
+}
+
+/** @param request for a reply, the packet as it was sent */
+async function followLeg(
+  course: Course,
+  scope: Scope,
+  name: WhyLeg['name'],
+  packet: ImaginedPacket,
+  request?: ImaginedPacket,
+): Promise<WhyLeg> {
+  const arrival = await follow(course, scope, await scope.start(course, packet), [])
+  if (arrival !== null && request !== undefined) checkReplySource(course, arrival, request)
+  if (arrival !== null) await checkReceiver(course, arrival)
+  return { name, packet, decisions: course.decisions, frame: course.frame }
+}
+
+/** A reply that has missed the host which translated its request belongs to no connection of the sender. */
+function checkReplySource(course: Course, { stack, packet }: Position, { destination }: ImaginedPacket): void {
+  if (packet.source === destination) return
+  course.at(stack.name, 'deliver').stop(`the reply comes from ${packet.source}, not from ${destination}`, {
+    remedy: 'masquerade the request where its destination is translated, so that the reply returns through that host',
+  })
+}
+
+function judge(legs: readonly WhyLeg[]): Pick<WhyAnswer, 'verdict' | 'obstacle'> {
   const first = (wanted: Decision['result']) =>
     legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === wanted)
   const obstacle = first('stopped') ?? first('unknown') ?? null
-  if (obstacle !== null) return { verdict: obstacle.result === 'stopped' ? 'no' : 'unknown', obstacle, legs }
-  return { verdict: first('out-of-sight') === undefined ? 'yes' : 'not-here', obstacle, legs }
+  if (obstacle !== null) return { verdict: obstacle.result === 'stopped' ? 'no' : 'unknown', obstacle }
+  return { verdict: first('out-of-sight') === undefined ? 'yes' : 'not-here', obstacle }
 }
 
 /** Returns the packet in the stack that has its destination address. `visited` holds its earlier positions. */
@@ -59,8 +86,7 @@ async function follow(
   }
   const onward = (next: Position | null) => follow(course, scope, next, [...visited, key])
   const departure = await passKernel(course, position)
-  if (departure === null) return null
-  if (departure === 'local') return position
+  if (departure === null || !isDeparture(departure)) return departure
   checkDevice(course, stack, departure.link)
   if (!isOverlayDevice(stack, departure.link)) return onward(await scope.cross(course, departure))
   const sent = await enterTunnel(course, departure)

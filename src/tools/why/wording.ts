@@ -1,6 +1,7 @@
 // The sentences of an answer, shared by the terminal and the web page.
 import { describePacket } from '../../host/packet.ts'
 import type { Decision } from './course.ts'
+import { listEndpoints } from './endpoints.ts'
 import type { WhyAnswer, WhyLeg } from './walk.ts'
 
 export const VERDICTS = { yes: 'YES', no: 'NO', unknown: 'UNKNOWN', 'not-here': 'NOT HERE' } as const
@@ -10,7 +11,13 @@ export function headingOf({ name, packet }: WhyLeg): string {
 }
 
 /** Returns the lines below the verdict. */
-export function conclusionOf({ verdict, obstacle, legs }: WhyAnswer): string[] {
+export function conclusionOf(answer: WhyAnswer): string[] {
+  if (answer.endpoints === undefined) return verdictLines(answer)
+  const { followed, others } = answer.endpoints
+  return [...verdictLines(answer), `only the endpoint ${followed} was followed; ask also for ${listEndpoints(others)}`]
+}
+
+function verdictLines({ verdict, obstacle, legs }: WhyAnswer): string[] {
   if (verdict === 'yes') return ['the request arrives, and so does a reply']
   if (obstacle === null) {
     return [

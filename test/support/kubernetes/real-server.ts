@@ -36,7 +36,7 @@ function serverArguments({ directory, port, tls }: ServerFiles, etcdUrl: string)
     'service-account-issuer': 'https://test',
     'service-account-key-file': tls.cert,
     'service-account-signing-key-file': tls.key,
-    'service-cluster-ip-range': '10.96.0.0/16',
+    'service-cluster-ip-range': '10.96.0.0/16,fd00:10:96::/112',
     'allow-privileged': true,
     // No controller creates the service account of a namespace.
     'disable-admission-plugins': 'ServiceAccount',

@@ -67,18 +67,16 @@ export interface PacketFields {
 
 /** Returns the fields of a packet before the first hook. */
 export function fieldsOf(packet: DescribedPacket): PacketFields {
-  const { family, direction, protocol, sourcePort, destinationPort, neighbour } = packet
+  const { family, direction, protocol, sourcePort, neighbour, original, restored } = packet
   const isNew = packet.state === 'new'
   const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
   return {
     family: NETFILTER_FAMILIES[family],
     protocol: PROTOCOLS[protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
     source: numberOf(packet.source ?? ''),
-    destination: numberOf(packet.destination ?? ''),
+    ...destinationFields(original ?? { ...packet, isLocal: direction === 'input' }),
     sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],
-    destinationType: ADDRESS_TYPES[direction === 'input' ? 'local' : 'unicast'],
     sourcePort: sourcePort === undefined ? undefined : BigInt(sourcePort),
-    destinationPort: destinationPort === undefined ? undefined : BigInt(destinationPort),
     tcpFlags: isNew ? TCP_FLAGS.syn : TCP_FLAGS.syn | TCP_FLAGS.ack,
     icmpType: neighbour === undefined ? echoType : NEIGHBOUR_TYPES[`nd-neighbor-${neighbour}`],
     inputDevice: direction === 'output' ? '' : packet.inputDevice,
@@ -86,8 +84,23 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
     hasReversePath: packet.hasReversePath,
     mark: 0n,
     ctState: neighbour === undefined ? CT_STATES.invalid : CT_STATES.untracked,
-    ctStatus: 0n,
+    // A reply is translated in the opposite direction of its request.
+    ctStatus: isNew ? 0n : (original ? CT_STATUS.snat : 0n) | (restored ? CT_STATUS.dnat : 0n),
     ctMark: isNew ? 0n : undefined,
+  }
+}
+
+export type DestinationFields = Pick<PacketFields, 'destination' | 'destinationPort' | 'destinationType'>
+
+export function destinationFields({
+  destination = '',
+  destinationPort,
+  isLocal,
+}: Pick<DescribedPacket, 'destination' | 'destinationPort'> & { readonly isLocal: boolean }): DestinationFields {
+  return {
+    destination: numberOf(destination),
+    destinationPort: destinationPort === undefined ? undefined : BigInt(destinationPort),
+    destinationType: ADDRESS_TYPES[isLocal ? 'local' : 'unicast'],
   }
 }
 

@@ -19,7 +19,7 @@ import {
   unionOf,
   untrack,
 } from './fields.ts'
-import { always, matching, type RulesOf, type Statement, setting } from './ruleset.ts'
+import { always, matching, type RulesOf, type Statement, setting, translatingTo } from './ruleset.ts'
 
 interface RuleOption {
   /** `-s`, `--dport` */
@@ -76,6 +76,8 @@ const OTHER_HEADERS = ['rt', 'frag', 'hbh', 'dst', 'mh', 'srh', 'ah', 'esp']
 function moduleTests(module: string, options: readonly RuleOption[]): Test[] {
   if (OTHER_HEADERS.includes(module)) return [() => false]
   if (module === 'rpfilter') return [reversePath(options.map(({ flag }) => flag))]
+  // With --set this module only remembers the address, as kube-proxy does for session affinity.
+  if (module === 'recent' && options[0]?.flag === '--set') return [() => !options[0]?.isNegated]
   if (module === 'addrtype' && options.some(({ values }) => values.length === 0)) return [UNDECIDED]
   if (options.length === 0) return module === 'tcp' || module === 'udp' ? [] : [UNDECIDED]
   const tests = options.map((option) => testOf(`${module} ${option.flag}`, option))
@@ -194,9 +196,8 @@ const TARGETS: Readonly<Record<string, Statement>> = {
   DROP: always('drop'),
   REJECT: always('drop'),
   RETURN: always('return'),
-  MASQUERADE: always('snat'),
+  MASQUERADE: always('masquerade'),
   SNAT: always('snat'),
-  DNAT: always('redirect'),
   REDIRECT: always('redirect'),
   TPROXY: always('redirect'),
   NOTRACK: setting(untrack),
@@ -208,10 +209,17 @@ const WITHOUT_EFFECT = /^(LOG|NFLOG|TRACE|AUDIT|TCPMSS|CHECKSUM|CLASSIFY|DSCP|TO
 /** @param options absent if only the name of the target is known */
 export function iptablesTarget(name: string, options: readonly RuleOption[] = []): Statement {
   const values = new Map(options.map(({ flag, values: [value = ''] }) => [flag, value]))
+  if (name === 'DNAT') return dnat(values.get('--to-destination'))
   if (name === 'MARK') return setting(({ mark }) => ({ mark: xmark(mark, values.get('--set-xmark')) }))
   if (name === 'CONNMARK') return setting((fields) => (isTracked(fields) ? connmark(fields, values) : {}))
   if (name === 'CT' && values.size > 0) return values.has('--notrack') ? setting(untrack) : always('next')
   return TARGETS[name] ?? always(WITHOUT_EFFECT.test(name) ? 'next' : 'unknown')
+}
+
+/** `10.0.0.1`, `10.0.0.1:80`, `fd00::1`, `[fd00::1]:80` */
+function dnat(text = ''): Statement {
+  const [, address = text, port] = /^\[(.*)\](?::(.*))?$/.exec(text) ?? /^([^:]*):([^:]*)$/.exec(text) ?? []
+  return translatingTo(address, port)
 }
 
 function connmark({ mark, ctMark }: PacketFields, values: ReadonlyMap<string, string>): Partial<PacketFields> {

@@ -32,11 +32,20 @@ interface NftObject extends Partial<Record<keyof typeof OPERATORS, NftExpression
   readonly ct?: { readonly key: string }
   readonly fib?: { readonly result: string; readonly flags?: string | string[] }
   readonly exthdr?: { readonly field?: string }
+  readonly numgen?: Generator
+  readonly jhash?: Generator
+  readonly symhash?: Generator
   readonly concat?: NftExpression[]
   readonly set?: NftExpression
   readonly range?: NftExpression[]
   readonly prefix?: { readonly addr: string; readonly len: number }
   readonly elem?: { readonly val: NftExpression }
+}
+
+/** Yields one of `mod` numbers, from `offset` on. */
+interface Generator {
+  readonly mod: number
+  readonly offset?: number
 }
 
 /** Returns the elements of a named set or map; `undefined` if packets change them. */
@@ -167,7 +176,7 @@ function constantOf(expression: NftExpression, symbols?: Symbols): bigint | unde
 
 /** The key of a lookup: one selector, or those of a concatenation. */
 export function keyOf(expression: NftExpression): Selector[] {
-  return (objectOf(expression).concat ?? [expression]).map(selectorOf)
+  return partsOf(expression).map(selectorOf)
 }
 
 /** Returns the elements of a set, named or not; any other expression is a single element. */
@@ -182,11 +191,30 @@ export function isCatchAll(element: NftExpression): boolean {
   return (objectOf(element).elem?.val ?? element) === '*'
 }
 
+/** Returns whether the key is a random number or a hash, and each of its values has an element. Elements never overlap. */
+export function isAlwaysFound(key: NftExpression, elements: readonly NftExpression[]): boolean {
+  const { numgen, jhash, symhash } = objectOf(key)
+  const generator = numgen ?? jhash ?? symhash
+  if (generator === undefined) return false
+  const { mod, offset = 0 } = generator
+  const sizes = elements.map((element) => {
+    const plain = objectOf(element).elem?.val ?? element
+    const { range = [plain] } = objectOf(plain)
+    return Math.max(0, Math.min(Number(range.at(-1)), offset + mod - 1) - Math.max(Number(range[0]), offset) + 1)
+  })
+  return sizes.reduce((sum, size) => sum + size, 0) === mod
+}
+
+/** Returns the parts of a concatenation; any other expression is a single part. */
+export function partsOf(expression: NftExpression): NftExpression[] {
+  return objectOf(expression).concat ?? [expression]
+}
+
 /** Compiles the comparison of a key's values with one element. */
 export function elementTest(key: readonly Selector[], element: NftExpression): (values: readonly Value[]) => Truth {
   if (isCatchAll(element)) return () => true
   const plain = objectOf(element).elem?.val ?? element
-  const parts = objectOf(plain).concat ?? [plain]
+  const parts = partsOf(plain)
   if (parts.length !== key.length) return () => undefined
   const tests = parts.map((part, index) => valueTest(key[index]!, part))
   return (values) => allOf(tests.map((test, index) => test(values[index])))

@@ -5,15 +5,17 @@ import {
   type ElementsOf,
   elementsIn,
   elementTest,
+  isAlwaysFound,
   isCatchAll,
   keyOf,
   matchTest,
   type NftExpression,
   type NftMatch,
+  partsOf,
   selectorName,
   selectorOf,
 } from './nft-expression.ts'
-import { always, type Effect, matching, type RulesOf, type Statement, setting } from './ruleset.ts'
+import { always, type Effect, matching, type RulesOf, type Statement, setting, translatingTo } from './ruleset.ts'
 
 /** An object with one key; only the statements whose arguments are read are declared. */
 export interface NftStatement {
@@ -31,6 +33,7 @@ export interface NftStatement {
 
 interface Translation {
   readonly family?: string
+  readonly port?: NftExpression
   readonly addr?: string | { readonly map?: { readonly key: NftExpression; readonly data: NftExpression } }
 }
 
@@ -48,7 +51,7 @@ const PLAIN: Readonly<Record<string, Statement>> = {
   drop: always('drop'),
   return: always('return'),
   continue: always('break'),
-  masquerade: always('snat'),
+  masquerade: always('masquerade'),
   redirect: always('redirect'),
   fwd: always('redirect'),
   notrack: setting(untrack),
@@ -82,8 +85,8 @@ export function parseNftStatement(statement: NftStatement, scope: TableScope): S
   if (vmap) return [lookup(vmap, scope, (verdict) => parseNftStatement(verdict as NftStatement, scope)[0]!)]
   if (mangle) return [assignment(mangle)]
   if (reject !== undefined) return [...(IMPLIED[reject?.type ?? ''] ?? []), always('drop')]
-  if (snat) return translation(snat, always('snat'), scope)
-  if (dnat) return translation(dnat, always('redirect'), scope)
+  if (snat) return translation(snat, () => always('snat'), scope)
+  if (dnat) return translation(dnat, translatingTo, scope)
   if (xt?.type === 'match') return [matching(() => xt.name === 'comment' || undefined)]
   if (xt) return [iptablesTarget(xt.name)]
   const rules = scope.rulesOf((jump ?? goto)?.target ?? '')
@@ -91,9 +94,18 @@ export function parseNftStatement(statement: NftStatement, scope: TableScope): S
   return [PLAIN[Object.keys(statement)[0] ?? ''] ?? always('unknown')]
 }
 
-function translation({ family = '', addr }: Translation, translate: Statement, scope: TableScope): Statement[] {
+function translation(
+  { family = '', addr, port }: Translation,
+  translate: (address: unknown, port: unknown) => Statement,
+  scope: TableScope,
+): Statement[] {
   const map = typeof addr === 'object' ? addr.map : undefined
-  return [...(IMPLIED[family] ?? []), map === undefined ? translate : lookup(map, scope, () => translate)]
+  // A value of the map is an address, or an address and a port.
+  const ofValue = (value: unknown) => {
+    const [address, ownPort = port] = partsOf(value as NftExpression)
+    return translate(address, ownPort)
+  }
+  return [...(IMPLIED[family] ?? []), map === undefined ? translate(addr, port) : lookup(map, scope, ofValue)]
 }
 
 /** Runs the statement for the value that a map has for the packet; without a value the rule ends. */
@@ -105,6 +117,10 @@ function lookup(
   const pairs = elementsIn(map.data, scope.elementsOf) as [NftExpression, NftExpression][] | undefined
   if (pairs === undefined) return always('unknown')
   const key = keyOf(map.key)
+  const isComplete = isAlwaysFound(
+    map.key,
+    pairs.map(([element]) => element),
+  )
   const entries = pairs
     .toSorted(([a], [b]) => Number(isCatchAll(a)) - Number(isCatchAll(b)))
     .map(([element, value]) => ({ test: elementTest(key, element), statement: statementOf(value) }))
@@ -116,7 +132,7 @@ function lookup(
       if (truth !== false) effects.push(...statement(fields))
       if (truth === true) return effects
     }
-    return [...effects, { kind: 'break' }]
+    return isComplete ? effects : [...effects, { kind: 'break' }]
   }
 }
 

@@ -3,7 +3,7 @@
 
 import type { IpFamily } from '../../../base/ip-family.ts'
 import { sanitize } from '../../../base/text.ts'
-import type { PacketFields, Truth } from './fields.ts'
+import { numberOf, type PacketFields, type Truth } from './fields.ts'
 
 export interface HostRuleset {
   readonly chains: readonly BaseChain[]
@@ -52,12 +52,17 @@ export interface ParsedRule {
 /** Returns each effect that the statement may have on the packet. */
 export type Statement = (fields: PacketFields) => readonly Effect[]
 
-/** `next` continues with the next statement, `break` with the next rule. `unknown` may do anything. */
-type PlainEffect = 'next' | 'break' | 'accept' | 'drop' | 'return' | 'snat' | 'redirect' | 'unknown'
+/**
+ * `next` continues with the next statement, `break` with the next rule. `unknown` may do anything.
+ * `redirect` gives the packet a destination that is not known.
+ */
+type PlainEffect = 'next' | 'break' | 'accept' | 'drop' | 'return' | 'snat' | 'masquerade' | 'redirect' | 'unknown'
 
 export type Effect =
   | { readonly kind: PlainEffect }
   | { readonly kind: 'jump' | 'goto'; readonly rules: readonly ParsedRule[] }
+  /** Without a port, the packet keeps its own. */
+  | { readonly kind: 'dnat'; readonly address: bigint; readonly port: bigint | undefined }
   | { readonly kind: 'set'; readonly fields: Partial<PacketFields> }
 
 /** Returns the rules of a chain of the same table; `undefined` if there is no such chain. */
@@ -66,6 +71,15 @@ export type RulesOf = (chain: string) => readonly ParsedRule[] | undefined
 /** Returns a statement that has this effect on every packet. */
 export function always(kind: PlainEffect): Statement {
   const effects = [{ kind }]
+  return () => effects
+}
+
+/** Returns the statement of destination NAT. A range, or any other form than one address and one port, is a `redirect`. */
+export function translatingTo(addressText: unknown, portText?: unknown): Statement {
+  const address = typeof addressText === 'string' ? numberOf(addressText) : undefined
+  const port = typeof portText === 'object' ? undefined : numberOf(String(portText))
+  if (address === undefined || (port === undefined && portText !== undefined)) return always('redirect')
+  const effects = [{ kind: 'dnat' as const, address, port }]
   return () => effects
 }
 

@@ -1,6 +1,6 @@
 // Runs a packet through a chain, rule by rule, with jumps of any depth. Where a statement has several possible effects,
 // the packet takes all of them as separate branches; branches in the same state merge again.
-import { CT_STATUS, type PacketFields } from './fields.ts'
+import { CT_STATUS, type DestinationFields, type PacketFields } from './fields.ts'
 import type { BaseChain, ChainName, Effect, ParsedRule, RuleName } from './ruleset.ts'
 
 /** One possible course of the packet. */
@@ -12,6 +12,12 @@ export interface Branch {
   readonly decidedBy: RuleName | null
   /** The rule that changed the source address. */
   readonly translatedBy: RuleName | null
+  /** True if that rule takes the address of the outgoing device. */
+  readonly isMasqueraded: boolean
+  /** The destination that NAT is taken to choose. `null`: a translation of the destination ends the course. */
+  readonly followed: DestinationFields | null
+  /** The destinations with which the course has ended as `redirect`. */
+  readonly targets: readonly Target[]
   /** The undecided rules on which this course depends, in order. */
   readonly choices: readonly Choice[]
   /** The last rule of a base chain that the packet has entered. */
@@ -20,6 +26,12 @@ export interface Branch {
   readonly translatedAt: Place | null
   /** Rules that are passed over, to find what else stops the packet. */
   readonly skipped: ReadonlySet<RuleName>
+}
+
+type Dnat = Extract<Effect, { kind: 'dnat' }>
+
+interface Target extends Pick<Dnat, 'address' | 'port'> {
+  readonly rule: RuleName
 }
 
 /** A rule of a base chain, or its policy. */
@@ -47,7 +59,9 @@ export function mergeBranches(branches: readonly Branch[], keyOf = branchState):
     const key = keyOf(branch)
     const first = merged.get(key) ?? branch
     const kept = branch.at === 'drop' ? furthest([first, branch]) : first
-    merged.set(key, { ...kept, choices: first.choices.filter((choice) => branch.choices.includes(choice)) })
+    // The endpoints of a Service share one branch, however many they are.
+    const targets = first === branch ? first.targets : [...first.targets, ...branch.targets]
+    merged.set(key, { ...kept, targets, choices: first.choices.filter((choice) => branch.choices.includes(choice)) })
   }
   return [...merged.values()]
 }
@@ -58,8 +72,8 @@ export function furthest(branches: readonly Branch[]): Branch {
 }
 
 /** Returns a text that is equal for branches that later rules cannot distinguish. */
-export function branchState({ at, fields }: Branch): string {
-  return `${at} ${Object.values(fields).map(String)}`
+export function branchState({ at, fields, isMasqueraded }: Branch): string {
+  return `${at} ${isMasqueraded} ${Object.values(fields).map(String)}`
 }
 
 /** Applies `step` to the branches that continue, and keeps the other branches. */
@@ -131,14 +145,29 @@ function apply(effect: Effect, rule: RuleName, branch: Branch): readonly Branch[
       return moved(runRules(effect.rules, branch), 'return', 'break')
     case 'goto':
       return runRules(effect.rules, branch)
-    case 'snat': {
-      const changed = { source: undefined, sourcePort: undefined, sourceType: undefined, ctStatus: CT_STATUS.snat }
-      const fields = { ...branch.fields, ...changed }
-      return [{ ...branch, at: 'accept', fields, translatedBy: rule, translatedAt: branch.place }]
+    case 'snat':
+    case 'masquerade': {
+      const changed = { source: undefined, sourcePort: undefined, sourceType: undefined }
+      const fields = { ...branch.fields, ...changed, ctStatus: branch.fields.ctStatus | CT_STATUS.snat }
+      const isMasqueraded = effect.kind === 'masquerade'
+      return [{ ...branch, at: 'accept', fields, translatedBy: rule, translatedAt: branch.place, isMasqueraded }]
     }
+    case 'dnat':
+      return translateDestination(effect, rule, branch)
     default:
       return [{ ...branch, at: effect.kind, decidedBy: rule }]
   }
+}
+
+/** A course towards another destination than the followed one is left out. */
+function translateDestination({ address, port: newPort }: Dnat, rule: RuleName, branch: Branch): Branch[] {
+  const { fields, followed } = branch
+  const port = newPort ?? fields.destinationPort
+  if (followed === null) return [{ ...branch, at: 'redirect', decidedBy: rule, targets: [{ address, port, rule }] }]
+  if (followed.destination !== address || followed.destinationPort !== port) return []
+  // The rules that chose this destination are settled, so they are not the cause of a later doubt.
+  const changed = { ...fields, ...followed, ctStatus: fields.ctStatus | CT_STATUS.dnat }
+  return [{ ...branch, at: 'accept', fields: changed, choices: [] }]
 }
 
 function moved(branches: readonly Branch[], from: Branch['at'], to: Branch['at']): Branch[] {

@@ -1,7 +1,7 @@
 // The verdict of a host's firewall on a described packet: the packet passes the hooks of its direction, and in each hook
 // the base chains of all programs by priority. A verdict is known if every possible course of the packet ends in it.
 import type { DescribedPacket } from '../../packet.ts'
-import { CT_STATES, fieldsOf, type PacketFields } from './fields.ts'
+import { CT_STATES, CT_STATUS, destinationFields, fieldsOf, type PacketFields } from './fields.ts'
 import { natPriority } from './iptables-save.ts'
 import type { BaseChain, ChainName, HostRuleset, RuleName } from './ruleset.ts'
 import {
@@ -18,7 +18,7 @@ import {
 export type FirewallVerdict =
   /** `rule`: the last one that accepted the packet; `null` if only policies did. */
   | { readonly kind: 'accepted'; readonly rule: RuleName | null; readonly source: SourceVerdict }
-  /** A rejected packet is `dropped`. A `redirected` packet gets another destination and is not followed. */
+  /** A rejected packet is `dropped`. A `redirected` packet gets another destination; see `DescribedPacket.original`. */
   | { readonly kind: 'dropped' | 'redirected'; readonly rule: RuleName }
   /** The verdict depends on this rule, which cannot be decided. */
   | { readonly kind: 'unknown'; readonly rule: RuleName }
@@ -26,7 +26,10 @@ export type FirewallVerdict =
   | { readonly kind: 'unread'; readonly why: string }
 
 /** What happens to the source address of an accepted packet. */
-type SourceVerdict = { readonly kind: 'kept' } | { readonly kind: 'translated' | 'unknown'; readonly rule: RuleName }
+type SourceVerdict =
+  | { readonly kind: 'kept' }
+  | { readonly kind: 'unknown'; readonly rule: RuleName }
+  | { readonly kind: 'translated'; readonly rule: RuleName; readonly isMasqueraded: boolean }
 
 /** A pure function: it sends no packet. */
 export function firewallVerdict(ruleset: HostRuleset, packet: DescribedPacket): FirewallVerdict {
@@ -93,11 +96,18 @@ export function routingMark(ruleset: HostRuleset, packet: DescribedPacket): numb
   return mark === undefined || more.length > 0 ? undefined : Number(mark)
 }
 
+/** Returns the courses of a packet through the hooks in which its destination can be translated. */
+export function branchesBeforeRouting(ruleset: HostRuleset, packet: DescribedPacket): readonly Branch[] {
+  return runHooks(packet.direction === 'output' ? ['output'] : ARRIVAL, ruleset, packet)
+}
+
 function sourceVerdict(branches: readonly Branch[]): SourceVerdict {
   const doubt = undecidedRule(branches, ({ translatedBy }) => String(translatedBy === null))
   if (doubt !== null) return { kind: 'unknown', rule: doubt }
   const { translatedBy: rule } = branches[0]!
-  return rule === null ? { kind: 'kept' } : { kind: 'translated', rule }
+  return rule === null
+    ? { kind: 'kept' }
+    : { kind: 'translated', rule, isMasqueraded: branches.every((one) => one.isMasqueraded) }
 }
 
 /** Returns a rule on which the result depends; `null` if all branches have the same result. */
@@ -131,7 +141,10 @@ function runHooks(
   skipped = NO_RULES,
 ): readonly Branch[] {
   const untouched = { decidedBy: null, translatedBy: null, translatedAt: null, place: null, choices: [] }
-  let branches: readonly Branch[] = [{ ...untouched, at: 'next', fields, skipped }]
+  const { original } = packet
+  const followed = original ? destinationFields({ ...packet, isLocal: packet.direction === 'input' }) : null
+  const nat = { isMasqueraded: false, followed, targets: [] }
+  let branches: readonly Branch[] = [{ ...untouched, ...nat, at: 'next', fields, skipped }]
   for (const hook of hooks) {
     const isRouted = !HOOKS.input.includes(hook)
     const device = isRouted ? packet.outputDevice : packet.inputDevice
@@ -143,7 +156,9 @@ function runHooks(
     })
     // Chains of a bridge see its ports, which the packet does not name.
     const inputDevice = isBridge || hook === 'egress' ? undefined : fields.inputDevice
-    const outputDevice = isBridge ? undefined : isRouted ? packet.outputDevice : ''
+    // All chains of the output hook see the device of the route that was chosen before NAT.
+    const routedDevice = (hook === 'output' ? original?.outputDevice : undefined) ?? packet.outputDevice
+    const outputDevice = isBridge ? undefined : isRouted ? routedDevice : ''
     const stages = stagesOf(hook, chains, packet)
     branches = advance(branches, (branch) => runStages(stages, changed(branch, { inputDevice, outputDevice })))
   }
@@ -165,24 +180,44 @@ interface Stage {
 /** NF_IP_PRI_CONNTRACK of linux/netfilter_ipv4.h. */
 const CONNTRACK_PRIORITY = -200
 
-function stagesOf(hook: string, chains: readonly BaseChain[], { state }: DescribedPacket): Stage[] {
+function stagesOf(hook: string, chains: readonly BaseChain[], packet: DescribedPacket): Stage[] {
+  const { state } = packet
   const stages = chains.filter(({ type }) => type !== 'nat').map(chainStage)
   // The priority of a nat chain orders it only among nat chains (nf_nat_register_fn).
   const nat = chains.filter(({ type }) => type === 'nat').map(chainStage)
   if (nat.length > 0)
     stages.push({ name: nat[0]!.name, priority: natPriority(hook), run: (branch) => runStages(nat, branch) })
-  if (hook !== 'prerouting' && hook !== 'output') return stages
+  if (state === 'established') stages.push(...replyStages(hook, packet))
+  if (!translatesDestination(hook)) return stages
   const track = (branch: Branch) => [
     branch.fields.ctState === CT_STATES.untracked ? branch : changed(branch, { ctState: CT_STATES[state] }),
   ]
   return [...stages, { name: null, priority: CONNTRACK_PRIORITY, run: track }]
 }
 
+function translatesDestination(hook: string): boolean {
+  return hook === 'prerouting' || hook === 'output'
+}
+
+/** Connection tracking translates a reply where the nat chains translate a request. */
+function replyStages(hook: string, packet: DescribedPacket): Stage[] {
+  const { original, restored } = packet
+  // No listing shows the order of stages with the same priority, so this one runs just before the others.
+  const stage = (run: (branch: Branch) => Branch) => [
+    { name: null, priority: natPriority(hook) - 0.5, run: (branch: Branch) => [run(branch)] },
+  ]
+  if (original && translatesDestination(hook)) return stage((branch) => changed(branch, { ...branch.followed }))
+  if (!restored || (hook !== 'postrouting' && hook !== 'input')) return []
+  const { source, sourcePort } = fieldsOf({ ...packet, ...restored })
+  return stage((branch) => changed(branch, { source, sourcePort, sourceType: undefined }))
+}
+
 /** Only the first packet of a connection passes nat chains, until one of them translates it. */
 function chainStage(chain: BaseChain): Stage {
   const { name, priority, type } = chain
-  const passes = ({ fields, translatedBy }: Branch) =>
-    type !== 'nat' || (fields.ctState === CT_STATES.new && translatedBy === null)
+  const done = translatesDestination(chain.hook) ? CT_STATUS.dnat : CT_STATUS.snat
+  const passes = ({ fields }: Branch) =>
+    type !== 'nat' || (fields.ctState === CT_STATES.new && (fields.ctStatus & done) === 0n)
   return { name, priority, run: (branch) => (passes(branch) ? runChain(chain, branch) : [branch]) }
 }
 

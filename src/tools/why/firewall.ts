@@ -1,0 +1,45 @@
+// The verdict of a stack's firewall as a decision on the course of a packet.
+import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import { type FirewallVerdict, firewallVerdict } from '../../host/firewall/verdict/verdict.ts'
+import { type DescribedPacket, describePacket } from '../../host/packet.ts'
+import type { Course } from './course.ts'
+import { firewallAdvice } from './firewall-advice.ts'
+import type { Stack } from './stack.ts'
+
+export function passFirewall(course: Course, stack: Stack, packet: DescribedPacket): null {
+  return recordVerdict(course, stack, packet, firewallVerdict(stack.ruleset, packet))
+}
+
+export function recordVerdict(course: Course, stack: Stack, packet: DescribedPacket, verdict: FirewallVerdict): null {
+  const record = course.at(stack.name, 'firewall')
+  const what = describePacket(packet)
+  const remedy =
+    'send a real packet, and watch the receiving node: flannelette trace if it has the userspace dataplane, else tcpdump'
+  if (verdict.kind === 'unread') return record.mayStop(`cannot read the rules: ${verdict.why}`)
+  if (verdict.kind === 'accepted') {
+    const { source, rule } = verdict
+    if (source.kind === 'kept') return rule && record.pass(`accepted by ${describeRule(rule)}`)
+    const verb = source.kind === 'translated' ? 'gets' : 'may get'
+    const text = `${what} ${verb} another source from ${describeRule(source.rule)}, and is not followed`
+    return record.cannotFollow(text, { remedy })
+  }
+  const rule = describeRule(verdict.rule)
+  if (verdict.kind === 'unknown') return record.mayStop(`cannot decide what ${rule} does to ${what}`, { remedy })
+  if (verdict.kind === 'redirected') {
+    return record.cannotFollow(`${what} is redirected by ${rule}`, { remedy: 'ask again with the new destination' })
+  }
+  // The advice is about all packets between the two ends, of which others are not translated.
+  const plain = { ...packet, original: undefined, restored: undefined }
+  return record.stop(`${what} is dropped by ${rule}`, firewallAdvice(stack, plain, verdict.rule))
+}
+
+/** Returns the rule that masquerades an accepted packet; `null` if no rule is certain to do so. */
+export function masqueradingRule(verdict: FirewallVerdict): RuleName | null {
+  if (verdict.kind !== 'accepted' || verdict.source.kind !== 'translated') return null
+  return verdict.source.isMasqueraded ? verdict.source.rule : null
+}
+
+/** Returns the verdict for a caller that follows the change of the source itself. */
+export function withSourceKept(verdict: FirewallVerdict): FirewallVerdict {
+  return verdict.kind === 'accepted' ? { ...verdict, source: { kind: 'kept' } } : verdict
+}

@@ -1,0 +1,182 @@
+// Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, masquerading, and
+// the reverse translation of the reply by connection tracking.
+import { shellWord } from '../../base/text.ts'
+import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
+import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
+import type { LinkInfo } from '../../host/ip.ts'
+import type { DescribedPacket } from '../../host/packet.ts'
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { Course, ImaginedPacket, Translation } from './course.ts'
+import { endpointText, listEndpoints } from './endpoints.ts'
+import { isInPodNetwork } from './leases.ts'
+import type { Departure, Position } from './position.ts'
+import { linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
+
+/** A packet as it is routed, and what the firewall must know about its translation. */
+interface Translated {
+  readonly packet: ImaginedPacket
+  readonly nat: Pick<DescribedPacket, 'original' | 'restored'>
+}
+
+/** Returns the packet with the destination by which the kernel routes it. Of several destinations the first is followed. */
+export async function translateDestination(
+  course: Course,
+  position: Position,
+  hasReversePath: boolean | undefined,
+): Promise<Translated> {
+  const { stack, packet } = position
+  if (packet.state === 'established') return restoreDestination(course, stack, packet)
+  const unchanged = { packet, nat: {} }
+  if (packet.isOuter || stack.ruleset.chains.every(({ type }) => type !== 'nat')) return unchanged
+  const described = await describeArrival(position, hasReversePath)
+  if (described === null) return unchanged
+  const [target, ...others] = destinationTargets(stack.ruleset, described)
+  if (target === undefined) {
+    checkOtherPorts(course, stack, described)
+    return unchanged
+  }
+  recordTargets(course, position, target, others)
+  const { destination, destinationPort } = packet
+  const isLocal = linkWithAddress(stack, destination) !== undefined
+  return {
+    packet: { ...packet, destination: target.address, destinationPort: target.port },
+    nat: { original: { destination, destinationPort, isLocal, outputDevice: described.outputDevice } },
+  }
+}
+
+/** Returns `null` for a packet of this stack without a route: the sender gets an error before any rule sees the packet. */
+async function describeArrival(
+  { stack, packet, inputDevice }: Position,
+  hasReversePath: boolean | undefined,
+): Promise<DescribedPacket | null> {
+  if (inputDevice !== undefined) {
+    const direction = linkWithAddress(stack, packet.destination) === undefined ? 'forward' : 'input'
+    return { ...packet, direction, inputDevice, hasReversePath }
+  }
+  const sent = { ...packet, direction: 'output' } as const
+  const route = await routeDetails(stack, { packet: sent })
+  return route === undefined ? null : { ...sent, outputDevice: route.dev }
+}
+
+function recordTargets(
+  course: Course,
+  { stack, packet }: Position,
+  target: NatTarget,
+  more: readonly NatTarget[],
+): void {
+  const followed = endpointText(target.address, target.port)
+  const others = more.map(({ address, port }) => endpointText(address, port))
+  const text = `${endpointText(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
+  const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
+  course.at(stack.name, 'nat').pass(text + choice)
+  if (others.length > 0) course.endpoints ??= { followed, others }
+}
+
+/** Documentation addresses (RFC 5737, RFC 3849), which stand for any other destination. */
+const ANY_ADDRESS = { ipv4: '203.0.113.255', ipv6: '2001:db8:ffff::ffff' } as const
+
+/** A Service has an address for its ports only. Any other packet follows the default route, and is lost on the way. */
+function checkOtherPorts(course: Course, stack: Stack, packet: DescribedPacket): void {
+  const address = packet.destination!
+  const isOfNode = stack.view?.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(address))
+  if (isOfNode || isInPodNetwork(stack, address) || linkWithAddress(stack, address) !== undefined) return
+  const countFor = (destination: string, protocol: 'tcp' | 'udp') => {
+    const toAnyPort = { ...packet, destination, protocol, destinationPort: undefined }
+    return destinationTargets(stack.ruleset, toAnyPort, 'possible').length
+  }
+  const flags = (['tcp', 'udp'] as const)
+    .filter((protocol) => countFor(address, protocol) > countFor(ANY_ADDRESS[packet.family], protocol))
+    .map((protocol) => `--${protocol} PORT`)
+  if (flags.length === 0) return
+  course.at(stack.name, 'nat').mayStop(`rules translate ${address}, as for a Service, but not for this packet`, {
+    remedy: `ask with ${flags.join(' or ')}; kubectl get services --all-namespaces lists the ports`,
+  })
+}
+
+/** Returns the packet with the address that masquerading gives it; `null` if the course has ended. */
+export async function masquerade(course: Course, departure: Departure, rule: RuleName): Promise<ImaginedPacket | null> {
+  const { stack, packet } = departure
+  const record = course.at(stack.name, 'nat')
+  const source = await masqueradeAddress(departure)
+  if (source === undefined) return record.cannotFollow(`found no address to which ${describeRule(rule)} masquerades`)
+  if (source !== packet.source) record.pass(`the source ${packet.source} becomes ${source} by ${describeRule(rule)}`)
+  return { ...packet, source }
+}
+
+/** Chooses as nf_nat_masquerade.c does: by inet_select_addr for IPv4, and as for a packet of the host for IPv6. */
+async function masqueradeAddress({ stack, packet, link, nextHop }: Departure): Promise<string | undefined> {
+  if (packet.family === 'ipv6') {
+    const own = { ...packet, source: undefined, direction: 'output' } as const
+    return (await routeDetails(stack, { packet: own, boundDevice: link.ifname }))?.prefsrc
+  }
+  const primaryOf = ({ addr_info = [] }: LinkInfo) =>
+    addr_info.filter(({ family, scope, secondary }) => family === 'inet' && scope === 'global' && !secondary)
+  const onLink = primaryOf(link).filter(({ local, prefixlen }) => covers(`${local}/${prefixlen}`, nextHop))
+  return [...onLink, ...primaryOf(link), ...stack.links.flatMap(primaryOf)][0]?.local
+}
+
+/**
+ * Checks a packet that destination NAT sends back into the bridge on which it has arrived.
+ * @param sent the packet as it leaves
+ */
+export async function checkSameBridge(course: Course, { stack, packet }: Position, sent: Departure): Promise<void> {
+  const { ifname, flags, linkinfo } = sent.link
+  const record = course.at(stack.name, 'bridge')
+  const tables = packet.family === 'ipv4' ? 'iptables' : 'ip6tables'
+  const isFiltered =
+    Boolean(linkinfo?.info_data?.[`nf_call_${tables}`]) ||
+    (await sysctlOf(stack, `net/bridge/bridge-nf-call-${tables}`)) !== 0
+  if (!isFiltered && sent.packet.source === packet.source) {
+    record.stop(`the reply of ${sent.packet.destination} would cross ${ifname} without being translated back`, {
+      remedy: `modprobe br_netfilter; sysctl -w net.bridge.bridge-nf-call-${tables}=1`,
+    })
+  }
+  // With br_netfilter the packet is bridged, and a bridge sends no frame back to its port except in hairpin mode.
+  if (!isFiltered || sent.packet.destination !== packet.source || flags.includes('PROMISC')) return
+  const ports = stack.links.filter(({ master }) => master === ifname)
+  const closed = ports.filter((port) => !port.linkinfo?.info_slave_data?.hairpin)
+  if (closed.length === 0) return
+  const text = `the pod is its own endpoint, which needs hairpin mode on its port of ${ifname}`
+  const remedy = `set "hairpinMode": true in the delegate of the CNI config, and create the pod again; check it with: bridge -d link show master ${shellWord(ifname)}`
+  record[closed.length === ports.length ? 'stop' : 'mayStop'](text, { remedy })
+}
+
+/** Returns the translation of the request to which this packet is the reply. */
+function translationFor(course: Course, where: string, reply: ImaginedPacket): Translation | undefined {
+  if (reply.state !== 'established') return undefined
+  return course.translations.findLast(
+    (one) => one.where === where && one.after.destination === reply.source && one.after.source === reply.destination,
+  )
+}
+
+/** The kernel restores the destination of a reply before it routes the reply, and the source afterwards. */
+function restoreDestination(course: Course, stack: Stack, reply: ImaginedPacket): Translated {
+  const request = translationFor(course, stack.name, reply)?.before
+  if (request === undefined) return { packet: reply, nat: {} }
+  const { destination, destinationPort } = reply
+  const isMasqueraded = request.source !== destination
+  const isRedirected = request.destination !== reply.source || request.destinationPort !== reply.sourcePort
+  if (isMasqueraded) {
+    course.at(stack.name, 'nat').pass(`connection tracking restores the destination ${request.source}`)
+  }
+  return {
+    packet: { ...reply, destination: request.source },
+    nat: {
+      original: isMasqueraded ? { destination, destinationPort, isLocal: true } : undefined,
+      restored: isRedirected ? { source: request.destination, sourcePort: request.destinationPort } : undefined,
+    },
+  }
+}
+
+/** Returns a reply as it leaves the stack that has translated its request. */
+export function restoreSource(course: Course, stack: Stack, { packet, nat: { restored } }: Translated): ImaginedPacket {
+  if (restored === undefined) return packet
+  const source = endpointText(restored.source, restored.sourcePort)
+  course.at(stack.name, 'nat').pass(`connection tracking restores the source ${source}`)
+  return { ...packet, ...restored }
+}
+
+/** Returns a packet as it leaves a bridge of this stack, where br_netfilter translates replies. */
+export function restoreBridged(course: Course, stack: Stack, packet: ImaginedPacket): ImaginedPacket {
+  return restoreSource(course, stack, restoreDestination(course, stack, packet))
+}

@@ -133,7 +133,13 @@ test.for(['iptables', 'nftables'])(
       expect(JSON.stringify(await why(lab, 'pod1.1', service('remote')))).toContain('ask with --tcp PORT;')
 
       const hairpin = (state: string) =>
-        outputOn(lab, 'host1', 'bridge', 'link', 'set', 'dev', 'pod1.2', 'hairpin', state)
+        outputOn(
+          lab,
+          'host1',
+          'sh',
+          '-c',
+          `for port in pod1.1 pod1.2; do bridge link set dev $port hairpin ${state}; done`,
+        )
       await hairpin('off')
       await expectStopped(lab, 'pod1.2', service('neighbour'), /hairpin/)
       await hairpin('on')

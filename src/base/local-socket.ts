@@ -9,7 +9,9 @@ import { FlanneletteError } from './errors.ts'
  */
 export function getFromSocket(socketPath: string, path: string, silenceMs: number): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const call = get({ socketPath, path, agent: false, timeout: silenceMs }, resolve)
+    // Without an empty `servername` Node compiles its large pattern for IPv6 addresses, in search of a name for TLS.
+    const options = { socketPath, path, agent: false, timeout: silenceMs, servername: '' }
+    const call = get(options, resolve)
     call.on('timeout', () => call.destroy(new Error('no answer in time')))
     call.on('error', reject)
   })

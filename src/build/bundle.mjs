@@ -24,7 +24,7 @@ const GROUPS = [
   // What it takes to find a daemon and to print its status.
   {
     name: 'node-status',
-    test: /\/src\/(base\/atomic-file|model\/(instances\/status-source|status\/status-(text|report)))\.js$/,
+    test: /\/src\/(base\/atomic-file|cli\/usage\/result|model\/(instances\/status-source|status\/status-(text|report)))\.js$/,
   },
   // Drivers and workers stay apart, because they import native code, which is loaded by its first use.
   { name: 'dataplane', test: /\/dist\/dataplane\/(?!io\/|worker\/)[^/]+\//, minShareCount: 2 },

@@ -16,7 +16,7 @@ const COUNTS_PACKETS = /^dataplane\/|^src\/daemon\/backend\/userspace\/(userspac
 const DROP_SECTION = { begin: '<!-- drop reasons: begin -->', end: '<!-- drop reasons: end -->' } as const
 
 /** The part of docs/troubleshooting/dataplane.md that lists every drop reason, from the table in the code. */
-export function dropReasonSection(reasons: Readonly<Record<string, { where: string; about: string }>>): string {
+function dropReasonSection(reasons: Readonly<Record<string, { where: string; about: string }>>): string {
   const parts = Object.entries(WHERE_IN_WORDS).map(([where, title]) => {
     const rows = Object.entries(reasons)
       .filter(([, reason]) => reason.where === where)

@@ -19,14 +19,14 @@ export interface ImaginedPacket
 }
 
 /** A request as it has entered a stack, and as NAT has changed it there. */
-export interface Translation {
+export interface RequestTranslation {
   readonly where: string
   readonly before: ImaginedPacket
   readonly after: ImaginedPacket
 }
 
 /** The destinations among which NAT chooses, each as `ADDRESS:PORT`. */
-export interface Endpoints {
+export interface EndpointChoice {
   readonly followed: string
   readonly others: readonly string[]
 }
@@ -59,12 +59,12 @@ export class Course {
   frame: { readonly bytes: Uint8Array; readonly encapsulation: 'vxlan' | 'udp' } | null = null
   hasEnded = false
   /** `null` unless NAT has several destinations for the packet. */
-  endpoints: Endpoints | null = null
+  endpoints: EndpointChoice | null = null
   /** In the order of the request's path. */
-  readonly translations: Translation[]
+  readonly translations: RequestTranslation[]
 
   /** @param translations for the course of a reply, those of its request */
-  constructor(translations: Translation[] = []) {
+  constructor(translations: RequestTranslation[] = []) {
     this.translations = translations
   }
 

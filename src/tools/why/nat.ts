@@ -6,7 +6,7 @@ import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset
 import type { LinkInfo } from '../../host/ip.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import type { Course, ImaginedPacket, Translation } from './course.ts'
+import type { Course, ImaginedPacket, RequestTranslation } from './course.ts'
 import { endpointText, listEndpoints } from './endpoints.ts'
 import { isInPodNetwork } from './leases.ts'
 import type { Departure, Position } from './position.ts'
@@ -142,7 +142,7 @@ export async function checkSameBridge(course: Course, { stack, packet }: Positio
 }
 
 /** Returns the translation of the request to which this packet is the reply. */
-function translationFor(course: Course, where: string, reply: ImaginedPacket): Translation | undefined {
+function translationFor(course: Course, where: string, reply: ImaginedPacket): RequestTranslation | undefined {
   if (reply.state !== 'established') return undefined
   return course.translations.findLast(
     (one) => one.where === where && one.after.destination === reply.source && one.after.source === reply.destination,

@@ -1,5 +1,5 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
-import { Course, type Decision, type Endpoints, type ImaginedPacket, replyTo } from './course.ts'
+import { Course, type Decision, type EndpointChoice, type ImaginedPacket, replyTo } from './course.ts'
 import { checkDevice, checkReceiver, passKernel } from './kernel.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { enterTunnel, isOverlayDevice, leaveTunnel } from './tunnel.ts'
@@ -20,7 +20,7 @@ export interface WhyAnswer {
   /** The reply is followed only if the request may arrive. */
   readonly legs: readonly WhyLeg[]
   /** Present if the request may get one of several destinations, as for a Service. */
-  readonly endpoints?: Endpoints
+  readonly endpoints?: EndpointChoice
 }
 
 export interface WhyLeg extends Pick<Course, 'decisions' | 'frame'> {

@@ -1,6 +1,6 @@
 // CPU limits in the layouts that hosts and containers have. test/long/daemon/cpu-limit.long.test.ts uses a real cgroup.
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { expect, test } from 'vitest'
 import { cpuLimitReader } from '../../../src/host/cpu-limits.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -18,10 +18,11 @@ function readerOf(cgroup: string, mount: string, cgroups: Readonly<Record<string
   write('self/ns/of-container', '')
   symlinkSync('of-container', `${proc}/self/ns/cgroup`)
   write(`${viewer}/mountinfo`, `1 0 0:1 / / rw - ext4 /dev/vda rw\n2 1 0:2 ${mount}`)
-  write(`${viewer}/root/etc/hostname`, '')
+  const top = join(viewer, 'root')
+  write(`${top}/etc/hostname`, '')
   for (const [directory, files] of Object.entries(cgroups)) {
     for (const [name, text] of Object.entries({ 'cgroup.procs': '', ...files })) {
-      write(`${viewer}/root/cg/${directory}/${name}`, text)
+      write(`${top}/cg/${directory}/${name}`, text)
     }
   }
   return cpuLimitReader('self', proc)

@@ -4,9 +4,12 @@ import { EXIT } from '../src/base/errors.ts'
 import { commandsPage } from './support/docs/commands-page.ts'
 import { textOf } from './support/rules/source-tree.ts'
 
+// The page loads every command, which on a busy machine can outlast the time limit of a test.
+const COMMANDS_PAGE = await commandsPage()
+
 test('docs/commands.md is generated from the command definitions', async () => {
   // `npm run vitest -- run test/configuration-page.test.ts -u` writes it.
-  await expect(await commandsPage()).toMatchFileSnapshot('../docs/commands.md')
+  await expect(COMMANDS_PAGE).toMatchFileSnapshot('../docs/commands.md')
 })
 
 test('docs/configuration.md lists every exit code', () => {

@@ -40,6 +40,7 @@ export class DataplaneWorker {
   readonly #tableWaiters = new Map<number, () => void>()
   #mtuWaiters: (() => void)[] = []
   readonly #standbyWaiters: (() => void)[] = []
+  readonly #pingWaiters: (() => void)[] = []
   /** One for each command that is not confirmed yet, oldest first. */
   readonly #traceWaiters: (() => void)[] = []
   #isStandby = false
@@ -59,7 +60,7 @@ export class DataplaneWorker {
     this.#supervisor = new WorkerSupervisor({
       run,
       setup: () => this.#setup(),
-      onStart: () => release(this.#mtuWaiters, this.#standbyWaiters, this.#traceWaiters), // the setup holds the latest values
+      onStart: () => this.#releaseCommandWaiters(), // the setup holds the latest values
       onReport: (report) => this.#onMessage(report),
       onWorkerDeath: (error, delayMs) => {
         this.counters.add(RESTARTS, 1)
@@ -134,6 +135,15 @@ export class DataplaneWorker {
     })
   }
 
+  /** Resolves when the loop has taken a turn, a dead thread was replaced, or the worker is stopped: not while it hangs. */
+  ping(): Promise<void> {
+    if (this.#ended || this.#table === null) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#pingWaiters.push(resolve)
+      this.#post({ type: 'ping' })
+    })
+  }
+
   /** Continues with a TUN that was opened again. */
   replaceDevice(fd: number): void {
     this.#tunFd = fd
@@ -152,7 +162,11 @@ export class DataplaneWorker {
     if (!this.#ended) this.#wakeUp.close()
     this.#ended = true
     this.#releaseTableWaiters(Number.POSITIVE_INFINITY)
-    release(this.#mtuWaiters, this.#standbyWaiters, this.#traceWaiters)
+    this.#releaseCommandWaiters()
+  }
+
+  #releaseCommandWaiters(): void {
+    release(this.#mtuWaiters, this.#standbyWaiters, this.#traceWaiters, this.#pingWaiters)
   }
 
   #setup(): WorkerSetup {
@@ -181,6 +195,7 @@ export class DataplaneWorker {
     else if (report.type === 'started') this.#threadId = report.threadId
     else if (report.type === 'table') this.#onTableInForce(report.generation)
     else if (report.type === 'standby') release(this.#standbyWaiters)
+    else if (report.type === 'pong') release(this.#pingWaiters)
     else if (report.type === 'mtu') {
       if (report.mtuBytes === this.#mtuBytes) release(this.#mtuWaiters)
     } else if (!this.#stopping) this.#options.onReport(report)

@@ -57,6 +57,8 @@ export type WorkerCommand =
   | { readonly type: 'device'; readonly fd: number }
   /** In standby the worker leaves TUN and socket to another process; the socket of the dgram driver is still read. */
   | { readonly type: 'standby'; readonly isStandby: boolean }
+  /** Answer with `pong`, which shows that the loop runs. */
+  | { readonly type: 'ping' }
   /** End the pause after a stall. */
   | { readonly type: 'resume' }
   | { readonly type: 'stop' }
@@ -72,6 +74,8 @@ export type WorkerReport =
   | { readonly type: 'mtu'; readonly mtuBytes: number }
   /** A standby command is in force. */
   | { readonly type: 'standby' }
+  /** The answer to a ping command. */
+  | { readonly type: 'pong' }
   /** A traces command is in force. */
   | { readonly type: 'traces' }
   /** Reading failed; the worker does not read the descriptor again until it is replaced. */

@@ -151,6 +151,7 @@ export class PacketLoop {
         this.#setTraces(command.traces)
         this.#channel.report({ type: 'traces' })
       }
+      if (command.type === 'ping') this.#channel.report({ type: 'pong' })
       if (command.type === 'mtu') this.#nextMtu = command.mtuBytes
       if (command.type === 'device') {
         this.#tunFd = command.fd

@@ -74,6 +74,11 @@ export class WorkerGroup {
     await Promise.all(this.workers.map((worker) => worker.setStandby(isStandby)))
   }
 
+  /** Resolves when every worker has answered; see DataplaneWorker.ping. */
+  async ping(): Promise<void> {
+    await Promise.all(this.workers.map((worker) => worker.ping()))
+  }
+
   /** Continues with a TUN that was opened again: a descriptor for each worker. */
   replaceDevice(fds: readonly number[]): void {
     for (const [index, worker] of this.workers.entries()) worker.replaceDevice(fds[index]!)

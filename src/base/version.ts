@@ -11,10 +11,3 @@ export function packageVersion(): string {
   }
   return 'unknown'
 }
-
-/** Compares major, minor and patch number of versions such as `0.10.2`; false if one has another form. */
-export function isOlderVersion(one: string, other: string): boolean {
-  const part = (version: string, index: number) => Number.parseInt(version.split('.')[index] ?? '', 10)
-  const differences = [0, 1, 2].map((index) => part(one, index) - part(other, index))
-  return (differences.find((difference) => difference !== 0) ?? 0) < 0
-}

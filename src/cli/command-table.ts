@@ -3,6 +3,7 @@
 import { packageVersion } from '../base/version.ts'
 import type { RunOptions } from '../config/options.ts'
 import type { ServePage } from '../daemon/observe/operations.ts'
+import { isSupervised } from '../daemon/supervisor/link.ts'
 import type { CliCommand } from './usage/command.ts'
 import type { Writers } from './usage/result.ts'
 
@@ -18,6 +19,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),
   'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),
   'install-cni': async (output) => (await import('./install-cni.ts')).installCniCommand(output),
+  'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
   ping: async (_, exit) => (await import('./ping-node.ts')).pingNodeCommand(exit),
   trace: async (_, exit) => (await import('./trace/trace.ts')).traceCommand(exit),
   doctor: async (_, exit) => (await import('./doctor.ts')).doctorCommand(exit),
@@ -34,13 +36,15 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
 }
 
 /** Other programs call these commands, and the help leaves them out. */
-const HIDDEN = ['__complete', 'extcap', 'man-pages']
+const HIDDEN = ['__complete', 'extcap', 'install-cni-config', 'man-pages']
 
 /** Only a daemon with `--web-listen` loads the server. */
 const servePage: ServePage = async (...given) => (await import('../web/server/node-page.ts')).serveNodePage(...given)
 
-/** `run --help` and the other commands with the flags of `run` do not load the daemon. */
+/** `run --help`, a supervisor and the other commands with the flags of `run` do not load the daemon. */
 async function runNode(options: RunOptions): Promise<number> {
+  if (options.supervise && !isSupervised())
+    return (await import('../daemon/supervisor/supervisor.ts')).supervise(options)
   const { runDaemon } = await import('../daemon/daemon.ts')
   return runDaemon(options, servePage)
 }

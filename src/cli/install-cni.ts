@@ -1,4 +1,5 @@
 // `flannelette install-cni`: puts the CNI plugin on a host that may have no Node.js (docs/design/packaging.md).
+import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
@@ -6,6 +7,7 @@ import { usageError } from '../base/errors.ts'
 import { fileProblem, kindAt } from '../base/own-file.ts'
 import { mainProgram } from '../base/own-program.ts'
 import { PLUGIN_LAUNCHER, RUNTIME_NAME } from '../cni/launcher.ts'
+import { CNI_VERSIONS } from '../cni/protocol.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText, type Writers } from './usage/result.ts'
 
@@ -20,11 +22,20 @@ export function installCniCommand({ out }: Writers): CliCommand {
     .action((path: string, { output }: { output: OutputForm }) => {
       const plugin = resolve(path)
       const runtime = join(dirname(plugin), RUNTIME_NAME)
-      const script = readFileSync(join(dirname(mainProgram()), 'flannelette-cni.cjs'), 'utf8')
+      const script = join(dirname(mainProgram()), 'flannelette-cni.cjs')
+      refuseBroken(script)
       install(runtime, readFileSync(process.execPath))
-      install(plugin, Buffer.from(script.replace(/^#!.*\n/, () => PLUGIN_LAUNCHER)))
+      install(plugin, Buffer.from(readFileSync(script, 'utf8').replace(/^#!.*\n/, () => PLUGIN_LAUNCHER)))
       out(resultText(output, { plugin, runtime }, `installed ${plugin}\ninstalled ${runtime}\n`))
     })
+}
+
+/** A plugin that cannot even name its versions must not replace one that works. @throws FlanneletteError `usage` */
+function refuseBroken(script: string): void {
+  const input = JSON.stringify({ cniVersion: CNI_VERSIONS.at(-1) })
+  const { status, stdout } = spawnSync(process.execPath, [script], { input, env: { CNI_COMMAND: 'VERSION' } })
+  if (status === 0 && stdout.includes('supportedVersions')) return
+  throw usageError(`${script} does not answer the CNI command VERSION`, 'install the package or build the image again')
 }
 
 /** A runtime that starts the plugin meanwhile gets the old file or the new one. */

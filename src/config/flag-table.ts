@@ -108,7 +108,7 @@ export const KUBERNETES_FLAGS = [
   flannel.text('kubeconfig-file', 'path', '', "file with server and credentials (default: the pod's service account)"),
   flannel.text('kube-annotation-prefix', 'prefix', DEFAULT_ANNOTATION_PREFIX, 'prefix of the annotations of Nodes'),
   flannel.text('net-config-path', 'path', '/etc/kube-flannel/net-conf.json', 'file with the network config'),
-  flannel.toggle('set-node-network-unavailable', true, 'set the node condition NetworkUnavailable to False when ready'),
+  flannel.toggle('set-node-network-unavailable', true, 'keep the node condition NetworkUnavailable up to date'),
 ]
 
 const UNDERLAY = [
@@ -130,6 +130,8 @@ const FILES = [
   own.text('state-dir', 'path', DEFAULT_STATE_DIRECTORY, 'directory of MAC, lease, last peers and status.json'),
   own.toggle('take-over', false, 'replace the running daemon of the state directory without a gap in forwarding'),
   own.toggle('detach', false, 'with --take-over: run in the background, and return once the takeover is complete'),
+  own.toggle('supervise', false, 'in a container: take over, restart a daemon that dies or hangs, idle once replaced'),
+  own.text('ready-file', 'path', '', 'with --supervise: file that exists while this daemon is ready (default: none)'),
   own.choice('on-exit', 'mode', ['keep', 'remove'], 'what a stop does with device, routes, rules and subnet file'),
 ]
 

@@ -87,6 +87,10 @@ export interface RunOptions extends UnderlayOptions {
   readonly takeOver: boolean
   /** True if the daemon runs in the background; only with `takeOver`. */
   readonly detach: boolean
+  /** True if the daemon is the child of a supervisor, which restarts it; implies a takeover. */
+  readonly supervise: boolean
+  /** Only with `supervise`; absent: the file is not written. */
+  readonly readyFile?: string
   readonly onExit: 'keep' | 'remove'
   readonly logFormat: LogFormat
   readonly verbose: boolean
@@ -98,9 +102,7 @@ export interface RunOptions extends UnderlayOptions {
 export function runOptions(values: FlagValues): RunOptions {
   const userspace = operatorSettings(values)
   if (userspace.outerDf === 'set') refuseOuterDf(values.choice<DataplaneKind>('dataplane'), userspace.driver)
-  if (values.boolean('detach') && !values.boolean('take-over')) {
-    throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
-  }
+  refuseStartFlags(values)
   const store = storeOf(values)
   const etcd = etcdOptions(values)
   const metrics = values.last('metrics-address')
@@ -134,10 +136,25 @@ export function runOptions(values: FlagValues): RunOptions {
     tunnelFlags: flagsOfTunnel(values),
     takeOver: values.boolean('take-over'),
     detach: values.boolean('detach'),
+    supervise: values.boolean('supervise'),
+    ...(values.last('ready-file') === null ? {} : { readyFile: values.text('ready-file') }),
     onExit: values.choice('on-exit'),
     logFormat: values.choice('log-format'),
     verbose: values.integer('v') > 0,
     notices: [...values.notices, ...flagsWithoutEffect(values, etcd)],
+  }
+}
+
+/** @throws FlanneletteError `usage` for flags of the start that do not fit together */
+function refuseStartFlags(values: FlagValues): void {
+  if (values.boolean('detach') && !values.boolean('take-over')) {
+    throw usageError('--detach needs --take-over', 'add it, or leave --detach out')
+  }
+  if (values.boolean('detach') && values.boolean('supervise')) {
+    throw usageError('--detach contradicts --supervise', 'leave one of them out')
+  }
+  if (values.last('ready-file') !== null && !values.boolean('supervise')) {
+    throw usageError('--ready-file needs --supervise', 'add it, or leave --ready-file out')
   }
 }
 

@@ -6,8 +6,7 @@ import { formatAddress } from '../../dataplane/index.ts'
 import { type Clock, pausable, systemClock } from '../base/clock.ts'
 import { missingDirectories, removeEmptyDirectory } from '../base/directories.ts'
 import { EXIT, FlanneletteError, inOneLine } from '../base/errors.ts'
-import { type ClosableLog, createLog, type Log } from '../base/log.ts'
-import { readerOf } from '../base/log-line.ts'
+import type { ClosableLog, Log } from '../base/log.ts'
 import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { packageVersion } from '../base/version.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
@@ -21,25 +20,31 @@ import { OwnInstance } from '../model/instances/own-instance.ts'
 import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.ts'
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
+import { isReady } from '../model/status/node-state.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { outlivesDaemon } from './backend/node.ts'
 import { type BackendHost, openBackend, reportUnopened } from './backend/open-backend.ts'
 import type { RouteTools } from './backend/routes/peer-routes.ts'
 import { UserspaceBackend } from './backend/userspace/userspace.ts'
+import { checkOnHost } from './node/host-check.ts'
 import { HostIntegration } from './node/host-integration.ts'
-import { awaitHealth, awaitTrial, type InheritedNode } from './node/inherited-node.ts'
+import { awaitHealth, awaitTrial, type InheritedNode, RestartNeededError } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
 import { ResumeCheck } from './node/resume.ts'
+import { Liveness } from './observe/liveness.ts'
 import { Operations, type ServePage } from './observe/operations.ts'
 import { takeServiceVariables } from './observe/systemd.ts'
+import { isOnTerminal, openLog, stopSignal } from './own-process.ts'
 import { FileStore } from './store/file/file-store.ts'
 import { MeteredStore } from './store/metered-store.ts'
+import { linkToSupervisor, type SupervisorLink } from './supervisor/link.ts'
 import { isDetached, reportReady, startDetached } from './takeover/detach.ts'
 import { fixedFlags } from './takeover/fixed-flags.ts'
-import { Handover } from './takeover/handover.ts'
+import { Handover, type SuccessorProcess } from './takeover/handover.ts'
 import { Predecessor } from './takeover/predecessor.ts'
+import { findPredecessor } from './takeover/succession.ts'
 
 /**
  * Longest time that a stop may take, milliseconds: a supervisor kills the daemon after 10 s or more. Removal runs programs,
@@ -54,11 +59,18 @@ const STOP_LIMIT_MS = { keep: 1500, remove: 8000 } as const
  */
 const HEAP_GROWTH_PERCENT = 40
 
-/** What the parts of a daemon share. */
-interface Context {
+/** What a process has before it opens its store. */
+interface ProcessContext {
   readonly options: RunOptions
   readonly clock: Clock
   readonly log: ClosableLog
+  readonly liveness: Liveness
+  /** `null` without `--supervise`. */
+  readonly supervisor: SupervisorLink | null
+}
+
+/** What the parts of a daemon share. */
+interface Context extends ProcessContext {
   readonly store: MeteredStore
   readonly state: StateDirectory
   readonly instance: OwnInstance
@@ -84,18 +96,36 @@ export async function runDaemon(options: RunOptions, servePage: ServePage): Prom
   const clock = systemClock()
   const log = openLog(options, clock)
   for (const notice of options.notices) log.warn('option-without-effect', notice)
-  const onTerminal = !options.detach && (process.stdin.isTTY || process.stderr.isTTY)
-  // On a terminal SIGHUP means that the terminal was closed.
-  const signal = firstSignal(onTerminal ? ['SIGTERM', 'SIGINT', 'SIGHUP'] : ['SIGTERM', 'SIGINT'])
+  const liveness = new Liveness()
+  const supervisor = linkToSupervisor(liveness)
+  try {
+    return await runNode({ options, clock, log, liveness, supervisor }, servePage)
+  } catch (error) {
+    if (supervisor === null || !(error instanceof RestartNeededError)) throw error
+    supervisor.send({ type: 'restart-needed' })
+    log.info('restart-needed', error.message)
+    return EXIT.failed
+  } finally {
+    log.close()
+  }
+}
+
+async function runNode(ofProcess: ProcessContext, servePage: ServePage): Promise<number> {
+  const { options, clock, log, supervisor } = ofProcess
+  const signal = stopSignal(options)
   const store = new MeteredStore(await openStore(options, log, clock), clock)
   const state = new StateDirectory(options.stateDirectory, log, store.locations)
   const instance = new OwnInstance(options, log)
   const own = { version: packageVersion(), flags: fixedFlags(options), service: takeServiceVariables(process.env) }
-  const connecting = options.takeOver ? Predecessor.connect(options, own) : null
-  const predecessor = await Promise.race([connecting, interruption(signal)])
+  const checkStart = (rawConfig: string) => checkOnHost(rawConfig, options, openStore)
+  const connect = () => {
+    if (supervisor === null) return options.takeOver ? Predecessor.connect(options, own) : null
+    return findPredecessor({ ...ofProcess, supervisor, own, store, state, checkStart })
+  }
+  const predecessor = await Promise.race([connect(), interruption(signal)])
   const { service, node: inherited } = predecessor?.offer ?? { service: own.service }
   const descriptors = new SharedDescriptors(predecessor?.descriptors)
-  const context = { options, clock, log, store, state, instance, descriptors, inherited }
+  const context = { ...ofProcess, store, state, instance, descriptors, inherited }
   const agentClock = pausable(clock)
   const agent = createAgent({ ...context, clock: agentClock })
   const handover = new Handover({ agent, clock: agentClock, descriptors, log, daemon: { ...own, service } })
@@ -104,11 +134,13 @@ export async function runDaemon(options: RunOptions, servePage: ServePage): Prom
     run: options,
     service,
     servePage,
+    // flanneld holds the port of the probes until its pod is deleted, which waits for this one to be ready.
+    awaitsPorts: supervisor !== null && store.replacesFlannel,
     report: () => agent.report(),
     onTakeover: (stream) => void handover.accept(stream),
   })
   const daemon = { ...context, agent, operations, handover, signal }
-  if (!onTerminal) process.on('SIGHUP', () => resync(agent, log))
+  if (!isOnTerminal(options)) process.on('SIGHUP', () => resync(agent, log))
   if (!state.exists) await requireStore(store, clock)
   const created = [state.path, REGISTRY_DIRECTORY].flatMap((path) => missingDirectories(resolve(path)))
   await state.claim(descriptors)
@@ -119,7 +151,6 @@ export async function runDaemon(options: RunOptions, servePage: ServePage): Prom
     return await serve(daemon, predecessor.awaitExit())
   } finally {
     if (predecessor === null && agent.report().lease === null) await removeTraces(daemon, created)
-    log.close()
   }
 }
 
@@ -173,11 +204,6 @@ function createAgent(context: Context): NodeAgent {
   return agent
 }
 
-function openLog({ logFormat: format, verbose }: RunOptions, clock: Clock) {
-  const reader = readerOf(process.stderr, process.env.JOURNAL_STREAM)
-  return createLog({ format, level: verbose ? 'debug' : 'info', clock, sink: process.stderr, reader })
-}
-
 /** SIGHUP checks the host again. It must not end the pod network: operators send it to all daemons of a host. */
 function resync(agent: NodeAgent, log: Log): void {
   const rest = 'flags, variables and the network config take a restart'
@@ -207,7 +233,7 @@ async function start({ options, operations, agent, log }: Daemon): Promise<void>
 async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void> {
   const { agent, operations, instance, descriptors, signal, clock, log } = daemon
   const { node, version } = predecessor.offer
-  log.info('taking-over', `taking the node over from pid ${predecessor.pid}, version ${version}`)
+  log.info('taking-over', `taking the node over from ${predecessor.name}, version ${version}`)
   const becomeReady = async () => {
     await agent.start()
     await awaitHealth(node, () => agent.report(), clock)
@@ -218,7 +244,7 @@ async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void>
   try {
     await predecessor.relieve(unlessEnded(becomeReady()))
     const forwarding = descriptors.setStandby(false)
-    log.info('takeover-trial', `forwarding in place of pid ${predecessor.pid}, which stands by`)
+    log.info('takeover-trial', `forwarding in place of ${predecessor.name}, which stands by`)
     await predecessor.replace(unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock))))
   } catch (error) {
     await Promise.allSettled([operations.release(), stopAgent(daemon, 'keep')])
@@ -227,21 +253,25 @@ async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void>
   await instance.takeOver()
   await operations.start()
   descriptors.closeUntaken()
-  log.info('took-over', `took the node over from pid ${predecessor.pid}`)
+  log.info('took-over', `took the node over from ${predecessor.name}`)
 }
 
 /** Runs the node until it is stopped, lost or taken over. Resolves with the exit code. */
 async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
-  const { options, agent, operations, handover, instance, signal, log } = daemon
+  const { options, agent, operations, handover, instance, signal, log, supervisor } = daemon
   const running = starting.then(() => {
     operations.ready()
     if (options.detach) reportReady()
+    supervisor?.started(() => isReady(agent.report().conditions))
     return agent.lost
   })
-  let event: FlanneletteError | string | number | undefined
+  let hasHandedOver = false
   try {
-    event = await Promise.race([running, signal, handover.done])
-    if (typeof event === 'number') return await leave(daemon, event)
+    const event = await Promise.race([running, signal, handover.done])
+    if (typeof event === 'object' && 'peerPid' in event) {
+      hasHandedOver = true
+      return await leave(daemon, event)
+    }
     handover.cancel()
     if (event instanceof FlanneletteError) return EXIT.failed
     operations.stopping()
@@ -254,7 +284,7 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
     log.close(['stopped', 'stopped'])
     return isIncomplete ? EXIT.failed : EXIT.ok
   } finally {
-    if (typeof event !== 'number') {
+    if (!hasHandedOver) {
       operations.stop()
       instance.unregister()
     }
@@ -262,10 +292,11 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
 }
 
 /** Ends this daemon after a takeover. The last probes are answered first: they must not see a node that stops. */
-async function leave(daemon: Daemon, successorPid: number): Promise<number> {
-  await daemon.operations.release(successorPid)
+async function leave(daemon: Daemon, { peerPid, peerName }: SuccessorProcess): Promise<number> {
+  daemon.supervisor?.send({ type: 'handed-over' })
+  await daemon.operations.release(peerPid)
   await stopAgent(daemon, 'keep')
-  daemon.log.close(['handed-over', `handed the node over to pid ${successorPid}`])
+  daemon.log.close(['handed-over', `handed the node over to ${peerName}`])
   return EXIT.ok
 }
 
@@ -280,20 +311,6 @@ async function stopAgent({ agent, log }: Daemon, mode: 'keep' | 'remove'): Promi
 /** @throws FlanneletteError `interrupted` at the signal */
 async function interruption(signal: Promise<string>): Promise<never> {
   throw new FlanneletteError('interrupted', `${await signal} interrupted the takeover`)
-}
-
-/** Resolves with the first of the signals; a second one ends the process at once. */
-function firstSignal(names: readonly NodeJS.Signals[]): Promise<string> {
-  return new Promise((resolve) => {
-    let isFirst = true
-    for (const name of names) {
-      process.on(name, () => {
-        if (!isFirst) process.exit(EXIT.interrupted)
-        isFirst = false
-        resolve(name)
-      })
-    }
-  })
 }
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
@@ -316,18 +333,18 @@ export async function openStore({ store, etcd, kubernetes }: RunOptions, log: Lo
 }
 
 function backendHost(
-  { options, clock, log, descriptors, inherited }: Context,
+  { options, clock, log, store, descriptors, inherited, liveness }: Context,
   routes: RouteTools,
   onStall: (stallMs: number) => Promise<boolean>,
 ): BackendHost {
   const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
-  // In a cluster the DaemonSet has stopped flanneld, and no operator is there to delete its device.
-  const replacesFlannel = options.kubernetes !== null
+  const { replacesFlannel } = store
   return {
     log,
     dataplane,
     kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
-    userspace: (why) => new UserspaceBackend({ settings, tools: routes, descriptors, why, onStall, replacesFlannel }),
+    userspace: (why) =>
+      new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, replacesFlannel }),
     vxlanObstacle,
     isTakeover: inherited !== undefined,
     routes,

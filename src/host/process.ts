@@ -1,5 +1,5 @@
 // Processes as /proc shows them: identity, network namespace, and the right to change the network.
-import { readFileSync, readlinkSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError } from '../base/errors.ts'
 
@@ -35,6 +35,26 @@ export function identify(pid: number): ProcessIdentity | null {
 export function threadCpuSeconds(threadId: number): number | null {
   const fields = statFields(`/proc/self/task/${threadId}`)
   return fields === null ? null : (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+}
+
+export interface ProcessActivity {
+  /** User and system time of all threads. */
+  readonly cpuMs: number
+  /** The state of each thread, proc_pid_stat(5) field 3: `R` runs or waits for a CPU, `D` waits for a disk. */
+  readonly threadStates: readonly string[]
+}
+
+/** Returns `null` if the process is gone. */
+export function activityOf(pid: number): ProcessActivity | null {
+  const fields = statFields(`/proc/${pid}`)
+  if (fields === null) return null
+  const cpuMs = (1000 * (Number(fields[11]) + Number(fields[12]))) / TICKS_PER_SECOND
+  try {
+    const threads = readdirSync(`/proc/${pid}/task`)
+    return { cpuMs, threadStates: threads.flatMap((id) => statFields(`/proc/${pid}/task/${id}`)?.[0] ?? []) }
+  } catch {
+    return null
+  }
 }
 
 /** Returns false also when another process has the pid. */

@@ -60,6 +60,7 @@ const DEFAULTS = {
   tunnelFlags: [],
   takeOver: false,
   detach: false,
+  supervise: false,
   onExit: 'keep',
   logFormat: 'auto',
   verbose: false,

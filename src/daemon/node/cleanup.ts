@@ -26,6 +26,7 @@ import { API_SOCKET, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-na
 import { publishedFiles } from '../../model/state/published-subnet.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
+import { claimsIn } from '../../model/state/supervisor-claims.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { JOURNAL_FILE } from '../backend/extension/journal.ts'
 
@@ -104,6 +105,7 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
     if (isForeignFile(path, name === API_SOCKET ? 'socket' : 'regular file')) kept.push(foreignFileStays(path))
     else if (existsSync(path)) files.push(path)
   }
+  files.push(...claimsIn(stateDirectory).map(({ path }) => path))
   const emptied = (path: string) => readdirSync(path).every((name) => files.includes(`${path}/${name}`))
   const directories = [registry, stateDirectory].filter(
     (path) => kindAt(path) === 'directory' && emptied(path) && !isMountPoint(path),

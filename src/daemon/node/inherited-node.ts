@@ -41,6 +41,13 @@ export function takeoverError(why: string, remedy = 'restart the daemon instead'
   return new FlanneletteError('takeover-failed', `cannot take over: ${why}`, { remedy })
 }
 
+/** A takeover is refused because of a difference that a restart of the node would apply. */
+export class RestartNeededError extends FlanneletteError {
+  constructor(why: string, remedy = 'restart the daemon instead') {
+    super('takeover-failed', `cannot take over: ${why}`, { remedy })
+  }
+}
+
 /** Returns why a daemon cannot hand its node over; `null` if it can. */
 export function whyNotHandOver({ stage, backend }: NodeReport): string | null {
   if (stage !== 'running') return `its state is ${stage}`
@@ -70,12 +77,12 @@ export function invariantsOf(node: NodePlan, { publicIp, publicIpv6 }: PublicAdd
   }
 }
 
-/** Compares what both versions know. @throws FlanneletteError `takeover-failed` that names every difference */
+/** Compares what both versions know. @throws RestartNeededError that names every difference */
 export function refuseChanges(running: Invariants, own: Invariants): void {
   const changed = Object.keys(own).filter((name) => name in running && running[name] !== own[name])
   if (changed.length === 0) return
   const changes = changed.map((name) => `${name} from ${running[name]} to ${own[name]}`).join(', ')
-  throw takeoverError(`that would change ${changes}`, 'keep the settings of the running daemon, or restart it')
+  throw new RestartNeededError(`that would change ${changes}`, 'keep the settings of the running daemon, or restart it')
 }
 
 /**
@@ -95,7 +102,10 @@ export async function confirmLease(inherited: InheritedNode, store: LeaseStore, 
     return { lease, isConfirmed: false }
   }
   if (stored !== null && isUnchanged(stored, lease)) return { lease: stored, isConfirmed: true }
-  throw takeoverError(`${store.name} does not hold the running daemon's lease ${subnetsInWords(lease)}`, remedy)
+  throw new RestartNeededError(
+    `${store.name} does not hold the running daemon's lease ${subnetsInWords(lease)}`,
+    remedy,
+  )
 }
 
 /** A healthy daemon is replaced by a healthy one only. @throws FlanneletteError `takeover-failed` */

@@ -19,6 +19,7 @@ import type { MeteredStore } from '../store/metered-store.ts'
 import { type ApiOptions, ApiServer } from './api-server.ts'
 import { HealthWatch, LoopLag } from './health.ts'
 import { startKeepalive } from './keepalive.ts'
+import type { Liveness } from './liveness.ts'
 import type { MetricSources, metricsPage } from './metrics.ts'
 import { ownLaunch } from './own-launch.ts'
 import { listenersOf, ProbeServer } from './probe-server.ts'
@@ -52,6 +53,10 @@ export interface OperationsOptions {
   readonly log: Log
   readonly descriptors: SharedDescriptors
   readonly service: ServiceVariables
+  /** Default: only the main thread is watched. */
+  readonly liveness?: Liveness
+  /** True if a port of the probes that is in use is tried again later. Default: it fails the start. */
+  readonly awaitsPorts?: boolean
   readonly onTakeover: NonNullable<ApiOptions['onTakeover']>
   readonly run: Pick<
     RunOptions,
@@ -114,6 +119,7 @@ export class Operations {
       listeners: listenersOf(health, run.metricsAddress ?? null),
       health: () => this.#health.check(),
       metrics: () => this.#metricsPage!(this.#metricSources()),
+      ...(options.awaitsPorts && { onBusy: (error) => log.warn('port-awaited', `${error.message}; trying again`) }),
     })
   }
 
@@ -131,9 +137,9 @@ export class Operations {
 
   /** Starts the outputs that only one daemon of a node may have. @throws FlanneletteError `usage` */
   async start(): Promise<void> {
-    const { log, clock, descriptors, service } = this.#options
+    const { log, clock, descriptors, service, liveness } = this.#options
     await this.#api.start(descriptors)
-    this.#systemd = await SystemdNotifier.open(service, log)
+    this.#systemd = await SystemdNotifier.open(service, log, liveness)
     await this.#file.start()
     this.#publishUrl(this.#page)
     this.#sendStatusLine()

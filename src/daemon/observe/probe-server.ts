@@ -28,11 +28,17 @@ export interface ProbeOptions {
   readonly listeners: readonly Listener[]
   readonly health: () => Health
   readonly metrics: () => Promise<{ readonly type: string; readonly text: string }>
+  /** If given, a port that another process uses does not fail the start: it is reported once, and opened when it is free. */
+  readonly onBusy?: (error: FlanneletteError) => void
 }
+
+/** Interval at which a port that is in use is tried again, milliseconds. */
+const RETRY_MS = 500
 
 export class ProbeServer {
   readonly #options: ProbeOptions
   readonly #servers: Server[] = []
+  #isClosed = false
 
   constructor(options: ProbeOptions) {
     this.#options = options
@@ -44,9 +50,21 @@ export class ProbeServer {
       const server = createHttpServer((url, response) => this.#answer(listener, url, response))
       this.#servers.push(server)
       const name = `tcp ${listener.host} ${listener.port}`
-      await listen(server, listener, shared.take(name))
-      shared.offer(name, () => [descriptorOf(server)])
+      shared.offer(name, () => (server.listening ? [descriptorOf(server)] : []))
+      await listen(server, listener, shared.take(name)).catch((error: FlanneletteError) => {
+        const { onBusy } = this.#options
+        if (onBusy === undefined || (error.cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
+        onBusy(error)
+        this.#listenLater(server, listener)
+      })
     }
+  }
+
+  #listenLater(server: Server, listener: Listener): void {
+    const retry = () => {
+      if (!this.#isClosed) listen(server, listener, []).catch(() => this.#listenLater(server, listener))
+    }
+    setTimeout(retry, RETRY_MS).unref()
   }
 
   /** Ports in the order of the options: port 0 asks for any free port. */
@@ -56,10 +74,12 @@ export class ProbeServer {
 
   /** Leaves the listeners to another daemon. */
   async drain(): Promise<void> {
+    this.#isClosed = true
     await Promise.all(this.#servers.map(drainServer))
   }
 
   stop(): void {
+    this.#isClosed = true
     for (const server of this.#servers) {
       server.close()
       server.closeAllConnections()

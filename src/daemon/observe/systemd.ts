@@ -2,6 +2,7 @@
 // nothing without that variable. Failures are logged only.
 import { type DatagramSender, openDatagramSender } from '../../../dataplane/internal.ts'
 import type { Log } from '../../base/log.ts'
+import { HEARTBEAT_MS, Liveness } from './liveness.ts'
 
 /** What systemd tells the main process of a unit (systemd.exec(5)). A successor learns it from the running daemon. */
 export type ServiceVariables = Readonly<Record<'NOTIFY_SOCKET' | 'WATCHDOG_USEC' | 'INVOCATION_ID', string | undefined>>
@@ -18,7 +19,7 @@ export class SystemdNotifier {
   readonly #log: Log
   #status = ''
   #failed = false
-  #watchdog: NodeJS.Timeout | null = null
+  #stopWatchdog: (() => void) | null = null
 
   private constructor(sender: DatagramSender, log: Log) {
     this.#sender = sender
@@ -26,7 +27,7 @@ export class SystemdNotifier {
   }
 
   /** Resolves with `null` when NOTIFY_SOCKET names no socket. */
-  static async open(service: ServiceVariables, log: Log): Promise<SystemdNotifier | null> {
+  static async open(service: ServiceVariables, log: Log, liveness = new Liveness()): Promise<SystemdNotifier | null> {
     const { NOTIFY_SOCKET: path = '', WATCHDOG_USEC: period = '' } = service
     if (!/^[/@]./.test(path)) return null
     const sender = await openDatagramSender(path)
@@ -35,7 +36,7 @@ export class SystemdNotifier {
       return null
     }
     const notifier = new SystemdNotifier(sender, log)
-    notifier.#watch(Number(period) / 1000)
+    notifier.#watch(Number(period) / 1000, liveness)
     return notifier
   }
 
@@ -61,15 +62,14 @@ export class SystemdNotifier {
   }
 
   close(): void {
-    if (this.#watchdog !== null) clearInterval(this.#watchdog)
+    this.#stopWatchdog?.()
     this.#sender.close()
   }
 
-  /** Sends WATCHDOG=1 at twice the wanted rate, from the main thread: that is the thread that could hang. */
-  #watch(periodMs: number): void {
+  /** Sends WATCHDOG=1 at four times the wanted rate or more, which leaves a busy host most of the period to catch up. */
+  #watch(periodMs: number, liveness: Liveness): void {
     if (!(periodMs >= 2)) return
-    this.#watchdog = setInterval(() => this.#send('WATCHDOG=1'), periodMs / 2)
-    this.#watchdog.unref()
+    this.#stopWatchdog = liveness.every(Math.min(HEARTBEAT_MS, periodMs / 4), () => this.#send('WATCHDOG=1'))
   }
 
   #send(line: string): void {

@@ -9,7 +9,12 @@
 //   stops and ends                ── done ───▶      is the node's daemon
 //
 // Either side may send `abort` in place of its next message. A side closes the connection by ending, so the end of the stream
-// means that its workers are gone. A successor must understand the offers of all earlier versions: fields are only added.
+// means that its workers are gone. A daemon that cannot hand over but may be stopped says so in its `abort`, and takes `ready` as
+// the request to stop.
+//
+// Daemons of any two versions take over from each other, in both directions, as long as they have the same PROTOCOL: fields and
+// descriptors are only added, and unknown ones are ignored. The order of the messages holds in every protocol, so that a
+// successor can always make a daemon stop.
 import { setTimeout as pause } from 'node:timers/promises'
 import type { UnixStream } from '../../../dataplane/internal.ts'
 import { errno } from '../../../dataplane/linux.ts'
@@ -21,6 +26,9 @@ const UPGRADE = 'Connection: Upgrade\r\nUpgrade: flannelette-takeover\r\n\r\n'
 export const UPGRADE_REQUEST = `GET /takeover HTTP/1.1\r\nHost: localhost\r\n${UPGRADE}`
 export const UPGRADE_RESPONSE = `HTTP/1.1 101 Switching Protocols\r\n${UPGRADE}`
 
+/** Raised only by a change of the offer with which an older successor would forward wrongly. */
+export const PROTOCOL = 1
+
 /** Longest wait for a message, milliseconds. */
 export const TAKEOVER_LIMIT_MS = 30_000
 /** Longest wait for the end of a daemon that is stopping, milliseconds. */
@@ -30,6 +38,8 @@ const POLL_MS = 2
 
 export interface Offer {
   readonly type: 'offer'
+  /** Absent in the offers of version 0.2.0, which have protocol 1. */
+  readonly protocol?: number
   readonly version: string
   readonly flags: Invariants
   readonly node: InheritedNode
@@ -41,7 +51,7 @@ export interface Offer {
 type Message =
   | Offer
   | { readonly type: 'started' | 'forward' | 'ready' | 'done' }
-  | { readonly type: 'abort'; readonly why: string }
+  | { readonly type: 'abort'; readonly why: string; readonly canStop?: boolean }
 
 /** `closed`: the other process has ended. `timeout`: it has sent nothing. `unknown`: it speaks another protocol. */
 export type Received = Message | { readonly type: 'closed' | 'timeout' | 'unknown' }
@@ -61,6 +71,11 @@ export class Channel {
     this.peerPid = stream.peerPid
     this.#peer = identify(this.peerPid)
     stream.send(Buffer.from(greeting))
+  }
+
+  /** The process at the other end, for the log. */
+  get peerName(): string {
+    return this.peerPid === 0 ? 'the daemon of another container' : `pid ${this.peerPid}`
   }
 
   /** Returns false if the message cannot arrive. */

@@ -7,7 +7,7 @@ import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { sanitize } from '../../base/text.ts'
 import { type InheritedNode, whyNotHandOver } from '../node/inherited-node.ts'
 import type { NodeAgent } from '../node/node-agent.ts'
-import { Channel, type Offer, type Received, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
+import { Channel, type Offer, PROTOCOL, type Received, TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE } from './channel.ts'
 
 /** Characters of a successor's error that go into the log. */
 const MOST_OF_REASON = 1000
@@ -23,13 +23,15 @@ export interface HandoverOptions {
   readonly log: Log
 }
 
+export type SuccessorProcess = Pick<Channel, 'peerPid' | 'peerName'>
+
 export class Handover {
   readonly #options: HandoverOptions
   #successor: Channel | null = null
   #isCancelled = false
-  #resolveDone!: (pid: number) => void
-  /** Resolves with the pid of the successor once that is the node's daemon: this process must end, and remove nothing. */
-  readonly done = new Promise<number>((resolve) => {
+  #resolveDone!: (successor: SuccessorProcess) => void
+  /** Resolves with the successor once that is the node's daemon: this process must end, and remove nothing. */
+  readonly done = new Promise<SuccessorProcess>((resolve) => {
     this.#resolveDone = resolve
   })
 
@@ -41,26 +43,35 @@ export class Handover {
   async accept(stream: UnixStream): Promise<void> {
     const { agent, clock, descriptors, log } = this.#options
     const channel = new Channel(stream, UPGRADE_RESPONSE)
-    const { peerPid } = channel
+    const { peerName } = channel
     const why = this.#successor === null ? whyNotHandOver(agent.report()) : 'another takeover is in progress'
-    if (why !== null) {
-      log.warn('takeover-refused', `refused a takeover by pid ${peerPid}: ${why}`)
-      channel.send({ type: 'abort', why })
-      return channel.close()
-    }
+    if (why !== null) return this.#refuse(channel, why)
     this.#successor = channel
-    log.info('handing-over', `handing the node over to pid ${peerPid}`)
+    log.info('handing-over', `handing the node over to ${peerName}`)
     const node = await agent.pause()
     clock.pause()
     const failure = await this.#offer(channel, node)
-    if (failure === null) return this.#resolveDone(peerPid)
+    if (failure === null) return this.#resolveDone(channel)
     void descriptors.setStandby(false)
     await channel.awaitExit()
     clock.resume()
     this.#successor = null
     if (this.#isCancelled) return
     agent.resume()
-    log.warn('takeover-failed', `the takeover by pid ${peerPid} failed, this daemon continues: ${failure}`)
+    log.warn('takeover-failed', `the takeover by ${peerName} failed, this daemon continues: ${failure}`)
+  }
+
+  /** A running node that cannot be shared stops if the successor asks for that. */
+  async #refuse(channel: Channel, why: string): Promise<void> {
+    const { agent, log } = this.#options
+    const isFree = () => this.#successor === null && !this.#isCancelled && agent.report().stage === 'running'
+    const canStop = isFree()
+    log.warn('takeover-refused', `refused a takeover by ${channel.peerName}: ${why}`)
+    channel.send({ type: 'abort', why, canStop })
+    const isAsked = canStop && (await channel.receive(TAKEOVER_LIMIT_MS)).type === 'ready'
+    if (!isAsked || !isFree() || !channel.send({ type: 'done' })) return channel.close()
+    this.#successor = channel
+    this.#resolveDone(channel)
   }
 
   /** Ends a takeover that is in progress, and its successor: the node is to stop. */
@@ -77,7 +88,8 @@ export class Handover {
     const offered = [...this.#options.descriptors.offered()]
     const descriptors = offered.map(([name, fds]) => [name, fds.length] as const)
     const attached = offered.flatMap(([, fds]) => fds)
-    if (!channel.send({ type: 'offer', ...daemon, node, descriptors }, attached)) return 'the offer could not be sent'
+    if (!channel.send({ type: 'offer', protocol: PROTOCOL, ...daemon, node, descriptors }, attached))
+      return 'the offer could not be sent'
     const answer = await this.#awaitTrial(channel)
     if (answer.type === 'ready' && channel.send({ type: 'done' })) return null
     if (answer.type === 'ready' || answer.type === 'closed') return 'the successor ended'

@@ -1,19 +1,27 @@
 // The successor's side of a takeover (channel.ts): the running daemon as `flannelette run --take-over` sees it.
+import { closeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { getSystemErrorName } from 'node:util'
 import { unixSockets } from '../../../dataplane/internal.ts'
 import { errno } from '../../../dataplane/linux.ts'
-import { FlanneletteError } from '../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { NamedDescriptors } from '../../base/shared-descriptors.ts'
-import { isOlderVersion } from '../../base/version.ts'
 import type { RunOptions } from '../../config/options.ts'
 import { listInstances } from '../../model/instances/registry.ts'
-import { refuseChanges, takeoverError } from '../node/inherited-node.ts'
+import { RestartNeededError, refuseChanges, takeoverError } from '../node/inherited-node.ts'
 import { apiSocketPath } from '../observe/operations.ts'
-import { Channel, type Offer, type Received, TAKEOVER_LIMIT_MS, UPGRADE_REQUEST, UPGRADE_RESPONSE } from './channel.ts'
+import {
+  Channel,
+  type Offer,
+  PROTOCOL,
+  type Received,
+  TAKEOVER_LIMIT_MS,
+  UPGRADE_REQUEST,
+  UPGRADE_RESPONSE,
+} from './channel.ts'
 
 type Files = Pick<RunOptions, 'stateDirectory' | 'apiSocket'>
-type Successor = Pick<Offer, 'version' | 'flags' | 'service'>
+export type Successor = Pick<Offer, 'version' | 'flags' | 'service'>
 
 export class Predecessor {
   readonly offer: Offer
@@ -31,33 +39,54 @@ export class Predecessor {
    * @throws FlanneletteError `takeover-failed`, `not-permitted`
    */
   static async connect(files: Files, own: Successor, limitMs = TAKEOVER_LIMIT_MS): Promise<Predecessor | null> {
-    const running = (await listInstances()).find((one) => one.stateDirectory === resolve(files.stateDirectory))
-    const path = apiSocketPath(running ?? files)
-    const stream = (await unixSockets()).UnixStream.connect(path)
-    if (stream === -errno.ENOENT || stream === -errno.ECONNREFUSED) return null
-    if (stream === -errno.EACCES) {
-      throw new FlanneletteError('not-permitted', `permission denied for the socket ${path}`, { remedy: 'run as root' })
-    }
-    if (typeof stream === 'number') throw takeoverError(`cannot connect to ${path} (${getSystemErrorName(stream)})`)
-    const channel = new Channel(stream, UPGRADE_REQUEST)
+    const channel = await openChannel(files)
+    if (channel === null) return null
     try {
       const offer = await channel.receive(limitMs, UPGRADE_RESPONSE)
       if (offer.type !== 'offer') throw errorOf(offer)
       refuseUnsuitable(offer, own)
       return new Predecessor(channel, offer)
     } catch (error) {
-      channel.send({ type: 'abort', why: (error as Error).message })
+      abort(channel, error)
       throw error
     }
   }
 
-  get pid(): number {
-    return this.#channel.peerPid
+  /**
+   * Makes the daemon of a state directory end without removing anything, by the messages of a takeover that succeeds. Resolves
+   * when it has ended; with false if no daemon listens. @throws as {@link connect}
+   */
+  static async stop(files: Files, own: Successor): Promise<boolean> {
+    const channel = await openChannel(files)
+    if (channel === null) return false
+    try {
+      const first = await channel.receive(TAKEOVER_LIMIT_MS, UPGRADE_RESPONSE)
+      for (const fd of channel.fds.splice(0)) closeSync(fd)
+      if (first.type === 'offer') {
+        refuseOtherUnit(first, own)
+        await step(channel, Promise.resolve(), 'started', 'forward')
+      } else if (first.type !== 'abort' || first.canStop !== true) throw errorOf(first)
+      await step(channel, Promise.resolve(), 'ready', 'done')
+      await channel.awaitExit()
+      return true
+    } finally {
+      channel.close()
+    }
+  }
+
+  /** The running daemon, for the log. */
+  get name(): string {
+    return this.#channel.peerName
+  }
+
+  /** Tells the running daemon why this process ends without a takeover. */
+  decline(error: unknown): void {
+    abort(this.#channel, error)
   }
 
   /** Reports the outcome of `start`. Resolves when this process is to read the packets. @throws as {@link replace} */
   relieve(start: Promise<void>): Promise<void> {
-    return this.#step(start, 'started', 'forward')
+    return step(this.#channel, start, 'started', 'forward')
   }
 
   /**
@@ -65,24 +94,7 @@ export class Predecessor {
    * @throws what `trial` throws; FlanneletteError `takeover-failed`
    */
   replace(trial: Promise<void>): Promise<void> {
-    return this.#step(trial, 'ready', 'done')
-  }
-
-  /** A predecessor that has died counts as one that agrees. */
-  async #step(work: Promise<void>, report: 'started' | 'ready', agreement: 'forward' | 'done'): Promise<void> {
-    const channel = this.#channel
-    // Longer than the predecessor waits, so that it decides unless it hangs.
-    const agreed = channel.receive(1.5 * TAKEOVER_LIMIT_MS).then((answer) => {
-      if (answer.type === agreement || answer.type === 'closed') return
-      channel.close() // a late `done` must fail
-      throw errorOf(answer)
-    })
-    try {
-      await Promise.all([work.then(() => channel.send({ type: report })), agreed])
-    } catch (error) {
-      channel.send({ type: 'abort', why: (error as Error).message })
-      throw error
-    }
+    return step(this.#channel, trial, 'ready', 'done')
   }
 
   /** Resolves when the replaced daemon has ended. */
@@ -91,19 +103,62 @@ export class Predecessor {
   }
 }
 
-function refuseUnsuitable({ version, service, flags }: Offer, own: Successor): void {
-  if (isOlderVersion(own.version, version)) {
-    throw takeoverError(`version ${own.version} is older than the running version ${version}`)
+/** Resolves with `null` if no daemon listens. @throws FlanneletteError `takeover-failed`, `not-permitted` */
+async function openChannel(files: Files): Promise<Channel | null> {
+  const running = (await listInstances()).find((one) => one.stateDirectory === resolve(files.stateDirectory))
+  const path = apiSocketPath(running ?? files)
+  const stream = (await unixSockets()).UnixStream.connect(path)
+  if (stream === -errno.ENOENT || stream === -errno.ECONNREFUSED) return null
+  if (stream === -errno.EACCES) {
+    throw new FlanneletteError('not-permitted', `permission denied for the socket ${path}`, { remedy: 'run as root' })
   }
-  // systemd would stop the unit when the running daemon ends, or supervise a process without the unit's limits.
-  if (service.NOTIFY_SOCKET !== undefined && service.INVOCATION_ID !== own.service.INVOCATION_ID) {
-    throw takeoverError('the running daemon belongs to a systemd unit', 'use "systemctl reload" on that unit')
+  if (typeof stream === 'number') throw takeoverError(`cannot connect to ${path} (${getSystemErrorName(stream)})`)
+  return new Channel(stream, UPGRADE_REQUEST)
+}
+
+/** Sends `report` after `work`, and waits for `agreement`. A predecessor that has died counts as one that agrees. */
+async function step(
+  channel: Channel,
+  work: Promise<void>,
+  report: 'started' | 'ready',
+  agreement: 'forward' | 'done',
+): Promise<void> {
+  // Longer than the predecessor waits, so that it decides unless it hangs.
+  const agreed = channel.receive(1.5 * TAKEOVER_LIMIT_MS).then((answer) => {
+    if (answer.type === agreement || answer.type === 'closed') return
+    channel.close() // a late `done` must fail
+    throw errorOf(answer)
+  })
+  try {
+    await Promise.all([work.then(() => channel.send({ type: report })), agreed])
+  } catch (error) {
+    abort(channel, error)
+    throw error
+  }
+}
+
+function abort(channel: Channel, error: unknown): void {
+  channel.send({ type: 'abort', why: inOneLine(error) })
+}
+
+function refuseUnsuitable(offer: Offer, own: Successor): void {
+  const { protocol = 1, version, flags } = offer
+  refuseOtherUnit(offer, own)
+  if (protocol !== PROTOCOL) {
+    throw new RestartNeededError(`the running version ${version} has protocol ${protocol}, and this one ${PROTOCOL}`)
   }
   refuseChanges(flags, own.flags)
 }
 
+/** systemd would stop the unit when the running daemon ends, or supervise a process without the unit's limits. */
+function refuseOtherUnit({ service }: Offer, own: Successor): void {
+  if (service.NOTIFY_SOCKET === undefined || service.INVOCATION_ID === own.service.INVOCATION_ID) return
+  throw takeoverError('the running daemon belongs to a systemd unit', 'use "systemctl reload" on that unit')
+}
+
 function errorOf(answer: Received): FlanneletteError {
   if (answer.type === 'abort') {
+    if (answer.canStop === true) return new RestartNeededError(`the running daemon refuses: ${answer.why}`)
     return takeoverError(
       `the running daemon refuses: ${answer.why}`,
       'check it with "flannelette status", or restart it',

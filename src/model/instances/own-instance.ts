@@ -1,7 +1,7 @@
 // This daemon's record in the registry: its number, which is part of the names of its firewall chains, and its claims
 // to files, network resources and identities. A daemon that would share one of these with a running daemon is refused
 // at its start.
-import { closeSync } from 'node:fs'
+import { closeSync, fstatSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { formatPrefix, overlaps, parseIpPrefix } from '../../../dataplane/index.ts'
@@ -115,7 +115,23 @@ export class OwnInstance {
   async takeOver(): Promise<void> {
     if (!this.#isInherited) return
     this.#isInherited = false
-    await this.#guarded(async () => this.#write())
+    await this.#guarded(async () => {
+      await this.#lockRecordHere()
+      this.#write()
+    })
+  }
+
+  /** A predecessor in another container may have another registry. Its lock then does not show this daemon in this one. */
+  async #lockRecordHere(): Promise<void> {
+    if (this.#fd === null) return
+    const path = recordPath(this.#directory, this.#number)
+    const inherited = fstatSync(this.#fd)
+    const here = statSync(path, { throwIfNoEntry: false })
+    if (here?.ino === inherited.ino && here.dev === inherited.dev) return
+    const fd = await openLocked(path, CHECK_TIMEOUT_MS, RECORD_MODE)
+    if (fd === null) throw new Error(`another process has locked ${path}`)
+    closeSync(this.#fd)
+    this.#fd = fd
   }
 
   /**

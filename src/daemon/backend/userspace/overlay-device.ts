@@ -2,6 +2,7 @@
 // VTEP of an earlier run forwards without a daemon and holds name and port until it is deleted: it is deleted only when
 // everything else has succeeded.
 
+import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
 import {
@@ -134,7 +135,7 @@ function tunError(name: string, failure: TunFailure): FlanneletteError {
 }
 
 /** @throws FlanneletteError `config-invalid`: packets that are read from a TUN have no mark */
-export function refuseGroupPolicy({ groupPolicy }: VtepPlan): void {
+export function refuseGroupPolicy({ groupPolicy }: Pick<VtepPlan, 'groupPolicy'>): void {
   if (groupPolicy !== true) return
   throw new FlanneletteError('config-invalid', 'Backend.GBP is true, and only the kernel sees the marks of packets', {
     remedy: 'use --dataplane kernel on every node, or set GBP to false on all',
@@ -169,9 +170,14 @@ export async function findOwnVtep(
   })
 }
 
-/** Deletes it, with its routes and entries. @throws FlanneletteError `host-command` */
+/**
+ * Deletes it, with its routes and entries. It is renamed first: a flanneld that still runs waits for the deletion of a device
+ * with this name, and would then replace the TUN by a new VTEP. @throws FlanneletteError `host-command`
+ */
 export async function removeOwnVtep(deviceName: string, log: Log): Promise<void> {
   const message = `replaced the kernel VTEP ${deviceName} by a TUN; packets are lost for a moment`
   log.warn('device-recreated', message + (await lostRoutesClause(deviceName)))
-  await batch('ip', [`link delete dev ${deviceName}`])
+  const renamed = `flannel.x${randomBytes(3).toString('hex')}`
+  const rename = [`link set dev ${deviceName} down`, `link set dev ${deviceName} name ${renamed}`]
+  await batch('ip', [...rename, `link delete dev ${renamed}`])
 }

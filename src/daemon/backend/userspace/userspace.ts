@@ -41,6 +41,8 @@ export interface UserspaceOptions {
   readonly tools: RouteTools
   /** Queues and sockets of a predecessor, and for a successor. Default: there is neither. */
   readonly descriptors?: SharedDescriptors
+  /** Receives the function that pings the workers. Default: they are not watched. */
+  readonly liveness?: { watch(ping: () => Promise<void> | undefined): void }
   /** Why `auto` chose this engine; default: the operator did. */
   readonly why?: string | null
   /** Called after workers stalled for so many milliseconds of CLOCK_MONOTONIC; resolves with whether they may resume. Default: they may. */
@@ -105,6 +107,7 @@ export class UserspaceBackend implements TunnelBackend {
     this.#table = new TableSupervisor(tools)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
+    options.liveness?.watch(() => this.#workers.group?.ping())
   }
 
   /** Opens sockets and device; the kernel removes a device made here with the process, until `start` has configured it. */

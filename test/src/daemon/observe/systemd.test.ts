@@ -39,7 +39,7 @@ test('a status is one line, and is sent again only when it changed', async () =>
   expect(received()).toEqual(['STATUS=two lines'])
 })
 
-test('WATCHDOG=1 is sent at twice the wanted rate', async () => {
+test('WATCHDOG=1 is sent again and again', async () => {
   const path = somePath()
   const received = datagramReceiver(path)
   await notifierTo(path, { WATCHDOG_USEC: '40000', WATCHDOG_PID: String(process.pid) })

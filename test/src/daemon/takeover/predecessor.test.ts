@@ -3,8 +3,9 @@ import { once } from 'node:events'
 import { closeSync, fstatSync, openSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { expect, onTestFinished, test } from 'vitest'
+import { RestartNeededError } from '../../../../src/daemon/node/inherited-node.ts'
 import { ApiServer } from '../../../../src/daemon/observe/api-server.ts'
-import { Channel, type Offer, UPGRADE_RESPONSE } from '../../../../src/daemon/takeover/channel.ts'
+import { Channel, type Offer, PROTOCOL, UPGRADE_RESPONSE } from '../../../../src/daemon/takeover/channel.ts'
 import { Predecessor } from '../../../../src/daemon/takeover/predecessor.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
@@ -40,12 +41,15 @@ test('descriptors arrive by name, also more than one message of the kernel holds
   onTestFinished(() => [many!, one!, ...fds.flat()].forEach((fd) => void closeSync(fd)))
   expect(fds.map(({ length }) => length)).toEqual([300, 0, 1])
   expect(fds.flat().map((fd) => fstatSync(fd).rdev)).toEqual(sent.map((fd) => fstatSync(fd).rdev))
-  expect(predecessor.pid).toBe(process.pid)
+  expect(predecessor.name).toBe(`pid ${process.pid}`)
 })
 
-test('a newer successor is accepted, also with a flag that the daemon does not know; an older one is refused', async () => {
+test('the protocol decides whether a successor is accepted, not its version or a flag that the daemon does not know', async () => {
   await offered({ version: '0.9.7', flags: { '--workers': '1' } })
-  await expect(offered({ version: '0.10.1' })).rejects.toThrow('0.10.0 is older than the running version 0.10.1')
+  await offered({ version: '7.0.0', protocol: PROTOCOL, flags: { '--later': 'on' } })
+  const refusal = await offered({ version: '7.0.0', protocol: PROTOCOL + 1 }).catch((error: Error) => error)
+  expect(refusal).toBeInstanceOf(RestartNeededError)
+  expect(String(refusal)).toContain(`version 7.0.0 has protocol ${PROTOCOL + 1}`)
 })
 
 test('a successor that was given up on fails, also when its start has succeeded', async () => {

@@ -1,0 +1,92 @@
+// `flannelette install-cni-config`, an init container of the DaemonSet: installs the CNI config, but never an unusable one over
+// one that works. The installed file gets a mark, by whose absence the pod's readiness probe sees that another pod is starting.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
+import { usageError } from '../base/errors.ts'
+import { holdFileLock } from '../base/file-lock.ts'
+import type { JsonObject } from '../base/json-object.ts'
+import { fileProblem, readRegularFile } from '../base/own-file.ts'
+import { sanitize } from '../base/text.ts'
+import { configListProblem, programsOf } from '../cni/config-list.ts'
+import { DEFAULT_STATE_DIRECTORY } from '../config/flag-table.ts'
+import { parsePlainJson } from '../config/json-document.ts'
+import { CliCommand } from './usage/command.ts'
+import type { Writers } from './usage/result.ts'
+
+/** Container runtimes ignore keys of a list that they do not know. */
+const MARK = { installedBy: 'flannelette' } as const
+
+interface Flags {
+  readonly binDir: string
+  readonly stateDir: string
+}
+
+type Checked = { readonly list: JsonObject } | { readonly problem: string }
+
+export function installCniConfigCommand({ out }: Writers): CliCommand {
+  const example = 'flannelette install-cni-config cni-conf.json /etc/cni/net.d/10-flannel.conflist'
+  return new CliCommand('install-cni-config')
+    .description('check a CNI config list, and install it')
+    .argument('<source>', 'the config list')
+    .argument('<path>', 'the file that the container runtime reads')
+    .option('--bin-dir <path>', 'directory of the CNI plugins', '/opt/cni/bin')
+    .option('--state-dir <path>', 'state directory of the daemon', DEFAULT_STATE_DIRECTORY)
+    .example(example, 'install it')
+    .example(`${example} --bin-dir /usr/lib/cni`, 'with the plugins of Debian')
+    .exitCodes({ usage: 'the config is unusable, a file cannot be written, or wrong usage' })
+    .action(async (source: string, path: string, flags: Flags) => {
+      const { list, problem } = await choose(source, path, flags)
+      install(path, list)
+      out(problem === null ? `installed ${path}\n` : `kept ${path}: ${problem}\n`)
+    })
+}
+
+/**
+ * An unusable source fails the pod while another daemon forwards, which halts the rollout. Without one, as after a reboot, the
+ * failure would keep the node from getting a daemon, so the installed list stays. @throws FlanneletteError `usage`
+ */
+async function choose(source: string, path: string, { binDir, stateDir }: Flags) {
+  const installed = read(path)
+  const wanted = 'list' in installed ? withProgramsPresent(read(source), installed.list, binDir) : read(source)
+  if ('list' in wanted) return { list: wanted.list, problem: null }
+  const problem = `${source} is not a usable CNI config: ${wanted.problem}`
+  if ('list' in installed && !(await isDaemonRunning(stateDir))) return { list: installed.list, problem }
+  throw usageError(problem, 'correct it')
+}
+
+function read(path: string): Checked {
+  try {
+    const list = parsePlainJson(readRegularFile(path, 'cniInput'))
+    const problem = configListProblem(list)
+    return problem === null ? { list: list as JsonObject } : { problem }
+  } catch (error) {
+    return { problem: fileProblem(error) }
+  }
+}
+
+/** Only new programs count: on a new node the plugins may be installed later, and a runtime may search more directories. */
+function withProgramsPresent(wanted: Checked, installed: JsonObject, binDir: string): Checked {
+  if (!('list' in wanted)) return wanted
+  const known = programsOf(installed)
+  const missing = programsOf(wanted.list).find((name) => !known.includes(name) && !existsSync(join(binDir, name)))
+  return missing === undefined ? wanted : { problem: `the plugin ${sanitize(missing)} is not in ${binDir}` }
+}
+
+async function isDaemonRunning(stateDirectory: string): Promise<boolean> {
+  const lock = join(stateDirectory, 'lock')
+  if (!existsSync(lock)) return false
+  const unlock = await holdFileLock(lock, 0)
+  unlock?.()
+  return unlock === null
+}
+
+/** The container runtime never reads a part of the file. */
+function install(path: string, list: JsonObject): void {
+  const text = `${JSON.stringify({ ...list, ...MARK }, null, 2)}\n`
+  try {
+    if (!holdsAlready(path, text)) writeFileAtomically(path, text, { mode: 0o644, durable: true })
+  } catch (error) {
+    throw usageError(`${path} cannot be written: ${fileProblem(error)}`, 'run it as root, or give another path')
+  }
+}

@@ -1,0 +1,36 @@
+// The heartbeat of a daemon, which systemd's watchdog and the supervisor of `--supervise` receive. A beat proves that the main
+// thread runs and that every dataplane worker has completed a turn. It does not depend on the store or on readiness: a restart
+// would not change those.
+
+/** Longest interval between two beats of a daemon that works, milliseconds. */
+export const HEARTBEAT_MS = 1000
+
+/** Resolves when a part of the daemon has answered. */
+type Ping = () => Promise<void> | undefined
+
+export class Liveness {
+  readonly #pings: Ping[] = []
+
+  /** Makes every later beat wait for the answer to `ping`. */
+  watch(ping: Ping): void {
+    this.#pings.push(ping)
+  }
+
+  /** Calls `beat` at this interval while all parts answer, until the returned function is called. */
+  every(intervalMs: number, beat: () => void): () => void {
+    let isWaiting = false
+    let isStopped = false
+    const check = async () => {
+      if (isWaiting) return
+      isWaiting = true
+      await Promise.all(this.#pings.map((ping) => ping()))
+      isWaiting = false
+      if (!isStopped) beat()
+    }
+    const timer = setInterval(() => void check(), intervalMs).unref()
+    return () => {
+      isStopped = true
+      clearInterval(timer)
+    }
+  }
+}

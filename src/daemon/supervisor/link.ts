@@ -1,0 +1,57 @@
+// The connection between a supervisor and its daemon: a variable tells the daemon what it may do to a daemon that already runs,
+// and the daemon reports over Node's IPC channel. Both processes are of one version.
+import { HEARTBEAT_MS, type Liveness } from '../observe/liveness.ts'
+
+export const SUCCESSION_VARIABLE = '_FLANNELETTE_SUPERVISED'
+
+/** `take-over`: share the descriptors of a running daemon. `restart`: make it stop, and start the node with a gap. */
+export type Succession = 'take-over' | 'restart'
+
+export type DaemonEvent =
+  /** The daemon is the node's daemon. */
+  | 'started'
+  /** A successor has the node, and the daemon ends. */
+  | 'handed-over'
+  /** The daemon ends because its settings differ too much from those of the running daemon for a takeover. */
+  | 'restart-needed'
+  /** The daemon has made the running daemon stop. */
+  | 'stopped-predecessor'
+
+export type DaemonMessage = { readonly type: DaemonEvent } | { readonly type: 'heartbeat'; readonly isReady: boolean }
+
+/** The daemon's end of the connection. */
+export interface SupervisorLink {
+  readonly succession: Succession
+  send(message: DaemonMessage): void
+  /** Reports the end of the start; from then on each heartbeat carries the result of `isReady`. */
+  started(isReady: () => boolean): void
+}
+
+/** Returns whether a supervisor has started this process. */
+export function isSupervised(): boolean {
+  return process.env[SUCCESSION_VARIABLE] !== undefined && process.send !== undefined
+}
+
+/**
+ * Starts the heartbeat; returns `null` without a supervisor. The daemon stops when its supervisor ends, since no process would
+ * watch it.
+ */
+export function linkToSupervisor(liveness: Liveness): SupervisorLink | null {
+  if (!isSupervised()) return null
+  process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'))
+  // The callback receives the error of a closed channel, which would otherwise be thrown.
+  const send = (message: DaemonMessage) => void process.send?.(message, () => {})
+  let readiness = () => false
+  const beat = () => send({ type: 'heartbeat', isReady: readiness() })
+  liveness.every(HEARTBEAT_MS, beat)
+  beat()
+  return {
+    succession: process.env[SUCCESSION_VARIABLE] === 'restart' ? 'restart' : 'take-over',
+    send,
+    started: (isReady) => {
+      readiness = isReady
+      send({ type: 'started' })
+      beat()
+    },
+  }
+}

@@ -1,0 +1,85 @@
+// One daemon as its supervisor sees it: a child with the supervisor's command line, which is killed when it hangs.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { activityOf } from '../../host/process.ts'
+import { CHECK_MS, HangDetector } from './hang-detector.ts'
+import { type DaemonEvent, type DaemonMessage, SUCCESSION_VARIABLE, type Succession } from './link.ts'
+
+export interface DaemonExit {
+  /** `null` for a daemon that a signal has ended, or that could not be started. */
+  readonly code: number | null
+  /** How the daemon ended, as the predicate of a sentence. */
+  readonly how: string
+}
+
+export class SupervisedDaemon {
+  readonly #child: ChildProcess
+  readonly #events = new Set<DaemonEvent>()
+  #hasEnded = false
+  /** Resolves after the last message. Never rejects. */
+  readonly exited: Promise<DaemonExit>
+
+  constructor(succession: Succession, onMessage: (message: DaemonMessage) => void) {
+    // The daemon has its own process group, so that the signals of a terminal reach it once, through the supervisor.
+    const child = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
+      detached: true,
+      stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
+      env: { ...process.env, [SUCCESSION_VARIABLE]: succession },
+    })
+    this.#child = child
+    let cause: string | null = null
+    const hangs = new HangDetector(() => (child.pid === undefined ? null : activityOf(child.pid)))
+    const checks = setInterval(() => {
+      if (!hangs.check()) return
+      cause = 'sent no heartbeat and was killed'
+      child.kill('SIGKILL')
+    }, CHECK_MS)
+    child.on('message', (message: DaemonMessage) => {
+      if (message.type === 'heartbeat') hangs.onHeartbeat()
+      else this.#events.add(message.type)
+      onMessage(message)
+    })
+    child.on('error', (error) => {
+      cause ??= `could not be started (${error.message})`
+    })
+    child.on('exit', () => this.#killPrograms())
+    this.exited = new Promise((resolve) => {
+      child.on('close', (code, signal) => {
+        clearInterval(checks)
+        this.#hasEnded = true
+        const how = cause ?? (signal === null ? `exited with code ${code}` : `was ended by ${signal}`)
+        resolve({ code: cause === null ? code : null, how })
+      })
+    })
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded
+  }
+
+  hasReported(event: DaemonEvent): boolean {
+    return this.#events.has(event)
+  }
+
+  /** Sends SIGTERM. A daemon that is stopped by SIGSTOP does not react, and is killed as one that hangs. */
+  stop(): void {
+    this.#child.kill('SIGTERM')
+  }
+
+  /** Passes SIGHUP on, except to a daemon that is starting, which may not handle it yet. */
+  resync(): void {
+    if (this.hasReported('started')) this.#child.kill('SIGHUP')
+  }
+
+  /** Kills the programs that the daemon has left in its group: they would change the host beside the next daemon. */
+  #killPrograms(): void {
+    try {
+      if (this.#child.pid !== undefined) process.kill(-this.#child.pid, 'SIGKILL')
+    } catch {
+      // The group is empty.
+    }
+  }
+}

@@ -1,5 +1,6 @@
 // The manifests against the API types of the Kubernetes client, and against this version. `npm run check:manifests`.
 import { readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
 import * as api from '@kubernetes/client-node/dist/gen/models/all.js'
 import { expect, test } from 'vitest'
 import { packageVersion } from '../src/base/version.ts'
@@ -41,6 +42,17 @@ test('the daemon accepts the shipped flags and network config without a notice',
   await main(['config', 'show', '-o', 'json', ...args], { out: (text) => (output += text), err: expect.unreachable })
   expect(JSON.parse(output).notices).toEqual([])
   expect(checkNetworkConfig(shippedObject('ConfigMap').data['net-conf.json']).findings).toEqual([])
+})
+
+test('a new pod can start beside the old one, and only its own daemon makes it ready', () => {
+  const { updateStrategy, template } = shippedObject('DaemonSet').spec
+  const [{ name, args, ports, startupProbe, readinessProbe }] = template.spec.containers
+  expect([updateStrategy.rollingUpdate, ports]).toEqual([{ maxSurge: 1, maxUnavailable: 0 }, undefined])
+  const readyFile = args.join(' ').match(/--supervise .*--ready-file=(\S+)/)[1]
+  for (const probe of [startupProbe, readinessProbe]) expect(probe.exec.command.join(' ')).toContain(readyFile)
+  const mount = template.spec.containers[0].volumeMounts.find(({ mountPath }) => mountPath === dirname(readyFile))
+  expect(template.spec.volumes).toContainEqual({ name: mount.name, emptyDir: {} })
+  expect(template.metadata.annotations).toEqual({ 'kubectl.kubernetes.io/default-container': name })
 })
 
 test.each(['kubernetes/daemonset.yaml', 'uninstall/daemonset.yaml', 'helm/Chart.yaml', 'Dockerfile'])(

@@ -41,7 +41,7 @@ test('the chart gives the manifests by default', () => {
       .filter(({ kind }) => kind !== 'Namespace')
       .map((object) => {
         for (const [file, text] of Object.entries<string>(object.data ?? {})) object.data[file] = JSON.parse(text)
-        delete object.spec?.template.metadata.annotations
+        delete object.spec?.template.metadata.annotations['checksum/config']
         return object
       })
       .sort((a, b) => a.kind.localeCompare(b.kind))
@@ -78,16 +78,17 @@ test.for([
 test('the pods of the DaemonSet install the plugin and become ready; pods of two hosts reach each other', async () => {
   apply()
   const daemonSet = await server().call('GET', '/apis/apps/v1/namespaces/kube-flannel/daemonsets/kube-flannel-ds')
-  const { ports, readinessProbe, livenessProbe } = daemonSet.spec.template.spec.containers[0]
+  const { readinessProbe, livenessProbe } = daemonSet.spec.template.spec.containers[0]
   const network = await ClusterNetwork.around(server())
   const nodes = []
   for (const host of [await network.host(1), await network.host(2)]) {
     execIn(host.namespace, 'ip', 'route', 'add', 'default', 'via', '192.0.2.254')
-    const { root, start } = await startPod(server(), daemonSet, host)
+    const { root, start, exec } = await startPod(server(), daemonSet, host)
     const daemon = start()
     await daemon.logged('ready')
-    for (const { httpGet } of [livenessProbe, readinessProbe]) {
-      const url = `http://${host.address}:${ports[0].containerPort}${httpGet.path}`
+    await expect.poll(() => exec(readinessProbe.exec.command)).toMatchObject({ exitCode: 0 })
+    for (const path of [livenessProbe.httpGet.path, '/readyz']) {
+      const url = `http://${host.address}:${livenessProbe.httpGet.port}${path}`
       expect(
         await run([process.execPath, '-e', `fetch('${url}').then(({ status }) => console.log('' + status))`], host),
       ).toBe('200\n')

@@ -13,12 +13,15 @@ backend:
   Type: vxlan
 enableNFTables: false
 
-# Flags of `flannelette run` besides --kube-subnet-mgr and --healthz-port.
+# Flags of `flannelette run` besides --kube-subnet-mgr, --supervise, --ready-file and --healthz-port.
 args:
   - --ip-masq
 healthzPort: 8081
-# RollingUpdate replaces one pod at a time; with OnDelete the operator deletes each pod.
+# RollingUpdate replaces the pods without losing a packet. With OnDelete the operator deletes each pod, with a gap.
 updateStrategy: RollingUpdate
+# Nodes that are updated at the same time, as a number or a percentage, and how long a new pod must be ready before the next.
+maxSurge: 1
+minReadySeconds: 5
 
 cni:
   binDir: /opt/cni/bin
@@ -39,10 +42,11 @@ cni:
 
 # true for container runtimes that do not let a container open /dev/net/tun.
 privileged: false
+# During an update a node needs room for these requests twice.
 resources:
   requests:
-    cpu: 500m
-    memory: 160Mi
+    cpu: 250m
+    memory: 180Mi
 nodeSelector:
   kubernetes.io/os: linux
 tolerations:

@@ -12,13 +12,17 @@ spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
-      maxUnavailable: 1
+      # The new pod starts beside the old one, and takes the node over without losing a packet.
+      maxSurge: 1
+      maxUnavailable: 0
   minReadySeconds: 5
   template:
     metadata:
       labels:
         app: flannel
         tier: node
+      annotations:
+        kubectl.kubernetes.io/default-container: kube-flannel
     spec:
       serviceAccountName: flannel
       hostNetwork: true
@@ -48,11 +52,8 @@ spec:
               mountPath: /opt/cni/bin
         - name: install-cni
           image: flannelette:0.2.0
-          # The runtime never reads a part of the file.
           command:
-            - sh
-            - -ec
-            - cd /etc/cni/net.d; cp /etc/kube-flannel/cni-conf.json .flannel.tmp; mv .flannel.tmp 10-flannel.conflist
+            [flannelette, install-cni-config, /etc/kube-flannel/cni-conf.json, /etc/cni/net.d/10-flannel.conflist]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -62,6 +63,11 @@ spec:
           volumeMounts:
             - name: cni
               mountPath: /etc/cni/net.d
+            - name: cni-plugin
+              mountPath: /opt/cni/bin
+              readOnly: true
+            - name: state
+              mountPath: /var/lib/flannelette
             - name: flannel-cfg
               mountPath: /etc/kube-flannel
               readOnly: true
@@ -71,6 +77,8 @@ spec:
           command: [flannelette, run]
           args:
             - --kube-subnet-mgr
+            - --supervise
+            - --ready-file=/run/flannelette/ready
             - --ip-masq
             - --healthz-port=8081
           env:
@@ -87,27 +95,42 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-          ports:
-            - name: healthz
-              containerPort: 8081
+          # No `ports`: in the host's network they are host ports, and the scheduler would not place a second pod.
+          startupProbe:
+            exec:
+              command: [test, -e, /run/flannelette/ready]
+            periodSeconds: 1
+            timeoutSeconds: 10
+            # A start may wait for a podCIDR or the API server without a limit.
+            failureThreshold: 1000000
+          # /readyz would be answered by the daemon of the other pod. A pod without --supervise, or flannel's, cannot take over:
+          # when its init container has replaced the CNI config, this pod stops being ready, and Kubernetes deletes it.
+          readinessProbe:
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  fail() { echo "$1"; exit 1; }
+                  test -e /run/flannelette/ready || fail "the daemon of this pod is not ready, or has handed over"
+                  grep -q installedBy /etc/cni/net.d/10-flannel.conflist || fail "another program has replaced the CNI config"
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 2
+          # The supervisor replaces a daemon that hangs within seconds. This probe acts if the supervisor hangs, too.
           livenessProbe:
             httpGet:
               path: /healthz
-              port: healthz
-            initialDelaySeconds: 10
-            periodSeconds: 30
-            timeoutSeconds: 5
-          readinessProbe:
-            httpGet:
-              path: /readyz
-              port: healthz
+              port: 8081
             periodSeconds: 5
             timeoutSeconds: 5
+            failureThreshold: 6
           # No limits: every packet between nodes takes CPU time of this container, and socket queues count as its memory.
+          # During an update a node needs room for these requests twice.
           resources:
             requests:
-              cpu: 500m
-              memory: 160Mi
+              cpu: 250m
+              memory: 180Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -130,7 +153,7 @@ spec:
             - name: flannel-cfg
               mountPath: /etc/kube-flannel
               readOnly: true
-            # For doctor.
+            # For the readiness probe and for doctor.
             - name: cni
               mountPath: /etc/cni/net.d
               readOnly: true

@@ -30,7 +30,8 @@ export function imageArchives(withRelease: boolean): string[] {
     process.env.FLANNELETTE_TEST_IMAGE ??
     execFileSync('bash', [`${SCRIPTS}/images.sh`, 'path'], { encoding: 'utf8' }).trim()
   const names = withRelease ? ['tools', RELEASE] : ['tools']
-  const archives = [current, ...names.map((name) => `${CACHE}/images/${name}.tar`)]
+  // The release may have the same version, and the archive that is imported last gets that tag.
+  const archives = [...names.map((name) => `${CACHE}/images/${name}.tar`), current]
   const missing = archives.find((archive) => !existsSync(archive))
   if (missing !== undefined) throw new Error(`the image ${missing} is missing; npm run test:cluster builds it`)
   return archives

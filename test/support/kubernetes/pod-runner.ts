@@ -2,7 +2,7 @@
 // and capabilities, as process 1, on a read-only root with a read-only /proc/sys. This build stands in for the image.
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { run } from '../../../src/host/command.ts'
+import { attempt, run } from '../../../src/host/command.ts'
 import { CLIENT_PORT } from '../etcd/etcd-server.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { flannelette, RunningDaemon } from '../lab/daemon-under-test.ts'
@@ -92,5 +92,11 @@ export async function startPod(server: ApiServer, daemonSet: ApiObject, host: Cl
     ]
   }
   for (const container of spec.initContainers) await run(commandOf(container), { ...host, timeoutMs: 60_000 })
-  return { root, start: () => new RunningDaemon(host, commandOf(spec.containers[0])) }
+  const [daemon] = spec.containers
+  return {
+    root,
+    start: () => new RunningDaemon(host, commandOf(daemon)),
+    /** Runs a probe with the volumes of the daemon's container. */
+    exec: (command: readonly string[]) => attempt(commandOf({ ...daemon, command, args: [] }), host),
+  }
 }

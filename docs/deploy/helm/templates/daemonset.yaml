@@ -14,16 +14,18 @@ spec:
     type: {{ .Values.updateStrategy }}
     {{- if eq .Values.updateStrategy "RollingUpdate" }}
     rollingUpdate:
-      maxUnavailable: 1
+      maxSurge: {{ .Values.maxSurge }}
+      maxUnavailable: 0
     {{- end }}
-  minReadySeconds: 5
+  minReadySeconds: {{ .Values.minReadySeconds }}
   template:
     metadata:
       labels:
         app: flannel
         tier: node
       annotations:
-        # A daemon reads the network config at its start, so a new one restarts the pods.
+        kubectl.kubernetes.io/default-container: kube-flannel
+        # A daemon reads the network config at its start, so a new one replaces the pods.
         checksum/config: {{ include (print .Template.BasePath "/configmap.yaml") . | sha256sum | quote }}
     spec:
       serviceAccountName: flannel
@@ -55,10 +57,7 @@ spec:
         {{- end }}
         - name: install-cni
           image: {{ $image }}
-          command:
-            - sh
-            - -ec
-            - cd /etc/cni/net.d; cp /etc/kube-flannel/cni-conf.json .flannel.tmp; mv .flannel.tmp 10-flannel.conflist
+          command: [flannelette, install-cni-config, /etc/kube-flannel/cni-conf.json, /etc/cni/net.d/10-flannel.conflist]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -68,6 +67,11 @@ spec:
           volumeMounts:
             - name: cni
               mountPath: /etc/cni/net.d
+            - name: cni-plugin
+              mountPath: /opt/cni/bin
+              readOnly: true
+            - name: state
+              mountPath: /var/lib/flannelette
             - name: flannel-cfg
               mountPath: /etc/kube-flannel
               readOnly: true
@@ -77,6 +81,8 @@ spec:
           command: [flannelette, run]
           args:
             - --kube-subnet-mgr
+            - --supervise
+            - --ready-file=/run/flannelette/ready
             {{- range .Values.args }}
             - {{ quote . }}
             {{- end }}
@@ -94,22 +100,31 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-          ports:
-            - name: healthz
-              containerPort: {{ .Values.healthzPort }}
+          startupProbe:
+            exec:
+              command: [test, -e, /run/flannelette/ready]
+            periodSeconds: 1
+            timeoutSeconds: 10
+            failureThreshold: 1000000
+          readinessProbe:
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  fail() { echo "$1"; exit 1; }
+                  test -e /run/flannelette/ready || fail "the daemon of this pod is not ready, or has handed over"
+                  grep -q installedBy /etc/cni/net.d/10-flannel.conflist || fail "another program has replaced the CNI config"
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 2
           livenessProbe:
             httpGet:
               path: /healthz
-              port: healthz
-            initialDelaySeconds: 10
-            periodSeconds: 30
-            timeoutSeconds: 5
-          readinessProbe:
-            httpGet:
-              path: /readyz
-              port: healthz
+              port: {{ .Values.healthzPort }}
             periodSeconds: 5
             timeoutSeconds: 5
+            failureThreshold: 6
           resources: {{ toJson .Values.resources }}
           securityContext:
             {{- if .Values.privileged }}

@@ -11,8 +11,8 @@ import {
   marksFragment,
   omitsLength,
 } from '../trace/dissect/frame.ts'
-import { isOfKind } from '../trace/dissect/header-kinds.ts'
 import { IANA_VXLAN_PORT } from '../trace/dissect/tunnels.ts'
+import { isOfKind } from '../trace/header-kinds.ts'
 
 const ETHERNET_BYTES = 14
 const ETHERNET_MTU_BYTES = 1500

@@ -1,6 +1,6 @@
 // The few fields by which an operator recognises an IP packet: addresses, ports, protocol, flags.
 import { describeLayers, type FieldNote } from '../../../dataplane/index.ts'
-import { isOfKind } from './dissect/header-kinds.ts'
+import { isOfKind } from './header-kinds.ts'
 import type { CapturedBytes } from './packet-trace.ts'
 
 export interface PacketSummary {

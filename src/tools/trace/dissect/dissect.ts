@@ -7,6 +7,7 @@ import {
   VXLAN_PORT,
 } from '../../../../dataplane/index.ts'
 import { formatLimit, INPUT_LIMITS } from '../../../base/input-limits.ts'
+import { isOfKind } from '../header-kinds.ts'
 import {
   type ByteWriter,
   type DissectedField,
@@ -17,7 +18,6 @@ import {
   isTunnelHeader,
   marksFragment,
 } from './frame.ts'
-import { isOfKind } from './header-kinds.ts'
 import { tunnelBehind } from './tunnels.ts'
 
 /** The fields of one header, before its side, length and writer are known. */

@@ -1,6 +1,6 @@
 // The input and the result of a dissection.
 import type { FieldNote, Layer } from '../../../../dataplane/index.ts'
-import { isOfKind } from './header-kinds.ts'
+import { isOfKind } from '../header-kinds.ts'
 
 export interface Frame {
   readonly bytes: Uint8Array

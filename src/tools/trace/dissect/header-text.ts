@@ -1,6 +1,7 @@
 // Headers and fields in words, for the terminal and for pages.
 import type { FieldNote } from '../../../../dataplane/index.ts'
 import { pluralize } from '../../../base/text.ts'
+import { isOfKind } from '../header-kinds.ts'
 import { icmpName, tcpFlagNames } from '../packet-summary.ts'
 import {
   fieldValue,
@@ -11,7 +12,6 @@ import {
   isTunnelHeader,
   marksFragment,
 } from './frame.ts'
-import { isOfKind } from './header-kinds.ts'
 
 /** `outer IPv4`, `VXLAN`. */
 export function headerTitle({ side, layer }: Header): string {

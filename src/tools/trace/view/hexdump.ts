@@ -5,8 +5,8 @@ import { pluralize } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import { dissectFrame } from '../dissect/dissect.ts'
 import { type Frame, type Header, WRITERS } from '../dissect/frame.ts'
-import { isOfKind } from '../dissect/header-kinds.ts'
 import { fieldMeaning, headerSummary, headerTitle, offsetText } from '../dissect/header-text.ts'
+import { isOfKind } from '../header-kinds.ts'
 
 /** A MAC address fills one line. */
 const FIELD_BYTES_PER_LINE = 6

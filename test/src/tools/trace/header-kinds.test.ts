@@ -1,8 +1,8 @@
 // The table of kinds knows every header that a dissection can name.
 import { expect, test } from 'vitest'
-import { dissectFrame } from '../../../../../src/tools/trace/dissect/dissect.ts'
-import { isOfKind } from '../../../../../src/tools/trace/dissect/header-kinds.ts'
-import { IPV6, ipv6Packet } from '../../../../support/engine/packets.ts'
+import { dissectFrame } from '../../../../src/tools/trace/dissect/dissect.ts'
+import { isOfKind } from '../../../../src/tools/trace/header-kinds.ts'
+import { IPV6, ipv6Packet } from '../../../support/engine/packets.ts'
 
 test('every IP protocol number leads to headers that are known to lie in an IP packet', () => {
   const headers = Array.from({ length: 256 }, (_, protocol) => ipv6Packet(protocol, new Uint8Array(24), IPV6)).flatMap(

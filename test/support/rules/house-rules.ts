@@ -165,7 +165,7 @@ export const oneNameAtATime: Rule = (files) =>
   })
 
 /** Paths that exist on one machine only. */
-const MACHINE_PATH = /(?<![\w.-])\/(work|home|root|Users)\/[\w.-]/
+const MACHINE_PATH = /(?<![\w.}-])\/(work|home|root|Users)\/[\w.-]/
 
 export const noPathOfOneMachine: Rule = (files) =>
   files.flatMap(({ path, text }) =>

@@ -255,14 +255,14 @@ export function flagOf(name: string): Flag | undefined {
   return FLAGS.find((flag) => flag.name === name)
 }
 
-/** Matches the prefix of the variables that set flags. */
-export const VARIABLE_PREFIX = /^(FLANNELETTE|FLANNELLETTE|FLANNELD)_/
+/** `FLANNELLETTE` is the spelling of version 0.1.0. */
+const OWN_PREFIXES = ['FLANNELETTE', 'FLANNELLETTE']
 
-/**
- * Returns the variables of a flag, such as `FLANNELETTE_ETCD_ENDPOINTS`; the first one that is set counts.
- * `FLANNELLETTE` is the spelling of version 0.1.0.
- */
+/** Matches the prefix of the variables that set flags. */
+export const VARIABLE_PREFIX = new RegExp(`^(${OWN_PREFIXES.join('|')}|FLANNELD)_`)
+
+/** Returns the variables of a flag, such as `FLANNELETTE_ETCD_ENDPOINTS`; the first one that is set counts. */
 export function variablesOf({ name, from }: Flag): string[] {
-  const prefixes = ['FLANNELETTE', 'FLANNELLETTE', ...(from === 'flannel' ? ['FLANNELD'] : [])]
+  const prefixes = [...OWN_PREFIXES, ...(from === 'flannel' ? ['FLANNELD'] : [])]
   return prefixes.map((prefix) => `${prefix}_${name.toUpperCase().replaceAll('-', '_')}`)
 }

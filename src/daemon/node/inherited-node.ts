@@ -32,7 +32,7 @@ export interface InheritedNode {
   readonly isHealthy: boolean
 }
 
-/** An earlier version does not see faults of the host's setup, and must be replaceable in spite of them. */
+/** Versions up to 0.2.0 do not see faults of the host's setup, and must be replaceable in spite of them. */
 function countsAgainstDaemon(one: Condition): boolean {
   return needsAttention(one) && !isOfHostSetup(one)
 }

@@ -60,6 +60,7 @@ test('a node is not ready before all peers were programmed, and stays ready when
   expect(node.agent.state).toBe('degraded')
   delete node.backend.reported.paths
   expect(failing(health)).toEqual([])
+  await host.clock.advance(1000)
   node.backend.reported.paths = WAITING
   expect(failing(health)).toEqual([])
 })

@@ -148,6 +148,12 @@ test('a flag of the other dataplane gets a notice only if it was given', async (
   expect(userspace.notices).toEqual(['FLANNELETTE_UDP_CHECKSUM has no effect with --dataplane userspace'])
 })
 
+test('a ready file needs a supervisor, which cannot be detached', async () => {
+  expect(await optionsOf('--supervise --ready-file=/r')).toMatchObject({ supervise: true, readyFile: '/r' })
+  await expect(optionsOf('--ready-file=/r')).rejects.toThrow('--ready-file needs --supervise')
+  await expect(optionsOf('--supervise --take-over --detach')).rejects.toThrow('--detach contradicts --supervise')
+})
+
 test('the environment is read, a flag wins over it', async () => {
   const environment = { FLANNELD_IFACE: 'eth2', FLANNELETTE_WORKERS: '2' }
   expect(await optionsOf('', environment)).toMatchObject({ ifaces: ['eth2'], userspace: { workers: 2 } })

@@ -4,6 +4,7 @@ import { connect } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
 import { expect, onTestFinished, test } from 'vitest'
+import { SharedDescriptors } from '../../../../src/base/shared-descriptors.ts'
 import { type Listener, listenersOf, ProbeServer } from '../../../../src/daemon/observe/probe-server.ts'
 import type { Health } from '../../../../src/model/status/daemon-status.ts'
 
@@ -128,4 +129,26 @@ test('the wildcard address serves IPv4 where the IPv6 socket is refused', async 
   onTestFinished(() => void other.close())
   const { port } = other.address() as { port: number }
   expect((await (await serve(GOOD, { host: '0.0.0.0', port }))('/healthz')).status).toBe(200)
+})
+
+test('a port that may be awaited is reported once, is not offered to a successor, and serves when it is free', async () => {
+  const other = createServer()
+  await new Promise<void>((resolve) => other.listen(0, HERE, resolve))
+  onTestFinished(() => void other.close())
+  const { port } = other.address() as { port: number }
+  const codes: string[] = []
+  const server = new ProbeServer({
+    listeners: [{ host: HERE, port, metrics: false }],
+    health: () => GOOD,
+    metrics: () => expect.unreachable(),
+    onBusy: ({ code }) => void codes.push(code),
+  })
+  const shared = new SharedDescriptors()
+  const offered = () => [...shared.offered().values()].flat()
+  await server.start(shared)
+  onTestFinished(() => server.stop())
+  expect(offered()).toEqual([])
+  other.close()
+  await expect.poll(offered).toHaveLength(1)
+  expect([(await fetch(`http://${HERE}:${port}/readyz`)).status, codes]).toEqual([200, ['port-busy']])
 })

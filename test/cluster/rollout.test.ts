@@ -1,0 +1,140 @@
+// Updates of the DaemonSet and faults of its daemon under real kubelets, as two pods of a dual-stack cluster notice them.
+// The tests run in their order: each leaves a cluster that forwards.
+import { expect, test } from 'vitest'
+import { NODES } from '../support/cluster/addresses.ts'
+import { clusterUnderTest } from '../support/cluster/cluster-under-test.ts'
+import { IMAGES } from '../support/cluster/images.ts'
+import {
+  applyKustomization,
+  DAEMON_SET,
+  daemonPods,
+  inDaemonPod,
+  installChart,
+  NAMESPACE,
+  rolledOut,
+} from '../support/cluster/install.ts'
+import { hurry, inNamespace, pingsLostDuring, readyPods, statusOn } from '../support/cluster/rollouts.ts'
+import { until } from '../support/cluster/until.ts'
+
+const cluster = clusterUnderTest({ families: ['ipv4', 'ipv6'] }, async (started) => {
+  await applyKustomization(started)
+  await rolledOut(started)
+})
+
+const kubectl = (...words: string[]) => inNamespace(cluster(), ...words)
+const restart = () => kubectl('rollout', 'restart', DAEMON_SET)
+const undo = () => kubectl('rollout', 'undo', DAEMON_SET)
+const setImage = (image: string) => kubectl('set', 'image', DAEMON_SET, `*=${image}`)
+const podNames = async () => (await daemonPods(cluster())).map(({ metadata }) => metadata.name)
+const logs = (container: string) =>
+  kubectl('logs', '--selector=app=flannel', `--container=${container}`, '--tail=-1', '--ignore-errors')
+const config = async () => (await cluster().get(['configmap/kube-flannel-cfg', `--namespace=${NAMESPACE}`])).data
+const setConfig = (data: object) => kubectl('patch', 'configmap/kube-flannel-cfg', '--patch', JSON.stringify({ data }))
+
+/** Waits for the rollout of a change, which must replace every pod without a restart of a container. */
+async function rollOut(change: () => Promise<unknown>): Promise<void> {
+  const before = await podNames()
+  await change()
+  await rolledOut(cluster())
+  const after = await readyPods(cluster())
+  expect(Object.values(after)).toEqual([0, 0])
+  expect(Object.keys(after).filter((name) => before.includes(name))).toEqual([])
+}
+
+test('ten rollouts of the manifests lose no ping', async () => {
+  const lost = await pingsLostDuring(cluster(), '10 rollouts with kustomize', async () => {
+    await rollOut(() => applyKustomization(cluster(), { image: IMAGES.next }))
+    await hurry(cluster())
+    for (let round = 0; round < 3; round++) {
+      for (const change of [restart, () => setImage(IMAGES.current), undo]) await rollOut(change)
+    }
+  })
+  expect(lost).toBe(0)
+  // The pod has its own registry, in which the daemon that has taken over must be found.
+  const [pod] = await daemonPods(cluster(), 'node1')
+  const cleanup = ['sh', '-c', 'flannelette cleanup --dry-run --state-dir=/nowhere 2>&1']
+  expect(await kubectl('exec', pod!.metadata.name, '--', ...cleanup)).toContain('the daemon of /var/lib/flannelette')
+})
+
+test('a wrong tag, an invalid config and a wrong flag leave the old pods forwarding, and lose no ping', async () => {
+  const pods = await readyPods(cluster())
+  const good = await config()
+  const cniConfig = () => cluster().on('node1', ['cat', '/etc/cni/net.d/10-flannel.conflist'])
+  const installed = await cniConfig()
+  const podsSay = (text: RegExp) => until(`${text}`, async () => text.test(JSON.stringify(await daemonPods(cluster()))))
+  const logSays = (container: string, text: string) => until(text, async () => (await logs(container)).includes(text))
+  const restartWith = async (file: string, from: string, to: string) => {
+    await setConfig({ [file]: good[file].replace(from, to) })
+    await restart()
+  }
+  const addFlag = (value: string) => {
+    const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/args/-', value }]
+    return kubectl('patch', DAEMON_SET, '--type=json', '--patch', JSON.stringify(patch))
+  }
+  const faults = [
+    () => setImage('localhost/flannelette:mistyped').then(() => podsSay(/ErrImagePull|ImagePullBackOff/)),
+    () => restartWith('net-conf.json', '/16', '/99').then(() => logSays('kube-flannel', '10.244.0.0/99')),
+    () => restartWith('net-conf.json', '10.244.', '10.200.').then(() => logSays('kube-flannel', 'outside Network')),
+    () => restartWith('cni-conf.json', 'portmap', 'portmop').then(() => logSays('install-cni', 'portmop is not in')),
+    () => addFlag('--iface=missing0').then(() => logSays('kube-flannel', 'missing0')),
+  ]
+  const lost = await pingsLostDuring(cluster(), 'five bad rollouts', async () => {
+    for (const fault of faults) {
+      await fault()
+      expect(await readyPods(cluster())).toEqual(pods)
+      await undo()
+      await rolledOut(cluster())
+      await setConfig(good)
+    }
+  })
+  expect(lost).toBe(0)
+  expect([await readyPods(cluster()), await cniConfig()]).toEqual([pods, installed])
+})
+
+test('a daemon that is killed five times or stopped is replaced without a restart of its container', async () => {
+  const pods = await readyPods(cluster())
+  const signal = async (name: string) => {
+    const { pid } = await statusOn(cluster(), 'node2')
+    await inDaemonPod(cluster(), 'node2', ['sh', '-c', `kill -${name} ${pid}`])
+    await until('the next daemon', async () => {
+      const status = await statusOn(cluster(), 'node2')
+      return status.pid !== pid && status.health.ready
+    })
+  }
+  await pingsLostDuring(cluster(), 'five times SIGKILL', async () => {
+    for (let round = 0; round < 5; round++) await signal('KILL')
+  })
+  await pingsLostDuring(cluster(), 'SIGSTOP', () => signal('STOP'))
+  await until('ready pods', async () => Object.keys(await readyPods(cluster())).length === NODES.length)
+  expect(await readyPods(cluster())).toEqual(pods)
+  expect(await logs('kube-flannel')).not.toContain('daemon-start-failed')
+})
+
+test('a changed network config, which cannot be taken over, is applied', async () => {
+  const network = JSON.parse((await config())['net-conf.json'])
+  await pingsLostDuring(cluster(), 'a changed network config', async () => {
+    await setConfig({ 'net-conf.json': JSON.stringify({ ...network, Backend: { Type: 'vxlan', Port: 4789 } }) })
+    await rollOut(restart)
+  })
+  for (const node of NODES) expect((await statusOn(cluster(), node)).node.port).toBe(4789)
+})
+
+test('ten rollouts of the chart lose no ping', async () => {
+  const objects = [
+    'daemonsets,configmaps,serviceaccounts,clusterroles,clusterrolebindings',
+    '--selector=k8s-app=flannel',
+  ]
+  await kubectl('delete', ...objects, '--cascade=foreground')
+  const upgrade = (...set: string[]) => installChart(cluster(), { set: ['maxSurge=2', 'minReadySeconds=0', ...set] })
+  const rollBack = () => cluster().helm(['rollback', 'flannelette', `--namespace=${NAMESPACE}`])
+  await upgrade()
+  await rolledOut(cluster())
+  const lost = await pingsLostDuring(cluster(), '10 rollouts with Helm', async () => {
+    for (let round = 0; round < 3; round++) {
+      for (const change of [restart, () => upgrade('image.tag=next'), rollBack]) await rollOut(change)
+    }
+    await rollOut(() => upgrade('args={--ip-masq,--peer-keepalive=30}'))
+  })
+  expect(lost).toBe(0)
+  expect((await statusOn(cluster(), 'node1')).keepaliveSeconds).toBe(30)
+})

@@ -3,7 +3,6 @@
 import { packageVersion } from '../base/version.ts'
 import type { RunOptions } from '../config/options.ts'
 import type { ServePage } from '../daemon/observe/operations.ts'
-import { isSupervised } from '../daemon/supervisor/link.ts'
 import type { CliCommand } from './usage/command.ts'
 import type { Writers } from './usage/result.ts'
 
@@ -43,8 +42,11 @@ const servePage: ServePage = async (...given) => (await import('../web/server/no
 
 /** `run --help`, a supervisor and the other commands with the flags of `run` do not load the daemon. */
 async function runNode(options: RunOptions): Promise<number> {
-  if (options.supervise && !isSupervised())
-    return (await import('../daemon/supervisor/supervisor.ts')).supervise(options)
+  const { isSupervised } = await import('../daemon/supervisor/link.ts')
+  if (options.supervise && !isSupervised()) {
+    const { supervise } = await import('../daemon/supervisor/supervisor.ts')
+    return supervise(options)
+  }
   const { runDaemon } = await import('../daemon/daemon.ts')
   return runDaemon(options, servePage)
 }

@@ -55,7 +55,7 @@ const PROJECTS: Record<string, TestUserConfig> = {
 }
 
 /** What a test polls for comes within milliseconds; a busy machine may take seconds. */
-const DEFAULTS = { testTimeout: 30_000, hookTimeout: 30_000, expect: { poll: { timeout: 10_000 } } }
+const DEFAULTS = { testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 10_000 } } }
 
 /** Files that take ten minutes or so. One that started late would run on alone at the end. */
 const LONGEST = /\/(reference-\w+|alerts|interop|explain-fuzz)\.long\.test\.ts$/

@@ -41,7 +41,8 @@ export class Host {
 
   /** Starts a program that ends with the host. */
   start(argv: readonly string[], log: string): void {
-    spawnLogged(this.#inside(argv), log)
+    // Process 1 must become its parent: nsenter stops with a stopped child, and the host could then not end.
+    spawnLogged(this.#inside(['setsid', '--fork', ...argv]), log)
   }
 
   async powerOff(): Promise<void> {

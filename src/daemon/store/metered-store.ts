@@ -23,6 +23,7 @@ export class MeteredStore implements LeaseStore {
   readonly remote: boolean
   readonly assignsSubnets: boolean
   readonly replacesFlannel: boolean
+  readonly hasLocalConfig: boolean | undefined
   readonly publishUnavailable: LeaseStore['publishUnavailable']
   readonly #store: LeaseStore
   readonly #clock: Clock
@@ -37,6 +38,7 @@ export class MeteredStore implements LeaseStore {
     this.remote = store.remote
     this.assignsSubnets = store.assignsSubnets
     this.replacesFlannel = store.replacesFlannel
+    this.hasLocalConfig = store.hasLocalConfig
     this.publishUnavailable = store.publishUnavailable?.bind(store)
     this.#store = store
     this.#clock = clock

@@ -47,10 +47,9 @@ export async function findPredecessor(succession: SuccessionOptions): Promise<Pr
 
 /** Compares what a daemon reads from its store only at a start. In an outage a restart would keep the old settings, too. */
 async function refuseNewSettings(running: InheritedNode, succession: SuccessionOptions): Promise<void> {
-  const { options, store, state, clock } = succession
+  const { store, state, clock } = succession
   try {
-    // In Kubernetes the config is a local file.
-    if (running.store.isReachable || options.kubernetes !== null) {
+    if (running.store.isReachable || store.hasLocalConfig === true) {
       const rawConfig = await withDeadline(clock, store.readNetworkConfig(), store.name)
       decodeBackend(parseNetworkConfig(rawConfig))
       const isSame = isDeepStrictEqual(parsePlainJson(rawConfig), parsePlainJson(running.config))

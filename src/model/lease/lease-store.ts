@@ -76,6 +76,8 @@ export interface LeaseStore {
   readonly assignsSubnets: boolean
   /** True if flanneld has been stopped wherever this daemon runs, so that the daemon may replace flanneld's device. */
   readonly replacesFlannel: boolean
+  /** True if the network config is a file of this host, which can be read during an outage. Default: false. */
+  readonly hasLocalConfig?: boolean | undefined
   /** Longest pause of a start between two calls that are not answered, milliseconds. Default: 1000, as with flannel. */
   readonly longestRetryMs?: number | undefined
   /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */

@@ -52,6 +52,7 @@ export class KubernetesStore implements LeaseStore {
   readonly assignsSubnets = true
   /** The DaemonSet has stopped flanneld, and no operator is there to delete its device. */
   readonly replacesFlannel = true
+  readonly hasLocalConfig = true
   readonly longestRetryMs = MAX_PAUSE_MS
   readonly #api: NodeApi
   readonly #annotations: Annotations

@@ -2,7 +2,9 @@
 // or is replaced. The cluster has real kubelets, and the manifests of docs/deploy/kubernetes.
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'
+import { NODES } from '../../test/support/cluster/addresses.ts'
 import { Cluster } from '../../test/support/cluster/cluster.ts'
+import { flannelDaemonSet } from '../../test/support/cluster/flannel-imitation.ts'
 import { GapMeter } from '../../test/support/cluster/gap-meter.ts'
 import { clusterObstacle } from '../../test/support/cluster/images.ts'
 import { applyKustomization, DAEMON_SET, NAMESPACE, rolledOut } from '../../test/support/cluster/install.ts'
@@ -34,6 +36,14 @@ async function measure(event: string, { web1, web2 }: Workloads, disturb: () => 
   console.log(`| ${event} | ${pingGapMs} ms | ${pingsLost} of ${pingsSent} | ${tcpStallMs} ms |`)
 }
 
+/** Gives the nodes to the kernel's VXLAN, set up by an imitation of flanneld. */
+async function changeToFlannel(cluster: Cluster): Promise<void> {
+  await cluster.kubectl([`--namespace=${NAMESPACE}`, 'delete', DAEMON_SET, '--cascade=foreground'])
+  for (const node of NODES) await cluster.on(node, ['rm', '-r', '/var/lib/flannelette'])
+  await cluster.kubectl(['create', '--filename=-'], JSON.stringify(flannelDaemonSet()))
+  await rolledOut(cluster)
+}
+
 async function measureAll(cluster: Cluster): Promise<void> {
   await applyKustomization(cluster)
   await rolledOut(cluster)
@@ -48,6 +58,11 @@ async function measureAll(cluster: Cluster): Promise<void> {
     await measure(`SIGKILL, ${kill} of ${KILLS}`, pods, () => signalDaemon(cluster, 'SIGKILL'))
   }
   await measure('SIGSTOP', pods, () => signalDaemon(cluster, 'SIGSTOP'))
+  await changeToFlannel(cluster)
+  await measure('replacing flannel', pods, async () => {
+    await cluster.kubectl(['replace', '--filename=docs/deploy/kubernetes/daemonset.yaml'])
+    await rolledOut(cluster)
+  })
   // A stopped API server accepts connections, and answers nothing.
   await measure('SIGKILL while the API server is silent', pods, async () => {
     await cluster.signal('control', 'kube-apiserver', 'SIGSTOP')

@@ -131,6 +131,8 @@ test.for(['iptables', 'nftables'])(
       expect(JSON.stringify(endpoints)).toContain(chosen)
 
       expect(JSON.stringify(await why(lab, 'pod1.1', service('remote')))).toContain('ask with --tcp PORT;')
+      const toOtherPort = await why(lab, 'pod1.1', service('remote'), '--tcp', '81')
+      expect(JSON.stringify(toOtherPort)).toContain('ask with --tcp PORT and another port;')
 
       const hairpin = (state: string) =>
         outputOn(

@@ -88,8 +88,9 @@ function checkOtherPorts(course: Course, stack: Stack, packet: DescribedPacket):
     .filter((protocol) => countFor(address, protocol) > countFor(ANY_ADDRESS[packet.family], protocol))
     .map((protocol) => `--${protocol} PORT`)
   if (flags.length === 0) return
+  const another = flags.includes(`--${packet.protocol} PORT`) ? ' and another port' : ''
   course.at(stack.name, 'nat').mayStop(`rules translate ${address}, as for a Service, but not for this packet`, {
-    remedy: `ask with ${flags.join(' or ')}; kubectl get services --all-namespaces lists the ports`,
+    remedy: `ask with ${flags.join(' or ')}${another}; kubectl get services --all-namespaces lists the ports`,
   })
 }
 

@@ -11,9 +11,12 @@ interface Throttled {
   readonly startedBy: Launch['by']
 }
 
+/** The cgroup of a pod or of one of its containers, whose long path tells an operator nothing. */
+const POD_CGROUP = /\/kubepods.*[/-]pod[0-9a-f]{8}/
+
 /** Returns `the limit of 0.1 CPUs on the cgroup /system.slice/flannelette.service`. */
 export function describeCpuLimit(cgroup: string, millicores: number): string {
-  const owner = cgroup === '/' ? 'its container' : `the cgroup ${cgroup}`
+  const owner = cgroup === '/' ? 'its container' : POD_CGROUP.test(cgroup) ? 'its pod' : `the cgroup ${cgroup}`
   return `the limit of ${millicores / 1000} CPU${millicores === 1000 ? '' : 's'} on ${owner}`
 }
 

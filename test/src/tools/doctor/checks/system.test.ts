@@ -104,6 +104,16 @@ testCheck('cpu-limit', [
     /limit of 0.1 CPUs on its container.*so far: 7/,
   ],
   [
+    'a limit on the pod',
+    {
+      cpuLimits: readable([
+        { cgroup: '/kubepods/burstable/pod1c2f9e07-55aa/9f3e', millicores: 100, periodMs: 100, throttledPeriods: 7 },
+      ]),
+    },
+    'note',
+    /limit of 0.1 CPUs on its pod/,
+  ],
+  [
     'a throttled daemon, also where doctor cannot read its cgroup',
     withStatus(
       conditionStatuses([condition('cpu-throttled', '/', { millicores: 100, percent: 80, startedBy: 'kubernetes' })]),

@@ -2,7 +2,7 @@
 // Each step starts where the one before it ended, because a new cluster costs more than most steps.
 import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { NODE_NETWORK, NODES } from './addresses.ts'
+import { NODE_NETWORK, NODES, type NodeName } from './addresses.ts'
 import type { Cluster, ClusterOptions } from './cluster.ts'
 import { clusterUnderTest } from './cluster-under-test.ts'
 import { applyKustomization, inDaemonPod, installChart, NAMESPACE, rolledOut } from './install.ts'
@@ -84,7 +84,10 @@ export class LifeCycle {
   newRegistrationLeavesNothing(): void {
     test('a Node that registers again gets a new subnet, and no node keeps anything of the old one', async () => {
       const cluster = this.#cluster()
-      const subnets = async (): Promise<string[]> => (await cluster.get(['node/node2'])).spec.podCIDRs
+      const subnetsOf = async (node: NodeName): Promise<string[]> => (await cluster.get([`node/${node}`])).spec.podCIDRs
+      // Either node may get the first subnet. Its address is also that of the whole network, which stays in routes and rules.
+      const renewed = (await subnetsOf('node2'))[0]!.endsWith('.0.0/24') ? 'node1' : 'node2'
+      const subnets = () => subnetsOf(renewed)
       const old = await subnets()
       const prefixes = old.map((subnet) => subnet.replace(/0?\/\d+$/, ''))
       const mentions = async () => {
@@ -104,16 +107,16 @@ export class LifeCycle {
       }
       expect(await mentions()).not.toEqual([])
 
-      await cluster.kubectl(['delete', 'node/node2'])
+      await cluster.kubectl(['delete', `node/${renewed}`])
       // A kubelet registers its Node only at its start.
-      await cluster.signal('node2', 'kubelet', 'SIGTERM')
+      await cluster.signal(renewed, 'kubelet', 'SIGTERM')
       const fresh = await until('the new podCIDR', subnets)
       expect(fresh.filter((subnet) => old.includes(subnet))).toEqual([])
       const prefix = fresh[0]!.replace(/0?\/\d+$/, '')
-      await until('the new subnet.env', () => cluster.on('node2', ['grep', '-F', prefix, '/run/flannel/subnet.env']))
+      await until('the new subnet.env', () => cluster.on(renewed, ['grep', '-F', prefix, '/run/flannel/subnet.env']))
       // The manual asks for both.
       await deleteWorkloads(cluster)
-      await cluster.on('node2', ['ip', 'link', 'delete', 'cni0'])
+      await cluster.on(renewed, ['ip', 'link', 'delete', 'cni0'])
 
       await expectAllPaths(cluster, this.#masquerade)
       await expect.poll(mentions, PATIENT).toEqual([])

@@ -126,7 +126,7 @@ export function shellWord(word: string): string {
 }
 
 /** `10.244.1.2:80`, `[fd00::2]:80`, or the address alone. */
-export function withPort(address: string, port: number | string | null): string {
+export function withPort(address: string, port: number | string | null = null): string {
   if (port === null) return address
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
 }

@@ -72,10 +72,10 @@ function conclude<Next extends Position>(course: Course, { stack, packet: before
   return course.hasEnded ? null : next
 }
 
-function checkLease(course: Course, stack: Stack, address: string, link: LinkInfo, { route }: RouteDecision): void {
+function checkLease(course: Course, stack: Stack, address: string, link: LinkInfo, decision: RouteDecision): void {
   const missing = missingLease(stack, address)
   // Another program may route a part of the pod network that has no lease.
-  const isRouted = isInPodNetwork(stack, route?.split(/[ /]/)[0] ?? '')
+  const isRouted = isInPodNetwork(stack, decision.routeDestination?.split('/')[0] ?? '')
   if (missing === undefined || link.linkinfo?.info_kind === 'tun' || isRouted) return
   course.at(stack.name, 'lease').mayStop(`no lease covers ${address}`, missing)
 }

@@ -1,13 +1,13 @@
 // Address translation on the path of a packet: destination NAT, by which kube-proxy implements Services, masquerading, and
 // the reverse translation of the reply by connection tracking.
-import { shellWord } from '../../base/text.ts'
+import { shellWord, withPort } from '../../base/text.ts'
 import { destinationTargets, type NatTarget } from '../../host/firewall/verdict/destination-nat.ts'
 import { describeRule, type RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { Course, ImaginedPacket, RequestTranslation } from './course.ts'
-import { endpointText, listEndpoints } from './endpoints.ts'
+import { listEndpoints } from './endpoints.ts'
 import { isInPodNetwork } from './leases.ts'
 import type { Departure, Position } from './position.ts'
 import { linkWithAddress, routeDetails, type Stack, sysctlOf } from './stack.ts'
@@ -64,9 +64,9 @@ function recordTargets(
   target: NatTarget,
   more: readonly NatTarget[],
 ): void {
-  const followed = endpointText(target.address, target.port)
-  const others = more.map(({ address, port }) => endpointText(address, port))
-  const text = `${endpointText(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
+  const followed = withPort(target.address, target.port)
+  const others = more.map(({ address, port }) => withPort(address, port))
+  const text = `${withPort(packet.destination, packet.destinationPort)} becomes ${followed} by ${describeRule(target.rule)}`
   const choice = others.length === 0 ? '' : `; chance or session affinity may choose ${listEndpoints(others)} instead`
   course.at(stack.name, 'nat').pass(text + choice)
   if (others.length > 0) course.endpoints ??= { followed, others }
@@ -172,7 +172,7 @@ function restoreDestination(course: Course, stack: Stack, reply: ImaginedPacket)
 /** Returns a reply as it leaves the stack that has translated its request. */
 export function restoreSource(course: Course, stack: Stack, { packet, nat: { restored } }: Translated): ImaginedPacket {
   if (restored === undefined) return packet
-  const source = endpointText(restored.source, restored.sourcePort)
+  const source = withPort(restored.source, restored.sourcePort)
   course.at(stack.name, 'nat').pass(`connection tracking restores the source ${source}`)
   return { ...packet, ...restored }
 }

@@ -7,7 +7,7 @@ import { attempt, commandFailure, inNamespace, run } from '../host/command.ts'
 import type { Endpoint } from './ping.ts'
 
 export interface IperfOptions {
-  /** Default 4. */
+  /** Default: `ipv4`. */
   readonly family?: IpFamily
   readonly udp?: boolean | undefined
   /** Bits per second as iperf3 takes them: `100M`. Default: 1 Mbit/s for UDP, no limit for TCP. */

@@ -22,7 +22,7 @@ export async function captureTwins(name: string, family: IpFamily, context: UpCo
   if (obstacle !== null) throw new FlanneletteError('host-command', obstacle, { remedy: 'modprobe vxlan' })
   await run(['tcpdump', '--version'])
   // On a `wire` the sender completes its checksums.
-  const lab = await Lab.up({ name, hosts: 2, pods: 1, underlay: 'wire', family: family }, { ...context, owned: true })
+  const lab = await Lab.up({ name, hosts: 2, pods: 1, underlay: 'wire', family }, { ...context, owned: true })
   try {
     // The pod's kernel would give each datagram another identification, and each socket another flow label.
     const chain = 'chain out { type filter hook output priority 0; ip id set 1; ip6 flowlabel set 1; }'

@@ -128,6 +128,30 @@ test('the demo runs from the .deb, on a machine without Node and iperf3', async 
   expect(await machine.run('flannelette lab demo --once')).toMatch(/iperf3 is missing.*delivered on host3/s)
 })
 
+test('systemd replaces a daemon that is killed or stopped, and the node forwards again', async (context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  const { machine, peer } = await machineInNetwork()
+  await machine.run(step('Install') + step('Configure', 1) + ENABLE_METRICS + step('Start'))
+  const daemon = await daemonOf(machine)
+  const overlayAddress = daemon.subnet.split('/')[0]!
+  setPlainPeer(peer, { ...daemon, overlayAddress, underlayAddress: '192.0.2.1' })
+  const mainPid = async () => Number(await machine.run('systemctl show --property=MainPID --value flannelette'))
+
+  for (const signal of ['KILL', 'KILL', 'STOP']) {
+    const pid = await mainPid()
+    const ping = new SteadyPing(peer.namespace, overlayAddress)
+    await ping.nextAnswer()
+    await machine.run(`kill -${signal} ${pid}`)
+    await expect.poll(async () => [0, pid].includes(await mainPid()), { timeout: 60_000 }).toBe(false)
+    await machine.run('flannelette status --wait --for ready --timeout 2m')
+    execIn(peer.namespace, 'ping', '-c1', '-w30', overlayAddress)
+    await ping.end()
+    console.log(`SIG${signal} under systemd: longest gap ${Math.round(ping.delays.longestGapMs)} ms`)
+    expect(await daemonOf(machine)).toEqual(daemon)
+  }
+  expect(await machine.run('journalctl -u flannelette')).toContain('Watchdog timeout')
+})
+
 test('a failed upgrade keeps the daemon, and a removal keeps the files of a running flanneld', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
   const { machine } = await machineInNetwork()

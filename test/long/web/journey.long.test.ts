@@ -32,9 +32,11 @@ async function applyFilter(page: Page, expression: string): Promise<void> {
 async function tracingPage(): Promise<Page> {
   const page = await open((await servingCommand('lab', 'web', '--name', 'journey')).url)
   await applyFilter(page, 'icmp and src host 10.244.1.2')
-  await expect
-    .poll(() => ping(60).then(() => page.getByRole('radio', { name: 'delivered' }).count()), SOON)
-    .toBeGreaterThan(0)
+  const listed = (name: string) => page.getByRole('radio', { name }).count()
+  // A packet that crosses while only host1 is traced would be listed late, among those of the test. A drop is listed at
+  // once, and only when both hosts are traced.
+  await expect.poll(() => ping(50, '10.244.9.9').then(() => listed('no-route')), SOON).toBeGreaterThan(0)
+  await expect.poll(() => ping(60).then(() => listed('delivered')), SOON).toBeGreaterThan(0)
   return page
 }
 

@@ -154,6 +154,18 @@ make_clean_root() { # the packages of a plain debootstrap
   mv -T "$CLEAN_ROOT.$$" "$CLEAN_ROOT"
 }
 
+# Tests have no network, and one installs the package as a user does. `npm ci` caches neither the newest versions in the
+# ranges nor the form of metadata with which npm chooses them.
+cache_dependencies() {
+  local project answer=0
+  project=$(mktemp -d)
+  node -p 'const { dependencies, optionalDependencies } = require("./package.json")
+    JSON.stringify({ dependencies, optionalDependencies })' >"$project/package.json"
+  npm install --prefix "$project" --ignore-scripts --no-audit --no-fund --loglevel=error </dev/null >/dev/null || answer=$?
+  rm -rf "$project"
+  [ "$answer" = 0 ] || fail 'npm could not fetch the dependencies' 'see its words above; is there a network?'
+}
+
 install_from_conda() { # folder in the cache, a program that it must hold, packages…
   local folder=$CACHE/$1 program=$2
   shift 2
@@ -198,6 +210,7 @@ install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | all) make_clean_root ;; esac
+case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in compat | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
 case $MODE in k8s | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac

@@ -1,9 +1,10 @@
-// The package as npm installs it from a git URL: the last commit of this clone, with the packages in npm's cache.
+// The package as npm installs it from a git URL: the last commit of this clone, with the packages that setup.sh has
+// put into npm's cache.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { ROOT, textOf } from '../../support/rules/source-tree.ts'
+import { ROOT } from '../../support/rules/source-tree.ts'
 
 const INSTALL = ['npm', 'install', '--offline', '--no-audit', '--no-fund', '--loglevel=error', `git+file://${ROOT}`]
 
@@ -16,19 +17,9 @@ function emptyProject(context) {
   return { cwd, run }
 }
 
-/** The cache holds only the versions of the lock file. */
-function lockedVersions() {
-  const overrides = {}
-  for (const [path, { dev, version }] of Object.entries(JSON.parse(textOf('package-lock.json')).packages)) {
-    const [, name, nested] = path.split(/\/?node_modules\//)
-    if (name !== undefined && !dev) overrides[name] = { ...overrides[name], [nested ?? '.']: version }
-  }
-  return overrides
-}
-
 test('a git URL gives a library, and a command whose demo runs', (context) => {
   const { cwd, run } = emptyProject(context)
-  writeFileSync(join(cwd, 'package.json'), JSON.stringify({ overrides: lockedVersions() }))
+  writeFileSync(join(cwd, 'package.json'), '{}')
   expect(run(...INSTALL)).toMatchObject({ stderr: '', status: 0 })
   const script = "import('flannelette/dataplane/linux').then(({ errno }) => console.log(String(errno.EIO)))"
   expect(run('node', '-e', script)).toMatchObject({ stdout: '5\n', status: 0 })

@@ -5,7 +5,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { addPod, callPlugin, SUBNET_ENV } from '../../support/kubernetes/cni-runtime.ts'
-import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-test.ts'
 
 async function hostWithPlugin() {
   const host = { namespace: ownNamespace() }
@@ -13,7 +13,7 @@ async function hostWithPlugin() {
   const plugin = `${top}/bin/flannel`
   const own = { type: 'flannel', subnetFile: `${top}/subnet.env`, dataDir: `${top}/saved`, ipam: { dataDir: top } }
   const network = { name: 'cbr0', cniVersion: '0.3.1' }
-  const run = (...words: string[]) => attempt(flannelette(...words), { ...host, timeoutMs: 60_000 })
+  const run = (...words: string[]) => attempt(withEmptyRegistry(flannelette(...words)), { ...host, timeoutMs: 60_000 })
   const writeConfig = (name: string) =>
     writeFileSync(`${top}/net.d/${name}`, JSON.stringify({ ...network, plugins: [own] }))
   mkdirSync(`${top}/net.d`)

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { signal, waitGone } from '../../../src/host/process.ts'
 import { hostFiles } from '../../../src/lab/lab-state.ts'
 import { filterListing, IPV4, IPV6, natListing, nftListing } from '../../support/host/firewall-listings.ts'
-import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { flannelette, withEmptyRegistry } from '../../support/lab/daemon-under-test.ts'
 import { trafficTests } from '../../support/lab/lab-firewall.ts'
 import {
   eventsOf,
@@ -105,9 +105,8 @@ describe('in iptables mode', () => {
     expect(left).not.toContain('142')
     expect(await onHost('ip', '-br', 'link', 'show')).not.toContain('flannel')
     expect(await onHost('sh', '-c', `ls -A ${stateDirectory} ${subnetFile} 2>/dev/null || echo none`)).toBe('none\n')
-    expect((await lab().exec('host1', [...command, '--yes'], { timeoutMs: 60_000 })).stderr).toBe(
-      'nothing of flannelette is on this host\n',
-    )
+    const again = await lab().exec('host1', withEmptyRegistry([...command, '--yes']), { timeoutMs: 60_000 })
+    expect(again.stderr).toBe('nothing of flannelette is on this host\n')
   })
 })
 

@@ -34,6 +34,11 @@ export function flannelette(...args: string[]): string[] {
   return [process.execPath, mainProgram(), ...args]
 }
 
+/** Runs a command with an empty /run: all tests share the registry, and `cleanup` lists every killed daemon in it. */
+export function withEmptyRegistry(argv: readonly string[]): string[] {
+  return ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /run && exec "$0" "$@"', ...argv]
+}
+
 export interface Host {
   readonly namespace: string
   /** IPv4 address of its `eth0`. */

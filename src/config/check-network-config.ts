@@ -1,13 +1,15 @@
 // Checks a network config for an operator: reports every error with its position, keys without effect, and the derived
-// values. The rules are those of the daemon (network-config.ts, backend-config.ts): after each error they are applied
+// values. The rules are those of the daemon (network-config.ts, decode-backend.ts): after each error they are applied
 // again without that field.
 
 import { formatAddress, formatPrefix, type Prefix } from '../../dataplane/index.ts'
 import { repairJson } from '../base/json-repair.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText, encodingOf } from '../base/text-input.ts'
-import { BACKEND_KEYS, type BackendConfig, decodeBackend } from './backend-config.ts'
+import type { BackendConfig } from './backend-config.ts'
+import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
+import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
 import { type JsonMember, type JsonNode, memberOf, parseJson, positionOf, type TextPosition } from './json-document.ts'
 import { type FieldKinds, JsonFields } from './json-fields.ts'
 import { overheadBytes } from './mtu.ts'
@@ -213,9 +215,8 @@ function hasName({ key }: JsonMember, name: string): boolean {
 function keysOf(backend: JsonNode): FieldKinds | null {
   const type = memberOf(backend, 'Type')
   const name = type?.kind === 'string' ? type.text.toLowerCase() : ''
-  const kinds = (BACKEND_KEYS as Readonly<Record<string, FieldKinds>>)[name]
-  if (kinds !== undefined) return kinds
-  return KNOWN_BACKENDS.some((known) => known === name) ? null : BACKEND_KEYS.vxlan
+  const known = KNOWN_BACKENDS.find((one) => one === name)
+  return known === undefined ? VXLAN_KEYS : (BACKEND_DECODERS[known]?.keys ?? null)
 }
 
 function unknownKey(field: string, key: string, known: readonly string[]): string {

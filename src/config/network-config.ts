@@ -1,5 +1,5 @@
 // The network config (`net-conf.json`, or the store's `config` key): flannel's JSON by flannel's rules. Decoding,
-// defaults and the checks of flannel's etcd mode; subnet-range.ts derives fields, backend-config.ts decodes `Backend`.
+// defaults and the checks of flannel's etcd mode; subnet-range.ts derives fields, decode-backend.ts decodes `Backend`.
 
 import type { Ipv6Prefix } from '../../dataplane/index.ts'
 import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'

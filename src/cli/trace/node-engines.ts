@@ -2,7 +2,7 @@
 import { DEFAULT_ENGINE_SETTINGS } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { silentLog } from '../../base/log.ts'
-import { decodeBackend } from '../../config/backend-config.ts'
+import { decodeBackend } from '../../config/decode-backend.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { NO_ROUTING, planTable } from '../../daemon/backend/routes/table-additions.ts'

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import { decodeBackend } from '../../config/backend-config.ts'
+import { decodeBackend } from '../../config/decode-backend.ts'
 import { parsePlainJson } from '../../config/json-document.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import type { RunOptions } from '../../config/options.ts'

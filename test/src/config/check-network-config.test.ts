@@ -1,8 +1,8 @@
 // `config check`: every error with its field and position, and the derived values.
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { decodeBackend } from '../../../src/config/backend-config.ts'
 import { checkNetworkConfig } from '../../../src/config/check-network-config.ts'
+import { decodeBackend } from '../../../src/config/decode-backend.ts'
 import { NETWORK_KEYS, parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { resultOrError } from '../../support/commands/operator-input.ts'
 import { cpuMsOf } from '../../support/host/this-process.ts'

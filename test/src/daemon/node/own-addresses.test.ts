@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import { parseIpv4, parseIpv6 } from '../../../../dataplane/wire/address.ts'
 import type { FlanneletteError } from '../../../../src/base/errors.ts'
-import { decodeBackend } from '../../../../src/config/backend-config.ts'
+import { decodeBackend } from '../../../../src/config/decode-backend.ts'
 import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 import { podNetworks } from '../../../../src/daemon/node/node-plan.ts'
 import { refusePodAddresses } from '../../../../src/daemon/node/own-addresses.ts'

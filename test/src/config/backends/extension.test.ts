@@ -1,8 +1,8 @@
 // Keys of the extension backend, and the findings about them.
 import { expect, test } from 'vitest'
-import { decodeBackend } from '../../../src/config/backend-config.ts'
-import { checkNetworkConfig } from '../../../src/config/check-network-config.ts'
-import { parseNetworkConfig } from '../../../src/config/network-config.ts'
+import { checkNetworkConfig } from '../../../../src/config/check-network-config.ts'
+import { decodeBackend } from '../../../../src/config/decode-backend.ts'
+import { parseNetworkConfig } from '../../../../src/config/network-config.ts'
 
 const config = (backend: Record<string, unknown>, more: Record<string, unknown> = {}) =>
   JSON.stringify({ Network: '10.5.0.0/16', Backend: { Type: 'extension', ...backend }, ...more })

@@ -1,7 +1,8 @@
 // The tunnel backends' own options: defaults, ranges, and clear words for what this version does not do.
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { decodeBackend, vxlanDeviceName, vxlanIpv6DeviceName } from '../../../src/config/backend-config.ts'
+import { vxlanDeviceName, vxlanIpv6DeviceName } from '../../../src/config/backends/vxlan.ts'
+import { decodeBackend } from '../../../src/config/decode-backend.ts'
 import { parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { refusalOf, resultOrError } from '../../support/commands/operator-input.ts'
 

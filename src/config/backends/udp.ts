@@ -1,0 +1,36 @@
+// Decodes the backend `udp`, which is also that of a config without `Backend`.
+import type { BackendConfig } from '../backend-config.ts'
+import { asConfigError, invalid } from '../config-error.ts'
+import type { FieldKinds } from '../json-fields.ts'
+import type { NetworkConfig } from '../network-config.ts'
+import { configuredPort } from './settings.ts'
+
+export const UDP_KEYS = { Type: 'string', Port: 'integer' } as const satisfies FieldKinds
+
+/** flannel's default; Linux has no default port for it. */
+const DEFAULT_UDP_PORT = 8285
+
+/** The plain UDP backend has a port and no other option. flannel has no `MTU` key for it. */
+export function udpBackend({ backend, ipv4, ipv6 }: NetworkConfig): BackendConfig {
+  const why = '"udp" carries IPv4 only'
+  if (ipv4 === null) {
+    const add = 'add for example "Backend": {"Type": "vxlan"}'
+    if (backend === null) throw invalid('Backend', `is missing, and flannel's default ${why}`, add)
+    throw invalid('EnableIPv6', `without IPv4 needs another Backend: ${why}`, 'use Backend.Type "vxlan"')
+  }
+  const message = `EnableIPv6 gives pods IPv6 addresses, but no tunnel between nodes: ${why}`
+  return {
+    encapsulation: 'udp',
+    leaseType: '',
+    underlay: 'ipv4',
+    deviceName: 'flannel0',
+    ipv6DeviceName: null,
+    vni: 0,
+    port:
+      backend === null
+        ? DEFAULT_UDP_PORT
+        : asConfigError(() => configuredPort(backend, 'Port', DEFAULT_UDP_PORT), 'Backend'),
+    mtuBytes: null,
+    notices: ipv6 === null ? [] : [{ field: 'EnableIPv6', message }],
+  }
+}

@@ -1,0 +1,39 @@
+// Decodes the `Backend` object of the network config, with flannel's names and defaults: one row for each type that this
+// version runs.
+import type { BackendConfig } from './backend-config.ts'
+import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
+import { unsupported } from './backends/refused.ts'
+import { withoutTunnel } from './backends/settings.ts'
+import { UDP_KEYS, udpBackend } from './backends/udp.ts'
+import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
+import { asConfigError } from './config-error.ts'
+import type { FieldKinds, JsonFields } from './json-fields.ts'
+import type { BackendType, NetworkConfig } from './network-config.ts'
+
+interface BackendDecoder {
+  /** The keys of `Backend` that this type reads. */
+  readonly keys: FieldKinds
+  readonly decode: (config: NetworkConfig, fields: JsonFields) => BackendConfig
+}
+
+const NO_KEYS = { Type: 'string' } as const
+
+export const BACKEND_DECODERS: Readonly<Partial<Record<BackendType, BackendDecoder>>> = {
+  vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend },
+  udp: { keys: UDP_KEYS, decode: udpBackend },
+  'host-gw': { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'host-gw' }) },
+  alloc: { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'alloc' }) },
+  extension: { keys: EXTENSION_KEYS, decode: extensionBackend },
+}
+
+/**
+ * Decodes the config's backend. @throws FlanneletteError `config-invalid` for a type that this version does not run, a
+ * value out of range, or an option that would silently lose packets here
+ */
+export function decodeBackend(config: NetworkConfig): BackendConfig {
+  const { backendType, backend } = config
+  if (backend === null) return udpBackend(config)
+  const decoder = BACKEND_DECODERS[backendType]
+  if (decoder === undefined) throw unsupported(backendType)
+  return asConfigError(() => decoder.decode(config, backend), 'Backend')
+}

@@ -9,7 +9,7 @@ import { type JsonNode, parseJson } from './json-document.ts'
 import { type FieldKinds, type FieldValues, JsonFields } from './json-fields.ts'
 import { IPV4_RULES, IPV6_RULES, type SubnetRange, subnetRange } from './subnet-range.ts'
 
-/** Every backend that flannel knows; spelling as in `Backend.Type`, which is matched regardless of case. */
+/** Every backend that flannel has or had; spelling as in `Backend.Type`, which is matched regardless of case. */
 export const KNOWN_BACKENDS = [
   'vxlan',
   'host-gw',
@@ -19,7 +19,10 @@ export const KNOWN_BACKENDS = [
   'ipsec',
   'extension',
   'alloc',
+  'aws-vpc',
+  'gce',
   'tencent-vpc',
+  'ali-vpc',
 ] as const
 export type BackendType = (typeof KNOWN_BACKENDS)[number]
 

@@ -114,7 +114,7 @@ describe('every mistake is found, with its place', () => {
     ['{"Backend":{"Type":"vxlan"}}', '1:1 error Network', /^Network is missing$/],
     ['{"Network":"10.0.0.0/8","Backend":{}}', '1:35 error Backend', /^Backend has no Type$/],
     ['{"Network":"10.0.0.0/8","Backend":{"Type":"vlan"}}', '1:43 error Backend.Type', /"vlan" is unknown/],
-    ['{"Network":"10.0.0.0/8","Backend":{"Type":"ipip"}}', '1:43 error Backend.Type', /"ipip" is not supp/],
+    ['{"Network":"10.0.0.0/8","Backend":{"Type":"ipsec"}}', '1:43 error Backend.Type', /"ipsec" is not supp/],
     ['{"Network":"10.0.0.0/8","Backend":"vxlan"}', '1:35 error Backend', /must be an object/],
     ['{"Network":"10.0.0.0/32","Backend":{"Type":"udp"}}', '1:12 error Network', /too small for four subnets/],
     ['{"Network":"10.0.0.0/8","SubnetLen":31,"Backend":{"Type":"udp"}}', '1:37 error SubnetLen', /larger than 30/],

@@ -81,10 +81,9 @@ test('host-gw has a type in its leases, and neither device nor port', () => {
 })
 
 test.each([
-  ['wireguard', /separate WireGuard or IPsec tunnels.*vxlan/],
-  ['ipsec', /separate WireGuard or IPsec tunnels/],
-  ['ipip', /use "vxlan"/],
+  ['ipsec', /use "wireguard"/],
   ['tencent-vpc', /use "alloc"/],
+  ['ali-vpc', /use "alloc"/],
 ])('%s is refused as unsupported, with an alternative', (Type, alternative) => {
   const { message, remedy } = refusal(() => backendOf({ Type }))
   expect(message).toContain(`"${Type}" is not supported`)

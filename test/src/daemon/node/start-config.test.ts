@@ -80,7 +80,7 @@ describe('a start', () => {
 
   test.each([
     ['text that is not JSON', '{"Network":'],
-    ['a backend that is not supported', '{"Network":"10.244.0.0/16","Backend":{"Type":"wireguard"}}'],
+    ['a backend that is not supported', '{"Network":"10.244.0.0/16","Backend":{"Type":"ipsec"}}'],
   ])('from a persisted lease forwards by the persisted config when the server holds %s', async (_, config) => {
     const { host, agent } = await running()
     await agent.stop('keep')

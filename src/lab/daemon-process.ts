@@ -15,6 +15,7 @@ import { writeSubnetFile } from '../model/state/subnet-file.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { isOfHostSetup } from '../model/status/node-state.ts'
+import { LAB_BACKEND_ROWS } from './backends.ts'
 import { hostFiles, type LabHost, NAMESPACES } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
@@ -33,7 +34,7 @@ export function suggestSubnet(plan: LabPlan, host: HostPlan): void {
 
 function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'dataplane'>): string[] {
   const files = hostFiles(options.name, host.name)
-  const hasKernelTunnel = host.dataplane !== 'userspace' && options.backend === 'vxlan'
+  const hasKernelVtep = host.dataplane !== 'userspace' && LAB_BACKEND_ROWS[options.backend].hasVtep
   return [
     process.execPath,
     mainProgram(),
@@ -43,7 +44,7 @@ function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'datapl
     `--state-dir=${files.stateDirectory}`,
     `--subnet-file=${files.subnetFile}`,
     `--dataplane=${host.dataplane}`,
-    ...(hasKernelTunnel ? [`--udp-checksum=${options.udpChecksum ? 'on' : 'off'}`] : []),
+    ...(hasKernelVtep ? [`--udp-checksum=${options.udpChecksum ? 'on' : 'off'}`] : []),
     ...options.daemonArguments,
   ]
 }

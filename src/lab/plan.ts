@@ -14,13 +14,11 @@ import {
 import { checkCount } from '../base/check-count.ts'
 import { usageError } from '../base/errors.ts'
 import type { DataplaneKind } from '../config/options.ts'
+import { backendsWith, LAB_BACKEND_ROWS, type LabBackend, type LabBackendRow } from './backends.ts'
 
 /** Behaviour of the links between hosts; network.ts translates it to device features. */
 export const UNDERLAY_KINDS = ['veth', 'uso', 'wire'] as const
 export type UnderlayKind = (typeof UNDERLAY_KINDS)[number]
-
-export const LAB_BACKENDS = ['vxlan', 'udp', 'host-gw'] as const
-type LabBackend = (typeof LAB_BACKENDS)[number]
 
 /** Families of the addresses of hosts and pods, and of the tunnels between them. */
 export const LAB_FAMILIES = ['ipv4', 'ipv6', 'dual'] as const
@@ -191,22 +189,12 @@ function ipv6SubnetOf(number: number): Ipv6Prefix {
 }
 
 function checkOptions(options: LabOptions): void {
-  const { name, hosts, pods, kernel, auto, direct, routed, backend, family, ipv6, udpChecksum } = options
+  const { name, hosts, pods, kernel, auto, direct, routed, family, ipv6, udpChecksum } = options
   checkLabName(name)
-  if (kernel.length > 0 && backend !== 'vxlan') {
-    throw usageError(
-      `--kernel needs --backend vxlan: the kernel has no ${backend} tunnel of this kind`,
-      'leave one of them out',
-    )
-  }
-  if (family !== 'ipv4' && backend === 'udp') {
-    throw usageError(`--family ${family} needs another backend: ${backend} carries IPv4 only`, 'leave one out')
-  }
+  checkBackend(options)
   if (family !== 'ipv4' && ipv6) {
     throw usageError(`--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`, 'leave one out')
   }
-  if (ipv6 && backend !== 'vxlan')
-    throw usageError('--ipv6 needs --backend vxlan, whose tunnels carry it', 'leave one out')
   checkCount('--hosts', hosts, 1, MAX_HOSTS)
   checkCount('--pods', pods, 0, MAX_PODS)
   checkHosts('--kernel', kernel, hosts)
@@ -221,14 +209,29 @@ function checkOptions(options: LabOptions): void {
   if (direct && hosts !== 2) throw usageError('--direct joins exactly two hosts', 'use it with --hosts 2')
 }
 
-function checkRoutes({ direct, routed, directRouting, backend, family }: LabOptions): void {
-  if (directRouting && backend !== 'vxlan') throw usageError('--direct-routing needs --backend vxlan', 'leave one out')
+/** Refuses an option that the backend does not have. */
+function checkBackend(options: LabOptions): void {
+  const { backend, family } = options
+  const needs: [isGiven: boolean, option: string, has: (row: LabBackendRow) => boolean][] = [
+    [options.kernel.length > 0, '--kernel', (row) => row.hasKernelDataplane],
+    [family !== 'ipv4', `--family ${family}`, (row) => row.hasIpv6],
+    [options.ipv6, '--ipv6', (row) => row.hasVtep],
+    [options.directRouting, '--direct-routing', (row) => row.hasDirectRouting],
+    [options.routed.length > 0, '--routed', (row) => row.crossesRouters],
+    [options.direct, '--direct', (row) => !row.needsCloud],
+  ]
+  for (const [isGiven, option, has] of needs) {
+    if (!isGiven || has(LAB_BACKEND_ROWS[backend])) continue
+    const remedy = `leave one out; ${option} works with ${backendsWith(has)}`
+    throw usageError(`${option} cannot be combined with --backend ${backend}`, remedy)
+  }
+}
+
+function checkRoutes({ direct, routed, family }: LabOptions): void {
   if (routed.length === 0) return
   if (direct) throw usageError('--direct cannot be combined with --routed', 'leave one out')
-  if (family !== 'ipv4')
-    throw usageError(`the router of --routed carries IPv4 only, not --family ${family}`, 'leave one out')
-  if (backend !== 'host-gw') return
-  throw usageError('--routed needs routes through a router, and host-gw routes need hosts on one link', 'leave one out')
+  if (family === 'ipv4') return
+  throw usageError(`the router of --routed carries IPv4 only, not --family ${family}`, 'leave one out')
 }
 
 function checkHosts(option: string, names: readonly string[], hosts: number): void {
@@ -284,8 +287,8 @@ export function networkConfigJson(
   { network, ipv6Network }: LabPlan,
   { backend, nftables, family, directRouting }: Pick<LabOptions, 'backend' | 'nftables' | 'family' | 'directRouting'>,
 ): string {
-  const vxlan = { Type: backend, VNI: 1, ...(directRouting ? { DirectRouting: true } : {}) }
-  const settings = backend === 'vxlan' ? vxlan : { Type: backend }
+  const routing = directRouting ? { DirectRouting: true } : {}
+  const settings = { Type: backend, ...LAB_BACKEND_ROWS[backend].settings, ...routing }
   const ipv6OverIpv4 = ipv6Network !== null && family === 'ipv4'
   const config = {
     ...(network === null ? { EnableIPv4: false } : { Network: formatPrefix(network) }),

@@ -4,14 +4,13 @@ import { usageError } from '../../base/errors.ts'
 import { attempt, run } from '../../host/command.ts'
 import { batch, batchEach } from '../../host/ip.ts'
 import { writeSetting } from '../../host/sysctl.ts'
+import { LAB_BACKEND_ROWS } from '../backends.ts'
 import { readStatus } from '../daemon-process.ts'
 import { hostFiles, type LabHost } from '../lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
 import { type FaultChain, protocolOf } from './rules.ts'
 
-/** flannel's defaults, which a lab's network config does not change. */
-const PORTS = { vxlan: 8472, udp: 8285 } as const
 /** Addresses in the pod networks, in a subnet that no host of a lab has. */
 const SPOOFED = { ip: '10.244.254.2', ip6: 'fd00:10:244:fe::2' } as const
 /** Routing table and rule priority of the second path to the peers. */
@@ -20,7 +19,7 @@ const DETOUR_TABLE = 100
 export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'> = {
   firewall: {
     usage: '<host>',
-    about: 'let the firewall of a host drop what it receives for its pods: the UDP port, and routed packets',
+    about: 'let the firewall of a host drop what it receives for its pods: the tunnel, and routed packets',
     symptom: 'The host answers pings, its pods do not. tcpdump on its eth0 shows the packets.',
     examples: [['host2', 'block the tunnel in one direction']],
     layer: 'host',
@@ -31,8 +30,9 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
       const drop = (hook: string, match: string) =>
         hostChain(lab.host(host), `${hook} priority 0`, [`${match} counter drop`], 'lost')
       const routed = drop('forward', `iifname "${UNDERLAY_INTERFACE}"`)
-      if (backend === 'host-gw') return [routed]
-      return [drop('input', `udp dport ${PORTS[backend]}`), ...(directRouting ? [routed] : [])]
+      const { tunnelMatch } = LAB_BACKEND_ROWS[backend]
+      if (tunnelMatch === null) return [routed]
+      return [drop('input', tunnelMatch), ...(directRouting ? [routed] : [])]
     },
   },
   'rp-filter': {
@@ -45,8 +45,9 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
     describe: ({ host }) => `${host}: strict rp_filter, asymmetric path`,
     check: ({ host }, lab) => {
       const { backend, directRouting, family } = lab.options
-      if (backend !== 'host-gw' && !directRouting && family !== 'ipv6' && neighboursOf(lab, host).length > 0) return
-      const remedy = 'use a lab without host-gw, --direct-routing, --routed and --family ipv6'
+      const hasTunnels = LAB_BACKEND_ROWS[backend].tunnelMatch !== null && !directRouting
+      if (hasTunnels && family !== 'ipv6' && neighboursOf(lab, host).length > 0) return
+      const remedy = 'use a lab without --backend, --direct-routing, --routed and --family ipv6'
       throw usageError(`rp-filter needs an IPv4 tunnel between ${host} and a host on its link`, remedy)
     },
     inject: ({ host }, lab) => filterReversePath(lab, host),

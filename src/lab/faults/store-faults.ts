@@ -7,6 +7,7 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { formatSubnetKey, makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import { type Lease, type LeaseKey, leaseKey } from '../../model/lease/lease.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../model/lease/lease-file.ts'
+import { LAB_BACKEND_ROWS } from '../backends.ts'
 import { type Fault, hostFiles, type LabHost, labFiles, linkStore } from '../lab-state.ts'
 import type { FaultRows, FaultTarget } from './fault.ts'
 
@@ -111,8 +112,8 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
 }
 
 function requireVxlan({ kind }: Fault, { options }: FaultTarget): void {
-  const hasTunnels = options.backend === 'vxlan' && (!options.directRouting || options.routed.length > 0)
-  if (hasTunnels) return
+  const hasTunnels = !options.directRouting || options.routed.length > 0
+  if (hasTunnels && LAB_BACKEND_ROWS[options.backend].hasVtep) return
   throw usageError(
     `${kind} needs VXLAN tunnels, and this lab uses none`,
     'use a lab without --backend and --direct-routing',

@@ -112,7 +112,10 @@ describe('impossible options are refused with a remedy', () => {
     [{ routed: ['host4'] }, 'hosts are host1 to host3'],
     [{ hosts: 2, direct: true, routed: ['host2'] }, 'leave one out'],
     [{ backend: 'host-gw' as const, routed: ['host3'] }, 'leave one out'],
-    [{ backend: 'udp' as const, directRouting: true }, 'leave one out'],
+    [{ backend: 'udp' as const, directRouting: true }, '--direct-routing works with vxlan, ipip'],
+    [{ backend: 'udp' as const, kernel: ['host1'] }, '--kernel works with vxlan, wireguard, ipip'],
+    [{ backend: 'gce' as const, hosts: 2, direct: true }, 'leave one out'],
+    [{ backend: 'aws-vpc' as const, family: 'dual' as const }, 'leave one out'],
   ])('%o', (options, remedy) => {
     expect(refusal(options).remedy).toContain(remedy)
   })

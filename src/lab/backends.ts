@@ -1,0 +1,60 @@
+// What a lab needs to know of each backend that it runs: one row each.
+
+export interface LabBackendRow {
+  /** Keys of `Backend` in the lab's network config, beside `Type`. */
+  readonly settings: Readonly<Record<string, unknown>>
+  /** The nftables match of its packets on the underlay, with flannel's default ports; `null` without a tunnel. */
+  readonly tunnelMatch: string | null
+  /** True if its tunnels are VXLAN: they have a VNI, MACs and optional checksums, and can carry IPv6 over IPv4. */
+  readonly hasVtep: boolean
+  /** True if `--dataplane kernel` selects a tunnel device of the kernel. */
+  readonly hasKernelDataplane: boolean
+  /** True if it works between IPv6 addresses of hosts. */
+  readonly hasIpv6: boolean
+  readonly hasDirectRouting: boolean
+  /** True if hosts may have a router between them. */
+  readonly crossesRouters: boolean
+  /** True if the hosts are instances of the lab's cloud (cloud/), whose route tables carry the packets of pods. */
+  readonly needsCloud: boolean
+}
+
+const DEFAULT_ROW: LabBackendRow = {
+  settings: {},
+  tunnelMatch: null,
+  hasVtep: false,
+  hasKernelDataplane: false,
+  hasIpv6: false,
+  hasDirectRouting: false,
+  crossesRouters: true,
+  needsCloud: false,
+}
+
+const ROWS = {
+  vxlan: {
+    ...DEFAULT_ROW,
+    settings: { VNI: 1 },
+    tunnelMatch: 'udp dport 8472',
+    hasVtep: true,
+    hasKernelDataplane: true,
+    hasIpv6: true,
+    hasDirectRouting: true,
+  },
+  udp: { ...DEFAULT_ROW, tunnelMatch: 'udp dport 8285' },
+  'host-gw': { ...DEFAULT_ROW, hasIpv6: true, crossesRouters: false },
+  wireguard: { ...DEFAULT_ROW, tunnelMatch: 'udp dport { 51820, 51821 }', hasKernelDataplane: true, hasIpv6: true },
+  ipip: { ...DEFAULT_ROW, tunnelMatch: 'ip protocol 4', hasKernelDataplane: true, hasDirectRouting: true },
+  'aws-vpc': { ...DEFAULT_ROW, needsCloud: true },
+  gce: { ...DEFAULT_ROW, needsCloud: true },
+} satisfies Record<string, LabBackendRow>
+
+export type LabBackend = keyof typeof ROWS
+
+export const LAB_BACKEND_ROWS: Readonly<Record<LabBackend, LabBackendRow>> = ROWS
+
+/** The default comes first. */
+export const LAB_BACKENDS = Object.keys(ROWS) as [LabBackend, ...LabBackend[]]
+
+/** `vxlan, ipip`: the backends that have a property, for a remedy. */
+export function backendsWith(has: (row: LabBackendRow) => boolean): string {
+  return LAB_BACKENDS.filter((backend) => has(LAB_BACKEND_ROWS[backend])).join(', ')
+}

@@ -13,6 +13,14 @@ export type PlainBackend =
   | { readonly type: 'alloc' }
   /** Commands of the operator connect the nodes. */
   | { readonly type: 'extension'; readonly commands: ExtensionCommands }
+  | CloudBackend
+
+/** Routes of the cloud's network connect the nodes. */
+export interface CloudBackend {
+  readonly type: 'aws-vpc' | 'gce'
+  /** `RouteTableID`: the tables that get the node's route; `null` if the daemon finds them. */
+  readonly routeTables: readonly string[] | null
+}
 
 /** Commands of the `extension` backend; `null` for a missing command. */
 export interface ExtensionCommands {

@@ -1,6 +1,7 @@
 // Decodes the `Backend` object of the network config, with flannel's names and defaults: one row for each type that this
 // version runs.
 import type { BackendConfig } from './backend-config.ts'
+import { AWS_VPC_KEYS, awsVpcBackend, gceBackend } from './backends/cloud.ts'
 import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
 import { unsupported } from './backends/refused.ts'
 import { withoutTunnel } from './backends/settings.ts'
@@ -24,6 +25,8 @@ export const BACKEND_DECODERS: Readonly<Partial<Record<BackendType, BackendDecod
   'host-gw': { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'host-gw' }) },
   alloc: { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'alloc' }) },
   extension: { keys: EXTENSION_KEYS, decode: extensionBackend },
+  'aws-vpc': { keys: AWS_VPC_KEYS, decode: awsVpcBackend },
+  gce: { keys: NO_KEYS, decode: gceBackend },
 }
 
 /**

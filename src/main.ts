@@ -84,9 +84,12 @@ export async function main(argv: readonly string[], output: Output): Promise<num
   }
 }
 
+const WITH_FLANNEL_FLAGS = [['run'], ['config', 'show'], ['migrate', 'etcd-v2']]
+
 /** Commands with flannel's flags accept them in Go's form. */
 export function normalizeFlags(argv: readonly string[]): string[] {
-  const commands = argv[0] === 'run' ? 1 : argv[0] === 'config' && argv[1] === 'show' ? 2 : argv.length
+  const named = WITH_FLANNEL_FLAGS.find((words) => words.every((word, index) => argv[index] === word))
+  const commands = (named ?? argv).length
   return [...argv.slice(0, commands), ...fromGoFlags(argv.slice(commands))]
 }
 

@@ -1,6 +1,5 @@
 // `flannelette cleanup`: shows and removes all devices, routes, rules and files of flannelette on this host.
 import { resolve } from 'node:path'
-import { createInterface } from 'node:readline/promises'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
 import { type CniRemoval, findCniRemoval } from '../cni/removal.ts'
@@ -14,6 +13,7 @@ import {
   stepText,
 } from '../daemon/node/cleanup.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
+import { confirm } from './confirm.ts'
 import { nodeFile } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
@@ -100,7 +100,7 @@ async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolea
     process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }
-  if (!agreed && !(await confirm(plan))) return []
+  if (!agreed && !(await confirmPlan(plan))) return []
   const skipped = await runCleanup(options, plan)
   const done = plan.steps.filter((step) => !skipped.includes(step))
   process.stderr.write(
@@ -114,7 +114,7 @@ function skippedText(step: CleanupStep): string {
 }
 
 /** Asks the operator. @throws FlanneletteError `usage` without a terminal */
-async function confirm({ steps }: CleanupPlan): Promise<boolean> {
+function confirmPlan({ steps }: CleanupPlan): Promise<boolean> {
   if (!process.stdin.isTTY) {
     throw usageError(
       'cleanup asks before it removes anything, and there is no terminal',
@@ -122,11 +122,5 @@ async function confirm({ steps }: CleanupPlan): Promise<boolean> {
     )
   }
   process.stderr.write(steps.map((step) => `  ${stepText(step)}\n`).join(''))
-  // The kernel edits the line: standard error does not pass the cursor movements of readline.
-  const prompt = createInterface({ input: process.stdin, output: process.stderr, terminal: false })
-  try {
-    return /^y(es)?$/i.test((await prompt.question('Run these commands? [y/N] ')).trim())
-  } finally {
-    prompt.close()
-  }
+  return confirm('Run these commands?')
 }

@@ -27,6 +27,7 @@ const COMMANDS: Readonly<Record<string, LoadCommand>> = {
   explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
   bench: async (output, exit) => (await import('./bench.ts')).benchCommand(output, exit),
   cleanup: async () => (await import('./cleanup.ts')).cleanupCommand(),
+  migrate: async (output, exit) => (await import('./migrate.ts')).migrateCommand(output, exit),
   version: async (output) => (await import('./version.ts')).versionCommand(output),
   completion: async (output) => (await import('./completion/commands.ts')).completionCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),

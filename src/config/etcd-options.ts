@@ -122,8 +122,25 @@ export function keyUnder(prefix: string, name: string): string {
 /** An etcdctl command with the endpoints and credentials of the daemon; etcdctl asks for the password. */
 export function etcdctlCommand({ endpoints, caFile, certFile, keyFile, username }: EtcdOptions): string {
   const flags = { endpoints: endpoints.join(','), cacert: caFile, cert: certFile, key: keyFile, user: username }
+  return commandLine('etcdctl', flags)
+}
+
+/** The command that copies this network from etcd's v2 key space. The operator fills in the password. */
+export function migrateCommandLine(options: EtcdOptions): string {
+  return commandLine('flannelette migrate etcd-v2', {
+    'etcd-endpoints': options.endpoints.join(','),
+    'etcd-prefix': options.prefix,
+    'etcd-cafile': options.caFile,
+    'etcd-certfile': options.certFile,
+    'etcd-keyfile': options.keyFile,
+    'etcd-username': options.username,
+    'etcd-password': options.password === null ? null : 'PASSWORD',
+  })
+}
+
+function commandLine(program: string, flags: Readonly<Record<string, string | null>>): string {
   const words = Object.entries(flags).flatMap(([name, value]) =>
     value === null ? [] : [`--${name}`, shellWord(value)],
   )
-  return ['etcdctl', ...words].join(' ')
+  return [program, ...words].join(' ')
 }

@@ -123,6 +123,7 @@ export class EtcdHarness implements StoreHarness {
         return ((this.#ends.get(id) ?? 0) - this.clock.bootMs()) / 1000
       },
       watch: (range, fromRevision, listener) => pending(calls.watch(range, fromRevision, listener)),
+      hasV2Config: () => pending(calls.hasV2Config()),
       close: () => calls.close(),
     }
   }

@@ -52,6 +52,7 @@ export class StubEtcd implements EtcdCalls {
   mute = false
   /** Streams do not answer progress requests. */
   silent = false
+  hasConfigInV2 = false
   /** Names of the calls, and from which revision streams were opened. */
   readonly asked: string[] = []
   readonly grants = new Map<string, number>()
@@ -173,6 +174,10 @@ export class StubEtcd implements EtcdCalls {
       },
       cancel: () => void this.#watchers.delete(watcher),
     }
+  }
+
+  async hasV2Config(): Promise<boolean> {
+    return this.hasConfigInV2
   }
 
   close(): void {

@@ -102,6 +102,8 @@ export interface EtcdCalls {
   isUnused(id: string): Promise<boolean>
   /** Reports every change in the range from that revision on. */
   watch(range: KeyRange, fromRevision: number, listener: WatchListener): Promise<WatchStream>
+  /** Returns whether the separate v2 key space has the network config; false also if that cannot be found out. */
+  hasV2Config(): Promise<boolean>
   close(): void
 }
 
@@ -113,6 +115,11 @@ export class CompactedError extends FlanneletteError {
     })
     this.name = 'CompactedError'
   }
+}
+
+/** One character per byte, as in all keys of calls. */
+export function inBytes(key: string): string {
+  return Buffer.from(key).toString('latin1')
 }
 
 /** The range of all keys that begin with `prefix`. */

@@ -29,10 +29,10 @@ export class EtcdConnection implements EtcdCalls {
   readonly #log: Log
   /** The endpoints that have answered a call. */
   readonly #answered = new Set<string>()
+  readonly #closing = new AbortController()
   #index = 0
   #link: EtcdClient | null = null
   #withAuth = true
-  #closed = false
 
   /** @throws FlanneletteError `usage` when a TLS file cannot be read */
   constructor(options: EtcdOptions, log: Log) {
@@ -108,8 +108,16 @@ export class EtcdConnection implements EtcdCalls {
     }
   }
 
+  /** Asks only the endpoint in use, which has just answered a call. */
+  async hasV2Config(): Promise<boolean> {
+    const { readV2Keys } = await import('./v2-keys.ts')
+    const options = { ...this.#options, endpoints: [this.#endpoint] }
+    const keys = await readV2Keys(options, 'config', this.#closing.signal).catch(() => [])
+    return keys.some(({ name }) => name === 'config')
+  }
+
   close(): void {
-    this.#closed = true
+    this.#closing.abort()
     this.#link?.close()
     this.#link = null
   }
@@ -141,10 +149,13 @@ export class EtcdConnection implements EtcdCalls {
   /** Loads the client at the first call: that takes longer than all that a restarted daemon does before it forwards. */
   async #current(): Promise<EtcdClient> {
     const { EtcdClient } = await import('./client.ts')
-    if (this.#closed) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
-    const endpoint = this.#options.endpoints[this.#index % this.#options.endpoints.length]!
-    this.#link ??= new EtcdClient(endpoint, this.#withAuth ? this.#options : { ...this.#options, username: null })
+    if (this.#closing.signal.aborted) throw new FlanneletteError('interrupted', 'the connection to etcd is closed')
+    this.#link ??= new EtcdClient(this.#endpoint, this.#withAuth ? this.#options : { ...this.#options, username: null })
     return this.#link
+  }
+
+  get #endpoint(): string {
+    return this.#options.endpoints[this.#index % this.#options.endpoints.length]!
   }
 
   /** The next call uses another endpoint, and in any case another connection. */

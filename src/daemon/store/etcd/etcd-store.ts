@@ -7,14 +7,22 @@
 import { delay } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { shellWord } from '../../../base/text.ts'
-import { type EtcdOptions, etcdctlCommand, keyUnder } from '../../../config/etcd-options.ts'
+import { type EtcdOptions, etcdctlCommand, keyUnder, migrateCommandLine } from '../../../config/etcd-options.ts'
 import { chooseSubnets, type SubnetChoice } from '../../../model/lease/allocate.ts'
 import { LEASE_TTL_MS, leaseConflict } from '../../../model/lease/allocations.ts'
 import { collide } from '../../../model/lease/diff.ts'
 import { formatLeaseValue, makeLease } from '../../../model/lease/flannel-json.ts'
 import { type Lease, leaseKey, sameSubnet } from '../../../model/lease/lease.ts'
 import type { AcquireRequest, LeaseNews, LeaseStore, StoreOptions } from '../../../model/lease/lease-store.ts'
-import type { ChangeAnswer, EtcdCalls, KeyCondition, KeyRange, KeyValue, WatchMessage } from './calls.ts'
+import {
+  type ChangeAnswer,
+  type EtcdCalls,
+  inBytes,
+  type KeyCondition,
+  type KeyRange,
+  type KeyValue,
+  type WatchMessage,
+} from './calls.ts'
 import { EtcdConnection } from './connection.ts'
 import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
@@ -52,11 +60,6 @@ function storeName(endpoints: readonly string[], prefix: string): string {
   return `etcd:${endpoints.toSorted().join(',')}${prefix.startsWith('/') ? prefix : ` (prefix "${prefix}")`}`
 }
 
-/** One character per byte, as in all keys of calls. */
-function inBytes(key: string): string {
-  return Buffer.from(key).toString('latin1')
-}
-
 export class EtcdStore implements LeaseStore {
   readonly name: string
   readonly locations: readonly string[]
@@ -64,7 +67,7 @@ export class EtcdStore implements LeaseStore {
   readonly remote = true
   readonly assignsSubnets = false
   readonly replacesFlannel = false
-  readonly #prefix: string
+  readonly #etcd: EtcdOptions
   readonly #configKey: KeyRange
   readonly #calls: EtcdCalls
   readonly #options: StoreOptions
@@ -77,7 +80,7 @@ export class EtcdStore implements LeaseStore {
     this.name = storeName(endpoints, prefix)
     this.locations = endpoints.map((endpoint) => storeName([endpoint], prefix))
     this.client = etcdctlCommand(etcd)
-    this.#prefix = prefix
+    this.#etcd = etcd
     this.#configKey = { from: inBytes(keyUnder(prefix, 'config')), to: null }
     this.#calls = calls
     this.#options = options
@@ -170,7 +173,12 @@ export class EtcdStore implements LeaseStore {
 
   /** The error contains what flanneld's does not: the key, the API, and a config under a similar key. */
   async #missingConfig(): Promise<never> {
-    const key = keyUnder(this.#prefix, 'config')
+    const key = keyUnder(this.#etcd.prefix, 'config')
+    if (await this.#calls.hasV2Config()) {
+      const found = `etcd has the network config ${key} only by its API v2, which flannel used up to 0.17`
+      const remedy = `copy config and leases to v3: ${migrateCommandLine(this.#etcd)}`
+      throw new FlanneletteError('config-missing', found, { remedy, retryable: true })
+    }
     const message = `there is no network config at ${key}, by etcd's API v3${await this.#similarKey()}`
     const example = `{"Network": "10.244.0.0/16", "Backend": {"Type": "vxlan"}}`
     const remedy = `write one, for example: ETCDCTL_API=3 ${this.client} put ${shellWord(key)} '${example}'`
@@ -179,7 +187,7 @@ export class EtcdStore implements LeaseStore {
 
   /** Returns a hint at a config one level too high, or with the other use of a leading slash; empty without one. */
   async #similarKey(): Promise<string> {
-    const prefix = this.#prefix
+    const { prefix } = this.#etcd
     if (await this.#holdsJson(prefix)) return ` (but ${prefix} itself holds JSON: move it)`
     const other = prefix.startsWith('/') ? prefix.slice(1) : `/${prefix}`
     const key = keyUnder(other, 'config')

@@ -198,6 +198,16 @@ describe('the config', () => {
     })
   })
 
+  test('that only the v2 key space has is noticed, with the command that copies it', async () => {
+    const { store, etcd } = makeStore()
+    etcd.hasConfigInV2 = true
+    await expect(store.readNetworkConfig()).rejects.toMatchObject({
+      code: 'config-missing',
+      message: expect.stringContaining('only by its API v2'),
+      remedy: expect.stringContaining(`migrate etcd-v2 --etcd-endpoints http://192.0.2.10:2379 --etcd-prefix ${PREFIX}`),
+    })
+  })
+
   test('that stands one level too high is noticed', async () => {
     const { store, etcd } = makeStore()
     etcd.put(PREFIX, '{"Network":"10.3.0.0/16"}')

@@ -37,7 +37,7 @@ function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'datapl
   const hasKernelVtep = host.dataplane !== 'userspace' && LAB_BACKEND_ROWS[options.backend].hasVtep
   return [
     process.execPath,
-    mainProgram(),
+    options.daemonProgram ?? mainProgram(),
     'run',
     `--store=file:${files.store}`,
     `--iface=${UNDERLAY_INTERFACE}`,

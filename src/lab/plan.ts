@@ -54,6 +54,8 @@ export interface LabOptions {
   readonly udpChecksum: boolean
   /** Arguments added to each daemon's command line. */
   readonly daemonArguments: readonly string[]
+  /** `main.js` of another build, which runs the daemons; default: this program. */
+  readonly daemonProgram?: string
   /** Added to the number of a host in its IPv4 subnet and underlay address; each octet must stay below 254. */
   readonly addressOffsets?: { readonly subnet: number; readonly underlay: number }
 }

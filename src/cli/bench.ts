@@ -1,7 +1,7 @@
 // `flannelette bench`: measures dataplanes side by side, serves a measurement of another host, and compares results.
 
 import { existsSync } from 'node:fs'
-import { InvalidArgumentError, Option } from 'commander'
+import { Option } from 'commander'
 import { writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
 import { checkCount } from '../base/check-count.ts'
 import { EXIT, usageError } from '../base/errors.ts'
@@ -13,10 +13,10 @@ import { readTextFile } from '../base/text-input.ts'
 import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
 import { isInstalled, MissingProgramError } from '../host/command.ts'
 import { resultChart } from '../lab/bench/chart.ts'
-import { CONTESTANTS, type Contestant } from '../lab/bench/contestants.ts'
-import { isMatch, LOADS, MATCH_CONTESTANTS, type MatchFlags, matchFields, matchSettings } from '../lab/bench/match.ts'
+import { CONTESTANTS } from '../lab/bench/contestants.ts'
+import { isMatch, LOADS, type MatchFlags, matchFields, matchSettings } from '../lab/bench/match.ts'
 import { MEASURE_NAMES } from '../lab/bench/measures.ts'
-import { OTHER_OVERLAYS, type OtherOverlay } from '../lab/bench/peers.ts'
+import { OTHER_OVERLAYS } from '../lab/bench/peers/replace-daemons.ts'
 import { type BenchSelection, planBench } from '../lab/bench/plan.ts'
 import { type BenchServer, serveBench } from '../lab/bench/remote.ts'
 import {
@@ -30,6 +30,7 @@ import {
 import { type BenchResult, isWholeResult } from '../lab/bench/result.ts'
 import { runBench } from '../lab/bench/run.ts'
 import { UNDERLAY_KINDS } from '../lab/plan.ts'
+import { listOf, parseBuild, parsePair, parsePeer, parseServer, parseVariant, someOf } from './bench-values.ts'
 import { interruption } from './interruption.ts'
 import { parseDuration, wholeNumber } from './option-values.ts'
 import { CliCommand } from './usage/command.ts'
@@ -51,7 +52,7 @@ const PROGRESS_MS = 10_000
 export function benchCommand(output: Writers, exit: (code: number) => void): CliCommand {
   return new CliCommand('bench')
     .description('measure kernel VXLAN and flannelette side by side')
-    .example('flannelette bench', 'measure the standard set, in about a quarter of an hour')
+    .example('flannelette bench', 'measure the standard set, in about 20 minutes')
     .example('flannelette bench --measure tcp', 'compare one TCP stream, in half a minute')
     .note('Without a command it runs `bench run`; `flannelette bench run --help` lists the flags.')
     .addCommand(runCommand(output, exit), { isDefault: true })
@@ -70,19 +71,24 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .option(
       '--variant <name=flags>',
       'add flannelette with these flags of `run`; a contestant may precede the flags; repeatable',
-      variant,
+      parseVariant,
+    )
+    .option(
+      '--build <name=folder>',
+      'add the flannelette of another clone or package; a contestant may precede the folder, and flags may follow; repeatable',
+      parseBuild,
     )
     .option(
       '--peer <names>',
       `add other overlays, each as NAME or NAME=PROGRAM: ${Object.keys(OTHER_OVERLAYS).join(', ')}`,
-      listOf(peer),
+      listOf(parsePeer),
     )
     .addOption(someOf('--measure <names>', 'what is measured', MEASURE_NAMES))
     .addOption(someOf('--underlay <kinds>', 'offloads of the link', UNDERLAY_KINDS))
     .addOption(someOf('--family <families>', 'addresses of pods and hosts, by default ipv4', ['ipv4', 'ipv6']))
     .option('--mtu <bytes,...>', 'MTU of the link, by default 1500', listOf(wholeNumber))
     .addOption(
-      between.argParser(listOf(server)).conflicts(['contestant', 'variant', 'peer', 'underlay', 'family', 'mtu']),
+      between.argParser(listOf(parseServer)).conflicts(['contestant', 'variant', 'build', 'peer', 'underlay', 'family', 'mtu']),
     )
     .option('--rounds <count>', 'rounds after the warm-up', wholeNumber, 5)
     .addOption(
@@ -93,7 +99,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .option('--save <path>', 'write PATH.json, PATH.md and PATH.svg; by default bench-DATE')
     .option('--no-save', 'write no files')
     .addOption(someOf('--load <loads>', 'as --measure', Object.keys(LOADS)).hideHelp().conflicts('measure'))
-    .addOption(new Option('--match <pair>').argParser(pair).hideHelp().conflicts(['contestant', 'between']))
+    .addOption(new Option('--match <pair>').argParser(parsePair).hideHelp().conflicts(['contestant', 'between']))
     .addOption(
       new Option('--seconds <seconds>')
         .argParser((text) => parseDuration(text) / 1000)
@@ -104,14 +110,14 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .note(
       'Lists have commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
     )
-    .example('flannelette bench run --peer nebula,wireguard-go', 'add two overlays that encrypt')
+    .example('flannelette bench run --peer ovs --build old=../flannelette-0.2', 'add Open vSwitch and an earlier version')
     .example('flannelette bench run --measure tcp,rtt --variant two=--workers=2', 'find out what a flag gains')
     .example(
       'flannelette bench run --between 192.0.2.2:5300,10.244.2.0:5300',
       'measure underlay and overlay of two hosts',
     )
     .exitCodes({
-      ok: 'measured, also if a target is missed',
+      ok: 'everything was measured',
       failed: 'a part could not be measured',
       notPermitted: 'not root',
     })
@@ -149,7 +155,7 @@ async function measure(flags: Flags, output: Writers): Promise<number> {
 function serveCommand(output: Writers): CliCommand {
   return new CliCommand('serve')
     .description('receive the load of `bench --between` from another host, until Ctrl-C')
-    .argument('<address:port>', 'where to listen', server)
+    .argument('<address:port>', 'where to listen', parseServer)
     .note(
       'The load uses TCP ports 5301-5306 and UDP ports 5301-5364. Like iperf3, it serves any client: use it in a trusted network.',
     )
@@ -224,47 +230,4 @@ function progressLines({ err }: Writers) {
       err(`${line}\n`)
     },
   }
-}
-
-function listOf<T>(parse: (word: string) => T): (text: string) => T[] {
-  return (text) => [...new Set(text.split(','))].map(parse)
-}
-
-function oneOf(word: string, known: readonly string[]): string {
-  if (known.includes(word)) return word
-  throw new InvalidArgumentError(`Choose from ${known.join(', ')}.`)
-}
-
-function someOf(flags: string, about: string, known: readonly string[]): Option {
-  const parse = listOf((word) => oneOf(word, known))
-  return new Option(flags, `${about}: ${known.join(', ')}, or all`).argParser((text) =>
-    text === 'all' ? known : parse(text),
-  )
-}
-
-function pair(text: string): string[] {
-  const names = listOf((word) => oneOf(word, MATCH_CONTESTANTS))(text)
-  if (names.length === 2) return names
-  throw new InvalidArgumentError('It must be two different contestants, the baseline first.')
-}
-
-function peer(text: string): OtherOverlay {
-  const [name = '', program] = text.split('=')
-  return { name: oneOf(name, Object.keys(OTHER_OVERLAYS)) as OtherOverlay['name'], program: program || name }
-}
-
-function variant(text: string, earlier: Record<string, Contestant> = {}): Record<string, Contestant> {
-  const [, name, base = 'ours', flags = ''] = /^([a-z][\w-]*)=(?:([a-z][\w-]*) +)?(-.*)$/.exec(text) ?? []
-  if (name === undefined) throw new InvalidArgumentError("It must be a name and flags, such as 'two=--workers 2'.")
-  if (name in { ...CONTESTANTS, ...OTHER_OVERLAYS, ...earlier }) throw new InvalidArgumentError('The name is taken.')
-  const contestant: Contestant = CONTESTANTS[oneOf(base, Object.keys(CONTESTANTS)) as keyof typeof CONTESTANTS]
-  const daemonArguments = [...(contestant.daemonArguments ?? []), ...flags.trim().split(/\s+/)]
-  return { ...earlier, [name]: { ...contestant, daemonArguments } }
-}
-
-function server(text: string): BenchServer {
-  const [, bracketed, plain, port] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(text) ?? []
-  const host = bracketed ?? plain
-  if (host !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return { host, port: Number(port) }
-  throw new InvalidArgumentError('It must be a host and a port, such as 192.0.2.2:5300 or [2001:db8::2]:5300.')
 }

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { run } from '../../src/host/command.ts'
 import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
 import { offeredBy } from '../support/compat/offered.ts'
-import { FIRST_RELEASE, RELEASES, recorded, recordOnce, requireBuild, runBuild } from '../support/compat/releases.ts'
+import { FIRST_RELEASE, LAST_RELEASE, RELEASES, recorded, recordOnce, requireBuild, runBuild } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 
@@ -45,4 +45,14 @@ test('the benchmark takes the flags of version 0.1.0, and prints its fields', as
   expect(comparisons).toMatchObject([
     { baseline: 'ours', challenger: 'two-workers', load: 'small-packets', unit: 'packets/s', challenge: { median } },
   ])
+})
+
+test('the benchmark measures the daemons of the latest release', async (context) => {
+  const root = requireBuild(LAST_RELEASE, context)
+  const words = [...'--contestant ours --rounds 1 -t 1 --no-save -o json --build'.split(' '), `old=${root}`]
+  const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
+  expect(exitCode, stderr).toBe(0)
+  const [ours, old] = JSON.parse(stdout).entries
+  expect(old.measures.tcp.packetsPerCall.median).toBeGreaterThan(0)
+  expect([ours, old].map(({ features }) => features.includes('flow-queues'))).toEqual([true, false])
 })

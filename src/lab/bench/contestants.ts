@@ -1,23 +1,27 @@
 // The table of what can forward the packets, and the lab of each: two hosts with one pod each, joined by one link.
 
 import type { IpFamily } from '../../base/ip-family.ts'
+import { run } from '../../host/command.ts'
 import { findStatus } from '../../model/instances/status-source.ts'
+import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { readStatus } from '../daemon-process.ts'
 import { Lab } from '../lab.ts'
 import { hostFiles } from '../lab-state.ts'
 import type { LabOptions, UnderlayKind } from '../plan.ts'
 import { linkTowards } from './machine.ts'
 import type { TestPath } from './measures.ts'
-import { type OtherOverlay, replaceDaemons } from './peers.ts'
-import { unusedGsoNote } from './report.ts'
+import { type OtherOverlay, replaceDaemons } from './peers/replace-daemons.ts'
 import { startResponder } from './responders.ts'
 import type { BenchEntry, BenchMachine } from './result.ts'
 
-export interface Contestant extends Partial<Pick<LabOptions, 'kernel' | 'backend' | 'daemonArguments'>> {
+export interface Contestant
+  extends Partial<Pick<LabOptions, 'kernel' | 'backend' | 'daemonArguments' | 'daemonProgram'>> {
   readonly about: string
   /** True if the load runs on the hosts, not in the pods. */
   readonly onHosts?: true
   readonly overlay?: OtherOverlay
+  /** A program that the daemons start, and that forwards in their place. */
+  readonly forwarder?: string
 }
 
 const ours = (...daemonArguments: string[]): Contestant => ({ about: 'flannelette', daemonArguments })
@@ -27,10 +31,14 @@ export const CONTESTANTS = {
   ours: { about: 'flannelette' },
   'tunnel-gso': ours('--tunnel-gso'),
   'four-workers': ours('--workers=4'),
+  realtime: ours('--worker-priority=realtime'),
+  'busy-poll': ours('--busy-poll=200'),
   'to-kernel': { about: 'flannelette sends, kernel VXLAN receives', kernel: ['host2'] },
   'gso-to-kernel': { about: 'as to-kernel, with', kernel: ['host2'], daemonArguments: ['--tunnel-gso'] },
   'from-kernel': { about: 'kernel VXLAN sends, flannelette receives', kernel: ['host1'] },
   udp: { about: 'flannelette, backend udp', backend: 'udp' },
+  ipip: { about: 'flannelette, backend ipip over a raw socket', backend: 'ipip' },
+  wireguard: { about: 'flannelette, backend wireguard', backend: 'wireguard', forwarder: 'wireguard-go' },
   plain: ours('--driver=plain'),
   dgram: ours('--driver=dgram'),
   raw: ours('--driver=raw'),
@@ -61,19 +69,22 @@ export async function openInLab(
   setting: BenchSetting,
   signal: AbortSignal,
 ): Promise<OpenContestant> {
-  const { about, onHosts, overlay, ...shape } = contestant
+  const { about, onHosts, overlay, forwarder, ...shape } = contestant
   const { underlay, family, mtuBytes } = setting
   const options = { ...shape, name, hosts: 2, pods: 1, direct: true, underlay, family, directMtuBytes: mtuBytes }
   const lab = await Lab.up(options, { owned: true, signal })
   try {
     const to = lab.endpoint(onHosts ? 'host2' : 'pod2.1')
     const stateDirectories = overlay ? [] : lab.hosts.map((host) => hostFiles(name, host.name).stateDirectory)
+    // Before a peer moves the address to a device of its own.
+    const links = await Promise.all(
+      lab.hosts.map(({ namespace }, index) => linkTowards(lab.hosts[1 - index]!.underlayAddress, { namespace })),
+    )
     const daemons = overlay
       ? await replaceDaemons(lab, overlay, signal)
       : {
-          about:
-            [about, ...(shape.daemonArguments ?? [])].join(' ') + unusedGsoNote(readStatus(name, 'host1'), underlay),
-          pids: lab.hosts.flatMap(({ daemon }) => daemon?.pid ?? []),
+          about: describeDaemon(contestant, readStatus(name, 'host1'), underlay),
+          pids: forwarder ? await processesOfHosts(lab) : lab.hosts.flatMap(({ daemon }) => daemon?.pid ?? []),
         }
     return {
       ...daemons,
@@ -81,9 +92,7 @@ export async function openInLab(
       address: to.address,
       stateDirectories,
       signal,
-      links: await Promise.all(
-        lab.hosts.map(({ namespace }, index) => linkTowards(lab.hosts[1 - index]!.underlayAddress, { namespace })),
-      ),
+      links,
       respond: (kind) => startResponder(kind, to),
       features: () => featuresInUse(stateDirectories[0]),
       close: () => lab.down(),
@@ -92,6 +101,26 @@ export async function openInLab(
     await lab.down()
     throw error
   }
+}
+
+/** Returns what forwards, with its flags, and says which of them have no effect. */
+export function describeDaemon(
+  { about, daemonArguments = [] }: Contestant,
+  status: Pick<DaemonStatus, 'features' | 'scheduling'> | null,
+  underlay: string,
+): string {
+  const gso = status?.features['tunnel-gso']
+  const flags = daemonArguments.join(' ')
+  const notes = [
+    ...(flags.includes('--tunnel-gso') && gso?.on === false ? [`tunnel GSO is not used on ${underlay}: ${gso.why}`] : []),
+    ...(flags.includes('realtime') && status?.scheduling?.priority !== 'realtime' ? ['the priority is refused'] : []),
+  ]
+  return [about, ...daemonArguments, ...notes.map((note) => `(${note})`)].join(' ')
+}
+
+async function processesOfHosts({ hosts }: Lab): Promise<number[]> {
+  const lists = await Promise.all(hosts.map(({ namespace }) => run(['ip', 'netns', 'pids', namespace])))
+  return lists.flatMap((list) => list.match(/\d+/g) ?? []).map(Number)
 }
 
 async function featuresInUse(stateDirectory: string | undefined): Promise<string[]> {

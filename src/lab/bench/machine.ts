@@ -31,6 +31,7 @@ export async function describeMachine(): Promise<BenchMachine> {
     node: process.version,
     flannelette: `${packageVersion()} ${await commit()}`.trim(),
     iperf3: (await run(['iperf3', '--version'])).split(/\s/)[1] ?? 'unknown',
+    congestion: textOrEmpty('/proc/sys/net/ipv4/tcp_congestion_control').trim(),
   }
 }
 

@@ -1,4 +1,5 @@
 // The table of measures, and one round of each: it generates load, and returns what arrived and its cost.
+import { availableParallelism } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { BlastResult, RequestsResult } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
@@ -39,8 +40,22 @@ const BULK_LEAD_MS = 300
 const SEARCH_TRIALS = 5
 /** An idle round is this much longer than others, to include the daemon's periodic checks. */
 const IDLE_LENGTH = 5
+/** `tcp-busy` runs this many busy processes for each core. */
+const BUSY_PER_CORE = 2
 
-const tcp = (title: string, clients: readonly (readonly string[])[]): Measure => ({
+/** The arguments of each iperf3. */
+type Clients = readonly (readonly string[])[]
+/** iperf3 before 3.16 has one thread, which would limit the kernel's VXLAN to one core. */
+const MANY_STREAMS: Clients = Array(4).fill(['--parallel=16'])
+
+const besideBulk = (title: string, clients: Clients): Measure => ({
+  title,
+  figure: 'p50',
+  length: 1.5,
+  round: (path, seconds) => roundTripsUnderBulk(path, seconds, clients),
+})
+
+const tcp = (title: string, clients: Clients): Measure => ({
   title,
   figure: 'gbitPerSecond',
   round: (path, seconds) => streams(path, seconds, clients),
@@ -54,9 +69,9 @@ const udp = (lengthBytes: number, flows: 1 | 64 = 1): Measure => ({
 
 const TABLE = {
   tcp: tcp('TCP, 1 stream', [[]]),
-  // iperf3 before 3.16 has one thread, which would limit the kernel's VXLAN to one core.
-  'tcp-64': tcp('TCP, 64 streams', Array(4).fill(['--parallel=16'])),
+  'tcp-64': tcp('TCP, 64 streams', MANY_STREAMS),
   'tcp-both': tcp('TCP, both directions', [[], ['--reverse']]),
+  'tcp-busy': { title: 'TCP beside busy processes', figure: 'gbitPerSecond', length: 1.2, round: besideBusyProcesses },
   'udp-64': udp(64),
   'udp-512': udp(512),
   'udp-1400': udp(1400),
@@ -64,7 +79,9 @@ const TABLE = {
   'udp-loss': { title: '64-byte UDP at 80 % of the peak', figure: 'lossPercent', length: 1.5, round: belowPeak },
   'udp-lossless': { title: '64-byte UDP without loss', figure: 'kiloPacketsPerSecond', length: 3, round: lossless },
   rtt: { title: 'round trip', figure: 'p50', round: roundTrips },
-  'rtt-bulk': { title: 'round trip under bulk', figure: 'p50', length: 1.5, round: roundTripsUnderBulk },
+  'rtt-bulk': besideBulk('round trip under bulk', [[]]),
+  'rtt-cubic': besideBulk('round trip under bulk with CUBIC', [['--congestion=cubic']]),
+  'rtt-64': besideBulk('round trip under 64 streams', MANY_STREAMS),
   sockperf: { title: 'round trip by sockperf', figure: 'p50', length: 2, round: sockperf },
   connections: { title: 'TCP connections', figure: 'connectionsPerSecond', round: connections },
   idle: { title: 'idle daemon', figure: 'daemonCpuPercent', length: IDLE_LENGTH, round: idle },
@@ -130,7 +147,7 @@ async function daemonCounts({ stateDirectories }: TestPath) {
 }
 
 /** Runs one iperf3 for each list of arguments. */
-function streams(path: TestPath, seconds: number, clients: readonly (readonly string[])[]) {
+function streams(path: TestPath, seconds: number, clients: Clients) {
   const servers = clients.map((_, index) => `iperf3-${index}` as ResponderKind)
   const transfer = async (words: readonly string[], index: number) => {
     const argv = ['iperf3', '-c', path.address, '-p', LOAD_PORTS.iperf3 + index, '-t', seconds, '-i', 0, '--json']
@@ -149,6 +166,24 @@ function streams(path: TestPath, seconds: number, clients: readonly (readonly st
       ...cost.counts,
     }
   })
+}
+
+/** The machine's CPU time says nothing here: all cores are busy. */
+async function besideBusyProcesses(path: TestPath, seconds: number): Promise<RoundFigures> {
+  const done = new AbortController()
+  // Each ends by itself as well, in case this process is killed.
+  const spin = [process.execPath, '-e', `while (performance.now() < ${(seconds + 5) * 1000});`]
+  const busy = Array.from({ length: BUSY_PER_CORE * availableParallelism() }, () =>
+    attempt(spin, { signal: done.signal, timeoutMs: (seconds + 30) * 1000 }).catch(() => {}),
+  )
+  try {
+    await pause(BULK_LEAD_MS)
+    const { gbitPerSecond, daemonCpuPerGbit } = await streams(path, seconds, [[]])
+    return { gbitPerSecond, daemonCpuPerGbit }
+  } finally {
+    done.abort()
+    await Promise.all(busy)
+  }
 }
 
 interface DatagramLoad {
@@ -209,9 +244,9 @@ function roundTrips(path: TestPath, seconds: number): Promise<RoundFigures> {
   return responding(path, ['requests'], () => requests(path, 'ask', seconds))
 }
 
-function roundTripsUnderBulk(path: TestPath, seconds: number): Promise<RoundFigures> {
+function roundTripsUnderBulk(path: TestPath, seconds: number, clients: Clients): Promise<RoundFigures> {
   return responding(path, ['requests'], async () => {
-    const bulk = streams(path, seconds + 1, [[]])
+    const bulk = streams(path, seconds + 1, clients)
     const times = pause(BULK_LEAD_MS).then(() => requests(path, 'ask', seconds))
     await Promise.allSettled([bulk, times])
     return { ...(await times), gbitPerSecond: (await bulk).gbitPerSecond }
@@ -234,14 +269,15 @@ async function sockperf(path: TestPath, seconds: number): Promise<RoundFigures> 
   return { p50: at(50), p99: at(99), p999: at(99.9) }
 }
 
-/** Returns the mean of the daemons; wake-ups are those of all threads. */
-async function idle({ pids, signal }: TestPath, length: number): Promise<RoundFigures> {
-  if (pids.length === 0) return {}
+/** Returns the mean of the hosts; wake-ups are those of all threads. */
+async function idle({ pids, stateDirectories, signal }: TestPath, length: number): Promise<RoundFigures> {
+  const hosts = stateDirectories.length || pids.length
+  if (hosts === 0) return {}
   const readCpu = watchCpu(pids)
   await pause(IDLE_LENGTH * length * 1000, undefined, { signal })
   const { seconds, processSeconds, wakeUps } = readCpu()
   return {
-    daemonCpuPercent: (100 * processSeconds) / seconds / pids.length,
-    wakeUpsPerSecond: wakeUps / seconds / pids.length,
+    daemonCpuPercent: (100 * processSeconds) / seconds / hosts,
+    wakeUpsPerSecond: wakeUps / seconds / hosts,
   }
 }

@@ -1,17 +1,20 @@
 // What a run measures, as a function of the flags: the standard set, a cross product, or paths to another host.
 import { usageError } from '../../base/errors.ts'
 import { withPort } from '../../base/text.ts'
+import { isInstalled } from '../../host/command.ts'
+import { LAB_BACKEND_ROWS } from '../backends.ts'
 import type { UnderlayKind } from '../plan.ts'
 import { type BenchSetting, CONTESTANTS, type Contestant, type OpenContestant, openInLab } from './contestants.ts'
-import { MEASURE_NAMES, type MeasureName } from './measures.ts'
-import type { OtherOverlay } from './peers.ts'
+import type { MeasureName } from './measures.ts'
+import type { OtherOverlay } from './peers/replace-daemons.ts'
 import { type BenchServer, openRemote } from './remote.ts'
-import { SPEED_TARGETS } from './targets.ts'
+import { standardMeasures } from './standard-set.ts'
 
 /** The flags of `bench` that select. */
 export interface BenchSelection {
   readonly contestant?: readonly string[]
   readonly variant?: Readonly<Record<string, Contestant>>
+  readonly build?: Readonly<Record<string, Contestant>>
   readonly peer?: readonly OtherOverlay[]
   readonly measure?: readonly MeasureName[]
   readonly underlay?: readonly UnderlayKind[]
@@ -31,29 +34,26 @@ export type BenchPlan = ReadonlyMap<string, readonly PlannedEntry[]>
 
 /** A contestant of `--match` that the standard set lacks. */
 const TWO_WORKERS: Contestant = { about: 'flannelette', daemonArguments: ['--workers=2'] }
-/** Measures of the standard set that have no target. */
-const WITHOUT_TARGET: readonly MeasureName[] = ['udp-512', 'udp-1400', 'udp-lossless', 'connections']
 const BETWEEN_HOSTS: readonly MeasureName[] = ['tcp', 'tcp-64', 'tcp-both', 'udp-64', 'rtt', 'rtt-bulk', 'connections']
 
-/** The standard set: what the targets need, and on `wire` one TCP stream of every contestant and the other measures. */
-function standardMeasures(name: string, underlay: UnderlayKind): MeasureName[] {
-  const targets = SPEED_TARGETS.filter(
-    (one) => one.underlay === underlay && [one.contestant, one.against].includes(name),
-  )
-  const measures = targets.map(({ measure }) => measure)
-  if (underlay === 'wire') measures.push('tcp', ...(['kernel', 'ours'].includes(name) ? WITHOUT_TARGET : []))
-  return MEASURE_NAMES.filter((measure) => measures.includes(measure))
+/** The contestants of the standard set: all whose program is installed. */
+function installedContestants(): string[] {
+  const all: Readonly<Record<string, Contestant>> = CONTESTANTS
+  return Object.entries(all).flatMap(([name, { forwarder }]) => (!forwarder || isInstalled(forwarder) ? name : []))
 }
 
 /** Labs are named `bench1`, `bench2`, …. @throws FlanneletteError `usage` if the selection is empty */
 export function planBench(selection: BenchSelection): BenchPlan {
-  const { between, contestant, variant, measure, underlay, peer = [], family = ['ipv4'], mtu = [1500] } = selection
+  const { between, contestant, variant, build = {}, measure, underlay } = selection
+  const { peer = [], family = ['ipv4'], mtu = [1500] } = selection
   if (between !== undefined) return planBetween(between, measure ?? BETWEEN_HOSTS)
   const isStandard = (contestant ?? variant ?? measure ?? underlay) === undefined
-  const added: Record<string, Contestant> = { ...variant }
+  const twice = Object.keys(build).find((name) => Object.hasOwn(variant ?? {}, name))
+  if (twice !== undefined) throw usageError(`--variant and --build both name ${twice}`, 'rename one')
+  const added: Record<string, Contestant> = { ...variant, ...build }
   for (const overlay of peer) added[overlay.name] = { about: overlay.name, backend: 'host-gw', overlay }
   const known: Record<string, Contestant> = { ...CONTESTANTS, 'two-workers': TWO_WORKERS, ...added }
-  const names = [...(contestant ?? (isStandard ? Object.keys(CONTESTANTS) : ['kernel', 'ours'])), ...Object.keys(added)]
+  const names = [...(contestant ?? (isStandard ? installedContestants() : ['kernel', 'ours'])), ...Object.keys(added)]
   const underlays = underlay ?? (isStandard ? (['wire', 'uso', 'veth'] as const) : (['wire'] as const))
   const settings = underlays.flatMap((underlay) =>
     family.flatMap((family) => mtu.map((mtuBytes) => ({ underlay, family, mtuBytes }))),
@@ -64,7 +64,7 @@ export function planBench(selection: BenchSelection): BenchPlan {
         (name, index): PlannedEntry => ({
           contestant: name,
           measures: possible(
-            isStandard ? standardMeasures(name, setting.underlay) : (measure ?? ['tcp']),
+            isStandard ? standardMeasures(Object.hasOwn(build, name) ? 'build' : name, setting.underlay) : (measure ?? ['tcp']),
             known[name]!,
             setting,
           ),
@@ -74,13 +74,13 @@ export function planBench(selection: BenchSelection): BenchPlan {
       .filter(({ measures }) => measures.length > 0)
   const plan = new Map(settings.map((setting) => [settingName(setting), entriesOf(setting)]))
   if ([...plan.values()].flat().length > 0) return plan
-  throw usageError('the backend udp and the peers are measured over IPv4 only', 'leave out --family')
+  throw usageError('the backends udp and ipip and the peers are measured over IPv4 only', 'leave out --family')
 }
 
-/** Over IPv6 there is neither the backend udp nor a peer, and `rtt` replaces sockperf, which lacks IPv6 in Debian. */
+/** Over IPv6 there are no peers and fewer backends, and `rtt` replaces sockperf, which lacks IPv6 in Debian. */
 function possible(measures: readonly MeasureName[], { backend, overlay }: Contestant, { family }: BenchSetting) {
   if (family === 'ipv4') return measures
-  if (backend === 'udp' || overlay !== undefined) return []
+  if (!LAB_BACKEND_ROWS[backend ?? 'vxlan'].hasIpv6 || overlay !== undefined) return []
   return [...new Set(measures.map((measure) => (measure === 'sockperf' ? 'rtt' : measure)))]
 }
 

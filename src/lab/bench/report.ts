@@ -4,7 +4,6 @@ import { table } from '../../base/table.ts'
 import { paint, shownLine, type Terminal } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
-import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { MEASURE_NAMES, MEASURES, type MeasureName } from './measures.ts'
 import {
   type BenchEntry,
@@ -14,10 +13,8 @@ import {
   FIGURES,
   type Figure,
   findEntry,
-  isInSpread,
   type Spread,
 } from './result.ts'
-import { judgeTarget, SPEED_TARGETS } from './targets.ts'
 
 export interface ReportSection {
   readonly title: string
@@ -46,19 +43,13 @@ const spreadText = (spread: Spread) => `${figureText(spread.median)} ${rangeText
 /** A ratio whose spread includes 1 does not tell which contestant is faster. */
 export function ratioText(ratio: Spread | string): string {
   if (typeof ratio === 'string') return ratio
-  return isInSpread(1, ratio) ? `too noisy ${rangeText(ratio)}` : figureText(ratio.median)
+  return ratio.q1 < 1 && 1 < ratio.q3 ? `too noisy ${rangeText(ratio)}` : figureText(ratio.median)
 }
 
 export function busyWarning(busyPercent: number): string[] {
   return busyPercent > IDLE_PERCENT
     ? ['The machine was not idle: other load slows userspace down more than the kernel.']
     : []
-}
-
-/** Returns an addition to the description of a daemon that has `--tunnel-gso` and sends by its socket; else nothing. */
-export function unusedGsoNote(status: Pick<DaemonStatus, 'features'> | null, underlay: string): string {
-  const feature = status?.features['tunnel-gso']
-  return feature?.on === false ? ` (tunnel GSO is not used on ${underlay}: ${feature.why})` : ''
 }
 
 /** A file may lack any of these descriptions, and some kernels name no CPU. */
@@ -72,6 +63,7 @@ function machineText(machine: Partial<BenchMachine>): string {
     `${cores} of ${machine.cpu || 'an unknown CPU'}`,
     `Node ${named('node')}`,
     `iperf ${named('iperf3')}`,
+    ...(machine.congestion ? [`TCP with ${machine.congestion}`] : []),
   ]
   return `${parts.join(', ')}.`
 }
@@ -124,25 +116,7 @@ function measureSection(result: BenchResult, name: MeasureName): ReportSection {
   return { title, rows: [['contestant', FIGURES[figure], 'ratio', ...others.map((one) => FIGURES[one])], ...rows] }
 }
 
-function targetSection(result: BenchResult): ReportSection {
-  const rows = SPEED_TARGETS.flatMap((target) => {
-    const { measure, underlay, figure, contestant, against, relation, bound } = target
-    const { reached, verdict } = judgeTarget(result, target)
-    if (findEntry(result, underlay, contestant)?.measures[measure] === undefined) return []
-    return [
-      [
-        `${underlay}: ${MEASURES[measure].title}, ${FIGURES[figure]}`,
-        against === null ? contestant : `${contestant} / ${against}`,
-        `${relation} ${bound}`,
-        reached === null ? '-' : spreadText(reached),
-        verdict,
-      ],
-    ]
-  })
-  return { title: 'Targets', rows: [['measure', 'of', 'target', 'reached', 'verdict'], ...rows] }
-}
-
-/** Returns the sections that have content; the targets are last, where a terminal shows them. */
+/** Returns the sections that have content. */
 export function resultSections(result: BenchResult): ReportSection[] {
   const sections: ReportSection[] = [
     { title: 'Run', command: result.command, lines: runFacts(result) },
@@ -152,7 +126,6 @@ export function resultSections(result: BenchResult): ReportSection[] {
     },
     ...MEASURE_NAMES.map((name) => measureSection(result, name)),
     { title: 'Not measured', lines: result.failures },
-    targetSection(result),
   ]
   return sections.filter(({ rows = [], lines = [] }) => rows.length > 1 || lines.length > 0)
 }

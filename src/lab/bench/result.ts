@@ -75,6 +75,8 @@ export interface BenchMachine {
   /** The version; in a clone followed by the commit, with `+` if the tree had changes. */
   readonly flannelette: string
   readonly iperf3: string
+  /** TCP's default congestion control, such as `cubic`. */
+  readonly congestion?: string
 }
 
 export interface BenchResult {
@@ -137,8 +139,4 @@ export function entryRatio(
   if (!isDeepStrictEqual(entry?.links, baseline?.links)) return 'offloads or MTU differ'
   if (base.q1 === 0) return 'baseline is 0'
   return { median: one.median / base.median, q1: one.q1 / base.q3, q3: one.q3 / base.q1 }
-}
-
-export function isInSpread(value: number, { q1, q3 }: Spread): boolean {
-  return q1 < value && value < q3
 }

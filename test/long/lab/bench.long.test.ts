@@ -1,4 +1,4 @@
-// `flannelette bench` with one short round. Its figures prove function only; test/measured/speed.test.ts checks speed.
+// `flannelette bench` with one short round. Its figures prove function only.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -44,7 +44,7 @@ function start(line: string, namespace?: string) {
 }
 
 test('each kind of load runs over IPv6 with MTU 9000', async () => {
-  const names = ['tcp-64', 'tcp-both', 'udp-flows', 'rtt-bulk', 'connections'] as const
+  const names = ['tcp-64', 'tcp-both', 'tcp-busy', 'udp-flows', 'rtt-cubic', 'rtt-64', 'connections'] as const
   const result = await bench(`--contestant ours --family ipv6 --mtu 9000 --measure ${names}`)
   expectMeasured(result, 1, names)
   const { links, measures } = result.entries[0]!
@@ -74,6 +74,21 @@ test('peers carry the load, and have a version', async (context) => {
     expect(about).toMatch(/\d\.\d.*encrypts/)
     expect(measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
   }
+})
+
+test('Open vSwitch carries the load over the same link as the others', async (context) => {
+  if (!isInstalled('ovs-vswitchd')) context.skip('Open vSwitch is not installed')
+  const result = await bench('--contestant ipip --peer ovs --measure tcp,udp-64')
+  expectMeasured(result, 2, ['tcp', 'udp-64'])
+  const [ipip, ovs] = result.entries
+  expect(ovs).toMatchObject({ about: expect.stringMatching(/^ovs \d\.\d/), links: ipip!.links })
+  expect(ovs!.measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
+})
+
+test('the CPU time of the backend wireguard includes that of its program', async (context) => {
+  if (!isInstalled('wireguard-go')) context.skip('wireguard-go is not installed')
+  const { entries } = await bench('--contestant wireguard')
+  expect(entries[0]?.measures.tcp?.daemonCpuPerGbit?.median).toBeGreaterThan(0.1)
 })
 
 test('sockperf and the search for a rate without loss have results', async (context) => {

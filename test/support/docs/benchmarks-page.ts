@@ -35,15 +35,12 @@ function profileSections({ profiles }: BenchResult): ReportSection[] {
 
 /** Returns the generated parts by the names of their markers. */
 export function benchmarkBlocks(result: BenchResult): Record<string, string> {
-  // Targets are a plan and not a fact, so the manual leaves them out.
-  const sections = resultSections(result).filter(({ title }) => title !== 'Targets')
-
   const headline = IN_README.flatMap((name) => againstKernel(result, name))
   const rows = [HEADING, ...headline.filter(([title]) => title!.startsWith('wire'))]
   const table = sectionsMarkdown([{ title: '', rows }]).replace(/^#.*\n\n/, '')
   return {
     profile: sectionsMarkdown(profileSections(result)),
-    figures: sectionsMarkdown(sections),
+    figures: sectionsMarkdown(resultSections(result)),
     readme: `${table}\n${wrapLines(runFacts(result).join(' '), 120).join('\n')}\n`,
   }
 }

@@ -1,7 +1,8 @@
-// Statistics, ratios, verdicts and the chart, from rounds with known values.
+// Statistics, ratios and the chart, from rounds with known values.
 import { expect, test } from 'vitest'
 import { resultChart } from '../../../../src/lab/bench/chart.ts'
-import { comparisonSections, resultSections, runFacts, unusedGsoNote } from '../../../../src/lab/bench/report.ts'
+import { describeDaemon } from '../../../../src/lab/bench/contestants.ts'
+import { comparisonSections, resultSections, runFacts } from '../../../../src/lab/bench/report.ts'
 import { type BenchEntry, type BenchResult, summarizeRounds } from '../../../../src/lab/bench/result.ts'
 
 const LINK = { mtuBytes: 1500, offloads: { 'tx-checksumming': false } }
@@ -28,16 +29,15 @@ test('a series keeps its rounds in order and interpolates quartiles; a figure wi
 const DIFFERENT = 'offloads or MTU differ'
 
 test.each([
-  ['0.50', 'missed', 'missed', entry('ours', 5)],
-  ['2.00', 'met', 'met', entry('ours', 20)],
-  ['0.96', 'too noisy', 'met', entry('ours', 9.6)],
-  ['too noisy (0.99-1.03)', 'met', 'met', entry('ours', 10.1)],
-  [DIFFERENT, DIFFERENT, DIFFERENT, entry('ours', 20, { ...LINK, mtuBytes: 9000 })],
-  [DIFFERENT, DIFFERENT, DIFFERENT, entry('ours', 20, { ...LINK, offloads: { 'tx-checksumming': true } })],
-])('ratio %s: the target for throughput is %s, that for CPU is %s', (ratio, throughput, cpu, ours) => {
-  const [tcp, targets] = resultSections(resultWith(ours)).filter(({ rows }) => rows)
-  expect(tcp?.rows?.map((row) => row[2])).toEqual(['ratio', 'baseline', ratio])
-  expect(targets?.rows?.map((row) => row.at(-1))).toEqual(['verdict', throughput, cpu, 'not measured'])
+  ['0.50', entry('ours', 5)],
+  ['2.00', entry('ours', 20)],
+  ['0.96', entry('ours', 9.6)],
+  ['too noisy (0.99-1.03)', entry('ours', 10.1)],
+  [DIFFERENT, entry('ours', 20, { ...LINK, mtuBytes: 9000 })],
+  [DIFFERENT, entry('ours', 20, { ...LINK, offloads: { 'tx-checksumming': true } })],
+])('one table for one measure, with the ratio %s', (ratio, ours) => {
+  const tables = resultSections(resultWith(ours)).flatMap(({ rows }) => (rows ? [rows.map((row) => row[2])] : []))
+  expect(tables).toEqual([['ratio', 'baseline', ratio]])
 })
 
 test('a busy machine and few rounds are reported', () => {
@@ -46,10 +46,17 @@ test('a busy machine and few rounds are reported', () => {
   expect(runFacts({ ...result, busyPercent: 40, rounds: 4 }).join()).toMatch(/not idle.*Fewer than 5/)
 })
 
-test('tunnel GSO that is requested and not used is reported', () => {
-  const note = (on: boolean) => unusedGsoNote({ features: { 'tunnel-gso': { on, why: 'old kernel' } } }, 'wire')
-  expect(note(false)).toContain('not used on wire: old kernel')
-  expect([note(true), unusedGsoNote({ features: {} }, 'wire')]).toEqual(['', ''])
+test('a flag that has no effect is reported', () => {
+  const about = (flag, on, priority) =>
+    describeDaemon(
+      { about: 'ours', daemonArguments: [flag] },
+      { features: { 'tunnel-gso': { on, why: 'old kernel' } }, scheduling: { priority } },
+      'wire',
+    )
+  expect(about('--tunnel-gso', false)).toBe('ours --tunnel-gso (tunnel GSO is not used on wire: old kernel)')
+  expect(about('--tunnel-gso', true)).toBe('ours --tunnel-gso')
+  expect(about('--worker-priority=realtime', false, 'normal')).toMatch(/realtime \(the priority is refused\)$/)
+  expect(about('--worker-priority=realtime', false, 'realtime')).toBe('ours --worker-priority=realtime')
 })
 
 test('a comparison divides B by A', () => {

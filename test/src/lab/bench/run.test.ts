@@ -6,18 +6,29 @@ import type { OpenContestant } from '../../../../src/lab/bench/contestants.ts'
 import { MEASURES } from '../../../../src/lab/bench/measures.ts'
 import { type PlannedEntry, planBench } from '../../../../src/lab/bench/plan.ts'
 import { runBench } from '../../../../src/lab/bench/run.ts'
-import { SPEED_TARGETS } from '../../../../src/lab/bench/targets.ts'
 import { runMain } from '../../../support/commands/command-line.ts'
 
 afterEach(() => void vi.restoreAllMocks().unstubAllEnvs())
 
-test('the standard set has both sides of every target, and the kernel as the baseline', () => {
-  const plan = planBench({ peer: [{ name: 'flanneld', program: 'flanneld' }] })
-  for (const { underlay, measure, contestant, against } of SPEED_TARGETS) {
-    const names = plan.get(underlay)!.flatMap((entry) => (entry.measures.includes(measure) ? [entry.contestant] : []))
-    expect(names).toEqual(expect.arrayContaining([contestant, against ?? contestant]))
-    expect(plan.get(underlay)?.[0]?.contestant).toBe('kernel')
-  }
+test('the standard set measures a build and a peer beside kernel and ours, with the kernel as the baseline', () => {
+  const plan = planBench({ peer: [{ name: 'ovs', program: 'ovs-vswitchd' }], build: { old: { about: '' } } })
+  const having = (setting, measure) =>
+    plan.get(setting)!.flatMap((entry) => (entry.measures.includes(measure) ? [entry.contestant] : []))
+  expect([...plan.values()].map(([first]) => first?.contestant)).toEqual(['kernel', 'kernel', 'kernel'])
+  expect(having('wire', 'tcp')).toEqual(plan.get('wire')!.map(({ contestant }) => contestant))
+  expect(having('wire', 'udp-64')).toEqual(['kernel', 'ours', 'old', 'ovs'])
+  expect(having('wire', 'rtt-64')).toEqual(['kernel', 'ours', 'old'])
+  expect(having('wire', 'tcp-busy')).toEqual(['kernel', 'ours', 'realtime'])
+  expect(having('uso', 'tcp')).toEqual(['kernel', 'ours'])
+})
+
+test('the standard set does not need wireguard-go', () => {
+  vi.stubEnv('PATH', '/nowhere')
+  const names = planBench({})
+    .get('wire')!
+    .map(({ contestant }) => contestant)
+  expect(names).toContain('ipip')
+  expect(names).not.toContain('wireguard')
 })
 
 test('a selection is a cross product, without what IPv6 cannot do', () => {
@@ -85,6 +96,9 @@ test.each([
   ['-t 300ms', 2, 'not a whole number'],
   ['--mtu 100', 2, 'use 1400 to 9216'],
   ['--variant ours=--workers=2', 2, 'The name is taken'],
+  ['--build old', 2, 'a name and a folder'],
+  ['--build old=/nowhere', 2, 'no dist/src/main.js'],
+  ['--build old=. --variant old=--workers=2', 2, 'both name old'],
   ['--between host', 2, 'a host and a port'],
   ['--between host:1 --mtu 9000', 2, 'cannot be used with'],
   ['--contestant udp --family ipv6', 2, 'IPv4 only'],

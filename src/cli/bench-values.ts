@@ -1,0 +1,78 @@
+// Parsers for the values of the flags of `flannelette bench`.
+import { existsSync } from 'node:fs'
+import { basename, resolve } from 'node:path'
+import { InvalidArgumentError, Option } from 'commander'
+import { CONTESTANTS, type Contestant } from '../lab/bench/contestants.ts'
+import { MATCH_CONTESTANTS } from '../lab/bench/match.ts'
+import { OTHER_OVERLAYS, type OtherOverlay } from '../lab/bench/peers/replace-daemons.ts'
+import type { BenchServer } from '../lab/bench/remote.ts'
+
+/** The command line of every version, in a clone and in a package. */
+const MAIN_IN_BUILD = 'dist/src/main.js'
+
+export function listOf<T>(parse: (word: string) => T): (text: string) => T[] {
+  return (text) => [...new Set(text.split(','))].map(parse)
+}
+
+function oneOf(word: string, known: readonly string[]): string {
+  if (known.includes(word)) return word
+  throw new InvalidArgumentError(`Choose from ${known.join(', ')}.`)
+}
+
+export function someOf(flags: string, about: string, known: readonly string[]): Option {
+  const parse = listOf((word) => oneOf(word, known))
+  return new Option(flags, `${about}: ${known.join(', ')}, or all`).argParser((text) =>
+    text === 'all' ? known : parse(text),
+  )
+}
+
+export function parsePair(text: string): string[] {
+  const names = listOf((word) => oneOf(word, MATCH_CONTESTANTS))(text)
+  if (names.length === 2) return names
+  throw new InvalidArgumentError('It must be two different contestants, the baseline first.')
+}
+
+export function parsePeer(text: string): OtherOverlay {
+  const [given = '', program] = text.split('=')
+  const name = oneOf(given, Object.keys(OTHER_OVERLAYS)) as OtherOverlay['name']
+  return { name, program: program || OTHER_OVERLAYS[name].program }
+}
+
+type Added = Readonly<Record<string, Contestant>>
+
+/** Parses `NAME=[CONTESTANT ]FLAGS`. */
+export function parseVariant(text: string, earlier: Added = {}): Added {
+  const [, name, base, flags = ''] = /^([a-z][\w-]*)=(?:([a-z][\w-]*) +)?(-.*)$/.exec(text) ?? []
+  if (name === undefined) throw new InvalidArgumentError("It must be a name and flags, such as 'two=--workers 2'.")
+  return withContestant(earlier, name, withFlags(base, flags))
+}
+
+/** Parses `NAME=[CONTESTANT ]PATH[ FLAGS]`. */
+export function parseBuild(text: string, earlier: Added = {}): Added {
+  const pattern = new RegExp(`^([a-z][\\w-]*)=(?:(${Object.keys(CONTESTANTS).join('|')}) +)?(.+?)( +--.*)?$`)
+  const [, name, base, path = '', flags = ''] = pattern.exec(text) ?? []
+  if (name === undefined) throw new InvalidArgumentError('It must be a name and a folder, such as old=../flannelette-0.2.')
+  const daemonProgram = resolve(path, MAIN_IN_BUILD)
+  if (!existsSync(daemonProgram)) {
+    throw new InvalidArgumentError(`It has no ${MAIN_IN_BUILD}: name an installed package, or a clone after npm run build.`)
+  }
+  const contestant = withFlags(base, flags)
+  return withContestant(earlier, name, { ...contestant, about: `${contestant.about}, built in ${basename(resolve(path))}`, daemonProgram })
+}
+
+function withFlags(base: string | undefined, flags: string): Contestant {
+  const contestant: Contestant = CONTESTANTS[oneOf(base ?? 'ours', Object.keys(CONTESTANTS)) as keyof typeof CONTESTANTS]
+  return { ...contestant, daemonArguments: [...(contestant.daemonArguments ?? []), ...(flags.match(/\S+/g) ?? [])] }
+}
+
+function withContestant(earlier: Added, name: string, contestant: Contestant): Added {
+  if (name in { ...CONTESTANTS, ...OTHER_OVERLAYS, ...earlier }) throw new InvalidArgumentError('The name is taken.')
+  return { ...earlier, [name]: contestant }
+}
+
+export function parseServer(text: string): BenchServer {
+  const [, bracketed, plain, port] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(text) ?? []
+  const host = bracketed ?? plain
+  if (host !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return { host, port: Number(port) }
+  throw new InvalidArgumentError('It must be a host and a port, such as 192.0.2.2:5300 or [2001:db8::2]:5300.')
+}

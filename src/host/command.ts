@@ -52,6 +52,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   sockperf: 'sockperf',
   perf: 'linux-perf',
   nebula: 'nebula',
+  'ovs-vswitchd': 'openvswitch-switch',
   'wireguard-go': 'wireguard-go',
   wg: 'wireguard-tools',
   etcd: 'etcd-server',

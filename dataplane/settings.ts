@@ -39,6 +39,10 @@ export interface OperatorSettings {
   readonly workers: number
   /** True if workers compile their hot path before the first packet (worker/warm-up.ts); needs the driver `offload`. */
   readonly warmUp: boolean
+  /** True if workers ask for real-time priority (worker/pacer.ts); for the drivers `offload` and `plain`. Default: false. */
+  readonly realtime?: boolean
+  /** Microseconds for which a worker of these drivers polls after a packet, unless it is `realtime`. Default: 0. */
+  readonly busyPollUs?: number
   /** UDP source ports that flows are spread over: 1 (the service port) to 256. */
   readonly sourcePorts: number
   readonly udpGso: UdpGsoMode

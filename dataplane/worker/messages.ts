@@ -68,6 +68,10 @@ export type WorkerReport =
   | { readonly type: 'warmed-up'; readonly packets: number }
   /** The loop runs in the thread with that ID of the kernel (gettid(2)). */
   | { readonly type: 'started'; readonly threadId: number }
+  /** The result of the request for real-time priority: 0 or an errno. `isFiltered`: a seccomp filter has refused it. */
+  | { readonly type: 'priority'; readonly errno: number; readonly isFiltered: boolean }
+  /** Packets move again after a second or more without one. */
+  | { readonly type: 'active' }
   /** The table of that generation is in force. */
   | { readonly type: 'table'; readonly generation: number }
   /** Packets of up to that size are accepted. */

@@ -4,9 +4,11 @@
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'
 import { EINTR } from '../driver/errno.ts'
 import * as libc from '../io/linux/libc.ts'
+import { LinuxThreadScheduler } from '../io/linux/thread-scheduler.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
 import { EventLoopRunner } from './event-loop-runner.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
+import { pacerFor } from './pacer.ts'
 import { PacketLoop } from './packet-loop.ts'
 
 const port = parentPort!
@@ -35,8 +37,11 @@ if (setup.settings.driver === 'dgram') {
 } else {
   const channel = { nextCommand, report, onReceivable: () => undefined, onRoom: () => undefined }
   const loop = new PacketLoop(setup, channel, setup.settings.warmUp ? await warmMemory() : undefined)
+  const scheduler = new LinuxThreadScheduler()
+  const onPriority = (errno: number) => report({ type: 'priority', errno, isFiltered: scheduler.isFiltered() })
+  const pacer = pacerFor(setup.settings, scheduler, onPriority)
   for (let running = true; running; ) {
-    const ready = loop.waits.wait(loop.sleepMs)
+    const ready = pacer.wait(loop.waits, loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)
     running = loop.turn(ready)
   }

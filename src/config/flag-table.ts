@@ -29,6 +29,8 @@ export interface Flag {
   readonly range?: readonly [least: number, most: number]
   /** For `integer`: a smaller value counts as the lower limit, because flanneld runs with it. */
   readonly acceptsLess?: boolean
+  /** For `integer`: the word `auto` is a value too. */
+  readonly acceptsAuto?: boolean
   /** For `integer`, in the plural; absent for a plain number. `seconds` and `minutes` also accept `5s` and `2m`. */
   readonly unit?: string
   /** True if the value is never printed. */
@@ -208,7 +210,29 @@ const DATAPLANE = [
   ),
   own.choice('source-check', 'mode', ['strict', 'peer', 'off'], 'source check for received packets', USERSPACE),
   own.list('source-allow', 'cidr', 'inner sources that the source check accepts from any peer (repeatable)', USERSPACE),
-  own.integer('workers', 'n', 1, [1, 16], 'threads that forward packets, each with a device queue (1-16)', USERSPACE),
+  own.integer(
+    'workers',
+    'n',
+    1,
+    [1, 16],
+    'threads that forward packets (1-16); auto: one for every two CPUs that the daemon may use, at most 8',
+    { acceptsAuto: true, ...USERSPACE },
+  ),
+  own.choice(
+    'worker-priority',
+    'priority',
+    ['normal', 'realtime'],
+    'priority of the workers; realtime: before all normal processes, for at most 80 % of a CPU each',
+    USERSPACE,
+  ),
+  own.integer(
+    'busy-poll',
+    'microseconds',
+    0,
+    [0, 1000],
+    'microseconds for which a worker polls after a packet before it sleeps (0-1000)',
+    { unit: 'microseconds', ...USERSPACE },
+  ),
   own.toggle('warm-up', false, 'compile the packet path before forwarding; the start takes a second longer', USERSPACE),
   own.integer(
     'source-ports',

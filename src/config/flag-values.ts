@@ -111,19 +111,19 @@ function setting(flag: Flag, origin: FlagSetting['origin'], source: string, give
 }
 
 function check(flag: Flag, { text, asWritten }: GivenValue): void {
-  const { kind, choices, range, unit = 'a number' } = flag
+  const { kind, choices, range, acceptsAuto, unit = 'a number' } = flag
   if (kind === 'boolean' && readBoolean(text) === null) {
     throw usageError(`${asWritten} is neither true nor false`, 'use true or false')
   }
   if (choices !== undefined && !choices.includes(text)) {
     throw usageError(`${asWritten} is not a choice`, `choose one of ${choices.join(', ')}`)
   }
-  if (range === undefined) return
+  if (range === undefined || (acceptsAuto && text === 'auto')) return
   const [least, most] = range
   const number = readNumber(flag, text)
   if (Number.isInteger(number) && number >= least && number <= most) return
   const problem = Number.isInteger(number) ? 'is out of range' : 'is not a whole number'
-  throw usageError(`${asWritten} ${problem}`, `give ${unit} from ${least} to ${most}`)
+  throw usageError(`${asWritten} ${problem}`, `give ${unit} from ${least} to ${most}${acceptsAuto ? ', or auto' : ''}`)
 }
 
 const TIME_UNIT_MS: Readonly<Record<string, number>> = { seconds: 1000, minutes: 60_000 }

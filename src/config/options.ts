@@ -80,6 +80,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly dataplane: DataplaneKind
   /** Settings of the userspace dataplane. */
   readonly userspace: OperatorSettings
+  /** True if the daemon replaces `userspace.workers` by a number that suits the CPUs of its host. */
+  readonly autoWorkers: boolean
   readonly udpChecksum: boolean
   /** Flags that were set and affect tunnels only: it is not known yet if the backend has one. */
   readonly tunnelFlags: readonly string[]
@@ -132,6 +134,7 @@ export function runOptions(values: FlagValues): RunOptions {
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
     userspace,
+    autoWorkers: values.text('workers') === 'auto' && hasOwnThreads(userspace.driver),
     udpChecksum: values.text('udp-checksum') === 'on',
     tunnelFlags: flagsOfTunnel(values),
     takeOver: values.boolean('take-over'),
@@ -173,12 +176,20 @@ function storeOf(values: FlagValues): string {
 /** The settings of the userspace dataplane. @throws FlanneletteError `usage` */
 function operatorSettings(values: FlagValues): OperatorSettings {
   const driver = values.choice<WorkerDriver>('driver')
-  const workers = values.integer('workers')
+  const workers = values.text('workers') === 'auto' ? 1 : values.integer('workers')
   refuseWorkersOf(driver, workers)
+  const realtime = values.text('worker-priority') === 'realtime'
+  const busyPollUs = values.integer('busy-poll')
+  if (realtime && busyPollUs > 0) {
+    const both = `${values.source('busy-poll')} contradicts ${values.last('worker-priority')?.asWritten}`
+    throw usageError(`${both}: a real-time worker that polls keeps its CPU from the pods`, 'leave one of them out')
+  }
   return {
     driver,
     workers,
     warmUp: driver === 'offload' && values.boolean('warm-up'),
+    realtime: realtime && hasOwnThreads(driver),
+    busyPollUs: hasOwnThreads(driver) ? busyPollUs : 0,
     sourcePorts: values.integer('source-ports'),
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
@@ -207,6 +218,8 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
   const chosen = values.choice<DataplaneKind>('dataplane')
   if (dataplane !== undefined && chosen !== 'auto' && chosen !== dataplane) return ` with --dataplane ${chosen}`
   if (name === 'warm-up' && values.text('driver') !== 'offload') return ` with --driver ${values.text('driver')}`
+  const isPacing = ['worker-priority', 'busy-poll'].includes(name) && !hasDefaultValue(setting)
+  if (isPacing && !hasOwnThreads(values.choice('driver'))) return ` with --driver ${values.text('driver')}`
   if (name === 'ip-masq-exclude' && !values.boolean('ip-masq')) return ' without --ip-masq'
   if (name.startsWith('etcd-') && store !== 'etcd') return ` with --store ${store}`
   const isOfKubernetes = KUBERNETES_FLAGS.includes(setting.flag) && !hasDefaultValue(setting)
@@ -288,9 +301,14 @@ export function parseListenAddress(value: GivenValue): ListenAddress {
   throw usageError(`${value.asWritten} is not an address to listen on`, remedy)
 }
 
+/** Returns whether the workers of a driver block in their threads; the other drivers need an event loop. */
+function hasOwnThreads(driver: WorkerDriver): boolean {
+  return driver === 'offload' || driver === 'plain'
+}
+
 /** @throws FlanneletteError `usage` for several workers of a driver that supports only one */
 function refuseWorkersOf(driver: WorkerDriver, workers: number): void {
-  if (workers === 1 || driver === 'offload' || driver === 'plain') return
+  if (workers === 1 || hasOwnThreads(driver)) return
   throw usageError(
     `--driver ${driver} supports one worker, not ${workers}`,
     'leave --workers out, or use --driver offload',

@@ -48,6 +48,9 @@ const calls = {
   sendto: declare('long sendto(int, void *, size_t, int, void *, unsigned int)'),
   recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
   prctl: declare('int prctl(int, const char *)'),
+  schedSetscheduler: declare('int sched_setscheduler(int, int, void *)'),
+  schedYield: declare('int sched_yield()'),
+  clockGettime: declare('int clock_gettime(int, uintptr_t)'),
   memcpy: declare('uintptr_t memcpy(void *, void *, size_t)'),
 }
 
@@ -108,6 +111,20 @@ export function pollAside(fds: number, count: number, timeoutMs: number, done: (
 /** Names the calling thread for ps(1) and top(1); at most 15 bytes. */
 export function setThreadName(name: string): number {
   return orErrno(calls.prctl(PR_SET_NAME, name))
+}
+
+/** Sets policy and priority of the calling thread. */
+export function schedSetscheduler(policy: number, priority: number): number {
+  return orErrno(calls.schedSetscheduler(0, policy, new Uint8Array(Int32Array.of(priority).buffer)))
+}
+
+export function schedYield(): number {
+  return orErrno(calls.schedYield())
+}
+
+/** `time` is the address of a `struct timespec`. */
+export function clockGettime(clock: number, time: number): number {
+  return orErrno(calls.clockGettime(clock, time))
 }
 
 /** Another descriptor of the same open file, closed on exec. */

@@ -86,6 +86,21 @@ test.each(DRIVERS)('one worker suits the %s driver; several workers and DF need 
   }
 })
 
+test.each(DRIVERS)('real-time priority, polling and --workers auto need offload or plain: %s', (driver) => {
+  const applies = driver === 'offload' || driver === 'plain'
+  const realtime = optionsOf({ driver, 'worker-priority': 'realtime' })
+  const polling = optionsOf({ driver, 'busy-poll': '200' })
+  expect([realtime.userspace.realtime, polling.userspace.busyPollUs]).toEqual(applies ? [true, 200] : [false, 0])
+  expect([...realtime.notices, ...polling.notices]).toHaveLength(applies ? 0 : 2)
+  expect(optionsOf({ driver, workers: 'auto' })).toMatchObject({ autoWorkers: applies, userspace: { workers: 1 } })
+})
+
+test('a real-time worker cannot poll, and only --workers takes auto', () => {
+  expect(() => optionsOf({ 'worker-priority': 'realtime', 'busy-poll': '1' })).toThrow(/--busy-poll contradicts/)
+  expect(refusalOf(() => optionsOf({ workers: 'all' })).remedy).toBe('give a number from 1 to 16, or auto')
+  expect(() => optionsOf({ 'busy-poll': 'auto' })).toThrow(/is not a whole number/)
+})
+
 test('DF is clear by default, and must be clear with the kernel dataplane', () => {
   expect(() => optionsOf({ dataplane: 'kernel', 'outer-df': 'set' })).toThrow(/cannot be used with --dataplane kernel/)
   expect(optionsOf({ dataplane: 'kernel', 'outer-df': 'clear' }).userspace.outerDf).toBe('clear')

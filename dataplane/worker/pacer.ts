@@ -1,0 +1,142 @@
+// How a worker waits for packets: asleep at normal priority, asleep at real-time priority, or polling before it sleeps.
+// Real-time priority and polling both end when the thread has used its CPU budget, so neither can starve the host.
+import type { OperatorSettings } from '../settings.ts'
+
+/** The budget: this much CPU time of the thread in each window, milliseconds. */
+export const BUDGET_MS = 40
+export const WINDOW_MS = 50
+/** A yield that lasts this long has left the CPU to a process that computes, milliseconds. */
+export const DISPLACED_MS = 1
+/** Time without polling after that, milliseconds: a packet preempts such a process only for a worker that sleeps. */
+export const POLL_REST_MS = 250
+
+/** The kernel's scheduler, for the calling thread. */
+export interface ThreadScheduler {
+  /** Monotonic milliseconds. */
+  nowMs(): number
+  cpuMs(): number
+  /** Returns 0 or -errno. */
+  setRealtime(isRealtime: boolean): number
+  yieldCpu(): void
+}
+
+interface Waits {
+  /** Returns how many descriptors are ready, or -errno. */
+  wait(timeoutMs: number): number
+}
+
+export interface Pacer {
+  /** Waits as `waits` does, for at most `timeoutMs`. A loop with a backlog calls it too, with 0. */
+  wait(waits: Waits, timeoutMs: number): number
+}
+
+/** `onPriority` receives the first result of a request for real-time priority, and each different one: 0 or an errno. */
+export function pacerFor(
+  { realtime = false, busyPollUs = 0 }: Pick<OperatorSettings, 'realtime' | 'busyPollUs'>,
+  scheduler: ThreadScheduler,
+  onPriority: (errno: number) => void,
+): Pacer {
+  if (realtime) return new RealtimePacer(scheduler, onPriority)
+  if (busyPollUs > 0) return new PollingPacer(scheduler, busyPollUs / 1000)
+  return { wait: (waits, timeoutMs) => waits.wait(timeoutMs) }
+}
+
+class CpuBudget {
+  readonly #scheduler: ThreadScheduler
+  #windowEndMs = 0
+  /** The CPU time at which the budget of this window is spent. */
+  #spentAtCpuMs = 0
+  /** The answer cannot change before this time. Reading the CPU time is a system call. */
+  #knownUntilMs = 0
+  #isLeft = true
+
+  constructor(scheduler: ThreadScheduler) {
+    this.#scheduler = scheduler
+  }
+
+  isLeft(): boolean {
+    const nowMs = this.#scheduler.nowMs()
+    if (nowMs < this.#knownUntilMs) return this.#isLeft
+    const cpuMs = this.#scheduler.cpuMs()
+    if (nowMs >= this.#windowEndMs) {
+      this.#windowEndMs = nowMs + WINDOW_MS
+      this.#spentAtCpuMs = cpuMs + BUDGET_MS
+    }
+    const leftMs = this.#spentAtCpuMs - cpuMs
+    this.#isLeft = leftMs > 0
+    this.#knownUntilMs = this.#isLeft ? Math.min(nowMs + leftMs, this.#windowEndMs) : this.#windowEndMs
+    return this.#isLeft
+  }
+}
+
+/** Without budget the thread continues at normal priority. The kernel's own throttling may be off, and would stop it. */
+class RealtimePacer implements Pacer {
+  readonly #scheduler: ThreadScheduler
+  readonly #budget: CpuBudget
+  readonly #onPriority: (errno: number) => void
+  #isRealtime = false
+  /** The result of the last request; -1 before the first. */
+  #errno = -1
+
+  constructor(scheduler: ThreadScheduler, onPriority: (errno: number) => void) {
+    this.#scheduler = scheduler
+    this.#budget = new CpuBudget(scheduler)
+    this.#onPriority = onPriority
+  }
+
+  /** @throws Error when the thread cannot leave real-time priority: its replacement starts without it */
+  wait(waits: Waits, timeoutMs: number): number {
+    const isWanted = this.#budget.isLeft()
+    if (isWanted !== this.#isRealtime) this.#change(isWanted)
+    return waits.wait(timeoutMs)
+  }
+
+  /** A refused request is repeated after the next window without budget. */
+  #change(isRealtime: boolean): void {
+    const errno = Math.abs(this.#scheduler.setRealtime(isRealtime))
+    this.#isRealtime = isRealtime
+    if (isRealtime) {
+      if (errno !== this.#errno) this.#onPriority(errno)
+      this.#errno = errno
+    } else if (errno !== 0 && this.#errno === 0) {
+      throw new Error(`the thread cannot return to normal priority (errno ${errno})`)
+    }
+  }
+}
+
+/** Polls only after a packet, and yields between two polls, so that it uses a CPU that no other process wants. */
+class PollingPacer implements Pacer {
+  readonly #scheduler: ThreadScheduler
+  readonly #budget: CpuBudget
+  readonly #pollMs: number
+  #wasReady = false
+  #restsUntilMs = 0
+
+  constructor(scheduler: ThreadScheduler, pollMs: number) {
+    this.#scheduler = scheduler
+    this.#budget = new CpuBudget(scheduler)
+    this.#pollMs = pollMs
+  }
+
+  wait(waits: Waits, timeoutMs: number): number {
+    if (timeoutMs === 0) return waits.wait(0)
+    const polled = this.#wasReady && this.#budget.isLeft() ? this.#poll(waits) : 0
+    const ready = polled === 0 ? waits.wait(timeoutMs) : polled
+    this.#wasReady = ready > 0
+    return ready
+  }
+
+  #poll(waits: Waits): number {
+    let nowMs = this.#scheduler.nowMs()
+    const endMs = nowMs + this.#pollMs
+    while (nowMs < endMs && nowMs >= this.#restsUntilMs) {
+      const ready = waits.wait(0)
+      if (ready !== 0) return ready
+      const beforeMs = nowMs
+      this.#scheduler.yieldCpu()
+      nowMs = this.#scheduler.nowMs()
+      if (nowMs - beforeMs >= DISPLACED_MS) this.#restsUntilMs = nowMs + POLL_REST_MS
+    }
+    return 0
+  }
+}

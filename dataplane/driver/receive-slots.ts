@@ -21,10 +21,13 @@ export class ReceiveSlots {
   overflowed = 0
   /** Index of the first slot of the next receive: slots before it are still in use. */
   first = 0
+  /** Most datagrams that the next receive is to return; at least 1. */
+  wanted: number
   readonly #slots: number
 
   constructor(memory: PacketMemory, capacity: number) {
     this.capacity = capacity
+    this.wanted = capacity
     this.length = new Uint32Array(capacity)
     this.segmentSize = new Uint32Array(capacity)
     this.peer = new Uint32Array(capacity)
@@ -32,6 +35,11 @@ export class ReceiveSlots {
     this.tos = new Uint8Array(capacity)
     this.truncated = new Uint8Array(capacity)
     this.#slots = memory.reserve(capacity * SLOT_BYTES)
+  }
+
+  /** Slots that the next receive may fill, from {@link first} on. */
+  get room(): number {
+    return Math.min(this.capacity - this.first, this.wanted)
   }
 
   at(slot: number): number {

@@ -34,8 +34,8 @@ export interface UnderlaySocket {
   /** Present if super-packets may leave whole, from the address and the source ports of this socket. */
   readonly tunnelGso?: TunnelGsoDevice | undefined
   /**
-   * Receives datagrams (or GRO batches, see ReceiveSlots.segmentSize) without waiting, into the slots from `slots.first`
-   * on. Returns how many, 0 when the socket is empty, or -errno.
+   * Receives datagrams (or GRO batches, see ReceiveSlots.segmentSize) without waiting, into `slots.room` slots from
+   * `slots.first` on. Returns how many, 0 when the socket is empty, or -errno.
    */
   receive(slots: ReceiveSlots): number
   /**

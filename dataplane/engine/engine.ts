@@ -6,7 +6,7 @@ import { activityMemory, PeerActivity } from './accounting/peer-activity.ts'
 import { dropLogMemory } from './flight-recorder/drop-log.ts'
 import { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { Inbound } from './inbound.ts'
-import type { EngineOptions } from './options.ts'
+import { type EngineOptions, TURN_PACKETS } from './options.ts'
 import { Outbound } from './outbound.ts'
 import { IPV4_PEER_ADDRESSES, type PeerAddresses } from './source-check/peer-addresses.ts'
 import type { RejectedSources } from './source-check/rejected-sources.ts'
@@ -21,6 +21,7 @@ export class Engine {
   readonly #peerAddresses: PeerAddresses
   readonly #drops: DropRecorder
   #table = new ForwardingTable(encodeForwardingTable([], 0))
+  #movedPackets = 0
 
   constructor(options: EngineOptions) {
     const { nowMs, peerAddresses = IPV4_PEER_ADDRESSES } = options
@@ -71,15 +72,27 @@ export class Engine {
     return this.#inbound.rejectedSources
   }
 
+  /**
+   * Packets that the last call of {@link outbound} or {@link inbound} has moved. Fewer than its `maxPackets` mean that it
+   * found the device or the socket empty.
+   */
+  get movedPackets(): number {
+    return this.#movedPackets
+  }
+
   /** TUN → underlay; see {@link Outbound.run}. */
-  outbound(): number {
+  outbound(maxPackets: number = TURN_PACKETS): number {
     this.#drops.isTimeStale = true
-    return this.#outbound.run()
+    const result = this.#outbound.run(maxPackets)
+    this.#movedPackets = this.#outbound.movedPackets
+    return result
   }
 
   /** Underlay → TUN; see {@link Inbound.run}. */
-  inbound(): number {
+  inbound(maxPackets: number = TURN_PACKETS): number {
     this.#drops.isTimeStale = true
-    return this.#inbound.run()
+    const result = this.#inbound.run(maxPackets)
+    this.#movedPackets = this.#inbound.movedPackets
+    return result
   }
 }

@@ -44,13 +44,15 @@ import { decrementTtl } from './inner/ttl.ts'
 import { Coalescer } from './offload/coalesce.ts'
 import { TunGsoSupport } from './offload/tun-gso-support.ts'
 import { TunWriter } from './offload/tun-writer.ts'
-import { type DirectionOptions, TURN_PACKETS } from './options.ts'
+import type { DirectionOptions } from './options.ts'
 import type { PeerAddresses } from './source-check/peer-addresses.ts'
 import { RejectedSources } from './source-check/rejected-sources.ts'
 import { SourceCheck } from './source-check/source-check.ts'
 
 /** Datagrams, or GRO batches of them, that one receive may return. */
 const SLOTS = 16
+/** Frames of a full GRO batch (UDP_GRO_CNT_MAX). */
+const GRO_FRAMES = 64
 /** Received bytes from which everything is written: in bulk the same few slots are used again and stay in a core's cache. */
 const HELD_BYTES = 256 * 1024
 
@@ -65,6 +67,8 @@ const OVERFLOWED = cellOf('socket.overflowed')
 const VERDICTS = { [CHECKSUM_GOOD]: 'verified', [CHECKSUM_PARTIAL]: 'partial', [CHECKSUM_UNUSED]: 'unused' } as const
 
 export class Inbound {
+  /** Packets of the last turn, see {@link run}. */
+  movedPackets = 0
   readonly #memory: PacketMemory
   readonly #view: DataView
   readonly #socket: UnderlaySocket
@@ -130,18 +134,22 @@ export class Inbound {
   }
 
   /**
-   * Moves datagrams until the socket is empty or the turn is over. The next receive fills the slots behind those in
-   * use, so that packets of a flow are coalesced across receives; everything is written once the slots are used up or
-   * the socket is empty. Returns the number of datagrams, or -errno when the socket failed.
+   * Moves datagrams until the socket is empty, or without another receive once `maxPackets` have moved. A GRO batch counts
+   * as its frames. The next receive fills the slots behind those in use, so that packets of a flow are coalesced across
+   * receives; everything is written once the slots are used up or the turn ends. Returns the number of datagrams, or
+   * -errno when the socket failed.
    */
-  run(): number {
+  run(maxPackets: number): number {
     const slots = this.#slots
     let total = 0
     let packets = 0
     let heldBytes = 0
     let error = 0
     slots.first = 0
-    while (packets < TURN_PACKETS) {
+    while (packets < maxPackets) {
+      // Ask for the datagrams that complete the turn, if they hold as many packets as the earlier ones.
+      const packetsEach = total === 0 ? GRO_FRAMES : packets / total
+      slots.wanted = Math.min(Math.ceil((maxPackets - packets) / packetsEach), SLOTS) | 0
       const received = this.#socket.receive(slots)
       if (received <= 0) {
         error = received
@@ -163,6 +171,7 @@ export class Inbound {
       slots.first = 0
     }
     this.#coalescer.flushAll()
+    this.movedPackets = packets
     return total > 0 ? total : error
   }
 

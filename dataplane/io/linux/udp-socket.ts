@@ -50,7 +50,8 @@ export class UdpSocket implements UnderlaySocket {
   readonly senders: number
   readonly paths?: UnderlayPaths
   readonly tunnelGso: TunnelGsoDevice | undefined
-  readonly #fd: number
+  /** The socket that receives. */
+  #fd: number
   readonly #senderFds: readonly number[]
   /** -1 where outer DF is clear. */
   readonly #fragmentingFd: number
@@ -70,6 +71,9 @@ export class UdpSocket implements UnderlaySocket {
   #hasSent = false
   /** Local ports by descriptor, read when a trace first needs them. */
   readonly #ports: number[] = []
+  /** Datagrams that the full queue of each receiving socket has lost, by descriptor, and their sum. */
+  readonly #overflowedOf = new Map<number, number>()
+  #overflowed = 0
 
   constructor(memory: PacketMemory, options: UdpSocketOptions) {
     this.maxSegments = options.maxSegments
@@ -96,10 +100,15 @@ export class UdpSocket implements UnderlaySocket {
     }
   }
 
+  /** Receives from another socket of the same port from now on. The sockets that send stay the same. */
+  receiveFrom(fd: number): void {
+    this.#fd = fd
+  }
+
   receive(slots: ReceiveSlots): number {
     const headers = this.#receiveHeaders ?? this.#prepareReceive(slots)
     const { first } = slots
-    const most = Math.min(slots.capacity - first, this.#messagesPerCall)
+    const most = Math.min(slots.room, this.#messagesPerCall)
     let received = libc.recvmmsg(this.#fd, headers.addressOf(first), most, MSG_DONTWAIT)
     // The error may be that of an earlier datagram, which the kernel reports once: the queue follows.
     if (received < 0 && received !== -EAGAIN) {
@@ -109,6 +118,7 @@ export class UdpSocket implements UnderlaySocket {
     // Any number of ICMP errors may follow each other, and none is a failure of the socket.
     if (received < 0) return this.#errors !== null && mayBeIcmpError(-received) ? 0 : received
     const control = this.#control
+    control.overflowed = 0
     for (let slot = first; slot < first + received; slot++) {
       control.segmentSize = 0
       control.tos = 0
@@ -121,8 +131,15 @@ export class UdpSocket implements UnderlaySocket {
       slots.truncated[slot] = (headers.receivedFlags(slot) & (MSG_TRUNC | MSG_CTRUNC)) !== 0 ? 1 : 0
       headers.resetReceive(slot)
     }
-    slots.overflowed = control.overflowed
+    if (control.overflowed !== 0) this.#countOverflow(control.overflowed)
+    slots.overflowed = this.#overflowed
     return received
+  }
+
+  /** The kernel reports the total of one socket, and nothing while that is zero. */
+  #countOverflow(total: number): void {
+    this.#overflowed += (total - (this.#overflowedOf.get(this.#fd) ?? 0)) >>> 0
+    this.#overflowedOf.set(this.#fd, total)
   }
 
   #prepareReceive(slots: ReceiveSlots): MessageHeaders {

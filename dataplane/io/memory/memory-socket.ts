@@ -87,7 +87,7 @@ export class MemorySocket implements UnderlaySocket {
 
   receive(slots: ReceiveSlots): number {
     const { first } = slots
-    const count = Math.min(slots.capacity - first, this.#waiting)
+    const count = Math.min(slots.room, this.#waiting)
     for (let slot = first; slot < first + count; slot++) {
       const from = this.#head
       const at = this.#ring + from * SLOT_BYTES

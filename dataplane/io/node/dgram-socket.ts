@@ -87,7 +87,7 @@ export class DgramSocket implements UnderlaySocket {
   receive(slots: ReceiveSlots): number {
     this.#isAnnounced = false
     const { first } = slots
-    const count = Math.min(slots.capacity - first, this.#waiting.length)
+    const count = Math.min(slots.room, this.#waiting.length)
     if (count === 0) return this.#takeFailure()
     for (let index = 0; index < count; index++) {
       const { bytes, from } = this.#waiting[index]!

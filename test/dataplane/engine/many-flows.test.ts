@@ -1,5 +1,5 @@
 // Many flows share system calls as one flow does, and neither direction keeps the other waiting.
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { TURN_PACKETS } from '../../../dataplane/engine/options.ts'
 import { enginePair } from '../../support/engine/engine-pair.ts'
 import {
@@ -56,4 +56,40 @@ it.each([
   expect(b.counters.get('inbound.packets.passed')).toBeLessThanOrEqual(2 * TURN_PACKETS)
   b.receive()
   expect(b.counters.get('inbound.packets.passed')).toBe(3 * TURN_PACKETS)
+})
+
+describe('a turn with a limit', () => {
+  const superPacket = superFromTun(tcpPacket({ payload: countingBytes(32 * SIZE), checksum: 'partial' }), SIZE)
+
+  it.each([
+    [1, 1, 32],
+    [32, 1, 32],
+    [33, 2, 64],
+    [1000, 3, 96],
+  ])('of %i packets takes %i super-packets, outbound and inbound', (maxPackets, taken, moved) => {
+    const { a, b } = enginePair()
+    for (let n = 0; n < 3; n++) a.device.queue(superPacket)
+    expect(a.engine.outbound(maxPackets)).toBe(taken)
+    expect([a.engine.movedPackets, a.counters.get('outbound.packets.passed')]).toEqual([moved, moved])
+
+    b.receive()
+    for (let n = 0; n < 3; n++) {
+      a.device.queue(superPacket)
+      while (a.engine.outbound(1) > 0);
+    }
+    const before = b.counters.get('inbound.packets.passed')
+    b.engine.inbound(maxPackets)
+    expect(b.counters.get('inbound.packets.passed') - before).toBe(b.engine.movedPackets)
+    expect(b.engine.movedPackets).toBe(moved)
+  })
+
+  it('of one packet makes one call in each direction', () => {
+    const { a, b } = enginePair()
+    const read = vi.spyOn(a.device, 'read')
+    const receive = vi.spyOn(b.socket, 'receive')
+    a.device.queue(fromTun(KINDS.UDP(1000, 0)))
+    a.engine.outbound(1)
+    b.engine.inbound(1)
+    expect([read.mock.calls.length, receive.mock.calls.length, b.written.length]).toEqual([1, 1, 1])
+  })
 })

@@ -1,4 +1,5 @@
 // The `Backend` object of the network config after decoding. decode-backend.ts reads it.
+import type { IpFamily } from '../base/ip-family.ts'
 import type { Encapsulation } from './mtu.ts'
 import type { ConfigNotice } from './network-config.ts'
 
@@ -36,6 +37,17 @@ export interface ExtensionCommands {
   readonly shell: boolean
 }
 
+/** `separate`: a device for each family. The other modes have one device, and name the family of its endpoints. */
+export type WireguardMode = 'separate' | 'auto' | 'ipv4' | 'ipv6'
+
+export interface WireguardConfig {
+  readonly mode: WireguardMode
+  /** `PSK` in base64, a secret; `null` without one. */
+  readonly presharedKey: string | null
+  /** `PersistentKeepaliveInterval`; 0 for off. */
+  readonly keepaliveSeconds: number
+}
+
 export interface BackendConfig {
   readonly encapsulation: Encapsulation
   /** The type as leases name it: flannel's `udp` and `alloc` backends leave it empty. */
@@ -51,6 +63,15 @@ export interface BackendConfig {
   readonly vni: number
   /** UDP port, 1 to 65535, equal on all nodes; 0 for a backend without a port. */
   readonly port: number
+  /** UDP port of the device `ipv6DeviceName`. Default: `port`. */
+  readonly ipv6Port?: number
+  /**
+   * With `dual`: one device carries both families. A host needs an underlay address of this family, and publishes one of the
+   * other family if it has one. Default: each family has its device.
+   */
+  readonly sharedDevice?: IpFamily
+  /** Set for the backend `wireguard`. */
+  readonly wireguard?: WireguardConfig
   /** Underlay MTU in bytes; `null` to use that of the interface. */
   readonly mtuBytes: number | null
   /** `DirectRouting`: peers on the same link are reached by routes, without the tunnel. Default: no. */

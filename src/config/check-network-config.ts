@@ -6,7 +6,7 @@ import { formatAddress, formatPrefix, type Prefix } from '../../dataplane/index.
 import { repairJson } from '../base/json-repair.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText, encodingOf } from '../base/text-input.ts'
-import type { BackendConfig } from './backend-config.ts'
+import type { BackendConfig, WireguardConfig } from './backend-config.ts'
 import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
@@ -261,7 +261,9 @@ function membersOf(node: JsonNode): readonly JsonMember[] {
 
 function derivedOf({ config, backend }: Decoded): Record<string, string> {
   const { ipv4, ipv6 } = config
+  const { wireguard, ipv6DeviceName, ipv6Port } = backend
   const overIpv6 = backend.underlay === 'ipv6'
+  const ownPort = ipv6Port === undefined ? '' : `, UDP ${ipv6Port}`
   return {
     ...(ipv4 === null ? {} : derivedRange('', ipv4)),
     ...(ipv6 === null ? {} : derivedRange('IPv6', ipv6)),
@@ -272,7 +274,16 @@ function derivedOf({ config, backend }: Decoded): Record<string, string> {
     ...(backend.port === 0 ? {} : { port: `UDP ${backend.port}` }),
     device: backend.deviceName === '' ? 'none' : backend.deviceName,
     MTU: mtuOf(backend, overIpv6),
-    ...(backend.ipv6DeviceName === null ? {} : { IPv6: `${backend.ipv6DeviceName}, MTU ${mtuOf(backend, true)}` }),
+    ...(ipv6DeviceName === null ? {} : { IPv6: `${ipv6DeviceName}${ownPort}, MTU ${mtuOf(backend, true)}` }),
+    ...(wireguard === undefined ? {} : derivedWireguard(wireguard)),
+  }
+}
+
+function derivedWireguard({ mode, presharedKey, keepaliveSeconds }: WireguardConfig): Record<string, string> {
+  return {
+    Mode: mode,
+    PSK: presharedKey === null ? 'none' : 'set',
+    keepalive: keepaliveSeconds === 0 ? 'off' : `every ${keepaliveSeconds} s`,
   }
 }
 

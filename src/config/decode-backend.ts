@@ -7,6 +7,7 @@ import { unsupported } from './backends/refused.ts'
 import { withoutTunnel } from './backends/settings.ts'
 import { UDP_KEYS, udpBackend } from './backends/udp.ts'
 import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
+import { WIREGUARD_KEYS, wireguardBackend } from './backends/wireguard.ts'
 import { asConfigError } from './config-error.ts'
 import type { FieldKinds, JsonFields } from './json-fields.ts'
 import type { BackendType, NetworkConfig } from './network-config.ts'
@@ -22,6 +23,7 @@ const NO_KEYS = { Type: 'string' } as const
 export const BACKEND_DECODERS: Readonly<Partial<Record<BackendType, BackendDecoder>>> = {
   vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend },
   udp: { keys: UDP_KEYS, decode: udpBackend },
+  wireguard: { keys: WIREGUARD_KEYS, decode: wireguardBackend },
   'host-gw': { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'host-gw' }) },
   alloc: { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'alloc' }) },
   extension: { keys: EXTENSION_KEYS, decode: extensionBackend },

@@ -9,6 +9,10 @@ export const DEFAULT_SUBNET_FILE = '/run/flannel/subnet.env'
 /** Default state directory; several daemons on one host need one directory each. */
 export const DEFAULT_STATE_DIRECTORY = '/var/lib/flannelette'
 
+export const DEFAULT_WIREGUARD_PROGRAM = 'wireguard-go'
+/** Where WireGuard's userspace programs put their sockets, and `wg` looks for them. */
+export const WIREGUARD_SOCKET_DIRECTORY = '/var/run/wireguard'
+
 /** I/O drivers of the userspace dataplane; the first one is the default. */
 export const DRIVERS: [WorkerDriver, ...WorkerDriver[]] = ['offload', 'plain', 'dgram', 'raw']
 
@@ -245,6 +249,22 @@ const DATAPLANE = [
   own.choice('udp-checksum', 'mode', ['on', 'off'], 'outer UDP checksum of the kernel dataplane', KERNEL),
 ]
 
+const WIREGUARD = [
+  own.text('wireguard-program', 'program', DEFAULT_WIREGUARD_PROGRAM, 'WireGuard for kernels without it'),
+  own.text(
+    'wireguard-key-file',
+    'path',
+    '',
+    'private key, created if missing (default: WIREGUARD_KEY_FILE, else wgkey beside the subnet file)',
+  ),
+  own.text(
+    'wireguard-socket-dir',
+    'path',
+    WIREGUARD_SOCKET_DIRECTORY,
+    "directory of the program's sockets; another one needs CAP_SYS_ADMIN",
+  ),
+]
+
 const LOGGING = [
   own.choice(
     'log-format',
@@ -266,6 +286,7 @@ export const FLAG_GROUPS: Readonly<Record<string, readonly Flag[]>> = {
   Kubernetes: KUBERNETES_FLAGS,
   Underlay: UNDERLAY,
   Dataplane: DATAPLANE,
+  WireGuard: WIREGUARD,
   'Firewall and routes': FIREWALL,
   'Files, start and stop': FILES,
   'Probes and metrics': PROBES,

@@ -8,11 +8,14 @@ import {
 } from '../../dataplane/index.ts'
 
 /** Encapsulation of packets; `none` adds nothing. */
-export type Encapsulation = keyof typeof IPV4_OVERHEAD_BYTES | 'none'
+export type Encapsulation = keyof typeof IPV4_OVERHEAD_BYTES | 'wireguard' | 'none'
 
-/** @throws Error for `none`, which no caller may pass */
-export function tunnelOf(encapsulation: Encapsulation): Exclude<Encapsulation, 'none'> {
-  if (encapsulation === 'none') throw new Error('the backend has no tunnel')
+/** Outer IPv6 40, UDP 8, WireGuard's header 16 and tag 16. flannel subtracts as much over IPv4. */
+export const WIREGUARD_OVERHEAD_BYTES = 80
+
+/** @throws Error for an encapsulation that the engine does not have, which no caller may pass */
+export function tunnelOf(encapsulation: Encapsulation): Exclude<Encapsulation, 'wireguard' | 'none'> {
+  if (encapsulation === 'none' || encapsulation === 'wireguard') throw new Error('the engine has no such tunnel')
   return encapsulation
 }
 
@@ -33,6 +36,7 @@ export function smallestOverlayBytes(hasIpv6: boolean): number {
 /** Overhead of a tunnel in bytes: larger between IPv6 addresses of hosts. */
 export function overheadBytes(encapsulation: Encapsulation, overIpv6: boolean): number {
   if (encapsulation === 'none') return 0
+  if (encapsulation === 'wireguard') return WIREGUARD_OVERHEAD_BYTES
   return (overIpv6 ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES)[encapsulation]
 }
 

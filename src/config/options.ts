@@ -18,6 +18,7 @@ import { type EtcdOptions, etcdOptions } from './etcd-options.ts'
 import { type Flag, KUBERNETES_FLAGS } from './flag-table.ts'
 import { type FlagSetting, type FlagValues, type GivenValue, hasDefaultValue } from './flag-values.ts'
 import { type KubernetesOptions, kubernetesOptions } from './kubernetes-options.ts'
+import { type WireguardOptions, wireguardOptions } from './wireguard-options.ts'
 
 export type DataplaneKind = 'userspace' | 'kernel' | 'auto'
 
@@ -83,6 +84,7 @@ export interface RunOptions extends UnderlayOptions {
   /** True if the daemon replaces `userspace.workers` by a number that suits the CPUs of its host. */
   readonly autoWorkers: boolean
   readonly udpChecksum: boolean
+  readonly wireguard: WireguardOptions
   /** Flags that were set and affect tunnels only: it is not known yet if the backend has one. */
   readonly tunnelFlags: readonly string[]
   /** True if a running daemon is replaced. */
@@ -136,6 +138,7 @@ export function runOptions(values: FlagValues): RunOptions {
     userspace,
     autoWorkers: values.text('workers') === 'auto' && hasOwnThreads(userspace.driver),
     udpChecksum: values.text('udp-checksum') === 'on',
+    wireguard: wireguardOptions(values),
     tunnelFlags: flagsOfTunnel(values),
     takeOver: values.boolean('take-over'),
     detach: values.boolean('detach'),

@@ -11,6 +11,7 @@ import { PEER_CONDITIONS } from './conditions/peers.ts'
 import { POD_CONDITIONS } from './conditions/pods.ts'
 import { ROUTE_CONDITIONS } from './conditions/routes.ts'
 import { STORE_CONDITIONS } from './conditions/store.ts'
+import { WIREGUARD_CONDITIONS } from './conditions/wireguard.ts'
 
 export type { HostUnreadable } from './conditions/host.ts'
 export type { ConditionAbout, ConditionLines, ConditionSeverity }
@@ -24,6 +25,7 @@ export const CONDITIONS = {
   ...ROUTE_CONDITIONS,
   ...POD_CONDITIONS,
   ...PEER_CONDITIONS,
+  ...WIREGUARD_CONDITIONS,
 }
 
 type Table = typeof CONDITIONS

@@ -9,12 +9,13 @@ import type { LeaseStatus } from './lease-status.ts'
 import type { AgentState, HealthCheckName } from './node-state.ts'
 import type { PeerState } from './peer-watch.ts'
 import type { UnreadableLeases } from './unreadable-leases.ts'
+import type { SessionStatus, WireguardStatus } from './wireguard-status.ts'
 
 /**
  * `routes`: the kernel's routing forwards packets. `none`: the daemon forwards nothing. `commands`: the operator's
- * commands set up forwarding.
+ * commands set up forwarding. `wireguard`: WireGuard's devices, of the kernel or of a program as `driver` says.
  */
-export type DataplaneName = 'userspace' | 'kernel' | 'routes' | 'none' | 'commands'
+export type DataplaneName = 'userspace' | 'kernel' | 'routes' | 'none' | 'commands' | 'wireguard'
 
 export interface DaemonStatus {
   readonly version: 1
@@ -29,7 +30,7 @@ export interface DaemonStatus {
   readonly dataplaneWhy: string | null
   /** Header fields by which the underlay can distinguish flows. */
   readonly entropy: string
-  readonly driver: WorkerDriver | 'kernel' | 'none'
+  readonly driver: WorkerDriver | 'kernel' | 'program' | 'none'
   /** DF of tunnel packets. */
   readonly outerDf: 'clear' | 'set'
   /** `off` unless the dataplane is `userspace`; absent in the status of version 0.1.0. */
@@ -66,8 +67,12 @@ export interface DaemonStatus {
       readonly mac: string
       readonly underlayAddress: string
       readonly mtu: number
+      /** Present if it differs from the port of the first device. */
+      readonly port?: number
     } | null
   } | null
+  /** Present with the backend `wireguard`. */
+  readonly wireguard?: WireguardStatus
   readonly lease:
     | (LeaseStatus & { readonly state: string; readonly renewedAt: string | null; readonly renewsAt: string | null })
     | null
@@ -142,6 +147,8 @@ export interface PeerStatus extends LeaseStatus {
    */
   readonly pathMtu: number | null
   readonly traffic: TrafficStatus | null
+  /** With the backend `wireguard`, which counts no packets: one entry for each device that has the peer. */
+  readonly sessions?: readonly SessionStatus[]
   /** The path to each subnet, and its reason; `null` if there is only one path for all packets. */
   readonly ways: readonly WayStatus[] | null
 }

@@ -1,0 +1,101 @@
+// Decodes the backend `wireguard`, and names its devices.
+import type { IpFamily } from '../../base/ip-family.ts'
+import type { BackendConfig, WireguardMode } from '../backend-config.ts'
+import type { FieldKinds, JsonFields } from '../json-fields.ts'
+import { smallestOverlayBytes, WIREGUARD_OVERHEAD_BYTES } from '../mtu.ts'
+import type { ConfigNotice, NetworkConfig } from '../network-config.ts'
+import { configuredPort, noticeOn, underlayOf } from './settings.ts'
+
+export const WIREGUARD_KEYS = {
+  Type: 'string',
+  ListenPort: 'integer',
+  ListenPortV6: 'integer',
+  MTU: 'integer',
+  PSK: 'string',
+  PersistentKeepaliveInterval: 'unsigned',
+  Mode: 'string',
+} as const satisfies FieldKinds
+
+const MODES: readonly WireguardMode[] = ['separate', 'auto', 'ipv4', 'ipv6']
+const DEVICES = { ipv4: 'flannel-wg', ipv6: 'flannel-wg-v6' } as const
+const DEFAULT_PORTS = { ipv4: 51820, ipv6: 51821 } as const
+/** WireGuard keeps the interval in 16 bits. */
+const MAX_KEEPALIVE_SECONDS = 65535
+
+/** 32 zero bytes, which WireGuard takes for "no key". */
+export const ZERO_KEY = `${'A'.repeat(43)}=`
+
+/** Returns a key of 32 bytes in canonical base64; `null` if the text is not a key. */
+export function parseWireguardKey(text: string): string | null {
+  // Go's decoder skips line breaks, and ignores the two spare bits of the last character.
+  const key = text.replace(/[\r\n]/g, '')
+  return /^[A-Za-z0-9+/]{43}=$/.test(key) ? btoa(atob(key)) : null
+}
+
+export function wireguardBackend(config: NetworkConfig, fields: JsonFields): BackendConfig {
+  const given = fields.all(WIREGUARD_KEYS)
+  const mode = modeOf(config, fields)
+  const underlay = underlayOf(config)
+  const port = configuredPort(fields, 'ListenPort', DEFAULT_PORTS.ipv4)
+  const ipv6Port = configuredPort(fields, 'ListenPortV6', DEFAULT_PORTS.ipv6)
+  const hasIpv6Device = mode === 'separate' && underlay !== 'ipv4'
+  const hasTwoDevices = mode === 'separate' && underlay === 'dual'
+  const isIpv6DeviceAlone = hasIpv6Device && !hasTwoDevices
+  if (hasTwoDevices && port === ipv6Port) {
+    throw fields.refusal(given.ListenPortV6 ? 'ListenPortV6' : 'ListenPort', 'must not be the port of the other device')
+  }
+  const keepaliveSeconds = given.PersistentKeepaliveInterval ?? 0
+  if (keepaliveSeconds > MAX_KEEPALIVE_SECONDS) {
+    throw fields.refusal('PersistentKeepaliveInterval', `must be 0 to ${MAX_KEEPALIVE_SECONDS} seconds`)
+  }
+  const notices: ConfigNotice[] = []
+  if (given.ListenPortV6 && !hasIpv6Device) {
+    notices.push(noticeOn('ListenPortV6', 'has an effect only with EnableIPv6 and the Mode "separate"'))
+  }
+  if (given.ListenPort && isIpv6DeviceAlone) {
+    notices.push(noticeOn('ListenPort', 'has no effect without IPv4 in the Mode "separate": set ListenPortV6'))
+  }
+  const sharedDevice: IpFamily = mode === 'ipv6' ? 'ipv6' : 'ipv4'
+  return {
+    encapsulation: 'wireguard',
+    leaseType: 'wireguard',
+    underlay,
+    deviceName: isIpv6DeviceAlone ? DEVICES.ipv6 : DEVICES.ipv4,
+    ipv6DeviceName: hasTwoDevices ? DEVICES.ipv6 : null,
+    vni: 0,
+    port: isIpv6DeviceAlone ? ipv6Port : port,
+    ...(hasTwoDevices ? { ipv6Port } : {}),
+    ...(underlay === 'dual' && !hasTwoDevices ? { sharedDevice } : {}),
+    mtuBytes: mtuOf(config, fields),
+    wireguard: { mode, presharedKey: presharedKeyOf(fields), keepaliveSeconds },
+    notices,
+  }
+}
+
+/** A lease has public addresses of the enabled families only, so a mode needs its family. */
+function modeOf(config: NetworkConfig, fields: JsonFields): WireguardMode {
+  const given = fields.get('Mode', 'string') ?? 'separate'
+  const mode = MODES.find((one) => one === given)
+  if (mode === undefined) throw fields.refusal('Mode', 'must be "separate", "auto", "ipv4" or "ipv6"')
+  if ((mode === 'ipv4' || mode === 'ipv6') && config[mode] === null) {
+    throw fields.refusal('Mode', `"${mode}" needs ${mode === 'ipv4' ? 'EnableIPv4' : 'EnableIPv6'} to be true`)
+  }
+  return mode
+}
+
+function mtuOf({ ipv6 }: NetworkConfig, fields: JsonFields): number | null {
+  const mtuBytes = fields.get('MTU', 'integer') || null
+  const least = smallestOverlayBytes(ipv6 !== null) + WIREGUARD_OVERHEAD_BYTES
+  if (mtuBytes === null || (mtuBytes >= least && mtuBytes <= 65535)) return mtuBytes
+  const why = ipv6 === null ? '' : ': IPv6 needs 1280 inside'
+  throw fields.refusal('MTU', `must be the underlay's MTU, ${least} to 65535, or left out${why}`)
+}
+
+/** The error does not quote the value, which may be the secret with one wrong character. */
+function presharedKeyOf(fields: JsonFields): string | null {
+  const given = fields.get('PSK', 'string') ?? ''
+  if (given === '') return null
+  const key = parseWireguardKey(given)
+  if (key === null) throw fields.refusal('PSK', 'must be 32 bytes in base64, as `wg genpsk` prints them')
+  return key === ZERO_KEY ? null : key
+}

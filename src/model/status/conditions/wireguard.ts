@@ -1,0 +1,50 @@
+// Conditions of the backend `wireguard`.
+import { pluralize } from '../../../base/text.ts'
+import { type ConditionLines, type Failed, kind } from './kind.ts'
+
+const SUBNET = '10.244.2.0/24'
+
+const pendingPeer = (_: unknown, subnet: string, message: string): ConditionLines => ({
+  begins: ['peer-pending', `cannot send to ${subnet}: ${message}`],
+  ends: ['peer-programmed', `programmed ${subnet}`],
+  isPending: true,
+})
+
+export const WIREGUARD_CONDITIONS = {
+  'wireguard-failed': kind<Failed>({
+    severity: 'not-ready',
+    about: 'device',
+    example: ['flannel-wg', { cause: 'UDP port 51820 is in use by another program', remedy: null }],
+    message: ({ cause }, device) => `the WireGuard device ${device} does not work: ${cause}`,
+    remedy: ({ remedy }) => remedy ?? 'the daemon tries again by itself',
+    log: (_, device, message) => ({
+      level: 'error',
+      begins: ['wireguard-failed', message],
+      ends: ['wireguard-working', `the WireGuard device ${device} works again`],
+    }),
+  }),
+  'wireguard-restarted': kind({
+    severity: 'notice',
+    about: 'driver',
+    example: ['flannel-wg', { program: 'wireguard-go', times: 2 }],
+    message: ({ program, times }, device) => `restarted ${program} for ${device} ${pluralize(times, 'time')}`,
+    remedy: () => "once is normal after the previous pod has ended; otherwise check the kernel's log for lack of memory",
+  }),
+  'wireguard-key-duplicate': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { holder: '192.0.2.3', subnet: '10.244.3.0/24' }],
+    message: ({ holder, subnet }) => `its WireGuard key is also that of ${holder} (${subnet})`,
+    remedy: () =>
+      'delete the lease that no running node holds; if both nodes run, remove the key file of one and restart its daemon',
+    log: pendingPeer,
+  }),
+  'wireguard-endpoint-missing': kind({
+    severity: 'notice',
+    about: 'peer',
+    example: [SUBNET, { cause: 'its lease has no public IPv6 address' }],
+    message: ({ cause }) => `${cause}, and no handshake of the peer has arrived`,
+    remedy: () => 'give that node an address that this one reaches, with --iface, --public-ip or --public-ipv6',
+    log: pendingPeer,
+  }),
+}

@@ -80,10 +80,15 @@ export class Engine {
     return this.#movedPackets
   }
 
+  /** True while segments wait for the next {@link outbound}, which must come before a sleep or a change of the engine. */
+  get isHolding(): boolean {
+    return this.#outbound.isHolding
+  }
+
   /** TUN → underlay; see {@link Outbound.run}. */
-  outbound(maxPackets: number = TURN_PACKETS): number {
+  outbound(maxPackets: number = TURN_PACKETS, holdsTail = false): number {
     this.#drops.isTimeStale = true
-    const result = this.#outbound.run(maxPackets)
+    const result = this.#outbound.run(maxPackets, holdsTail)
     this.#movedPackets = this.#outbound.movedPackets
     return result
   }

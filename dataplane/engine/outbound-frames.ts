@@ -36,6 +36,8 @@ const SUPER_PACKETS = cellOf('outbound.super-packets')
 export class OutboundFrames {
   sink: StepSink | null = null
   table: ForwardingTable
+  /** True if the batch holds only the last segments of a super-packet, whose other segments have left. */
+  hasTail = false
   readonly #packet: InnerPacket
   readonly #sender: BatchSender
   readonly #batch: SendBatch
@@ -118,13 +120,15 @@ export class OutboundFrames {
     }
     this.#cursor = at + length
     if (!batch.isOpen) this.flush()
-    else if (this.#sender.sendAllButLast()) this.#changeArea()
+    this.hasTail = batch.isOpen && this.#sender.sendAllButLast()
+    if (this.hasTail) this.#changeArea()
   }
 
   /** Sends the batch, after which all memory is free. */
   flush(): void {
     this.#sender.send()
     this.#segmenter.reset()
+    this.hasTail = false
   }
 
   /** Completes a partial checksum, and writes the tunnel header over the virtio-net header. */
@@ -132,6 +136,7 @@ export class OutboundFrames {
     const view = this.#view
     const { at, length } = this.#packet
     const vnet = vnetOf(at)
+    this.hasTail = false
     if ((virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM) !== 0) {
       const start = virtioNet.getChecksumStart(view, vnet)
       const offset = virtioNet.getChecksumOffset(view, vnet)

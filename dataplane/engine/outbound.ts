@@ -132,8 +132,11 @@ export class Outbound {
   /**
    * Moves packets until the TUN is empty, or without another read once `maxPackets` have moved. A super-packet counts as
    * its segments. Returns the number of reads, or -errno when the TUN failed.
+   *
+   * With `holdsTail`, the last segments of a super-packet that did not fit into its send wait for the next turn, where the
+   * next super-packet fills their message. A turn that reads nothing sends them.
    */
-  run(maxPackets: number): number {
+  run(maxPackets: number, holdsTail: boolean): number {
     let reads = 0
     let error = 0
     this.movedPackets = 0
@@ -153,8 +156,12 @@ export class Outbound {
       else this.#repeat(at)
     }
     this.#counters.add(READ_CALLS, reads)
-    this.#frames.flush()
+    if (!holdsTail || reads === 0 || !this.#frames.hasTail) this.#frames.flush()
     return reads > 0 ? reads : error
+  }
+
+  get isHolding(): boolean {
+    return this.#frames.hasTail
   }
 
   /** One packet at `at` with the headers of the last one: steps 2 to 4 give the same answers. */

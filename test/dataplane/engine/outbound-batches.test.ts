@@ -56,6 +56,21 @@ describe('super-packets of a flow that follow each other', () => {
     expect(tap.messages.map(({ frames }) => frames.length)).toEqual([2, 2])
   })
 
+  it('share messages across turns that hold the tail, until a turn reads nothing', () => {
+    const { tap, a } = tappedPair()
+    const turn = (...reads: Uint8Array[]) => {
+      for (const read of reads) a.device.queue(read)
+      a.engine.outbound(1, true)
+      return [a.engine.isHolding, ...tap.messages.map(({ frames }) => frames.length)]
+    }
+    expect(turn(segments(46, 0, 0))).toEqual([true, 44])
+    expect(turn(segments(46, 0, 1))).toEqual([true, 44, 44])
+    expect(turn()).toEqual([false, 44, 44, 4])
+    expect(turn(segments(3, 0, 2))).toEqual([false, 44, 44, 4, 3])
+    expect(turn(segments(46, 0, 3))).toEqual([true, 44, 44, 4, 3, 44])
+    expect(turn(fromTun(icmpEcho()))[0]).toBe(false)
+  })
+
   it('are fewer bytes than the memory holds, or are sent before it is full', () => {
     const reads = Array.from({ length: 40 }, (_, n) => segments(46, 0, n))
     const { tap } = run(reads)

@@ -36,6 +36,7 @@ export const INPUT_LIMITS = {
   traceLine: ofBytes('a line of a trace file', 4 * MIB),
   pastedText: ofBytes('input that is neither pcap nor pcapng', MIB, 'convert it with editcap or text2pcap'),
   benchResult: ofBytes('a bench result', 4 * MIB),
+  labCloudCall: ofBytes("a call to a lab's cloud", 64 * KIB, 'send one route in a call'),
   filter: { noun: 'a filter', most: 4096, unit: 'characters', remedy: 'name a range with `net` instead of many hosts' },
   // The optimiser of libpcap takes half a second for 128 ports, and minutes for as many as 4096 characters hold.
   filterTerms: { noun: 'a filter', most: 128, unit: 'terms', remedy: 'name ranges with `net` and `portrange`' },

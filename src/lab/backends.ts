@@ -1,5 +1,7 @@
 // What a lab needs to know of each backend that it runs: one row each.
 
+export type VpcProvider = 'aws-vpc' | 'gce'
+
 export interface LabBackendRow {
   /** Keys of `Backend` in the lab's network config, beside `Type`. */
   readonly settings: Readonly<Record<string, unknown>>
@@ -14,8 +16,8 @@ export interface LabBackendRow {
   readonly hasDirectRouting: boolean
   /** True if hosts may have a router between them. */
   readonly crossesRouters: boolean
-  /** True if the hosts are instances of the lab's cloud (cloud/), whose route tables carry the packets of pods. */
-  readonly needsCloud: boolean
+  /** The cloud (cloud/) whose instances the hosts are, and whose route tables carry the packets of pods. */
+  readonly cloud: VpcProvider | null
 }
 
 const DEFAULT_ROW: LabBackendRow = {
@@ -26,7 +28,7 @@ const DEFAULT_ROW: LabBackendRow = {
   hasIpv6: false,
   hasDirectRouting: false,
   crossesRouters: true,
-  needsCloud: false,
+  cloud: null,
 }
 
 const ROWS = {
@@ -43,8 +45,8 @@ const ROWS = {
   'host-gw': { ...DEFAULT_ROW, hasIpv6: true, crossesRouters: false },
   wireguard: { ...DEFAULT_ROW, tunnelMatch: 'udp dport { 51820, 51821 }', hasKernelDataplane: true, hasIpv6: true },
   ipip: { ...DEFAULT_ROW, tunnelMatch: 'ip protocol 4', hasKernelDataplane: true, hasDirectRouting: true },
-  'aws-vpc': { ...DEFAULT_ROW, needsCloud: true },
-  gce: { ...DEFAULT_ROW, needsCloud: true },
+  'aws-vpc': { ...DEFAULT_ROW, cloud: 'aws-vpc' },
+  gce: { ...DEFAULT_ROW, cloud: 'gce' },
 } satisfies Record<string, LabBackendRow>
 
 export type LabBackend = keyof typeof ROWS

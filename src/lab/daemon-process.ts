@@ -16,11 +16,14 @@ import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { isOfHostSetup } from '../model/status/node-state.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
+import { withLabEnvironment } from './cloud-endpoints.ts'
 import { hostFiles, type LabHost, NAMESPACES } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
 const READY_LIMIT_MS = 60_000
 const POLL_MS = 20
+/** Short enough for an operator to watch a repair. */
+const CLOUD_RESYNC_SECONDS = 5
 
 /** Writes a subnet file as an earlier run would have, so that a new daemon asks for the planned subnet. */
 export function suggestSubnet(plan: LabPlan, host: HostPlan): void {
@@ -34,7 +37,8 @@ export function suggestSubnet(plan: LabPlan, host: HostPlan): void {
 
 function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'dataplane'>): string[] {
   const files = hostFiles(options.name, host.name)
-  const hasKernelVtep = host.dataplane !== 'userspace' && LAB_BACKEND_ROWS[options.backend].hasVtep
+  const { hasVtep, cloud } = LAB_BACKEND_ROWS[options.backend]
+  const hasKernelVtep = host.dataplane !== 'userspace' && hasVtep
   return [
     process.execPath,
     options.daemonProgram ?? mainProgram(),
@@ -45,6 +49,7 @@ function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'datapl
     `--subnet-file=${files.subnetFile}`,
     `--dataplane=${host.dataplane}`,
     ...(hasKernelVtep ? [`--udp-checksum=${options.udpChecksum ? 'on' : 'off'}`] : []),
+    ...(cloud === null ? [] : [`--cloud-resync=${CLOUD_RESYNC_SECONDS}`]),
     ...options.daemonArguments,
   ]
 }
@@ -60,7 +65,7 @@ export function startDaemon(
   const files = hostFiles(options.name, host.name)
   rmSync(files.statusFile, { force: true }) // the status of a killed daemon is not that of the new one
   const command = ['env', `${LAB_HOST_VARIABLE}=${options.name}/${host.name}`, ...daemonCommand(options, host)]
-  return startInNamespace(host.namespace, command, files.log)
+  return startInNamespace(host.namespace, withLabEnvironment(options, command), files.log)
 }
 
 /** Starts a program that outlives this process, with its output appended to a file. @throws FlanneletteError `lab-state` */

@@ -40,6 +40,10 @@ export type Fault =
   | { readonly kind: 'cut' | 'store-away'; readonly hosts: readonly string[] }
   | { readonly kind: 'firewall' | 'rp-filter' | 'spoof' | 'crash'; readonly host: string }
   | { readonly kind: 'vni' | 'mac' | 'lease-expired' | 'lease-duplicate'; readonly host: string }
+  | { readonly kind: 'api-away' | 'metadata-away' | 'credentials-expired' | 'quota' }
+  | { readonly kind: 'throttle'; readonly percent: number }
+  | { readonly kind: 'denied'; readonly permissions: readonly string[] }
+  | { readonly kind: 'source-check'; readonly host: string }
 
 export interface ExerciseState {
   readonly name: ExerciseName

@@ -8,6 +8,11 @@ import type { IpFamily } from '../base/ip-family.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { LAB_BACKEND_ROWS } from './backends.ts'
+import { type LabCloudReport, labCloudReport, startStandIn } from './cloud/lab-cloud.ts'
+import type { Vpc } from './cloud/vpc.ts'
+import { changeVpc } from './cloud/vpc-file.ts'
+import { withLabEnvironment } from './cloud-endpoints.ts'
 import { readStatus, runningDaemon, startDaemon, waitReady } from './daemon-process.ts'
 import { type FaultTarget, faultName } from './faults/fault.ts'
 import {
@@ -57,6 +62,8 @@ export interface LabReport {
   readonly faults: readonly Fault[]
   /** True in an exercise: `faults` is then empty. */
   readonly faultsHidden?: boolean
+  /** Present in a lab with a cloud. */
+  readonly cloud?: LabCloudReport
 }
 
 export class Lab {
@@ -149,7 +156,19 @@ export class Lab {
   report(): LabReport {
     const { name, options, pods, faults, exercise } = this.#state
     const hosts = this.#state.hosts.map((host) => this.host(host.name))
-    return { name, options, hosts, pods, faults, ...(exercise && { faultsHidden: true }) }
+    const cloud = this.hasCloud ? { cloud: labCloudReport(name) } : {}
+    return { name, options, hosts, pods, faults, ...(exercise && { faultsHidden: true }), ...cloud }
+  }
+
+  get hasCloud(): boolean {
+    return LAB_BACKEND_ROWS[this.#state.options.backend].cloud !== null
+  }
+
+  /** Changes the network of the lab's cloud, as its operator would. @throws FlanneletteError `usage`, `host-command` */
+  async changeCloud(edit: (vpc: Vpc) => Vpc): Promise<LabCloudReport> {
+    if (!this.hasCloud) throw usageError('this lab has no cloud', 'use a lab with --backend aws-vpc or gce')
+    await changeVpc(this.#state, edit)
+    return labCloudReport(this.name)
   }
 
   /**
@@ -184,9 +203,14 @@ export class Lab {
     return this.member(name).namespace
   }
 
+  /** Returns a command line with the environment that programs have in this lab. */
+  command(argv: readonly string[]): string[] {
+    return withLabEnvironment(this.#state.options, argv)
+  }
+
   /** Runs a program in a host or pod to its end. */
   exec(name: string, argv: readonly string[], options: Omit<CommandOptions, 'namespace'> = {}): Promise<CommandResult> {
-    return attempt(argv, { ...options, namespace: this.namespace(name) })
+    return attempt(this.command(argv), { ...options, namespace: this.namespace(name) })
   }
 
   ping(from: string, to: string, options: PingOptions = {}): Promise<PingResult> {
@@ -251,14 +275,15 @@ export class Lab {
   }
 
   /**
-   * Removes faults: those of one kind (`loss`, `cut`, …), those of a host, or all. Starts daemons that do not run, and
-   * waits until they are ready.
+   * Removes faults: those of one kind (`loss`, `cut`, …), those of a host, or all. Starts daemons and a cloud's stand-in
+   * that do not run, and waits until they are ready.
    * @throws FlanneletteError `usage` if `what` is neither a kind nor a host
    */
   async heal(what?: string): Promise<void> {
     this.#refuseInExercise()
     if (what !== undefined) checkHealing(what, this.#state.hosts)
     await this.#exclusively(async () => {
+      if (this.hasCloud) await startStandIn(this.#state)
       for (const fault of this.#state.faults.toReversed()) if (isHealedBy(fault, what)) await this.#heal(fault)
       for (const { name, daemon } of this.report().hosts) {
         if (!isHealedBy({ kind: 'crash', host: name }, what)) continue
@@ -298,7 +323,7 @@ export class Lab {
   async restart(name: string): Promise<void> {
     this.startDaemon(name)
     const { faults, hosts, exercise } = this.#state
-    const mayLackPeers = exercise !== undefined || faults.some(affectsStore)
+    const mayLackPeers = exercise !== undefined || faults.some(affectsStore) || (this.hasCloud && faults.length > 0)
     await waitReady(this.name, this.host(name), mayLackPeers ? null : hosts.length - 1)
   }
 

@@ -9,6 +9,9 @@ import { batch, batchEach } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
 import { sweepRegistry } from '../model/instances/registry.ts'
 import { readSubnetFile } from '../model/state/subnet-file.ts'
+import { awaitCloudRoutes, startStandIn } from './cloud/lab-cloud.ts'
+import { initialVpc } from './cloud/vpc.ts'
+import { createVpc } from './cloud/vpc-file.ts'
 import { runningDaemon, startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
 import {
   claimLab,
@@ -56,6 +59,11 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
     const command = `link set dev ${UNDERLAY_INTERFACE} mtu ${options.directMtuBytes}`
     for (const { namespace } of plan.hosts) await batch('ip', [command], { namespace })
   }
+  if (plan.cloud !== null) {
+    progress(`starting the stand-in for the cloud (${plan.cloud})`)
+    await createVpc(plan, initialVpc(plan.cloud, plan.hosts))
+    await startStandIn(plan)
+  }
   context.signal?.throwIfAborted()
   progress('starting the daemons')
   const started = plan.hosts.map((host): LabHost => {
@@ -66,6 +74,7 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   // Written before a step can fail, so that a later clean-up finds the processes.
   writeLabState({ ...initial, hosts: started })
   const hosts = await Promise.all(started.map((host) => awaitHost(plan, host, context.signal)))
+  if (plan.cloud !== null) await awaitCloudRoutes(plan.name, hosts, context.signal)
   progress('connecting the pods')
   const pods = await Promise.all(hosts.map((host) => connectPods(plan, host)))
   context.signal?.throwIfAborted()

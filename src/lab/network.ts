@@ -16,6 +16,7 @@ import {
   type PodPlan,
   podAddress,
   routedLinks,
+  SWITCHES,
   UNDERLAY_INTERFACE,
   UNDERLAY_IPV6_PREFIX_LENGTH,
   UNDERLAY_PREFIX_LENGTH,
@@ -46,7 +47,8 @@ const LINK_FEATURES: Readonly<Record<UnderlayKind, Features>> = {
 export async function buildUnderlay(plan: LabPlan, kind: UnderlayKind): Promise<void> {
   await batch('ip', linkCommands(plan), { namespace: plan.switchNamespace ?? plan.hosts[0]?.namespace })
   if (hasRouter(plan) && plan.switchNamespace !== null) await setUpRouter(plan.switchNamespace)
-  await Promise.all(plan.hosts.flatMap((host) => [setUpHost(host, kind), setUpPort(plan.switchNamespace, host, kind)]))
+  const setUp = (host: HostPlan) => [setUpHost(plan, host, kind), setUpPort(plan.switchNamespace, host, kind)]
+  await Promise.all(plan.hosts.flatMap(setUp))
   await Promise.all(plan.hosts.map(awaitIpv6))
 }
 
@@ -88,9 +90,6 @@ export function linkCommands(plan: LabPlan): string[] {
   return [...links.flatMap((link, index) => switchCommands(SWITCHES[index] ?? '', link?.router ?? null)), ...ports]
 }
 
-/** One for each link; both are in one namespace, which is the router between the links. */
-const SWITCHES: readonly string[] = ['switch', 'switch2']
-
 function switchCommands(name: string, router: string | null): string[] {
   return [
     `link add ${name} type bridge mcast_snooping 0`,
@@ -108,14 +107,14 @@ function linkIndexOf({ router }: HostPlan): number {
   return router === null ? 0 : routedLinks().findIndex((link) => link.router === router)
 }
 
-async function setUpHost(host: HostPlan, kind: UnderlayKind): Promise<void> {
+async function setUpHost(plan: LabPlan, host: HostPlan, kind: UnderlayKind): Promise<void> {
   const where = { namespace: host.namespace }
   const commands = [
     'link set dev lo up',
     `link set dev ${UNDERLAY_INTERFACE} addrgenmode none`,
     ...addressCommands(host),
     `link set dev ${UNDERLAY_INTERFACE} up`,
-    ...routeCommands(host),
+    ...routeCommands(plan, host),
   ]
   await batch('ip', commands, where)
   await setFeatures(UNDERLAY_INTERFACE, LINK_FEATURES[kind], where)
@@ -123,9 +122,10 @@ async function setUpHost(host: HostPlan, kind: UnderlayKind): Promise<void> {
   if (host.ipv6Subnet !== null) await writeSetting('net/ipv6/conf/all/forwarding', 1, where)
 }
 
-/** Routes to hosts on the other link. */
-function routeCommands({ router }: HostPlan): string[] {
+/** Routes to hosts on the other link. An instance of a cloud has a default route, which ends at the lab's router. */
+function routeCommands({ cloud }: LabPlan, { router }: HostPlan): string[] {
   if (router === null) return []
+  if (cloud !== null) return [`route add default via ${router} dev ${UNDERLAY_INTERFACE}`]
   return routedLinks()
     .filter((link) => link.router !== router)
     .map(({ link }) => `route add ${link} via ${router} dev ${UNDERLAY_INTERFACE}`)

@@ -14,7 +14,7 @@ import {
 import { checkCount } from '../base/check-count.ts'
 import { usageError } from '../base/errors.ts'
 import type { DataplaneKind } from '../config/options.ts'
-import { backendsWith, LAB_BACKEND_ROWS, type LabBackend, type LabBackendRow } from './backends.ts'
+import { backendsWith, LAB_BACKEND_ROWS, type LabBackend, type LabBackendRow, type VpcProvider } from './backends.ts'
 
 /** Behaviour of the links between hosts; network.ts translates it to device features. */
 export const UNDERLAY_KINDS = ['veth', 'uso', 'wire'] as const
@@ -85,7 +85,7 @@ export interface HostPlan {
   readonly dataplane: DataplaneKind
   /** Address of its `eth0`: the IPv6 one where there is no IPv4. */
   readonly underlayAddress: string
-  /** Router to the other link; `null` in a lab with one link. */
+  /** Router to the other link, or that of the cloud; `null` in a lab without a router. */
   readonly router: string | null
   /** IPv6 address of its `eth0`; `null` in a lab over IPv4. */
   readonly underlayIpv6: string | null
@@ -110,6 +110,8 @@ export interface LabPlan {
   readonly ipv6Network: Ipv6Prefix | null
   /** `null` with `direct`. */
   readonly switchNamespace: string | null
+  /** The cloud whose router the switch is; `null` without one. */
+  readonly cloud: VpcProvider | null
   readonly hosts: readonly HostPlan[]
   readonly pods: readonly PodPlan[]
 }
@@ -121,6 +123,8 @@ export const UNDERLAY_INTERFACE = 'eth0'
 export const UNDERLAY_PREFIX_LENGTH = 24
 /** Links of the hosts: the second one for hosts behind the router. */
 const LINKS = [parseIpv4('192.168.56.0') ?? 0, parseIpv4('192.168.57.0') ?? 0] as const
+/** The bridge of each link; both are in one namespace, which is the router between the links. */
+export const SWITCHES: readonly string[] = ['switch', 'switch2']
 /** host1 has `.11`. */
 const FIRST_HOST = 10
 /** Number of the router on each link. */
@@ -141,6 +145,7 @@ export function planLab(options: LabOptions): LabPlan {
   const overIpv6 = options.family !== 'ipv4'
   const podsHaveIpv6 = overIpv6 || options.ipv6
   const offsets = options.addressOffsets ?? { subnet: 0, underlay: 0 }
+  const { cloud } = LAB_BACKEND_ROWS[options.backend]
   const hosts: HostPlan[] = []
   const pods: PodPlan[] = []
   for (let number = 1; number <= options.hosts; number++) {
@@ -152,7 +157,7 @@ export function planLab(options: LabOptions): LabPlan {
       dataplane: dataplaneOf(name, options),
       underlayAddress: hasIpv4 ? formatIpv4(link + FIRST_HOST + offsets.underlay + number) : underlayIpv6Of(number),
       underlayIpv6: overIpv6 ? underlayIpv6Of(number) : null,
-      router: options.routed.length === 0 ? null : formatIpv4(link + ROUTER),
+      router: options.routed.length === 0 && cloud === null ? null : formatIpv4(link + ROUTER),
       subnet: hasIpv4 ? { address: NETWORK.address + (offsets.subnet + number) * 256, length: 24 } : null,
       ipv6Subnet: podsHaveIpv6 ? ipv6SubnetOf(number) : null,
     })
@@ -167,6 +172,7 @@ export function planLab(options: LabOptions): LabPlan {
     network: hasIpv4 ? NETWORK : null,
     ipv6Network: podsHaveIpv6 ? IPV6_NETWORK : null,
     switchNamespace,
+    cloud,
     hosts,
     pods,
   }
@@ -220,7 +226,7 @@ function checkBackend(options: LabOptions): void {
     [options.ipv6, '--ipv6', (row) => row.hasVtep],
     [options.directRouting, '--direct-routing', (row) => row.hasDirectRouting],
     [options.routed.length > 0, '--routed', (row) => row.crossesRouters],
-    [options.direct, '--direct', (row) => !row.needsCloud],
+    [options.direct, '--direct', (row) => row.cloud === null],
   ]
   for (const [isGiven, option, has] of needs) {
     if (!isGiven || has(LAB_BACKEND_ROWS[backend])) continue

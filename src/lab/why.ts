@@ -1,5 +1,5 @@
-// `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces. Only the faults of links
-// are taken from the lab's state, because their rules depend on chance and on lengths.
+// `why` for a whole lab: pods, hosts, and the bridges between them are read from their namespaces. The faults of links are
+// taken from the lab's state, because their rules depend on chance and on lengths; so are the decisions of a cloud.
 
 import { familyOf } from '../base/ip-family.ts'
 import { shellWord } from '../base/text.ts'
@@ -25,10 +25,15 @@ import {
 } from '../tools/why/stack.ts'
 import type { Scope } from '../tools/why/walk.ts'
 import { answerWhy, type WhyAnswer } from '../tools/why/walk.ts'
+import { crossCloud } from './cloud/crossing.ts'
+import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
+import { instanceOf } from './cloud/vpc.ts'
 import type { Lab } from './lab.ts'
 import { hostFiles } from './lab-state.ts'
 
 const SWITCH = 'switch'
+/** Beginnings of the names of tables whose effect is known from the lab's state. */
+const LAB_TABLES = ['netdev fault-', `netdev ${SOURCE_CHECK_TABLE}`]
 /** A veth or a bridge passes frames that exceed the MTU by a VLAN tag (is_skb_forwardable). */
 const VLAN_TAG_BYTES = 4
 
@@ -60,7 +65,7 @@ class LabScope implements Scope {
     const isHost = this.#lab.hosts.some((host) => host.name === name)
     const view = isHost ? await askNodeView(hostFiles(this.#lab.name, name).stateDirectory) : null
     const read = await readStack(name, this.#lab.namespace(name), view)
-    const chains = read.ruleset.chains.filter((chain) => !chain.name.table.startsWith('netdev fault-'))
+    const chains = read.ruleset.chains.filter((chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)))
     const stack = { ...read, ruleset: { ...read.ruleset, chains } }
     this.#stacks.set(name, stack)
     return stack
@@ -94,6 +99,7 @@ class LabScope implements Scope {
     }
     if (bridgeOwner !== null) await crossBridge(course, await this.stack(bridgeOwner), [stack.name, next.name], packet)
     if (bridgeOwner === null || bridgeOwner === SWITCH) this.#checkFaults(course, departure, next)
+    if (bridgeOwner === SWITCH) this.#checkCloud(course, departure, next)
     checkPort(course, next, input, packet)
     const isBridged = bridgeOwner !== null && ![stack.name, next.name].includes(bridgeOwner)
     const delivered = isBridged ? restoreBridged(course, await this.stack(bridgeOwner), packet) : packet
@@ -127,6 +133,12 @@ class LabScope implements Scope {
       if (linkWithAddress(stack, address) !== undefined) return stack
     }
     return undefined
+  }
+
+  #checkCloud(course: Course, { stack, packet }: Departure, next: Stack): void {
+    const { name: lab, cloud: vpc } = this.#lab.report()
+    const sender = vpc && instanceOf(vpc, stack.name)
+    if (vpc && sender) crossCloud(course, { lab, vpc, sender, isRouted: next.name === SWITCH }, packet)
   }
 
   /** Faults act on the link of the sending host, and select their receiver by the destination address. */

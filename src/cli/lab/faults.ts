@@ -20,7 +20,8 @@ export function faultCommand(): CliCommand {
 }
 
 function rowCommand(kind: string, row: FaultRow): CliCommand {
-  const command = labSubcommand(kind, row.about).outputForms().arguments(row.usage).note(row.symptom)
+  const command = labSubcommand(kind, row.about).outputForms().note(row.symptom)
+  if (row.usage !== '') command.arguments(row.usage)
   for (const [words, about] of row.examples) command.example(`flannelette lab fault ${kind} ${words}`.trim(), about)
   if (row.examples.length === 1)
     command.example(`${command.examples[0]?.line} --name demo`, 'do so in one of several labs')

@@ -15,6 +15,7 @@ import { LAB_DEFAULTS, LAB_FAMILIES, type LabOptions, UNDERLAY_KINDS } from '../
 import { interruption } from '../interruption.ts'
 import { choiceOption, parseDuration, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
+import { routeCommand, standInCommand } from './cloud.ts'
 import { demoCommand } from './demo.ts'
 import { exerciseCommand } from './exercise.ts'
 import { delayLineCommand, faultCommand, healCommand } from './faults.ts'
@@ -47,11 +48,13 @@ export function labCommand(): CliCommand {
     .addCommand(faultCommand())
     .addCommand(healCommand())
     .addCommand(restartCommand())
+    .addCommand(routeCommand())
     .addCommand(exerciseCommand())
     .addCommand(downCommand())
     .addCommand(demoCommand())
     .addCommand(twinCommand())
     .addCommand(delayLineCommand(), { hidden: true })
+    .addCommand(standInCommand(), { hidden: true })
 }
 
 interface UpFlags extends LabFlags, Omit<Partial<LabOptions>, 'name' | 'udpChecksum' | 'daemonArguments'> {
@@ -122,7 +125,7 @@ function listCommand(): CliCommand {
 }
 
 function statusCommand(): CliCommand {
-  return labSubcommand('status', 'hosts, daemons, pods and faults')
+  return labSubcommand('status', 'hosts, daemons, pods, routes of a cloud, and faults')
     .outputForms()
     .example('flannelette lab status', 'print the tables')
     .example("flannelette lab status -o json | jq '.pods[].address'", 'list the addresses of the pods')
@@ -130,7 +133,8 @@ function statusCommand(): CliCommand {
       const lab = Lab.open(flags.name)
       const report = { ...lab.report(), faults: await lab.countedFaults() }
       printResult(flags, report, labStatusText(report, terminalOf(process.stdout)))
-      if (report.hosts.some((host) => host.status?.state !== 'ready')) process.exitCode = EXIT.failed
+      const isReady = report.hosts.every((host) => host.status?.state === 'ready')
+      if (!isReady || report.cloud?.standInPid === null) process.exitCode = EXIT.failed
     })
 }
 

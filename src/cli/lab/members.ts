@@ -5,6 +5,7 @@ import { constants } from 'node:os'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Option } from 'commander'
 import { withOwnProgram } from '../../base/own-program.ts'
+import { cloudFiles } from '../../lab/cloud/vpc-file.ts'
 import { Lab } from '../../lab/lab.ts'
 import { hostFiles } from '../../lab/lab-state.ts'
 import { type HostLogLine, LabLogs } from '../../lab/logs.ts'
@@ -26,7 +27,8 @@ export function execCommand(): CliCommand {
       .addOption(new Option('-o, --output <form>').choices(['text', 'json']).hideHelp())
       .argument('<command...>', 'the program and its arguments, after --')
       .action((member: string, words: string[], flags: LabFlags) => {
-        return runOnTerminal(inMember(Lab.enter(flags.name).member(member), withOwnProgram(words)), 'SIGTERM')
+        const lab = Lab.enter(flags.name)
+        return runOnTerminal(inMember(lab.member(member), lab.command(withOwnProgram(words))), 'SIGTERM')
       })
   )
 }
@@ -39,8 +41,9 @@ export function shellCommand(): CliCommand {
     .note('The exit code is that of the program, once it has started.')
     .argument('<member>', 'host1, pod1.1, switch, …')
     .action((member: string, flags: LabFlags) => {
+      const lab = Lab.enter(flags.name)
       // An interactive bash ignores SIGTERM; at SIGHUP it ends with its jobs.
-      return runOnTerminal(inMember(Lab.enter(flags.name).member(member), interactiveShell(flags.name)), 'SIGHUP')
+      return runOnTerminal(inMember(lab.member(member), lab.command(interactiveShell(lab.name))), 'SIGHUP')
     })
 }
 
@@ -77,13 +80,15 @@ export function logsCommand(): CliCommand {
     .outputForms()
     .example('flannelette lab logs host3 -c 20', 'print the last lines of one daemon')
     .example('flannelette lab logs --follow', 'watch all daemons')
-    .argument('[host...]', 'hosts; all when absent')
+    .argument('[host...]', 'hosts, or cloud for the changes and refusals of its API; all hosts when absent')
     .option('-f, --follow', 'print new lines until Ctrl-C, or until the lab is taken down')
     .option('-c, --count <n>', 'print only the last n lines', wholeNumber)
     .action(async (names: string[], flags: LogsFlags) => {
       const lab = Lab.open(flags.name)
-      const hosts = names.length === 0 ? lab.hosts : names.map((name) => lab.host(name))
-      const logs = new LabLogs(new Map(hosts.map(({ name }) => [name, hostFiles(lab.name, name).log])))
+      const hosts = names.length === 0 ? lab.hosts.map(({ name }) => name) : names
+      const logOf = (name: string) =>
+        (name === 'cloud' && lab.hasCloud ? cloudFiles(lab.name) : hostFiles(lab.name, lab.host(name).name)).log
+      const logs = new LabLogs(new Map(hosts.map((name) => [name, logOf(name)])))
       const print = (lines: readonly HostLogLine[]) => {
         const text = lines.map(({ host, text }) => (hosts.length > 1 ? `${host} ${text}\n` : `${text}\n`)).join('')
         printResult(flags, { lines }, text)

@@ -4,6 +4,8 @@ import { table } from '../../base/table.ts'
 import { mark, type Terminal } from '../../base/terminal.ts'
 import { formatBitrate } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
+import type { LabCloudReport } from '../../lab/cloud/lab-cloud.ts'
+import { forwardingObstacle, rankedRoutes, vpcTables } from '../../lab/cloud/vpc.ts'
 import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
 import type { IperfResult } from '../../lab/iperf.ts'
 import type { HostReport, LabReport } from '../../lab/lab.ts'
@@ -12,6 +14,8 @@ import type { LabSummary } from '../../lab/lifecycle.ts'
 import type { PingResult } from '../../lab/ping.ts'
 import { LAB_DEFAULTS } from '../../lab/plan.ts'
 import { dropCounts, droppedPackets } from '../../model/status/drop-counts.ts'
+
+const NUMERIC = { numeric: true }
 
 export function labStatusText(report: LabReport, terminal: Terminal): string {
   const hosts = table(
@@ -43,7 +47,23 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     terminal,
   )
   const faults = report.faultsHidden ? 'faults: hidden during an exercise\n' : faultsText(report.faults, terminal)
-  return `${hosts}${choicesText(report.hosts, terminal)}${dropsText(report.hosts, terminal)}\n${pods}\n${faults}`
+  const cloud = report.cloud === undefined ? '' : `${cloudText(report.cloud, terminal)}\n`
+  return `${hosts}${choicesText(report.hosts, terminal)}${dropsText(report.hosts, terminal)}\n${pods}\n${cloud}${faults}`
+}
+
+/** The route tables of a lab's cloud, and what keeps it from working. */
+export function cloudText(cloud: LabCloudReport, terminal: Terminal): string {
+  const isNamed = cloud.provider === 'gce'
+  const rows = vpcTables(cloud)
+    .flatMap((id) => rankedRoutes(cloud, id).sort((a, b) => a.destination.localeCompare(b.destination, 'en', NUMERIC)))
+    .map((route) => [route.name ?? route.table, route.destination, route.target])
+  const stopped = cloud.instances.filter(({ mayForward }) => !mayForward).map(({ host }) => host)
+  const problems = [
+    ...(stopped.length === 0 ? [] : [`${forwardingObstacle(cloud)} for ${stopped.join(', ')}`]),
+    ...(cloud.standInPid === null ? ['its stand-in does not run; start it: flannelette lab heal'] : []),
+  ]
+  const routes = table([isNamed ? 'CLOUD ROUTE' : 'CLOUD TABLE', 'DESTINATION', 'TARGET'], rows, terminal)
+  return routes + problems.map((problem) => paragraph(problem, terminal, 'cloud: ')).join('')
 }
 
 /** The faults, and the packets that each has affected on a link or host. */

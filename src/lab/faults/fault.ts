@@ -18,7 +18,7 @@ export interface FaultTarget extends Pick<LabState, 'name' | 'options' | 'switch
 
 /** Everything about one kind of fault. Its effect is the sum of `chains`, `shape` and `inject`. */
 export interface FaultRow<F extends Fault = Fault> {
-  /** Arguments of its command: `<host> [other]`. */
+  /** Arguments of its command: `<host> [other]`; empty without any. */
   readonly usage: string
   readonly about: string
   /** What an operator sees, as sentences. */
@@ -29,7 +29,7 @@ export interface FaultRow<F extends Fault = Fault> {
    * `link`: affects single frames, so hosts segment super-packets while it lasts. `store`: changes the store of its
    * host, which can have one such fault at a time.
    */
-  readonly layer: 'link' | 'host' | 'store'
+  readonly layer: 'link' | 'host' | 'store' | 'cloud'
   /** @throws FlanneletteError `usage` */
   parse(words: readonly string[]): F
   /** `1 % loss`, `host1 cut off`, … */

@@ -161,14 +161,14 @@ function chance(percent: number): string {
   return `numgen random mod ${100 * PARTS_PER_PERCENT} <= ${parts - 1}`
 }
 
-/** `0.5` or `0.5%`. */
-function parsePercent(text: string): number {
+/** `0.5` or `0.5%`. @throws FlanneletteError `usage` */
+export function parsePercent(text: string, ofWhat = 'packets'): number {
   const percent = Number(/^(\d+(?:\.\d+)?)%?$/.exec(text)?.[1])
   if (percent > 0 && percent * PARTS_PER_PERCENT < 1) {
     throw usageError(`${text} is a smaller share than nft can draw`, `use ${1 / PARTS_PER_PERCENT} % or more`)
   }
   if (percent > 0 && percent <= 100) return percent
-  throw usageError(`"${text}" is not a percentage of packets`, 'use a percentage such as 1 or 0.5')
+  throw usageError(`"${text}" is not a percentage of ${ofWhat}`, 'use a percentage such as 1 or 0.5')
 }
 
 function parseDelay(text: string): number {

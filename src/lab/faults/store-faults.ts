@@ -66,6 +66,7 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
     layer: 'store',
     parse: ([host = '']) => ({ kind: 'lease-expired', host }),
     describe: ({ host }) => `${host}: lease expired`,
+    check: refuseInCloud,
     inject: ({ host }, lab) => alterLease(lab, host, (lease) => ({ ...lease, expiresAtMs: Date.now() - 1000 })),
     heal: ({ host }, lab) => restoreLease(lab, host),
     isSeen: ({ host }, lab, observer, { store, peers }) =>
@@ -79,6 +80,7 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
     layer: 'store',
     parse: ([host = '']) => ({ kind: 'lease-duplicate', host }),
     describe: ({ host }) => `${host}: second lease for its subnet`,
+    check: refuseInCloud,
     inject: ({ host }, lab) => {
       const { attributes, expiresAtMs, revision } = withMac(readLease(lab, host), wrongMac(lab, host))
       const publicIp = attributes.publicIp && attributes.publicIp + ABSENT_NODE
@@ -117,6 +119,14 @@ function requireVxlan({ kind }: Fault, { options }: FaultTarget): void {
   throw usageError(
     `${kind} needs VXLAN tunnels, and this lab uses none`,
     'use a lab without --backend and --direct-routing',
+  )
+}
+
+function refuseInCloud({ kind }: Fault, { options }: FaultTarget): void {
+  if (LAB_BACKEND_ROWS[options.backend].cloud === null) return
+  throw usageError(
+    `${kind} needs hosts that forward by leases, and in this lab the cloud's routes decide`,
+    'change those: flannelette lab route --help',
   )
 }
 

@@ -4,6 +4,7 @@ import { usageError } from '../../base/errors.ts'
 import { awaitStatus } from '../daemon-process.ts'
 import type { Fault } from '../lab-state.ts'
 import { setSegmentation } from '../network.ts'
+import { CLOUD_FAULTS } from './cloud-faults.ts'
 import { type FaultKind, type FaultRow, type FaultRows, type FaultTarget, faultName, hostsOf } from './fault.ts'
 import { HOST_FAULTS } from './host-faults.ts'
 import { LINK_FAULTS } from './link-faults.ts'
@@ -11,7 +12,7 @@ import { countChains, type FaultCount, loadChains, removeChains } from './rules.
 import { countQueueDrops, shapeLinks } from './shaping.ts'
 import { STORE_FAULTS } from './store-faults.ts'
 
-export const FAULTS: FaultRows<FaultKind> = { ...LINK_FAULTS, ...HOST_FAULTS, ...STORE_FAULTS }
+export const FAULTS: FaultRows<FaultKind> = { ...LINK_FAULTS, ...HOST_FAULTS, ...STORE_FAULTS, ...CLOUD_FAULTS }
 
 /** Longest wait for the daemons to show a change; one that the operator has stopped never does. */
 const SEEN_LIMIT_MS = 10_000

@@ -87,7 +87,7 @@ function testChanges(lab: () => Lab, life: NodeLife): void {
   })
 
   // The address of an instance is the cloud's to choose.
-  if (!LAB_BACKEND_ROWS[life.lab.backend].needsCloud) {
+  if (LAB_BACKEND_ROWS[life.lab.backend].cloud === null) {
     test('gets another address, and its peers follow', () =>
       besideOtherPeers(lab(), async () => {
         const old = lab().host('host3').underlayAddress

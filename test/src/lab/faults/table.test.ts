@@ -26,6 +26,8 @@ test.each([
   ['cut host1', 'host1 cut off'],
   ['cut host1 host2', 'no path between host1 and host2'],
   ['store-away', 'store away'],
+  ['throttle 30', '30 % of cloud calls throttled'],
+  ['denied ec2:CreateRoute ec2:DeleteRoute', 'ec2:CreateRoute, ec2:DeleteRoute denied'],
 ])('%s means %s', (line, sentence) => {
   expect(describeFault(faultOf(line))).toBe(sentence)
 })
@@ -55,6 +57,9 @@ test.each<[string, Partial<LabOptions>, string[], string]>([
   ['mac host1', {}, ['vni host2', 'lease-expired host1'], 'host1: lease expired'],
   ['mac host1', {}, ['store-away'], 'cannot be combined'],
   ['store-away', {}, ['vni host2'], 'cannot be combined'],
+  ['quota', {}, [], 'needs a cloud'],
+  ['denied ec2:CreateRoute', { backend: 'gce' }, [], 'has no permission "ec2:CreateRoute"'],
+  ['lease-expired host1', { backend: 'aws-vpc' }, [], "the cloud's routes decide"],
 ])('%s is refused in a lab with %j and %j', (line, options, active, message) => {
   expect(() => checkFault(target(options), faultOf(line), active.map(faultOf))).toThrow(message)
 })
@@ -68,12 +73,12 @@ test('faults are healed by kind, by host, or all', () => {
   const lines = ['loss 1', 'cut host1 host2', 'crash host2']
   const healed = (what?: string) => lines.filter((line) => isHealedBy(faultOf(line), what))
   expect([healed('loss'), healed('host2'), healed()]).toEqual([['loss 1'], lines.slice(1), lines])
-  expect(refusalOf(() => checkHealing('host9', target({}).hosts)).remedy).toContain('store-away, host1')
+  expect(refusalOf(() => checkHealing('host9', target({}).hosts)).remedy).toContain('source-check, host1')
 })
 
 test('docs/lab.md lists the table', async () => {
   const rows = Object.entries(FAULTS).map(
-    ([kind, row]) => `| \`${kind} ${row.usage}\` | ${row.about} | ${row.symptom} |\n`,
+    ([kind, row]) => `| \`${`${kind} ${row.usage}`.trim()}\` | ${row.about} | ${row.symptom} |\n`,
   )
   const page = textOf('docs/lab.md').replace(/(?<=\| symptom \|\n.*\n)(\|.*\n)*/, rows.join(''))
   await expect(page).toMatchFileSnapshot('../../../../docs/lab.md')

@@ -1,0 +1,42 @@
+// The decisions of the lab's cloud about a packet that a host sends, for `why`.
+import { covers } from '../../host/routes/policy-rules.ts'
+import type { Course, ImaginedPacket } from '../../tools/why/course.ts'
+import {
+  forwardingObstacle,
+  GATEWAY_TARGET,
+  instanceOf,
+  VPC_RANGE,
+  type Vpc,
+  type VpcInstance,
+  vpcRouteTo,
+} from './vpc.ts'
+
+export interface CloudCrossing {
+  readonly lab: string
+  readonly vpc: Vpc
+  readonly sender: VpcInstance
+  /** False if the sender gives the packet to a host on its link, and not to the cloud's router. */
+  readonly isRouted: boolean
+}
+
+export function crossCloud(course: Course, crossing: CloudCrossing, { source, destination }: ImaginedPacket): null {
+  const { lab, vpc, sender } = crossing
+  const ask = (host: string) => ({
+    remedy: `read the conditions of its daemon: flannelette lab exec ${host} --name ${lab} -- flannelette status`,
+  })
+  const refuse = ({ host }: VpcInstance, what: string) =>
+    course.at('cloud', 'forwarding').stop(`${host} cannot ${what}: ${forwardingObstacle(vpc)}`, ask(host))
+  if (!sender.mayForward && source !== sender.address) return refuse(sender, `send from ${source}`)
+  if (!crossing.isRouted || covers(VPC_RANGE, destination)) return null
+  const record = course.at('cloud', 'route')
+  const table = vpc.linkTables[sender.link]!
+  const route = vpcRouteTo(vpc, table, destination)
+  const compare = { remedy: `compare routes and subnets: flannelette lab status --name ${lab}` }
+  if (route === undefined) return record.stop(`the table ${table} has no route to ${destination}`, compare)
+  const text = `${route.destination} in the table ${table} leads to`
+  if (route.target === GATEWAY_TARGET) return record.stop(`${text} the gateway, and a lab has no way out`, compare)
+  const receiver = instanceOf(vpc, route.target)
+  if (receiver === undefined) return record.stop(`${text} an instance that was deleted`, compare)
+  record.pass(`${text} ${receiver.host}`)
+  return receiver.mayForward ? null : refuse(receiver, `receive for ${destination}`)
+}

@@ -1,0 +1,106 @@
+// Rows of the fault table for the lab's cloud. The stand-in reads the faults from the lab's state at each call, so most
+// rows have nothing to inject.
+import { usageError } from '../../base/errors.ts'
+import { LAB_BACKEND_ROWS, type VpcProvider } from '../backends.ts'
+import { EC2_ACTIONS } from '../cloud/aws/actions.ts'
+import { GCE_METHODS } from '../cloud/gce/methods.ts'
+import { withForwarding } from '../cloud/vpc.ts'
+import { changeVpc } from '../cloud/vpc-file.ts'
+import type { Fault } from '../lab-state.ts'
+import type { FaultRows, FaultTarget } from './fault.ts'
+import { parsePercent } from './link-faults.ts'
+
+const PERMISSIONS: Readonly<Record<VpcProvider, readonly string[]>> = {
+  'aws-vpc': [...EC2_ACTIONS.keys()].map((action) => `ec2:${action}`),
+  gce: GCE_METHODS.flatMap(({ permissions }) => permissions),
+}
+
+const OF_CLOUD = { layer: 'cloud', check: requireCloud } as const
+
+type CloudFaultKind = 'api-away' | 'metadata-away' | 'credentials-expired' | 'throttle' | 'denied' | 'quota'
+
+export const CLOUD_FAULTS: FaultRows<CloudFaultKind | 'source-check'> = {
+  'api-away': {
+    ...OF_CLOUD,
+    usage: '',
+    about: "reset the connections to the cloud's API",
+    symptom: 'Nodes are degraded. The routes stay, and packets pass.',
+    examples: [['', 'imitate an outage of the API']],
+    parse: () => ({ kind: 'api-away' }),
+    describe: () => 'cloud API away',
+  },
+  'metadata-away': {
+    ...OF_CLOUD,
+    usage: '',
+    about: "reset the connections to the cloud's metadata service",
+    symptom: 'A daemon is degraded once it restarts or needs new credentials. Packets pass.',
+    examples: [['', 'take identity and credentials from the instances']],
+    parse: () => ({ kind: 'metadata-away' }),
+    describe: () => 'metadata service away',
+  },
+  'credentials-expired': {
+    ...OF_CLOUD,
+    usage: '',
+    about: 'let the credentials of all instances expire, and issue no new ones',
+    symptom: 'Nodes are degraded, and packets pass. After the fault the daemons fetch new credentials.',
+    examples: [['', 'imitate a role that was removed']],
+    parse: () => ({ kind: 'credentials-expired' }),
+    describe: () => 'cloud credentials expired',
+  },
+  throttle: {
+    ...OF_CLOUD,
+    usage: '<percent>',
+    about: "refuse a share of the calls to the cloud's API as too frequent",
+    symptom: 'Daemons repeat their calls later, so a repair takes longer.',
+    examples: [
+      ['30', 'imitate a busy account'],
+      ['100', 'refuse every call'],
+    ],
+    parse: ([percent = '']) => ({ kind: 'throttle', percent: parsePercent(percent, 'calls') }),
+    describe: ({ percent }) => `${percent} % of cloud calls throttled`,
+  },
+  denied: {
+    layer: 'cloud',
+    usage: '<permission...>',
+    about: 'take permissions of the cloud from all instances',
+    symptom: 'A daemon that needs one of them names it in its status.',
+    examples: [
+      ['ec2:CreateRoute', 'forbid new routes in AWS'],
+      ['compute.routes.list', 'hide the routes in GCE'],
+    ],
+    parse: (permissions) => ({ kind: 'denied', permissions }),
+    describe: ({ permissions }) => `${permissions.join(', ')} denied`,
+    check: (fault, lab) => {
+      const known = PERMISSIONS[requireCloud(fault, lab)]
+      const unknown = fault.permissions.find((permission) => !known.includes(permission))
+      if (unknown === undefined) return
+      throw usageError(`the cloud of this lab has no permission "${unknown}"`, `it has: ${known.join(', ')}`)
+    },
+  },
+  quota: {
+    ...OF_CLOUD,
+    usage: '',
+    about: "let the cloud's route tables accept no further route",
+    symptom: 'A node whose route is deleted cannot restore it, and is not ready.',
+    examples: [['', 'imitate full tables']],
+    parse: () => ({ kind: 'quota' }),
+    describe: () => 'route quota reached',
+  },
+  'source-check': {
+    ...OF_CLOUD,
+    usage: '<host>',
+    about: "turn a host's source/destination check on (AWS) or its canIpForward off (GCE), and keep it so",
+    symptom: 'The host answers pings, its pods do not. Its daemon is not ready.',
+    examples: [['host2', 'let the cloud drop the packets of its pods']],
+    parse: ([host = '']) => ({ kind: 'source-check', host }),
+    describe: ({ host }) => `${host}: may not forward in the cloud`,
+    inject: ({ host }, lab) => changeVpc(lab, (vpc) => withForwarding(vpc, host, false)),
+    heal: ({ host }, lab) => changeVpc(lab, (vpc) => withForwarding(vpc, host, true)),
+  },
+}
+
+function requireCloud({ kind }: Fault, { options }: FaultTarget): VpcProvider {
+  const { cloud } = LAB_BACKEND_ROWS[options.backend]
+  if (cloud !== null) return cloud
+  throw usageError(`${kind} needs a cloud, and this lab has none`, 'use a lab with --backend aws-vpc or gce')
+}

@@ -33,6 +33,12 @@ export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocke
   return openEcho(family)
 }
 
+/** Sends an empty packet of IP in IP to learn whether a peer refuses the protocol; see io/linux/ipip-open.ts. */
+export async function probeIpip(address: number, peer: number) {
+  const { sendIpipProbe } = await import('./io/linux/ipip-open.ts')
+  return sendIpipProbe(address, peer)
+}
+
 /** A number that changes with every change of nf_tables; `null` if the kernel cannot be asked, also without koffi. */
 export async function nftGeneration(): Promise<number | null> {
   const module = await import('./io/linux/nft-generation.ts').catch(() => null)

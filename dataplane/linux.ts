@@ -4,6 +4,7 @@
 import { release } from 'node:os'
 import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { Feature } from './io/feature.ts'
+import type { IpipSockets } from './io/linux/ipip-open.ts'
 import type { OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
 import type { OpenUdpSocket, PathFds, UdpFailure } from './io/linux/udp-open.ts'
 import type { RawFailure } from './io/raw/raw-package.ts'
@@ -13,7 +14,7 @@ export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
 export type { SharedTap } from './io/tap/tunnel-tap.ts'
-export type { OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
+export type { IpipSockets, OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */
 export async function openOverlayDevice(
@@ -61,6 +62,12 @@ export async function openUnderlaySockets(
 ): Promise<OpenUdpSocket[] | UdpFailure> {
   const { openUdpSockets } = await import('./io/linux/udp-open.ts')
   return openUdpSockets(address, port, release(), count, outerDf)
+}
+
+/** Opens the raw sockets of IP in IP on an IPv4 address, for `workers` workers; see io/linux/ipip-open.ts. */
+export async function openUnderlayIpip(address: number, workers: number): Promise<IpipSockets | UdpFailure> {
+  const { openIpipSockets } = await import('./io/linux/ipip-open.ts')
+  return openIpipSockets(address, workers, release())
 }
 
 /** Uses receiving sockets that another process has opened. */

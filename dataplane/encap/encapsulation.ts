@@ -1,11 +1,11 @@
-// The header that a tunnel writes in front of an inner packet inside the UDP payload, and the check of a received
-// header.
+// The header that a tunnel writes in front of an inner packet, behind the headers that the kernel writes, and the check
+// of a received header.
 import type { DropReason } from '../drop-reason.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
 
 export interface Encapsulation {
   readonly name: string
-  /** Bytes in front of the inner IP packet, within the UDP payload. */
+  /** Bytes in front of the inner IP packet, within the payload of the socket. */
   readonly headerBytes: number
   /** True if both ends decrement the inner TTL, as routers do (flannel's plain UDP); VXLAN ends do not. */
   readonly countsHop: boolean

@@ -1,4 +1,4 @@
-// Rebuilds the outer IP and UDP headers, which a UDP socket never sees, for filters and capture files. Allocates: off the
+// Rebuilds the outer IP and UDP headers, which the engine never sees, for filters and capture files. Allocates: off the
 // hot path.
 import type { UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import { finish, sumPseudoHeader6, sumWords } from '../wire/internet-checksum.ts'
@@ -75,5 +75,21 @@ export function outerPacket(from: Endpoint, to: Endpoint, tos: number, payload: 
     const pseudoHeader = sumPseudoHeader6(source, destination, protocol, udpLength)
     udp.setChecksum(view, udpAt, finish(sumWords(bytes, udpAt, bytes.length, pseudoHeader)) || 0xffff)
   }
+  return { bytes, length: totalLength }
+}
+
+/** Returns the IP in IP packet that carries an IPv4 packet between two addresses. TTL and DF are those of the inner packet. */
+export function outerIpipPacket(source: number, destination: number, tos: number, inner: Snapshot): Snapshot {
+  const totalLength = ipv4.HEADER_LEN + inner.length
+  const bytes = new Uint8Array(ipv4.HEADER_LEN + inner.bytes.length)
+  const view = new DataView(bytes.buffer)
+  const fields = { dscp: tos >> 2, ecn: tos & 3, totalLength, protocol: ipv4.PROTOCOL_IPIP, source, destination }
+  ipv4.emit({ version: 4, headerWords: 5, checksum: 0, ...fields, ...IPV4_PLACEHOLDERS }, bytes, 0)
+  bytes.set(inner.bytes, ipv4.HEADER_LEN)
+  if (inner.bytes.length >= ipv4.HEADER_LEN) {
+    ipv4.setTtl(view, 0, ipv4.getTtl(view, ipv4.HEADER_LEN))
+    ipv4.setFragmentWord(view, 0, ipv4.getFragmentWord(view, ipv4.HEADER_LEN) & ipv4.DONT_FRAGMENT)
+  }
+  ipv4.setChecksum(view, 0, finish(sumWords(bytes, 0, ipv4.HEADER_LEN)))
   return { bytes, length: totalLength }
 }

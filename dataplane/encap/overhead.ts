@@ -5,10 +5,15 @@ import * as ipv6 from '../wire/ipv6.ts'
 import * as udp from '../wire/udp.ts'
 import * as vxlan from '../wire/vxlan.ts'
 
-const TUNNEL_BYTES = {
-  vxlan: udp.HEADER_LEN + vxlan.HEADER_LEN + ethernet.HEADER_LEN,
-  udp: udp.HEADER_LEN,
+/** Between the outer and the inner IP header: the UDP header, which the kernel writes, and the engine's tunnel header. */
+export const TUNNEL_HEADERS = {
+  vxlan: { udpBytes: udp.HEADER_LEN, headerBytes: vxlan.HEADER_LEN + ethernet.HEADER_LEN },
+  udp: { udpBytes: udp.HEADER_LEN, headerBytes: 0 },
+  ipip: { udpBytes: 0, headerBytes: 0 },
 } as const
+
+/** An encapsulation of the engine. */
+export type TunnelName = keyof typeof TUNNEL_HEADERS
 
 /** Over IPv4. */
 export const IPV4_OVERHEAD_BYTES = overheadOver(ipv4.HEADER_LEN)
@@ -16,6 +21,7 @@ export const IPV4_OVERHEAD_BYTES = overheadOver(ipv4.HEADER_LEN)
 /** Over IPv6. */
 export const IPV6_OVERHEAD_BYTES = overheadOver(ipv6.HEADER_LEN)
 
-function overheadOver(outerBytes: number): Readonly<Record<keyof typeof TUNNEL_BYTES, number>> {
-  return { vxlan: outerBytes + TUNNEL_BYTES.vxlan, udp: outerBytes + TUNNEL_BYTES.udp }
+function overheadOver(outerBytes: number): Readonly<Record<TunnelName, number>> {
+  const of = (name: TunnelName) => outerBytes + TUNNEL_HEADERS[name].udpBytes + TUNNEL_HEADERS[name].headerBytes
+  return { vxlan: of('vxlan'), udp: of('udp'), ipip: of('ipip') }
 }

@@ -56,17 +56,21 @@ export function gsoSizeOf(view: DataView, packet: InnerPacket, length: number): 
  * would have it encapsulated again without end; the kernel's VTEP refuses such a route as circular.
  */
 export function isTunnelDatagram(view: DataView, packet: InnerPacket, table: ForwardingTable, entry: number): boolean {
+  const port = table.port(entry)
+  if (port === 0 ? packet.protocol !== ipv4.PROTOCOL_IPIP : !isUdpToPort(view, packet, port)) return false
+  const to = destinationOf(packet)
+  return (
+    (packet.version === 4 ? table.peers.indexOf(view.getInt32(to)) : table.peers.indexOfIpv6(view, to)) !== NO_ENTRY
+  )
+}
+
+function isUdpToPort(view: DataView, packet: InnerPacket, port: number): boolean {
   const { at, ipBytes } = packet
   if (packet.protocol !== ipv4.PROTOCOL_UDP && !packet.isFragment) return false
   if (packet.isLaterFragment) return false
   const hasFragmentHeader = packet.version === 6 && packet.isFragment
   const header = at + ipBytes + (hasFragmentHeader ? ipv6Fragment.HEADER_LEN : 0)
-  if (header + udp.HEADER_LEN > at + packet.length || udp.getDestinationPort(view, header) !== table.port(entry))
-    return false
-  const to = destinationOf(packet)
-  return (
-    (packet.version === 4 ? table.peers.indexOf(view.getInt32(to)) : table.peers.indexOfIpv6(view, to)) !== NO_ENTRY
-  )
+  return header + udp.HEADER_LEN <= at + packet.length && udp.getDestinationPort(view, header) === port
 }
 
 /** Offset of the destination address. */

@@ -8,7 +8,7 @@ export type UnderlayAddress = number | bigint
 export interface RemoteVtep {
   /** All addresses of a table are of the socket's family. */
   readonly underlayAddress: UnderlayAddress
-  /** UDP port on which the node listens (8472 unless the network config says otherwise). */
+  /** UDP port on which the node listens (8472 unless the network config says otherwise); 0 for IP in IP. */
   readonly port: number
   /** MAC of the node's VTEP as an unsigned 48-bit number; 0 where the encapsulation has no MACs. */
   readonly mac: number

@@ -52,6 +52,7 @@ export const OFFSET_MASK = 0x1fff
 const RESERVED_FLAG = 0x4
 
 export const PROTOCOL_ICMP = 1
+export const PROTOCOL_IPIP = 4
 export const PROTOCOL_TCP = 6
 export const PROTOCOL_UDP = 17
 

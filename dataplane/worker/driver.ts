@@ -4,6 +4,7 @@ import type { PacketDevice } from '../driver/packet-device.ts'
 import type { SocketAddresses } from '../driver/socket-addresses.ts'
 import type { UnderlaySocket } from '../driver/underlay-socket.ts'
 import { HeaderlessDevice } from '../engine/offload/headerless-device.ts'
+import { IpipSocket } from '../io/linux/ipip-socket.ts'
 import * as libc from '../io/linux/libc.ts'
 import { PollSet } from '../io/linux/poll-set.ts'
 import { SendErrors } from '../io/linux/send-errors.ts'
@@ -61,11 +62,17 @@ export function openDriver(options: DriverOptions): OpenDriver {
   const errors = new SendErrors(addresses === null ? 4 : 6)
   if (driver === 'raw') return openRaw(tun, errors, options)
   const isPlain = driver === 'plain'
+  const device = isPlain ? new HeaderlessDevice(memory, tun) : tun
+  const polled = { tun, device, receiveFd: socketFd, isFull: () => false, waiting: () => 0, close: () => undefined }
+  if (pathFds?.dontFragmentFd !== undefined) {
+    const fds = { fd: socketFd, pathFds: { ...pathFds, dontFragmentFd: pathFds.dontFragmentFd } }
+    const socket = new IpipSocket(memory, isPlain ? { ...fds, packetsPerCall: 1 } : fds)
+    return { ...polled, socket, discardErrors: () => undefined }
+  }
   const oneByOne = isPlain ? { messagesPerCall: 1 } : {}
   const tunnelGso = tap && ((ports: readonly number[]) => new TunnelTap(memory, tap, Number(underlayAddress), ports))
   return {
-    tun,
-    device: isPlain ? new HeaderlessDevice(memory, tun) : tun,
+    ...polled,
     socket: new UdpSocket(memory, {
       fd: socketFd,
       senderFds,
@@ -76,11 +83,7 @@ export function openDriver(options: DriverOptions): OpenDriver {
       errors,
       ...oneByOne,
     }),
-    receiveFd: socketFd,
     discardErrors: () => errors.discard(socketFd),
-    isFull: () => false,
-    waiting: () => 0,
-    close: () => undefined,
   }
 }
 

@@ -4,8 +4,7 @@
 import { readlinkSync } from 'node:fs'
 import { basename } from 'node:path'
 import { EAGAIN, EINTR } from '../driver/errno.ts'
-import { UdpEncapsulation } from '../encap/udp.ts'
-import { VxlanEncapsulation } from '../encap/vxlan.ts'
+import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
 import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
@@ -84,7 +83,7 @@ export class PacketLoop {
       memory,
       device: this.driver.device,
       socket: this.driver.socket,
-      encapsulation: settings.encapsulation === 'vxlan' ? new VxlanEncapsulation(settings) : new UdpEncapsulation(),
+      encapsulation: encapsulationOf(settings),
       counters: new Counters(setup.counters),
       settings,
       nowMs: this.#nowMs,

@@ -3,6 +3,7 @@
 import type { BackendConfig } from './backend-config.ts'
 import { AWS_VPC_KEYS, awsVpcBackend, gceBackend } from './backends/cloud.ts'
 import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
+import { IPIP_KEYS, ipipBackend } from './backends/ipip.ts'
 import { unsupported } from './backends/refused.ts'
 import { withoutTunnel } from './backends/settings.ts'
 import { UDP_KEYS, udpBackend } from './backends/udp.ts'
@@ -23,6 +24,7 @@ const NO_KEYS = { Type: 'string' } as const
 export const BACKEND_DECODERS: Readonly<Partial<Record<BackendType, BackendDecoder>>> = {
   vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend },
   udp: { keys: UDP_KEYS, decode: udpBackend },
+  ipip: { keys: IPIP_KEYS, decode: ipipBackend },
   wireguard: { keys: WIREGUARD_KEYS, decode: wireguardBackend },
   'host-gw': { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'host-gw' }) },
   alloc: { keys: NO_KEYS, decode: (config) => withoutTunnel(config, { type: 'alloc' }) },

@@ -79,6 +79,8 @@ export interface RunOptions extends UnderlayOptions {
   /** Path of the local socket; absent: in the state directory. */
   readonly apiSocket?: string
   readonly dataplane: DataplaneKind
+  /** False if `dataplane` is the flag's default, which a backend may replace by `auto`. */
+  readonly isDataplaneSet: boolean
   /** Settings of the userspace dataplane. */
   readonly userspace: OperatorSettings
   /** True if the daemon replaces `userspace.workers` by a number that suits the CPUs of its host. */
@@ -135,6 +137,7 @@ export function runOptions(values: FlagValues): RunOptions {
     peerKeepaliveSeconds: values.integer('peer-keepalive'),
     ...(values.last('api-socket') === null ? {} : { apiSocket: values.text('api-socket') }),
     dataplane: values.choice('dataplane'),
+    isDataplaneSet: values.settings.some(({ flag, origin }) => flag.name === 'dataplane' && origin !== 'default'),
     userspace,
     autoWorkers: values.text('workers') === 'auto' && hasOwnThreads(userspace.driver),
     udpChecksum: values.text('udp-checksum') === 'on',

@@ -12,6 +12,7 @@ import { packageVersion } from '../base/version.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
 import { readLink } from '../host/ip.ts'
+import { ipipObstacle } from '../host/ipip-support.ts'
 import { isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
 import { routeTable } from '../host/routes/route-table.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
@@ -345,7 +346,9 @@ function backendHost(
     kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
     userspace: (why) =>
       new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, replacesFlannel }),
+    isDataplaneSet: options.isDataplaneSet,
     vxlanObstacle,
+    ipipObstacle,
     isTakeover: inherited !== undefined,
     routes,
     extension: () => {

@@ -59,6 +59,7 @@ const DEFAULTS = {
     sourceAllow: [],
   },
   autoWorkers: false,
+  isDataplaneSet: false,
   udpChecksum: true,
   tunnelFlags: [],
   takeOver: false,
@@ -119,6 +120,7 @@ test('every flag that flannel does not have arrives', async () => {
     metricsPeers: false,
     apiSocket: '/run/x.sock',
     dataplane: 'kernel',
+    isDataplaneSet: true,
     userspace: {
       ...DEFAULTS.userspace,
       driver: 'plain',

@@ -37,6 +37,7 @@ const SOL_IP = 0
 const SOL_IPV6 = 41
 const SOL_UDP = 17
 const IP_TOS = 1
+const IP_TTL = 2
 const IPV6_TCLASS = 67
 const UDP_SEGMENT = 103
 const UDP_GRO = 104
@@ -149,14 +150,27 @@ export class MessageHeaders {
       view.setUint16(control + CMSG_HEADER_BYTES, segmentSize, true)
       length = CMSG_HEADER_BYTES + 8
     }
-    if (tos !== 0) {
-      view.setUint32(control + length, CMSG_HEADER_BYTES + 4, true)
-      view.setUint32(control + length + CMSG_LEVEL, this.#ipv6Addresses === null ? SOL_IP : SOL_IPV6, true)
-      view.setUint32(control + length + CMSG_TYPE, this.#ipv6Addresses === null ? IP_TOS : IPV6_TCLASS, true)
-      view.setUint32(control + length + CMSG_HEADER_BYTES, tos, true)
-      length += CMSG_HEADER_BYTES + 8
-    }
+    if (tos !== 0 && this.#ipv6Addresses === null) length += this.#setInteger(control + length, SOL_IP, IP_TOS, tos)
+    else if (tos !== 0) length += this.#setInteger(control + length, SOL_IPV6, IPV6_TCLASS, tos)
     view.setUint32(this.#header(index) + CONTROL_LENGTH, length, true)
+  }
+
+  /** Control data of a single IPv4 packet: its `ttl` (1 to 255) and `tos` (0: the socket's). */
+  setIpv4Control(index: number, ttl: number, tos: number): void {
+    const control = this.#control(index)
+    let length = this.#setInteger(control, SOL_IP, IP_TTL, ttl)
+    if (tos !== 0) length += this.#setInteger(control + length, SOL_IP, IP_TOS, tos)
+    this.#view.setUint32(this.#header(index) + CONTROL_LENGTH, length, true)
+  }
+
+  /** Writes a control message that holds an int. Returns its bytes with padding. */
+  #setInteger(at: number, level: number, type: number, value: number): number {
+    const view = this.#view
+    view.setUint32(at, CMSG_HEADER_BYTES + 4, true)
+    view.setUint32(at + CMSG_LEVEL, level, true)
+    view.setUint32(at + CMSG_TYPE, type, true)
+    view.setUint32(at + CMSG_HEADER_BYTES, value, true)
+    return CMSG_HEADER_BYTES + 8
   }
 
   /** Makes header `index` ready to receive: the kernel shrinks these lengths to what it wrote. */

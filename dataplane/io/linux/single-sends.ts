@@ -1,5 +1,5 @@
 // Sends a message datagram by datagram, from the same bytes, in the same order: after the kernel has refused it as a
-// segmented send. Slower, but no datagram is lost.
+// segmented send, and on sockets that have no segmented sends.
 
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { SocketAddresses } from '../../driver/socket-addresses.ts'
@@ -18,6 +18,7 @@ export class SingleSends {
   readonly #memory: PacketMemory
   readonly #iovecs: number
   readonly #bytes = new Uint32Array(DATAGRAMS)
+  readonly #starts = new Uint32Array(DATAGRAMS)
   /** Start of the next datagram: an iovec of the message, and a byte in it. */
   #iovec = 0
   #offset = 0
@@ -39,6 +40,11 @@ export class SingleSends {
     return this.#bytes[datagram]!
   }
 
+  /** Offset in packet memory of the first part of a datagram, which holds its headers. */
+  startOf(datagram: number): number {
+    return this.#starts[datagram]!
+  }
+
   /** Prepares the next datagrams of the message, up to {@link DATAGRAMS}. Returns false when none are left. */
   next(batch: SendBatch, message: number): boolean {
     let used = 0
@@ -51,6 +57,7 @@ export class SingleSends {
       this.headers.setDestination(datagram, batch.peer[message]!, batch.port[message]!)
       this.headers.setSendControl(datagram, 0, batch.tos[message]!)
       this.#bytes[datagram] = length
+      this.#starts[datagram] = this.#memory.iovecAt(this.#iovecs, used)
       this.#bytesLeft -= length
       used += parts
     }

@@ -2,6 +2,7 @@
 
 export const AF_UNIX = 1
 export const MSG_DONTWAIT = 0x40
+export const MSG_TRUNC = 0x20
 /** Level and name of IP_RECVERR and IPV6_RECVERR, by IP version. */
 export const RECVERR = { 4: { level: 0, name: 11 }, 6: { level: 41, name: 25 } } as const
 export const SOCK_CLOEXEC = 0x80000

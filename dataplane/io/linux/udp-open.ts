@@ -79,6 +79,8 @@ export function openSenders(address: number | bigint, count: number, outerDf: Ou
 export interface PathFds {
   readonly fragmentingFd: number
   readonly probeFd: number
+  /** Present for IP in IP (ipip-open.ts): the raw socket that sends with DF set. `fragmentingFd` is raw as well. */
+  readonly dontFragmentFd?: number
 }
 
 /** Opens both sockets, or none. */
@@ -89,11 +91,24 @@ export function openPathSockets(address: number | bigint): PathFds | UdpFailure 
   return { step: 'bind', errno: EADDRNOTAVAIL }
 }
 
-/** Sets the send buffer, with CAP_NET_ADMIN beyond the sysctl limit, and DF. */
-function prepareSends(fd: number, options: FamilyOptions, outerDf: OuterDf): void {
+/** With CAP_NET_ADMIN beyond the sysctl limit, else up to it. */
+export function enlargeSendBuffer(fd: number): void {
   if (libc.setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, BUFFER_BYTES) < 0) {
     libc.setsockopt(fd, SOL_SOCKET, SO_SNDBUF, BUFFER_BYTES)
   }
+}
+
+/** With CAP_NET_ADMIN beyond the sysctl limit, else up to it. Each receive also reports the overflows of the buffer. */
+export function enlargeReceiveBuffer(fd: number): void {
+  if (libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, BUFFER_BYTES) < 0) {
+    libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUF, BUFFER_BYTES)
+  }
+  libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)
+}
+
+/** Sets the send buffer and DF. */
+function prepareSends(fd: number, options: FamilyOptions, outerDf: OuterDf): void {
+  enlargeSendBuffer(fd)
   const { level, mtuDiscover } = options
   if (outerDf === 'set') {
     libc.setsockopt(fd, level, mtuDiscover, PMTUDISC_DO)
@@ -157,13 +172,9 @@ function bindUdp(address: number | bigint, port: number, shared: boolean): numbe
 }
 
 function prepareReceives(fd: number, kernelRelease: string, options: FamilyOptions, outerDf: OuterDf): OpenUdpSocket {
-  // With CAP_NET_ADMIN beyond the sysctl limits, else up to them.
-  if (libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, BUFFER_BYTES) < 0) {
-    libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUF, BUFFER_BYTES)
-  }
+  enlargeReceiveBuffer(fd)
   prepareSends(fd, options, outerDf)
   libc.setsockopt(fd, options.level, options.receiveTos, 1)
-  libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)
   // Before 5.12 UDP_GRO exists but is unreliable.
   const hasGro = isKernelAtLeast(kernelRelease, [5, 12, 0]) && libc.setsockopt(fd, SOL_UDP, UDP_GRO, 1) >= 0
   const granted = inspectUdpSocket(fd, kernelRelease)

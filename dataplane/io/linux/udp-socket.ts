@@ -14,10 +14,9 @@ import { POLLOUT, PollSet } from './poll-set.ts'
 import type { SendErrors } from './send-errors.ts'
 import { SenderOrder } from './sender-order.ts'
 import { SingleSends } from './single-sends.ts'
-import { MSG_DONTWAIT } from './socket-constants.ts'
+import { MSG_DONTWAIT, MSG_TRUNC } from './socket-constants.ts'
 import type { PathFds } from './udp-open.ts'
 
-const MSG_TRUNC = 0x20
 const MSG_CTRUNC = 0x8
 
 /** How long a send may wait for room, milliseconds. */

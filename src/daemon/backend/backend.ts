@@ -34,7 +34,7 @@ export interface BackendReport {
   readonly driver: WorkerDriver | 'kernel' | 'none'
   /** What distinguishes flows in the underlay: `none`, `16 source ports`, … */
   readonly entropy: string
-  /** DF of tunnel packets. */
+  /** DF of tunnel packets. `set` for ipip, whose packets have the DF of the packets inside them. */
   readonly outerDf: OuterDf
   /** `off` for every dataplane but the engine. */
   readonly sourceCheck: SourceCheckMode

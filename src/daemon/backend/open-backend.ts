@@ -18,10 +18,14 @@ type TunnelFactory = (why: string | null) => TunnelBackend
 export interface BackendHost {
   readonly log: Log
   readonly dataplane: DataplaneKind
+  /** False if `dataplane` is only the flag's default. Default: true. */
+  readonly isDataplaneSet?: boolean
   readonly kernel: TunnelFactory
   readonly userspace: TunnelFactory
   /** Why the kernel cannot make VXLAN devices, `null` when it can. @throws FlanneletteError when that is unknown */
   readonly vxlanObstacle: () => Promise<string | null>
+  /** Why the kernel cannot make ipip devices, as `vxlanObstacle`. */
+  readonly ipipObstacle: () => Promise<string | null>
   /** Another daemon forwards through the devices during the start. Default: no daemon does. */
   readonly isTakeover?: boolean
   readonly routes: RouteTools
@@ -55,13 +59,14 @@ async function openTunnels(config: BackendConfig, host: BackendHost): Promise<Ba
 
 async function chooseDataplane(
   { encapsulation }: BackendConfig,
-  { dataplane, vxlanObstacle, log }: BackendHost,
+  { dataplane, isDataplaneSet = true, vxlanObstacle, ipipObstacle, log }: BackendHost,
 ): Promise<{ readonly dataplane: 'kernel' | 'userspace'; readonly why: string | null }> {
-  if (dataplane !== 'auto') return { dataplane, why: null }
-  const obstacle =
-    encapsulation === 'vxlan' ? await vxlanObstacle() : `the kernel has no tunnel for the ${encapsulation} backend`
+  // Raw sockets have no offloads, so ipip prefers the kernel.
+  if (dataplane !== 'auto' && (isDataplaneSet || encapsulation !== 'ipip')) return { dataplane, why: null }
+  const askKernel = { vxlan: vxlanObstacle, ipip: ipipObstacle }[encapsulation as string]
+  const obstacle = askKernel ? await askKernel() : `the kernel has no tunnel for the ${encapsulation} backend`
   const chosen = obstacle === null ? 'kernel' : 'userspace'
-  const why = obstacle ?? 'this kernel has vxlan devices'
+  const why = obstacle ?? `this kernel has ${encapsulation} devices`
   log.info('dataplane-chosen', `${chosen} dataplane, chosen by auto: ${why}`, { dataplane: chosen })
   return { dataplane: chosen, why: `auto: ${why}` }
 }

@@ -98,7 +98,7 @@ export class EarlyForwarding {
   async #hasKernelVtep({ node }: StartPlan): Promise<boolean> {
     const { underlayWatch } = this.#options
     const links = await Promise.all(node.tunnels.map(({ deviceName }) => underlayWatch?.readLink(deviceName)))
-    return links.some((link) => link?.linkinfo?.info_kind === 'vxlan')
+    return links.some((link) => ['vxlan', 'ipip'].includes(link?.linkinfo?.info_kind ?? ''))
   }
 
   /** Resolves with `null` where the daemon must not forward early, or need not. */

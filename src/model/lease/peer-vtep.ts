@@ -26,7 +26,7 @@ export interface PeerVtep {
 /** Returns `null` for a lease without a subnet behind this device, or without a VTEP that packets can be sent to. */
 export function peerVtep(lease: Lease, local: OwnTunnel): PeerVtep | null {
   const tunnel = tunnelFor(lease, familyOf(local.underlayAddress))
-  const mac = local.encapsulation === 'udp' ? 0 : (tunnel?.vtepMac ?? null)
+  const mac = local.encapsulation === 'vxlan' ? (tunnel?.vtepMac ?? null) : 0
   const underlayAddress = tunnel?.publicAddress ?? null
   if (mac === null || underlayAddress === null) return null
   return { subnets: carriedTunnels(lease, local).map(({ subnet }) => subnet), mac, underlayAddress }

@@ -80,7 +80,7 @@ describe('the header checked', () => {
 
 describe('the overhead', () => {
   it('is 50 bytes on an IPv4 underlay, 22 of them inside UDP', () => {
-    expect(IPV4_OVERHEAD_BYTES).toEqual({ vxlan: 50, udp: 28 })
+    expect(IPV4_OVERHEAD_BYTES).toEqual({ vxlan: 50, udp: 28, ipip: 20 })
     expect(new VxlanEncapsulation({ vni: VNI, mac: 1 }).headerBytes).toBe(ENCAP_BYTES)
   })
 })

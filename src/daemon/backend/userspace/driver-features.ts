@@ -37,12 +37,14 @@ export interface OpenDescriptors {
   readonly tun: OpenTun
   readonly receiving: readonly OpenUdpSocket[]
   readonly underlayAddress: UnderlayAddress
+  /** False for the raw sockets of ipip, which have no offloads. Default: true. */
+  readonly isUdp?: boolean
 }
 
 /** Determines the offloads that the kernel supports for the driver, and how many segments one send may carry. */
 export async function findFeatures(
   settings: OperatorSettings,
-  { tun, receiving, underlayAddress }: OpenDescriptors,
+  { tun, receiving, underlayAddress, isUdp = true }: OpenDescriptors,
 ): Promise<{ readonly maxSegments: number; readonly features: readonly Feature[] }> {
   const { driver, udpGso } = settings
   const ofDevice = [
@@ -50,6 +52,7 @@ export async function findFeatures(
     ...coalescingFeatures(settings, release()),
     ...missingCpuFeatures(),
   ]
+  if (!isUdp) return { maxSegments: 1, features: ofDevice }
   if (driver === 'offload') {
     const { maxSegments, features } = await chooseUnderlayFeatures(underlayAddress, receiving[0]!, udpGso)
     return { maxSegments, features: [...ofDevice, ...features] }

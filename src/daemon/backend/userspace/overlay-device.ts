@@ -18,7 +18,7 @@ import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { shellWord } from '../../../base/text.ts'
 import { deviceColumns } from '../../../host/interface.ts'
-import { batch, type LinkInfo, showJson } from '../../../host/ip.ts'
+import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import {
   configureOverlayLink,
   deviceBusy,
@@ -146,14 +146,18 @@ export function refuseGroupPolicy({ groupPolicy }: Pick<VtepPlan, 'groupPolicy'>
 export const TRIAL_DEVICE = 'flannel.try'
 
 /**
- * Whether the kernel's VTEP of a previous run holds the device's name. With `replacesFlannel` any VTEP with the name and
+ * Whether the kernel's VTEP or ipip device of a previous run holds the device's name. With `replacesFlannel` any VTEP with the name and
  * the VNI counts.
  * @throws FlanneletteError `port-busy` when the port would stay taken without it, `host-command`
  */
 export async function findOwnVtep(
-  { deviceName, port, underlayAddress, vni }: VtepPlan,
+  { encapsulation, deviceName, port, underlayAddress, vni }: VtepPlan,
   replacesFlannel = false,
 ): Promise<boolean> {
+  if (encapsulation === 'ipip') {
+    const link = await readLink(deviceName)
+    return link?.linkinfo?.info_kind === 'ipip' && (link.ifalias === DEVICE_ALIAS || replacesFlannel)
+  }
   const vteps = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'])
   const isOwn = ({ ifalias, linkinfo }: LinkInfo) =>
     ifalias === DEVICE_ALIAS || (replacesFlannel && linkinfo?.info_data?.id === vni)

@@ -1,5 +1,5 @@
 // The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
-// send from other ports.
+// send from other ports. The backend `ipip` has raw sockets in their place (ipip-sockets.ts).
 
 import {
   formatAddress,
@@ -23,21 +23,24 @@ import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
+import { openRawSockets } from './ipip-sockets.ts'
 
 export interface UnderlaySockets {
   /** One for each worker. */
   readonly receiving: readonly OpenUdpSocket[]
   /** One for each source port; empty when all is sent from the service port. */
   readonly sendingFds: readonly number[]
-  /** One pair for each worker where DF is set; else empty. */
+  /** One set for each worker where DF may be set; else empty. */
   readonly paths: readonly PathFds[]
+  /** Sockets that only have to be open, see IpipSockets. Default: none. */
+  readonly idleFds?: readonly number[]
   /** The ports that the raw driver writes into its headers. */
   readonly rawPorts: RawPorts
   /** Requested source ports that could not be opened. */
   readonly missingPorts: number
 }
 
-type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'sendingFds' | 'paths'>
+type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'sendingFds' | 'paths' | 'idleFds'>
 
 /** All descriptors, by their role. */
 const ROLES = {
@@ -45,6 +48,8 @@ const ROLES = {
   sending: ({ sendingFds }: OpenSockets) => sendingFds,
   fragmenting: ({ paths }: OpenSockets) => paths.map(({ fragmentingFd }) => fragmentingFd),
   probing: ({ paths }: OpenSockets) => paths.map(({ probeFd }) => probeFd),
+  'dont-fragment': ({ paths }: OpenSockets) => paths.flatMap(({ dontFragmentFd }) => dontFragmentFd ?? []),
+  idle: ({ idleFds = [] }: OpenSockets) => idleFds,
 }
 
 /** Bytes as the kernel counts them; with less, bursts of a fast sender are lost before they are read. */
@@ -56,11 +61,15 @@ const LEAST_RECEIVE_BUFFER = 4 * 1024 * 1024
  */
 export async function openSockets(local: VtepPlan, settings: OperatorSettings, log: Log): Promise<UnderlaySockets> {
   const { underlayAddress, port } = local
+  if (local.encapsulation === 'ipip') {
+    const { receiving, paths, idleFd } = await openRawSockets(underlayAddress, settings)
+    warnOfSmallBuffer(receiving[0]!, log)
+    return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, port, settings)
+  }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
   const receiving = await openUnderlaySockets(underlayAddress, port, settings.workers, settings.outerDf)
   if ('step' in receiving) throw socketError(underlayAddress, port, receiving.errno)
-  const small = smallBufferAdvice(receiving[0]!.receiveBufferBytes)
-  if (small !== null) log.warn('receive-buffer-small', small)
+  warnOfSmallBuffer(receiving[0]!, log)
   const paths = await openPaths(local, settings, receiving)
   const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
   if (sendingFds.length < wantedSenders(settings)) {
@@ -68,6 +77,11 @@ export async function openSockets(local: VtepPlan, settings: OperatorSettings, l
     log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
   }
   return withPorts({ receiving, sendingFds, paths }, port, settings)
+}
+
+function warnOfSmallBuffer({ receiveBufferBytes }: OpenUdpSocket, log: Log): void {
+  const small = smallBufferAdvice(receiveBufferBytes)
+  if (small !== null) log.warn('receive-buffer-small', small)
 }
 
 /** The raw driver writes its headers and needs no sockets: any port of the kernel's range, as the kernel VTEP uses it. */
@@ -78,7 +92,8 @@ function wantedSenders({ sourcePorts, driver }: OperatorSettings): number {
 function withPorts(sockets: OpenSockets, port: number, settings: OperatorSettings): UnderlaySockets {
   const usesRange = settings.driver === 'raw' && settings.sourcePorts > 1
   const rawPorts = usesRange ? localPortRange() : { firstPort: port, ports: 1 }
-  return { ...sockets, rawPorts, missingPorts: wantedSenders(settings) - sockets.sendingFds.length }
+  const missingPorts = port === 0 ? 0 : wantedSenders(settings) - sockets.sendingFds.length
+  return { ...sockets, rawPorts, missingPorts }
 }
 
 /** Uses the sockets of a predecessor; resolves with `null` without one. @throws FlanneletteError driver-unavailable */
@@ -93,8 +108,12 @@ export async function adoptSockets(
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
   const receiving = await adoptUnderlaySockets(receivingFds)
   const probeFds = take('probing')
-  const paths = take('fragmenting').map((fragmentingFd, index) => ({ fragmentingFd, probeFd: probeFds[index]! }))
-  return withPorts({ receiving, sendingFds: take('sending'), paths }, port, settings)
+  const dontFragmentFds = take('dont-fragment')
+  const paths = take('fragmenting').map((fragmentingFd, index) => {
+    const dontFragmentFd = dontFragmentFds[index]
+    return { fragmentingFd, probeFd: probeFds[index]!, ...(dontFragmentFd === undefined ? {} : { dontFragmentFd }) }
+  })
+  return withPorts({ receiving, sendingFds: take('sending'), paths, idleFds: take('idle') }, port, settings)
 }
 
 /** Offers a successor the sockets that are open at that time. */

@@ -295,7 +295,7 @@ export class UserspaceBackend implements TunnelBackend {
       dataplane: 'userspace',
       why: this.#options.why ?? null,
       driver,
-      outerDf,
+      outerDf: started?.node.encapsulation === 'ipip' ? 'set' : outerDf,
       sourceCheck,
       entropy: this.#sockets === null ? 'none' : entropyOf(this.#sockets),
       conditions,

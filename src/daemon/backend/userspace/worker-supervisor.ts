@@ -71,7 +71,7 @@ export class WorkerSupervisor {
   async start(node: LocalVtep, { queues, sockets, tap }: WorkerDescriptors): Promise<number> {
     const { settings } = this.#options
     const descriptors = { tun: queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
-    const { maxSegments, features } = await findFeatures(settings, descriptors)
+    const { maxSegments, features } = await findFeatures(settings, { ...descriptors, isUdp: node.port !== 0 })
     this.counters.begin(features)
     const warmUp = settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
     this.#group = await WorkerGroup.start({

@@ -32,6 +32,7 @@ function fakeHost(more: Partial<BackendHost> = {}) {
     kernel: factory('kernel'),
     userspace: factory('userspace'),
     vxlanObstacle: async () => null,
+    ipipObstacle: async () => null,
     routes: routeTools(),
     extension: () => ({ log, environment: {} }),
     ...more,
@@ -56,6 +57,17 @@ describe('auto', () => {
     expect(opened.map(({ plan, local }) => [plan, local])).toEqual([[VTEP, VTEP]])
     expect(backend.report()).toMatchObject({ dataplane, driver: opened[0]!.report().driver, why: `auto: ${why}` })
     expect(log.of('dataplane-chosen')).toMatchObject([{ message: `${dataplane} dataplane, chosen by auto: ${why}` }])
+  })
+
+  test.each<[string, boolean, string | null, string | null]>([
+    ['kernel', false, null, 'auto: this kernel has ipip devices'],
+    ['userspace', false, 'this kernel has no ipip devices', 'auto: this kernel has no ipip devices'],
+    ['userspace', true, null, null],
+  ])('is the default of ipip alone: %s, where the flag is set: %s', async (dataplane, isDataplaneSet, obstacle, why) => {
+    const ipipObstacle = async () => obstacle
+    const { host } = fakeHost({ dataplane: 'userspace', isDataplaneSet, ipipObstacle, vxlanObstacle: mustNotAsk })
+    expect((await openBackend({ ...VXLAN, encapsulation: 'ipip' }, host)).report()).toMatchObject({ dataplane, why })
+    expect((await openBackend(VXLAN, host)).report()).toMatchObject({ dataplane: 'userspace', why: null })
   })
 
   test('fails when the kernel cannot be asked, and opens no backend', async () => {

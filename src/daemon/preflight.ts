@@ -2,6 +2,7 @@
 // The store is only read.
 
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { systemClock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -11,6 +12,7 @@ import { withPort } from '../base/text.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
+import { isInstalled } from '../host/command.ts'
 import { withDeadline } from '../model/lease/lease-store.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
 import { openStore } from './daemon.ts'
@@ -34,13 +36,17 @@ export async function readStartFacts({ options, origin }: StartRequest, isRunnin
     const rawConfig = await readStoredConfig(options)
     const config = parseNetworkConfig(rawConfig)
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
-    network = { port: decodeBackend(config).port, families }
+    const { encapsulation, port, ipv6Port } = decodeBackend(config)
+    network = { encapsulation, port, families, ...(ipv6Port === undefined ? {} : { ipv6Port }) }
     underlay = await checkOnHost(rawConfig, options, openStore)
   } catch (error) {
     if (!(error instanceof FlanneletteError)) throw error
     obstacles.unshift({ message: error.message, remedy: error.remedy })
   }
-  return { origin, obstacles, network, underlay, namesInterface }
+  const { implementation, program } = options.wireguard
+  const hasProgram = program.includes('/') ? existsSync(program) : isInstalled(program)
+  const wireguard = { implementation, program, hasProgram, hasWg: isInstalled('wg') }
+  return { origin, obstacles, network, underlay, namesInterface, wireguard }
 }
 
 /** @throws FlanneletteError of the store */

@@ -64,6 +64,8 @@ export interface TunnelEnds {
   readonly isBound: boolean
   /** True if a loopback device holds the underlay address. Default: false. */
   readonly usesAnyUplink?: boolean
+  /** True if both ends send from `port`, as WireGuard does. Default: false. */
+  readonly sendsFromPort?: boolean
 }
 
 /** Returns the datagrams from and to a peer. */
@@ -72,7 +74,8 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
   const boundDevice = ends.isBound && !usesAnyUplink ? device : undefined
   const hop = (name?: string) =>
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
-  return LOCAL_PORTS.flatMap((sourcePort): Flow[] => {
+  const sourcePorts: readonly number[] = ends.sendsFromPort ? [port] : LOCAL_PORTS
+  return sourcePorts.flatMap((sourcePort): Flow[] => {
     const udp = { family, protocol: 'udp', state: 'new', sourcePort, destinationPort: port } as const
     const from = {
       ...udp,

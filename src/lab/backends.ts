@@ -5,6 +5,8 @@ export type VpcProvider = 'aws-vpc' | 'gce'
 export interface LabBackendRow {
   /** Keys of `Backend` in the lab's network config, beside `Type`. */
   readonly settings: Readonly<Record<string, unknown>>
+  /** Flags that keep the daemons of the hosts apart, which share their files; given the directory of a host. */
+  readonly hostFlags: (directory: string) => readonly string[]
   /** The nftables match of its packets on the underlay, with flannel's default ports; `null` without a tunnel. */
   readonly tunnelMatch: string | null
   /** True if its tunnels are VXLAN: they have a VNI, MACs and optional checksums, and can carry IPv6 over IPv4. */
@@ -22,6 +24,7 @@ export interface LabBackendRow {
 
 const DEFAULT_ROW: LabBackendRow = {
   settings: {},
+  hostFlags: () => [],
   tunnelMatch: null,
   hasVtep: false,
   hasKernelDataplane: false,
@@ -43,7 +46,13 @@ const ROWS = {
   },
   udp: { ...DEFAULT_ROW, tunnelMatch: 'udp dport 8285' },
   'host-gw': { ...DEFAULT_ROW, hasIpv6: true, crossesRouters: false },
-  wireguard: { ...DEFAULT_ROW, tunnelMatch: 'udp dport { 51820, 51821 }', hasKernelDataplane: true, hasIpv6: true },
+  wireguard: {
+    ...DEFAULT_ROW,
+    hostFlags: (directory) => [`--wireguard-socket-dir=${directory}/wireguard`, `--wireguard-key-file=${directory}/wgkey`],
+    tunnelMatch: 'udp dport { 51820, 51821 }',
+    hasKernelDataplane: true,
+    hasIpv6: true,
+  },
   ipip: { ...DEFAULT_ROW, tunnelMatch: 'ip protocol 4', hasKernelDataplane: true, hasDirectRouting: true },
   'aws-vpc': { ...DEFAULT_ROW, cloud: 'aws-vpc' },
   gce: { ...DEFAULT_ROW, cloud: 'gce' },

@@ -37,7 +37,7 @@ export function suggestSubnet(plan: LabPlan, host: HostPlan): void {
 
 function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'dataplane'>): string[] {
   const files = hostFiles(options.name, host.name)
-  const { hasVtep, cloud } = LAB_BACKEND_ROWS[options.backend]
+  const { hasVtep, cloud, hostFlags } = LAB_BACKEND_ROWS[options.backend]
   const hasKernelVtep = host.dataplane !== 'userspace' && hasVtep
   return [
     process.execPath,
@@ -50,6 +50,7 @@ function daemonCommand(options: LabOptions, host: Pick<LabHost, 'name' | 'datapl
     `--dataplane=${host.dataplane}`,
     ...(hasKernelVtep ? [`--udp-checksum=${options.udpChecksum ? 'on' : 'off'}`] : []),
     ...(cloud === null ? [] : [`--cloud-resync=${CLOUD_RESYNC_SECONDS}`]),
+    ...hostFlags(files.directory),
     ...options.daemonArguments,
   ]
 }

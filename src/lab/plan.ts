@@ -36,6 +36,8 @@ export interface LabOptions {
   /** Hosts whose daemon chooses the dataplane itself. */
   readonly auto: readonly string[]
   readonly backend: LabBackend
+  /** Further keys of `Backend` in the network config. */
+  readonly backendKeys?: Readonly<Record<string, unknown>>
   readonly underlay: UnderlayKind
   /** MTU of a direct link; default 1500. */
   readonly directMtuBytes?: number
@@ -200,6 +202,9 @@ function checkOptions(options: LabOptions): void {
   const { name, hosts, pods, kernel, auto, direct, routed, family, ipv6, udpChecksum } = options
   checkLabName(name)
   checkBackend(options)
+  if (Object.keys(options.backendKeys ?? {}).some((key) => key.toLowerCase() === 'type')) {
+    throw usageError('--backend-keys cannot set Type', 'use --backend')
+  }
   if (family !== 'ipv4' && ipv6) {
     throw usageError(`--family ${family} has tunnels over IPv6, and --ipv6 carries IPv6 over IPv4`, 'leave one out')
   }
@@ -293,10 +298,11 @@ export function routedLinks(): { readonly link: string; readonly router: string 
 /** The network config in the lab's store. */
 export function networkConfigJson(
   { network, ipv6Network }: LabPlan,
-  { backend, nftables, family, directRouting }: Pick<LabOptions, 'backend' | 'nftables' | 'family' | 'directRouting'>,
+  options: Pick<LabOptions, 'backend' | 'backendKeys' | 'nftables' | 'family' | 'directRouting'>,
 ): string {
+  const { backend, backendKeys, nftables, family, directRouting } = options
   const routing = directRouting ? { DirectRouting: true } : {}
-  const settings = { Type: backend, ...LAB_BACKEND_ROWS[backend].settings, ...routing }
+  const settings = { Type: backend, ...LAB_BACKEND_ROWS[backend].settings, ...routing, ...backendKeys }
   const ipv6OverIpv4 = ipv6Network !== null && family === 'ipv4'
   const config = {
     ...(network === null ? { EnableIPv4: false } : { Network: formatPrefix(network) }),

@@ -1,7 +1,8 @@
 // `flannelette lab`: several hosts with pods on this machine. Translates command lines into calls of src/lab/lab.ts,
 // and results into text or JSON.
 import { setImmediate as immediate } from 'node:timers/promises'
-import { Option } from 'commander'
+import { InvalidArgumentError, Option } from 'commander'
+import { type JsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
@@ -76,6 +77,7 @@ function upCommand(): CliCommand {
     .option('--kernel <hosts>', 'hosts with the kernel dataplane: host2,host3', commaList, [])
     .option('--auto <hosts>', 'hosts that choose the kernel dataplane if possible', commaList, [])
     .addOption(choiceOption('--backend <type>', 'backend of the network', LAB_BACKENDS))
+    .option('--backend-keys <json>', 'further keys of Backend in the network config: {"Mode":"auto"}', jsonObject)
     .addOption(
       choiceOption(
         '--underlay <kind>',
@@ -102,6 +104,12 @@ function upCommand(): CliCommand {
       if (signal.aborted) await lab.down()
       signal.throwIfAborted()
     })
+}
+
+function jsonObject(text: string): JsonObject {
+  const object = parseJsonObject(text)
+  if (object === null) throw new InvalidArgumentError('it must be a JSON object.')
+  return object
 }
 
 function labOptions({ output: _, json: __, udpChecksum, driver, daemonArg, ...options }: UpFlags): Partial<LabOptions> {

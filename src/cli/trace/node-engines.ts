@@ -47,6 +47,10 @@ function enginesFromLeases({ stateDirectory, status }: NodeView): EngineState[] 
   const config = parseNetworkConfig(own.config)
   const { encapsulation, underlay, vni, port, mtuBytes } = decodeBackend(config)
   if (encapsulation === 'none') return []
+  if (encapsulation === 'wireguard') {
+    const remedy = 'omit --simulate and --state-dir; flannelette why follows a packet through WireGuard'
+    throw usageError(`the node of ${stateDirectory} uses WireGuard, which cannot be simulated`, remedy)
+  }
   const { peers } = selectPeers(state.readLeases(), own.lease, { ...podNetworks(config), hasNetworkRoute: true })
   return own.lease.tunnels.flatMap((tunnel, index) => {
     const { family, publicAddress: underlayAddress, vtepMac } = tunnel

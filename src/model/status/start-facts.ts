@@ -1,5 +1,7 @@
 // What a start with given flags would meet. The code of the daemon finds it out; `doctor` and `config check` report it.
 import type { IpFamily } from '../../base/ip-family.ts'
+import type { BackendConfig } from '../../config/backend-config.ts'
+import type { WireguardOptions } from '../../config/wireguard-options.ts'
 
 /** What a start would choose on this host. */
 export interface HostChoice {
@@ -23,7 +25,14 @@ export interface StartFacts {
   /** What would end the start, or make it wait. */
   readonly obstacles: readonly { readonly message: string; readonly remedy: string }[]
   /** From the network config; `null` if that cannot be read. `port` is 0 without a tunnel. */
-  readonly network: { readonly port: number; readonly families: readonly IpFamily[] } | null
+  readonly network:
+    | (Pick<BackendConfig, 'encapsulation' | 'port' | 'ipv6Port'> & { readonly families: readonly IpFamily[] })
+    | null
+  /** The flags of WireGuard, and whether its program and `wg` are installed. */
+  readonly wireguard?: Pick<WireguardOptions, 'implementation' | 'program'> & {
+    readonly hasProgram: boolean
+    readonly hasWg: boolean
+  }
   /** `null` if the start would not get that far. */
   readonly underlay: HostChoice | null
   /** True if a flag selects the underlay interface. */

@@ -5,6 +5,8 @@ import type { ReportedFinding } from './finding.ts'
 export const PATH_CHECKS: readonly string[] = [
   'underlay-interface',
   'port-owner',
+  'wireguard-program',
+  'wireguard-ports',
   'firewall-port',
   'overlay-device',
   'kernel-vtep',

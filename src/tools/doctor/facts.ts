@@ -3,6 +3,7 @@
 
 import type { Prefix } from '../../../dataplane/index.ts'
 import type { IpFamily } from '../../base/ip-family.ts'
+import type { Encapsulation } from '../../config/mtu.ts'
 import type { CpuLimit } from '../../host/cpu-limits.ts'
 import type { HostFlows } from '../../host/flows.ts'
 import type { LinkInfo, RouteInfo } from '../../host/ip.ts'
@@ -14,6 +15,7 @@ import type { LargePacketProbe } from './ping/large-packets.ts'
 import type { MatrixRow } from './ping/peer-matrix.ts'
 import type { PeerStep } from './ping/peer-steps.ts'
 import type { ReservationFolder } from './read-reservations.ts'
+import { tunnelPorts } from './tunnel-kind.ts'
 
 /** A value of the host, or the reason for which it could not be read. */
 export type Reading<T> =
@@ -41,6 +43,8 @@ export interface CniConfig {
   readonly types: readonly string[]
 }
 
+export type ModuleSupport = 'present' | 'loadable' | 'absent' | 'unknown'
+
 export interface Facts {
   /** Wall clock, milliseconds since the epoch. */
   readonly now: number
@@ -57,7 +61,9 @@ export interface Facts {
   /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */
   readonly tunProblem: string | null
   /** Support of this kernel for VXLAN devices. */
-  readonly vxlan: 'present' | 'loadable' | 'absent' | 'unknown'
+  readonly vxlan: ModuleSupport
+  /** Support of this kernel for WireGuard devices. Default: `unknown`. */
+  readonly wireguardModule?: ModuleSupport
   /** CAP_NET_ADMIN of the daemon, or of doctor itself if no daemon runs. */
   readonly mayConfigure: Reading<boolean>
   /** Limit of open files of the daemon. */
@@ -122,9 +128,9 @@ export function overlayNames(facts: Facts): string[] {
   return [overlayName(facts), ...(second ? [second.device] : [])]
 }
 
-/** The UDP port of the tunnel; flannel's default before a daemon or the store has reported it. */
-export function tunnelPort({ view, start }: Facts): number {
-  return view.status?.node?.port ?? start?.network?.port ?? 8472
+/** The UDP port of the first tunnel device. */
+export function tunnelPort(facts: Facts): number {
+  return tunnelPorts(facts)[0]
 }
 
 /** The interfaces; empty if they could not be read, which their own checks report. */
@@ -140,8 +146,8 @@ export interface Check {
   readonly preflight?: true | 'only'
   /** Checks whose errors explain the findings of this one. */
   readonly causes?: readonly string[]
-  /** True if the check is about a tunnel; a node whose backend has no device is not checked for one. */
-  readonly needsTunnel?: true
+  /** Set if the check is about a tunnel: `true` for any, else for these. */
+  readonly needsTunnel?: true | readonly Encapsulation[]
   /** A pure function; returns no finding when the check does not apply to this host. */
   readonly judge: (facts: Facts) => readonly Finding[]
 }

@@ -19,7 +19,7 @@ import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arg
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
-import type { CniConfig, Facts, ManagedDevice, PortSocket, Reading } from './facts.ts'
+import type { CniConfig, Facts, ManagedDevice, ModuleSupport, PortSocket, Reading } from './facts.ts'
 import { readHostFlows } from './node-flows.ts'
 import { askNodeView, type NodeView, socketAnswers } from './node-view.ts'
 import { pathOriginOf, pathsTo } from './path.ts'
@@ -172,7 +172,8 @@ async function readSystem(daemon: number | null) {
     koffiProblem: await koffiProblem(),
     installed: { ip: isInstalled('ip'), iptables: isInstalled('iptables'), nft: isInstalled('nft') },
     tunProblem: tunProblem(),
-    vxlan: vxlanSupport(release()),
+    vxlan: moduleSupport('vxlan'),
+    wireguardModule: moduleSupport('wireguard'),
     mayConfigure: await readProcess('status', mayConfigureNetwork),
     cpuLimits: await attemptRead(async () => cpuLimitReader(daemon ?? 'self')()),
     openFileLimit: await readProcess('limits', (text) => Number(/^Max open files\s+(\d+)/m.exec(text)?.[1])),
@@ -218,10 +219,10 @@ function storageProblem(directory: string, root: boolean): string | null {
   }
 }
 
-function vxlanSupport(kernelRelease: string): Facts['vxlan'] {
-  if (existsSync('/sys/module/vxlan')) return 'present'
-  const directory = `/lib/modules/${kernelRelease}`
-  const lists = (file: string) => /\/vxlan\.ko/.test(readFileSync(`${directory}/${file}`, 'latin1'))
+function moduleSupport(name: string): ModuleSupport {
+  if (existsSync(`/sys/module/${name}`)) return 'present'
+  const directory = `/lib/modules/${release()}`
+  const lists = (file: string) => readFileSync(`${directory}/${file}`, 'latin1').includes(`/${name}.ko`)
   try {
     if (lists('modules.builtin')) return 'present'
     return lists('modules.dep') ? 'loadable' : 'absent'

@@ -60,6 +60,7 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
   if (status?.node == null) return []
   const { port, underlayInterface, underlayAddress, ipv6Device } = status.node
   const isBound = status.dataplane === 'kernel'
+  const sendsFromPort = status.dataplane === 'wireguard'
   const addresses = [underlayAddress, ...(ipv6Device ? [ipv6Device.underlayAddress] : [])]
   const usesAnyUplink = addresses.some((address) => {
     const holders = links.filter(({ addr_info }) => addr_info?.some(({ local }) => local === address))
@@ -67,9 +68,11 @@ export function tunnelFlowsOf({ status }: NodeView, peer?: string, links: readon
   })
   return addresses
     .filter((local) => familyOf(local) === familyOf(peer ?? local))
-    .flatMap((local) =>
-      tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),
-    )
+    .flatMap((local) => {
+      const own = local === underlayAddress ? port : (ipv6Device?.port ?? port)
+      const ends = { local, peer, port: own, underlayInterface, isBound, usesAnyUplink, sendsFromPort }
+      return tunnelFlows({ family: familyOf(local), ...ends })
+    })
 }
 
 /** Returns the pods of each bridge; before a pod has run, those of the bridge to come. */

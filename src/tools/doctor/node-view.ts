@@ -13,7 +13,7 @@ import type { DaemonStatus, PeerStatus } from '../../model/status/daemon-status.
 import { type LeaseStatus, leaseStatus } from '../../model/status/lease-status.ts'
 
 /** A peer in the status; a persisted lease has fewer fields. */
-export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic' | 'vni'>>
+export type PeerView = LeaseStatus & Partial<Pick<PeerStatus, 'ways' | 'state' | 'traffic' | 'vni' | 'sessions'>>
 
 export interface NodeView {
   readonly stateDirectory: string

@@ -5,7 +5,10 @@ import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix } from '../.
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { PeerView } from './node-view.ts'
+import { encapsulationOf } from './tunnel-kind.ts'
+import { endpointOf, sessionOn } from './wireguard-session.ts'
 
 /** This node's side of a tunnel. */
 export interface TunnelDevice {
@@ -16,6 +19,8 @@ export interface TunnelDevice {
   readonly mtuBytes: number
   /** Bytes added to each packet by the encapsulation; 0 without a tunnel. */
   readonly overheadBytes: number
+  /** Present if its UDP port is not that of the origin. */
+  readonly port?: number
 }
 
 /** This node, the start of its paths. */
@@ -27,6 +32,8 @@ export interface PathOrigin {
   /** DF of tunnel packets: if set, routers must report a smaller path MTU by ICMP. */
   readonly outerDf: 'clear' | 'set'
   readonly carriesIpv6: boolean
+  /** Default: false. */
+  readonly isWireguard?: boolean
   /** By the family of the inner packets; both have the same device if IPv6 uses the tunnel of IPv4. */
   readonly tunnels: Readonly<Record<IpFamily, TunnelDevice>>
 }
@@ -45,8 +52,12 @@ export interface Path {
   readonly tunnel: TunnelDevice
   /** UDP port that is probed on the peer's host; 0 if its tunnel is probed along another path, or does not exist. */
   readonly port: number
-  /** Address of the peer's host. */
+  /** Address of the peer's host; with WireGuard that of its endpoint. */
   readonly publicIp: string
+  /** True if that address belongs to a NAT, which passes only the tunnel's own datagrams. Default: false. */
+  readonly isBehindNat?: boolean
+  /** Present with WireGuard, once the device has the peer. */
+  readonly session?: SessionStatus
   /** The address that answers along this path: the VTEP, or the host itself. */
   readonly answeringIp: string
   /** Address of the bridge of the peer's pods. */
@@ -104,6 +115,7 @@ export function pathsTo(peer: PeerView, local: PathOrigin): Path[] {
     bridgeIp,
     subnet: peer.subnet,
     ...reach,
+    ...sessionOf(peer, tunnel),
     beside: null,
   }
   const second = ipv6PathBeside(first, peer)
@@ -146,7 +158,16 @@ function ipv6PathBeside(first: Path, peer: PeerView): Path | null {
   }
   if (isRoute && kind === 'route') return reach.isPending ? { ...shared, kind: 'route', steps: ['route'] } : null
   if (publicIpv6 === null || ipv6.device === ipv4.device) return shared
-  return { ...shared, tunnel: ipv6, publicIp: publicIpv6, steps: ['underlay', 'vtep', 'sizes'] }
+  const host = { publicIp: publicIpv6, port: ipv6.port ?? local.port, ...sessionOf(peer, ipv6) }
+  return { ...shared, ...host, tunnel: ipv6, steps: ['underlay', 'vtep', 'sizes'] }
+}
+
+/** WireGuard sends to the endpoint of its session, whatever the lease says. */
+function sessionOf(peer: PeerView, { device }: TunnelDevice): Partial<Path> {
+  const session = sessionOn(peer, device)
+  const endpoint = endpointOf(peer, session)
+  if (session === undefined || endpoint === null) return {}
+  return { session, publicIp: endpoint.address, port: endpoint.port, isBehindNat: endpoint.isBehindNat }
 }
 
 /** How packets reach a subnet of a peer, according to the daemon. */
@@ -165,24 +186,22 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
   const node = status?.node ?? null
   if (status === null || node === null || status.dataplane === 'none' || status.dataplane === 'commands') return null
   const tunnelOf = ({ device, mtu, underlayAddress }: Pick<typeof node, 'device' | 'mtu' | 'underlayAddress'>) => {
-    const overhead = overheadOf({ device, vni: node.vni, underlayAddress })
-    return { underlayFamily: familyOf(underlayAddress), device, mtuBytes: mtu, overheadBytes: overhead }
+    const underlayFamily = familyOf(underlayAddress)
+    const overhead = overheadBytes(encapsulationOf(status, node), underlayFamily === 'ipv6')
+    return { underlayFamily, device, mtuBytes: mtu, overheadBytes: overhead }
   }
   const tunnel = tunnelOf(node)
+  const { ipv6Device } = node
+  const ipv6Port = ipv6Device?.port === undefined ? {} : { port: ipv6Device.port }
   return {
     underlayInterface: node.underlayInterface,
     underlayMtuBytes: underlayMtuBytes ?? tunnel.mtuBytes + tunnel.overheadBytes,
     port: node.port,
     outerDf: status.outerDf ?? 'clear',
     carriesIpv6: node.overlayIpv6 !== null,
-    tunnels: { ipv4: tunnel, ipv6: node.ipv6Device ? tunnelOf(node.ipv6Device) : tunnel },
+    ...(status.wireguard && { isWireguard: true }),
+    tunnels: { ipv4: tunnel, ipv6: ipv6Device ? { ...tunnelOf(ipv6Device), ...ipv6Port } : tunnel },
   }
-}
-
-/** Bytes that this node's tunnel adds to each packet; 0 without a tunnel. */
-export function overheadOf(node: { device: string; vni: number; underlayAddress: string }): number {
-  if (node.device === '') return 0
-  return overheadBytes(node.vni === 0 ? 'udp' : 'vxlan', familyOf(node.underlayAddress) === 'ipv6')
 }
 
 /** The smallest valid Backend.MTU: all tunnels derive their MTU from it, and pods with IPv6 need 1280 bytes in each. */

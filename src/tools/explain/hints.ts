@@ -1,5 +1,5 @@
 // Sentences about what readers of a capture often misread.
-import { VXLAN_PORT } from '../../../dataplane/index.ts'
+import { VXLAN_PORT, wireguard } from '../../../dataplane/index.ts'
 import {
   announcedLength,
   type Frame,
@@ -24,6 +24,7 @@ export function hintsFor({ bytes, wireLength = 0 }: Frame, all: readonly Header[
     wireLength > bytes.length &&
       `The capture kept ${bytes.length} of ${wireLength} bytes, so lengths and transport checksums are not checked.`,
     ...tunnelHints(headers),
+    wireguardHint(bytes, headers),
     headers.some(({ fields }) => fields.some(({ partial }) => partial)) &&
       'A partial checksum is normal on the sending host and behind a veth, although tcpdump calls it bad. Behind a physical link it is a fault of checksum offload on the sender.',
     headers.some((header) => Number(fieldValue(header, 'fragmentOffset')) > 0) &&
@@ -40,6 +41,15 @@ export function hintsFor({ bytes, wireLength = 0 }: Frame, all: readonly Header[
       'tcpdump -i any replaces the link header, and shows a packet once for each interface that it crosses.',
   ]
   return hints.filter((hint) => hint !== false)
+}
+
+function wireguardHint(bytes: Uint8Array, headers: readonly Header[]): string | false {
+  const at = headers.findIndex(({ layer }) => layer === 'payload')
+  const udp = headers[at - 1]
+  if (udp?.layer !== 'UDP') return false
+  const name = wireguard.messageName(bytes, headers[at]!.at, Number(fieldValue(udp, 'length')) - udp.length)
+  if (name === null) return false
+  return `The payload has the form of a WireGuard ${name}, which is encrypted. A capture on the WireGuard device (flannel-wg) shows the packets of pods.`
 }
 
 function tunnelHints(headers: readonly Header[]): (string | false)[] {

@@ -72,18 +72,23 @@ function conclude<Next extends Position>(course: Course, { stack, packet: before
   return course.hasEnded ? null : next
 }
 
+/** Such a device gets all packets for the pod network, and finds the peer itself. */
+function takesWholeNetwork(link: LinkInfo | undefined): boolean {
+  return ['tun', 'wireguard'].includes(link?.linkinfo?.info_kind ?? '')
+}
+
 function checkLease(course: Course, stack: Stack, address: string, link: LinkInfo, decision: RouteDecision): void {
   const missing = missingLease(stack, address)
   // Another program may route a part of the pod network that has no lease.
   const isRouted = isInPodNetwork(stack, decision.routeDestination?.split('/')[0] ?? '')
-  if (missing === undefined || link.linkinfo?.info_kind === 'tun' || isRouted) return
+  if (missing === undefined || takesWholeNetwork(link) || isRouted) return
   course.at(stack.name, 'lease').mayStop(`no lease covers ${address}`, missing)
 }
 
 /** Ends the course if the address lies in this node's subnet, and no route leads to the pods there. */
 export function checkPodRoute(course: Course, stack: Stack, address: string, { hops }: RouteDecision): void {
   const [hop] = hops
-  const isOverlay = linkNamed(stack, hop?.device)?.linkinfo?.info_kind === 'tun' && hop?.gateway === null
+  const isOverlay = takesWholeNetwork(linkNamed(stack, hop?.device)) && hop?.gateway === null
   if (!isInOwnSubnet(stack, address) || (hop !== undefined && hop.gateway === null && !isOverlay)) return
   const fault = bridgeFaultFor(stack, address)
   const record = course.at(stack.name, 'route')

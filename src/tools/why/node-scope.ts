@@ -7,9 +7,10 @@ import { leaseSubnets } from '../doctor/path.ts'
 import { type Course, forwarded, type ImaginedPacket } from './course.ts'
 import { checkDevice, checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
+import { arriveByOverlay } from './overlay.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
 import { linkNamed, linkWithAddress, neighbourEntry, type Stack } from './stack.ts'
-import { isOverlayDevice, leaveTunnel, sentByPeer } from './tunnel.ts'
+import { isOverlayDevice } from './tunnel.ts'
 import type { Scope } from './walk.ts'
 
 export function nodeScope(stack: Stack): Scope {
@@ -36,11 +37,11 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
   }
   // Any source but the peer's own address is taken to be a pod, whose node has forwarded the packet.
   const inner = behind === source ? forwarded(packet) : packet
-  const sent = await sentByPeer(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
+  const sent = await arriveByOverlay(course, { stack, packet: inner, link, nextHop: hop.gateway ?? behind }, behind)
   const outer = sent && (await arrive(course, stack, sent.outer, true))
   if (sent === null || outer === null) return null
   const passed = await passKernel(course, outer)
-  if (passed !== null && !isDeparture(passed)) return leaveTunnel(course, stack, sent)
+  if (passed !== null && !isDeparture(passed)) return sent.leave(course, stack)
   return course.at(stack.name, 'route').stop(`no interface has the underlay address ${sent.outer.destination}`)
 }
 

@@ -1,6 +1,6 @@
 // Where a packet is on its course.
 import type { LinkInfo } from '../../host/ip.ts'
-import type { ImaginedPacket } from './course.ts'
+import type { Course, ImaginedPacket } from './course.ts'
 import type { Stack } from './stack.ts'
 
 /** A packet in a stack, before it is routed. */
@@ -19,6 +19,14 @@ export interface Departure {
   readonly link: LinkInfo
   /** The gateway, or the destination on the link itself. */
   readonly nextHop: string
+}
+
+/** A packet that an overlay device has encapsulated. */
+export interface InTunnel {
+  readonly outer: ImaginedPacket
+  readonly boundDevice?: string | undefined
+  /** Hands the outer packet, which a stack has accepted, to its overlay device. Returns `null` if the course has ended. */
+  leave(course: Course, stack: Stack): Position | null
 }
 
 export function isDeparture(next: Departure | Position): next is Departure {

@@ -1,8 +1,9 @@
 // Follows an imagined packet and its reply from stack to stack, until they arrive, are stopped, or leave what can be read.
 import { Course, type Decision, type EndpointChoice, type ImaginedPacket, replyTo } from './course.ts'
 import { checkDevice, checkReceiver, passKernel } from './kernel.ts'
+import { enterOverlay } from './overlay.ts'
 import { type Departure, isDeparture, type Position } from './position.ts'
-import { enterTunnel, isOverlayDevice, leaveTunnel } from './tunnel.ts'
+import { isOverlayDevice } from './tunnel.ts'
 
 /** The part of the network that can be read: one node, or a whole lab. Both methods record why they return `null`. */
 export interface Scope {
@@ -89,7 +90,7 @@ async function follow(
   if (departure === null || !isDeparture(departure)) return departure
   checkDevice(course, stack, departure.link)
   if (!isOverlayDevice(stack, departure.link)) return onward(await scope.cross(course, departure))
-  const sent = await enterTunnel(course, departure)
+  const sent = await enterOverlay(course, departure)
   const arrival = sent && (await onward({ stack, packet: sent.outer, boundDevice: sent.boundDevice }))
-  return onward(sent && arrival && leaveTunnel(course, arrival.stack, sent))
+  return onward(sent && arrival && sent.leave(course, arrival.stack))
 }

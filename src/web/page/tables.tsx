@@ -20,6 +20,7 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
   const host = names.find((name) => name === hash.get('host')) ?? names[0] ?? ''
   const targets = subnetOwners(cluster).filter(([, owner]) => owner !== host)
   const [subnet, owner] = targets.find(([one]) => one === hash.get('subnet')) ?? targets[0] ?? []
+  const isWireguard = cluster.hosts.some(({ dataplane }) => dataplane === 'wireguard')
   const hasVteps = cluster.leases.some(({ mac }) => mac !== '')
   const revision = revisionOf(cluster, Math.floor(cluster.timeMs / REFRESH_MS))
   const { value: tables, problem } = useAnswer(() => source.tables(host), host, revision)
@@ -43,7 +44,7 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
       </div>
       <Leases cluster={cluster} marked={owner} hasVteps={hasVteps} />
       <Problem text={problem} />
-      {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} />}
+      {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} isWireguard={isWireguard} />}
       {tables && hasVteps && <div class="dim">{ORIGINS[tables.origin]}</div>}
       {tables && <Changes host={host} history={tables.history} />}
     </div>
@@ -81,7 +82,8 @@ function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; h
 }
 
 /** Each marked row is found by the result of the one before, so the marks end where a row is missing. */
-function Lookups({ tables, subnet, hasVteps }: { tables: HostTables; subnet: string | undefined; hasVteps: boolean }) {
+function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVteps: boolean; isWireguard: boolean }) {
+  const { tables, subnet, hasVteps, isWireguard } = props
   const { routes, neighbours, fdb } = tables
   const route = routes.findIndex((row) => row.subnet === subnet)
   const via = routes[route]?.via
@@ -91,7 +93,7 @@ function Lookups({ tables, subnet, hasVteps }: { tables: HostTables; subnet: str
   const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ No row for {key}.</p>
   return (
     <div class="tables-lookups">
-      <Card title="1. Which next hop?" about={<code>ip route</code>}>
+      <Card title="1. Which next hop?" about={<code>{isWireguard ? 'wg show' : 'ip route'}</code>}>
         <Table
           name="Routes"
           columns={['Subnet', 'Next hop', 'Device']}

@@ -68,7 +68,7 @@ function questionOf(hash: URLSearchParams, cluster: ClusterSnapshot): WhyQuestio
 /** A daemon knows no pods. It offers the address of its tunnel device, and that which the first pod of a subnet gets. */
 function endpointsOf(host: HostSnapshot, { kind }: ClusterSnapshot): string[] {
   if (kind !== 'node') return [...host.pods, host].map(({ name }) => name)
-  const hasTunnel = host.dataplane === 'userspace' || host.dataplane === 'kernel'
+  const hasTunnel = ['userspace', 'kernel', 'wireguard'].includes(host.dataplane)
   return host.subnets.flatMap((subnet) => {
     const base = parseIpAddress(subnet.split('/')[0]!)!
     const firstPod = formatAddress(typeof base === 'bigint' ? base + 2n : base + 2)

@@ -9,6 +9,7 @@ import type { EngineState } from '../../model/api/engine-state.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { type DropCount, dropCounts } from '../../model/status/drop-counts.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import { engineRows, type HostSnapshot, type HostTables, type LeaseRow, type TrafficTotals } from '../cluster.ts'
 
 type Node = NonNullable<DaemonStatus['node']>
@@ -49,14 +50,18 @@ export function hostOfStatus(name: string, status: DaemonStatus): HostSnapshot {
   }
 }
 
-function settingsOf({ node, lease, sourceCheck }: DaemonStatus): HostSnapshot['settings'] {
+function settingsOf({ node, lease, sourceCheck, wireguard }: DaemonStatus): HostSnapshot['settings'] {
   if (node === null) return {}
   return {
     ...(lease?.backendType === 'vxlan' && { MAC: node.mac, VNI: `${node.vni}` }),
     ...(node.port > 0 && { port: `${node.port}` }),
     MTU: `${node.mtu}`,
-    ...(sourceCheck && { 'source check': sourceCheck }),
+    ...(wireguard ? wireguardSettings(wireguard) : sourceCheck && { 'source check': sourceCheck }),
   }
+}
+
+function wireguardSettings({ program, mode }: WireguardStatus): HostSnapshot['settings'] {
+  return { WireGuard: program ?? 'kernel', mode }
 }
 
 function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals | null {
@@ -97,8 +102,21 @@ export async function readTables(
   if (status?.node == null) return { origin: 'engine', routes: [], neighbours: [], fdb: [], history }
   const { node, dataplane } = status
   if (dataplane === 'userspace') return { ...userspaceRows(node, await askEngines(socketPath)), history }
+  if (dataplane === 'wireguard') return { ...wireguardRows(status), history }
   const vteps = dataplane === 'kernel' ? distinct(node.device, node.ipv6Device?.device) : []
   return { ...(await kernelRows(node, vteps, where)), history }
+}
+
+/** The allowed IPs of each peer, with its endpoint as next hop. A peer on two devices has one family on each. */
+function wireguardRows({ node, peers }: DaemonStatus): Rows {
+  const routes = peers.flatMap(({ subnet, ipv6Subnet, sessions = [] }) =>
+    distinct(subnet, ipv6Subnet).flatMap((one) => {
+      const device = (one === ipv6Subnet && node?.ipv6Device?.device) || node?.device
+      const endpoint = sessions.find((session) => session.device === device)?.endpoint
+      return device && endpoint ? { subnet: one, via: endpoint, device } : []
+    }),
+  )
+  return { origin: 'kernel', routes, neighbours: [], fdb: [] }
 }
 
 function userspaceRows(node: Node, engines: readonly EngineState[]): Rows {

@@ -14,6 +14,7 @@ import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as udp from '../../../dataplane/wire/udp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
 import * as vxlan from '../../../dataplane/wire/vxlan.ts'
+import * as wireguard from '../../../dataplane/wire/wireguard.ts'
 
 interface Section {
   readonly title: string
@@ -69,6 +70,7 @@ const SECTIONS: readonly Section[] = [
     fields: virtioNet.FIELDS,
     note: 'Between the kernel and the daemon, before each packet of the TUN; never on the underlay. Numbers of two bytes are little-endian.',
   },
+  { title: 'WireGuard', file: 'wireguard.ts', source: 'its whitepaper, section 5.4', fields: wireguard.FIELDS },
   { title: 'VLAN tag', file: 'link-headers.ts', source: 'IEEE 802.1Q', fields: link.VLAN_FIELDS },
   { title: 'Linux cooked capture', file: 'link-headers.ts', source: 'pcap/sll.h', fields: link.SLL_FIELDS },
   { title: 'Linux cooked capture v2', file: 'link-headers.ts', source: 'pcap/sll.h', fields: link.SLL2_FIELDS },

@@ -4,6 +4,7 @@ import { inOneLine } from '../../../base/errors.ts'
 import { explain } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } from '../finding.ts'
+import { tunnelKindOf } from '../tunnel-kind.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { HOST_CHECKS } from './host.ts'
 import { LEASE_CHECKS } from './lease.ts'
@@ -12,13 +13,14 @@ import { PEER_CHECKS } from './peers.ts'
 import { POD_CHECKS } from './pods.ts'
 import { SYSTEM_CHECKS } from './system.ts'
 import { UNDERLAY_CHECKS } from './underlay.ts'
+import { WIREGUARD_CHECKS } from './wireguard.ts'
 
 export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
   system: SYSTEM_CHECKS,
   daemon: DAEMON_CHECKS,
   lease: LEASE_CHECKS,
   underlay: UNDERLAY_CHECKS,
-  overlay: OVERLAY_CHECKS,
+  overlay: [...OVERLAY_CHECKS, ...WIREGUARD_CHECKS],
   host: HOST_CHECKS,
   pods: POD_CHECKS,
   peers: PEER_CHECKS,
@@ -26,11 +28,13 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
 
 /** All findings, group by group; with `preflight` only those about what a start needs from the host. */
 export function examine(facts: Facts, { preflight = false } = {}): ReportedFinding[] {
-  const hasTunnel = facts.view.status?.node?.device !== '' && facts.start?.network?.port !== 0
+  const tunnel = tunnelKindOf(facts)
+  const applies = ({ needsTunnel }: Check) =>
+    needsTunnel === undefined || (needsTunnel === true ? tunnel !== 'none' : needsTunnel.includes(tunnel))
   const findings = GROUPS.flatMap((group) =>
     CHECKS[group]
       .filter((check) => (preflight ? check.preflight !== undefined : check.preflight !== 'only'))
-      .filter(({ needsTunnel }) => hasTunnel || needsTunnel === undefined)
+      .filter(applies)
       .flatMap((check) =>
         findingsOf(check, facts).map((finding) => ({
           check: check.id,

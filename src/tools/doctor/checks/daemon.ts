@@ -17,6 +17,7 @@ import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import type { PeerView } from '../node-view.ts'
+import { ENGINE_TUNNELS } from '../tunnel-kind.ts'
 import { silentTunnel } from './peers.ts'
 
 export const DAEMON_CHECKS: readonly Check[] = [
@@ -25,10 +26,10 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'network-namespace', preflight: true, judge: networkNamespace },
   { id: 'api-socket', judge: apiSocket },
   { id: 'state-directory', preflight: true, judge: stateDirectory },
-  { id: 'drops', needsTunnel: true, judge: drops },
-  { id: 'silence', needsTunnel: true, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
+  { id: 'drops', needsTunnel: ENGINE_TUNNELS, judge: drops },
+  { id: 'silence', needsTunnel: ENGINE_TUNNELS, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
   { id: 'peers', judge: peers },
-  { id: 'offenders', needsTunnel: true, judge: rejectedSources },
+  { id: 'offenders', needsTunnel: ENGINE_TUNNELS, judge: rejectedSources },
   { id: 'duplicate-identity', judge: duplicateIdentity },
 ]
 
@@ -74,6 +75,7 @@ const FOUND_BY: Partial<Readonly<Record<ConditionCode, string>>> = {
   'lease-unpublished': 'lease',
   'lease-expired': 'lease',
   'peers-pending': 'peer-routes',
+  'wireguard-failed': 'wireguard-program',
 }
 
 /** Empty if only the daemon knows one of its faults: its finding must then be read. */
@@ -308,12 +310,14 @@ function duplicateIdentity(facts: Facts): Finding[] {
     const remedy = 'stop one daemon, delete "mac" and "lease.json" in its --state-dir, start it again'
     return error(message, `two nodes were cloned: ${remedy}`)
   })
-  const sameAddress = duplicates(all.map(({ publicIp, subnet }) => [publicIp, subnet])).map(([address, subnets]) => {
+  // WireGuard knows its peers by their keys, so several may be behind one address.
+  const addresses = status.wireguard ? [] : all.map(({ publicIp, subnet }) => [publicIp, subnet] as const)
+  const sameAddress = duplicates(addresses).map(([address, subnets]) => {
     const remedy = `delete the one that ${address} does not use; two nodes behind one address need --public-ip each`
     return error(`the public address ${address} has the leases ${subnets.join(' and ')}`, remedy)
   })
   const found = [...sameMac, ...sameAddress, ...macTaken(facts)]
-  return found.length === 0 ? [ok('VTEP MACs and public addresses are unique')] : found
+  return found.length > 0 || status.wireguard ? found : [ok('VTEP MACs and public addresses are unique')]
 }
 
 /** The plain UDP backend has no MAC; leases then contain this placeholder. */

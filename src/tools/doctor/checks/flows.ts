@@ -19,9 +19,10 @@ import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
 import { podsOfBridges, tunnelFlowsOf } from '../node-flows.ts'
 import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
+import { tunnelKindOf, tunnelPorts } from '../tunnel-kind.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
-  return judgeFirewall(facts, `the firewall accepts UDP ${tunnelPort(facts)} from and to peers`, (ruleset) => {
+  return judgeFirewall(facts, `the firewall accepts UDP ${tunnelPorts(facts).join(' and ')} from and to peers`, (ruleset) => {
     return firewallObstacles(flowsOfTunnel(facts), ruleset)
   })
 }
@@ -164,6 +165,7 @@ function flowsOfAnyTunnel(facts: Facts): Flow[] {
     port: tunnelPort(facts),
     underlayInterface,
     isBound: false,
+    sendsFromPort: tunnelKindOf(facts) === 'wireguard',
   })
 }
 

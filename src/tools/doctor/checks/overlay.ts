@@ -23,13 +23,14 @@ import { error, type Finding, note, ok, unreadable, warning } from '../finding.t
 import type { NodeView } from '../node-view.ts'
 import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
+import { ENGINE_TUNNELS } from '../tunnel-kind.ts'
 import { routeLookup } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 import { tunnelRoutes } from './tunnel-routes.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
-  { id: 'kernel-vtep', preflight: true, needsTunnel: true, judge: kernelVtep },
+  { id: 'kernel-vtep', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: kernelVtep },
   { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
@@ -58,6 +59,10 @@ function judgeDevice(name: string, links: readonly LinkInfo[], { alive, status }
   if (!link.flags.includes('LOWER_UP') && status?.dataplane === 'userspace') {
     const message = `no process holds ${name}: packets of pods are lost (IPv4) or refused (IPv6)`
     return error(message, commandsOf(status.launch).start)
+  }
+  if (!link.flags.includes('LOWER_UP') && status?.driver === 'program') {
+    const remedy = alive ? 'the daemon restarts it within seconds' : commandsOf(status.launch).start
+    return error(`the program of ${name} has ended: packets of pods are lost`, remedy)
   }
   return ok(`${name} is up`)
 }
@@ -104,7 +109,7 @@ function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
     const { networkKey } = FAMILY_TOOLS[family]
     found.push(error(`the pod network ${text} ${overlap}`, `choose another ${networkKey}, or delete that route`))
   }
-  if (view.alive && view.status?.dataplane === 'userspace' && !hasNetworkRoute(routes.value, network, deviceName)) {
+  if (view.alive && needsNetworkRoute(view) && !hasNetworkRoute(routes.value, network, deviceName)) {
     const message = `the route of ${text} into ${deviceName} is missing`
     found.push(
       error(message, 'the daemon restores it within seconds; find the program that deletes it: ip monitor route'),
@@ -112,6 +117,11 @@ function judgeNetworkRoute(carried: CarriedNetwork, facts: Facts): Finding[] {
   }
   found.push(...partialRoutes(routes.value, carried, facts))
   return found.length === 0 ? [ok(`${text} leads into ${deviceName}`)] : found
+}
+
+/** The kernel's VTEP has a route for each peer instead. */
+function needsNetworkRoute({ status }: NodeView): boolean {
+  return status?.dataplane === 'userspace' || status?.dataplane === 'wireguard'
 }
 
 function hasNetworkRoute(routes: readonly RouteInfo[], network: Prefix, device: string): boolean {
@@ -184,7 +194,7 @@ function rpFilter(facts: Facts): Finding[] {
   const isRouted = !routes.readable || network === null || hasNetworkRoute(routes.value, network, node.device)
   // The larger of both applies (ip-sysctl.rst): 2, loose, is the more permissive one.
   const isStrict = Math.max(all, read(node.device)) === 1
-  if (isStrict && !isRouted && view.status?.dataplane === 'userspace') {
+  if (isStrict && !isRouted && needsNetworkRoute(view)) {
     const message = `strict rp_filter (${text}) drops packets from the tunnel while the network route is missing`
     const setting = deviceSysctl('ipv4', node.device, 'rp_filter')
     return [error(message, `sysctl -w ${shellWord(`${setting}=2`)}, and see network-route`)]

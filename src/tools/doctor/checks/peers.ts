@@ -1,10 +1,11 @@
 // The checks of the answers to `doctor --peers`: one finding for each problem, however many peers have it.
 import { PATH_CHECKS } from '../explain.ts'
-import { type Check, type Facts, tunnelPort } from '../facts.ts'
+import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
 import type { PathOrigin, TunnelDevice } from '../path.ts'
 import type { MatrixRow, TunnelRow } from '../ping/peer-matrix.ts'
 import { DIRECTION_ADVICE, holeAdvice, sizeRange } from '../ping/sizes.ts'
+import { silenceCauses } from '../wireguard-session.ts'
 
 export const PEER_CHECKS: readonly Check[] = [
   { id: 'peer-matrix', judge: peerMatrix },
@@ -14,7 +15,7 @@ export const PEER_CHECKS: readonly Check[] = [
 function peerMatrix(facts: Facts): Finding[] {
   if (facts.peerMatrix === null) return []
   const { rows, local } = facts.peerMatrix
-  return oneForAllPeers(rows.flatMap((row) => judgePeer(row, local, tunnelPort(facts))))
+  return oneForAllPeers(rows.flatMap((row) => judgePeer(row, local)))
 }
 
 function peerSteps({ peerSteps: steps = [] }: Facts): Finding[] {
@@ -33,12 +34,12 @@ function about({ publicIp, subnet }: TunnelRow, findings: readonly Finding[]): P
   return findings.map((finding) => ({ key: finding.message.slice(rest), peer: publicIp, finding }))
 }
 
-function judgePeer(row: MatrixRow, local: PathOrigin, port: number): PeerFinding[] {
+function judgePeer(row: MatrixRow, local: PathOrigin): PeerFinding[] {
   const { publicIp, subnet, ipv6Tunnel, ipv6Ms, vtepMs } = row
-  const found = about(row, judgeTunnel(row, local.tunnels.ipv4, local, port))
+  const found = about(row, judgeTunnel(row, local.tunnels.ipv4, local))
   if (ipv6Tunnel !== undefined) {
     if (isGone(row) && isGone(ipv6Tunnel)) return found
-    return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.ipv6, local, port))]
+    return [...found, ...about(ipv6Tunnel, judgeTunnel(ipv6Tunnel, local.tunnels.ipv6, local))]
   }
   if (vtepMs === null || ipv6Ms !== null) return found
   return about(row, [
@@ -51,7 +52,7 @@ function isGone({ refused, vtepMs, underlayMs }: TunnelRow): boolean {
   return refused || (vtepMs === null && underlayMs === null)
 }
 
-function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, port: number): Finding[] {
+function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): Finding[] {
   const { publicIp } = row
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
@@ -68,7 +69,10 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin, po
     return [{ ...error(`${name} answers neither ICMP nor through the tunnel`, remedy), causes: PATH_CHECKS }]
   }
   if (row.vtepMs === null) {
-    return [silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, port, publicIp)]
+    const port = tunnel.port ?? local.port
+    const finding = silentTunnel('error', `${name} answers ICMP, but not through the tunnel`, port, publicIp)
+    if (!local.isWireguard) return [finding]
+    return [{ ...finding, remedy: `flannelette ping ${publicIp}`, guesses: silenceCauses(port) }]
   }
   if (!row.whole) return [judgeSmallPath(row, name, tunnel, local)]
   if (!row.fragmented) {

@@ -2,20 +2,21 @@
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+import { ENGINE_TUNNELS } from '../tunnel-kind.ts'
 import { cpuLimit } from './cpu-limit.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'node-version', preflight: true, judge: nodeVersion },
   { id: 'koffi', preflight: true, judge: koffi },
   { id: 'programs', preflight: true, judge: programs },
-  { id: 'tun-device', preflight: true, needsTunnel: true, judge: tunDevice },
-  { id: 'vxlan-module', preflight: true, needsTunnel: true, judge: vxlanModule },
+  { id: 'tun-device', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: tunDevice },
+  { id: 'vxlan-module', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: vxlanModule },
   { id: 'dataplane', judge: dataplane },
   { id: 'capability', preflight: true, judge: capability },
   { id: 'file-limit', preflight: true, judge: fileLimit },
   { id: 'cpu-limit', needsTunnel: true, judge: cpuLimit },
-  { id: 'udp-segments', preflight: true, needsTunnel: true, judge: udpSegments },
-  { id: 'udp-merging', preflight: true, needsTunnel: true, judge: udpMerging },
+  { id: 'udp-segments', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: udpSegments },
+  { id: 'udp-merging', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: udpMerging },
   { id: 'features', judge: features },
 ]
 

@@ -2,6 +2,7 @@
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { familyOf } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
+import { overheadBytes } from '../../../config/mtu.ts'
 import type { LinkInfo } from '../../../host/ip.ts'
 import { chooseUnderlay } from '../../../host/underlay/choice.ts'
 import { isLoopback, isPort } from '../../../host/underlay/topology.ts'
@@ -10,9 +11,9 @@ import { isSilent } from '../../../model/status/peer-watch.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
-import { overheadOf } from '../path.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { DIRECTION_ADVICE, icmpAdvice } from '../ping/sizes.ts'
+import { ENGINE_TUNNELS, tunnelKindOf } from '../tunnel-kind.ts'
 import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 
@@ -21,7 +22,7 @@ export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'mtu', needsTunnel: true, judge: mtu },
   { id: 'large-packets', judge: largePackets },
   { id: 'offloads', needsTunnel: true, judge: offloads },
-  { id: 'port-owner', preflight: true, needsTunnel: true, judge: portOwner },
+  { id: 'port-owner', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: portOwner },
   { id: 'firewall-port', preflight: true, needsTunnel: true, judge: firewallPort },
 ]
 
@@ -80,7 +81,7 @@ function mtu(facts: Facts): Finding[] {
   if (!links.readable) return [unreadable(`MTU: ${links.why}`)]
   const mtuOf = (name: string) => links.value.find(({ ifname }) => ifname === name)?.mtu
   const underlay = mtuOf(node.underlayInterface)
-  const overhead = overheadOf(node)
+  const overhead = overheadBytes(tunnelKindOf(facts), familyOf(node.underlayAddress) === 'ipv6')
   const found: Finding[] = []
   for (const { device, mtu: set } of [node, ...(node.ipv6Device ? [node.ipv6Device] : [])]) {
     const has = mtuOf(device)

@@ -28,11 +28,13 @@ export interface Probes {
 /** Sends a series of echo requests with fixed number and time limit; the other options are given per call. */
 export type Ask = (address: string, more?: Partial<EchoOptions>) => Promise<EchoResult>
 
+export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'>
+
 /** Probes the peer's host itself, and at the same time if the UDP port of its tunnel is refused. */
-export async function askUnderlay({ publicIp, port }: Pick<Path, 'publicIp' | 'port'>, ask: Ask, probes: Probes) {
+export async function askUnderlay({ publicIp, port, isBehindNat }: PeerHost, ask: Ask, probes: Probes) {
   const [echoes, udp] = await Promise.all([
     ask(publicIp),
-    port === 0 ? ('silent' as const) : probes.askUdpPort(publicIp, port),
+    port === 0 || isBehindNat ? ('silent' as const) : probes.askUdpPort(publicIp, port),
   ])
   return { echoes, udp }
 }

@@ -144,7 +144,7 @@ export function judgeLinkSizes(
 
 /** A probe and its reply have the same size, so a missing reply does not show which of them was lost. */
 export const DIRECTION_ADVICE =
-  'find the direction: repeat this while flannelette trace runs on both nodes (tcpdump with the kernel dataplane)'
+  'find the direction: repeat this while flannelette trace runs on both nodes (tcpdump with other dataplanes)'
 
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
 export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {

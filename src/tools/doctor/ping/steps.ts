@@ -11,8 +11,9 @@ import { FAMILY_TOOLS } from '../family.ts'
 import type { Finding } from '../finding.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
 import type { Path, StepKind } from '../path.ts'
+import { handshakeInWords, silenceCauses } from '../wireguard-session.ts'
 import { type Outcome, outcome } from './outcome.ts'
-import { type Ask, askSize, askUnderlay, largestTo, type Probes } from './probes.ts'
+import { type Ask, askSize, askUnderlay, largestTo, type PeerHost, type Probes } from './probes.ts'
 import { judgeLinkSizes, judgeTunnelSizes } from './sizes.ts'
 
 /** State shared by the steps of one run: each host and each VTEP is probed once. */
@@ -75,7 +76,7 @@ async function egressDevice(path: Path, { probes }: PingRun): Promise<string> {
 }
 
 /** Probes a host on the underlay, and judges its answer if nothing else is known. */
-export async function askHost(host: Pick<Path, 'publicIp' | 'port'>, ask: Ask, probes: Probes): Promise<Outcome> {
+export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise<Outcome> {
   const { publicIp, port } = host
   const { echoes, udp } = await askUnderlay(host, ask, probes)
   const text = `ICMP ${publicIp}: `
@@ -130,16 +131,18 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
   const { flows, ruleset } = await probes.flowsAlong(path)
   if (!flows.some(({ kind, packet }) => kind === 'tunnel' && firewallVerdict(ruleset, packet).kind === 'unknown'))
     return null
-  const { publicIp, answeringIp, local } = path
-  const rule = await probes.traceDrop(publicIp, local.port, () =>
-    probes.echo(answeringIp, { ...TRACED_SERIES, signal }),
-  )
-  return rule && `on this host a traced probe was dropped by ${rule}; accept UDP port ${local.port} before it`
+  const { publicIp, answeringIp, local, tunnel } = path
+  const port = tunnel.port ?? local.port
+  const rule = await probes.traceDrop(publicIp, port, () => probes.echo(answeringIp, { ...TRACED_SERIES, signal }))
+  return rule && `on this host a traced probe was dropped by ${rule}; accept UDP port ${port} before it`
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
 async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boolean): Promise<string> {
-  const { beside, publicIp, port, tunnel } = path
+  const { beside, publicIp, port, tunnel, session } = path
+  if (session !== undefined && path.steps.includes('underlay') && !isUnderlayBad) {
+    return `${handshakeInWords(session)}; possible causes: ${silenceCauses(port).join('; or ')}`
+  }
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'
     const here = `(here: tcpdump -ni ${shellWord(await egressDevice(path, run))} udp port ${port})`

@@ -4,6 +4,7 @@ import { containsAddress, formatPrefix, parseIpAddress, samePrefix } from '../..
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
 import { leaseSubnets, type Subnets, subnetOf } from '../path.ts'
+import { endpointOf } from '../wireguard-session.ts'
 
 /** Name → public address, as text. */
 type NodeNames = ReadonlyMap<string, string>
@@ -31,7 +32,9 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
   }
   if (address === null && subnet === null) return null
   if (own !== null && matches(own)) return { kind: 'self', lease: own }
-  const peer = view.peers.find(matches)
+  // The findings about a peer of WireGuard behind NAT name its endpoint.
+  const isEndpoint = (one: PeerView) => one.sessions?.some((session) => endpointOf(one, session)?.address === text)
+  const peer = view.peers.find(matches) ?? view.peers.find(isEndpoint)
   if (peer !== undefined) return { kind: 'peer', lease: peer }
   const unused = leftOut.find(matches)
   if (unused !== undefined) {

@@ -18,7 +18,9 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const findings = examine(healthy())
   expect(findings.filter(({ severity }) => severity !== 'ok')).toEqual([])
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
-  expect(silent).toEqual(['start', 'pods-outside', 'peer-matrix', 'peer-steps']) // only with --preflight, --ip-masq, --peers
+  const ofWireguard = ['wireguard-program', 'wireguard-ports', 'wireguard-handshakes']
+  // The others run only with --preflight, --ip-masq or --peers.
+  expect(silent).toEqual(['start', ...ofWireguard, 'pods-outside', 'peer-matrix', 'peer-steps'])
 })
 
 test('skips the checks of device and port for a backend without a tunnel', () => {

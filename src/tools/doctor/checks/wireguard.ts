@@ -1,0 +1,120 @@
+// Checks of the backend `wireguard`: what carries its devices, who holds their ports, and the handshakes with peers.
+import { pluralize } from '../../../base/text.ts'
+import { isSilent } from '../../../model/status/peer-watch.ts'
+import type { WireguardDeviceStatus } from '../../../model/status/wireguard-status.ts'
+import { PATH_CHECKS } from '../explain.ts'
+import { type Check, type Facts, type PortSocket, readableLinks } from '../facts.ts'
+import { error, type Finding, note, ok, oneForAllPeers, type PeerFinding, unreadable, warning } from '../finding.ts'
+import type { PeerView } from '../node-view.ts'
+import { tunnelPorts } from '../tunnel-kind.ts'
+import { endpointOf, handshakeInWords, silenceCauses } from '../wireguard-session.ts'
+
+const needsTunnel = ['wireguard'] as const
+
+export const WIREGUARD_CHECKS: readonly Check[] = [
+  { id: 'wireguard-program', preflight: true, needsTunnel, judge: program },
+  { id: 'wireguard-ports', preflight: true, needsTunnel, judge: ports },
+  { id: 'wireguard-handshakes', needsTunnel, causes: [...PATH_CHECKS, 'peer-matrix'], judge: handshakes },
+]
+
+function program(facts: Facts): Finding[] {
+  const { view, start } = facts
+  if (start !== undefined) return nextImplementation(facts)
+  const { wireguard, conditions = [] } = view.status ?? {}
+  if (wireguard === undefined || !view.alive) return []
+  const found = conditions.flatMap(({ code, message, remedy }) => {
+    if (code === 'wireguard-failed') return error(message, remedy ?? '')
+    return code === 'wireguard-restarted' ? note(message, remedy) : []
+  })
+  if (found.length > 0) return found
+  const carrier = wireguard.program ?? "the kernel's WireGuard"
+  return wireguard.devices.map(({ device, pid }) => ok(`${carrier}${pid ? ` (pid ${pid})` : ''} carries ${device}`))
+}
+
+/** What a start would use. Only a start can try the kernel: doctor reads its list of modules. */
+function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, root }: Facts): Finding[] {
+  if (start?.wireguard === undefined) return []
+  if (!root) return [unreadable('programs of WireGuard: the PATH of this user may lack them; run doctor as root')]
+  const { implementation, program: name, hasProgram, hasWg } = start.wireguard
+  const kernelLacks =
+    wireguardModule === 'absent' ? 'the kernel has no wireguard module' : hasWg ? null : 'the program wg is missing'
+  const tunLacks = tunProblem === null ? null : `/dev/net/tun cannot be opened (${tunProblem})`
+  const programLacks = hasProgram ? tunLacks : `the program ${name} is missing`
+  const forKernel = wireguardModule === 'absent' ? 'leave --dataplane out' : 'apt-get install wireguard-tools'
+  const forProgram = hasProgram
+    ? 'modprobe tun; in a container: --device /dev/net/tun'
+    : 'apt-get install wireguard-go, or name another program with --wireguard-program'
+  const mayUseKernel = implementation !== 'program' && kernelLacks === null
+  if (mayUseKernel && wireguardModule !== 'unknown') return [ok("a start would use the kernel's WireGuard")]
+  if (implementation !== 'kernel' && programLacks === null) {
+    return [ok(`a start would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
+  }
+  const usesProgram = implementation !== 'kernel'
+  const unknown = 'it is not known whether the kernel has WireGuard'
+  if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]
+  const causes = [implementation !== 'program' && kernelLacks, usesProgram && programLacks].filter(Boolean)
+  return [error(`a start would not get a WireGuard device: ${causes.join(', and ')}`, usesProgram ? forProgram : forKernel)]
+}
+
+function ports(facts: Facts): Finding[] {
+  const { udpPorts, view } = facts
+  if (!udpPorts.readable) return [unreadable(`UDP ports: ${udpPorts.why}`)]
+  const devices = view.alive && facts.start === undefined ? (view.status?.wireguard?.devices ?? []) : null
+  const socketsOn = (port: number) => udpPorts.value.filter((socket) => socket.port === port)
+  if (devices !== null) return devices.map((device) => judgeOwnPort(device, socketsOn(device.port)))
+  // The devices of an earlier daemon stay, and a start takes them over.
+  const hasDevice = readableLinks(facts).some(({ ifname }) => ifname.startsWith('flannel-wg'))
+  return tunnelPorts(facts).map((port) => {
+    const [socket] = socketsOn(port)
+    if (socket === undefined) return ok(`UDP port ${port} is free`)
+    const held = `UDP port ${port} is held by ${holdersOf(socket)}`
+    if (hasDevice) return note(`${held}, probably for the WireGuard device that a start takes over`)
+    return error(`${held}: a daemon cannot start`, otherPort(port))
+  })
+}
+
+function judgeOwnPort({ device, port, pid }: WireguardDeviceStatus, sockets: readonly PortSocket[]): Finding {
+  if (sockets.length === 0) {
+    const finding = error(`${device} does not listen on UDP port ${port}`, 'the log of the daemon says why')
+    return { ...finding, causes: ['wireguard-program', 'overlay-device'] }
+  }
+  const foreign = sockets.find(({ holders }) => holders.length > 0 && holders.every((holder) => holder.pid !== pid))
+  // Without a pid the daemon cannot tell its program from another one.
+  if (foreign === undefined || pid === null) return ok(`UDP port ${port} is open for ${device}`)
+  return error(`UDP port ${port} of ${device} is held by ${holdersOf(foreign)}`, otherPort(port))
+}
+
+function holdersOf({ holders }: PortSocket): string {
+  return holders.map(({ program: name, pid }) => `${name} (pid ${pid})`).join(', ') || 'the kernel or another user'
+}
+
+function otherPort(port: number): string {
+  return `choose another Backend.ListenPort or ListenPortV6, or find the holder: ss -lunp sport = :${port}; wg show`
+}
+
+function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
+  if (status?.wireguard === undefined || !alive || peers.length === 0) return []
+  const { keepaliveSeconds } = status.wireguard
+  const found = oneForAllPeers(peers.flatMap((peer) => judgeSessions(peer, keepaliveSeconds)))
+  if (found.length > 0) return found
+  const shaken = peers.filter(({ sessions = [] }) => sessions.some(({ lastHandshake }) => lastHandshake !== null))
+  return [ok(`a handshake has succeeded with ${shaken.length} of ${pluralize(peers.length, 'peer')}`)]
+}
+
+/** An old handshake alone is no fault: WireGuard is silent while there is nothing to send. */
+function judgeSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] {
+  const name = `${peer.publicIp} (${peer.subnet})`
+  // Of two devices, the one with the older handshake is the likelier to be silent.
+  const [session] = (peer.sessions ?? []).toSorted((a, b) => (a.lastHandshake ?? '').localeCompare(b.lastHandshake ?? ''))
+  const endpoint = endpointOf(peer, session)
+  if (session === undefined || endpoint === null) return []
+  if (isSilent(peer)) {
+    const message = `${name} does not answer at ${session.endpoint}: ${handshakeInWords(session)}`
+    const finding = warning(message, `flannelette doctor on ${peer.publicIp} checks its firewall and its device`)
+    return [{ key: 'silent', peer: peer.publicIp, finding: { ...finding, guesses: silenceCauses(endpoint.port) } }]
+  }
+  if (!endpoint.isBehindNat || keepaliveSeconds > 0) return []
+  const message = `${name} sends from ${session.endpoint}, as from behind NAT, which forgets an idle peer`
+  const finding = note(message, 'set Backend.PersistentKeepaliveInterval to 25, and restart the daemons')
+  return [{ key: 'nat', peer: peer.publicIp, finding }]
+}

@@ -1,0 +1,144 @@
+// Both ends of a WireGuard tunnel, by the peers that the daemon has last read from its device: a packet goes to the peer
+// whose allowed IPs hold its destination, and is accepted from the peer whose allowed IPs hold its source.
+import { wireguard } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { commandsOf } from '../../model/status/launch.ts'
+import { isSilent } from '../../model/status/peer-watch.ts'
+import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
+import { endpointOf, handshakeInWords, type PeerEndpoint, sessionOn, silenceCauses } from '../doctor/wireguard-session.ts'
+import { type Course, headerBytesOf, type ImaginedPacket } from './course.ts'
+import { checkDevice } from './kernel.ts'
+import { missingLease, peerHolding } from './leases.ts'
+import type { Departure, InTunnel, Position } from './position.ts'
+import { linkNamed, routeDetails, type Stack } from './stack.ts'
+
+/** The sender pads a packet to a multiple of this, but not beyond the MTU of its device. */
+const PADDING_BYTES = 16
+
+/** A data message, with the public keys by which its sender has encrypted it. */
+interface Message {
+  readonly inner: ImaginedPacket
+  readonly outer: ImaginedPacket
+  readonly senderKey: string | null
+  readonly receiverKey: string | null
+}
+
+/** Returns `null` if the course has ended. */
+export async function encrypt(course: Course, departure: Departure): Promise<InTunnel | null> {
+  const { stack, link, packet } = departure
+  const own = workingDevice(course, stack, link.ifname)
+  const peer = own && (await findPeer(course, departure, packet.destination))
+  if (!own || !peer) return null
+  const { address, port } = peer.endpoint
+  const outer = datagram(departure, [peer.localAddress, ownPort(own, link.ifname)], [address, port])
+  course.at(stack.name, 'encap').pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
+  return inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key })
+}
+
+/**
+ * Returns what a peer sends for the packet, if it agrees with this node's device.
+ * @param behind an address in the subnet of that peer
+ */
+export async function encryptedByPeer(course: Course, arrival: Departure, behind: string): Promise<InTunnel | null> {
+  const { stack, link, packet } = arrival
+  const own = workingDevice(course, stack, link.ifname)
+  const peer = own && (await findPeer(course, arrival, behind))
+  if (!own || !peer) return null
+  if (packet.sizeBytes > link.mtu && !packet.mayFragment) {
+    const text = `a peer with this node's MTU of ${link.mtu} does not send ${packet.sizeBytes} bytes`
+    return course.at(stack.name, 'size').cannotFollow(text)
+  }
+  const inner = { ...packet, sizeBytes: Math.min(packet.sizeBytes, link.mtu) }
+  const { address, port } = peer.endpoint
+  const outer = datagram({ link, packet: inner }, [address, port], [peer.localAddress, ownPort(own, link.ifname)])
+  return inTunnel({ inner, outer, senderKey: peer.key, receiverKey: own.publicKey })
+}
+
+function inTunnel(message: Message): InTunnel {
+  return { outer: message.outer, leave: (course, stack) => decrypt(course, stack, message) }
+}
+
+function ownPort({ devices }: WireguardStatus, name: string): number {
+  return devices.find(({ device }) => device === name)?.port ?? 0
+}
+
+type SocketAddress = readonly [address: string, port: number]
+
+function datagram(
+  { link, packet }: Pick<Departure, 'link' | 'packet'>,
+  [source, sourcePort]: SocketAddress,
+  [destination, destinationPort]: SocketAddress,
+): ImaginedPacket {
+  const udp = { family: familyOf(source), protocol: 'udp', state: 'new', mayFragment: true, isOuter: true } as const
+  const padded = Math.min(Math.ceil(packet.sizeBytes / PADDING_BYTES) * PADDING_BYTES, link.mtu)
+  const sizeBytes = headerBytesOf(udp) + wireguard.DATA_OVERHEAD_BYTES + padded
+  return { ...udp, source, sourcePort, destination, destinationPort, sizeBytes }
+}
+
+/** Returns `null`, and ends the course, unless a daemon reports that the device works. */
+function workingDevice(course: Course, { name, view }: Stack, device: string): WireguardStatus | null {
+  const { wireguard: own = null, conditions = [], launch } = view?.status ?? {}
+  if (!view?.alive || own === null) {
+    const notes = ['a WireGuard device forwards without the daemon; wg show lists its peers']
+    const text = 'the daemon does not run, so the peers of the device are not known'
+    return course.at(name, 'daemon').cannotFollow(text, { notes, remedy: commandsOf(launch).start })
+  }
+  const failure = conditions.find(({ code, subject }) => code === 'wireguard-failed' && subject === device)
+  return failure ? course.at(name, 'device').stop(failure.message, { remedy: failure.remedy ?? '' }) : own
+}
+
+interface FoundPeer {
+  readonly key: string
+  readonly endpoint: PeerEndpoint
+  /** The address from which this host sends to the endpoint. */
+  readonly localAddress: string
+}
+
+async function findPeer(course: Course, { stack, link }: Departure, address: string): Promise<FoundPeer | null> {
+  const record = course.at(stack.name, 'lookup')
+  const peer = peerHolding(stack, address)
+  if (peer === undefined) {
+    return record.stop(`no peer of ${link.ifname} has ${address} among its allowed IPs`, missingLease(stack, address))
+  }
+  const session = sessionOn(peer, link.ifname)
+  const endpoint = endpointOf(peer, session)
+  if (session === undefined || endpoint === null) {
+    const { why = 'it has no endpoint', remedy } = peer.ways?.find(({ way }) => way === 'none') ?? {}
+    return record.stop(`${link.ifname} cannot send to ${peer.publicIp}: ${why}`, remedy ? { remedy } : {})
+  }
+  record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
+  if (isSilent(peer)) {
+    const details = { notes: silenceCauses(endpoint.port), remedy: `flannelette ping ${peer.publicIp}` }
+    course.at(stack.name, 'handshake').mayStop(`the peer does not answer: ${handshakeInWords(session)}`, details)
+  }
+  // WireGuard's socket has no address: the route to the endpoint chooses the source.
+  const toEndpoint = { family: familyOf(endpoint.address), protocol: 'udp', state: 'new', direction: 'output' } as const
+  const route = await routeDetails(stack, { packet: { ...toEndpoint, destination: endpoint.address } })
+  if (route?.prefsrc !== undefined) return { key: session.publicKey, endpoint, localAddress: route.prefsrc }
+  const remedy = `correct the route; check it with: ip route get ${endpoint.address}`
+  return course.at(stack.name, 'route').stop(`no route leads to the endpoint ${endpoint.address}`, { remedy })
+}
+
+/** Hands a message that a stack has accepted to its device. Returns `null` if the course has ended. */
+function decrypt(course: Course, stack: Stack, { inner, outer, senderKey, receiverKey }: Message): Position | null {
+  const record = course.at(stack.name, 'decap')
+  const devices = stack.view?.status?.wireguard?.devices ?? []
+  const link = linkNamed(stack, devices.find(({ port }) => port === outer.destinationPort)?.device)
+  if (link === undefined) {
+    const remedy = 'compare the ports in flannelette status on both nodes'
+    return record.stop(`no WireGuard device listens on ${outer.destination} port ${outer.destinationPort}`, { remedy })
+  }
+  const own = workingDevice(course, stack, link.ifname)
+  if (own === null) return null
+  const stale = { remedy: 'a lease publishes the key of its node; check that both nodes reach the store' }
+  if (own.publicKey !== receiverKey) return record.stop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
+  const holder = peerHolding(stack, inner.source)
+  if (holder === undefined || sessionOn(holder, link.ifname)?.publicKey !== senderKey) {
+    const text = `${link.ifname} does not have ${inner.source} among the allowed IPs of the key ${senderKey}`
+    const foreign = { remedy: "send from an address in the sending node's subnet, or masquerade the packet there" }
+    return record.stop(text, holder === undefined ? (missingLease(stack, inner.source) ?? foreign) : stale)
+  }
+  record.pass(`decrypted; ${inner.source} is among the allowed IPs of the sender`)
+  checkDevice(course, stack, link)
+  return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
+}

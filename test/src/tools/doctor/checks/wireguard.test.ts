@@ -1,0 +1,113 @@
+// The checks of a node with the backend `wireguard`, and the paths that `ping` takes to its peers.
+import { expect, test } from 'vitest'
+import type { DaemonStatus, PeerStatus } from '../../../../../src/model/status/daemon-status.ts'
+import type { StartFacts } from '../../../../../src/model/status/start-facts.ts'
+import type { SessionStatus } from '../../../../../src/model/status/wireguard-status.ts'
+import { examine } from '../../../../../src/tools/doctor/checks/all.ts'
+import type { Facts } from '../../../../../src/tools/doctor/facts.ts'
+import { pathOriginOf, pathsTo } from '../../../../../src/tools/doctor/path.ts'
+import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
+import {
+  findingsOf,
+  iptables,
+  neverRun,
+  peer,
+  readable,
+  status,
+  withStatus,
+} from '../../../../support/commands/doctor-facts.ts'
+
+const DEVICE = 'flannel-wg'
+const PROGRAM = { pid: 900, program: 'wireguard-go' }
+const socket = (...holders: (typeof PROGRAM)[]) => ({ udpPorts: readable([{ port: 51820, address: '*', holders }]) })
+
+function wireguardPeer(number: number, session: Partial<SessionStatus> = {}, more: Partial<PeerStatus> = {}) {
+  const usual = { device: DEVICE, publicKey: `key${number}`, endpoint: `192.0.2.${number}:51820` }
+  const traffic = { lastHandshake: '2026-03-01T11:59:00.000Z', sentBytes: 900, receivedBytes: 800 }
+  const sessions = [{ ...usual, ...traffic, ...session }]
+  return peer(number, { backendType: 'wireguard', vtepMac: null, sessions, ...more })
+}
+
+function wireguardHost(more: Partial<DaemonStatus> = {}, facts: Partial<Facts> = {}): Facts {
+  const node = { ...status().node!, device: DEVICE, vni: 0, port: 51820, mac: '00:00:00:00:00:00', mtu: 1420 }
+  const settings = { publicKey: 'key1', mode: 'separate', keepaliveSeconds: 0, hasPresharedKey: false } as const
+  const wireguard = { ...settings, program: PROGRAM.program, devices: [{ device: DEVICE, port: 51820, pid: 900 }] }
+  const own = { dataplane: 'wireguard', driver: 'program', node, wireguard, counters: {} } as const
+  return withStatus({ ...own, peers: [wireguardPeer(2), wireguardPeer(3)], ...more }, { ...socket(PROGRAM), ...facts })
+}
+
+const linesOf = (id: string, facts: Facts) => findingsOf(id, facts).map((one) => `${one.severity}: ${one.message}`)
+
+test('the checks of WireGuard take the place of those of the engine and of VXLAN', () => {
+  const findings = examine(wireguardHost())
+  expect(findings.filter(({ check }) => check.startsWith('wireguard-')).map(({ message }) => message)).toEqual([
+    'wireguard-go (pid 900) carries flannel-wg',
+    'UDP port 51820 is open for flannel-wg',
+    'a handshake has succeeded with 2 of 2 peers',
+  ])
+  expect(findings.filter(({ check }) => /drops|silence|offenders|port-owner|vxlan|vtep|^udp-/.test(check))).toEqual([])
+})
+
+test('a port that is closed, or held by another program, is an error', () => {
+  const portOf = (facts: Partial<Facts>) => linesOf('wireguard-ports', wireguardHost({}, facts))
+  expect(portOf({ udpPorts: readable([]) })).toEqual(['error: flannel-wg does not listen on UDP port 51820'])
+  expect(portOf(socket({ pid: 7, program: 'nc' }))).toEqual(['error: UDP port 51820 of flannel-wg is held by nc (pid 7)'])
+})
+
+test('the firewall is judged for datagrams from the port to the port', () => {
+  const accepting = (match: string) => {
+    const rules = iptables('*filter', ':INPUT DROP [0:0]', `-A INPUT -p udp -m udp ${match} -j ACCEPT`, 'COMMIT')
+    return findingsOf('firewall-port', wireguardHost({}, rules)).map(({ severity }) => severity)
+  }
+  expect([accepting('--sport 51820 --dport 51820'), accepting('--dport 8472')]).toEqual([['ok'], ['error']])
+})
+
+test('a silent peer is reported with its last handshake and the possible causes', () => {
+  const peers = [wireguardPeer(2, { lastHandshake: null }, { state: 'never-answered' }), wireguardPeer(3)]
+  expect(findingsOf('wireguard-handshakes', wireguardHost({ peers }))).toMatchObject([
+    {
+      severity: 'warning',
+      message: '192.0.2.2 (10.244.2.0/24) does not answer at 192.0.2.2:51820: no handshake has succeeded',
+      guesses: expect.arrayContaining([expect.stringContaining('Backend.PSK')]),
+    },
+  ])
+})
+
+test('a peer behind NAT is probed and found at its endpoint, and may share its address', () => {
+  const behind = wireguardPeer(2, { endpoint: '198.51.100.7:40000' }, { publicIp: '192.0.2.3' })
+  const facts = wireguardHost({ peers: [behind, wireguardPeer(3)] })
+  expect(linesOf('wireguard-handshakes', facts)).toEqual([expect.stringMatching(/^note: .* sends from 198.51.100.7:40000/)])
+  expect(findingsOf('duplicate-identity', facts)).toEqual([])
+  expect(pathsTo(behind, pathOriginOf(facts.view.status, null)!)).toMatchObject([
+    { publicIp: '198.51.100.7', port: 40000, isBehindNat: true, tunnel: { overheadBytes: 80 } },
+  ])
+  expect(findTarget('198.51.100.7', facts.view)).toEqual({ kind: 'peer', lease: behind })
+})
+
+type Flags = Partial<NonNullable<StartFacts['wireguard']>>
+
+test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
+  ['loadable', { hasProgram: false }, /^ok: .* the kernel's WireGuard$/],
+  ['loadable', { hasWg: false }, /^ok: a start would use wireguard-go$/],
+  ['loadable', { hasProgram: false, implementation: 'program' }, /^error: .*: the program wireguard-go is missing$/],
+  ['absent', {}, /^ok: a start would use wireguard-go$/],
+  ['absent', { hasProgram: false }, /^error: .* no wireguard module, and the program wireguard-go is missing$/],
+  ['absent', { implementation: 'kernel' }, /^error: .* no wireguard module$/],
+  ['unknown', {}, /^ok: .* unless the kernel has WireGuard$/],
+  ['unknown', { hasProgram: false }, /^warning: it is not known/],
+])('the preflight with the module %s and %j', (wireguardModule, flags, line) => {
+  const start: StartFacts = {
+    origin: 'these flags',
+    obstacles: [],
+    network: { encapsulation: 'wireguard', port: 51820, ipv6Port: 51821, families: ['ipv4', 'ipv6'] },
+    underlay: null,
+    namesInterface: false,
+    wireguard: { implementation: 'auto', program: 'wireguard-go', hasProgram: true, hasWg: true, ...flags },
+  }
+  const facts = neverRun({ start, wireguardModule, ...socket({ pid: 7, program: 'nc' }) })
+  expect(linesOf('wireguard-program', facts)).toEqual([expect.stringMatching(line)])
+  expect(linesOf('wireguard-ports', facts)).toEqual([
+    'error: UDP port 51820 is held by nc (pid 7): a daemon cannot start',
+    'ok: UDP port 51821 is free',
+  ])
+})

@@ -1,7 +1,7 @@
 // Exclusion between processes of one machine by flock(2) on a file. The kernel releases the lock when its holder ends,
 // for whatever reason. It works across network and pid namespaces, and two opens in one process exclude each other as
 // well.
-import { closeSync, fstatSync, statSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { constants } from 'node:os'
 import { dirname } from 'node:path'
@@ -42,6 +42,14 @@ const OWNER_ONLY = 0o600
 export async function holdFileLock(path: string, timeoutMs: number, mode = OWNER_ONLY): Promise<(() => void) | null> {
   const fd = await openLocked(path, timeoutMs, mode)
   return fd === null ? null : () => closeSync(fd)
+}
+
+/** Resolves with whether a process holds the lock on `path`. Creates no file. @throws as {@link holdFileLock} */
+export async function isLocked(path: string): Promise<boolean> {
+  if (!existsSync(path)) return false
+  const unlock = await holdFileLock(path, 0)
+  unlock?.()
+  return unlock === null
 }
 
 /** As {@link holdFileLock}, with the descriptor: the lock is held until every process that has it has closed it. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { holdsAlready, writeFileAtomically } from '../base/atomic-file.ts'
 import { usageError } from '../base/errors.ts'
-import { holdFileLock } from '../base/file-lock.ts'
+import { isLocked } from '../base/file-lock.ts'
 import type { JsonObject } from '../base/json-object.ts'
 import { fileProblem, readRegularFile } from '../base/own-file.ts'
 import { sanitize } from '../base/text.ts'
@@ -51,7 +51,7 @@ async function choose(source: string, path: string, { binDir, stateDir }: Flags)
   const wanted = 'list' in installed ? withProgramsPresent(read(source), installed.list, binDir) : read(source)
   if ('list' in wanted) return { list: wanted.list, problem: null }
   const problem = `${source} is not a usable CNI config: ${wanted.problem}`
-  if ('list' in installed && !(await isDaemonRunning(stateDir))) return { list: installed.list, problem }
+  if ('list' in installed && !(await isLocked(join(stateDir, 'lock')))) return { list: installed.list, problem }
   throw usageError(problem, 'correct it')
 }
 
@@ -71,14 +71,6 @@ function withProgramsPresent(wanted: Checked, installed: JsonObject, binDir: str
   const known = programsOf(installed)
   const missing = programsOf(wanted.list).find((name) => !known.includes(name) && !existsSync(join(binDir, name)))
   return missing === undefined ? wanted : { problem: `the plugin ${sanitize(missing)} is not in ${binDir}` }
-}
-
-async function isDaemonRunning(stateDirectory: string): Promise<boolean> {
-  const lock = join(stateDirectory, 'lock')
-  if (!existsSync(lock)) return false
-  const unlock = await holdFileLock(lock, 0)
-  unlock?.()
-  return unlock === null
 }
 
 /** The container runtime never reads a part of the file. */

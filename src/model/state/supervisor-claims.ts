@@ -3,7 +3,7 @@
 // new name, and the highest locked claim has the node. The file outlives its lock, so a restarted container keeps its rank.
 import { readdirSync } from 'node:fs'
 import { isDirectory } from '../../base/directories.ts'
-import { holdFileLock } from '../../base/file-lock.ts'
+import { holdFileLock, isLocked } from '../../base/file-lock.ts'
 import { kindAt, removeOwnFile } from '../../base/own-file.ts'
 
 const CLAIM = /^supervisor-(\d+)-(.+)$/
@@ -54,7 +54,7 @@ export class SupervisorClaims {
     const others = claimsIn(this.#directory)
     const rank = (others[0]?.rank ?? 0) + 1
     await this.#lock(`${this.#directory}/supervisor-${rank}-${this.#name}`, rank)
-    for (const old of others.slice(KEPT_CLAIMS - 1)) if (!(await isLocked(old))) removeOwnFile(old.path)
+    for (const old of others.slice(KEPT_CLAIMS - 1)) if (!(await isLocked(old.path))) removeOwnFile(old.path)
   }
 
   /** Returns whether a supervisor with a higher claim runs. One that has no claim yet is the newest, and is never superseded. */
@@ -80,13 +80,7 @@ export class SupervisorClaims {
   }
 
   async #isAnyLocked(counts: (claim: Claim) => boolean): Promise<boolean> {
-    for (const claim of claimsIn(this.#directory).filter(counts)) if (await isLocked(claim)) return true
+    for (const claim of claimsIn(this.#directory).filter(counts)) if (await isLocked(claim.path)) return true
     return false
   }
-}
-
-async function isLocked({ path }: Claim): Promise<boolean> {
-  const unlock = await holdFileLock(path, 0)
-  unlock?.()
-  return unlock === null
 }

@@ -23,10 +23,6 @@ export const API_SERVICE: ByFamily = { ipv4: '10.96.0.1', ipv6: 'fd00:10:96::1' 
 /** A further address of `control`, which has no route to pods. */
 export const OUTSIDE: ByFamily = { ipv4: '198.51.100.1', ipv6: '2001:db8:ffff::1' }
 
-export function withPort(address: string, port: number): string {
-  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`
-}
-
 /** Sorts the addresses of a pod or a Service by family. The address of a missing family is empty. */
 export function byFamily(addresses: readonly string[]): ByFamily {
   return {

@@ -13,7 +13,7 @@ import type { Feature } from '../../../dataplane/linux.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { Condition } from '../../model/status/conditions.ts'
-import type { DataplaneName } from '../../model/status/daemon-status.ts'
+import type { DataplaneName, Scheduling } from '../../model/status/daemon-status.ts'
 import type { PeerPaths } from '../../model/status/peer-paths.ts'
 import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 
@@ -50,6 +50,8 @@ export interface BackendReport {
   readonly paths: PeerPaths
   /** Offloads of the driver. */
   readonly features: readonly Feature[]
+  /** Absent without workers. */
+  readonly scheduling?: Scheduling
   /** By worker: how often it has died and was replaced. */
   readonly workerRestarts: readonly number[]
   /** By worker: the kernel's ID of its thread, `null` before it runs. */

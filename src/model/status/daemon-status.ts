@@ -17,6 +17,16 @@ import type { SessionStatus, WireguardStatus } from './wireguard-status.ts'
  */
 export type DataplaneName = 'userspace' | 'kernel' | 'routes' | 'none' | 'commands' | 'wireguard'
 
+/** How the workers of the userspace dataplane get their CPU time. */
+export interface Scheduling {
+  /** Threads for each overlay device. */
+  readonly workers: number
+  /** As the kernel has granted it. */
+  readonly priority: 'normal' | 'realtime'
+  /** Microseconds for which a worker polls after a packet. */
+  readonly busyPollUs: number
+}
+
 export interface DaemonStatus {
   readonly version: 1
   /** Time at which this state began, ISO 8601. */
@@ -35,6 +45,8 @@ export interface DaemonStatus {
   readonly outerDf: 'clear' | 'set'
   /** `off` unless the dataplane is `userspace`; absent in the status of version 0.1.0. */
   readonly sourceCheck?: SourceCheckMode
+  /** Absent unless the dataplane is `userspace`, and in the status of versions up to 0.2.0. */
+  readonly scheduling?: Scheduling
   /** Kernel features that the driver can use, by name; see dataplane/io/feature.ts. */
   readonly features: Readonly<Partial<Record<FeatureName, { readonly on: boolean; readonly why: string }>>>
   /**

@@ -69,6 +69,8 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
         ]
   if (node !== null) lines.push(['device', deviceInWords(node)])
   if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
+  const workers = workersInWords(status)
+  if (workers !== null) lines.push(['workers', workers])
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
   lines.push(['store', store.reachable ? `${store.name} answers${why}` : outageInWords(status)])
@@ -77,6 +79,15 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
     `generation ${status.generation}, ${pluralize(status.peers.length, 'peer')}, ${status.pendingPeers} pending`,
   ])
   return lines.map(([name, text]) => paragraph(text!, terminal, name!.padEnd(11))).join('')
+}
+
+/** `null` for the default: one worker that sleeps at normal priority. */
+function workersInWords({ scheduling }: DaemonStatus): string | null {
+  if (scheduling === undefined) return null
+  const { workers, priority, busyPollUs } = scheduling
+  if (workers === 1 && priority === 'normal' && busyPollUs === 0) return null
+  const polling = busyPollUs === 0 ? '' : `, polling for ${busyPollUs} microseconds`
+  return `${workers} at ${priority === 'realtime' ? 'real-time' : 'normal'} priority${polling}`
 }
 
 /** Public addresses of the node: one, or one of each family. */

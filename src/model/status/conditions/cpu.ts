@@ -1,4 +1,4 @@
-// The condition of a daemon that a CPU limit stops, and the wording that doctor shares with it.
+// The conditions of a daemon that does not get the CPU time it needs, and the wording that doctor shares with them.
 import { basename } from 'node:path'
 import { shellWord } from '../../../base/text.ts'
 import type { Launch } from '../launch.ts'
@@ -33,7 +33,45 @@ export function cpuLimitRemedy(cgroup: string, startedBy: Launch['by'] | undefin
   return 'remove the limit, or raise it (--cpus of a container, CPUQuota= of systemd)'
 }
 
+export type RealtimeObstacle = 'filter' | 'permission' | 'budget' | 'other'
+
+interface RealtimeRefused {
+  readonly obstacle: RealtimeObstacle
+  /** The name of the errno. */
+  readonly error: string
+  readonly startedBy: Launch['by']
+}
+
+const REALTIME_CAUSES: Readonly<Record<RealtimeObstacle, string>> = {
+  filter: 'a seccomp filter forbids real-time priority',
+  permission: 'the daemon has neither CAP_SYS_NICE nor an RLIMIT_RTPRIO above 0',
+  budget: "the daemon's cgroup has no real-time budget, or a security module denies the request",
+  other: 'the kernel refused the request',
+}
+
+function realtimeRemedy({ obstacle, startedBy }: RealtimeRefused): string {
+  if (obstacle === 'other') return 'leave --worker-priority out'
+  if (obstacle === 'budget') {
+    return 'boot with rt_group_sched=0 (Linux 6.16), raise cpu.rt_runtime_us of the cgroup and its parents (cgroup v1), or leave --worker-priority out'
+  }
+  if (startedBy === 'systemd') return 'set RestrictRealtime=no and LimitRTPRIO=1 in a drop-in of the unit, and restart it'
+  if (obstacle === 'filter') return 'allow sched_setscheduler in the seccomp profile'
+  if (startedBy === 'kubernetes') return 'add SYS_NICE to securityContext.capabilities.add of the DaemonSet'
+  return 'grant CAP_SYS_NICE, or start the daemon after "ulimit -r 1"'
+}
+
 export const CPU_CONDITIONS = {
+  'realtime-refused': kind<RealtimeRefused>({
+    severity: 'notice',
+    about: 'driver',
+    example: ['workers', { obstacle: 'filter', error: 'EPERM', startedBy: 'systemd' }],
+    message: ({ obstacle, error }) => `the workers run at normal priority: ${REALTIME_CAUSES[obstacle]} (${error})`,
+    remedy: realtimeRemedy,
+    log: (data, _, message) => ({
+      begins: ['realtime-refused', `${message}; ${realtimeRemedy(data)}`],
+      ends: ['realtime-granted', 'the workers run at real-time priority'],
+    }),
+  }),
   'cpu-throttled': kind<Throttled>({
     severity: 'degraded',
     about: 'host',

@@ -18,12 +18,17 @@ export interface Watch {
  */
 export type CheckResult = 'in-sync' | 'retry' | { readonly retryInMs: number }
 
+/** Interval of a check whose watch reports every change, milliseconds. It bounds the harm of a watch that is silent. */
+export const SAFETY_CHECK_MS = 300_000
+
 export interface ReconcilerOptions {
   readonly clock: Clock
   /** Compares and repairs. Never rejects. */
   readonly check: () => Promise<CheckResult>
   /** Longest delay between two checks, milliseconds; `Infinity`: only kicks cause checks. */
   readonly intervalMs: number
+  /** Replaces `intervalMs` after a check that resolves with `in-sync`, where the watch reports every change. */
+  readonly idleMs?: number
   /** Shortest delay between two checks, milliseconds: a host that changes all the time must not keep the daemon busy. */
   readonly restMs?: number
   /** Delay after the first check that resolves with `retry`, milliseconds: doubled each time, up to `intervalMs`. */
@@ -94,7 +99,7 @@ export class Reconciler {
     if (result === 'retry') return this.#backoff.next()
     if (result !== 'in-sync') return result.retryInMs
     this.#backoff.reset()
-    return this.#options.intervalMs
+    return this.#options.idleMs ?? this.#options.intervalMs
   }
 
   #restLeftMs(): number {

@@ -3,6 +3,7 @@ import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { formatAddress } from '../../dataplane/index.ts'
+import { ChangeSignal, signalling } from '../base/change-signal.ts'
 import { type Clock, pausable, systemClock } from '../base/clock.ts'
 import { missingDirectories, removeEmptyDirectory } from '../base/directories.ts'
 import { EXIT, FlanneletteError, inOneLine } from '../base/errors.ts'
@@ -22,6 +23,7 @@ import { REGISTRY_DIRECTORY, sweepRegistry } from '../model/instances/registry.t
 import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
+import { withAutoWorkers } from './auto-workers.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { outlivesDaemon } from './backend/node.ts'
@@ -66,6 +68,10 @@ interface ProcessContext {
   readonly clock: Clock
   readonly log: ClosableLog
   readonly liveness: Liveness
+  /** Signals the log's events, and the changes of the node's report that are not logged. */
+  readonly changes: ChangeSignal
+  /** Starts a watch over the host's links, addresses, routes, rules and settings of forwarding. */
+  readonly watchHost: ReturnType<typeof sharedMonitor>
   /** `null` without `--supervise`. */
   readonly supervisor: SupervisorLink | null
 }
@@ -91,16 +97,19 @@ interface Daemon extends Context {
  * Runs a node until a signal, a takeover or the loss of its lease. Resolves with the exit code.
  * @throws FlanneletteError at start
  */
-export async function runDaemon(options: RunOptions, servePage: ServePage): Promise<number> {
-  if (options.detach && !isDetached()) return startDetached().then(() => EXIT.ok)
+export async function runDaemon(given: RunOptions, servePage: ServePage): Promise<number> {
+  if (given.detach && !isDetached()) return startDetached().then(() => EXIT.ok)
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
   const clock = systemClock()
-  const log = openLog(options, clock)
+  const changes = new ChangeSignal()
+  const log = signalling(openLog(given, clock), changes)
+  const options = withAutoWorkers(given, log)
   for (const notice of options.notices) log.warn('option-without-effect', notice)
   const liveness = new Liveness()
   const supervisor = linkToSupervisor(liveness)
+  const watchHost = sharedMonitor(['link', 'address', 'route', 'rule', 'netconf'])
   try {
-    return await runNode({ options, clock, log, liveness, supervisor }, servePage)
+    return await runNode({ options, clock, log, liveness, changes, watchHost, supervisor }, servePage)
   } catch (error) {
     if (supervisor === null || !(error instanceof RestartNeededError)) throw error
     supervisor.send({ type: 'restart-needed' })
@@ -167,8 +176,7 @@ async function removeTraces({ state, log }: Daemon, created: readonly string[]):
 }
 
 function createAgent(context: Context): NodeAgent {
-  const { options, clock, log, store, state, instance, inherited } = context
-  const watch = sharedMonitor(['link', 'address', 'route', 'rule'])
+  const { options, clock, log, store, state, instance, inherited, changes, watchHost: watch } = context
   const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
   const routes = { log, clock, table: routeTable(), watch }
   const host = backendHost(context, routes, (stallMs) => resume.mayResume(stallMs))
@@ -183,6 +191,7 @@ function createAgent(context: Context): NodeAgent {
       clock,
       log,
       instance,
+      changes,
       watch: (kick) => watch(kick, isRouting),
       watchLinks: (kick) => watch(kick, (line) => !isRoute(line)),
       report: () => agent.report(),
@@ -191,6 +200,7 @@ function createAgent(context: Context): NodeAgent {
     ipMasq: options.ipMasq,
     clock,
     log,
+    changes,
     random: Math.random,
     selectUnderlay: (request) => selectUnderlay(options, request),
     underlayWatch: { watch: (kick) => watch(kick, (line) => !isRoute(line)), readLink },
@@ -263,7 +273,7 @@ async function serve(daemon: Daemon, starting: Promise<void>): Promise<number> {
   const running = starting.then(() => {
     operations.ready()
     if (options.detach) reportReady()
-    supervisor?.started(() => isReady(agent.report().conditions))
+    supervisor?.started(() => operations.isIdle || isReady(agent.report().conditions))
     return agent.lost
   })
   let hasHandedOver = false
@@ -334,18 +344,19 @@ export async function openStore({ store, etcd, kubernetes }: RunOptions, log: Lo
 }
 
 function backendHost(
-  { options, clock, log, store, descriptors, inherited, liveness }: Context,
+  { options, clock, log, store, descriptors, inherited, liveness, changes }: Context,
   routes: RouteTools,
   onStall: (stallMs: number) => Promise<boolean>,
 ): BackendHost {
   const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
   const { replacesFlannel } = store
+  const onChange = changes.notify
   return {
     log,
     dataplane,
     kernel: (why) => new KernelVtep({ log, clock, udpChecksum, why }),
     userspace: (why) =>
-      new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, replacesFlannel }),
+      new UserspaceBackend({ settings, tools: routes, descriptors, liveness, why, onStall, onChange, replacesFlannel }),
     isDataplaneSet: options.isDataplaneSet,
     vxlanObstacle,
     ipipObstacle,

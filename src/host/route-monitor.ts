@@ -1,6 +1,6 @@
 // Reports changes of links, addresses and routes: `ip monitor` writes a line for each. A line means only that something has
 // changed; the caller reads the present state. An error of the program counts as a change: it means that the kernel dropped
-// messages (ENOBUFS), and the program continues. A program that cannot run reports nothing: callers check periodically as well.
+// messages (ENOBUFS), and the program continues. A program that ends or cannot run counts as a change at each new attempt.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { Backoff } from '../base/backoff.ts'
 import type { Watch } from '../base/reconciler.ts'

@@ -1,5 +1,6 @@
 // Options of a node agent. Everything that uses the host is passed in, so that tests can replace it.
 import type { UnderlayAddress } from '../../../dataplane/index.ts'
+import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
@@ -37,6 +38,8 @@ export interface AgentOptions {
   readonly hostWork: HostWork
   readonly clock: Clock
   readonly log: Log
+  /** Signals that the report may have changed; the agent signals new leases. Default: the report is polled. */
+  readonly changes?: ChangeSignal
   /** Numbers in [0, 1). */
   readonly random: () => number
   /** Chooses the underlay interface by the flags. @throws FlanneletteError `interface-unsuitable` */

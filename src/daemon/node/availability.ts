@@ -1,7 +1,7 @@
 // Tells the cluster whether this node forwards packets, so that no new pods are placed on a node that does not. A fault is
 // reported after PATIENCE_MS, and a stop is not reported: restarts and repairs leave the cluster's view as it is.
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
-import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
 import { withDeadline } from '../../model/lease/lease-store.ts'
 import { type Condition, messageOf } from '../../model/status/conditions.ts'
 import { failedCheck } from '../../model/status/node-state.ts'
@@ -14,7 +14,7 @@ const PATIENCE_MS = 10_000
 /** Longest time for which a failed start waits for the store to take its reason, milliseconds. */
 const LAST_CALL_MS = 2000
 
-type AvailabilityOptions = Pick<AgentOptions, 'store' | 'clock' | 'log'>
+type AvailabilityOptions = Pick<AgentOptions, 'store' | 'clock' | 'log' | 'changes'>
 
 export class Availability {
   readonly #options: AvailabilityOptions
@@ -33,9 +33,14 @@ export class Availability {
 
   /** Starts to report faults. Call it once no other daemon serves the node. */
   watch(): void {
-    const { store, clock } = this.#options
+    const { store, clock, changes } = this.#options
     if (store.publishUnavailable === undefined) return
-    this.#loop ??= new Reconciler({ clock, intervalMs: CHECK_MS, check: async () => this.#check() })
+    const check = async (): Promise<CheckResult> => {
+      this.#check()
+      return this.#published === 'forwarding' && this.#faultSinceMs === null ? 'in-sync' : { retryInMs: CHECK_MS }
+    }
+    const signalled = changes === undefined ? {} : { watch: changes.watch, idleMs: SAFETY_CHECK_MS, restMs: CHECK_MS }
+    this.#loop ??= new Reconciler({ clock, intervalMs: CHECK_MS, check, ...signalled })
   }
 
   /** Called at the end of the start, and after a failed successor, which may have told the cluster something else. */
@@ -43,6 +48,7 @@ export class Availability {
     this.#published = null
     this.watch()
     this.#check()
+    this.#loop?.kick()
   }
 
   /** Reports why the start has failed, unless another process holds device or port: that one may be forwarding. */
@@ -58,23 +64,22 @@ export class Availability {
     void this.#loop?.stop()
   }
 
-  #check(): CheckResult {
+  #check(): void {
     const { store, clock } = this.#options
     const report = this.#report()
     const fault = faultOf(report)
     if (fault === undefined) {
       this.#faultSinceMs = null
-      if (report.stage !== 'running' || this.#published === 'forwarding') return 'in-sync'
+      if (report.stage !== 'running' || this.#published === 'forwarding') return
       this.#published = 'forwarding'
       store.publishReady().catch(this.#warn)
-      return 'in-sync'
+      return
     }
     this.#faultSinceMs ??= clock.bootMs()
     const isLasting = clock.bootMs() - this.#faultSinceMs >= PATIENCE_MS
-    if (!isLasting || !report.store.isReachable || this.#published === fault.code) return 'in-sync'
+    if (!isLasting || !report.store.isReachable || this.#published === fault.code) return
     this.#published = fault.code
     store.publishUnavailable?.(messageOf(fault)).catch(this.#warn)
-    return 'in-sync'
   }
 
   readonly #warn = (error: unknown) => this.#options.log.warn('ready-unpublished', inOneLine(error))

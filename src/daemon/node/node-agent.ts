@@ -281,6 +281,7 @@ export class NodeAgent {
     if (this.#stopping.signal.aborted) return
     const { generation } = forwarder.peers
     await forwarder.offer(leases, manager.lease, generation === 0 ? 'first leases' : 'lease change')
+    this.#options.changes?.notify() // a renewal of a peer is not logged
     if (isFirst || forwarder.peers.generation !== generation) await this.#persisted.offer(leases)
     this.#resolveFirstSnapshot()
   }

@@ -1,11 +1,12 @@
 // Watches for policy rules (ip-rule(8)) that take the node's packets away from its routes, as VPN clients add them. The
 // backends see only the main table, in which all is well then. Such rules are left alone and reported.
 import { formatAddress, formatPrefix } from '../../../dataplane/index.ts'
+import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { FAMILY_NAMES, familyOf } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
-import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../base/reconciler.ts'
 import { hostFailureOf } from '../../host/command.ts'
 import { readRuleset } from '../../host/firewall/verdict/read-ruleset.ts'
 import {
@@ -30,27 +31,31 @@ export interface PolicyRoutingOptions {
   readonly log: Log
   /** Starts a watch that calls `kick` when a rule or a route has changed. */
   readonly watch: (kick: () => void) => Watch
+  /** Signals new peers. Default: the interval finds them. */
+  readonly changes?: ChangeSignal
   readonly report: () => Pick<NodeReport, 'node' | 'peers' | 'backend'>
 }
 
-/** Milliseconds. The interval finds changed firewall marks, which no watch reports. */
-const CHECKS = { intervalMs: 60_000, restMs: 2000, retryMs: 2000 }
+/** Milliseconds. On a host with policy rules the interval finds changed firewall marks, which no watch reports. */
+const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 2000, retryMs: 2000 }
 
 export class PolicyRoutingWatch {
   readonly #options: PolicyRoutingOptions
   readonly #conditionLog: ConditionLog
   readonly #loop: Reconciler
+  readonly #peerWatch: Watch | undefined
   #conditions: readonly Condition[] = []
   /** Generation of the forwarding table in the last check; `null` while the host has no policy rules. */
   #generation: number | null = null
 
   constructor(options: PolicyRoutingOptions) {
-    const { clock, log, watch, report } = options
+    const { clock, log, watch, report, changes } = options
     this.#options = options
     this.#conditionLog = new ConditionLog(log)
-    const isIntact = () => this.#generation === null || this.#generation === report().peers.generation
-    const probe = { everyMs: CHECKS.restMs, isIntact }
-    this.#loop = new Reconciler({ ...CHECKS, clock, watch, probe, check: () => this.#check() })
+    this.#loop = new Reconciler({ ...CHECKS, clock, watch, check: () => this.#check() })
+    this.#peerWatch = changes?.watch(() => {
+      if (this.#generation !== null && this.#generation !== report().peers.generation) this.#loop.kick()
+    })
   }
 
   get conditions(): readonly Condition[] {
@@ -63,12 +68,15 @@ export class PolicyRoutingWatch {
   }
 
   stop(): Promise<void> {
+    this.#peerWatch?.stop()
     return this.#loop.stop()
   }
 
   async #check(): Promise<CheckResult> {
+    let hasRules = true
     try {
       this.#conditions = conditionsOf(await this.#routedFlows())
+      hasRules = this.#generation !== null
     } catch (error) {
       // The backend raises the condition of a host on which `ip` cannot be started.
       const { failure, cause } = hostFailureOf(error)
@@ -76,7 +84,8 @@ export class PolicyRoutingWatch {
       this.#options.log.debug('policy-rules-unreadable', `cannot check policy rules: ${inOneLine(error)}`)
     }
     this.#conditionLog.replace(this.#conditions)
-    return this.#conditions.some(({ code }) => code === 'check-failed') ? 'retry' : 'in-sync'
+    if (this.#conditions.some(({ code }) => code === 'check-failed')) return 'retry'
+    return hasRules ? { retryInMs: CHECKS.intervalMs } : 'in-sync'
   }
 
   async #routedFlows(): Promise<Flow[]> {

@@ -1,4 +1,4 @@
-// Follows the underlay at run time. The chosen interface is checked whenever the host changes, and every ten seconds. While
+// Follows the underlay at run time. The chosen interface is checked whenever a link or an address changes. While
 // the interface has its address the node does not move, even if the selection would now choose another interface. Once the
 // address is gone the selection is made again; the node moves to a result that stays the same for five seconds. An address
 // that returns within that time causes no move. A changed MTU is followed at once, and so is an address that is on another
@@ -7,7 +7,7 @@ import { formatAddress, type UnderlayAddress } from '../../../dataplane/index.ts
 import type { Clock } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { Log } from '../../base/log.ts'
-import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../base/reconciler.ts'
 import type { LinkInfo } from '../../host/ip.ts'
 import { addressOf, carries, looksVirtual, usableAddresses } from '../../host/underlay/addresses.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
@@ -17,7 +17,7 @@ import { type Condition, condition } from '../../model/status/conditions.ts'
 
 /** How long a new address must stay before a lease is written for it, milliseconds. */
 const SETTLE_MS = 5000
-/** Longest time between two checks, milliseconds. */
+/** Interval after a failure, and while the choice depends on routes, which the watch does not report; milliseconds. */
 const CHECK_MS = 10_000
 /** Shortest time between two checks, milliseconds. */
 const REST_MS = 500
@@ -117,14 +117,19 @@ export class UnderlayFollower {
     this.#fixed = null
     this.#next = null
     await this.#compareMtu(to.mtuBytes)
-    return CHECK_MS
+    return isIntact && hasCarrier(link) && addresses.every(this.#lastingOn(link)) ? SAFETY_CHECK_MS : CHECK_MS
+  }
+
+  /** Returns a test that fails for a virtual IP of the link to which the node has moved. */
+  #lastingOn(link: LinkInfo): (address: UnderlayAddress) => boolean {
+    const virtual = usableAddresses(link).filter(looksVirtual).map(addressOf)
+    return (address) => !virtual.includes(address) || this.#startAddresses.includes(address)
   }
 
   /** The replacement for a virtual IP to which the node has moved, and which another host may take; else `null`. */
   async #replaceVirtualIp(link: LinkInfo): Promise<UnderlayInterface | null> {
     const { name, addresses } = this.#current
-    const virtual = usableAddresses(link).filter(looksVirtual).map(addressOf)
-    const isLasting = (address: UnderlayAddress) => !virtual.includes(address) || this.#startAddresses.includes(address)
+    const isLasting = this.#lastingOn(link)
     if (addresses.every(isLasting)) return null
     const to = await this.#select([...this.#startAddresses, ...addresses.filter(isLasting)])
     return to?.name === name && to.addresses.every(isLasting) ? to : null

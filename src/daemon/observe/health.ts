@@ -21,35 +21,55 @@ const LAG_WINDOW_MS = 10_000
 /** Smaller delays are reported as this one, so that the jitter of timers does not rewrite status.json. */
 const USUAL_LAG_MS = 50
 const TICK_MS = 1000
+/** Interval of the ticks of an idle daemon, milliseconds; a loop that is blocked for LONGEST_LAG_MS delays one. */
+const IDLE_TICK_MS = 4000
+
+interface LoopLagOptions {
+  readonly nowMs?: () => number
+  /** The time that the event loop has spent outside its wait for events, milliseconds. */
+  readonly busyMs?: () => number
+  readonly isIdle?: () => boolean
+  /** Called after a delay of LONGEST_LAG_MS or more. */
+  readonly onLate?: () => void
+}
 
 /** Delay of the event loop. A suspended machine causes none: its timers are suspended too. */
 export class LoopLag {
+  readonly #options: LoopLagOptions
   readonly #nowMs: () => number
-  #expectedMs: number
+  readonly #busyMs: () => number
+  #expectedMs = 0
+  #busyAtTickMs = 0
   #worst: { readonly lagMs: number; readonly atMs: number } | null = null
   #timer: NodeJS.Timeout | null = null
 
-  constructor(nowMs: () => number = () => performance.now()) {
-    this.#nowMs = nowMs
-    this.#expectedMs = nowMs()
+  constructor(options: LoopLagOptions = {}) {
+    this.#options = options
+    this.#nowMs = options.nowMs ?? (() => performance.now())
+    this.#busyMs = options.busyMs ?? (() => performance.eventLoopUtilization().active)
   }
 
   start(): void {
-    this.#expectedMs = this.#nowMs() + TICK_MS
-    this.#timer = setInterval(() => this.tick(), TICK_MS)
-    this.#timer.unref()
+    const delayMs = this.#options.isIdle?.() ? IDLE_TICK_MS : TICK_MS
+    this.#expectedMs = this.#nowMs() + delayMs
+    this.#busyAtTickMs = this.#busyMs()
+    this.stop()
+    this.#timer = setTimeout(() => this.tick(), delayMs).unref()
   }
 
   stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer)
+    if (this.#timer !== null) clearTimeout(this.#timer)
   }
 
   tick(): void {
     const nowMs = this.#nowMs()
-    const lagMs = Math.max(0, nowMs - this.#expectedMs)
+    // The delay of the tick lacks the part of a block that came before the tick was due.
+    const busyMs = this.#busyMs() - this.#busyAtTickMs
+    const lagMs = Math.max(0, nowMs - this.#expectedMs, busyMs >= LONGEST_LAG_MS ? busyMs : 0)
     const isOld = this.#worst === null || nowMs - this.#worst.atMs > LAG_WINDOW_MS
     if (isOld || lagMs > (this.#worst?.lagMs ?? 0)) this.#worst = { lagMs, atMs: nowMs }
-    this.#expectedMs = nowMs + TICK_MS
+    if (lagMs >= LONGEST_LAG_MS) this.#options.onLate?.()
+    this.start()
   }
 
   /** Largest delay of the last ten seconds, including the current one, milliseconds. */

@@ -8,15 +8,14 @@ import { inOneLine } from '../../base/errors.ts'
 
 export const PLAIN_TEXT = { 'content-type': 'text/plain; charset=utf-8' }
 
-/** Interval at which slow clients are checked, milliseconds. */
-const CHECK_MS = 2000
-/** Node cannot turn that check off. This is its longest interval, 25 days. */
+/** Node's periodic check for slow clients would wake an idle daemon, and cannot be turned off. This is 25 days. */
 const NO_CHECK_MS = 2 ** 31 - 1
 /** Time for the last requests of a daemon that leaves its listeners to another one, milliseconds. */
 const DRAIN_MS = 500
+const REQUEST_TIMEOUT = 'HTTP/1.1 408 Request Timeout\r\nConnection: close\r\n\r\n'
 
 export interface HttpLimits {
-  /** Longest time in which a request must be received, milliseconds; 0: no limit, and no periodic check. */
+  /** Longest time in which a request must be received, milliseconds; 0: no limit. */
   readonly requestMs: number
   /** A client that reads nothing of its answer for so many milliseconds is disconnected; 0: never. */
   readonly silenceMs: number
@@ -33,10 +32,9 @@ export type Answer = (url: URL, response: ServerResponse) => void | Promise<void
 
 /** A server that does not listen yet. It emits `invalidPath` for a request that does not reach `answer`. */
 export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMITS): Server {
-  const connectionsCheckingInterval = limits.requestMs === 0 ? NO_CHECK_MS : Math.min(CHECK_MS, limits.requestMs)
   const server = createServer(
     // `answer` checks the Host header: Node would refuse without a reason.
-    { connectionsCheckingInterval, maxHeaderSize: limits.headerBytes, requireHostHeader: false },
+    { connectionsCheckingInterval: NO_CHECK_MS, maxHeaderSize: limits.headerBytes, requireHostHeader: false },
     (request, response) => {
       request.resume()
       const url = urlOf(request.url)
@@ -49,13 +47,38 @@ export function createHttpServer(answer: Answer, limits: HttpLimits = HTTP_LIMIT
       new Promise((resolve) => resolve(answer(url, response))).catch((error: Error) => fail(response, error))
     },
   )
-  server.headersTimeout = limits.requestMs
-  server.requestTimeout = limits.requestMs
+  server.headersTimeout = 0
+  server.requestTimeout = 0
+  if (limits.requestMs > 0) {
+    limitRequestTime(server, limits.requestMs, (socket) => {
+      socket.write(REQUEST_TIMEOUT)
+      socket.destroy()
+    })
+  }
   server.timeout = limits.silenceMs
   shareConnections(server, limits.connections)
   // Errors of a listening server: a client could not be accepted, as no file descriptor was left.
   server.on('error', () => {})
   return server
+}
+
+/** Gives each connection `requestMs` for its next request. `refuse` ends one on which that request has begun. */
+export function limitRequestTime(server: Server, requestMs: number, refuse: (socket: Socket) => void): void {
+  const timers = new WeakMap<Socket, NodeJS.Timeout>()
+  const cancel = (socket: Socket) => clearTimeout(timers.get(socket))
+  const awaitRequest = (socket: Socket) => {
+    cancel(socket)
+    if (!socket.writable) return
+    const { bytesRead } = socket
+    // Browsers hold spare connections, on which no request has begun.
+    const expire = () => (socket.bytesRead > bytesRead ? refuse(socket) : socket.destroy())
+    timers.set(socket, setTimeout(expire, requestMs))
+  }
+  server.on('connection', (socket) => awaitRequest(socket.on('close', () => cancel(socket))))
+  server.on('request', ({ socket }, response) => {
+    cancel(socket)
+    response.on('finish', () => awaitRequest(socket))
+  })
 }
 
 /** Matches loopback addresses, also as a socket on `::` reports those of IPv4. */

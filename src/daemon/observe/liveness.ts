@@ -2,9 +2,6 @@
 // thread runs and that every dataplane worker has completed a turn. It does not depend on the store or on readiness: a restart
 // would not change those.
 
-/** Longest interval between two beats of a daemon that works, milliseconds. */
-export const HEARTBEAT_MS = 1000
-
 /** Resolves when a part of the daemon has answered. */
 type Ping = () => Promise<void> | undefined
 

@@ -3,10 +3,11 @@
 
 import { join } from 'node:path'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
+import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import { fileProblem, removeOwnFile } from '../../base/own-file.ts'
-import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
+import type { Watch } from '../../base/reconciler.ts'
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
@@ -26,9 +27,6 @@ import { listenersOf, ProbeServer } from './probe-server.ts'
 import { StatusFile, statusOf } from './status-file.ts'
 import { type ServiceVariables, SystemdNotifier } from './systemd.ts'
 import { ThrottleWatch } from './throttle-watch.ts'
-
-/** Interval at which systemd receives the status line, milliseconds. */
-const STATUS_LINE_MS = 1000
 
 /** The server of `--web-listen`. It belongs to a higher layer, so main.ts provides it. */
 interface PageServer {
@@ -53,6 +51,10 @@ export interface OperationsOptions {
   readonly log: Log
   readonly descriptors: SharedDescriptors
   readonly service: ServiceVariables
+  /** Signals that the report may have changed. Default: it is polled. */
+  readonly changes?: ChangeSignal
+  /** Starts a watch over the host, of which the report reads addresses and settings. */
+  readonly watchHost?: (onChange: () => void) => Watch
   /** Default: only the main thread is watched. */
   readonly liveness?: Liveness
   /** True if a port of the probes that is in use is tried again later. Default: it fails the start. */
@@ -78,7 +80,7 @@ export function apiSocketPath(files: { readonly apiSocket?: string | null; reado
 
 export class Operations {
   readonly #options: OperationsOptions
-  readonly #lag = new LoopLag()
+  readonly #lag: LoopLag
   readonly #throttling: ThrottleWatch
   readonly #health: HealthWatch
   readonly #watch: PeerWatch
@@ -91,11 +93,14 @@ export class Operations {
   #page: PageServer | null = null
   #systemd: SystemdNotifier | null = null
   #keepalive: Watch | null = null
-  #statusLine: Reconciler | null = null
+  #hostWatch: Watch | undefined
+  /** True while systemd gets the line of each status that is checked for the file. */
+  #sendsLines = false
 
   constructor(options: OperationsOptions) {
-    const { report, clock, log, run } = options
+    const { report, clock, log, run, changes } = options
     this.#options = options
+    this.#lag = new LoopLag({ isIdle: () => this.isIdle, onLate: () => changes?.notify() })
     this.#throttling = new ThrottleWatch(clock, this.#launch.by)
     this.#health = new HealthWatch(
       () => this.#throttling.addTo(report()),
@@ -103,7 +108,12 @@ export class Operations {
       log,
     )
     this.#watch = new PeerWatch(run.peerKeepaliveSeconds * 1000)
-    this.#file = new StatusFile(run.stateDirectory, clock, () => this.#status())
+    const checked = () => {
+      const status = this.#status()
+      if (this.#sendsLines) this.#sendStatusLine(status)
+      return status
+    }
+    this.#file = new StatusFile(run.stateDirectory, clock, checked, changes)
     this.#api = new ApiServer({
       path: apiSocketPath(run),
       onTakeover: options.onTakeover,
@@ -123,6 +133,11 @@ export class Operations {
     })
   }
 
+  /** True while the node is ready and nothing has changed for some seconds. */
+  get isIdle(): boolean {
+    return this.#file.isIdle
+  }
+
   /** Serves probes and metrics, and sends keepalives. @throws FlanneletteError `port-busy`, `not-permitted` */
   async listen(): Promise<void> {
     const { run, clock, descriptors, servePage } = this.#options
@@ -132,35 +147,32 @@ export class Operations {
     if (run.peerKeepaliveSeconds > 0) this.#keepalive = await startKeepalive(this.#watch, clock)
     await this.#probes.start(descriptors)
     if (run.webListen === undefined || servePage === undefined) return
-    this.#page = await servePage(run.webListen, { run, descriptors, status: () => this.#lastStatus ?? this.#status() })
+    this.#page = await servePage(run.webListen, { run, descriptors, status: () => this.#recentStatus() })
   }
 
   /** Starts the outputs that only one daemon of a node may have. @throws FlanneletteError `usage` */
   async start(): Promise<void> {
-    const { log, clock, descriptors, service, liveness } = this.#options
+    const { log, descriptors, service, liveness } = this.#options
     await this.#api.start(descriptors)
     this.#systemd = await SystemdNotifier.open(service, log, liveness)
     await this.#file.start()
     this.#publishUrl(this.#page)
     this.#sendStatusLine()
-    if (this.#systemd === null) return
-    const check = async (): Promise<CheckResult> => {
-      this.#sendStatusLine(this.#lastStatus)
-      return 'in-sync'
-    }
-    this.#statusLine = new Reconciler({ clock, check, intervalMs: STATUS_LINE_MS })
+    this.#sendsLines = true
   }
 
   /** Called when the node forwards packets. */
   ready(): void {
-    this.#throttling.start()
+    const onChange = () => this.#options.changes?.notify()
+    this.#throttling.start(onChange)
+    this.#hostWatch = this.#options.watchHost?.(onChange)
     this.#file.write()
     this.#sendStatusLine()
     this.#systemd?.ready()
   }
 
   stopping(): void {
-    void this.#statusLine?.stop()
+    this.#sendsLines = false
     this.#sendStatusLine()
     this.#systemd?.stopping()
   }
@@ -200,7 +212,8 @@ export class Operations {
 
   #stopSending(): void {
     this.#throttling.stop()
-    void this.#statusLine?.stop()
+    this.#hostWatch?.stop()
+    this.#sendsLines = false
     this.#systemd?.close()
     this.#keepalive?.stop()
     this.#keepalive = null
@@ -212,6 +225,11 @@ export class Operations {
       launch: this.#launch,
     }
     return this.#lastStatus
+  }
+
+  #recentStatus(): DaemonStatus {
+    const status = this.#lastStatus ?? this.#status()
+    return this.isIdle ? { ...status, since: new Date(this.#options.clock.wallMs()).toISOString() } : status
   }
 
   #metricSources(): MetricSources {
@@ -227,7 +245,7 @@ export class Operations {
     }
   }
 
-  /** A failure is ignored: the next line follows within a second. */
+  /** A failure is ignored: the next check of the status sends a line. */
   #sendStatusLine(known: DaemonStatus | null = null): void {
     try {
       this.#systemd?.status(statusLine(known ?? this.#status()))

@@ -1,16 +1,17 @@
 // The status of a node, and status.json in the state directory, which `flannelette lab status` reads. The file is checked once
-// a second, less often where that takes long or the node is idle, and rewritten when the status changed. Fields are added,
-// never renamed; `version` is incremented by incompatible changes.
+// a second after a change, less often where that takes long, and rewritten when the status changed. On an idle node the checks
+// wait for a signal. Fields are added, never renamed; `version` is incremented by incompatible changes.
 import { formatAddress, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { writeFileAtomically } from '../../base/atomic-file.ts'
+import type { ChangeSignal } from '../../base/change-signal.ts'
 import type { Clock } from '../../base/clock.ts'
-import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
+import { type CheckResult, Reconciler, type Watch } from '../../base/reconciler.ts'
 import { identityInWords } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
 import { STATUS_FILE } from '../../model/state/file-names.ts'
 import { conditionStatuses } from '../../model/status/condition-status.ts'
-import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import type { DaemonStatus, DataplaneName, PeerStatus } from '../../model/status/daemon-status.ts'
 import { isoOrNull, leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { stateOf } from '../../model/status/node-state.ts'
 import { noticesOf } from '../../model/status/notices.ts'
@@ -23,9 +24,19 @@ import type { HealthWatch } from './health.ts'
 import { peerStatuses } from './peer-status.ts'
 
 const PERIOD_MS = 1000
-/** A node is idle after so many checks without a change, and so without a packet. */
-const IDLE_AFTER_CHECKS = 15
-const IDLE_PERIOD_MS = 3000
+
+/** After so many checks without a change or a signal, and so without a packet, the checks slow down to that period. */
+interface Pace {
+  readonly afterChecks: number
+  readonly periodMs: number
+}
+/** The status may change without a signal. */
+const POLLED: Pace = { afterChecks: 15, periodMs: 3000 }
+/** Only time changes it, when the last packets of a peer cease to be recent. */
+const SETTLING: Pace = { afterChecks: 4, periodMs: 10_000 }
+const ASLEEP: Pace = { afterChecks: 4, periodMs: 60_000 }
+/** The dataplanes whose packets the kernel counts. */
+const KERNEL_COUNTS: readonly DataplaneName[] = ['kernel', 'wireguard']
 /** Share of the time that checks may take: with ten thousand peers one blocks the main thread for a fifth of a second. */
 const LARGEST_SHARE = 1 / 20
 
@@ -51,6 +62,7 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     driver: backend.driver,
     outerDf: backend.outerDf,
     sourceCheck: backend.sourceCheck,
+    ...(backend.scheduling === undefined ? {} : { scheduling: backend.scheduling }),
     features: Object.fromEntries(backend.features.map(({ name, on, why }) => [name, { on, why }])),
     store: {
       name: store.name,
@@ -87,25 +99,51 @@ function ownLeaseStatus({ lease, state, renewedWallMs, renewalDueInMs }: LeaseRe
   return { ...leaseStatus(lease), state, renewedAt: isoOrNull(renewedWallMs), renewsAt }
 }
 
+/** The kernel does not signal its counters, nor a path whose MTU grows; faults and keepalives depend on time. */
+function paceOf({ state, dataplane, keepaliveSeconds, peers }: DaemonStatus): Pace {
+  const isPolled = ({ state, pathMtu }: PeerStatus) => state === 'sending' || state === 'no-answer' || pathMtu !== null
+  if (state !== 'ready' || KERNEL_COUNTS.includes(dataplane)) return POLLED
+  if (keepaliveSeconds !== 0 || peers.some(isPolled)) return POLLED
+  return peers.some(({ state }) => state === 'active' || state === 'receiving') ? SETTLING : ASLEEP
+}
+
 /** Updates `<directory>/status.json` until `stop`, which writes it a last time. */
 export class StatusFile {
   readonly #path: string
   readonly #clock: Clock
   readonly #status: () => DaemonStatus
+  readonly #changes: ChangeSignal | undefined
+  #pace = POLLED
+  #isSlow = false
+  #signals: Watch | undefined
   #last = ''
   #lastCheckMs = 0
   #checksSinceChange = 0
   #loop: Reconciler | null = null
 
-  constructor(directory: string, clock: Clock, status: () => DaemonStatus) {
+  /** Without `changes` the status is polled. */
+  constructor(directory: string, clock: Clock, status: () => DaemonStatus, changes?: ChangeSignal) {
     this.#path = `${directory}/${STATUS_FILE}`
     this.#clock = clock
     this.#status = status
+    this.#changes = changes
+  }
+
+  /** True while the node is ready, and its last status holds until the next signal. */
+  get isIdle(): boolean {
+    return this.#isSlow && this.#pace !== POLLED
   }
 
   start(): Promise<void> {
     this.#loop = new Reconciler({ clock: this.#clock, check: () => this.#check(), intervalMs: PERIOD_MS })
+    this.#signals = this.#changes?.watch(() => this.#wake())
     return this.#loop.run()
+  }
+
+  #wake(): void {
+    this.#checksSinceChange = 0
+    if (this.#isSlow) this.#loop?.kick()
+    this.#isSlow = false
   }
 
   async #check(): Promise<CheckResult> {
@@ -115,14 +153,17 @@ export class StatusFile {
     // A single slow check is a process that was suspended, not a large cluster.
     const costMs = Math.min(tookMs, this.#lastCheckMs)
     this.#lastCheckMs = tookMs
-    const periodMs = this.#checksSinceChange++ < IDLE_AFTER_CHECKS ? PERIOD_MS : IDLE_PERIOD_MS
+    this.#isSlow = this.#checksSinceChange++ >= this.#pace.afterChecks
+    const periodMs = this.#isSlow ? this.#pace.periodMs : PERIOD_MS
     return { retryInMs: Math.max(periodMs, costMs / LARGEST_SHARE) }
   }
 
   /** Writes the file if anything but the time differs. A failure is ignored: the next check tries again. */
   write(): void {
     try {
-      const { since, ...rest } = this.#status()
+      const status = this.#status()
+      this.#pace = this.#changes === undefined ? POLLED : paceOf(status)
+      const { since, ...rest } = status
       const text = JSON.stringify(rest, null, 2)
       if (text === this.#last) return
       this.#checksSinceChange = 0
@@ -131,12 +172,15 @@ export class StatusFile {
       writeFileAtomically(this.#path, content, { mode: 0o644, durable: false })
       this.#last = text
     } catch {
+      this.#pace = POLLED
       this.#last = ''
     }
   }
 
   /** Leaves the file to another daemon. */
   release(): void {
+    this.#signals?.stop()
+    this.#isSlow = false
     void this.#loop?.stop()
   }
 

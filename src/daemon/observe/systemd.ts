@@ -1,8 +1,9 @@
 // Notifies systemd by the protocol of sd_notify(3): lines in a datagram to the socket that NOTIFY_SOCKET names. Does
 // nothing without that variable. Failures are logged only.
 import { type DatagramSender, openDatagramSender } from '../../../dataplane/internal.ts'
+import { LONGEST_TIMER_MS } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import { HEARTBEAT_MS, Liveness } from './liveness.ts'
+import { Liveness } from './liveness.ts'
 
 /** What systemd tells the main process of a unit (systemd.exec(5)). A successor learns it from the running daemon. */
 export type ServiceVariables = Readonly<Record<'NOTIFY_SOCKET' | 'WATCHDOG_USEC' | 'INVOCATION_ID', string | undefined>>
@@ -66,10 +67,10 @@ export class SystemdNotifier {
     this.#sender.close()
   }
 
-  /** Sends WATCHDOG=1 at four times the wanted rate or more, which leaves a busy host most of the period to catch up. */
+  /** Sends WATCHDOG=1 at four times the wanted rate, which leaves a busy host most of the period to catch up. */
   #watch(periodMs: number, liveness: Liveness): void {
     if (!(periodMs >= 2)) return
-    this.#stopWatchdog = liveness.every(Math.min(HEARTBEAT_MS, periodMs / 4), () => this.#send('WATCHDOG=1'))
+    this.#stopWatchdog = liveness.every(Math.min(LONGEST_TIMER_MS, periodMs / 4), () => this.#send('WATCHDOG=1'))
   }
 
   #send(line: string): void {

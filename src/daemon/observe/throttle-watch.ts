@@ -8,6 +8,8 @@ import type { Launch } from '../../model/status/launch.ts'
 import type { NodeReport } from '../node/node-report.ts'
 
 const SAMPLE_MS = 5000
+/** Interval at which a daemon without a limit looks for a new one, milliseconds. */
+const UNLIMITED_SAMPLE_MS = 30_000
 /** A sample counts if the cgroup was stopped in this share of its periods. */
 const MIN_PERCENT = 5
 /**
@@ -40,10 +42,11 @@ export class ThrottleWatch {
   }
 
   /** Limits are read at each sample, because systemd and the kubelet change them while the daemon runs. */
-  start(): void {
+  start(onThrottled = () => {}): void {
     const check = async (): Promise<CheckResult> => {
       this.#sample()
-      return 'in-sync'
+      if (this.#observed.some(({ isThrottled }) => isThrottled)) onThrottled()
+      return this.#observed.length > 0 ? 'in-sync' : { retryInMs: UNLIMITED_SAMPLE_MS }
     }
     this.#sample()
     this.#loop ??= new Reconciler({ clock: this.#clock, check, intervalMs: SAMPLE_MS })

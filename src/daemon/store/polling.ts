@@ -6,7 +6,7 @@ import type { LeaseNews } from '../../model/lease/lease-store.ts'
 
 export interface PolledSource {
   readonly clock: Clock
-  /** Calls `wake` on every hint of a change until the returned function is called. */
+  /** Calls `wake` on every hint of a change until the returned function is called. Called before each read. */
   subscribe(wake: () => void): () => void
   /** Milliseconds until the next read without a hint: bounds how late an expiry or a lost hint is noticed. */
   nextReadMs(): number
@@ -36,12 +36,14 @@ export async function* watchSnapshots(source: PolledSource, snapshot: ReadSnapsh
 async function* reads(source: PolledSource, signal: AbortSignal): AsyncGenerator<void> {
   let hint = new AbortController()
   const wake = () => hint.abort()
-  const unsubscribe = source.subscribe(wake)
+  let unsubscribe = () => {}
   signal.addEventListener('abort', wake)
   try {
     while (!signal.aborted) {
       // Armed before the read: a change during or after it ends the wait below.
       hint = new AbortController()
+      unsubscribe()
+      unsubscribe = source.subscribe(wake)
       yield
       if (!signal.aborted) await delay(source.clock, source.nextReadMs(), hint.signal)
     }

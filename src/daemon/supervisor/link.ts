@@ -1,6 +1,9 @@
 // The connection between a supervisor and its daemon: a variable tells the daemon what it may do to a daemon that already runs,
 // and the daemon reports over Node's IPC channel. Both processes are of one version.
-import { HEARTBEAT_MS, type Liveness } from '../observe/liveness.ts'
+import type { Liveness } from '../observe/liveness.ts'
+
+/** Interval between two beats of a daemon that works, milliseconds. */
+export const HEARTBEAT_MS = 1000
 
 export const SUCCESSION_VARIABLE = '_FLANNELETTE_SUPERVISED'
 

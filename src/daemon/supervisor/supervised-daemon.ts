@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { activityOf } from '../../host/process.ts'
 import { CHECK_MS, HangDetector } from './hang-detector.ts'
-import { type DaemonEvent, type DaemonMessage, SUCCESSION_VARIABLE, type Succession } from './link.ts'
+import { type DaemonEvent, type DaemonMessage, HEARTBEAT_MS, SUCCESSION_VARIABLE, type Succession } from './link.ts'
 
 export interface DaemonExit {
   /** `null` for a daemon that a signal has ended, or that could not be started. */
@@ -28,13 +28,24 @@ export class SupervisedDaemon {
     this.#child = child
     let cause: string | null = null
     const hangs = new HangDetector(() => (child.pid === undefined ? null : activityOf(child.pid)))
-    const checks = setInterval(() => {
-      if (!hangs.check()) return
-      cause = 'sent no heartbeat and was killed'
-      child.kill('SIGKILL')
-    }, CHECK_MS)
+    let timer: NodeJS.Timeout | undefined
+    const checkAfter = (checks: number) => {
+      clearTimeout(timer)
+      timer = setTimeout(() => {
+        checkAfter(1)
+        if (!Array.from({ length: checks }, () => hangs.check()).includes(true)) return
+        cause = 'sent no heartbeat and was killed'
+        child.kill('SIGKILL')
+      }, checks * CHECK_MS)
+    }
+    // The checks up to the first one after a due beat are made together, so that only the beats wake the supervisor.
+    const awaitBeat = () => {
+      hangs.onHeartbeat()
+      checkAfter(HEARTBEAT_MS / CHECK_MS + 1)
+    }
+    awaitBeat()
     child.on('message', (message: DaemonMessage) => {
-      if (message.type === 'heartbeat') hangs.onHeartbeat()
+      if (message.type === 'heartbeat') awaitBeat()
       else this.#events.add(message.type)
       onMessage(message)
     })
@@ -44,7 +55,7 @@ export class SupervisedDaemon {
     child.on('exit', () => this.#killPrograms())
     this.exited = new Promise((resolve) => {
       child.on('close', (code, signal) => {
-        clearInterval(checks)
+        clearTimeout(timer)
         this.#hasEnded = true
         const how = cause ?? (signal === null ? `exited with code ${code}` : `was ended by ${signal}`)
         resolve({ code: cause === null ? code : null, how })

@@ -20,7 +20,7 @@ import {
 } from './rules.ts'
 
 /** Syncs in a row that trust an unchanged generation. The next one notices if the host has replaced its iptables. */
-const MOST_SKIPPED_SYNCS = 11
+const MOST_SKIPPED_SYNCS = 59
 
 export interface FirewallOptions extends FirewallSettings {
   readonly mode: FirewallMode

@@ -22,6 +22,7 @@ import {
   drainServer,
   HTTP_LIMITS,
   isAllowedHost,
+  limitRequestTime,
   refuseRequest,
 } from '../../daemon/observe/http-server.ts'
 import { packetData } from '../../tools/why/course.ts'
@@ -98,7 +99,7 @@ export class WebServer {
     this.#allowedHosts = allowedHosts
     const limits = { ...HTTP_LIMITS, requestMs: 0 }
     this.#server = createHttpServer((url, response) => this.#answer(url, response), limits)
-    this.#limitRequestTime(requestMs)
+    limitRequestTime(this.#server, requestMs, (socket) => this.#refuseConnection(socket, 'slow-request'))
     this.#server.on('invalidPath', () => this.#count('path'))
     this.#server.on('connect', (_, socket) => this.#refuseConnection(socket, 'method'))
     this.#server.on('checkExpectation', ({ socket }) => this.#refuseConnection(socket, 'malformed'))
@@ -131,26 +132,6 @@ export class WebServer {
   close(): Promise<void> {
     for (const feed of this.#feeds.values()) feed.end()
     return drainServer(this.#server)
-  }
-
-  /** Uses a timer for each awaited request: Node's periodic check would wake a daemon that has no viewer. */
-  #limitRequestTime(requestMs: number): void {
-    const timers = new WeakMap<Socket, NodeJS.Timeout>()
-    const cancel = (socket: Socket) => clearTimeout(timers.get(socket))
-    const awaitRequest = (socket: Socket) => {
-      cancel(socket)
-      if (!socket.writable) return
-      const { bytesRead } = socket
-      // Browsers hold spare connections, on which no request has begun.
-      const expire = () =>
-        socket.bytesRead > bytesRead ? this.#refuseConnection(socket, 'slow-request') : socket.destroy()
-      timers.set(socket, setTimeout(expire, requestMs))
-    }
-    this.#server.on('connection', (socket) => awaitRequest(socket.on('close', () => cancel(socket))))
-    this.#server.on('request', ({ socket }, response) => {
-      cancel(socket)
-      response.on('finish', () => awaitRequest(socket))
-    })
   }
 
   #answer({ pathname, searchParams }: URL, response: ServerResponse): void {

@@ -4,7 +4,7 @@ import { type Clock, systemClock } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeByObject, memoizeLast } from '../../../base/memoize.ts'
-import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { carriesAddress } from '../../../host/interface.ts'
 import { batchEach } from '../../../host/ip.ts'
@@ -104,14 +104,13 @@ export class KernelVtep implements TunnelBackend {
     await this.#ensureDevice(node)
     const tables = kernelTables(node, { namespace })
     const entries = new VtepEntries({ log: this.#log, tables, device: node.deviceName })
-    const probe = { everyMs: REST_MS, isIntact: () => deviceIncomplete(node) === null }
     const loop = new Reconciler({
       clock,
       queue: this.#queue,
       check: () => this.#check(running),
       intervalMs: RESYNC_MS,
       restMs: REST_MS,
-      ...(this.#readsDevice ? { probe, watch: watchDevice(node.deviceName) } : {}),
+      ...(this.#readsDevice ? { idleMs: SAFETY_CHECK_MS, watch: watchDevice(node.deviceName) } : {}),
     })
     const running: Running = { entries, loop, node }
     this.#running = running

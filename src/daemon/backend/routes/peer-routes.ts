@@ -6,7 +6,7 @@ import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
-import type { Watch } from '../../../base/reconciler.ts'
+import { SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
 import type { RouteInfo } from '../../../host/ip.ts'
 import type { RouteTable } from '../../../host/routes/route-table.ts'
 import { ConditionLog } from '../../../model/status/condition-log.ts'
@@ -25,8 +25,8 @@ export interface RouteTools {
   readonly watch: (kick: () => void, concerns?: (line: string) => boolean) => Watch
 }
 
-/** Times of the checks of routes to peers, milliseconds; the interval is that of flannel. */
-export const ROUTE_CHECKS = { intervalMs: 10_000, restMs: 500, retryMs: 1000 } as const
+/** Times of the checks of routes to peers, milliseconds; the interval, that of flannel, bounds the back-off. */
+export const ROUTE_CHECKS = { intervalMs: 10_000, idleMs: SAFETY_CHECK_MS, restMs: 500, retryMs: 1000 } as const
 
 export interface PeerRoutesOptions {
   readonly table: RouteTable

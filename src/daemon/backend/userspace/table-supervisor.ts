@@ -2,7 +2,7 @@
 // read again whenever they change. table-additions.ts computes the table; the dataplane hands it to its workers.
 import { isDeepStrictEqual } from 'node:util'
 import { inOneLine } from '../../../base/errors.ts'
-import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import type { SerialQueue } from '../../../base/serial-queue.ts'
 import { pluralize } from '../../../base/text.ts'
 import { isLocalRoute, isRouting } from '../../../host/route-monitor.ts'
@@ -13,8 +13,8 @@ import { hostUnreadable } from '../host-conditions.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { NO_ROUTING, type PlannedTable, planTable, type TableOwner } from '../routes/table-additions.ts'
 
-/** Milliseconds. The monitor reports changes; the interval serves a host on which it cannot run. */
-const CHECKS = { intervalMs: 60_000, restMs: 500, retryMs: 1000 }
+/** Milliseconds. The monitor reports changes; the interval bounds the back-off. */
+const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 500, retryMs: 1000 }
 
 export class TableSupervisor {
   readonly #tools: RouteTools

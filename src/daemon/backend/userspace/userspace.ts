@@ -4,7 +4,7 @@
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
 import type { Log } from '../../../base/log.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
-import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS } from '../../../base/reconciler.ts'
 import { SerialQueue } from '../../../base/serial-queue.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { removeOverlayLink } from '../../../host/overlay-link.ts'
@@ -43,14 +43,15 @@ export interface UserspaceOptions {
   readonly descriptors?: SharedDescriptors
   /** Receives the function that pings the workers. Default: they are not watched. */
   readonly liveness?: { watch(ping: () => Promise<void> | undefined): void }
+  /** Called when the report changes without a line in the log, as when packets move again. */
+  readonly onChange?: () => void
   /** Why `auto` chose this engine; default: the operator did. */
   readonly why?: string | null
   /** Called after workers stalled for so many milliseconds of CLOCK_MONOTONIC; resolves with whether they may resume. Default: they may. */
   readonly onStall?: (stallMs: number) => Promise<boolean>
 }
 
-/** Longest and shortest time between two checks, milliseconds. What cannot be read is read again after REST_MS. */
-const RESYNC_MS = 30_000
+/** Shortest time between two checks, and their interval while something is wrong or cannot be read; milliseconds. */
 const REST_MS = 1000
 
 interface Started {
@@ -102,8 +103,12 @@ export class UserspaceBackend implements TunnelBackend {
     this.#settings = settings
     this.#log = log
     this.#device = new DeviceSupervisor(settings, log)
-    const onDeviceFailed = (deviceName: string, errno: number) => this.#device.lose(deviceName, errno)
-    this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed })
+    const onDeviceFailed = (deviceName: string, errno: number) => {
+      this.#device.lose(deviceName, errno)
+      this.#loop?.kick()
+    }
+    const onChange = () => options.onChange?.()
+    this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed, onChange })
     this.#table = new TableSupervisor(tools)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
@@ -288,9 +293,12 @@ export class UserspaceBackend implements TunnelBackend {
     const started = this.#phase.name === 'started' ? this.#phase : null
     const reason = started === null ? null : this.#impairment(started)
     const unreadable = [this.#device.unreadable, this.#conflicts.unreadable ?? this.#table.unreadable]
-    const conditions = [reason, ...unreadable, ...(this.#table.table?.conditions ?? [])].filter(
-      (found) => found !== null,
-    )
+    const conditions = [
+      reason,
+      ...unreadable,
+      ...(this.#table.table?.conditions ?? []),
+      this.#workers.priority.refusal,
+    ].filter((found) => found !== null)
     return {
       dataplane: 'userspace',
       why: this.#options.why ?? null,
@@ -339,8 +347,7 @@ export class UserspaceBackend implements TunnelBackend {
       watch,
       queue: this.#queue,
       check: () => this.#check(started),
-      probe: { everyMs: REST_MS, isIntact: () => this.#impairment(started) === null },
-      intervalMs: RESYNC_MS,
+      intervalMs: SAFETY_CHECK_MS,
       restMs: REST_MS,
     })
     this.#loop.kick() // a change before the monitor started was not reported
@@ -351,11 +358,11 @@ export class UserspaceBackend implements TunnelBackend {
     if (stoppedEngine !== null) {
       // Back to the previous address; the next update tries the new one.
       await this.#move(started, node).catch(() => {})
-      return 'in-sync'
+      return { retryInMs: REST_MS }
     }
     const isDeviceRead = await this.#device.repair(node, (fds) => this.#workers.group?.replaceDevice(fds))
     const areRoutesRead = await this.#conflicts.check(node, this.#peers)
-    return isDeviceRead && areRoutesRead ? 'in-sync' : { retryInMs: REST_MS }
+    return isDeviceRead && areRoutesRead && this.#impairment(started) === null ? 'in-sync' : { retryInMs: REST_MS }
   }
 }
 

@@ -12,6 +12,7 @@ import { findFeatures } from './driver-features.ts'
 import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import { socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
 import { RecentRejections, WorkerCounters } from './worker-counters.ts'
+import { WorkerPriority } from './worker-priority.ts'
 
 /** Time that a worker must run after repeated deaths until the node is ready again, milliseconds. */
 const RECOVERY_MS = 3000
@@ -20,6 +21,8 @@ export interface WorkerSupervisorOptions extends Pick<RouteTools, 'clock' | 'log
   readonly settings: OperatorSettings
   /** Called when a worker cannot read the device any more. */
   readonly onDeviceFailed: (deviceName: string, errno: number) => void
+  /** Called for each event that a worker reports. */
+  readonly onChange: () => void
   /** Called after workers stalled for so many milliseconds; resolves with whether they may resume. */
   readonly onStall: (stallMs: number) => Promise<boolean>
 }
@@ -33,11 +36,12 @@ export interface WorkerDescriptors {
 
 type WorkersReport = Pick<
   BackendReport,
-  'features' | 'workerRestarts' | 'workerThreads' | 'rejectedSources' | 'tracer' | 'traffic' | 'pathLimits'
+  'features' | 'scheduling' | 'workerRestarts' | 'workerThreads' | 'rejectedSources' | 'tracer' | 'traffic' | 'pathLimits'
 >
 
 export class WorkerSupervisor {
   readonly counters: WorkerCounters
+  readonly priority: WorkerPriority
   readonly #options: WorkerSupervisorOptions
   readonly #rejections: RecentRejections
   #group: WorkerGroup | null = null
@@ -48,6 +52,7 @@ export class WorkerSupervisor {
   constructor(options: WorkerSupervisorOptions) {
     this.#options = options
     this.counters = new WorkerCounters(options.log)
+    this.priority = new WorkerPriority(options.settings, options.log)
     this.#rejections = new RecentRejections(options.log)
   }
 
@@ -101,6 +106,7 @@ export class WorkerSupervisor {
   report(): WorkersReport {
     return {
       features: this.counters.features(),
+      scheduling: this.priority.scheduling,
       workerRestarts: this.counters.workerRestarts(),
       workerThreads: this.#group?.workers.map(({ threadId }) => threadId) ?? [],
       rejectedSources: this.#rejections.list,
@@ -114,13 +120,16 @@ export class WorkerSupervisor {
   }
 
   #onReport(deviceName: string, report: WorkerReport): void {
-    const { log, onDeviceFailed } = this.#options
+    const { log, onDeviceFailed, onChange } = this.#options
+    onChange()
     if (report.type === 'device-failed') {
       onDeviceFailed(deviceName, report.errno)
     } else if (report.type === 'socket-failed') {
       log.error('socket-failed', `receiving failed (errno ${report.errno})`)
     } else if (report.type === 'warmed-up') {
       log.info('worker-warmed-up', 'warmed up a dataplane worker', { packets: report.packets })
+    } else if (report.type === 'priority') {
+      this.priority.note(report)
     } else if (report.type === 'stalled') {
       void this.#resume(report.stallMs)
     } else if (report.type === 'rejected-sources') {

@@ -2,7 +2,7 @@
 import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Log } from '../../../base/log.ts'
-import { type CheckResult, Reconciler, type Watch } from '../../../base/reconciler.ts'
+import { type CheckResult, Reconciler, SAFETY_CHECK_MS, type Watch } from '../../../base/reconciler.ts'
 import { bridgeFaults, type PodSubnet } from '../../../host/bridge-faults.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { type LinkInfo, showJson } from '../../../host/ip.ts'
@@ -22,8 +22,8 @@ export interface BridgeWatchOptions {
   readonly readLinks?: () => Promise<readonly LinkInfo[]>
 }
 
-/** Milliseconds. Links change with every pod; the interval serves a host on which no monitor runs. */
-const CHECKS = { intervalMs: 60_000, restMs: 2000, retryMs: 2000 }
+/** Milliseconds. Links change with every pod; the interval bounds the back-off. */
+const CHECKS = { intervalMs: 60_000, idleMs: SAFETY_CHECK_MS, restMs: 2000, retryMs: 2000 }
 
 export class BridgeWatch {
   readonly #options: BridgeWatchOptions

@@ -9,7 +9,7 @@
 // A reader needs no lock: each file is replaced as a whole. A file without a second line is a reservation that never
 // expires.
 
-import { existsSync, type FSWatcher, rmSync, statSync, watch } from 'node:fs'
+import { existsSync, rmSync, statSync } from 'node:fs'
 import { sweepTemporaryFiles, writeFileAtomically } from '../../../base/atomic-file.ts'
 import { makeDirectory } from '../../../base/directories.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
@@ -30,11 +30,15 @@ import type {
   UnreadableEntry,
 } from '../../../model/lease/lease-store.ts'
 import { awaitConfig, type PolledSource, watchSnapshots } from '../polling.ts'
+import { watchStoreDirectory } from './directory-watch.ts'
 import { LeaseFiles } from './lease-files.ts'
 
 /** Longest wait of a change for the lock, in milliseconds; then it fails (retryable). */
 const LOCK_TIMEOUT_MS = 5000
+/** Interval of reads while hints do not suffice, milliseconds. */
 const POLL_MS = 1000
+/** Interval of reads otherwise, milliseconds: they find a mount over the store, and expiries during a suspend. */
+const IDLE_POLL_MS = 30_000
 const CREATE_STORE = 'make the directory with a file "config" in it, or correct --store'
 
 export class FileStore implements LeaseStore {
@@ -70,7 +74,7 @@ export class FileStore implements LeaseStore {
   }
 
   awaitNetworkConfig(signal: AbortSignal): Promise<void> {
-    return awaitConfig(this.#polled(this.#directory), () => existsSync(`${this.#directory}/config`), signal)
+    return awaitConfig(this.#polled(() => POLL_MS), () => existsSync(`${this.#directory}/config`), signal)
   }
 
   acquire(request: AcquireRequest): Promise<Lease> {
@@ -92,19 +96,36 @@ export class FileStore implements LeaseStore {
   }
 
   watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
+    const { clock } = this.#options
+    // The wall time of the next change that no hint reports. What could not be read is tried again soon.
+    let dueMs = 0
     const snapshot = () => {
+      dueMs = 0
       const { allocations, unreadable } = this.#read()
-      return { revision: allocations.revision, leases: allocations.leases(), unreadable }
+      const leases = allocations.leases()
+      if (unreadable.length === 0) dueMs = firstExpiryMs(leases)
+      return { revision: allocations.revision, leases, unreadable }
     }
-    return watchSnapshots(this.#polled(`${this.#directory}/subnets`), snapshot, signal)
+    const source = this.#polled(() => Math.max(POLL_MS, Math.min(dueMs - clock.wallMs(), IDLE_POLL_MS)))
+    return watchSnapshots(source, snapshot, signal)
   }
 
   async publishReady(): Promise<void> {}
 
   async close(): Promise<void> {}
 
-  #polled(path: string): PolledSource {
-    return { clock: this.#options.clock, nextReadMs: () => POLL_MS, subscribe: (wake) => watchDirectory(path, wake) }
+  /** `watchedReadMs` returns the time until the next read for a directory that reports all of its changes. */
+  #polled(watchedReadMs: () => number): PolledSource {
+    let isWatched = false
+    return {
+      clock: this.#options.clock,
+      nextReadMs: () => (isWatched ? watchedReadMs() : POLL_MS),
+      subscribe: (wake) => {
+        const { isComplete, stop } = watchStoreDirectory(this.#directory, wake)
+        isWatched = isComplete
+        return stop
+      },
+    }
   }
 
   async #change<T>(operation: (allocations: Allocations) => T): Promise<T> {
@@ -188,17 +209,6 @@ export class FileStore implements LeaseStore {
   }
 }
 
-/**
- * Calls `wake` after changes in a directory until the returned function is called. Hints only: inotify follows the
- * directory that existed when the watch began, and a missing directory gives none.
- */
-function watchDirectory(path: string, wake: () => void): () => void {
-  let watcher: FSWatcher | null = null
-  try {
-    watcher = watch(path, { persistent: false }, wake)
-    watcher.on('error', () => watcher?.close())
-  } catch {
-    // The store is read again after POLL_MS.
-  }
-  return () => watcher?.close()
+function firstExpiryMs(leases: readonly Lease[]): number {
+  return leases.reduce((first, { expiresAtMs }) => Math.min(first, expiresAtMs ?? first), Number.POSITIVE_INFINITY)
 }

@@ -1,6 +1,7 @@
 // What a node tells the cluster about its forwarding, and when it says nothing.
 import { rmSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { ChangeSignal } from '../../../../src/base/change-signal.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
 import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
@@ -29,6 +30,23 @@ test('a lasting fault of the device is reported once, and so is its end; a short
   }
   await agent.stop('keep')
   await host.clock.advance(60_000)
+  expect(told).toEqual(['up', expect.stringContaining('flannel.1'), 'up'])
+})
+
+test('a node that forwards reads its report only after a signal, and then until the fault has ended', async () => {
+  const host = makeHost()
+  const changes = new ChangeSignal()
+  const { agent, backend, told } = boot(host, { changes })
+  await agent.start()
+  await host.clock.advance(5000)
+  const report = vi.spyOn(agent, 'report')
+  await host.clock.advance(60_000)
+  expect(report).not.toHaveBeenCalled()
+  backend.reported.conditions = [condition('device-lost', 'flannel.1', {})]
+  changes.notify()
+  await host.clock.advance(12_000)
+  backend.reported.conditions = []
+  await host.clock.advance(2000)
   expect(told).toEqual(['up', expect.stringContaining('flannel.1'), 'up'])
 })
 

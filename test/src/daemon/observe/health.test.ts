@@ -1,5 +1,5 @@
 // Liveness and readiness of a node: which conditions fail them, and which do not.
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { formatPrefix } from '../../../../dataplane/wire/prefix.ts'
 import { hostUnreadable } from '../../../../src/daemon/backend/host-conditions.ts'
 import { HealthWatch, LONGEST_LAG_MS, LoopLag } from '../../../../src/daemon/observe/health.ts'
@@ -128,7 +128,9 @@ test('a main thread that is late by five seconds is not alive', async () => {
 
 test('lag is that of the last ten seconds', () => {
   let nowMs = 0
-  const lag = new LoopLag(() => nowMs)
+  const lag = new LoopLag({ nowMs: () => nowMs, busyMs: () => 0 })
+  lag.start()
+  onTestFinished(() => lag.stop())
   const tickAfter = (ms: number) => {
     nowMs += ms
     lag.tick()
@@ -140,4 +142,18 @@ test('lag is that of the last ten seconds', () => {
   expect(lag.lagMs).toBe(6000)
   tickAfter(1000)
   expect(lag.lagMs).toBe(0)
+})
+
+test('an idle daemon ticks less often, and still measures the whole of a block', () => {
+  const time = { nowMs: 0, busyMs: 0 }
+  const onLate = vi.fn()
+  const lag = new LoopLag({ nowMs: () => time.nowMs, busyMs: () => time.busyMs, isIdle: () => true, onLate })
+  lag.start()
+  onTestFinished(() => lag.stop())
+  time.nowMs += 4000
+  lag.tick()
+  expect(lag.lagMs).toBe(0)
+  Object.assign(time, { nowMs: time.nowMs + 5500, busyMs: 5200 })
+  lag.tick()
+  expect([lag.lagMs, onLate.mock.calls.length]).toEqual([5200, 1])
 })

@@ -1,9 +1,10 @@
 // status.json: complete, stable in shape, rewritten only when something changed.
 import { existsSync, readFileSync, statSync } from 'node:fs'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { ChangeSignal } from '../../../../src/base/change-signal.ts'
 import { StatusFile, statusOf } from '../../../../src/daemon/observe/status-file.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
-import type { DaemonStatus } from '../../../../src/model/status/daemon-status.ts'
+import type { DaemonStatus, PeerStatus } from '../../../../src/model/status/daemon-status.ts'
 import { makeHost } from '../../../support/host/agent-host.ts'
 import { pendingWith } from '../../../support/host/fake-backend.ts'
 import { alteredLease, peerLease } from '../../../support/host/peer-lease.ts'
@@ -186,7 +187,7 @@ test('after a failed write the file is written a second later', async () => {
   file.stop()
 })
 
-test('an idle node is checked every three seconds, and every second again after a change', async () => {
+test('without signals an idle node is checked every three seconds, and every second again after a change', async () => {
   const { directory, clock, agent } = make()
   let checks = 0
   let generation = 0
@@ -204,4 +205,53 @@ test('an idle node is checked every three seconds, and every second again after 
   generation = 1
   expect([await checksIn(3), await checksIn(10)]).toEqual([1, 10])
   file.stop()
+})
+
+async function signalled(altered: (status: DaemonStatus) => Partial<DaemonStatus> = () => ({})) {
+  const { directory, clock, shared, agent, read } = make()
+  shared.edit(() => [peer(2)])
+  await agent.start()
+  const changes = new ChangeSignal()
+  const status = vi.fn(() => {
+    const present = statusOf(agent.report(), { clock })
+    return { ...present, ...altered(present) }
+  })
+  const file = new StatusFile(directory, clock, status, changes)
+  onTestFinished(() => file.stop())
+  await file.start()
+  await clock.advance(20_000)
+  const checksIn = async (seconds: number) => {
+    status.mockClear()
+    await clock.advance(1000 * seconds)
+    return status.mock.calls.length
+  }
+  return { shared, changes, file, read, checksIn }
+}
+
+test('an idle node is checked once a minute, and at once after a signal', async () => {
+  const { shared, changes, file, read, checksIn } = await signalled()
+  expect([await checksIn(600), file.isIdle]).toEqual([10, true])
+  shared.edit((leases) => [...leases, peer(3)])
+  expect(await checksIn(1)).toBe(0)
+  changes.notify()
+  expect([await checksIn(0), read().peers.length, file.isIdle]).toEqual([1, 2, false])
+  for (let signal = 0; signal < 20; signal++) {
+    changes.notify()
+    expect(await checksIn(1)).toBe(1)
+  }
+})
+
+const withPeer = (change: Partial<PeerStatus>) => (status: DaemonStatus) => ({
+  peers: [{ ...status.peers[0]!, ...change }],
+})
+
+test.each<[string, number, (status: DaemonStatus) => Partial<DaemonStatus>]>([
+  ['a degraded node', 20, () => ({ state: 'degraded' })],
+  ['the kernel dataplane', 20, () => ({ dataplane: 'kernel' })],
+  ['a node with keepalives', 20, () => ({ keepaliveSeconds: 30 })],
+  ['a peer that has not answered yet', 20, withPeer({ state: 'sending' })],
+  ['a path with a limit', 20, withPeer({ pathMtu: 1300 })],
+  ['a peer that was active', 6, withPeer({ state: 'active' })],
+])('the status of %s changes without a signal, and is checked %i times a minute', async (_, times, altered) => {
+  expect(await (await signalled(altered)).checksIn(60)).toBe(times)
 })

@@ -18,7 +18,7 @@ import { formatSubnetKey } from '../../../../../src/model/lease/flannel-json.ts'
 import { leaseKey, nameOf } from '../../../../../src/model/lease/lease.ts'
 import { formatLeaseFile } from '../../../../../src/model/lease/lease-file.ts'
 import { leaseStoreCompliance } from '../../../../compliance/lease-store.ts'
-import { CONFIG, MAC, request, startManager } from '../../../../support/etcd/store-harness.ts'
+import { CONFIG, collectNews, MAC, request, startManager, subnetsOf } from '../../../../support/etcd/store-harness.ts'
 import { peerLease } from '../../../../support/host/peer-lease.ts'
 import { RecordingLog } from '../../../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../../../support/host/temporary-directory.ts'
@@ -227,6 +227,51 @@ describe('the directory', () => {
     rmSync(`${directory}/revision`)
     expect((await open().renew(first)).revision).toBe(first.revision + 1)
   })
+})
+
+describe('a watch, while no time passes,', () => {
+  function watched() {
+    const { directory, clock, fileOf } = makeStore()
+    const link = `${temporaryDirectory()}/store`
+    symlinkSync(directory, link)
+    const { news, stop } = collectNews(new FileStore(link, { clock, log: silentLog, random: seededRandom(1) }))
+    onTestFinished(async () => void (await stop()))
+    const reserve = () => writeFileSync(fileOf('10.244.6.0-24'), '{"PublicIP": "192.0.2.1"}')
+    return { directory, link, reserve, latest: () => expect.poll(() => subnetsOf(news.at(-1))) }
+  }
+
+  test.each<[string, (store: ReturnType<typeof watched>) => void]>([
+    ['the link to the store', ({ link }) => rmSync(link)],
+    ['the config', ({ directory }) => rmSync(`${directory}/config`)],
+  ])('notices the removal of %s', async (_, remove) => {
+    const store = watched()
+    await store.latest().toEqual([])
+    remove(store)
+    await store.latest().toBe('disconnected')
+  })
+
+  test('follows a directory of leases that was replaced', async () => {
+    const { directory, reserve, latest } = watched()
+    reserve()
+    await latest().toEqual(['10.244.6.0/24'])
+    renameSync(`${directory}/subnets`, `${directory}/old`)
+    mkdirSync(`${directory}/subnets`)
+    await latest().toEqual([])
+    reserve()
+    await latest().toEqual(['10.244.6.0/24'])
+  })
+})
+
+test('an unchanged store is read twice a minute, and when a lease expires', async () => {
+  const { open, fileOf, clock } = makeStore()
+  const lease = { ...peerLease('10.244.6.0/24', '192.0.2.1', MAC), expiresAtMs: clock.wallMs() + 65_000 }
+  writeFileSync(fileOf('10.244.6.0-24'), formatLeaseFile(lease))
+  const after = vi.spyOn(clock, 'after')
+  const { news, stop } = collectNews(open())
+  await clock.advance(65_000)
+  expect(after.mock.calls.map(([delayMs]) => delayMs)).toEqual([30_000, 30_000, 5000, 30_000])
+  expect(subnetsOf(news.at(-1))).toEqual([])
+  await stop()
 })
 
 describe('other processes', () => {

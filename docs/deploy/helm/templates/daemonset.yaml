@@ -135,7 +135,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-              add: [NET_ADMIN, NET_RAW]
+              add: [NET_ADMIN, NET_RAW{{ if has "--worker-priority=realtime" .Values.args }}, SYS_NICE{{ end }}]
           volumeMounts:
             - name: run
               mountPath: /run/flannel

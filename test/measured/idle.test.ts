@@ -13,7 +13,7 @@ const SECONDS = 10
 /** A timer of the daemon's clock is followed by short ones, until /proc/uptime has advanced as well. */
 const CLOCK_STEP_MS = 20
 
-test('after traffic, the daemon sleeps, its worker wakes less than twice a second, and no timer is faster than 1 Hz', async () => {
+test('after traffic, the daemon sleeps, its worker wakes less than once in two seconds, and no timer repeats each second', async () => {
   const underlay = new Underlay()
   const first = underlay.host(1)
   const second = underlay.host(2)
@@ -30,12 +30,13 @@ test('after traffic, the daemon sleeps, its worker wakes less than twice a secon
   const before = usageOf(daemon.pid)
   await pause(1000 * SECONDS)
   const after = usageOf(daemon.pid)
-  expect(after.workerWakeUps - before.workerWakeUps).toBeLessThan(2 * SECONDS)
+  expect(after.workerWakeUps - before.workerWakeUps).toBeLessThan(SECONDS / 2)
   await expect.poll(() => usageOf(daemon.pid).isAsleep).toBe(true)
 
   const delays = [...logging.output.slice(logged).matchAll(/^timer (\d+)$/gm)].map(([, ms]) => Number(ms))
   const periods = delays.filter((ms) => ms > CLOCK_STEP_MS)
-  expect(periods.length).toBeGreaterThan(SECONDS)
+  expect(periods.length).toBeGreaterThan(2)
   expect(Math.min(...periods)).toBeGreaterThanOrEqual(1000 - CLOCK_STEP_MS)
+  expect(periods.filter((ms) => ms < 2000).length).toBeLessThan(SECONDS / 2 + 1)
   expect(delays.length).toBeLessThanOrEqual(3 * periods.length)
 })

@@ -1,0 +1,22 @@
+// When a worker is idle, and when it reports that packets move again.
+import { expect, test } from 'vitest'
+import { Counters, cellOf } from '../../../dataplane/engine/accounting/counters.ts'
+import { IDLE_AFTER_MS, IdleDetector } from '../../../dataplane/worker/idle-detector.ts'
+
+test.each(['outbound', 'inbound'] as const)('the first %s packet after a pause is reported, no other', (direction) => {
+  const counters = new Counters()
+  let nowMs = 0
+  const detector = new IdleDetector(counters, () => nowMs)
+  const turn = (afterMs: number, packets: number) => {
+    nowMs += afterMs
+    counters.add(cellOf(`${direction}.packets.read`), packets)
+    return { isReported: detector.check(), isIdle: detector.isIdle }
+  }
+  expect(turn(0, 0)).toEqual({ isReported: false, isIdle: true })
+  expect(turn(1, 1)).toEqual({ isReported: true, isIdle: false })
+  for (const packets of [1, 1, 0]) expect(turn(IDLE_AFTER_MS - 1, packets)).toEqual({ isReported: false, isIdle: false })
+  expect(turn(1, 0)).toEqual({ isReported: false, isIdle: true })
+  expect(turn(1, 1)).toEqual({ isReported: true, isIdle: false })
+  // The worker may sleep through the whole pause.
+  expect(turn(IDLE_AFTER_MS, 1)).toEqual({ isReported: true, isIdle: false })
+})

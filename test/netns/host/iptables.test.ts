@@ -135,9 +135,9 @@ test('another process that changes rules is waited for', async () => {
 
 test.each([
   ['nft', 1],
-  ['legacy', 12],
+  ['legacy', 60],
 ])(
-  'iptables-%s lists unchanged rules in %i of 12 syncs, and repairs a change in the next',
+  'iptables-%s lists unchanged rules in %i of 60 syncs, and repairs a change in the next',
   async (variant, listings) => {
     const namespace = ownNamespace()
     const bin = temporaryPath(process.env.PATH!)
@@ -151,7 +151,7 @@ test.each([
     // The first write has changed the generation.
     await rules.sync()
     writeFileSync(`${bin}/calls`, '')
-    for (let count = 0; count < 12; count++) expect(await rules.sync()).toEqual({ repaired: [], failures: [] })
+    for (let count = 0; count < 60; count++) expect(await rules.sync()).toEqual({ repaired: [], failures: [] })
     expect(readFileSync(`${bin}/calls`, 'utf8').match(/-S FORWARD/g)).toHaveLength(listings)
     execIn(namespace, 'iptables', '-F', 'FLANNEL-FWD')
     await rules.sync()

@@ -1,5 +1,6 @@
 // Which peers are reached directly, when that changes, and which peers the tunnel is given.
 import { describe, expect, test } from 'vitest'
+import { SAFETY_CHECK_MS } from '../../../../src/base/reconciler.ts'
 import { parseIpv6 } from '../../../../dataplane/wire/address.ts'
 import { DirectRouting } from '../../../../src/daemon/backend/direct-routing.ts'
 import { hostUnreadable } from '../../../../src/daemon/backend/host-conditions.ts'
@@ -54,7 +55,7 @@ describe('with the userspace engine', () => {
     await changed(500)
     expect([table.lines, paths()['10.244.2.0/24']]).toEqual([[], 'tunnel'])
     table.hops.delete('192.0.2.2')
-    await clock.advance(10_000)
+    await clock.advance(SAFETY_CHECK_MS)
     expect([table.lines, paths()['10.244.2.0/24']]).toEqual([[TO_NEAR], 'direct'])
     expect(log.of('peer-path').map(({ fields }) => fields.path)).toEqual(['direct', 'tunnel', 'direct'])
   })
@@ -201,7 +202,7 @@ describe('with the kernel’s VTEP', () => {
     await routing.setPeers([NEAR, FAR], 'test')
     const tables = inner.tables.length
     const commands = table.commands.length
-    await clock.advance(60_000)
+    await clock.advance(SAFETY_CHECK_MS)
     expect([inner.tables.length, table.commands.length]).toEqual([tables, commands])
   })
 })

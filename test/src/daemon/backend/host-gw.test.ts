@@ -1,5 +1,6 @@
 // The backend host-gw over a route table in memory.
 import { describe, expect, test } from 'vitest'
+import { SAFETY_CHECK_MS } from '../../../../src/base/reconciler.ts'
 import { HostGateway } from '../../../../src/daemon/backend/host-gw.ts'
 import { condition } from '../../../../src/model/status/conditions.ts'
 import { pendingIn } from '../../../support/host/fake-backend.ts'
@@ -35,20 +36,22 @@ describe('host-gw', () => {
     expect(table.lines).toEqual([TO_HOST2])
   })
 
-  test('checks its routes every ten seconds', async () => {
+  test('restores routes whose removal the watch has missed, and runs nothing until then', async () => {
     const { gateway, table, clock } = await node()
     await gateway.setPeers([HOST2])
     table.routes = []
-    await clock.advance(10_000)
+    await clock.advance(SAFETY_CHECK_MS - 1)
+    expect(table.lines).toEqual([])
+    await clock.advance(1)
     expect(table.lines).toEqual([TO_HOST2])
     expect(gateway.report().counters()).toEqual({ 'routes.restored': 1 })
   })
 
   test('reports that routes cannot be read, reads them again soon, and restores what was changed in the meantime', async () => {
-    const { gateway, table, clock } = await node()
+    const { gateway, table, clock, changed } = await node()
     await gateway.setPeers([HOST2])
     table.broken = true
-    await clock.advance(10_000)
+    await changed(500)
     expect(gateway.report().conditions).toMatchObject([{ code: 'host-unreadable', data: { cause: 'no more memory' } }])
     expect(pendingIn(gateway.report().paths)).toEqual({})
     Object.assign(table, { broken: false, routes: [] })

@@ -2,6 +2,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import { parseIpv4 } from '../../../../dataplane/wire/address.ts'
 import { FlanneletteError } from '../../../../src/base/errors.ts'
+import { SAFETY_CHECK_MS } from '../../../../src/base/reconciler.ts'
 import type { UnderlayInterface } from '../../../../src/host/underlay/choice.ts'
 import { CONFIG, ETH0, healthOf } from '../../../support/host/agent-host.ts'
 import { following, OLD_TEXT } from '../../../support/host/following-host.ts'
@@ -33,6 +34,14 @@ describe('an address that is replaced permanently', () => {
     node.choose(NEW)
     await node.clock.advance(16_000)
     expect(node.lease().attributes.publicIp).toBe(NEW.addresses[0])
+  })
+
+  test('is looked for rarely while the watch reports nothing', async () => {
+    const addr_info = [{ family: 'inet', local: OLD_TEXT, prefixlen: 24, scope: 'global' } as const]
+    const readLink = vi.fn(async () => ({ ifindex: 2, ifname: 'eth0', mtu: 1500, flags: ['UP', 'LOWER_UP'], addr_info }))
+    const node = await following({ underlayWatch: { readLink, watch: () => ({ stop: () => {} }) } })
+    await node.clock.advance(2 * SAFETY_CHECK_MS)
+    expect(readLink).toHaveBeenCalledTimes(2)
   })
 
   test('and replaced again meanwhile waits until the last one has stayed', async () => {

@@ -1,6 +1,7 @@
 // The kernel's VTEP as the daemon sees it: generations, pending peers, paths, and repairs after changes by other processes.
 import { describe, expect, test } from 'vitest'
 import { FlanneletteError } from '../../../../../src/base/errors.ts'
+import { SAFETY_CHECK_MS } from '../../../../../src/base/reconciler.ts'
 import { KernelVtep } from '../../../../../src/daemon/backend/kernel/kernel-vtep.ts'
 import { countEntries } from '../../../../../src/daemon/observe/metrics.ts'
 import { condition } from '../../../../../src/model/status/conditions.ts'
@@ -76,13 +77,14 @@ describe('the kernel VTEP', () => {
     expect(log.lines.map(({ event }) => event)).toEqual(['foreign-route', 'peers-restored', 'foreign-route-gone'])
   })
 
-  test('checks its device every 30 s, and every second while it lacks its address', async () => {
-    const { clock, ensureDevice, lost } = await started()
+  test('checks its device after an event, rarely without one, and every second while it cannot be repaired', async () => {
+    const { vtep, clock, ensureDevice, changed } = await started()
+    await vtep.setPeers([HOST2])
     ensureDevice.mockClear()
-    await clock.advance(60_000)
-    expect(ensureDevice).toHaveBeenCalledTimes(2)
-    lost.add('10.244.1.0')
-    await clock.advance(3000)
+    await clock.advance(SAFETY_CHECK_MS + 5000)
+    expect(ensureDevice).toHaveBeenCalledTimes(1)
+    ensureDevice.mockRejectedValue(new Error('no more memory'))
+    await changed(3000)
     expect(ensureDevice).toHaveBeenCalledTimes(5)
   })
 

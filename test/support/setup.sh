@@ -25,6 +25,8 @@ CACHE=/var/cache/flannelette-test
 CLEAN_ROOT=$CACHE/bookworm
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
+# Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.
+CLOUD_REFEREES=('moto[ec2]==5.2.7' flask flask-cors google-api-python-client==2.204.1)
 # Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
 UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
 UML_MACHINE='x86_64'
@@ -180,6 +182,21 @@ install_from_conda() { # folder in the cache, a program that it must hold, packa
     fail "micromamba could not install $*" 'see its words above; is there a network?'
 }
 
+install_cloud_referees() {
+  local folder=$CACHE/cloud-referees
+  [ ! -e "$folder/complete" ] || return 0
+  rm -rf "$folder"
+  if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' 2>/dev/null || ! python3 -m venv "$folder" >/dev/null 2>&1; then
+    rm -rf "$folder"
+    report 'no python3 (3.10 or newer) with venv: the tests against moto and the discovery document are skipped'
+    return 0
+  fi
+  report "installing from PyPI: ${CLOUD_REFEREES[*]}"
+  "$folder/bin/pip" install --quiet --disable-pip-version-check "${CLOUD_REFEREES[@]}" </dev/null >&2 ||
+    fail "pip could not install ${CLOUD_REFEREES[*]}" 'see its words above; is there a network?'
+  touch "$folder/complete"
+}
+
 build_images() {
   bash test/support/cluster/images.sh </dev/null ||
     fail 'the images of the test cluster could not be built' 'see the words above; is there a network?'
@@ -217,5 +234,6 @@ case $MODE in k8s | cluster | all) install_from_conda kubernetes kubelet $KUBERN
 case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
   for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done
+  install_cloud_referees
 fi
 build

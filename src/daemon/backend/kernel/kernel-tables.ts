@@ -29,7 +29,9 @@ export interface KernelTables {
  * device may have the others.
  * @throws FlanneletteError `host-command`, from its functions, when these cannot run
  */
-export function kernelTables({ deviceName: device, networks }: LocalVtep, where: InNamespace = {}): KernelTables {
+export function kernelTables(local: LocalVtep, where: InNamespace = {}): KernelTables {
+  const { deviceName: device, networks } = local
+  const hasMacs = local.encapsulation === 'vxlan'
   const isOfNetworks = ({ dst, dev }: RouteInfo) => {
     const routeFamily = familyOf(dst)
     return dev === device || networks.some(({ family }) => family === routeFamily)
@@ -37,8 +39,8 @@ export function kernelTables({ deviceName: device, networks }: LocalVtep, where:
   return {
     read: async () => {
       const [neighbors, fdb, routes] = await Promise.all([
-        showFamilies<NeighborInfo>(['neigh', 'show', 'dev', device], where),
-        showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where),
+        hasMacs ? showFamilies<NeighborInfo>(['neigh', 'show', 'dev', device], where) : [],
+        hasMacs ? showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where) : [],
         showFamilies<RouteInfo>(['route', 'show'], where),
       ])
       return { neighbors, fdb, routes: routes.filter(isOfNetworks) }

@@ -1,5 +1,6 @@
-// The kernel's VTEP as a backend: the daemon creates `flannel.<VNI>` and its entries, and the kernel forwards. This file keeps
-// the device, vtep-entries.ts the entries of peers. Device, routes and entries that another process changes are restored.
+// The kernel's VTEP as a backend: the daemon creates `flannel.<VNI>` or `flannel.ipip` and its entries, and the kernel
+// forwards. This file keeps the device, vtep-entries.ts the entries of peers. Device, routes and entries that another process
+// changes are restored.
 import { type Clock, systemClock } from '../../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
@@ -21,7 +22,7 @@ import type { LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
 import { emptyReport } from '../report.ts'
 import { deviceCounters, kernelTables } from './kernel-tables.ts'
-import { ensureKernelDevice, lowerDevice, probeKernelDevice, underlayArguments } from './vtep-device.ts'
+import { ensureKernelDevice, lowerDevice, moveCommand, probeKernelDevice } from './vtep-device.ts'
 import { VtepEntries } from './vtep-entries.ts'
 import { desiredRows, type PeerRow, subnetsOf } from './vtep-plan.ts'
 
@@ -41,8 +42,8 @@ const RESYNC_MS = 30_000
 const REST_MS = 1000
 
 /** @throws FlanneletteError `config-invalid` */
-function requireVxlan({ encapsulation }: VtepPlan): void {
-  if (encapsulation === 'vxlan') return
+function requireKernelTunnel({ encapsulation }: VtepPlan): void {
+  if (encapsulation === 'vxlan' || encapsulation === 'ipip') return
   throw new FlanneletteError('config-invalid', `the kernel has no tunnel for the ${encapsulation} backend`, {
     remedy: 'use --dataplane userspace, or the vxlan backend',
   })
@@ -92,7 +93,7 @@ export class KernelVtep implements TunnelBackend {
 
   async prepare(plan: VtepPlan): Promise<void> {
     const { namespace, udpChecksum = true } = this.#options
-    requireVxlan(plan)
+    requireKernelTunnel(plan)
     requireNetworkAdmin(plan.deviceName)
     await refuseNetworkOverlap(plan, { namespace })
     await probeKernelDevice(plan, udpChecksum, { namespace })
@@ -157,6 +158,7 @@ export class KernelVtep implements TunnelBackend {
     const impairment = this.#readsDevice ? (underlayGone(node) ?? deviceIncomplete(node)) : null
     return {
       ...report,
+      ...(node.encapsulation === 'ipip' ? ({ entropy: 'none', outerDf: 'set' } as const) : {}),
       conditions: [impairment, this.#unreadable, entries.unreadable].filter((one) => one !== null),
       paths: impairment === null ? entries.paths : this.#allPending(entries.rows, impairment),
       counters: () => (this.#readsDevice ? deviceCounters(node.deviceName) : {}),
@@ -196,10 +198,9 @@ export class KernelVtep implements TunnelBackend {
 
   /** Changes the address of the existing device. Where the kernel refuses that, the device is created again afterwards. */
   async #changeUnderlay(node: LocalVtep): Promise<void> {
-    const { deviceName, vni } = node
+    const { deviceName } = node
     const { namespace } = this.#options
-    const change = `link set dev ${deviceName} type vxlan id ${vni} ${underlayArguments(node)}`
-    const [failure] = await batchEach('ip', [change], { namespace })
+    const [failure] = await batchEach('ip', [moveCommand(node)], { namespace })
     if (failure !== undefined)
       this.#log.debug('device-move-refused', `creating ${deviceName} again: ${failure.message}`)
   }

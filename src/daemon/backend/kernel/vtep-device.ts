@@ -1,10 +1,11 @@
-// The kernel's VXLAN device: creates it, keeps a compatible one, and refuses a device of another program. The plan is computed
-// by pure functions; ensureKernelDevice runs it.
+// The kernel's VXLAN or ipip device: creates it, keeps a compatible one, and refuses a device of another program. The plan is
+// computed by pure functions; ensureKernelDevice runs it.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { formatAddress, formatMac, IPV4_OVERHEAD_BYTES, IPV6_OVERHEAD_BYTES } from '../../../../dataplane/index.ts'
+import { formatAddress, formatMac } from '../../../../dataplane/index.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { IP_FAMILIES } from '../../../base/ip-family.ts'
+import { overheadBytes } from '../../../config/mtu.ts'
 import type { InNamespace } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
 import {
@@ -22,6 +23,7 @@ import { lostRoutesClause } from '../../../host/routes/host-routing.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import { kernelHasIpv6 } from '../../../host/sysctl.ts'
 import { type LocalVtep, networkFor, type VtepPlan } from '../node.ts'
+import { ipipArguments, ipipProperties } from './ipip-device.ts'
 
 /**
  * Why an existing device cannot be used as it is; empty when it can. flannel compares the same properties, except learning
@@ -33,8 +35,12 @@ export function deviceDifferences(link: LinkInfo, local: VtepPlan, udpChecksum: 
   const compare = (what: string, actual: unknown, wanted: unknown) => {
     if (actual !== wanted) differences.push(`${what} ${String(actual ?? 'none')}, wanted ${String(wanted)}`)
   }
-  compare('kind', link.linkinfo?.info_kind, 'vxlan')
+  compare('kind', link.linkinfo?.info_kind, local.encapsulation)
   if (differences.length > 0) return differences
+  if (local.encapsulation === 'ipip') {
+    for (const property of ipipProperties(link, local)) compare(...property)
+    return differences
+  }
   compare('VNI', data.id, local.vni)
   compare('port', data.port, local.port)
   compare('local address', data.local ?? data.local6, formatAddress(local.underlayAddress))
@@ -57,8 +63,15 @@ export function lowerDevice({ underlayInterface, underlayLoopback }: VtepPlan): 
   return underlayLoopback === undefined ? underlayInterface : null
 }
 
+/** The command that gives an existing device the underlay of `local`. */
+export function moveCommand(local: VtepPlan): string {
+  const kind =
+    local.encapsulation === 'ipip' ? ipipArguments(local) : `type vxlan id ${local.vni} ${underlayArguments(local)}`
+  return `link set dev ${local.deviceName} ${kind}`
+}
+
 /** Options of `ip link` for the local address and the lower device. */
-export function underlayArguments(local: VtepPlan): string {
+function underlayArguments(local: VtepPlan): string {
   const lower = lowerDevice(local)
   return `local ${formatAddress(local.underlayAddress)}${lower === null ? '' : ` dev ${lower}`}`
 }
@@ -79,23 +92,25 @@ export function planDevice(local: LocalVtep, link: LinkInfo | null, udpChecksum:
   const mac = formatMac(local.mac)
   const plan: string[] = []
   if (link === null) {
-    const flags = [
-      local.learning ? 'learning' : 'nolearning',
-      checksumOptions(local, udpChecksum),
-      ...(local.groupPolicy ? ['gbp'] : []),
-    ]
-    plan.push(
-      `link add ${name} address ${mac} mtu ${local.mtuBytes} type vxlan id ${local.vni} dstport ${local.port} ` +
-        `${underlayArguments(local)} ${flags.join(' ')}`,
-      `link set dev ${name} alias ${DEVICE_ALIAS}`,
-    )
+    plan.push(`link add ${name} ${creationArguments(local, udpChecksum)}`, `link set dev ${name} alias ${DEVICE_ALIAS}`)
   } else {
-    if (link.address !== mac) plan.push(`link set dev ${name} address ${mac}`)
+    if (local.encapsulation === 'vxlan' && link.address !== mac) plan.push(`link set dev ${name} address ${mac}`)
     if (link.mtu !== local.mtuBytes) plan.push(`link set dev ${name} mtu ${local.mtuBytes}`)
     if (link.ifalias !== DEVICE_ALIAS) plan.push(`link set dev ${name} alias ${DEVICE_ALIAS}`)
   }
   if (hasIpv6) plan.push(...planNoLinkLocal(name, link, local.mtuBytes))
   return plan
+}
+
+function creationArguments(local: LocalVtep, udpChecksum: boolean): string {
+  if (local.encapsulation === 'ipip') return `mtu ${local.mtuBytes} ${ipipArguments(local)}`
+  const flags = [
+    local.learning ? 'learning' : 'nolearning',
+    checksumOptions(local, udpChecksum),
+    ...(local.groupPolicy ? ['gbp'] : []),
+  ]
+  const kind = `type vxlan id ${local.vni} dstport ${local.port} ${underlayArguments(local)} ${flags.join(' ')}`
+  return `address ${formatMac(local.mac)} mtu ${local.mtuBytes} ${kind}`
 }
 
 /** Returns the commands that give the device one address of each family and set it up; none if it is so already. */
@@ -136,6 +151,7 @@ function globalIpv6Addresses(link: LinkInfo | null): string[] {
 export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, where: InNamespace): Promise<void> {
   const link = await readLink(local.deviceName, where)
   requireUsable(link, local, udpChecksum)
+  if (local.port === 0) return
   const sharing = await showJson<LinkInfo>('ip', ['link', 'show', 'type', 'vxlan'], where)
   if (where.namespace === undefined && sharing.length === 0) await tryPort(local)
 }
@@ -160,7 +176,7 @@ function portBusy(local: VtepPlan, cause: unknown): FlanneletteError {
 }
 
 /**
- * Creates or adopts `flannel.<VNI>`, and corrects it. A device of the daemon that does not fit is created again; a fitting one
+ * Creates or adopts the device, and corrects it. A device of the daemon that does not fit is created again; a fitting one
  * that flannel left is adopted; any other is refused. A device that cannot be completed is deleted.
  * @throws FlanneletteError `device-foreign`, `port-busy`, `not-permitted`, `host-command`
  */
@@ -216,8 +232,7 @@ export interface DeviceWork {
 async function withFittingMtu(local: LocalVtep, link: LinkInfo | null, where: InNamespace): Promise<LocalVtep> {
   if (link?.mtu === local.mtuBytes) return local
   const lower = await readLink(local.underlayInterface, where)
-  const overhead = isOverIpv6(local) ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES
-  const maxBytes = (lower?.mtu ?? Number.POSITIVE_INFINITY) - overhead.vxlan
+  const maxBytes = (lower?.mtu ?? Number.POSITIVE_INFINITY) - overheadBytes(local.encapsulation, isOverIpv6(local))
   return { ...local, mtuBytes: Math.min(local.mtuBytes, maxBytes) }
 }
 
@@ -241,6 +256,11 @@ function requireUsable(link: LinkInfo | null, local: VtepPlan, udpChecksum: bool
 export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
   if (!(error instanceof FlanneletteError)) return error
   if (/Address already in use/.test(error.message)) return portBusy(local, error)
+  if (local.encapsulation === 'ipip' && /File exists/.test(error.message)) {
+    const message = `another ipip device already has the local address ${formatAddress(local.underlayAddress)}`
+    const remedy = 'find it with: ip -d link show type ipip'
+    return new FlanneletteError('device-foreign', message, { remedy, cause: error })
+  }
   if (/VXLAN device with the specified VNI already exists|File exists/.test(error.message)) {
     return new FlanneletteError('device-foreign', `another VXLAN device already serves VNI ${local.vni}`, {
       remedy: 'find it with: ip -d link show type vxlan',
@@ -248,8 +268,8 @@ export function explainDeviceFailure(error: unknown, local: VtepPlan): unknown {
     })
   }
   if (/Unknown device type|Operation not supported/i.test(error.message)) {
-    return new FlanneletteError('host-command', 'this kernel has no vxlan device', {
-      remedy: 'load it with `modprobe vxlan`, or use --dataplane userspace, which needs none',
+    return new FlanneletteError('host-command', `this kernel has no ${local.encapsulation} device`, {
+      remedy: `load it with \`modprobe ${local.encapsulation}\`, or use --dataplane userspace, which needs none`,
       cause: error,
     })
   }

@@ -130,7 +130,7 @@ export class VtepEntries {
     await this.#remove('bridge', removal.fdb)
     await this.#remove('ip', removal.neighbors)
     const plan = planProgram(device, rows, present)
-    for (const { mac } of rows) this.#macs.add(mac)
+    for (const { mac } of rows) if (mac !== null) this.#macs.add(mac)
     await program(tables, 'ip', plan.neighbors, failed)
     await program(tables, 'bridge', plan.fdb, failed)
     failAllSubnets(rows, plan.fdb, failed)

@@ -12,7 +12,7 @@ import { planPeerRoutes, routeCommand } from '../routes/peer-route-plan.ts'
 interface SubnetRow {
   /** `10.244.2.0/24`: destination of the route. */
   readonly subnet: string
-  /** `10.244.2.0`: the gateway of the route and the neighbour entry's address. */
+  /** `10.244.2.0`: the gateway of the route and the neighbour entry's address. For ipip the peer's underlay address. */
   readonly gateway: string
 }
 
@@ -20,8 +20,8 @@ interface SubnetRow {
 export interface PeerRow {
   /** All behind the same VTEP. Each is programmed by itself: a failure of IPv6 does not affect IPv4. */
   readonly subnets: readonly [SubnetRow, ...SubnetRow[]]
-  /** VTEP MAC: value of the neighbour entry, key of the FDB entry. */
-  readonly mac: string
+  /** VTEP MAC: value of the neighbour entry, key of the FDB entry. `null` for ipip, which needs only routes. */
+  readonly mac: string | null
   /** Underlay address that the FDB entry points to. */
   readonly underlayAddress: string
 }
@@ -36,12 +36,15 @@ export interface PresentRows {
 
 /** The rows of leases; a lease without a subnet behind this tunnel has none. */
 export function desiredRows(peers: readonly Lease[], local: OwnTunnel): PeerRow[] {
-  return peers.flatMap((lease) => {
+  return peers.flatMap((lease): PeerRow[] => {
     const behind = peerVtep(lease, local)
     const [first, ...more] = behind?.subnets.map(subnetRow) ?? []
     if (behind === null || first === undefined) return []
-    const { mac, underlayAddress } = behind
-    return [{ subnets: [first, ...more], mac: formatMac(mac), underlayAddress: formatAddress(underlayAddress) }]
+    const underlayAddress = formatAddress(behind.underlayAddress)
+    if (local.encapsulation === 'ipip') {
+      return [{ subnets: [{ ...first, gateway: underlayAddress }], mac: null, underlayAddress }]
+    }
+    return [{ subnets: [first, ...more], mac: formatMac(behind.mac), underlayAddress }]
   })
 }
 
@@ -56,6 +59,10 @@ export function programmable(wanted: readonly PeerRow[]): { rows: PeerRow[]; ref
   const macs = new Map<string, PeerRow>()
   const gateways = new Map<string, SubnetRow>()
   for (const row of wanted) {
+    if (row.mac === null) {
+      rows.push(row)
+      continue
+    }
     const [first, ...more] = row.subnets
     const ofPeer = duplicateMac(row, macs.get(row.mac)) ?? duplicateGateway(first, gateways.get(first.gateway))
     for (const one of row.subnets) {
@@ -73,7 +80,7 @@ export function programmable(wanted: readonly PeerRow[]): { rows: PeerRow[]; ref
 }
 
 function duplicateMac({ subnets, mac, underlayAddress }: PeerRow, holder: PeerRow | undefined): Condition | null {
-  if (holder === undefined || holder.underlayAddress === underlayAddress) return null
+  if (mac === null || holder === undefined || holder.underlayAddress === underlayAddress) return null
   return condition('mac-duplicate', subnets[0].subnet, { mac, holder: holder.underlayAddress })
 }
 
@@ -119,6 +126,7 @@ export function planProgram(device: string, rows: readonly PeerRow[], present: P
   const fdb = new Map(present.fdb.map((entry) => [entry.mac, entry]))
   const plan = { neighbors: [] as PeerCommand[], fdb: [] as PeerCommand[], routes: [] as PeerCommand[] }
   for (const { subnets, mac, underlayAddress } of rows) {
+    if (mac === null) continue
     const forwarding = fdb.get(mac)
     if (forwarding?.dst !== underlayAddress || forwarding.state !== 'permanent') {
       const command = `fdb replace ${mac} dev ${device} dst ${underlayAddress} self permanent`

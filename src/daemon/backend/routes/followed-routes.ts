@@ -22,6 +22,7 @@ import {
 } from '../../../host/routes/host-routing.ts'
 import { parseDestination } from '../../../host/routes/network-overlap.ts'
 import { destinationOfRule, type PossibleRoute, RouteChoice } from '../../../host/routes/route-choice.ts'
+import { gatewayTo } from '../../../model/lease/peer-vtep.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { NOT_TUNNELLED } from './not-tunnelled.ts'
 
@@ -60,6 +61,8 @@ class RouteFollower {
   readonly #choice: RouteChoice
   /** By the address of the peer's VTEP, which is the first of its subnet. */
   readonly #peers: ReadonlyMap<UnderlayAddress, ForwardingEntry>
+  /** By the gateway that leads to the peer: that address, or with ipip the peer's underlay address. */
+  readonly #gateways: ReadonlyMap<UnderlayAddress, ForwardingEntry>
   /** The prefix lengths of leases, the longest first. */
   readonly #lengths: readonly number[]
   readonly #conditions = new Map<string, Condition>()
@@ -69,6 +72,7 @@ class RouteFollower {
     this.#overlay = overlay
     this.#choice = new RouteChoice(routing)
     this.#peers = new Map(overlay.leased.map((entry) => [entry.prefix.address, entry]))
+    this.#gateways = new Map(overlay.leased.map((entry) => [gatewayTo(entry), entry]))
     this.#lengths = [...new Set(overlay.leased.map(({ prefix }) => prefix.length))].sort((a, b) => b - a)
   }
 
@@ -154,7 +158,7 @@ class RouteFollower {
   #vtepsOf(route: TableRoute): RemoteVtep[] {
     return gatewaysInto(this.#overlay.deviceName, route).flatMap((gateway) => {
       const address = gateway === null ? null : parseIpAddress(gateway)
-      return (address === null ? undefined : this.#peers.get(address)?.vtep) ?? []
+      return (address === null ? undefined : this.#gateways.get(address)?.vtep) ?? []
     })
   }
 

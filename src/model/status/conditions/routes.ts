@@ -23,7 +23,7 @@ function unfollowedCause({ flaw, gateway }: Unfollowed): string {
 
 function unfollowedRemedy({ flaw }: Unfollowed): string {
   if (flaw === 'not-unicast') return KERNEL
-  return "give the route the first address of a peer's subnet as its gateway; flannelette status lists the peers"
+  return "give the route the first address of a peer's subnet as its gateway, with ipip the peer's public address; flannelette status lists the peers"
 }
 
 function lines(event: string, route: string, sentence: string): ConditionLines {

@@ -29,7 +29,7 @@ function programmed(leases: readonly Lease[]): PresentRows {
   const rows = desiredRows(leases, LOCAL)
   return {
     neighbors: rows.flatMap((row) => {
-      const entry = { lladdr: row.mac, state: ['PERMANENT'], protocol: '142' }
+      const entry = { lladdr: row.mac!, state: ['PERMANENT'], protocol: '142' }
       return row.subnets.map(({ gateway }) => ({ dst: gateway, ...entry }))
     }),
     fdb: rows.map(({ mac, underlayAddress }) => ({ mac, dst: underlayAddress, state: 'permanent', flags: ['self'] })),

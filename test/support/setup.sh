@@ -30,6 +30,8 @@ CLOUD_REFEREES=('moto[ec2]==5.2.7' flask flask-cors google-api-python-client==2.
 # Debian has user-mode Linux for this machine only; elsewhere its tests are left out, with that reason.
 UML_COMMANDS='linux.uml:user-mode-linux modprobe:kmod'
 UML_MACHINE='x86_64'
+# The guest with the kernel's WireGuard runs this machine's programs, so it needs that machine too.
+QEMU_COMMANDS='qemu-system-x86_64:qemu-system-x86 cpio:cpio'
 
 # PATH of a plain root shell may lack the folders in which ip, nft and ethtool live.
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
@@ -215,6 +217,7 @@ case $MODE in
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
+  [ "$MODE" != all ] || commands="$commands $QEMU_COMMANDS"
 elif [ "$MODE" = uml ]; then
   fail "Debian has no user-mode Linux for $(uname -m)" "use an $UML_MACHINE machine"
 fi
@@ -233,6 +236,8 @@ case $MODE in compat | cluster | all) bash test/support/compat/build-releases.sh
 case $MODE in k8s | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
 case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
+  [ "$(uname -m)" != "$UML_MACHINE" ] || bash test/support/qemu/cloud-kernel.sh </dev/null ||
+    fail "Debian's cloud kernel could not be fetched" 'see the words above; is there a network?'
   for version in $NODE_VERSIONS; do install_from_conda "node-$version" node "nodejs=$version"; done
   install_cloud_referees
 fi

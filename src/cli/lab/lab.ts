@@ -108,7 +108,7 @@ function upCommand(): CliCommand {
 
 function jsonObject(text: string): JsonObject {
   const object = parseJsonObject(text)
-  if (object === null) throw new InvalidArgumentError('it must be a JSON object.')
+  if (object === null) throw new InvalidArgumentError('It must be a JSON object.')
   return object
 }
 

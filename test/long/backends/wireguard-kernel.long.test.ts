@@ -1,0 +1,94 @@
+// The kernel's WireGuard in a guest talks with wireguard-go of a node on this machine: set up by our daemon, and by flanneld.
+import { beforeEach, expect, test } from 'vitest'
+import { isInstalled, run } from '../../../src/host/command.ts'
+import { echo } from '../../../src/host/echo.ts'
+import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
+import { PREFIX, startOnEtcd, Underlay } from '../../support/etcd/etcd-network.ts'
+import { untilAnswered } from '../../support/lab/answered.ts'
+import { findingsIn } from '../../support/lab/ask-in-host.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { SteadyPing } from '../../support/lab/steady-ping.ts'
+import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../../support/lab/wireguard-hosts.ts'
+import { GUEST_LIMIT_MS, QemuGuest, whyNoGuest } from '../../support/qemu/qemu-guest.ts'
+
+const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 1000 }
+
+beforeEach((context) => context.skip(whyNoGuest() !== null, whyNoGuest() ?? ''))
+
+/** A node with the program, and a guest on its link with these further programs and modules. */
+async function nodeAndGuest(programs: readonly string[], modules: readonly string[] = []) {
+  const underlay = new Underlay()
+  const etcd = await underlay.etcd()
+  const config = { Network: '10.244.0.0/16', Backend: { Type: 'wireguard', PSK: PRESHARED_KEY } }
+  etcd.ctl('put', `${PREFIX}/config`, JSON.stringify(config))
+  const host = underlay.host(1)
+  const daemon = startOnEtcd(host, [etcd], ['--dataplane', 'userspace', ...wireguardFlags(host)])
+  const guest = await QemuGuest.boot({ place: underlay.place(2), modules: ['wireguard', ...modules], programs })
+  await daemon.ready(0)
+
+  /** Waits for the guest's lease, and sends packets of the full size both ways. Resolves with the guest's overlay address. */
+  async function expectTraffic(): Promise<string> {
+    await expect.poll(() => daemon.status!.peers.length, IN_GUEST).toBe(1)
+    const address = daemon.status!.peers[0]!.subnet.split('/')[0]!
+    await untilAnswered(host.namespace, address, GUEST_LIMIT_MS)
+    expect(await guest.run('cat /sys/class/net/flannel-wg/uevent')).toContain('DEVTYPE=wireguard')
+    const full = { count: 3, waitMs: 10_000, packetBytes: 1420, dontFragment: true }
+    expect(await echo(address, full, host)).toMatchObject({ received: 3 })
+    await guest.run(`ping -c 1 -W 10 -s 1392 ${daemon.overlayAddress}`)
+    return address
+  }
+  const flags = `--etcd-endpoints=${etcd.url} --iface=eth0 --iptables-forward-rules=false`
+  return { etcd, host, daemon, guest, flags, expectTraffic }
+}
+
+test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", async () => {
+  const { host, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['wg'])
+  const ours = flannelette().join(' ')
+  const start = () => guest.run(`${ours} run ${flags} >>/tmp/log 2>&1 & echo $!`)
+  const stop = (pid: string) => guest.run(`kill ${pid}; while [ -e /proc/${pid}/exe ]; do sleep 0.2; done`)
+  const status = async () => JSON.parse(await guest.run('cat /var/lib/flannelette/status.json')) as DaemonStatus
+  const expectSession = (pid: string) =>
+    expect.poll(status, IN_GUEST).toMatchObject({
+      pid: Number(pid),
+      state: 'ready',
+      driver: 'kernel',
+      wireguard: { program: null, hasPresharedKey: true },
+      peers: [{ sessions: [{ publicKey: daemon.status!.wireguard!.publicKey, lastHandshake: expect.any(String) }] }],
+    })
+
+  const first = await start()
+  const address = await expectTraffic()
+  await expectSession(first)
+  const digest = await guest.run('cd /tmp; head -c 8388608 /dev/urandom >data; httpd -p 7000; sha256sum <data')
+  const fetch = ['sh', '-c', `busybox wget -qO- http://${address}:7000/data | sha256sum`]
+  expect((await run(fetch, { ...host, timeoutMs: GUEST_LIMIT_MS })).trim()).toBe(digest)
+
+  const steady = new SteadyPing(host.namespace, address)
+  await stop(first)
+  const second = await start()
+  await expectSession(second)
+  expect((await steady.end()).lost).toEqual([])
+  expect(await guest.run('cat /tmp/log')).not.toContain(PRESHARED_KEY)
+
+  // The guest lacks programs that other checks need.
+  const { findings } = findingsIn(JSON.parse(await guest.run(`${ours} doctor --json || true`)))
+  expect(findings.filter(({ check }) => check === 'wireguard-program')).toMatchObject([
+    { severity: 'ok', message: "the kernel's WireGuard carries flannel-wg" },
+  ])
+
+  await stop(second)
+  await guest.run(`${ours} cleanup --yes`)
+  expect(await guest.run('ls /sys/class/net')).not.toContain('flannel-wg')
+})
+
+test('flanneld is a peer, and its lease has the same form', async (context) => {
+  context.skip(!isInstalled('flanneld'), 'there is no flanneld in PATH')
+  const { etcd, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['flanneld'], ['br_netfilter'])
+  await guest.run(`flanneld ${flags} >/tmp/log 2>&1 &`)
+  await expectTraffic()
+  const { lease, peers, wireguard } = daemon.status!
+  const valueOf = (subnet: string) => etcd.value(`${PREFIX}/subnets/${subnet.replace('/', '-')}`)
+  const theirKey = sessionsOf(daemon.status!)[0]!.publicKey
+  const asTheirs = valueOf(lease!.subnet).replace(wireguard!.publicKey!, theirKey).replace('192.0.2.1', '192.0.2.2')
+  expect(asTheirs).toBe(valueOf(peers[0]!.subnet))
+})

@@ -32,17 +32,28 @@ export function formatSpan(milliseconds: number): string {
 }
 
 const RATE_UNITS = ['bit/s', 'kbit/s', 'Mbit/s', 'Gbit/s']
+const SIZE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB']
 
 /** `9.41 Gbit/s`, `100 Mbit/s`: three digits. */
 export function formatBitrate(bitsPerSecond: number): string {
-  let value = bitsPerSecond
+  return inLargestUnit(bitsPerSecond, RATE_UNITS)
+}
+
+/** `92 B`, `1.48 kB`, `105 MB`. */
+export function formatBytes(bytes: number): string {
+  return bytes < 1000 ? `${bytes} B` : inLargestUnit(bytes, SIZE_UNITS)
+}
+
+/** Each unit is a thousand times the one before. */
+function inLargestUnit(amount: number, units: readonly string[]): string {
+  let value = amount
   let unit = 0
-  while (value >= 1000 && unit < RATE_UNITS.length - 1) {
+  while (value >= 1000 && unit < units.length - 1) {
     value /= 1000
     unit++
   }
   const decimals = value >= 100 ? 0 : value >= 10 ? 1 : 2
-  return `${value.toFixed(decimals)} ${RATE_UNITS[unit]}`
+  return `${value.toFixed(decimals)} ${units[unit]}`
 }
 
 /** Longer than any known word. */

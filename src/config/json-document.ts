@@ -4,6 +4,7 @@
 
 import jsonc from 'jsonc-parser'
 import { repairJson } from '../base/json-repair.ts'
+import { MASK } from '../base/secrets.ts'
 import { sanitize } from '../base/text.ts'
 
 /** A value with the offset of its first character. A number keeps its text: `24` and `24.0` are not the same to Go. */
@@ -111,6 +112,8 @@ export function parseJson(source: string): JsonNode {
 }
 
 function wordAt(source: string, at: number): string {
+  // The word may be a secret that lacks its quotes.
+  if (/psk"\s*:\s*\S*$/i.test(source.slice(Math.max(0, at - 100), at))) return MASK
   return sanitize(source.slice(at, at + 40).split(/[\s,:"\]}]/)[0]!, 20)
 }
 

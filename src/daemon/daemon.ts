@@ -12,6 +12,7 @@ import { SharedDescriptors } from '../base/shared-descriptors.ts'
 import { packageVersion } from '../base/version.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import type { RunOptions } from '../config/options.ts'
+import { keyFileOf } from '../config/wireguard-options.ts'
 import { readLink } from '../host/ip.ts'
 import { ipipObstacle } from '../host/ipip-support.ts'
 import { isRoute, isRouting, sharedMonitor } from '../host/route-monitor.ts'
@@ -362,6 +363,10 @@ function backendHost(
     ipipObstacle,
     isTakeover: inherited !== undefined,
     routes,
+    wireguard: () => {
+      const { wireguard, subnetFile } = options
+      return { ...wireguard, keyFile: keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE) }
+    },
     extension: () => {
       const environment = withoutFlagVariables(process.env)
       return { log, environment, journal: new ExtensionJournal(stateDirectory, log) }

@@ -15,6 +15,8 @@ import type { Lease } from '../../model/lease/lease.ts'
 import type { Condition } from '../../model/status/conditions.ts'
 import type { DataplaneName, Scheduling } from '../../model/status/daemon-status.ts'
 import type { PeerPaths } from '../../model/status/peer-paths.ts'
+import type { PeerState } from '../../model/status/peer-watch.ts'
+import type { SessionStatus, WireguardStatus } from '../../model/status/wireguard-status.ts'
 import type { LocalNode, LocalVtep, NodePlan, VtepPlan } from './node.ts'
 
 /** Records steps of the engine. */
@@ -25,13 +27,19 @@ export interface Tracer {
   workers(): readonly WorkerTraces[]
 }
 
+/** The session of one device with a peer. */
+export interface PeerSession {
+  readonly status: SessionStatus
+  readonly state: PeerState
+}
+
 /** A snapshot. Functions compute what is expensive. */
 export interface BackendReport {
   readonly dataplane: DataplaneName
   /** Why `auto` chose it; `null` where the operator or the network config did. */
   readonly why: string | null
   /** What moves packets; `none` where no tunnel does. */
-  readonly driver: WorkerDriver | 'kernel' | 'none'
+  readonly driver: WorkerDriver | 'kernel' | 'program' | 'none'
   /** What distinguishes flows in the underlay: `none`, `16 source ports`, … */
   readonly entropy: string
   /** DF of tunnel packets. `set` for ipip, whose packets have the DF of the packets inside them. */
@@ -68,13 +76,16 @@ export interface BackendReport {
   readonly pathLimits: () => ReadonlyMap<UnderlayAddress, number>
   /** Settings and table of each tunnel whose workers run. */
   readonly engines: () => readonly EngineState[]
+  /** Set by the backend `wireguard`, whose sessions decide the states of peers. */
+  readonly wireguard?: { readonly status: WireguardStatus; readonly sessionsOf: (peer: Lease) => PeerSession[] }
 }
 
 export interface Backend<Plan = NodePlan, Node = LocalNode> {
   /**
    * Checks as far as possible that `start` will succeed, before a lease is acquired: a node that cannot start must not write to
    * the store. Changes nothing on the host that outlives the process; `start` uses what this has opened, and `stop` closes it.
-   * Resolves with the backend data of the lease, a JSON value; with `undefined` where that is a VTEP's MAC or nothing.
+   * Resolves with the backend data of the lease, a JSON value; with `undefined` where that is a VTEP's MAC or nothing; with the
+   * public key for WireGuard.
    * @throws FlanneletteError port-busy, device-foreign, device-busy, network-overlap, tun-unavailable, driver-unavailable,
    * not-permitted
    */

@@ -4,6 +4,7 @@ import type { Ipv4Prefix, Ipv6Prefix, Prefix, UnderlayAddress } from '../../../d
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { PlainBackend } from '../../config/backend-config.ts'
 import type { Encapsulation } from '../../config/mtu.ts'
+import type { PublicAddresses } from '../../model/lease/lease.ts'
 
 export interface NodePlan {
   readonly encapsulation: Encapsulation
@@ -33,6 +34,8 @@ export interface PlannedTunnel {
   readonly deviceName: string
   /** Address of the underlay interface, to which sockets are bound. */
   readonly underlayAddress: UnderlayAddress
+  /** UDP port of this tunnel. Default: that of the node. */
+  readonly port?: number
   /** MTU of the device: MTU of the underlay − overhead. */
   readonly mtuBytes: number
   readonly networks: readonly PlannedNetwork[]
@@ -47,6 +50,8 @@ export interface PlannedNetwork {
 export interface LocalNode extends NodePlan {
   readonly tunnels: readonly [LocalTunnel, ...LocalTunnel[]]
   readonly untunnelled?: readonly LocalNetwork[]
+  /** Those of the lease at the start; set for WireGuard, which chooses the family of each peer by them. */
+  readonly publicAddresses?: PublicAddresses
 }
 
 export interface LocalTunnel extends PlannedTunnel {
@@ -78,7 +83,7 @@ export function mapTunnels<From, To>(
 
 /** Each tunnel of a plan or a node, with the shared properties. */
 export function vtepsOf<Node extends NodePlan>({ tunnels, ...shared }: Node) {
-  return tunnels.map((tunnel: Node['tunnels'][number]) => ({ ...shared, ...tunnel }))
+  return tunnels.map((tunnel: Node['tunnels'][number]) => ({ ...shared, ...tunnel, port: tunnel.port ?? shared.port }))
 }
 
 /** All networks in which pods of the node have addresses, with their subnets. */

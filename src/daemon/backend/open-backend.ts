@@ -1,7 +1,7 @@
 // Opens the backend of a network config: the only switch on its type. Called once the config is known, before anything is
 // written to the store or to the host.
 import type { Log } from '../../base/log.ts'
-import type { BackendConfig } from '../../config/backend-config.ts'
+import type { BackendConfig, WireguardConfig } from '../../config/backend-config.ts'
 import type { DataplaneKind } from '../../config/options.ts'
 import { AllocBackend } from './alloc.ts'
 import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
@@ -10,6 +10,7 @@ import { ExtensionBackend, type ExtensionTools } from './extension/extension.ts'
 import { HostGateway } from './host-gw.ts'
 import { PerTunnel } from './per-tunnel.ts'
 import type { RouteTools } from './routes/peer-routes.ts'
+import type { WireguardHost } from './wireguard/wireguard.ts'
 
 /** Makes the backend of one tunnel. `why`: why `auto` chose it, else `null`. */
 type TunnelFactory = (why: string | null) => TunnelBackend
@@ -30,11 +31,13 @@ export interface BackendHost {
   readonly isTakeover?: boolean
   readonly routes: RouteTools
   readonly extension: () => ExtensionTools
+  readonly wireguard: () => WireguardHost['options']
 }
 
 /** @throws FlanneletteError `not-permitted`, `host-command` where `auto` cannot find out what the kernel supports */
 export async function openBackend(config: BackendConfig, host: BackendHost): Promise<Backend> {
   const { plain } = config
+  if (config.wireguard !== undefined) return openEncrypted(config, config.wireguard, host)
   if (plain === undefined) return openTunnels(config, host)
   if (plain.type === 'host-gw') return new HostGateway(host.routes)
   if (plain.type === 'alloc') return new AllocBackend()
@@ -45,6 +48,14 @@ export async function openBackend(config: BackendConfig, host: BackendHost): Pro
 export function reportUnopened({ dataplane, kernel, userspace }: BackendHost): BackendReport {
   if (dataplane === 'kernel') return kernel(null).report()
   return userspace(dataplane === 'auto' ? 'auto: not chosen yet' : null).report()
+}
+
+/** WireGuard prefers the kernel unless the operator has chosen. */
+async function openEncrypted(config: BackendConfig, wireguard: WireguardConfig, host: BackendHost): Promise<Backend> {
+  const { openWireguard } = await import('./wireguard/wireguard.ts')
+  const { isDataplaneSet = true, isTakeover = false, routes: tools } = host
+  const dataplane = isDataplaneSet ? host.dataplane : 'auto'
+  return openWireguard(config, wireguard, { options: host.wireguard(), dataplane, tools, isTakeover })
 }
 
 /** One backend for each tunnel device, beside direct routes to neighbours. */

@@ -9,6 +9,7 @@ import { holdFileLock } from '../../base/file-lock.ts'
 import { silentLog } from '../../base/log.ts'
 import { isForeignFile, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import { shellWord } from '../../base/text.ts'
+import { keyFileOf } from '../../config/wireguard-options.ts'
 import type { CommandOptions } from '../../host/command.ts'
 import type { FirewallCommand } from '../../host/firewall/rules.ts'
 import type { AddressInfo } from '../../host/ip.ts'
@@ -99,6 +100,9 @@ async function findAll(options: CleanupOptions): Promise<CleanupPlan> {
         `${subnetFile} stays: it names a subnet that is neither in the state directory nor on a device of this node`,
       )
   }
+  const keyFile = keyFileOf(subnetFile)
+  const hasKeyUser = instances.some(({ resources }) => resources?.devices.some((name) => name.startsWith('flannel-wg')))
+  if (!hasKeyUser && isOurKeyFile(keyFile, options)) files.push(keyFile)
   files.push(...(await staleRecords(registry)))
   for (const name of [...(options.state ? PERSISTED_FILES : []), ...RUNTIME_FILES]) {
     const path = `${stateDirectory}/${name}`
@@ -223,6 +227,12 @@ function isOurSubnetFile(options: CleanupOptions, addresses: readonly AddressInf
   const persisted = new StateDirectory(options.stateDirectory, silentLog).readLease()
   if (persisted !== null && samePrefix(persisted.lease.tunnels[0].subnet, subnet)) return true
   return addresses.some(({ local }) => local === formatAddress(subnet.address))
+}
+
+/** A key in another place than the default one is the operator's. */
+function isOurKeyFile(path: string, { stateDirectory }: CleanupOptions): boolean {
+  if (kindAt(path) !== 'regular file') return false
+  return new StateDirectory(stateDirectory, silentLog).readLease()?.lease.attributes.backendType === 'wireguard'
 }
 
 function registryOf({ registryDirectory = REGISTRY_DIRECTORY }: CleanupOptions): string {

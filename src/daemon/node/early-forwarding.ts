@@ -112,6 +112,7 @@ export class EarlyForwarding {
     const isExpired = lease.expiresAtMs !== null && lease.expiresAtMs <= clock.wallMs()
     const start = persistedConfig(persisted)
     if (!isInUse || isExpired || start === null || start.backend.plain !== undefined) return null
+    if (start.backend.wireguard !== undefined) return null
     // The plan that follows the store's answer logs the same choices.
     return planOnHost(start, previous, { ...this.#options, log: silentLog })
   }

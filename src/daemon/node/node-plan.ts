@@ -35,13 +35,15 @@ export function planNode(
   underlay: UnderlayInterface,
   log: Log,
 ): NodePlan {
+  const shared = underlay.addresses.find((address) => familyOf(address) === backend.sharedDevice)
+  const addresses = shared === undefined ? underlay.addresses : ([shared] as const)
   return {
     encapsulation: backend.encapsulation,
     vni: backend.vni,
     port: backend.port,
     underlayInterface: underlay.name,
     underlayLoopback: underlay.loopback,
-    tunnels: mapTunnels(underlay.addresses, (address) => planTunnel(address, config, backend, underlay, log)),
+    tunnels: mapTunnels(addresses, (address) => planTunnel(address, config, backend, underlay, log)),
     untunnelled: planNetworks(config, backend.encapsulation === 'udp' ? ['ipv6'] : []),
     directRouting: backend.directRouting ?? false,
     ...(backend.plain === undefined ? {} : { plain: backend.plain }),
@@ -59,9 +61,10 @@ function planTunnel(
   log: Log,
 ): PlannedTunnel {
   const family = familyOf(underlayAddress)
-  const carriesOwnFamily = backend.underlay === 'dual' || backend.encapsulation === 'udp'
+  const hasTwoTunnels = backend.underlay === 'dual' && backend.sharedDevice === undefined
+  const carriesOwnFamily = hasTwoTunnels || backend.encapsulation === 'udp'
   const networks = planNetworks(config, carriesOwnFamily ? [family] : IP_FAMILIES)
-  const isSecond = backend.underlay === 'dual' && family === 'ipv6'
+  const isSecond = hasTwoTunnels && family === 'ipv6'
   const mtu = chooseMtu(backend.encapsulation, underlay.mtuBytes, backend.mtuBytes, family === 'ipv6')
   const least = smallestOverlayBytes(carriesIpv6(networks))
   if (mtu.overlayBytes < least) {
@@ -74,7 +77,8 @@ function planTunnel(
   }
   if (mtu.warning !== null && !isSecond) log.warn('mtu-too-large', mtu.warning)
   const deviceName = isSecond ? (backend.ipv6DeviceName ?? '') : backend.deviceName
-  return { deviceName, underlayAddress, mtuBytes: mtu.overlayBytes, networks }
+  const port = isSecond && backend.ipv6Port !== undefined ? { port: backend.ipv6Port } : {}
+  return { deviceName, underlayAddress, ...port, mtuBytes: mtu.overlayBytes, networks }
 }
 
 function planNetworks(config: NetworkConfig, families: readonly IpFamily[]): PlannedNetwork[] {
@@ -98,7 +102,9 @@ export function localNode(plan: NodePlan, lease: Lease): LocalNode {
     const networks = tunnel.networks.flatMap(withSubnet)
     return { ...tunnel, networks, mac: tunnelFor(lease, familyOf(tunnel.underlayAddress))?.vtepMac ?? 0 }
   })
-  return { ...plan, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
+  const { publicIp, publicIpv6 } = lease.attributes
+  const own = plan.encapsulation === 'wireguard' ? { publicAddresses: { publicIp, publicIpv6 } } : {}
+  return { ...plan, ...own, tunnels, untunnelled: plan.untunnelled?.flatMap(withSubnet) ?? [] }
 }
 
 /** The networks and subnets of a node, as subnet.env lists them. */

@@ -15,8 +15,11 @@ import {
   tunnelFor,
 } from '../../model/lease/lease.ts'
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
+import { publicKeyOf, wireguardData } from '../../model/lease/wireguard-lease.ts'
+import { fromWritten } from '../../model/state/state-directory.ts'
+import type { PlannedTunnel } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'
-import { confirmLease } from './inherited-node.ts'
+import { confirmLease, RestartNeededError } from './inherited-node.ts'
 import { previousLeaseTest } from './previous-lease.ts'
 import { isOutage, outageDelayMs, START_RETRIES } from './start-config.ts'
 import type { StartPlan } from './start-plan.ts'
@@ -42,11 +45,18 @@ export interface LeaseSearch {
 export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
   const { plan, options } = search
   const { log, inherited, store, clock } = options
-  if (inherited !== undefined) return { ...(await confirmLease(inherited, store, clock)), isNew: false }
-  let outage = plan.outage
+  if (inherited !== undefined) {
+    if (hasOtherKey(fromWritten(inherited.lease), search)) throw new RestartNeededError('the WireGuard key has changed')
+    return { ...(await confirmLease(inherited, store, clock)), isNew: false }
+  }
+  const usable = usableLease(plan, store)
+  // Peers would not know a new key, so such a start waits for the store as a first start does.
+  const isRekeyed = usable !== null && hasOtherKey(usable, search)
+  const fallback = isRekeyed ? null : usable
+  let outage = isRekeyed ? null : plan.outage
   if (outage === null) {
     try {
-      const { lease, isNew } = await acquire(search)
+      const { lease, isNew } = await acquire(search, fallback !== null)
       const macs = new Set(lease.tunnels.flatMap(({ vtepMac }) => (vtepMac === null ? [] : [formatMac(vtepMac)])))
       const fields = { mac: [...macs].join(' and '), revision: lease.revision }
       log.info('lease-acquired', `lease ${subnetsInWords(lease)} is ours`, fields)
@@ -56,10 +66,14 @@ export async function obtainLease(search: LeaseSearch): Promise<ObtainedLease> {
       outage = error
     }
   }
-  const lease = usableLease(plan, store)
-  if (lease === null) throw outage
-  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(lease)}: ${inOneLine(outage)}`)
-  return { lease, isNew: false, isConfirmed: false }
+  if (fallback === null) throw outage
+  log.warn('degraded-start', `starting from the persisted lease ${subnetsInWords(fallback)}: ${inOneLine(outage)}`)
+  return { lease: fallback, isNew: false, isConfirmed: false }
+}
+
+/** Returns whether the lease announces another WireGuard key than this start has, as after a reboot. */
+function hasOtherKey(lease: Lease, { plan, leaseData }: LeaseSearch): boolean {
+  return plan.backend.wireguard !== undefined && publicKeyOf(lease) !== leaseData
 }
 
 /** The persisted lease, if this node may start from it. */
@@ -74,7 +88,7 @@ export function usableLease({ persisted, addresses, config }: StartPlan, store: 
  * Tries again when the network is full, when another node was faster, and when a store is unreachable without which the
  * node cannot start. @throws FlanneletteError of the store otherwise
  */
-async function acquire(search: LeaseSearch) {
+async function acquire(search: LeaseSearch, hasFallback: boolean) {
   const { options, plan, signal, onStore } = search
   const { store, clock, log } = options
   const persisted = plan.persisted === null ? [] : leaseKey(plan.persisted.lease)
@@ -99,7 +113,7 @@ async function acquire(search: LeaseSearch) {
     } catch (error) {
       if (!(error instanceof FlanneletteError) || signal.aborted) throw error
       onStore(!isOutage(error), error)
-      const isRetried = error.retryable && (!isOutage(error) || (store.remote && usableLease(plan, store) === null))
+      const isRetried = error.retryable && (!isOutage(error) || (store.remote && !hasFallback))
       if (!isRetried) throw error
       log.error('lease-unavailable', `no lease yet, trying again: ${inOneLine(error)}`)
       const backoffMs = backoff.next()
@@ -112,12 +126,9 @@ async function acquire(search: LeaseSearch) {
 function ownAttributes(search: LeaseSearch, existing: Lease | null): LeaseAttributes {
   const { addresses, backend, node } = search.plan
   const data: { ipv4?: unknown; ipv6?: unknown } = {}
-  for (const { underlayAddress, networks } of node.tunnels) {
-    const ofTunnel =
-      backend.encapsulation === 'vxlan'
-        ? vxlanData(backend.vni, vtepMac(search, existing, familyOf(underlayAddress)))
-        : search.leaseData
-    for (const { family } of networks) data[family] = ofTunnel
+  for (const tunnel of node.tunnels) {
+    const ofTunnel = backendData(tunnel, search, existing)
+    for (const { family } of tunnel.networks) data[family] = ofTunnel
   }
   return {
     ...addresses,
@@ -125,6 +136,13 @@ function ownAttributes(search: LeaseSearch, existing: Lease | null): LeaseAttrib
     ...(data.ipv4 === undefined ? {} : { backendData: data.ipv4 }),
     ...(data.ipv6 === undefined ? {} : { backendV6Data: data.ipv6 }),
   }
+}
+
+function backendData({ underlayAddress, port }: PlannedTunnel, search: LeaseSearch, existing: Lease | null): unknown {
+  const { backend } = search.plan
+  if (backend.wireguard !== undefined) return wireguardData(String(search.leaseData), port ?? backend.port)
+  if (backend.encapsulation !== 'vxlan') return search.leaseData
+  return vxlanData(backend.vni, vtepMac(search, existing, familyOf(underlayAddress)))
 }
 
 /**

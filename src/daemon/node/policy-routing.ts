@@ -124,11 +124,11 @@ function flowsOf(
   links: readonly LinkInfo[],
 ): Flow[] {
   if (backend.dataplane === 'none' || backend.dataplane === 'commands') return []
-  const { port, underlayInterface } = node
+  const { underlayInterface } = node
   const isBound = backend.dataplane === 'kernel'
   const usesAnyUplink = node.underlayLoopback !== undefined
   const carried = node.tunnels.flatMap((tunnel) => tunnel.networks.map((network) => ({ ...tunnel, network })))
-  return carried.flatMap(({ deviceName, underlayAddress, network }) => {
+  return carried.flatMap(({ deviceName, underlayAddress, network, port = node.port }) => {
     const pods = podsIn(network, links)
     const local = formatAddress(underlayAddress)
     return peers.peers.slice(0, MOST_JUDGED_PEERS).flatMap(({ tunnels, attributes }) => {

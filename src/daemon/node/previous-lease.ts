@@ -97,6 +97,7 @@ export function underlayRequest(config: NetworkConfig, backend: BackendConfig, l
   const networks = [config.ipv4, config.ipv6].flatMap((range) => range?.network ?? [])
   return {
     families: backend.underlay,
+    ...(backend.sharedDevice === undefined ? {} : { sufficient: backend.sharedDevice }),
     podPrefixes: [...networks, ...(lease === null ? [] : leaseKey(lease))],
     previous: lease === null ? [] : publicAddresses(lease),
   }

@@ -134,10 +134,9 @@ function logUnderlay(
   }
 }
 
-/** A backend without a tunnel uses no flag of tunnels. */
-function warnOfUnusedFlags({ plain }: BackendConfig, { tunnelFlags = [], log }: AgentOptions): void {
-  if (plain === undefined) return
-  for (const source of tunnelFlags) {
-    log.warn('option-without-effect', `${source} has no effect: the backend ${plain.type} has no tunnel`)
-  }
+/** Neither a backend without a tunnel nor WireGuard uses a flag of tunnels. */
+function warnOfUnusedFlags({ plain, wireguard }: BackendConfig, { tunnelFlags = [], log }: AgentOptions): void {
+  if (plain === undefined && wireguard === undefined) return
+  const why = plain === undefined ? 'wireguard has its own dataplane and keepalives' : `${plain.type} has no tunnel`
+  for (const source of tunnelFlags) log.warn('option-without-effect', `${source} has no effect: the backend ${why}`)
 }

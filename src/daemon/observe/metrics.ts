@@ -13,6 +13,7 @@ import { noticesOf } from '../../model/status/notices.ts'
 import { isPending, type PeerPaths } from '../../model/status/peer-paths.ts'
 import { PEER_STATES } from '../../model/status/peer-watch.ts'
 import { isForwarding } from '../../model/status/status-line.ts'
+import type { SessionStatus } from '../../model/status/wireguard-status.ts'
 import type { NodeReport } from '../node/node-report.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 
@@ -183,6 +184,22 @@ const METRICS: readonly Metric[] = [
       status.peers.flatMap(({ publicIp: node, pathMtu }) => (perPeer && pathMtu !== null ? [[pathMtu, { node }]] : [])),
   },
   {
+    name: 'peer_last_handshake_timestamp_seconds',
+    help: 'Time of the last WireGuard handshake with the peer, 0 for never.',
+    labelNames: ['node', 'subnet', 'device'],
+    rows: (sources) => sessionRows(sources, ({ lastHandshake }, labels) => [[secondsOf(lastHandshake), labels]]),
+  },
+  {
+    name: 'peer_bytes_total',
+    help: 'Bytes of WireGuard messages to and from the peer.',
+    labelNames: ['node', 'subnet', 'device', 'direction'],
+    rows: (sources) =>
+      sessionRows(sources, ({ sentBytes, receivedBytes }, labels) => [
+        [sentBytes, { ...labels, direction: 'outbound' }],
+        [receivedBytes, { ...labels, direction: 'inbound' }],
+      ]),
+  },
+  {
     name: 'store_last_success_timestamp_seconds',
     help: 'Time of the last answer from the lease store.',
     rows: ({ store }) => (store.lastSuccessWallMs === null ? [] : [[store.lastSuccessWallMs / 1000]]),
@@ -298,6 +315,13 @@ function sides(status: DaemonStatus, unit: 'packets' | 'bytes'): Row[] {
     ...counterRow(status, `inbound.${unit}.read`, { direction: 'inbound', side: 'underlay' }),
     ...counterRow(status, `inbound.${unit}.passed`, { direction: 'inbound', side: 'overlay' }),
   ]
+}
+
+/** The subnet tells apart peers that share a public address. */
+function sessionRows({ status, perPeer }: MetricSources, rowsOf: (session: SessionStatus, labels: Labels) => Row[]) {
+  return (perPeer ? status.peers : []).flatMap(({ publicIp: node, subnet, sessions = [] }) =>
+    sessions.flatMap((session) => rowsOf(session, { node, subnet, device: session.device })),
+  )
 }
 
 /** The row of a counter; none where it is not counted. */

@@ -8,7 +8,8 @@ import { type Lease, subnetTexts } from '../../model/lease/lease.ts'
 import type { PeerStatus, TrafficStatus, WayStatus } from '../../model/status/daemon-status.ts'
 import { leaseStatus, nameField } from '../../model/status/lease-status.ts'
 import { type PeerPaths, reasonStatus } from '../../model/status/peer-paths.ts'
-import { PEER_STATES, type PeerWatch, type TunnelSample } from '../../model/status/peer-watch.ts'
+import { PEER_STATES, type PeerState, type PeerWatch, type TunnelSample } from '../../model/status/peer-watch.ts'
+import type { PeerSession } from '../backend/backend.ts'
 import type { NodeReport } from '../node/node-report.ts'
 
 const monotonicMs = monotonicClock()
@@ -38,9 +39,11 @@ export function peerStatuses(
     return { sentPackets, sentBytes, lastSent, receivedPackets, receivedBytes, lastReceived }
   }
   const statuses = peers.map((lease) => {
-    const tunnels = tunnelsTo(lease, families, backend.paths, traffic)
+    const sessions = backend.wireguard?.sessionsOf(lease)
+    const tunnels = sessions === undefined ? tunnelsTo(lease, families, backend.paths, traffic) : []
     const ways = pathsTo(lease, backend.paths)
-    const states = tunnels.map((tunnel) => watch.update(tunnel, nowMs))
+    const states: (PeerState | null)[] =
+      sessions?.map(({ state }) => state) ?? tunnels.map((tunnel) => watch.update(tunnel, nowMs))
     if (ways?.some(({ way }) => way === 'none')) states.push('pending')
     const state = PEER_STATES.find((one) => states.includes(one)) ?? null
     const seen = tunnels.map((tunnel) => tunnel.traffic).filter((one) => one !== undefined)
@@ -59,7 +62,8 @@ export function peerStatuses(
     } = leaseStatus(lease)
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
-    return Object.assign(fields, nameField(lease), differingVni(lease, node?.vni ?? 0), {
+    const ofTunnel = sessions === undefined ? differingVni(lease, node?.vni ?? 0) : sessionsField(sessions)
+    return Object.assign(fields, nameField(lease), ofTunnel, {
       state,
       traffic: inTraffic,
       pathMtu,
@@ -68,6 +72,10 @@ export function peerStatuses(
   })
   watch.prune(nowMs)
   return statuses
+}
+
+function sessionsField(sessions: readonly PeerSession[]): Pick<PeerStatus, 'sessions'> {
+  return { sessions: sessions.map(({ status }) => status) }
 }
 
 /** `ownVni` is 0 for a backend without VXLAN. */

@@ -71,6 +71,7 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
       ...(store.client === null ? {} : { client: store.client }),
     },
     node: node === null ? null : nodeStatus(node),
+    ...(backend.wireguard === undefined ? {} : { wireguard: backend.wireguard.status }),
     lease: report.lease === null ? null : ownLeaseStatus(report.lease, clock),
     generation: peers.generation,
     peers: peerStatuses(report, clock, watch),
@@ -211,8 +212,9 @@ function nodeStatus(node: LocalNode): DaemonStatus['node'] {
   }
 }
 
-function deviceStatus({ deviceName: device, mac, underlayAddress, mtuBytes: mtu }: LocalTunnel) {
-  return { device, mac: formatMac(mac), underlayAddress: formatAddress(underlayAddress), mtu }
+function deviceStatus({ deviceName: device, mac, underlayAddress, mtuBytes: mtu, port }: LocalTunnel) {
+  const ownPort = port === undefined ? {} : { port }
+  return { device, mac: formatMac(mac), underlayAddress: formatAddress(underlayAddress), mtu, ...ownPort }
 }
 
 /** Rounded to seconds, so that computing it again does not change the status. */

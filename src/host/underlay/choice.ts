@@ -57,6 +57,8 @@ export interface UnderlayInterface {
 /** What the node knows beside its flags. */
 export interface UnderlayRequest {
   readonly families: UnderlayFamilies
+  /** What is chosen where no interface has `families`. Default: nothing. */
+  readonly sufficient?: UnderlayFamilies | undefined
   /** The pod networks, and the subnets of an earlier lease. */
   readonly podPrefixes: readonly Prefix[]
   /** The addresses by which peers may know this node; empty for a new node. */
@@ -84,7 +86,12 @@ export function chooseUnderlay(
   options: UnderlayOptions,
   request: UnderlayRequest,
 ): UnderlayInterface {
-  return new Choice(facts, options, request).made()
+  try {
+    return new Choice(facts, options, request).made()
+  } catch (error) {
+    if (request.sufficient === undefined || !(error instanceof FlanneletteError)) throw error
+    return new Choice(facts, options, { ...request, families: request.sufficient }).made()
+  }
 }
 
 /** A usable proposal. */

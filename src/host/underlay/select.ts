@@ -34,7 +34,9 @@ export async function selectUnderlay(
     if (awaited.some((address) => request.previous.includes(address))) continue
     try {
       const hostAddresses = facts.links.flatMap(usableAddresses).map(addressOf)
-      return { ...requireUsableName(chooseUnderlay(facts, options, request), facts), hostAddresses }
+      // One family is sufficient only when no address of the other is about to become usable.
+      const asked = awaited.length === 0 ? request : { ...request, sufficient: undefined }
+      return { ...requireUsableName(chooseUnderlay(facts, options, asked), facts), hostAddresses }
     } catch (error) {
       if (awaited.length === 0) throw error
     }

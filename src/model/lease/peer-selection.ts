@@ -32,6 +32,7 @@ import {
   type Tunnel,
   tunnelFor,
 } from './lease.ts'
+import { publicKeyOf, wireguardDataOf } from './wireguard-lease.ts'
 
 /** Reason for which a lease is left out; the status shows it. */
 type LeftOutReason =
@@ -41,6 +42,7 @@ type LeftOutReason =
   | 'outside-network'
   | 'overlaps-own-subnet'
   | 'own-address'
+  | 'own-key'
   | 'address-not-unicast'
   | 'address-inside-overlay'
   | 'superseded'
@@ -120,7 +122,12 @@ function whyNotLease(lease: Lease, own: Lease, config: SelectionConfig): Verdict
     const detail = `incompatible: ${sanitize(attributes.backendType, 40) || 'udp or alloc'}`
     return { reason: 'incompatible-backend', detail }
   }
-  if (identityOf(attributes) === identityOf(own.attributes)) {
+  const isWireguard = attributes.backendType === 'wireguard'
+  if (isWireguard && publicKeyOf(lease) !== null && publicKeyOf(lease) === publicKeyOf(own)) {
+    return { reason: 'own-key', detail: 'it has the WireGuard key of this node' }
+  }
+  // Nodes behind one NAT share its address. WireGuard tells them apart, if the store does.
+  if (isWireguard ? sameHolder(lease, own) : identityOf(attributes) === identityOf(own.attributes)) {
     return { reason: 'own-address', detail: 'it has the public address of this node' }
   }
   const [first] = tunnels
@@ -153,6 +160,11 @@ function whyNotTunnel(
   if (beyond !== null) return beyond
   if (overlaps(subnet, own.subnet)) {
     return { reason: 'overlaps-own-subnet', detail: `it overlaps the ${which}subnet of this node` }
+  }
+  // WireGuard needs no address of a peer that reaches this node; its backend checks the address that it dials.
+  if (backendType === 'wireguard') {
+    if (wireguardDataOf(lease, family) !== null) return null
+    return { reason: 'undecodable-data', detail: `it has no usable ${which}PublicKey and Port` }
   }
   // A backend without VTEPs checks the IPv6 address itself, when it plans its routes.
   if (family === 'ipv6' && backendType !== 'vxlan') return null

@@ -11,6 +11,7 @@ import type { IpFamily } from '../../base/ip-family.ts'
 import type { Log } from '../../base/log.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { fileProblem, readOwnFile, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
+import { maskSecrets } from '../../base/secrets.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import { sanitize } from '../../base/text.ts'
 import type { AnnotatedAddresses } from '../lease/assignment.ts'
@@ -170,7 +171,8 @@ export class StateDirectory {
       Underlay: underlayAddress === undefined ? undefined : formatAddress(underlayAddress),
       Lost: isLost || undefined,
     }
-    this.#write('lease.json', `${JSON.stringify(content)}\n`)
+    // The network config may have a secret, such as the PSK of WireGuard.
+    this.#write('lease.json', `${JSON.stringify(content)}\n`, maskSecrets(config) === config ? 0o644 : 0o600)
   }
 
   /** The last set of leases, own one included; empty when there is none. */
@@ -221,10 +223,10 @@ export class StateDirectory {
   }
 
   /** A full disk must not stop forwarding: only the next start has less state. */
-  #write(name: string, content: string): void {
+  #write(name: string, content: string, mode = 0o644): void {
     const path = `${this.path}/${name}`
     try {
-      writeFileAtomically(path, content, { mode: 0o644, durable: true })
+      writeFileAtomically(path, content, { mode, durable: true })
     } catch (error) {
       this.#warnUnwritable(path, error)
     }

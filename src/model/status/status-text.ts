@@ -1,7 +1,7 @@
 // A status report as text, on one screen; details only for items that need attention.
 import { table } from '../../base/table.ts'
 import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
-import { formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
+import { formatBytes, formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
@@ -9,6 +9,7 @@ import { localStoreNote } from './local-store.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
 import { endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'
+import { sessionTotals } from './wireguard-status.ts'
 
 /** Most peers on one screen, those that need attention first; `-o wide` shows all. */
 const PEERS_SHOWN = 15
@@ -44,7 +45,8 @@ function heading({ daemon, ready, status }: StatusReport, terminal: Terminal): s
   return paragraph(text, terminal, `${mark(ready, terminal)} `)
 }
 
-function dataplaneInWords({ dataplane, driver }: DaemonStatus): string {
+function dataplaneInWords({ dataplane, driver, wireguard }: DaemonStatus): string {
+  if (dataplane === 'wireguard') return `WireGuard of ${wireguard?.program ?? 'the kernel'}`
   if (dataplane === 'none') return 'no dataplane'
   if (dataplane === 'routes') return 'routes of the kernel, no tunnel'
   if (dataplane === 'commands') return 'commands of the extension'
@@ -71,6 +73,7 @@ function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): str
   if (node?.ipv6Device) lines.push(['IPv6', `${node.ipv6Device.device}, MTU ${node.ipv6Device.mtu}`])
   const workers = workersInWords(status)
   if (workers !== null) lines.push(['workers', workers])
+  if (status.wireguard?.publicKey) lines.push(['public key', status.wireguard.publicKey])
   // Before the node has a lease, a reachable store may lack the network config.
   const why = store.why === '' ? '' : `: ${store.why}`
   lines.push(['store', store.reachable ? `${store.name} answers${why}` : outageInWords(status)])
@@ -110,34 +113,41 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
   }
   const hasPaths = listed.some(({ ways }) => ways != null)
   const hasNames = listed.some(({ nodeName }) => nodeName !== undefined)
+  const hasSessions = status.wireguard !== undefined
   // Omitted if no path is limited, which is the usual case.
   const limited = listed.some(({ pathMtu = null }) => pathMtu !== null)
   const optional = (drop: number, ...titles: string[]) => titles.map((title) => (wide ? title : { title, drop }))
   const columns = [
     ...(hasNames ? ['NODE'] : []),
     ...['PEER', 'SUBNET', ...(hasPaths ? ['PATH'] : []), 'STATE'],
-    ...optional(2, 'LAST OUT'),
-    ...optional(3, 'LAST IN'),
+    ...(hasSessions ? ['HANDSHAKE'] : [...optional(2, 'LAST OUT'), ...optional(3, 'LAST IN')]),
     ...optional(1, 'SENT', 'RECEIVED'),
     ...(limited ? ['PATH MTU'] : []),
   ]
   const rows = listed.map((peer) => {
     const { publicIp, subnet, traffic, ipv6Subnet, vtepMac, expiresAt } = peer
-    const counts = [String(traffic?.sentPackets ?? '-'), String(traffic?.receivedPackets ?? '-')]
+    const { sessions = [] } = peer
+    const { lastHandshake, sentBytes, receivedBytes } = sessionTotals(sessions)
+    const times = hasSessions ? [lastHandshake] : [traffic?.lastSent, traffic?.lastReceived]
+    const counts = hasSessions
+      ? [sentBytes, receivedBytes].map(formatBytes)
+      : [traffic?.sentPackets, traffic?.receivedPackets].map((packets) => String(packets ?? '-'))
+    const endpoints = sessions.flatMap(({ endpoint }) => endpoint ?? []).join(', ') || '-'
+    const identity = hasSessions ? [endpoints, sessions[0]?.publicKey ?? '-'] : [vtepMac ?? '-']
     const cells = [
       ...(hasNames ? [peer.nodeName ?? '-'] : []),
       publicIp,
       subnet,
       ...(hasPaths ? [pathOf(peer)] : []),
       daemon === 'dead' && peer.state !== null ? `- last: ${peer.state}` : stateOf(peer, terminal),
-      ago(traffic?.lastSent),
-      ago(traffic?.lastReceived),
+      ...times.map(ago),
       ...counts,
       ...(limited ? [String(peer.pathMtu ?? '-')] : []),
     ]
-    return wide ? [...cells, ipv6Subnet ?? '-', vtepMac ?? '-', expiresAt ?? 'never'] : cells
+    return wide ? [...cells, ipv6Subnet ?? '-', ...identity, expiresAt ?? 'never'] : cells
   })
-  const text = table(wide ? [...columns, 'IPV6 SUBNET', 'MAC', 'EXPIRES'] : columns, rows, terminal)
+  const identityTitles = hasSessions ? ['ENDPOINT', 'PUBLIC KEY'] : ['MAC']
+  const text = table(wide ? [...columns, 'IPV6 SUBNET', ...identityTitles, 'EXPIRES'] : columns, rows, terminal)
   const rest = sorted.length - listed.length
   return rest === 0 ? text : `${text}and ${rest} more: -o wide\n`
 }

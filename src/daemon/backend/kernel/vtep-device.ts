@@ -76,7 +76,7 @@ function underlayArguments(local: VtepPlan): string {
   return `local ${formatAddress(local.underlayAddress)}${lower === null ? '' : ` dev ${lower}`}`
 }
 
-function isOverIpv6({ underlayAddress }: VtepPlan): boolean {
+function isOverIpv6({ underlayAddress }: Pick<VtepPlan, 'underlayAddress'>): boolean {
   return typeof underlayAddress === 'bigint'
 }
 
@@ -157,7 +157,7 @@ export async function probeKernelDevice(local: VtepPlan, udpChecksum: boolean, w
 }
 
 /** @throws FlanneletteError `port-busy` */
-async function tryPort(local: VtepPlan): Promise<void> {
+export async function tryPort(local: Pick<VtepPlan, 'port' | 'underlayAddress'>): Promise<void> {
   const socket = isOverIpv6(local) ? createSocket({ type: 'udp6', ipv6Only: true }) : createSocket('udp4')
   try {
     await once(socket.bind({ port: local.port, exclusive: true }), 'listening')
@@ -168,7 +168,7 @@ async function tryPort(local: VtepPlan): Promise<void> {
   }
 }
 
-function portBusy(local: VtepPlan, cause: unknown): FlanneletteError {
+function portBusy(local: Pick<VtepPlan, 'port'>, cause: unknown): FlanneletteError {
   return new FlanneletteError('port-busy', `UDP port ${local.port} is in use by another program`, {
     remedy: `find it with: ss -lunp 'sport = :${local.port}'`,
     cause,

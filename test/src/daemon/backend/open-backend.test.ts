@@ -35,6 +35,7 @@ function fakeHost(more: Partial<BackendHost> = {}) {
     ipipObstacle: async () => null,
     routes: routeTools(),
     extension: () => ({ log, environment: {} }),
+    wireguard: () => ({ program: 'wireguard-go', keyFile: '/nonexistent/wgkey', socketDirectory: '/nonexistent' }),
     ...more,
   }
   return { host, opened, log }

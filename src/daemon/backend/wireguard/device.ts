@@ -1,0 +1,84 @@
+// A WireGuard device as the backend sees it, whether the kernel or a program implements it. Keys are in base64.
+import { formatPrefix, parseIpPrefix } from '../../../../dataplane/index.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import type { LinkInfo } from '../../../host/ip.ts'
+import { judgeOverlayDevice } from '../../../host/overlay-link.ts'
+
+export type Implementation = 'kernel' | 'program'
+
+export interface DeviceState {
+  /** `null` for a new device. */
+  readonly privateKey: string | null
+  /** 0 while the device does not listen. */
+  readonly port: number
+  /** By public key. */
+  readonly peers: ReadonlyMap<string, DevicePeer>
+}
+
+/** What a peer may send, and the secret that it must know. */
+export interface PeerAccess {
+  readonly subnets: readonly string[]
+  readonly presharedKey: string | null
+}
+
+export interface DevicePeer extends PeerAccess {
+  /** `192.0.2.2:51820`, `[2001:db8::2]:51820`; `null` if the device knows none. */
+  readonly endpoint: string | null
+  readonly keepaliveSeconds: number
+  /** Wall-clock milliseconds; 0 for never. */
+  readonly handshakeWallMs: number
+  readonly sentBytes: number
+  readonly receivedBytes: number
+}
+
+/** Adds or changes a peer. What is `null` stays as it is: new subnets interrupt the peer's packets for a moment. */
+export interface PeerChange {
+  readonly publicKey: string
+  readonly access: PeerAccess | null
+  readonly endpoint: string | null
+  readonly keepaliveSeconds: number
+}
+
+export interface DeviceChange {
+  readonly privateKey?: string
+  readonly port?: number
+  /** Public keys of the peers that are removed, before the others are changed. */
+  readonly removed: readonly string[]
+  readonly changed: readonly PeerChange[]
+}
+
+export interface WireguardDevice {
+  readonly implementation: Implementation
+  /** Of the program, if this daemon can see it. */
+  readonly pid: number | null
+  /** Time between two reads, milliseconds. */
+  readonly readIntervalMs: number
+  /** Changes nothing. @throws FlanneletteError if this host lacks what `ensure` needs */
+  requireTools(): void
+  /**
+   * Creates what is missing; a device that works stays as it is. Resolves with whether a program was started.
+   * @param link the existing device of this implementation, `null` without one
+   */
+  ensure(link: LinkInfo | null): Promise<boolean>
+  read(): Promise<DeviceState>
+  apply(change: DeviceChange): Promise<void>
+}
+
+/**
+ * Returns what implements an existing device. A kernel device of flanneld counts as ours: it has the same settings.
+ * @throws FlanneletteError `device-foreign`
+ */
+export function implementationOf(link: LinkInfo): Implementation {
+  if (link.linkinfo?.info_kind === 'wireguard') return 'kernel'
+  const found = judgeOverlayDevice(link.ifname, link)
+  if (found.kind !== 'foreign') return 'program'
+  throw new FlanneletteError('device-foreign', `${link.ifname} is already there: ${found.what}`, {
+    remedy: `remove it with "${found.removeCommand}" if nothing needs it`,
+  })
+}
+
+/** Returns a subnet as leases have it: programs differ in how they shorten IPv6 addresses. */
+export function canonicalSubnet(text: string): string {
+  const prefix = text.includes(':') ? parseIpPrefix(text) : null
+  return prefix === null ? text : formatPrefix(prefix)
+}

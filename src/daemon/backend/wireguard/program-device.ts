@@ -1,0 +1,133 @@
+// A WireGuard device that a userspace program implements. The daemon creates the TUN and makes it persistent: while no
+// program runs, the route of the pod network still ends there, and no packet of a pod takes the default route unencrypted.
+import { existsSync } from 'node:fs'
+import { isAbsolute } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { isInstalled, MissingProgramError } from '../../../host/command.ts'
+import { batch, type LinkInfo, readLink } from '../../../host/ip.ts'
+import { isAttached } from '../../../host/overlay-link.ts'
+import { endProcesses, type ProcessIdentity } from '../../../host/process.ts'
+import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
+import type { DeviceChange, DeviceState, WireguardDevice } from './device.ts'
+import { deleteDevice, END_LIMIT_MS, findProgram, type ProgramOptions, startProgram } from './program-process.ts'
+import { changeProgram, NoAnswerError, readProgram } from './program-socket.ts'
+
+const END_POLL_MS = 50
+/** Size of sun_path without the final zero, unix(7). */
+const MAX_SOCKET_PATH_BYTES = 107
+
+/** Returns whether a name is in PATH, or a path exists. */
+export function isProgramInstalled(program: string): boolean {
+  return isAbsolute(program) ? existsSync(program) : isInstalled(program)
+}
+
+export class ProgramDevice implements WireguardDevice {
+  readonly implementation = 'program'
+  readonly readIntervalMs = 2000
+  readonly #name: string
+  readonly #options: ProgramOptions
+  readonly #socket: string
+  #process: ProcessIdentity | null = null
+
+  constructor(name: string, options: ProgramOptions) {
+    this.#name = name
+    this.#options = options
+    this.#socket = `${options.socketDirectory}/${name}.sock`
+  }
+
+  get pid(): number | null {
+    return this.#process?.pid ?? null
+  }
+
+  requireTools(): void {
+    if (!isProgramInstalled(this.#options.program)) throw new MissingProgramError(this.#options.program)
+    if (Buffer.byteLength(this.#socket) > MAX_SOCKET_PATH_BYTES) {
+      const message = `the socket ${this.#socket} has more than ${MAX_SOCKET_PATH_BYTES} bytes in its path`
+      throw usageError(message, 'choose a shorter --wireguard-socket-dir')
+    }
+    if (existsSync('/dev/net/tun')) return
+    throw new FlanneletteError('tun-unavailable', `${this.#options.program} needs /dev/net/tun, which is missing`, {
+      remedy: 'load the module with "modprobe tun", and give a container the device',
+    })
+  }
+
+  async ensure(link: LinkInfo | null): Promise<boolean> {
+    if (link !== null) {
+      this.#process = findProgram(this.#name)
+      // A device that is down does not show whether a program has it open.
+      const mayRun = isAttached(link) || !link.flags.includes('UP')
+      if (mayRun && (await this.#probe()) === 'answers') return false
+    }
+    await this.#endProgram()
+    if (link === null) await this.#create()
+    else await this.#restart(link)
+    this.#process = findProgram(this.#name)
+    return true
+  }
+
+  read(): Promise<DeviceState> {
+    return readProgram(this.#socket)
+  }
+
+  apply(change: DeviceChange): Promise<void> {
+    return changeProgram(this.#socket, change)
+  }
+
+  /** Ends a program that hangs, or has lost its device or its socket. @throws FlanneletteError `device-busy` */
+  async #endProgram(): Promise<void> {
+    if (this.#process !== null) await endProcesses([this.#process], END_LIMIT_MS)
+    this.#process = null
+    const deadline = performance.now() + END_LIMIT_MS
+    while ((await this.#probe(END_LIMIT_MS)) !== 'gone') {
+      if (performance.now() >= deadline) {
+        throw new FlanneletteError('device-busy', `${this.#socket} belongs to a program that this daemon cannot use`, {
+          remedy: 'end that program; if it serves another network namespace, set --wireguard-socket-dir',
+        })
+      }
+      await pause(END_POLL_MS)
+    }
+  }
+
+  async #probe(silenceMs?: number): Promise<'answers' | 'hangs' | 'gone'> {
+    try {
+      await readProgram(this.#socket, silenceMs)
+      return 'answers'
+    } catch (error) {
+      if (!(error instanceof NoAnswerError)) throw error
+      return error.isHung ? 'hangs' : 'gone'
+    }
+  }
+
+  /** A program can only open a TUN of its own kind: wireguard-go one with one queue, boringtun one with several. */
+  async #create(): Promise<void> {
+    try {
+      await this.#startOnNewTun('')
+    } catch (error) {
+      await this.#startOnNewTun(' multi_queue').catch(() => Promise.reject(error))
+    }
+  }
+
+  async #startOnNewTun(queues: string): Promise<void> {
+    const name = this.#name
+    await batch('ip', [`tuntap add dev ${name} mode tun${queues}`, `link set dev ${name} alias ${DEVICE_ALIAS}`])
+    try {
+      await startProgram(name, this.#options)
+    } catch (error) {
+      await deleteDevice(name)
+      throw error
+    }
+  }
+
+  /** A TUN keeps the offloads of an earlier program, whose packets one without virtio-net headers cannot read. */
+  async #restart(link: LinkInfo): Promise<void> {
+    await startProgram(this.#name, this.#options)
+    if (!hasOffloadHeader(link) || hasOffloadHeader(await readLink(this.#name))) return
+    await deleteDevice(this.#name)
+    await this.#create()
+  }
+}
+
+function hasOffloadHeader(link: LinkInfo | null): boolean {
+  return link?.linkinfo?.info_data?.vnet_hdr === true
+}

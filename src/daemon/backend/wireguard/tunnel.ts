@@ -1,0 +1,247 @@
+// One WireGuard device of the node, with its addresses, routes, key and peers. Each check reads the device and changes only
+// what differs, so a device of an earlier daemon keeps its sessions.
+import type { Clock } from '../../../base/clock.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import { memoizeLast } from '../../../base/memoize.ts'
+import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import type { WireguardConfig } from '../../../config/backend-config.ts'
+import { hostFailureOf } from '../../../host/command.ts'
+import { readLink } from '../../../host/ip.ts'
+import { RouteConflictError } from '../../../host/overlay-link.ts'
+import { refuseNetworkOverlap } from '../../../host/routes/network-overlap.ts'
+import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
+import { type Lease, subnetTexts } from '../../../model/lease/lease.ts'
+import { ConditionLog } from '../../../model/status/condition-log.ts'
+import { type Condition, condition } from '../../../model/status/conditions.ts'
+import type { PeerPaths } from '../../../model/status/peer-paths.ts'
+import type { BackendReport, PeerSession, TunnelBackend } from '../backend.ts'
+import { hostUnreadable, underlayGone } from '../host-conditions.ts'
+import { tryPort } from '../kernel/vtep-device.ts'
+import type { LocalVtep, VtepPlan } from '../node.ts'
+import { emptyReport, mergeReports } from '../report.ts'
+import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
+import { allCarried } from '../routes/peer-route-plan.ts'
+import type { RouteTools } from '../routes/peer-routes.ts'
+import { configureDevice, isConfigured } from '../userspace/overlay-device.ts'
+import { type DeviceState, implementationOf, type WireguardDevice } from './device.ts'
+import { PeerTable } from './peer-table.ts'
+import { deleteDevice } from './program-process.ts'
+import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
+
+const CHECKS = { restMs: 100, retryMs: 200 } as const
+/** Time after a change of peers until the next read, which finds their handshakes, milliseconds. */
+const AFTER_CHANGE_MS = 500
+/** Time between two reads for each peer, milliseconds: a read of thousands of peers takes long. */
+const INTERVAL_PER_PEER_MS = 2
+
+export interface WireguardTunnelOptions {
+  readonly name: string
+  readonly device: WireguardDevice
+  readonly config: WireguardConfig
+  readonly privateKey: () => string
+  /** The name of the program, for messages. */
+  readonly program: string
+  readonly tools: RouteTools
+}
+
+export class WireguardTunnel implements TunnelBackend {
+  readonly #options: WireguardTunnelOptions
+  readonly #table: PeerTable
+  readonly #routeWatch: ConflictingRouteWatch
+  readonly #conditionLog: ConditionLog
+  readonly #wanted = memoizeLast(wantedPeers)
+  readonly #allPending = memoizeLast(allCarried)
+  readonly #pendingPaths = memoizeLast(pendingPaths)
+  #running: { readonly loop: Reconciler; node: LocalVtep } | null = null
+  /** `null` until the first set is known; the peers of an earlier run stay until then. */
+  #leases: readonly Lease[] | null = null
+  #generation = 0
+  /** Why the last check failed. */
+  #fault: Condition | null = null
+  /** True until each peer was sent a message from the present underlay address. */
+  #contactsAll = true
+  #restarts = 0
+
+  constructor(options: WireguardTunnelOptions) {
+    this.#options = options
+    this.#table = new PeerTable(options.name, options.config)
+    this.#routeWatch = new ConflictingRouteWatch(options.tools)
+    this.#conditionLog = new ConditionLog(options.tools.log)
+  }
+
+  async prepare(plan: VtepPlan): Promise<void> {
+    const { name, device } = this.#options
+    device.requireTools()
+    await refuseNetworkOverlap(plan)
+    if ((await readLink(name)) === null) await requireFreePort(plan.port)
+  }
+
+  async start(node: LocalVtep): Promise<void> {
+    const { name, device, tools } = this.#options
+    const isNew = (await readLink(name)) === null
+    try {
+      await this.#repair(node)
+      await this.#setKeyAndPort(node, await device.read())
+    } catch (error) {
+      if (isNew) await this.stop('remove').catch(() => {})
+      throw error
+    }
+    const loop: Reconciler = new Reconciler({
+      ...CHECKS,
+      clock: tools.clock,
+      intervalMs: device.readIntervalMs,
+      // A repair that fails changes the link itself, and must not cut its back-off short.
+      watch: (kick) =>
+        tools.watch(kick, (line) => this.#fault === null && line.includes(name)),
+      check: () => this.#check(running.node),
+    })
+    const running = { loop, node }
+    this.#running = running
+  }
+
+  /** The device listens on all addresses of the host, so only peers have to learn a new one. */
+  async update(node: LocalVtep): Promise<void> {
+    if (this.#running === null) return
+    this.#contactsAll ||= node.underlayAddress !== this.#running.node.underlayAddress
+    this.#running.node = node
+    await configureDevice(node, this.#options.tools.log)
+    await this.#running.loop.run()
+  }
+
+  async setPeers(peers: readonly Lease[]): Promise<number> {
+    if (this.#running === null) throw new Error('the backend is not started')
+    this.#leases = peers
+    this.#generation += 1
+    const generation = this.#generation
+    await this.#running.loop.run()
+    return generation
+  }
+
+  async stop(mode: 'keep' | 'remove'): Promise<void> {
+    await this.#running?.loop.stop()
+    if (mode === 'keep') return
+    const { name } = this.#options
+    if ((await readLink(name))?.ifalias === DEVICE_ALIAS) await deleteDevice(name)
+  }
+
+  report(): BackendReport {
+    const { name, device, program } = this.#options
+    const report = { ...emptyReport('wireguard'), driver: device.implementation }
+    if (this.#running === null) return report
+    const { node } = this.#running
+    const gone = underlayGone(node)
+    const obstacle = (this.#fault?.code === 'host-unreadable' ? null : this.#fault) ?? gone
+    const restarted = this.#restarts === 0 ? null : condition('wireguard-restarted', name, { program, times: this.#restarts })
+    const paths =
+      obstacle === null || this.#leases === null
+        ? this.#pendingPaths(this.#table.pending)
+        : this.#allPending(this.#leases, node, obstacle)
+    const conditions = [this.#fault, gone, this.#routeWatch.unreadable, restarted].filter((one) => one !== null)
+    const counters = () => ({ 'wireguard.restarts': this.#restarts })
+    return mergeReports({ ...report, conditions, paths, counters }, { paths: this.#routeWatch.paths })
+  }
+
+  /** The session of this device with the holder of a lease; empty without one. */
+  sessionsOf(lease: Lease): PeerSession[] {
+    return subnetTexts(lease).flatMap((subnet) => this.#table.sessionOf(subnet) ?? [])
+  }
+
+  async #check(node: LocalVtep): Promise<CheckResult> {
+    const { name, device } = this.#options
+    let hasChanged = false
+    try {
+      hasChanged = await this.#setPeers(node, await this.#setKeyAndPort(node, await this.#readWorking(node)))
+      this.#fault = null
+    } catch (error) {
+      this.#fault = faultOf(name, error)
+    }
+    const leases = this.#leases ?? []
+    const isPeer = (subnet: string) => leases.some((lease) => subnetTexts(lease).includes(subnet))
+    this.#conditionLog.replace([...(this.#fault === null ? [] : [this.#fault]), ...this.#table.pending], isPeer)
+    if (this.#fault !== null) return 'retry'
+    await this.#routeWatch.check(node, leases)
+    const intervalMs = leases.length * INTERVAL_PER_PEER_MS
+    if (intervalMs > device.readIntervalMs) return { retryInMs: intervalMs }
+    return hasChanged ? { retryInMs: AFTER_CHANGE_MS } : 'in-sync'
+  }
+
+  /** Reads the device, after a repair if it needs one. Only a repair starts `ip`. */
+  async #readWorking(node: LocalVtep): Promise<DeviceState> {
+    const { name, device, program, tools } = this.#options
+    const isIntact = this.#fault === null && (await isConfigured(node))
+    const state = isIntact ? await device.read().catch(() => null) : null
+    if (state !== null) return state
+    if (await this.#repair(node)) {
+      this.#restarts += 1
+      tools.log.warn('wireguard-restarted', `restarted ${program} for ${name}: it had ended, or did not answer`)
+    } else if (this.#fault === null && !isIntact) {
+      tools.log.warn('device-restored', `another process changed ${name}; restored`)
+    }
+    this.#contactsAll = true
+    return device.read()
+  }
+
+  /** Resolves with whether a program was started. */
+  async #repair(node: LocalVtep): Promise<boolean> {
+    const { name, device, tools } = this.#options
+    const link = await readLink(name)
+    const isOther = link !== null && implementationOf(link) !== device.implementation
+    if (isOther) {
+      const by = device.implementation === 'kernel' ? "the kernel's device" : 'the device of a program'
+      tools.log.warn('device-recreated', `replaced ${name} by ${by}; packets are lost for a moment`)
+      await deleteDevice(name)
+    }
+    const hasStarted = await device.ensure(isOther ? null : link)
+    await configureDevice(node, tools.log)
+    return hasStarted
+  }
+
+  /** Resolves with the peers that are left: sessions under another key are void. */
+  async #setKeyAndPort({ port }: LocalVtep, state: DeviceState): Promise<DeviceState['peers']> {
+    const { device } = this.#options
+    const privateKey = this.#options.privateKey()
+    if (state.port !== port) {
+      await requireFreePort(port)
+      await device.apply({ port, removed: [], changed: [] })
+    }
+    if (state.privateKey === privateKey) return state.peers
+    await device.apply({ privateKey, removed: [...state.peers.keys()], changed: [] })
+    return new Map()
+  }
+
+  /** Resolves with whether the device was changed. */
+  async #setPeers(node: LocalVtep, present: DeviceState['peers']): Promise<boolean> {
+    if (this.#leases === null) return false
+    const { device, config, tools } = this.#options
+    const wanted = withUniqueKeys(this.#wanted(this.#leases, node, config.mode), present)
+    const change = this.#table.plan(wanted, present, this.#contactsAll)
+    const hasChanged = change.removed.length + change.changed.length > 0
+    if (hasChanged) await device.apply(change)
+    this.#contactsAll = false
+    const peers = hasChanged ? (await device.read()).peers : present
+    this.#table.record(wanted, peers, nowOf(tools.clock))
+    return hasChanged
+  }
+}
+
+function nowOf(clock: Clock) {
+  return { bootMs: clock.bootMs(), wallMs: clock.wallMs() }
+}
+
+function pendingPaths(reasons: readonly Condition[]): PeerPaths {
+  return new Map(reasons.map((reason) => [reason.subject, { kind: 'none', reason }]))
+}
+
+/** A device listens on the port in both families. @throws FlanneletteError `port-busy` */
+async function requireFreePort(port: number): Promise<void> {
+  for (const underlayAddress of [0, 0n]) await tryPort({ port, underlayAddress })
+}
+
+function faultOf(device: string, error: unknown): Condition {
+  if (error instanceof RouteConflictError) return condition('network-route-conflict', error.network, { route: error.route })
+  const { failure, cause } = hostFailureOf(error)
+  // The device forwards without the daemon.
+  if (failure === 'files-exhausted') return hostUnreadable('device', device, error)
+  const remedy = error instanceof FlanneletteError && error.remedy !== '' ? error.remedy : null
+  return condition('wireguard-failed', device, { cause, remedy })
+}

@@ -1,0 +1,155 @@
+// The backend `wireguard`: one key, and one device or one for each family. WireGuard itself is the kernel's, or that of a
+// userspace program; flannelette implements no cryptography. Loaded only for this backend.
+import { FlanneletteError } from '../../../base/errors.ts'
+import type { BackendConfig, WireguardConfig } from '../../../config/backend-config.ts'
+import type { DataplaneKind } from '../../../config/options.ts'
+import type { WireguardOptions } from '../../../config/wireguard-options.ts'
+import { isInstalled } from '../../../host/command.ts'
+import { readLink } from '../../../host/ip.ts'
+import { requireNetworkAdmin } from '../../../host/process.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
+import { RestartNeededError } from '../../node/inherited-node.ts'
+import type { Backend, BackendReport } from '../backend.ts'
+import { DirectRouting } from '../direct-routing.ts'
+import { type LocalNode, mapTunnels, type NodePlan } from '../node.ts'
+import { PerTunnel } from '../per-tunnel.ts'
+import type { RouteTools } from '../routes/peer-routes.ts'
+import { type Implementation, implementationOf, type WireguardDevice } from './device.ts'
+import { KernelDevice, kernelHasWireguard } from './kernel-device.ts'
+import { KeyFile } from './key-file.ts'
+import { isProgramInstalled, ProgramDevice } from './program-device.ts'
+import { WireguardTunnel } from './tunnel.ts'
+
+export interface WireguardHost {
+  readonly options: WireguardOptions & { readonly keyFile: string }
+  /** `userspace` stands for the program. */
+  readonly dataplane: DataplaneKind
+  readonly tools: RouteTools
+  /** Another daemon maintains the devices during the start. */
+  readonly isTakeover: boolean
+}
+
+interface Choice {
+  readonly implementation: Implementation
+  /** `null` where the operator has chosen. */
+  readonly why: string | null
+}
+
+/** @throws FlanneletteError `not-permitted`, `device-foreign`, `driver-unavailable`, `takeover-failed`, `host-command` */
+export async function openWireguard(backend: BackendConfig, config: WireguardConfig, host: WireguardHost): Promise<Backend> {
+  const { deviceName, ipv6DeviceName, port, ipv6Port = port } = backend
+  requireNetworkAdmin(deviceName)
+  const second = ipv6DeviceName === null ? [] : [{ name: ipv6DeviceName, port: ipv6Port }]
+  const ports = [{ name: deviceName, port }, ...second] as const
+  const links = await Promise.all(ports.map(({ name }) => readLink(name)))
+  const [present = null] = links.flatMap((link) => (link === null ? [] : implementationOf(link)))
+  const { implementation, why } = await choose(present, host)
+  const what = implementation === 'kernel' ? "the kernel's WireGuard" : host.options.program
+  host.tools.log.info('dataplane-chosen', `using ${what}${why === null ? '' : `: ${why}`}`, { dataplane: 'wireguard' })
+  const devices = mapTunnels(ports, (one) => {
+    const device = implementation === 'kernel' ? new KernelDevice(one.name) : new ProgramDevice(one.name, host.options)
+    return { ...one, device }
+  })
+  return new WireguardBackend(devices, config, host, why)
+}
+
+/** `present`: what implements the existing device. */
+async function choose(present: Implementation | null, host: WireguardHost): Promise<Choice> {
+  const { dataplane, options, isTakeover } = host
+  const { program } = options
+  const asked = dataplane === 'userspace' ? 'program' : dataplane
+  if (isTakeover && present !== null) {
+    if (asked !== 'auto' && asked !== present) throw new RestartNeededError('--dataplane would replace the WireGuard device')
+    return { implementation: present, why: asked === 'auto' ? 'the previous daemon used it' : null }
+  }
+  if (asked === 'program') return { implementation: 'program', why: null }
+  const hasKernel = present === 'kernel' || (await kernelHasWireguard())
+  if (asked === 'kernel') {
+    if (hasKernel) return { implementation: 'kernel', why: null }
+    throw new FlanneletteError('driver-unavailable', 'this kernel has no WireGuard', {
+      remedy: `load it with "modprobe wireguard", or leave --dataplane out to use ${program}`,
+    })
+  }
+  if (!hasKernel) return { implementation: 'program', why: 'this kernel has no WireGuard' }
+  if (isInstalled('wg') || !isProgramInstalled(program)) return { implementation: 'kernel', why: 'this kernel has WireGuard' }
+  return { implementation: 'program', why: "the kernel's device needs the program wg, which is missing" }
+}
+
+interface PlannedDevice {
+  readonly name: string
+  readonly port: number
+  readonly device: WireguardDevice
+}
+
+class WireguardBackend implements Backend {
+  readonly #devices: readonly [PlannedDevice, ...PlannedDevice[]]
+  readonly #config: WireguardConfig
+  readonly #host: WireguardHost
+  readonly #why: string | null
+  readonly #tunnels: readonly WireguardTunnel[]
+  readonly #all: PerTunnel
+  /** `null` before `prepare`. */
+  #keyFile: KeyFile | null = null
+
+  constructor(
+    devices: readonly [PlannedDevice, ...PlannedDevice[]],
+    config: WireguardConfig,
+    host: WireguardHost,
+    why: string | null,
+  ) {
+    this.#devices = devices
+    this.#config = config
+    this.#host = host
+    this.#why = why
+    const { tools, options, isTakeover } = host
+    const shared = { config, tools, program: options.program, privateKey: () => this.#prepared.keys.privateKey }
+    const tunnels = mapTunnels(devices, ({ name, device }) => new WireguardTunnel({ ...shared, name, device }))
+    this.#tunnels = tunnels
+    // Without its key, DirectRouting removes the routes of an earlier backend, which would bypass the encryption.
+    const routed = mapTunnels(tunnels, (tunnel) => new DirectRouting(tunnel, tools))
+    this.#all = new PerTunnel(routed, isTakeover ? 'keep' : 'remove')
+  }
+
+  /** Resolves with the public key. */
+  async prepare(plan: NodePlan): Promise<string> {
+    this.#keyFile = new KeyFile(this.#host.options.keyFile, this.#host.tools.log)
+    await this.#all.prepare(plan)
+    return this.#keyFile.keys.publicKey
+  }
+
+  async start(node: LocalNode): Promise<void> {
+    this.#prepared.save()
+    await this.#all.start(node)
+  }
+
+  update(node: LocalNode): Promise<void> {
+    return this.#all.update(node)
+  }
+
+  setPeers(peers: readonly Lease[], cause: string): Promise<number> {
+    return this.#all.setPeers(peers, cause)
+  }
+
+  stop(mode: 'keep' | 'remove'): Promise<void> {
+    return this.#all.stop(mode)
+  }
+
+  report(): BackendReport {
+    const { mode, keepaliveSeconds, presharedKey } = this.#config
+    const status = {
+      publicKey: this.#keyFile?.keys.publicKey ?? null,
+      mode,
+      keepaliveSeconds,
+      hasPresharedKey: presharedKey !== null,
+      program: this.#devices[0].device.implementation === 'kernel' ? null : this.#host.options.program,
+      devices: this.#devices.map(({ name, port, device }) => ({ device: name, port, pid: device.pid })),
+    }
+    const sessionsOf = (lease: Lease) => this.#tunnels.flatMap((tunnel) => tunnel.sessionsOf(lease))
+    return { ...this.#all.report(), why: this.#why, wireguard: { status, sessionsOf } }
+  }
+
+  get #prepared(): KeyFile {
+    if (this.#keyFile === null) throw new Error('the backend is not prepared')
+    return this.#keyFile
+  }
+}

@@ -2,7 +2,6 @@
 // The store is only read.
 
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { systemClock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
@@ -15,6 +14,7 @@ import type { RunOptions } from '../config/options.ts'
 import { isInstalled } from '../host/command.ts'
 import { withDeadline } from '../model/lease/lease-store.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
+import { isProgramInstalled } from './backend/wireguard/program-device.ts'
 import { openStore } from './daemon.ts'
 import { checkOnHost } from './node/host-check.ts'
 import { listenersOf } from './observe/probe-server.ts'
@@ -43,9 +43,9 @@ export async function readStartFacts({ options, origin }: StartRequest, isRunnin
     if (!(error instanceof FlanneletteError)) throw error
     obstacles.unshift({ message: error.message, remedy: error.remedy })
   }
-  const { implementation, program } = options.wireguard
-  const hasProgram = program.includes('/') ? existsSync(program) : isInstalled(program)
-  const wireguard = { implementation, program, hasProgram, hasWg: isInstalled('wg') }
+  const { program } = options.wireguard
+  const dataplane = options.isDataplaneSet ? options.dataplane : 'auto'
+  const wireguard = { dataplane, program, hasProgram: isProgramInstalled(program), hasWg: isInstalled('wg') }
   return { origin, obstacles, network, underlay, namesInterface, wireguard }
 }
 

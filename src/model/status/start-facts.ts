@@ -1,7 +1,7 @@
 // What a start with given flags would meet. The code of the daemon finds it out; `doctor` and `config check` report it.
 import type { IpFamily } from '../../base/ip-family.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
-import type { WireguardOptions } from '../../config/wireguard-options.ts'
+import type { DataplaneKind } from '../../config/options.ts'
 
 /** What a start would choose on this host. */
 export interface HostChoice {
@@ -29,7 +29,9 @@ export interface StartFacts {
     | (Pick<BackendConfig, 'encapsulation' | 'port' | 'ipv6Port'> & { readonly families: readonly IpFamily[] })
     | null
   /** The flags of WireGuard, and whether its program and `wg` are installed. */
-  readonly wireguard?: Pick<WireguardOptions, 'implementation' | 'program'> & {
+  readonly wireguard?: {
+    readonly dataplane: DataplaneKind
+    readonly program: string
     readonly hasProgram: boolean
     readonly hasWg: boolean
   }

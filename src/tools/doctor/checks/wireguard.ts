@@ -35,7 +35,7 @@ function program(facts: Facts): Finding[] {
 function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, root }: Facts): Finding[] {
   if (start?.wireguard === undefined) return []
   if (!root) return [unreadable('programs of WireGuard: the PATH of this user may lack them; run doctor as root')]
-  const { implementation, program: name, hasProgram, hasWg } = start.wireguard
+  const { dataplane, program: name, hasProgram, hasWg } = start.wireguard
   const kernelLacks =
     wireguardModule === 'absent' ? 'the kernel has no wireguard module' : hasWg ? null : 'the program wg is missing'
   const tunLacks = tunProblem === null ? null : `/dev/net/tun cannot be opened (${tunProblem})`
@@ -44,15 +44,15 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   const forProgram = hasProgram
     ? 'modprobe tun; in a container: --device /dev/net/tun'
     : 'apt-get install wireguard-go, or name another program with --wireguard-program'
-  const mayUseKernel = implementation !== 'program' && kernelLacks === null
+  const mayUseKernel = dataplane !== 'userspace' && kernelLacks === null
   if (mayUseKernel && wireguardModule !== 'unknown') return [ok("a start would use the kernel's WireGuard")]
-  if (implementation !== 'kernel' && programLacks === null) {
+  if (dataplane !== 'kernel' && programLacks === null) {
     return [ok(`a start would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
   }
-  const usesProgram = implementation !== 'kernel'
+  const usesProgram = dataplane !== 'kernel'
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]
-  const causes = [implementation !== 'program' && kernelLacks, usesProgram && programLacks].filter(Boolean)
+  const causes = [dataplane !== 'userspace' && kernelLacks, usesProgram && programLacks].filter(Boolean)
   return [error(`a start would not get a WireGuard device: ${causes.join(', and ')}`, usesProgram ? forProgram : forKernel)]
 }
 

@@ -89,10 +89,10 @@ type Flags = Partial<NonNullable<StartFacts['wireguard']>>
 test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
   ['loadable', { hasProgram: false }, /^ok: .* the kernel's WireGuard$/],
   ['loadable', { hasWg: false }, /^ok: a start would use wireguard-go$/],
-  ['loadable', { hasProgram: false, implementation: 'program' }, /^error: .*: the program wireguard-go is missing$/],
+  ['loadable', { hasProgram: false, dataplane: 'userspace' }, /^error: .*: the program wireguard-go is missing$/],
   ['absent', {}, /^ok: a start would use wireguard-go$/],
   ['absent', { hasProgram: false }, /^error: .* no wireguard module, and the program wireguard-go is missing$/],
-  ['absent', { implementation: 'kernel' }, /^error: .* no wireguard module$/],
+  ['absent', { dataplane: 'kernel' }, /^error: .* no wireguard module$/],
   ['unknown', {}, /^ok: .* unless the kernel has WireGuard$/],
   ['unknown', { hasProgram: false }, /^warning: it is not known/],
 ])('the preflight with the module %s and %j', (wireguardModule, flags, line) => {
@@ -102,7 +102,7 @@ test.each<[Facts['wireguardModule'] & string, Flags, RegExp]>([
     network: { encapsulation: 'wireguard', port: 51820, ipv6Port: 51821, families: ['ipv4', 'ipv6'] },
     underlay: null,
     namesInterface: false,
-    wireguard: { implementation: 'auto', program: 'wireguard-go', hasProgram: true, hasWg: true, ...flags },
+    wireguard: { dataplane: 'auto', program: 'wireguard-go', hasProgram: true, hasWg: true, ...flags },
   }
   const facts = neverRun({ start, wireguardModule, ...socket({ pid: 7, program: 'nc' }) })
   expect(linesOf('wireguard-program', facts)).toEqual([expect.stringMatching(line)])

@@ -93,7 +93,7 @@ function routeElement(vpc: Vpc, { destination, target }: VpcRoute) {
 export function xmlContent(value: unknown): string {
   if (Array.isArray(value)) return value.map((item) => xmlContent({ item })).join('')
   if (typeof value !== 'object' || value === null) {
-    return String(value).replace(/[<>&]/g, (character) => `&#${character.charCodeAt(0)};`)
+    return String(value).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
   }
   return Object.entries(value)
     .map(([name, child]) => (child === undefined ? '' : `<${name}>${xmlContent(child)}</${name}>`))

@@ -86,6 +86,11 @@ describe.each(UNITS)('%s', (name) => {
     expect(settings.get('Service.RuntimeDirectoryPreserve')).toEqual(['yes'])
   })
 
+  test('lets wireguard-go create its socket, and outlive the daemon', () => {
+    expect(settings.get('Service.RuntimeDirectory')![0]!.split(' ')).toContain('wireguard')
+    expect(settings.get('Service.KillMode')).toEqual(['process'])
+  })
+
   test('starts the daemon with flags that exist', () => {
     expect(command).toMatch(/^\/usr\/bin\/env flannelette run /)
     const flags = runCommand(

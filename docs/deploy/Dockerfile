@@ -21,7 +21,7 @@ RUN npm run dist -- --out /release \
 FROM ${BASE_IMAGE}
 RUN apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-    iproute2 iptables nftables ethtool iputils-ping conntrack libpcap0.8t64 \
+    iproute2 iptables nftables ethtool iputils-ping conntrack libpcap0.8t64 wireguard-tools wireguard-go \
  && rm -rf /var/lib/apt/lists/* \
  && mkdir -p /opt/iptables-legacy \
  && for name in iptables ip6tables; do for verb in '' -save -restore; do \

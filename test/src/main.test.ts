@@ -43,6 +43,7 @@ const DEFAULTS = {
   metricsPeers: true,
   httpAllowHosts: [],
   peerKeepaliveSeconds: 0,
+  wireguard: { program: 'wireguard-go', keyFile: null, socketDirectory: '/var/run/wireguard' },
   dataplane: 'userspace',
   userspace: {
     driver: 'offload',
@@ -110,12 +111,14 @@ test('every flag that flannel does not have arrives', async () => {
     --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
+    --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w
   `)
   expect(options).toEqual({
     ...DEFAULTS,
     store: 'file:/s',
     stateDirectory: '/d',
     dockerOptsFile: '/o',
+    wireguard: { program: '/opt/wg', keyFile: '/k', socketDirectory: '/w' },
     metricsAddress: { host: '127.0.0.1', port: 9401 },
     metricsPeers: false,
     apiSocket: '/run/x.sock',

@@ -8,7 +8,7 @@ imagePullSecrets: []
 # --cluster-cidr of kube-controller-manager, for each address family; "" disables the family.
 podCidr: 10.244.0.0/16
 podCidrv6: ""
-# "Backend" of the network config.
+# "Backend" of the network config. To encrypt: {Type: wireguard, PersistentKeepaliveInterval: 25}.
 backend:
   Type: vxlan
 enableNFTables: false

@@ -140,6 +140,8 @@ spec:
           volumeMounts:
             - name: run
               mountPath: /run/flannel
+            - name: wireguard
+              mountPath: /run/wireguard
             - name: instances
               mountPath: /run/flannelette
             - name: tmp
@@ -164,6 +166,11 @@ spec:
         - name: run
           hostPath:
             path: /run/flannel
+            type: DirectoryOrCreate
+        # The sockets of wireguard-go, which the pods of an update share.
+        - name: wireguard
+          hostPath:
+            path: /run/wireguard
             type: DirectoryOrCreate
         - name: instances
           emptyDir: {}

@@ -54,6 +54,6 @@ case $1 in
   removing)
     stop_service
     clean_host
-    rmdir /run/flannel /run/flannelette 2>/dev/null || true
+    rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true
     ;;
 esac

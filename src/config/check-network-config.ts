@@ -271,6 +271,7 @@ function derivedOf({ config, backend }: Decoded): Record<string, string> {
     rules: config.enableNftables ? 'nftables' : 'iptables',
     backend: config.backendType,
     ...(backend.encapsulation === 'vxlan' ? { VNI: String(backend.vni) } : {}),
+    ...(backend.encapsulation === 'ipip' ? { protocol: 'IP 4' } : {}),
     ...(backend.port === 0 ? {} : { port: `UDP ${backend.port}` }),
     device: backend.deviceName === '' ? 'none' : backend.deviceName,
     MTU: mtuOf(backend, overIpv6),

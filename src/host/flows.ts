@@ -17,6 +17,7 @@ import {
   type RouteDecision,
 } from './routes/route-lookup.ts'
 import { deviceSysctl } from './sysctl.ts'
+import { tunnelTransport } from './tunnel-transport.ts'
 
 /** Most peers whose flows are judged: each flow passes all rules, of which a host may have tens of thousands. */
 export const MOST_JUDGED_PEERS = 256
@@ -58,6 +59,7 @@ export interface TunnelEnds {
   readonly local: string | undefined
   /** The peer's address. */
   readonly peer: string | undefined
+  /** 0 for IP in IP, whose kernel device is bound to no interface. */
   readonly port: number
   readonly underlayInterface: string | undefined
   /** True for the kernel's VTEP, which looks for routes on the underlay interface only, unless `usesAnyUplink`. */
@@ -71,21 +73,21 @@ export interface TunnelEnds {
 /** Returns the datagrams from and to a peer. */
 export function tunnelFlows(ends: TunnelEnds): Flow[] {
   const { family, local, peer, port, underlayInterface: device, usesAnyUplink = false } = ends
-  const boundDevice = ends.isBound && !usesAnyUplink ? device : undefined
+  const boundDevice = ends.isBound && port !== 0 && !usesAnyUplink ? device : undefined
   const hop = (name?: string) =>
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
-  const sourcePorts: readonly number[] = ends.sendsFromPort ? [port] : LOCAL_PORTS
+  const sourcePorts: readonly number[] = ends.sendsFromPort || port === 0 ? [port] : LOCAL_PORTS
   return sourcePorts.flatMap((sourcePort): Flow[] => {
-    const udp = { family, protocol: 'udp', state: 'new', sourcePort, destinationPort: port } as const
+    const outer = { family, state: 'new', ...tunnelTransport(port).packet, ...(port === 0 ? {} : { sourcePort }) } as const
     const from = {
-      ...udp,
+      ...outer,
       direction: 'input',
       source: peer,
       destination: local,
       inputDevice: device,
       hasReversePath: true,
     } as const
-    const to = { ...udp, direction: 'output', source: local, destination: peer, outputDevice: device } as const
+    const to = { ...outer, direction: 'output', source: local, destination: peer, outputDevice: device } as const
     return [
       { kind: 'tunnel', peer, packet: from, expected: hop('lo'), usesAnyUplink },
       { kind: 'tunnel', peer, packet: to, expected: hop(device), usesAnyUplink, boundDevice },

@@ -7,8 +7,8 @@ export interface DescribedPacket {
   readonly family: IpFamily
   /** `input`: to this host. `output`: from this host. */
   readonly direction: 'input' | 'forward' | 'output'
-  /** `icmp` is an echo message of the packet's family. */
-  readonly protocol: 'tcp' | 'udp' | 'icmp'
+  /** `icmp` is an echo message of the packet's family; `ipip` is IP protocol 4. */
+  readonly protocol: 'tcp' | 'udp' | 'icmp' | 'ipip'
   /** Makes `icmp` over IPv6 this message of neighbour discovery, which connection tracking leaves untracked. */
   readonly neighbour?: 'solicit' | 'advert' | undefined
   /** `new`: the first packet of a connection. `established`: the first reply. */

@@ -116,6 +116,7 @@ export function hasEnded(pid: number): boolean {
 
 /** capabilities(7), linux/capability.h. */
 const CAP_NET_ADMIN = 12n
+const CAP_NET_RAW = 13n
 
 /**
  * Returns whether programs started by a process may change the network, by the text of its /proc/PID/status
@@ -124,9 +125,17 @@ const CAP_NET_ADMIN = 12n
  */
 export function mayConfigureNetwork(status: string): boolean {
   const uid = /^Uid:\s+\d+\s+(\d+)/m.exec(status)?.[1]
-  const name = uid === '0' ? 'CapEff' : 'CapAmb'
-  const set = new RegExp(`^${name}:\\s+([0-9a-f]+)`, 'm').exec(status)?.[1]
-  return set === undefined || ((BigInt(`0x${set}`) >> CAP_NET_ADMIN) & 1n) === 1n
+  return hasCapability(status, uid === '0' ? 'CapEff' : 'CapAmb', CAP_NET_ADMIN)
+}
+
+/** Returns whether a process itself may open raw sockets, as {@link mayConfigureNetwork} reads it. */
+export function mayOpenRawSockets(status: string): boolean {
+  return hasCapability(status, 'CapEff', CAP_NET_RAW)
+}
+
+function hasCapability(status: string, setName: string, capability: bigint): boolean {
+  const set = new RegExp(`^${setName}:\\s+([0-9a-f]+)`, 'm').exec(status)?.[1]
+  return set === undefined || ((BigInt(`0x${set}`) >> capability) & 1n) === 1n
 }
 
 export function isNetworkAdmin(): boolean {

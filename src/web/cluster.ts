@@ -1,5 +1,12 @@
 // What the web page shows of a cluster: a lab, the surroundings of one daemon, or a simulation. Plain JSON; addresses are text.
-import { type DropReason, type ForwardingEntry, formatAddress, formatMac, formatPrefix } from '../../dataplane/index.ts'
+import {
+  type DropReason,
+  type ForwardingEntry,
+  formatAddress,
+  formatMac,
+  formatPrefix,
+  type TunnelName,
+} from '../../dataplane/index.ts'
 import type { History } from '../model/api/history.ts'
 
 export interface ClusterSnapshot {
@@ -67,11 +74,11 @@ export interface HostTables {
 /** The forwarding table of one tunnel device. */
 interface DeviceTable {
   readonly device: string
-  readonly encapsulation: 'vxlan' | 'udp'
+  readonly encapsulation: TunnelName
   readonly entries: readonly ForwardingEntry[]
 }
 
-/** Returns forwarding tables in the kernel's form. Plain UDP has no MACs: its routes lead straight to the underlay address. */
+/** Returns forwarding tables in the kernel's form. Only VXLAN has MACs: other routes lead straight to the underlay address. */
 export function engineRows(tables: readonly DeviceTable[]): Omit<HostTables, 'history'> {
   const rows = tables.flatMap(({ device, encapsulation, entries }) =>
     entries.map(({ prefix, vtep }) => ({

@@ -12,8 +12,8 @@ interface Sample {
   readonly source: number | bigint
   /** Of the family of the source. */
   readonly destination: number | bigint
-  /** `tcp` is a SYN, `icmp` an echo request. */
-  readonly protocol: 'tcp' | 'udp' | 'icmp'
+  /** `tcp` is a SYN, `icmp` an echo request; `ipip` has zeros in place of the inner packet. */
+  readonly protocol: 'tcp' | 'udp' | 'icmp' | 'ipip'
   /** True for a SYN-ACK or an echo reply. */
   readonly isReply: boolean
   readonly sourcePort?: number | undefined
@@ -40,7 +40,7 @@ export function samplePacket(sample: Sample): Uint8Array {
   // The pseudo-headers of both families have the same sum for the same numbers.
   const pseudo = sumPseudoHeader6(BigInt(source), BigInt(destination), protocol, sizeBytes - at)
   const sum = sumWords(buf, at, sizeBytes, protocol === ipv4.PROTOCOL_ICMP ? 0 : pseudo)
-  view.setUint16(at + checksumAt, finish(sum) || 0xffff)
+  if (checksumAt !== null) view.setUint16(at + checksumAt, finish(sum) || 0xffff)
   if (typeof source === 'bigint') {
     const fixed = { version: 6, dscp: 0, ecn: 0, flowLabel: 0, hopLimit: ttl }
     const addresses = { source, destination: BigInt(destination) }
@@ -58,6 +58,7 @@ export function samplePacket(sample: Sample): Uint8Array {
 function emitTransport(sample: Sample, buf: Uint8Array, at: number) {
   const { protocol, isReply, sourcePort = 0, destinationPort = 0 } = sample
   const shared = { sourcePort, destinationPort, checksum: 0 }
+  if (protocol === 'ipip') return { protocol: ipv4.PROTOCOL_IPIP, checksumAt: null }
   if (protocol === 'udp') {
     udp.emit({ ...shared, length: buf.length - at }, buf, at)
     return { protocol: ipv4.PROTOCOL_UDP, checksumAt: udp.CHECKSUM_OFFSET }

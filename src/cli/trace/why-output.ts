@@ -45,5 +45,6 @@ function blocksOf({ decisions, frame, packet }: WhyLeg): Block[] {
   const path: Block = { kind: 'table', caption: 'Decisions', columns: ['Where', 'Step', 'Result', 'Detail'], rows }
   if (frame === null) return [path]
   const first = frame.encapsulation === 'vxlan' ? 'vxlan' : packet.family
-  return [path, { kind: 'bytes', caption: 'The UDP payload in the tunnel', frame: { bytes: frame.bytes, first } }]
+  const caption = frame.encapsulation === 'ipip' ? 'The packet in the tunnel' : 'The UDP payload in the tunnel'
+  return [path, { kind: 'bytes', caption, frame: { bytes: frame.bytes, first } }]
 }

@@ -67,8 +67,8 @@ export function queryWords({ packet, mark, boundDevice }: RouteQuery): string[] 
     iif: direction === 'output' ? undefined : inputDevice,
     oif: boundDevice,
     mark,
-    // Names of protocols would need /etc/protocols.
-    ipproto: { tcp: 6, udp: 17, icmp: family === 'ipv4' ? 1 : 58 }[protocol],
+    // Names of protocols would need /etc/protocols. The kernel accepts only these three.
+    ipproto: { tcp: 6, udp: 17, icmp: family === 'ipv4' ? 1 : 58, ipip: undefined }[protocol],
     sport: packet.sourcePort,
     dport: packet.destinationPort,
   }

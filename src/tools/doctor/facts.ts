@@ -64,6 +64,14 @@ export interface Facts {
   readonly vxlan: ModuleSupport
   /** Support of this kernel for WireGuard devices. Default: `unknown`. */
   readonly wireguardModule?: ModuleSupport
+  /** What only the backend `ipip` needs. Default: nothing is known. */
+  readonly ipip?: {
+    readonly module: ModuleSupport
+    /** True if the kernel itself handles IP protocol 4, as it does for `ipip` and `sit`. */
+    readonly hasTunnel4: boolean
+    /** CAP_NET_RAW of the daemon, or of doctor itself if no daemon runs. */
+    readonly mayOpenRawSockets: Reading<boolean>
+  }
   /** CAP_NET_ADMIN of the daemon, or of doctor itself if no daemon runs. */
   readonly mayConfigure: Reading<boolean>
   /** Limit of open files of the daemon. */

@@ -14,7 +14,7 @@ import { attempt, firstLine, isInstalled, MissingProgramError, run } from '../..
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
-import { mayConfigureNetwork, sharesNetwork } from '../../host/process.ts'
+import { mayConfigureNetwork, mayOpenRawSockets, sharesNetwork } from '../../host/process.ts'
 import { apiSocketOf, optionOf, wordsOf } from '../../model/instances/daemon-arguments.ts'
 import { inUseBy, listInstances } from '../../model/instances/registry.ts'
 import { droppedPackets } from '../../model/status/drop-counts.ts'
@@ -174,6 +174,11 @@ async function readSystem(daemon: number | null) {
     tunProblem: tunProblem(),
     vxlan: moduleSupport('vxlan'),
     wireguardModule: moduleSupport('wireguard'),
+    ipip: {
+      module: moduleSupport('ipip'),
+      hasTunnel4: moduleSupport('tunnel4') === 'present',
+      mayOpenRawSockets: await readProcess('status', mayOpenRawSockets),
+    },
     mayConfigure: await readProcess('status', mayConfigureNetwork),
     cpuLimits: await attemptRead(async () => cpuLimitReader(daemon ?? 'self')()),
     openFileLimit: await readProcess('limits', (text) => Number(/^Max open files\s+(\d+)/m.exec(text)?.[1])),

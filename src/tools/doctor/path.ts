@@ -34,6 +34,8 @@ export interface PathOrigin {
   readonly carriesIpv6: boolean
   /** Default: false. */
   readonly isWireguard?: boolean
+  /** True for IP in IP, whose `port` is 0. Default: false. */
+  readonly isIpip?: boolean
   /** By the family of the inner packets; both have the same device if IPv6 uses the tunnel of IPv4. */
   readonly tunnels: Readonly<Record<IpFamily, TunnelDevice>>
 }
@@ -200,6 +202,7 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
     outerDf: status.outerDf ?? 'clear',
     carriesIpv6: node.overlayIpv6 !== null,
     ...(status.wireguard && { isWireguard: true }),
+    ...(encapsulationOf(status, node) === 'ipip' && { isIpip: true }),
     tunnels: { ipv4: tunnel, ipv6: ipv6Device ? { ...tunnelOf(ipv6Device), ...ipv6Port } : tunnel },
   }
 }

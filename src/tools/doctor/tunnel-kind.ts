@@ -4,8 +4,11 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import type { StartFacts } from '../../model/status/start-facts.ts'
 import type { NodeView } from './node-view.ts'
 
+/** The tunnels of the daemon's engine that have a UDP port. */
+export const UDP_TUNNELS: readonly Encapsulation[] = ['vxlan', 'udp']
+
 /** The tunnels that the daemon's engine has; the kernel may carry them too. */
-export const ENGINE_TUNNELS: readonly Encapsulation[] = ['vxlan', 'udp']
+export const ENGINE_TUNNELS: readonly Encapsulation[] = [...UDP_TUNNELS, 'ipip']
 
 type Node = NonNullable<DaemonStatus['node']>
 
@@ -14,9 +17,10 @@ interface KnownNode {
   readonly start?: StartFacts
 }
 
-export function encapsulationOf({ dataplane }: DaemonStatus, { device, vni }: Node): Encapsulation {
+export function encapsulationOf({ dataplane }: DaemonStatus, { device, vni, port }: Node): Encapsulation {
   if (device === '') return 'none'
   if (dataplane === 'wireguard') return 'wireguard'
+  if (port === 0) return 'ipip'
   return vni === 0 ? 'udp' : 'vxlan'
 }
 
@@ -27,7 +31,7 @@ export function tunnelKindOf({ view: { status }, start }: KnownNode): Encapsulat
   return status?.dataplane === 'wireguard' ? 'wireguard' : 'vxlan'
 }
 
-/** The UDP ports of all tunnel devices; flannel's default before a daemon or the store has reported them. */
+/** The UDP ports of all tunnel devices, 0 for ipip; flannel's default before a daemon or the store has reported them. */
 export function tunnelPorts({ view, start }: KnownNode): [number, ...number[]] {
   const node = view.status?.node
   const second = node ? node.ipv6Device?.port : start?.network?.ipv6Port

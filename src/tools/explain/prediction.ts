@@ -1,5 +1,5 @@
 // What a node would do with a frame: chooses the direction by the addresses, and runs the node's engine in memory.
-import { containsAddress, type DropReason, formatAddress, parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import { containsAddress, type DropReason, formatAddress, ipv4, parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import {
   announcedLength,
@@ -37,17 +37,22 @@ export function predict(frame: Frame, headers: readonly Header[], engines: reado
   if (receiver !== undefined) return receive(frame, headers, ip, receiver)
   if (ip.side === null) return engineAt('source') ? notSimulated(NOT_TUNNELLED) : send(frame, ip, engines)
   if (engineAt('source') === undefined) return notSimulated('neither outer address belongs to this node')
-  if (!isOwnTunnel(headers)) return notSimulated('the tunnel is that of another program')
+  if (!isOwnTunnel(headers, engines[0]!)) return notSimulated('the tunnel is that of another program')
   if (inner === undefined || isOuterFragment(headers)) return notSimulated('the frame holds no whole inner IP packet')
   return send(frame, inner, engines)
 }
 
 const NOT_TUNNELLED = 'underlay traffic without a tunnel header'
 
-/** Returns whether the outermost tunnel is VXLAN or plain UDP. */
-function isOwnTunnel(headers: readonly Header[]): boolean {
+/** Returns whether the outermost tunnel is of the engine's kind: IP in IP, or else VXLAN or plain UDP. */
+function isOwnTunnel(headers: readonly Header[], { settings }: EngineState): boolean {
   const last = headers.findLastIndex(({ side }) => side === 'outer')
+  if (settings.encapsulation === 'ipip') return headers[last] !== undefined && carriesIpip(headers[last])
   return headers[last]?.layer === 'UDP' && !['Geneve', 'VXLAN-GPE'].includes(headers[last + 1]?.layer ?? '')
+}
+
+function carriesIpip(ip: Header): boolean {
+  return ip.layer === 'IPv4' && Number(fieldValue(ip, 'protocol')) === ipv4.PROTOCOL_IPIP
 }
 
 function send({ bytes }: Frame, ip: Header, engines: readonly EngineState[]): Prediction {
@@ -63,6 +68,7 @@ function send({ bytes }: Frame, ip: Header, engines: readonly EngineState[]): Pr
 
 function receive({ bytes }: Frame, headers: readonly Header[], ip: Header, engine: EngineState): Prediction {
   if (isOuterFragment(headers)) return notSimulated('the kernel reassembles outer fragments first')
+  if (engine.settings.encapsulation === 'ipip') return receiveIpip(bytes, ip, engine)
   const udp = headers.find(({ layer, side }) => layer === 'UDP' && side === ip.side)
   if (udp === undefined) return notSimulated(NOT_TUNNELLED)
   const number = (header: Header, name: string) => Number(fieldValue(header, name))
@@ -81,6 +87,17 @@ function receive({ bytes }: Frame, headers: readonly Header[], ip: Header, engin
     port: number(udp, 'sourcePort'),
     tos: number(ip, 'dscp') * 4 + number(ip, 'ecn'),
   })
+}
+
+function receiveIpip(bytes: Uint8Array, ip: Header, engine: EngineState): Prediction {
+  if (!carriesIpip(ip)) return notSimulated(NOT_TUNNELLED)
+  const wrong = ip.fields.find(({ name, problem }) => problem !== undefined && name !== 'flags')
+  if (wrong !== undefined) return kernelDrop(`outer ${wrong.layer} ${wrong.name}: ${wrong.problem}`)
+  const number = (name: string) => Number(fieldValue(ip, name))
+  const payload = bytes.subarray(ip.at + number('headerWords') * 4, ip.at + announcedLength(ip))
+  if (payload.length === 0) return notSimulated('an empty packet is counted as a probe of ping or doctor')
+  const tos = number('dscp') * 4 + number('ecn')
+  return run(engine, { direction: 'inbound', bytes: payload, address: addressIn(ip, 'source'), port: 0, tos })
 }
 
 function run(engine: EngineState, packet: SimulatedPacket): Prediction {

@@ -31,7 +31,7 @@ export async function daemonAt(location: StatusLocation, hostName?: string): Pro
     throw usageError(`the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`, remedy)
   }
   // Leases of plain UDP have no backend type.
-  const encapsulation = lease.backendType === 'vxlan' ? 'vxlan' : 'udp'
+  const encapsulation = lease.backendType === 'vxlan' || lease.backendType === 'ipip' ? lease.backendType : 'udp'
   const ipv6Tunnel = ipv6Device
     ? { device: ipv6Device.device, mac: ipv6Device.mac, underlayAddress: ipv6Device.underlayAddress }
     : null

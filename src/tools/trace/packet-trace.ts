@@ -3,7 +3,6 @@
 import {
   type Direction,
   type DropReason,
-  IPV4_OVERHEAD_BYTES,
   isRefusedShape,
   type RecordedStep,
   reasonForSendErrno,
@@ -11,6 +10,8 @@ import {
   STEPS,
   type Step,
   type StepKind,
+  TUNNEL_HEADERS,
+  type TunnelName,
   type UnderlayAddress,
 } from '../../../dataplane/index.ts'
 
@@ -26,11 +27,11 @@ export interface TracedTunnel {
 export interface TracedNode extends TracedTunnel {
   /** The name of a lab's host, else the public address. */
   readonly name: string
-  readonly encapsulation: 'vxlan' | 'udp'
-  /** 0 for plain UDP. */
+  readonly encapsulation: TunnelName
+  /** 0 without VXLAN. */
   readonly vni: number
   readonly underlayInterface: string
-  /** UDP port on which the node listens. */
+  /** UDP port on which the node listens; 0 for IP in IP. */
   readonly port: number
   /** The separate tunnel for IPv6 packets; `null` without one. */
   readonly ipv6Tunnel: TracedTunnel | null
@@ -51,7 +52,7 @@ export interface CapturedBytes {
   readonly length: number
 }
 
-/** A UDP payload on the underlay: tunnel header and inner packet. The kernel writes the outer IP and UDP headers. */
+/** A payload on the underlay: tunnel header and inner packet. The kernel writes the outer IP and UDP headers. */
 export interface TunnelFrame extends CapturedBytes {
   readonly outerTos: number
 }
@@ -146,7 +147,7 @@ function innerOf(steps: readonly RecordedStep[]): CapturedBytes | null {
 
 /** Returns the inner packet of a frame; `null` if the frame ends before it. */
 export function behindTunnelHeader(node: TracedNode, frame: TunnelFrame | undefined): CapturedBytes | null {
-  const headerBytes = IPV4_OVERHEAD_BYTES[node.encapsulation] - IPV4_OVERHEAD_BYTES.udp
+  const { headerBytes } = TUNNEL_HEADERS[node.encapsulation]
   if (frame === undefined || frame.length <= headerBytes) return null
   const { id, timeNs, bytes, length } = frame
   return { id, timeNs, bytes: bytes.subarray(headerBytes), length: length - headerBytes }

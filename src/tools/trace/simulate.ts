@@ -7,6 +7,7 @@ import {
   EMSGSIZE,
   ENGINE_MEMORY_BYTES,
   Engine,
+  encapsulationOf,
   encodeForwardingTable,
   gather,
   Ipv6PeerAddresses,
@@ -15,11 +16,9 @@ import {
   type ReceiveSlots,
   type SendBatch,
   type Step,
-  UdpEncapsulation,
   type UnderlayAddress,
   type UnderlaySocket,
   VIRTIO_NET_BYTES,
-  VxlanEncapsulation,
 } from '../../../dataplane/index.ts'
 import { bytesOfHex, concatBytes } from '../../base/bytes.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
@@ -78,7 +77,7 @@ class Simulator implements UnderlaySocket {
   #written: Uint8Array | null = null
 
   constructor({ settings, entries, additions, generation, pathLimits = [] }: EngineState) {
-    const encapsulation = settings.encapsulation === 'vxlan' ? new VxlanEncapsulation(settings) : new UdpEncapsulation()
+    const encapsulation = encapsulationOf(settings)
     this.#payloadLimits = new Map(pathLimits.map(([peer, bytes]) => [peer, bytes + encapsulation.headerBytes]))
     this.#ipv6 = typeof settings.underlayAddress === 'bigint' ? new Ipv6PeerAddresses() : null
     this.#engine = new Engine({

@@ -1,5 +1,5 @@
 // An imagined packet, and the decisions that it meets in one direction.
-import { parseIpAddress, samplePacket } from '../../../dataplane/index.ts'
+import { parseIpAddress, samplePacket, type TunnelName } from '../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../base/ip-family.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
 
@@ -55,8 +55,8 @@ type Details = Pick<Decision, 'reason' | 'notes' | 'remedy'>
 /** Ignores decisions after its end, so that a caller may make several checks before it tests `hasEnded`. */
 export class Course {
   readonly decisions: Decision[] = []
-  /** The UDP payload of the first tunnel. */
-  frame: { readonly bytes: Uint8Array; readonly encapsulation: 'vxlan' | 'udp' } | null = null
+  /** The payload of the first tunnel, behind the headers that the kernel writes. */
+  frame: { readonly bytes: Uint8Array; readonly encapsulation: TunnelName } | null = null
   hasEnded = false
   /** `null` unless NAT has several destinations for the packet. */
   endpoints: EndpointChoice | null = null
@@ -103,7 +103,7 @@ export const IP_HEADER_BYTES = { ipv4: 20, ipv6: 40 } as const
 
 /** Returns the bytes of the IP and the transport header. */
 export function headerBytesOf({ family, protocol }: Pick<ImaginedPacket, 'family' | 'protocol'>): number {
-  return IP_HEADER_BYTES[family] + (protocol === 'tcp' ? 20 : 8)
+  return IP_HEADER_BYTES[family] + { tcp: 20, udp: 8, icmp: 8, ipip: 0 }[protocol]
 }
 
 /** Returns a reply of the same size. Linux lets echo replies be fragmented, whatever the request says. */

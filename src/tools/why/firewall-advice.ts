@@ -6,6 +6,7 @@ import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import type { RuleName } from '../../host/firewall/verdict/ruleset.ts'
 import { type Flow, flowsBetween } from '../../host/flows.ts'
 import type { DescribedPacket } from '../../host/packet.ts'
+import { usesTransport } from '../../host/tunnel-transport.ts'
 import type { Stack } from './stack.ts'
 
 /** The notes name all obstacles between the ends of the packet on this host, and the remedy removes those that are faults. */
@@ -39,7 +40,7 @@ function overlayFlows({ view }: Stack, packet: DescribedPacket): Flow[] {
   if (node == null) return []
   if (packet.direction !== 'forward') {
     const peer = packet.direction === 'input' ? packet.source : packet.destination
-    const isToPort = packet.protocol === 'udp' && packet.destinationPort === node.port
+    const isToPort = node.device !== '' && usesTransport(packet, node.port)
     const isPeer = view!.peers.some(({ publicIp, publicIpv6 }) => peer === publicIp || peer === publicIpv6)
     return isToPort && isPeer ? [{ kind: 'tunnel', peer, packet }] : []
   }

@@ -1,7 +1,9 @@
 // What a packet meets on a route that another program has added into the TUN, which does not learn the route's gateway.
 import { formatAddress } from '../../../dataplane/index.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
+import { usesTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
+import { gatewayTo } from '../../model/lease/peer-vtep.ts'
 import { addressValue, type Course, type Decision, type ImaginedPacket } from './course.ts'
 import { peerHolding } from './leases.ts'
 import type { Departure } from './position.ts'
@@ -10,7 +12,7 @@ import type { Stack } from './stack.ts'
 /** Records that the engine sends the packet to `peer`, if the kernel's route has the gateway of another peer. */
 export function checkGateway(course: Course, departure: Departure, engine: EngineState, peer: string): void {
   const { stack, packet, nextHop } = departure
-  const named = engine.entries.find(({ prefix }) => prefix.address === addressValue(nextHop))?.vtep.underlayAddress
+  const named = engine.entries.find((entry) => gatewayTo(entry) === addressValue(nextHop))?.vtep.underlayAddress
   if (nextHop === packet.destination || named === addressValue(peer)) return
   const record = course.at(stack.name, 'route')
   const gateway = named === undefined ? nextHop : `${nextHop} of the peer ${formatAddress(named)}`
@@ -23,7 +25,7 @@ export function checkGateway(course: Course, departure: Departure, engine: Engin
 /** Returns why the engine does not follow the route of the packet; `undefined` if no such route is known. */
 export function routeAdvice({ view }: Stack, packet: ImaginedPacket): Pick<Decision, 'notes' | 'remedy'> | undefined {
   const isToPeer = view?.peers.some(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(packet.destination))
-  if (isToPeer && packet.protocol === 'udp' && packet.destinationPort === view?.status?.node?.port) {
+  if (isToPeer && view?.status?.node && usesTransport(packet, view.status.node.port)) {
     return {
       notes: ['a route leads the datagrams of the tunnel into the tunnel'],
       remedy: `add a route to ${packet.destination} through the underlay`,

@@ -1,5 +1,5 @@
 // Both ends of a tunnel. The daemon's engine is run in memory with the daemon's settings and table. The kernel's VTEP is
-// followed through its neighbour and FDB entries.
+// followed through its neighbour and FDB entries, its ipip device by the gateway of the route.
 import {
   DEFAULT_ENGINE_SETTINGS,
   DROP_REASONS,
@@ -11,6 +11,7 @@ import {
 } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { type FdbInfo, type LinkInfo, showJson } from '../../host/ip.ts'
+import { tunnelTransport } from '../../host/tunnel-transport.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { sourceAdvice } from '../../model/status/source-advice.ts'
@@ -36,14 +37,14 @@ import { neighbourEntry, type Stack } from './stack.ts'
 export interface Tunnelled {
   readonly inner: ImaginedPacket
   readonly outer: ImaginedPacket
-  /** The UDP payload. */
+  /** Tunnel header and inner packet. */
   readonly bytes: Uint8Array
   readonly vtep: RemoteVtep
   readonly boundDevice?: string | undefined
 }
 
 function isKernelVtep({ linkinfo }: LinkInfo): boolean {
-  return linkinfo?.info_kind === 'vxlan'
+  return linkinfo?.info_kind === 'vxlan' || linkinfo?.info_kind === 'ipip'
 }
 
 export function isOverlayDevice({ view }: Stack, { ifname }: LinkInfo): boolean {
@@ -59,9 +60,10 @@ function engineOf({ view, engines }: Stack, link: LinkInfo): EngineState | undef
   const node = view!.status!.node!
   const underlayAddress = addressValue((link.ifname === node.device ? node : node.ipv6Device!).underlayAddress)
   if (!isKernelVtep(link)) return engines.find(({ settings }) => settings.underlayAddress === underlayAddress)
-  const { id, port } = link.linkinfo!.info_data!
-  const own = { underlayAddress, vni: Number(id), mac: parseMac(link.address!)!, mtuBytes: link.mtu }
-  const settings = { ...DEFAULT_ENGINE_SETTINGS, ...own, encapsulation: 'vxlan', sourceCheck: 'off' } as const
+  const { id = 0, port = 0 } = link.linkinfo!.info_data!
+  const encapsulation = link.linkinfo!.info_kind === 'ipip' ? 'ipip' : 'vxlan'
+  const own = { underlayAddress, vni: Number(id), mac: parseMac(link.address!) ?? 0, mtuBytes: link.mtu }
+  const settings = { ...DEFAULT_ENGINE_SETTINGS, ...own, encapsulation, sourceCheck: 'off' } as const
   return { settings, port: Number(port), entries: [], generation: 0 }
 }
 
@@ -83,10 +85,10 @@ function tunnelled(
   if (sent === null) return null
   const { underlayAddress, encapsulation } = engine.settings
   const source = formatAddress(underlayAddress)
-  const udp = { family: familyOf(source), protocol: 'udp', state: 'new', source, destinationPort: sent.port } as const
-  const sizeBytes = headerBytesOf(udp) + sent.bytes.length
+  const headers = { family: familyOf(source), state: 'new', source, ...tunnelTransport(sent.port).packet } as const
+  const sizeBytes = headerBytesOf(headers) + sent.bytes.length
   const outer = {
-    ...udp,
+    ...headers,
     destination: formatAddress(sent.address),
     sizeBytes,
     mayFragment: true,
@@ -118,6 +120,10 @@ export async function enterTunnel(course: Course, departure: Departure): Promise
 
 async function kernelEntries(course: Course, departure: Departure, own: EngineState): Promise<RemoteVtep | null> {
   const { stack, link, nextHop } = departure
+  if (own.settings.encapsulation === 'ipip') {
+    course.at(stack.name, 'encap').pass(`${link.ifname} sends the packet to the next hop of its route, ${nextHop}`)
+    return { underlayAddress: addressValue(nextHop), mac: 0, port: 0, vni: 0 }
+  }
   const details = { remedy: 'a running daemon restores the entries of its peers; check it with flannelette status' }
   const mac = neighbourEntry(stack, link.ifname, nextHop)?.lladdr
   const neighbour = course.at(stack.name, 'neighbour')
@@ -166,13 +172,15 @@ export function leaveTunnel(course: Course, stack: Stack, { inner, outer, bytes,
     const simulation = simulate(engine, { direction: 'inbound', ...datagram })
     if (!isKernelVtep(link)) recordSteps(course, stack.name, simulation)
     if (simulation.dropped !== null) return recordDrop(course, { stack, link, engine, simulation, inner, outer, vtep })
-    if (isKernelVtep(link)) course.at(stack.name, 'decap').pass(`${link.ifname} accepts the VNI and the VTEP MAC`)
+    const accepted = vtep.port === 0 ? `packets to ${outer.destination}` : 'the VNI and the VTEP MAC'
+    if (isKernelVtep(link)) course.at(stack.name, 'decap').pass(`${link.ifname} accepts ${accepted}`)
     checkDevice(course, stack, link)
     return course.hasEnded ? null : { stack, packet: inner, inputDevice: link.ifname }
   }
   if (stack.view !== null && stack.view.answers !== true) return withoutEngine(course, stack)
   const remedy = 'compare address and port in flannelette status on both nodes'
-  return course.at(stack.name, 'decap').stop(`no VTEP listens on ${outer.destination} port ${vtep.port}`, { remedy })
+  const what = vtep.port === 0 ? 'for IP in IP' : `port ${vtep.port}`
+  return course.at(stack.name, 'decap').stop(`no VTEP listens on ${outer.destination} ${what}`, { remedy })
 }
 
 function withoutEngine(course: Course, { name, view }: Stack): null {

@@ -1,5 +1,5 @@
 // Converts the status and the tables of one daemon to the rows of the page.
-import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
+import { ipv4, TUNNEL_HEADERS } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import type { InNamespace } from '../../host/command.ts'
 import { type FdbInfo, type NeighborInfo, type RouteInfo, showFamilies, showJson } from '../../host/ip.ts'
@@ -55,6 +55,7 @@ function settingsOf({ node, lease, sourceCheck, wireguard }: DaemonStatus): Host
   return {
     ...(lease?.backendType === 'vxlan' && { MAC: node.mac, VNI: `${node.vni}` }),
     ...(node.port > 0 && { port: `${node.port}` }),
+    ...(lease?.backendType === 'ipip' && { 'IP protocol': `${ipv4.PROTOCOL_IPIP}` }),
     MTU: `${node.mtu}`,
     ...(wireguard ? wireguardSettings(wireguard) : sourceCheck && { 'source check': sourceCheck }),
   }
@@ -70,7 +71,7 @@ function trafficOf({ counters, dataplane, lease }: DaemonStatus): TrafficTotals 
   const receivedPackets = counters['inbound.packets.passed'] ?? 0
   // The engine counts received datagrams with their tunnel header.
   const hasHeader = dataplane === 'userspace' && lease?.backendType === 'vxlan'
-  const headerBytes = hasHeader ? IPV4_OVERHEAD_BYTES.vxlan - IPV4_OVERHEAD_BYTES.udp : 0
+  const headerBytes = hasHeader ? TUNNEL_HEADERS.vxlan.headerBytes : 0
   return {
     sentPackets,
     sentBytes: counters['outbound.bytes.passed'] ?? 0,
@@ -103,7 +104,7 @@ export async function readTables(
   const { node, dataplane } = status
   if (dataplane === 'userspace') return { ...userspaceRows(node, await askEngines(socketPath)), history }
   if (dataplane === 'wireguard') return { ...wireguardRows(status), history }
-  const vteps = dataplane === 'kernel' ? distinct(node.device, node.ipv6Device?.device) : []
+  const vteps = dataplane === 'kernel' && node.vni > 0 ? distinct(node.device, node.ipv6Device?.device) : []
   return { ...(await kernelRows(node, vteps, where)), history }
 }
 

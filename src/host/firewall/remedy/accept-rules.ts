@@ -1,6 +1,7 @@
 // Commands of iptables and nft that accept passages in a base chain. Other chains may be shared by several hooks and
 // zones, so that a rule in them would open more.
 import { shellWord } from '../../../base/text.ts'
+import { tunnelTransport } from '../../tunnel-transport.ts'
 import { NETFILTER_NAMES } from '../rules.ts'
 import { NEIGHBOUR_TYPES } from '../verdict/fields.ts'
 import type { BaseChain } from '../verdict/ruleset.ts'
@@ -45,14 +46,14 @@ function iptablesCommands(passage: Passage, position: RulePosition): string[] {
 }
 
 function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePosition, matches: string[]): string[] {
-  const { inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
+  const { inputDevice, outputDevice, sources, destinations, port, isReply } = passage
   const option = (flag: string, value = '') => (value === '' ? [] : [flag, value])
   const accept = [
     ...option('-i', inputDevice),
     ...option('-o', outputDevice),
     ...option('-s', sources.join()),
     ...option('-d', destinations.join()),
-    ...(udpPort === undefined ? [] : ['-p', 'udp', '--dport', String(udpPort)]),
+    ...(port === undefined ? [] : tunnelTransport(port).iptables),
     ...(isReply ? ['-m', 'conntrack', '--ctstate', 'RELATED,ESTABLISHED'] : []),
     ...matches,
     ...['-j', 'ACCEPT'],
@@ -66,7 +67,7 @@ function iptablesRule(passage: Passage, { name, hook, rules, index }: RulePositi
 }
 
 function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition): string {
-  const { family, inputDevice, outputDevice, sources, destinations, udpPort, isReply } = passage
+  const { family, inputDevice, outputDevice, sources, destinations, port, isReply } = passage
   const isBridge = hook.startsWith('bridge-')
   const device = (key: string, value?: string) => (value === undefined ? [] : [`${key} ${nftString(value)}`])
   const addresses = (field: string, all: readonly string[]) =>
@@ -81,7 +82,7 @@ function nftCommand(passage: Passage, { name, hook, rules, index }: RulePosition
     ...device(isBridge ? 'meta obrname' : 'oifname', outputDevice),
     ...addresses('saddr', sources),
     ...addresses('daddr', destinations),
-    ...(udpPort === undefined ? [] : [`udp dport ${udpPort}`]),
+    ...(port === undefined ? [] : [tunnelTransport(port).nft]),
     ...(passage.kind === 'neighbours' ? [`icmpv6 type { ${Object.keys(NEIGHBOUR_TYPES).join(', ')} }`] : []),
     ...(isReply ? ['ct state established,related'] : []),
     'accept',

@@ -1,6 +1,7 @@
 // Remedies for rules of programs that manage a firewall. These programs replace rules that they did not write, or have a
 // place for the rules of the operator.
 
+import { ipv4 } from '../../../../dataplane/index.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { shellWord } from '../../../base/text.ts'
 import type { DescribedPacket } from '../../packet.ts'
@@ -50,7 +51,7 @@ function fw4Commands({ passages }: Blockage): string[] {
   const rules = passages
     .filter(({ isReply }) => !isReply)
     .flatMap((passage) => {
-      const { kind, family, direction, inputDevice, outputDevice, sources, destinations, udpPort } = passage
+      const { kind, family, direction, inputDevice, outputDevice, sources, destinations, port } = passage
       const isOutgoing = direction === 'output' || kind === 'outside'
       const device = isOutgoing ? outputDevice : inputDevice
       const section = `firewall.${['flannel', kind, direction, FAMILY_NAMES[family], device].join('_').replace(/\W/g, '_')}`
@@ -58,7 +59,7 @@ function fw4Commands({ passages }: Blockage): string[] {
         ...(direction === 'output' ? [] : ['src=*']),
         ...(direction === 'input' ? [] : ['dest=*']),
         ...(device === undefined ? [] : [`device=${device}`, ...(isOutgoing ? ['direction=out'] : [])]),
-        ...(udpPort === undefined ? ['proto=all'] : ['proto=udp', `dest_port=${udpPort}`]),
+        ...(port ? ['proto=udp', `dest_port=${port}`] : [`proto=${port === 0 ? ipv4.PROTOCOL_IPIP : 'all'}`]),
         'target=ACCEPT',
       ]
       const lists = [...sources.map((one) => `src_ip=${one}`), ...destinations.map((one) => `dest_ip=${one}`)]
@@ -76,10 +77,12 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
   const permanent = (...words: string[]) => line('firewall-cmd', '--permanent', ...words)
   if (passages.every(({ direction }) => direction === 'input')) {
     const zone = /^(?:filter_)?IN_(?!policy_)(.+?)(?:_(?:pre|deny|post))?$/.exec(rule.chain)?.[1]
-    const rules = passages.flatMap(({ family, sources, udpPort }) =>
+    const match = (port?: number) =>
+      port === 0 ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=udp`
+    const rules = passages.flatMap(({ family, sources, port }) =>
       (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
         (source) =>
-          `--add-rich-rule=rule priority=-1 family=${family}${source} port port=${udpPort} protocol=udp accept`,
+          `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(port)} accept`,
       ),
     )
     const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]
@@ -100,20 +103,21 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
 
 /** The rules of the command `ufw` follow those of before.rules, which also accept replies. */
 function ufwCommands({ passages, rule }: Blockage): string[] | null {
-  if (/-(before|not-local)/.test(rule.chain)) return null
+  // The command has no name for IP in IP.
+  if (/-(before|not-local)/.test(rule.chain) || passages.some(({ port }) => port === 0)) return null
   const orAny = (addresses: readonly string[]) => (addresses.length === 0 ? ['any'] : addresses)
   return passages
     .filter(({ isReply }) => !isReply)
-    .flatMap(({ direction, inputDevice, outputDevice, sources, destinations, udpPort }) => {
+    .flatMap(({ direction, inputDevice, outputDevice, sources, destinations, port }) => {
       const start = [
         ...(direction === 'forward' ? ['ufw', 'route'] : ['ufw']),
         ...(rule.chain.includes('-user-') ? ['prepend', 'allow'] : ['allow']),
         ...(inputDevice === undefined ? [] : ['in', 'on', inputDevice]),
         ...(outputDevice === undefined ? (direction === 'output' ? ['out'] : []) : ['out', 'on', outputDevice]),
       ]
-      const port = udpPort === undefined ? [] : ['port', String(udpPort), 'proto', 'udp']
+      const toPort = port === undefined ? [] : ['port', String(port), 'proto', 'udp']
       return orAny(sources).flatMap((from) =>
-        orAny(destinations).map((to) => line(...start, 'from', from, 'to', to, ...port)),
+        orAny(destinations).map((to) => line(...start, 'from', from, 'to', to, ...toPort)),
       )
     })
 }

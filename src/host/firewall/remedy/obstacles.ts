@@ -3,6 +3,7 @@
 
 import { familyOf } from '../../../base/ip-family.ts'
 import { describePacket, type NeededPacket } from '../../packet.ts'
+import { tunnelTransport } from '../../tunnel-transport.ts'
 import {
   always,
   type BaseChain,
@@ -228,7 +229,7 @@ function causeOf({ packet }: NeededPacket, { kind, rule }: Stopping, owner: Owne
 
 function adviceOf(owner: Owner | undefined, { kind, network = 'the pod network', packet }: NeededPacket): string {
   const packets = {
-    tunnel: `UDP port ${packet.destinationPort} between the nodes`,
+    tunnel: `${tunnelTransport(packet.destinationPort ?? 0).name} between the nodes`,
     pods: `packets within ${network} between ${packet.inputDevice} and ${packet.outputDevice}`,
     neighbours: `the ICMPv6 types 135 and 136 on ${packet.inputDevice ?? packet.outputDevice}`,
     outside: `connections from ${network} on ${packet.inputDevice} to ${packet.outputDevice}`,

@@ -13,7 +13,8 @@ export interface Passage {
   /** Addresses or prefixes, text form. */
   readonly sources: readonly string[]
   readonly destinations: readonly string[]
-  readonly udpPort?: number | undefined
+  /** Present for a tunnel: its UDP port, or 0 for IP in IP. */
+  readonly port?: number | undefined
   /** True for only the packets of connections that exist. */
   readonly isReply?: true
 }
@@ -42,7 +43,7 @@ export function passagesOf(flows: readonly NeededPacket[]): Passage[] {
           ...path,
           sources: addresses('source'),
           destinations: addresses('destination'),
-          udpPort: packet.destinationPort,
+          port: packet.protocol === 'ipip' ? 0 : packet.destinationPort,
         },
       ]
     }

@@ -21,8 +21,8 @@ export function allOf(truths: readonly Truth[]): Truth {
 /** Names that programs print in place of numbers. */
 export type Symbols = Readonly<Record<string, bigint>>
 
-/** IANA's protocol numbers. */
-export const PROTOCOLS = { icmp: 1n, tcp: 6n, udp: 17n, icmpv6: 58n, 'ipv6-icmp': 58n } as const
+/** IANA's protocol numbers. The name of 4 differs between distributions. */
+export const PROTOCOLS = { icmp: 1n, ipencap: 4n, ipv4: 4n, tcp: 6n, udp: 17n, icmpv6: 58n, 'ipv6-icmp': 58n } as const
 /** NFPROTO_* of linux/netfilter.h. */
 export const NETFILTER_FAMILIES = { ipv4: 2n, ipv6: 10n } as const
 /** NF_CT_STATE_* of linux/netfilter/nf_conntrack_common.h. */
@@ -72,7 +72,7 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
   const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
   return {
     family: NETFILTER_FAMILIES[family],
-    protocol: PROTOCOLS[protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
+    protocol: PROTOCOLS[protocol === 'ipip' ? 'ipencap' : protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
     source: numberOf(packet.source ?? ''),
     ...destinationFields(original ?? { ...packet, isLocal: direction === 'input' }),
     sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],

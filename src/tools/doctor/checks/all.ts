@@ -7,6 +7,7 @@ import { type Finding, GROUPS, type Group, type ReportedFinding, unreadable } fr
 import { tunnelKindOf } from '../tunnel-kind.ts'
 import { DAEMON_CHECKS } from './daemon.ts'
 import { HOST_CHECKS } from './host.ts'
+import { IPIP_CHECKS } from './ipip.ts'
 import { LEASE_CHECKS } from './lease.ts'
 import { OVERLAY_CHECKS } from './overlay.ts'
 import { PEER_CHECKS } from './peers.ts'
@@ -20,7 +21,7 @@ export const CHECKS: Readonly<Record<Group, readonly Check[]>> = {
   daemon: DAEMON_CHECKS,
   lease: LEASE_CHECKS,
   underlay: UNDERLAY_CHECKS,
-  overlay: [...OVERLAY_CHECKS, ...WIREGUARD_CHECKS],
+  overlay: [...OVERLAY_CHECKS, ...WIREGUARD_CHECKS, ...IPIP_CHECKS],
   host: HOST_CHECKS,
   pods: POD_CHECKS,
   peers: PEER_CHECKS,

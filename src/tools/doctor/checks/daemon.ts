@@ -291,8 +291,9 @@ function rejectedSources({ view }: Facts): Finding[] {
   if (view.status === null || !view.alive) return []
   const { offenders: list, dataplane, peers } = view.status
   if (dataplane === 'kernel') {
-    const message = 'the kernel dataplane checks no source: any host that reaches its UDP port can send packets to pods'
-    return [note(message, 'let only nodes reach the port, or run with --dataplane userspace')]
+    const isIpip = view.status.node?.port === 0
+    const message = `the kernel dataplane checks no source: any host that reaches ${isIpip ? 'it by IP protocol 4' : 'its UDP port'} can send packets to pods`
+    return [note(message, `let only nodes reach ${isIpip ? 'it so' : 'the port'}, or run with --dataplane userspace`)]
   }
   if (list.length === 0) return [ok('the source check has rejected no packets recently')]
   return list.slice(0, 3).map(({ outerSource, innerSource, reason, packets, lastSeen }) => {

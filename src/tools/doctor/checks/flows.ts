@@ -14,6 +14,7 @@ import {
   tunnelFlows,
 } from '../../../host/flows.ts'
 import { describePacket } from '../../../host/packet.ts'
+import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { type Facts, overlayName, readableLinks, tunnelPort } from '../facts.ts'
 import { carriedNetworks, FAMILY_TOOLS } from '../family.ts'
 import { type Finding, note, ok, unreadable, warning } from '../finding.ts'
@@ -22,7 +23,9 @@ import { firewallObstacles, onePerCause, routeObstacles } from '../obstacles.ts'
 import { tunnelKindOf, tunnelPorts } from '../tunnel-kind.ts'
 
 export function firewallPort(facts: Facts): Finding[] {
-  return judgeFirewall(facts, `the firewall accepts UDP ${tunnelPorts(facts).join(' and ')} from and to peers`, (ruleset) => {
+  const [first, ...more] = tunnelPorts(facts)
+  const packets = [tunnelTransport(first).shortName, ...more].join(' and ')
+  return judgeFirewall(facts, `the firewall accepts ${packets} from and to peers`, (ruleset) => {
     return firewallObstacles(flowsOfTunnel(facts), ruleset)
   })
 }

@@ -23,14 +23,14 @@ import { error, type Finding, note, ok, unreadable, warning } from '../finding.t
 import type { NodeView } from '../node-view.ts'
 import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
-import { ENGINE_TUNNELS } from '../tunnel-kind.ts'
+import { UDP_TUNNELS } from '../tunnel-kind.ts'
 import { routeLookup } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 import { tunnelRoutes } from './tunnel-routes.ts'
 
 export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
-  { id: 'kernel-vtep', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: kernelVtep },
+  { id: 'kernel-vtep', preflight: true, needsTunnel: UDP_TUNNELS, judge: kernelVtep },
   { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },

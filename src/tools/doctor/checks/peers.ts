@@ -1,4 +1,5 @@
 // The checks of the answers to `doctor --peers`: one finding for each problem, however many peers have it.
+import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { PATH_CHECKS } from '../explain.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, oneForAllPeers, type PeerFinding, warning } from '../finding.ts'
@@ -57,7 +58,7 @@ function judgeTunnel(row: TunnelRow, tunnel: TunnelDevice, local: PathOrigin): F
   const name = `${publicIp} (${row.subnet})`
   if (row.refused) {
     const remedy = `on ${publicIp}, check that the daemon runs: flannelette doctor`
-    return [error(`${name} refuses UDP: no program listens there`, remedy)]
+    return [error(`${name} refuses ${local.isIpip ? 'IP in IP' : 'UDP'}: no program listens there`, remedy)]
   }
   if (row.direct && row.vtepMs === null) {
     return [
@@ -106,10 +107,12 @@ function judgeSmallPath(
 /** Returns the finding of a tunnel without an answer: its usual reasons, and how to tell them apart. */
 export function silentTunnel(severity: 'error' | 'warning', message: string, port: number, peer: string): Finding {
   const guesses = [
-    `a firewall on the path: tcpdump -ni any udp port ${port} there shows nothing`,
-    `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | nc -u ${peer} ${port})`,
+    `a firewall on the path: tcpdump -ni any ${tunnelTransport(port).capture} there shows nothing`,
+    port === 0
+      ? 'a cloud or a NAT that passes only TCP, UDP and ICMP: use the backend vxlan there'
+      : `a hypervisor that takes UDP ${port}: only plain bytes arrive (echo x | nc -u ${peer} ${port})`,
     'NAT: flannelette why POD_IP PEER_POD_IP on both nodes',
   ]
-  const remedy = `flannelette doctor on ${peer} checks its firewall, port and VNI`
+  const remedy = `flannelette doctor on ${peer} checks its firewall${port === 0 ? '' : ', port and VNI'}`
   return { severity, message, remedy, guesses, causes: PATH_CHECKS }
 }

@@ -2,7 +2,7 @@
 import { isKernelAtLeast } from '../../../../dataplane/linux.ts'
 import type { Check, Facts } from '../facts.ts'
 import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
-import { ENGINE_TUNNELS } from '../tunnel-kind.ts'
+import { ENGINE_TUNNELS, UDP_TUNNELS } from '../tunnel-kind.ts'
 import { cpuLimit } from './cpu-limit.ts'
 
 export const SYSTEM_CHECKS: readonly Check[] = [
@@ -10,12 +10,12 @@ export const SYSTEM_CHECKS: readonly Check[] = [
   { id: 'koffi', preflight: true, judge: koffi },
   { id: 'programs', preflight: true, judge: programs },
   { id: 'tun-device', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: tunDevice },
-  { id: 'vxlan-module', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: vxlanModule },
+  { id: 'vxlan-module', preflight: true, needsTunnel: UDP_TUNNELS, judge: vxlanModule },
   { id: 'dataplane', judge: dataplane },
   { id: 'capability', preflight: true, judge: capability },
   { id: 'file-limit', preflight: true, judge: fileLimit },
   { id: 'cpu-limit', needsTunnel: true, judge: cpuLimit },
-  { id: 'udp-segments', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: udpSegments },
+  { id: 'udp-segments', preflight: true, needsTunnel: UDP_TUNNELS, judge: udpSegments },
   { id: 'udp-merging', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: udpMerging },
   { id: 'features', judge: features },
 ]

@@ -13,7 +13,7 @@ import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } fr
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
 import { DIRECTION_ADVICE, icmpAdvice } from '../ping/sizes.ts'
-import { ENGINE_TUNNELS, tunnelKindOf } from '../tunnel-kind.ts'
+import { tunnelKindOf, UDP_TUNNELS } from '../tunnel-kind.ts'
 import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 
@@ -22,7 +22,7 @@ export const UNDERLAY_CHECKS: readonly Check[] = [
   { id: 'mtu', needsTunnel: true, judge: mtu },
   { id: 'large-packets', judge: largePackets },
   { id: 'offloads', needsTunnel: true, judge: offloads },
-  { id: 'port-owner', preflight: true, needsTunnel: ENGINE_TUNNELS, judge: portOwner },
+  { id: 'port-owner', preflight: true, needsTunnel: UDP_TUNNELS, judge: portOwner },
   { id: 'firewall-port', preflight: true, needsTunnel: true, judge: firewallPort },
 ]
 
@@ -129,7 +129,7 @@ function largePackets(facts: Facts): Finding[] {
   const lost = holes.map(({ publicIp, subnet, bytes }) => {
     const message = `large packets to or from ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
     const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
-    const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf })
+    const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf, isIpip: tunnelKindOf(facts) === 'ipip' })
     const repair = 'repair the path, or else set Backend.MTU on all nodes to the size that the underlay passes'
     const finding = { ...error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`), causes: ['mtu'] }
     return { key: `${bytes}`, peer: publicIp, finding }
@@ -162,7 +162,7 @@ function offloads({ offloads: reading, view }: Facts): Finding[] {
     const message = `${name} has generic-receive-offload off: datagrams arrive one by one, not in GRO batches`
     found.push(note(message, `ethtool -K ${shellWord(name)} gro on`))
   }
-  if (reading.value['tx-udp-segmentation'] === false) {
+  if (reading.value['tx-udp-segmentation'] === false && view.status.node.port !== 0) {
     found.push(note(`${name} has tx-udp-segmentation off: the kernel segments GSO batches in software`))
   }
   return found.length === 0 ? [ok(`offloads of ${name} are right`)] : found

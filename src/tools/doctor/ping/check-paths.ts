@@ -45,7 +45,7 @@ export async function* checkPaths(target: Target, view: NodeView, options: Check
   }
   const publicIp = target.kind === 'peer' || target.kind === 'self' ? target.lease.publicIp : target.publicIp
   const why = publicIp === null ? 'no node to probe' : SKIP_REASONS[target.kind]
-  const host = { publicIp: publicIp ?? '', port: local?.port ?? 0 }
+  const host = { publicIp: publicIp ?? '', port: local?.port ?? 0, local }
   const notTaken = outcome('skipped', why)
   yield report('underlay', publicIp === null ? notTaken : await askHost(host, askWithRetry(options), probes), signal)
   for (const name of ['vtep', 'sizes', 'pod-side'] as const) yield report(name, notTaken, signal)

@@ -7,6 +7,7 @@ import { type EchoOptions, type EchoResult, echo } from '../../../host/echo.ts'
 import { traceDrop } from '../../../host/firewall/verdict/nft-trace.ts'
 import type { HostFlows } from '../../../host/flows.ts'
 import { readLink } from '../../../host/ip.ts'
+import { askIpip } from '../../../host/ipip-refusal.ts'
 import { askUdpPort, type UdpAnswer } from '../../../host/udp-refusal.ts'
 import type { DaemonStatus } from '../../../model/status/daemon-status.ts'
 import { readHostFlows } from '../node-flows.ts'
@@ -16,6 +17,7 @@ import { findLargest, type LargestPacket, type SizeAnswer } from './sizes.ts'
 
 export interface Probes {
   echo(address: string, options: EchoOptions): Promise<EchoResult>
+  /** Port 0 asks whether IP in IP is refused. */
   askUdpPort(address: string, port: number): Promise<UdpAnswer>
   /** The firewall of this host, and the routes of the packets along a path. */
   flowsAlong(path: Path): Promise<HostFlows>
@@ -28,13 +30,15 @@ export interface Probes {
 /** Sends a series of echo requests with fixed number and time limit; the other options are given per call. */
 export type Ask = (address: string, more?: Partial<EchoOptions>) => Promise<EchoResult>
 
-export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'>
+export type PeerHost = Pick<Path, 'publicIp' | 'port' | 'isBehindNat'> & {
+  readonly local?: Pick<PathOrigin, 'isIpip'> | null
+}
 
-/** Probes the peer's host itself, and at the same time if the UDP port of its tunnel is refused. */
-export async function askUnderlay({ publicIp, port, isBehindNat }: PeerHost, ask: Ask, probes: Probes) {
+/** Probes the peer's host itself, and at the same time if the UDP port or the protocol of its tunnel is refused. */
+export async function askUnderlay({ publicIp, port, isBehindNat, local }: PeerHost, ask: Ask, probes: Probes) {
   const [echoes, udp] = await Promise.all([
     ask(publicIp),
-    port === 0 || isBehindNat ? ('silent' as const) : probes.askUdpPort(publicIp, port),
+    (port === 0 && !local?.isIpip) || isBehindNat ? ('silent' as const) : probes.askUdpPort(publicIp, port),
   ])
   return { echoes, udp }
 }
@@ -86,7 +90,11 @@ export function networkProbes(view: NodeView): Probes {
       const localAddress = ownFor(address)
       if (localAddress === undefined) return 'silent'
       // Without a route or the local address, ping reports the error.
-      return askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS).catch(() => 'silent' as const)
+      const answer =
+        port === 0
+          ? askIpip(address, localAddress, REFUSAL_WAIT_MS)
+          : askUdpPort(address, port, localAddress, REFUSAL_WAIT_MS)
+      return answer.catch(() => 'silent' as const)
     },
     flowsAlong: memoizeByObject((path: Path) => readHostFlows(view, [path])),
     traceDrop,

@@ -100,7 +100,7 @@ export function judgeTunnelSizes(
     if (isPathSmaller) return outcome('bad', text, smallPathAdvice(tunnel, local, path) + icmpAdvice(tunnel, local))
     const next =
       largest === 0
-        ? `find what drops large UDP between the nodes: tracepath -n -l ${whole} on both`
+        ? `find what drops large ${local.isIpip ? 'packets' : 'UDP'} between the nodes: tracepath -n -l ${whole} on both`
         : holeAdvice(tunnel, local, largest)
     return outcome('bad', text, next)
   }
@@ -150,7 +150,7 @@ export const DIRECTION_ADVICE =
 export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
   const passes = largest + tunnel.overheadBytes
   const set = passes < leastUnderlayBytes(local) ? '' : `, or else set Backend.MTU to ${passes} on all nodes`
-  return `the underlay seems to pass ${passes}: find what drops larger UDP${set}${icmpAdvice(tunnel, local)}`
+  return `the underlay seems to pass ${passes}: find what drops larger ${local.isIpip ? 'packets' : 'UDP'}${set}${icmpAdvice(tunnel, local)}`
 }
 
 /** `limit`: the largest packet that the underlay passes, in bytes. */
@@ -166,9 +166,10 @@ function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
  */
 export function icmpAdvice(
   { underlayFamily }: Pick<TunnelDevice, 'underlayFamily'>,
-  { outerDf }: Pick<PathOrigin, 'outerDf'>,
+  { outerDf, isIpip }: Pick<PathOrigin, 'outerDf' | 'isIpip'>,
 ): string {
   if (underlayFamily === 'ipv6') return '; or let ICMPv6 "packet too big" of the routers reach the nodes'
   if (outerDf === 'clear') return ''
-  return '; or let ICMP "fragmentation needed" of the routers reach the nodes; or run them with --outer-df clear'
+  const clear = isIpip ? '' : '; or run them with --outer-df clear'
+  return `; or let ICMP "fragmentation needed" of the routers reach the nodes${clear}`
 }

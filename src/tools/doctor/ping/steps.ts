@@ -7,6 +7,7 @@ import { overheadBytes } from '../../../config/mtu.ts'
 import { type EchoOptions, type EchoResult, forwardedBy } from '../../../host/echo.ts'
 import { firewallVerdict } from '../../../host/firewall/verdict/verdict.ts'
 import type { Flow } from '../../../host/flows.ts'
+import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { FAMILY_TOOLS } from '../family.ts'
 import type { Finding } from '../finding.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
@@ -48,7 +49,7 @@ async function underlayStep(path: Path, run: PingRun): Promise<Outcome> {
   if (path.kind === 'route' || judged.averageMs !== null) return judged
   if (judged.verdict === 'unproven' && (await run.vtep(path)).received > 0) return judged
   const icmp = publicIp.includes(':') ? 'icmp6' : 'icmp'
-  const capture = `tcpdump -ni ${shellWord(await egressDevice(path, run))} 'host ${publicIp} and (${icmp} or udp port ${port})'`
+  const capture = `tcpdump -ni ${shellWord(await egressDevice(path, run))} 'host ${publicIp} and (${icmp} or ${tunnelTransport(port).capture})'`
   const advice = judged.next ?? `neither ICMP nor the tunnel answers: check that ${publicIp} is up; ${capture}`
   const [obstacle] = await obstaclesOn(path, run, ({ kind }) => kind === 'tunnel')
   return { ...judged, verdict: 'bad', next: withObstacle(obstacle, advice) }
@@ -81,8 +82,9 @@ export async function askHost(host: PeerHost, ask: Ask, probes: Probes): Promise
   const { echoes, udp } = await askUnderlay(host, ask, probes)
   const text = `ICMP ${publicIp}: `
   if (udp === 'refused') {
-    const refused = `${text}UDP port ${port} is refused: no program listens there`
-    return { ...outcome('bad', refused, `on ${publicIp}: ss -lunp sport = :${port}`), averageMs: echoes.averageMs }
+    const refused = `${text}${tunnelTransport(port).name} is refused: no program listens there`
+    const look = port === 0 ? 'flannelette status' : `ss -lunp sport = :${port}`
+    return { ...outcome('bad', refused, `on ${publicIp}: ${look}`), averageMs: echoes.averageMs }
   }
   if (echoes.received > 0) return answered(text, echoes, publicIp)
   if (echoes.refusal === '') return outcome('unproven', `${text}no answer (ICMP may be blocked: not proven)`)
@@ -134,7 +136,7 @@ async function tracedDrop(path: Path, { probes, signal }: PingRun): Promise<stri
   const { publicIp, answeringIp, local, tunnel } = path
   const port = tunnel.port ?? local.port
   const rule = await probes.traceDrop(publicIp, port, () => probes.echo(answeringIp, { ...TRACED_SERIES, signal }))
-  return rule && `on this host a traced probe was dropped by ${rule}; accept UDP port ${port} before it`
+  return rule && `on this host a traced probe was dropped by ${rule}; accept ${tunnelTransport(port).name} before it`
 }
 
 /** Where to look for packets that enter the tunnel and are not answered. */
@@ -145,8 +147,9 @@ async function silentTunnelAdvice(path: Path, run: PingRun, isUnderlayBad: boole
   }
   if (beside === null) {
     if (isUnderlayBad) return 'see the underlay first'
-    const here = `(here: tcpdump -ni ${shellWord(await egressDevice(path, run))} udp port ${port})`
-    return `on ${publicIp}: tcpdump -ni any udp port ${port}; nothing seen there: a firewall or a hypervisor drops UDP ${port} ${here}; seen: its own firewall, VNI, VTEP MAC, source check (flannelette doctor there)`
+    const { capture, shortName } = tunnelTransport(port)
+    const here = `(here: tcpdump -ni ${shellWord(await egressDevice(path, run))} ${capture})`
+    return `on ${publicIp}: tcpdump -ni any ${capture}; nothing seen there: a firewall or a hypervisor drops ${shortName} ${here}; seen: its own firewall, ${port === 0 ? '' : 'VNI, VTEP MAC, '}source check (flannelette doctor there)`
   }
   const isRoute = beside.kind === 'route'
   const capture = `on ${beside.publicIp}: tcpdump -ni any`

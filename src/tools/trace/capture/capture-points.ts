@@ -27,6 +27,9 @@ const OVERLAY =
 const UNDERLAY =
   'Datagrams of the UDP socket, with rebuilt outer headers: MACs, TTL, IP ID, DF, flow label and checksums are ' +
   'placeholders; addresses, ports, TOS and lengths are real'
+const IPIP_UNDERLAY =
+  'Packets of the raw socket, with a rebuilt outer header: MACs, IP ID and checksum are placeholders; TTL and DF ' +
+  'are those of the inner packet; addresses, TOS and lengths are real'
 const MAC_BYTES = 6
 const VXLAN_HEADER_BYTES = 8
 const ETHERNET_HEADER_BYTES = 14
@@ -56,12 +59,12 @@ export class CapturePoints {
   readonly #names: AddressNames
 
   constructor(nodes: readonly TracedNode[], names: AddressNames) {
-    this.interfaces = nodes.flatMap(({ name, device, ipv6Tunnel, underlayInterface }) => [
+    this.interfaces = nodes.flatMap(({ name, device, ipv6Tunnel, underlayInterface, encapsulation }) => [
       ...[...new Set([device, ipv6Tunnel?.device ?? device])].map((tun) => ({
         name: `${name}:${tun}`,
         description: OVERLAY,
       })),
-      { name: `${name}:${underlayInterface}`, description: UNDERLAY },
+      { name: `${name}:${underlayInterface}`, description: encapsulation === 'ipip' ? IPIP_UNDERLAY : UNDERLAY },
     ])
     this.#indexes = new Map(this.interfaces.map(({ name }, index) => [name, index]))
     this.#names = names

@@ -37,9 +37,14 @@ const COLOURS = [
   ['Underlay', 'step=', [215, 235, 255]],
 ] as const
 
+/** Wireshark decodes IP in IP by itself. */
+function overUdp(tunnels: readonly TunnelPort[]) {
+  return tunnels.flatMap(({ encapsulation, port }) => (encapsulation === 'ipip' ? [] : [{ encapsulation, port }]))
+}
+
 /** Returns the text of each file of a profile, by its name. The usual ports are decoded beside those of `tunnels`. */
 export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, string> {
-  const byPort = new Map([...USUAL_PORTS, ...tunnels].map(({ port, encapsulation }) => [port, encapsulation]))
+  const byPort = new Map(overUdp([...USUAL_PORTS, ...tunnels]).map(({ port, encapsulation }) => [port, encapsulation]))
   const ports = [...byPort].map(([port, kind]) => `decode_as_entry: udp.port,${port},(none),${DISSECTORS[kind].title}`)
   const widths = COLUMNS.map(([, format, pixels]) => `"${format}", ${pixels}`)
   const columns = COLUMNS.map(([title, format]) => `"${title}", "${format}"`)
@@ -68,9 +73,9 @@ export function profileFiles(tunnels: readonly TunnelPort[]): Record<string, str
 /** Returns one or two lines on how to read the file without the profile. `file` is a word for a shell. */
 export function decodeHint(tunnels: readonly TunnelPort[], file: string): string {
   const rules = new Set(
-    tunnels.map(({ port, encapsulation }) => `-d udp.port==${port},${DISSECTORS[encapsulation].name}`),
+    overUdp(tunnels).map(({ port, encapsulation }) => `-d udp.port==${port},${DISSECTORS[encapsulation].name}`),
   )
-  const command = `decode the tunnel with: tshark ${[...rules].join(' ')} -r ${file}`
+  const command = `decode the tunnel with: ${['tshark', ...rules].join(' ')} -r ${file}`
   const isOtv = tunnels.some(({ port }) => port === OTV_PORT)
   return isOtv ? `${command}\ntcpdump may print VXLAN on port ${OTV_PORT} as OTV, and the VNI as its instance` : command
 }

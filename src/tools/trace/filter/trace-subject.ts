@@ -1,5 +1,5 @@
 // The trace of a packet as filters and capture files see it: with its outer headers rebuilt.
-import { outerPacket, parseIpv4, parseIpv6 } from '../../../../dataplane/index.ts'
+import { outerIpipPacket, outerPacket, parseIpv4, parseIpv6 } from '../../../../dataplane/index.ts'
 import { type PacketTrace, stepsOfKind, tunnelTowards } from '../packet-trace.ts'
 import type { FilterSubject } from './trace-filter.ts'
 
@@ -21,6 +21,10 @@ export function outerPacketsOf({ node, direction, peer, frames, steps }: PacketT
   const { underlayAddress } = tunnelTowards(node, peer.address)
   const address =
     typeof peer.address === 'number' ? (parseIpv4(underlayAddress) ?? 0) : (parseIpv6(underlayAddress) ?? 0n)
+  if (node.encapsulation === 'ipip') {
+    const [from, to] = direction === 'inbound' ? [peer.address, address] : [address, peer.address]
+    return frames.map((frame) => outerIpipPacket(Number(from), Number(to), frame.outerTos, frame))
+  }
   if (direction === 'inbound')
     return frames.map((frame) => outerPacket(peer, { address, port: node.port }, frame.outerTos, frame))
   const ports = new Map(stepsOfKind(steps, 'send').map(({ message, sourcePort }) => [message, sourcePort]))

@@ -2,6 +2,7 @@
 // last line says for which time its nodes were traced.
 
 import { open, stat } from 'node:fs/promises'
+import { TUNNEL_HEADERS } from '../../../../dataplane/index.ts'
 import { type FlanneletteError, usageError } from '../../../base/errors.ts'
 import { repairJson } from '../../../base/json-repair.ts'
 import { sanitize } from '../../../base/text.ts'
@@ -52,7 +53,7 @@ async function survey(path: string, warn: (line: string) => void): Promise<Trace
       file.names = Object.entries(line.names)
       if (file.names.some(([, name]) => typeof name !== 'string')) throw new Error('invalid names')
       for (const { addresses, ...node } of line.nodes) {
-        if (!['vxlan', 'udp'].includes(node.encapsulation)) throw new Error('invalid encapsulation')
+        if (!Object.hasOwn(TUNNEL_HEADERS, node.encapsulation)) throw new Error('invalid encapsulation')
         file.coverage.push({
           node,
           addresses: [...addresses],

@@ -85,7 +85,8 @@ export function journeyBytes({ traces: [first] }: Journey): { caption: string; f
   if (captured === null) return null
   const { bytes, length } = captured
   const layer = sent && first.node.encapsulation === 'vxlan' ? 'vxlan' : (ipLayerByVersion(bytes) ?? 'ipv4')
-  const caption = sent ? 'the UDP payload on the underlay' : 'the packet from the TUN'
+  const payload = first.node.encapsulation === 'ipip' ? 'IP' : 'UDP'
+  const caption = sent ? `the ${payload} payload on the underlay` : 'the packet from the TUN'
   return { caption, frame: { bytes, first: layer, wireLength: length } }
 }
 

@@ -1,5 +1,5 @@
 // A journey as the positions of a slider: each step with the packet as it is after that step, and what the step did to it.
-import { IPV4_OVERHEAD_BYTES, type RecordedStep } from '../../../../dataplane/index.ts'
+import { type RecordedStep, TUNNEL_HEADERS } from '../../../../dataplane/index.ts'
 import type { Frame } from '../dissect/frame.ts'
 import { outerPacketsOf } from '../filter/trace-subject.ts'
 import type { Journey } from '../journey/journey.ts'
@@ -61,7 +61,7 @@ function groupedRows(rows: readonly StepRow[]): Pick<Stage, 'row' | 'details'>[]
 /** Returns `null` for a step that recorded no new bytes. */
 function packetAfter(trace: PacketTrace, recorded: RecordedStep, isFirst: boolean): StagePacket | null {
   const { step, bytes } = recorded
-  const tunnelBytes = IPV4_OVERHEAD_BYTES[trace.node.encapsulation] - IPV4_OVERHEAD_BYTES.udp
+  const tunnelBytes = TUNNEL_HEADERS[trace.node.encapsulation].headerBytes
   const packet = (
     captured: Pick<CapturedBytes, 'bytes' | 'length'> | null,
     innerAt = 0,

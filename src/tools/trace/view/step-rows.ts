@@ -11,6 +11,7 @@ import {
   type RecordedStep,
   STEPS,
   type Step,
+  TUNNEL_HEADERS,
 } from '../../../../dataplane/index.ts'
 import { pluralize, withPort } from '../../../base/text.ts'
 import { firstValue } from '../packet-summary.ts'
@@ -24,8 +25,6 @@ export interface StepRow extends ExplainedStep {
   readonly depth: 0 | 1 | 2
   readonly recorded?: RecordedStep
 }
-
-const UDP_HEADER_BYTES = 8
 
 /** `17 µs`, `20.4 ms`; negative where the clocks of two nodes differ. */
 export function elapsedText(nanoseconds: bigint): string {
@@ -74,6 +73,10 @@ function item(name: string, text: string): StepRow {
  * none for plain UDP and for IPv6 over IPv4.
  */
 function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry): StepRow[] {
+  if (node.encapsulation === 'ipip') {
+    const route = `${formatPrefix(prefix)} via ${formatAddress(vtep.underlayAddress)} dev ${node.device} onlink`
+    return [detail('', "the kernel's ipip device would use:"), item('route', route)]
+  }
   if (node.encapsulation !== 'vxlan' || typeof prefix.address !== typeof vtep.underlayAddress) return []
   const { device } = tunnelTowards(node, vtep.underlayAddress)
   const gateway = formatAddress(prefix.address)
@@ -93,12 +96,14 @@ function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'en
   const isIpv6 = typeof peer.address === 'bigint'
   const innerBytes = step.length - step.headerLength
   const totalBytes = innerBytes + (isIpv6 ? IPV6_OVERHEAD_BYTES : IPV4_OVERHEAD_BYTES)[node.encapsulation]
-  const ipHeaderBytes = totalBytes - step.length - UDP_HEADER_BYTES
+  const { udpBytes } = TUNNEL_HEADERS[node.encapsulation]
+  const ipHeaderBytes = totalBytes - step.length - udpBytes
   const ip = `${ipHeaderBytes} ${isIpv6 ? 'IPv6' : 'IPv4'}`
-  const parts = [innerBytes, ...(isVxlan ? ['14 Ethernet', '8 VXLAN'] : []), `${UDP_HEADER_BYTES} UDP`, ip]
+  const parts = [innerBytes, ...(isVxlan ? ['14 Ethernet', '8 VXLAN'] : []), ...(udpBytes ? [`${udpBytes} UDP`] : []), ip]
   const from = tunnelTowards(node, peer.address).underlayAddress
+  const kind = { vxlan: `, VNI ${node.vni}`, udp: '', ipip: ', IP protocol 4' }[node.encapsulation]
   return [
-    item('outer', `${from} → ${withPort(formatAddress(peer.address), peer.port)}${isVxlan ? `, VNI ${node.vni}` : ''}`),
+    item('outer', `${from} → ${withPort(formatAddress(peer.address), peer.port || null)}${kind}`),
     item('size', `${parts.join(' + ')} = ${totalBytes} bytes`),
   ]
 }

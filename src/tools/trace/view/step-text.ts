@@ -129,7 +129,7 @@ function outcome(errno: number): string {
   return errno === 0 ? '' : `: failed, errno ${errno} (${packetErrnoName(errno) ?? 'see man errno'})`
 }
 
-/** `192.168.56.12:8472`, `[fd00::12]:8472`. */
+/** `192.168.56.12:8472`, `[fd00::12]:8472`; IP in IP has no port. */
 function endpoint({ address, port }: { readonly address: number | bigint; readonly port: number }): string {
-  return withPort(formatAddress(address), port)
+  return withPort(formatAddress(address), port || null)
 }

@@ -146,7 +146,9 @@ function Wire({ trace: { node, peer, direction }, isLost }: { trace: PacketTrace
   const own = tunnelTowards(node, peer.address).underlayAddress
   const other = formatAddress(peer.address)
   const ends =
-    direction === 'outbound' ? `${own} → ${withPort(other, peer.port)}` : `${other} → ${withPort(own, node.port)}`
+    direction === 'outbound'
+      ? `${own} → ${withPort(other, peer.port || null)}`
+      : `${other} → ${withPort(own, node.port || null)}`
   return (
     <div class="journey-wire" data-failed={isLost}>
       <span>
@@ -198,7 +200,7 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
       ? [{ name: '', text: row.text }]
       : [
           { name: 'subnet', text: formatPrefix(entry.prefix) },
-          { name: 'peer', text: `${withPort(address, entry.vtep.port)} ${names.get(address) ?? ''}` },
+          { name: 'peer', text: `${withPort(address, entry.vtep.port || null)} ${names.get(address) ?? ''}` },
           ...(entry.vtep.mac === 0 ? [] : [{ name: 'VTEP MAC', text: formatMac(entry.vtep.mac) }]),
         ]
   return (

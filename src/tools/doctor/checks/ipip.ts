@@ -1,0 +1,65 @@
+// Checks of the backend `ipip`: the kernel's modules, the right to open raw sockets, and other devices that take its packets.
+import { shellWord } from '../../../base/text.ts'
+import type { LinkInfo } from '../../../host/ip.ts'
+import type { Check, Facts } from '../facts.ts'
+import { error, type Finding, note, ok, unreadable, warning } from '../finding.ts'
+
+const needsTunnel = ['ipip'] as const
+
+export const IPIP_CHECKS: readonly Check[] = [
+  { id: 'ipip-module', preflight: true, needsTunnel, judge: modules },
+  { id: 'raw-sockets', preflight: true, needsTunnel, judge: rawSockets },
+  { id: 'ipip-devices', needsTunnel, judge: otherDevices },
+]
+
+const USE_KERNEL = 'restart the daemon with --dataplane kernel'
+
+function hasDevices({ ipip }: Facts): boolean {
+  return ipip?.module === 'present' || ipip?.module === 'loadable'
+}
+
+function modules(facts: Facts): Finding[] {
+  const dataplane = facts.view.status?.dataplane
+  if (dataplane === 'kernel' || (dataplane === undefined && hasDevices(facts))) {
+    return [ok('the kernel can make ipip devices')]
+  }
+  const found = hasDevices(facts)
+    ? note('the kernel can make ipip devices, which are faster than the userspace dataplane', USE_KERNEL)
+    : note(`the kernel ${facts.ipip?.module === 'absent' ? 'has' : 'may have'} no ipip; raw sockets need none`)
+  if (facts.ipip?.hasTunnel4 !== true) return [found]
+  const effect = 'the kernel answers packets of peers with ICMP "port unreachable", although the daemon gets them'
+  return [found, note(`the module tunnel4 is loaded: ${effect}; peers ignore these errors`)]
+}
+
+function rawSockets(facts: Facts): Finding[] {
+  const { view, root, ipip } = facts
+  if (view.status?.dataplane === 'kernel' || ipip === undefined) return []
+  const { mayOpenRawSockets } = ipip
+  if (!mayOpenRawSockets.readable) return [unreadable(`capabilities: ${mayOpenRawSockets.why}`)]
+  const whose = view.alive ? 'the daemon' : 'this process'
+  if (mayOpenRawSockets.value) return [ok(`${whose} has CAP_NET_RAW`)]
+  if (!view.alive && !root) return [unreadable('capabilities of a daemon: none runs, and doctor is not root')]
+  const message = `${whose} has no CAP_NET_RAW: the userspace dataplane cannot open raw sockets for ipip`
+  const remedy = 'give it CAP_NET_RAW: AmbientCapabilities=CAP_NET_RAW in the unit, --cap-add NET_RAW in a container'
+  return [hasDevices(facts) && !view.alive ? warning(message, remedy) : error(message, remedy)]
+}
+
+/** The daemon's own kernel device is more specific than `tunl0`, and takes the packets. A raw socket only gets copies. */
+function otherDevices({ view, links }: Facts): Finding[] {
+  const node = view.status?.node
+  if (node == null || view.status?.dataplane !== 'userspace') return []
+  if (!links.readable) return [unreadable(`interfaces: ${links.why}`)]
+  const peers = view.peers.map(({ publicIp }) => publicIp)
+  const rivals = links.value.filter((link) => receivesIpip(link, node.underlayAddress, peers))
+  if (rivals.length === 0) return [ok('no device of the kernel takes the packets of peers as well')]
+  return rivals.map(({ ifname }) => {
+    const message = `the kernel's device ${ifname} takes the packets of peers too: pods may get them twice, and without the source check`
+    return error(message, `${USE_KERNEL}; or, if no program needs the device: ip link set ${shellWord(ifname)} down`)
+  })
+}
+
+function receivesIpip({ flags, linkinfo }: LinkInfo, address: string, peers: readonly string[]): boolean {
+  if (linkinfo?.info_kind !== 'ipip' || !flags.includes('UP')) return false
+  const { local = 'any', remote = 'any' } = linkinfo.info_data ?? {}
+  return ['any', address].includes(String(local)) && ['any', ...peers].includes(String(remote))
+}

@@ -54,7 +54,8 @@ function dataplaneInWords({ dataplane, driver, wireguard }: DaemonStatus): strin
 }
 
 function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['node']>): string {
-  return device === '' ? `none, MTU ${mtu}` : `${device}, MTU ${mtu}, VNI ${vni}, UDP port ${port}`
+  if (device === '') return `none, MTU ${mtu}`
+  return `${device}, MTU ${mtu}, ${port === 0 ? 'IP protocol 4' : `VNI ${vni}, UDP port ${port}`}`
 }
 
 function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): string {

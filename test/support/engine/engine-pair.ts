@@ -1,10 +1,9 @@
 // Two nodes in memory, as the fixture of most engine tests: node A holds 10.244.1.0/24 and fd00:10:244:1::/64 at
-// 192.0.2.1, node B 10.244.2.0/24 and fd00:10:244:2::/64 at 192.0.2.2. VXLAN with VNI 1 on port 8472, or plain UDP on
-// 8285. What either writes to its TUN is recorded.
+// 192.0.2.1, node B 10.244.2.0/24 and fd00:10:244:2::/64 at 192.0.2.2. VXLAN with VNI 1 on port 8472, plain UDP on
+// 8285, or ipip. What either writes to its TUN is recorded.
 import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
+import { encapsulationOf } from '../../../dataplane/encap/choose.ts'
 import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/encap/overhead.ts'
-import { UdpEncapsulation } from '../../../dataplane/encap/udp.ts'
-import { VxlanEncapsulation } from '../../../dataplane/encap/vxlan.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../../../dataplane/engine/engine.ts'
 import { dropLogMemory } from '../../../dataplane/engine/flight-recorder/drop-log.ts'
@@ -22,11 +21,9 @@ import { fromTun, ip, ip6 } from './packets.ts'
 export type EncapsulationName = keyof typeof IPV4_OVERHEAD_BYTES
 
 export const VNI = 1
-export const PORTS = { vxlan: 8472, udp: 8285 } as const
+export const PORTS = { vxlan: 8472, udp: 8285, ipip: 0 } as const
 export const PORT = PORTS.vxlan
 export const MTU = 1500 - IPV4_OVERHEAD_BYTES.vxlan
-/** MTU over plain UDP. */
-const UDP_MTU = 1500 - IPV4_OVERHEAD_BYTES.udp
 
 export interface NodeFacts {
   readonly underlay: string
@@ -110,7 +107,6 @@ export class MemoryNode {
       return errno
     })
     const { receivesMerged = true, queueLength = 64, encapsulation = 'vxlan' } = options
-    const isVxlan = encapsulation === 'vxlan'
     const port = PORTS[encapsulation]
     this.socket = underlay.open({ address: ip(facts.underlay), port, receivesMerged, queueLength })
     this.dropLog = options.dropLog ?? dropLogMemory()
@@ -118,14 +114,14 @@ export class MemoryNode {
       memory,
       device: this.device,
       socket: options.wrapSocket?.(this.socket, memory) ?? this.socket,
-      encapsulation: isVxlan ? new VxlanEncapsulation({ vni: VNI, mac: facts.mac }) : new UdpEncapsulation(),
+      encapsulation: encapsulationOf({ encapsulation, vni: VNI, mac: facts.mac }),
       counters: this.counters,
       dropLog: this.dropLog,
       settings: {
         ...DEFAULT_ENGINE_SETTINGS,
         overlayAddress: ip(facts.subnet),
         subnet: prefixAround(ip(facts.subnet), 24),
-        mtuBytes: isVxlan ? MTU : UDP_MTU,
+        mtuBytes: 1500 - IPV4_OVERHEAD_BYTES[encapsulation],
         overlayIpv6: ip6(facts.ipv6Subnet),
         ipv6Subnet: prefixAround(ip6(facts.ipv6Subnet), 64),
         ...options.settings,

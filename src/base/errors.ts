@@ -19,6 +19,7 @@ export type ErrorCode =
   | 'input-too-large'
   | 'store-unreadable'
   | 'store-refused'
+  | 'cloud-failed'
   | 'network-overlap'
   | 'lease-conflict'
   | 'out-of-subnets'

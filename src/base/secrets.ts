@@ -5,7 +5,7 @@ export const MASK = '‹masked›'
 
 /** The end of a name whose value is a secret. Names of paths end otherwise, such as `keyfile`. */
 const SECRET_NAME =
-  '[\\w.-]*(?:password|passwd|passphrase|secret|token|api[-_]?key|private[-_]?key|preshared[-_]?key|psk|credentials?|key[-_]data|auth)'
+  '[\\w.-]*(?:password|passwd|passphrase|secret|token|api[-_]?key|access[-_]?key(?:[-_]?id)?|private[-_]?key|preshared[-_]?key|psk|credentials?|key[-_]data|auth)'
 /** A value: quoted (also inside a quoted text, with backslashes), or up to the next blank or quote. */
 const VALUE = `((?<escape>\\\\+)"[^\\n]*?(?:(?<!\\\\)\\k<escape>"|(?=\\n|$))|"(?:[^"\\\\\\n]|\\\\.)*"|'[^'\\n]*'|[^\\s"']+)`
 

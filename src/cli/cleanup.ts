@@ -36,7 +36,7 @@ export function cleanupCommand(): CliCommand {
     .example('flannelette cleanup --yes --state', 'also remove the persisted MAC and lease')
     .exitCodes({
       ok: 'done, also when nothing was there',
-      failed: 'failed, a daemon runs here, or pods still need the CNI plugin',
+      failed: 'failed, a daemon runs here, the cloud cannot be read, or pods still need the CNI plugin',
       notPermitted: 'not permitted',
     })
     .option('-y, --yes', 'run the commands without asking')
@@ -69,6 +69,7 @@ export function cleanupCommand(): CliCommand {
       const script = dryRun ? steps.map(({ command }) => `${command}\n`).join('') : ''
       process.stdout.write(resultText(flags.output, { dryRun, steps, kept: plan.kept }, script))
       if (!dryRun && findCni !== null) refuseAttachedPods(await findCni())
+      if (plan.failure !== undefined) throw plan.failure
     })
 }
 
@@ -96,7 +97,7 @@ function refuseAttachedPods({ pods }: CniRemoval): void {
 /** Runs the plan if the operator agrees. Resolves with the steps that were done. */
 async function remove(options: CleanupOptions, plan: CleanupPlan, agreed: boolean): Promise<CleanupStep[]> {
   if (plan.steps.length === 0) {
-    const isClean = options.planMore === undefined || plan.kept.length === 0
+    const isClean = plan.failure === undefined && (options.planMore === undefined || plan.kept.length === 0)
     process.stderr.write(isClean ? 'nothing of flannelette is on this host\n' : 'nothing else is to be removed\n')
     return []
   }

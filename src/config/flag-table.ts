@@ -159,6 +159,14 @@ const FIREWALL = [
   ),
   flannel.toggle('iptables-forward-rules', true, 'accept pod packets that the host forwards'),
   flannel.toggle('ip-blackhole-route', false, "drop packets to addresses of this node's subnet that no pod has"),
+  own.integer(
+    'cloud-resync',
+    'seconds',
+    60,
+    [1, 86_400],
+    'seconds between two checks of the routes of aws-vpc and gce (1-86400); longer above 100 nodes',
+    { unit: 'seconds' },
+  ),
 ]
 
 const PROBES = [

@@ -63,6 +63,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly iptablesResyncSeconds: number
   readonly iptablesForwardRules: boolean
   readonly blackholeRoute: boolean
+  /** 1 to 86400. */
+  readonly cloudResyncSeconds: number
   /** Address of the health server; port 0 disables it. */
   readonly healthzIp: string
   readonly healthzPort: number
@@ -128,6 +130,7 @@ export function runOptions(values: FlagValues): RunOptions {
     iptablesResyncSeconds: values.integer('iptables-resync'),
     iptablesForwardRules: values.boolean('iptables-forward-rules'),
     blackholeRoute: values.boolean('ip-blackhole-route'),
+    cloudResyncSeconds: values.integer('cloud-resync'),
     healthzIp: addressText(values.last('healthz-ip')),
     healthzPort: values.integer('healthz-port'),
     ...(metrics === null ? {} : { metricsAddress: parseListenAddress(metrics) }),

@@ -25,6 +25,7 @@ import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { isReady } from '../model/status/node-state.ts'
 import { withAutoWorkers } from './auto-workers.ts'
+import type { LeaseStanding } from './backend/backend.ts'
 import { ExtensionJournal } from './backend/extension/journal.ts'
 import { KernelVtep } from './backend/kernel/kernel-vtep.ts'
 import { outlivesDaemon } from './backend/node.ts'
@@ -36,6 +37,7 @@ import { HostIntegration } from './node/host-integration.ts'
 import { awaitHealth, awaitTrial, type InheritedNode, RestartNeededError } from './node/inherited-node.ts'
 import { NodeAgent } from './node/node-agent.ts'
 import { resourcesOf } from './node/node-plan.ts'
+import { leaseStanding } from './node/node-report.ts'
 import { ResumeCheck } from './node/resume.ts'
 import { Liveness } from './observe/liveness.ts'
 import { Operations, type ServePage } from './observe/operations.ts'
@@ -180,7 +182,10 @@ function createAgent(context: Context): NodeAgent {
   const { options, clock, log, store, state, instance, inherited, changes, watchHost: watch } = context
   const resume = new ResumeCheck({ clock, monotonicMs: () => performance.now(), validate: () => agent.wake() })
   const routes = { log, clock, table: routeTable(), watch }
-  const host = backendHost(context, routes, (stallMs) => resume.mayResume(stallMs))
+  const host = backendHost(context, routes, {
+    onStall: (stallMs) => resume.mayResume(stallMs),
+    standing: () => leaseStanding(agent.report()),
+  })
   const agent: NodeAgent = new NodeAgent({
     store,
     openBackend: (config) => openBackend(config, host),
@@ -347,7 +352,7 @@ export async function openStore({ store, etcd, kubernetes }: RunOptions, log: Lo
 function backendHost(
   { options, clock, log, store, descriptors, inherited, liveness, changes }: Context,
   routes: RouteTools,
-  onStall: (stallMs: number) => Promise<boolean>,
+  { onStall, standing }: { onStall: (stallMs: number) => Promise<boolean>; standing: () => LeaseStanding },
 ): BackendHost {
   const { dataplane, udpChecksum, userspace: settings, stateDirectory } = options
   const { replacesFlannel } = store
@@ -366,6 +371,10 @@ function backendHost(
     wireguard: () => {
       const { wireguard, subnetFile } = options
       return { ...wireguard, keyFile: keyFileOf(subnetFile, wireguard.keyFile, process.env.WIREGUARD_KEY_FILE) }
+    },
+    cloud: () => {
+      const resyncMs = options.cloudResyncSeconds * 1000
+      return { log, clock, random: Math.random, environment: process.env, stateDirectory, resyncMs, standing, onChange }
     },
     extension: () => {
       const environment = withoutFlagVariables(process.env)

@@ -3,6 +3,7 @@
 import type {
   OuterDf,
   PeerTraffic,
+  Prefix,
   RejectedSource,
   SourceCheckMode,
   UnderlayAddress,
@@ -80,6 +81,15 @@ export interface BackendReport {
   readonly wireguard?: { readonly status: WireguardStatus; readonly sessionsOf: (peer: Lease) => PeerSession[] }
 }
 
+/** What a backend that changes things outside its host must know beside its peers. */
+export interface LeaseStanding {
+  /** True if the store answers and confirms the own lease, so that the peers are up to date. */
+  readonly isCurrent: boolean
+  readonly isOwnExpired: boolean
+  /** Subnets of the leases that are left out or unreadable: nodes may use them, although they are no peers. */
+  readonly unusedSubnets: readonly Prefix[]
+}
+
 export interface Backend<Plan = NodePlan, Node = LocalNode> {
   /**
    * Checks as far as possible that `start` will succeed, before a lease is acquired: a node that cannot start must not write to
@@ -103,6 +113,8 @@ export interface Backend<Plan = NodePlan, Node = LocalNode> {
    * generation of the resulting table.
    */
   setPeers(peers: readonly Lease[], cause: string): Promise<number>
+  /** Checks soon what no event reports; called at SIGHUP. Absent where watches report every change. */
+  resync?(): void
   /** Stops forwarding. `keep` leaves device, address and routes for the next start. May be called more than once. */
   stop(mode: 'keep' | 'remove'): Promise<void>
   /** Empty before the start; counters outlive a stop. */

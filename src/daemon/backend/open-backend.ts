@@ -2,9 +2,11 @@
 // written to the store or to the host.
 import type { Log } from '../../base/log.ts'
 import type { BackendConfig, WireguardConfig } from '../../config/backend-config.ts'
+import { isCloudBackend } from '../../config/backends/cloud.ts'
 import type { DataplaneKind } from '../../config/options.ts'
 import { AllocBackend } from './alloc.ts'
 import type { Backend, BackendReport, TunnelBackend } from './backend.ts'
+import type { CloudTools } from './cloud/cloud-routes.ts'
 import { DirectRouting } from './direct-routing.ts'
 import { ExtensionBackend, type ExtensionTools } from './extension/extension.ts'
 import { HostGateway } from './host-gw.ts'
@@ -31,6 +33,7 @@ export interface BackendHost {
   readonly isTakeover?: boolean
   readonly routes: RouteTools
   readonly extension: () => ExtensionTools
+  readonly cloud: () => CloudTools
   readonly wireguard: () => WireguardHost['options']
 }
 
@@ -41,6 +44,10 @@ export async function openBackend(config: BackendConfig, host: BackendHost): Pro
   if (plain === undefined) return openTunnels(config, host)
   if (plain.type === 'host-gw') return new HostGateway(host.routes)
   if (plain.type === 'alloc') return new AllocBackend()
+  if (isCloudBackend(plain)) {
+    const { CloudRoutes } = await import('./cloud/cloud-routes.ts')
+    return new CloudRoutes(plain, host.cloud())
+  }
   return new ExtensionBackend(plain.commands, host.extension())
 }
 

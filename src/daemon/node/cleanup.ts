@@ -23,13 +23,14 @@ import {
   staleRecords,
   sweepRegistry,
 } from '../../model/instances/registry.ts'
-import { API_SOCKET, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-names.ts'
+import { API_SOCKET, CLOUD_ROUTE_FILE, STATUS_FILE, WEB_URL_FILE } from '../../model/state/file-names.ts'
 import { publishedFiles } from '../../model/state/published-subnet.ts'
 import { StateDirectory } from '../../model/state/state-directory.ts'
 import { readSubnetFile } from '../../model/state/subnet-file.ts'
 import { claimsIn } from '../../model/state/supervisor-claims.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { JOURNAL_FILE } from '../backend/extension/journal.ts'
+import { planCloudCleanup } from './cloud-cleanup.ts'
 
 export interface CleanupOptions {
   readonly subnetFile: string
@@ -46,6 +47,8 @@ export interface CleanupOptions {
 
 export type CleanupStep =
   | ({ readonly kind: 'command' } & FirewallCommand)
+  /** A call to a cloud, which the command would make too. */
+  | { readonly kind: 'call'; readonly argv: readonly string[]; readonly run: () => Promise<void> }
   | { readonly kind: 'file'; readonly path: string }
   /** Removed if it is empty when its turn comes. */
   | { readonly kind: 'directory'; readonly path: string }
@@ -54,10 +57,12 @@ export interface CleanupPlan {
   readonly steps: readonly CleanupStep[]
   /** Sentences about what stays although it looks like ours. */
   readonly kept: readonly string[]
+  /** Why the plan is incomplete; the command fails with it after the steps. */
+  readonly failure?: FlanneletteError | undefined
 }
 
 /** Files of a state directory that only a running daemon needs. */
-const RUNTIME_FILES = [WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
+const RUNTIME_FILES = [CLOUD_ROUTE_FILE, WEB_URL_FILE, STATUS_FILE, API_SOCKET, 'lock']
 const PERSISTED_FILES = ['mac', 'mac-v6', 'lease.json', 'leases.json', JOURNAL_FILE]
 
 /**
@@ -74,7 +79,10 @@ export async function planCleanup(options: CleanupOptions): Promise<CleanupPlan>
     if (release === null) throw daemonRunningError(pidIn(options.stateDirectory))
     release()
   }
-  return findAll(options)
+  const { steps, kept } = await findAll(options)
+  const cloud = await planCloudCleanup(options.stateDirectory, process.env)
+  const calls = cloud.removals.map((removal) => ({ kind: 'call' as const, ...removal }))
+  return { steps: [...calls, ...steps], kept, failure: cloud.failure }
 }
 
 /** Plans without a check of the state directory's lock. @throws FlanneletteError as planCleanup */
@@ -155,7 +163,8 @@ export async function runCleanup(options: CleanupOptions, { steps }: CleanupPlan
   const endGuard = await holdGuard(registry).catch(() => null)
   try {
     const plannedNow = new Set((await findAll(options)).steps.map(stepText))
-    const isPlanned = (step: CleanupStep) => plannedNow.has(stepText(step))
+    // A call reads the cloud again by itself.
+    const isPlanned = (step: CleanupStep) => step.kind === 'call' || plannedNow.has(stepText(step))
     const immediate = steps.filter((step) => !isDeferred(step))
     skipped.push(...immediate.filter((step) => !isPlanned(step)))
     failures.push(...(await runAll(immediate.filter(isPlanned), options)))
@@ -189,13 +198,13 @@ export function stepText(step: CleanupStep): string {
   if (step.kind === 'file') return `rm -f ${shellWord(step.path)}`
   if (step.kind === 'directory') return `rmdir --ignore-fail-on-non-empty ${shellWord(step.path)}`
   const words = step.argv.map(shellWord).join(' ')
-  return step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
+  return step.kind === 'call' || step.input === undefined ? words : `${words} <<'END'\n${step.input}END`
 }
 
 async function runStep(step: CleanupStep, where: Pick<CommandOptions, 'namespace'>): Promise<void> {
   if (step.kind === 'file') return rmSync(step.path, { force: true })
   if (step.kind === 'directory') return void removeEmptyDirectory(step.path)
-  return runRemoval(step, where)
+  return step.kind === 'call' ? step.run() : runRemoval(step, where)
 }
 
 function foreignFileStays(path: string): string {

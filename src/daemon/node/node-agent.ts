@@ -163,6 +163,7 @@ export class NodeAgent {
     this.#options.hostWork.resync()
     this.#publisher.resync()
     this.#joined?.configCheck.resync()
+    this.#joined?.forwarder.backend.resync?.()
   }
 
   get state(): AgentState {

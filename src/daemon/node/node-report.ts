@@ -1,13 +1,13 @@
 // One snapshot of a node. The agent collects it; status, health, metrics and systemd render it.
 import { formatPrefix } from '../../../dataplane/index.ts'
 import type { History } from '../../model/api/history.ts'
-import { type Lease, nameOf } from '../../model/lease/lease.ts'
+import { type Lease, leaseKey, nameOf } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
 import type { LeaseConflict, LeftOutPeer } from '../../model/lease/peer-selection.ts'
 import { TableHistory } from '../../model/lease/table-history.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { NodeStage } from '../../model/status/node-state.ts'
-import type { BackendReport } from '../backend/backend.ts'
+import type { BackendReport, LeaseStanding } from '../backend/backend.ts'
 import type { LocalNode } from '../backend/node.ts'
 
 export interface NodeReport {
@@ -71,6 +71,17 @@ export function leaseConditions(report: LeaseReport | null): readonly Condition[
     ...(report.isExpired ? [condition('lease-expired', subnet, {})] : []),
     ...(report.state === 'suspect' && unpublished === null ? [condition('lease-unconfirmed', subnet, {})] : []),
   ]
+}
+
+export function leaseStanding({ store, lease, peers }: NodeReport): LeaseStanding {
+  return {
+    isCurrent: store.isReachable && lease?.state === 'held',
+    isOwnExpired: lease?.isExpired ?? false,
+    unusedSubnets: [
+      ...peers.leftOut.flatMap((peer) => leaseKey(peer.lease)),
+      ...(lease?.unreadable ?? []).flatMap(({ key }) => key ?? []),
+    ],
+  }
 }
 
 export function networkConditions(node: LocalNode | null): readonly Condition[] {

@@ -138,7 +138,8 @@ function flowsOf(
       const path = backend.paths.get(formatPrefix(subnet))?.kind ?? (deviceName === '' ? 'direct' : 'tunnel')
       const peer = formatAddress(address)
       if (path === 'none') return []
-      if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway: peer }, { peer, subnet })
+      const gateway = backend.dataplane === 'cloud' ? null : peer
+      if (path === 'direct') return podFlows(pods, { device: underlayInterface, gateway }, { peer, subnet })
       return [
         ...podFlows(pods, { device: deviceName, gateway: null }, { peer, subnet }),
         ...tunnelFlows({ family: familyOf(local), local, peer, port, underlayInterface, isBound, usesAnyUplink }),

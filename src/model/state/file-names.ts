@@ -5,3 +5,5 @@ export const API_SOCKET = 'api.sock'
 /** Holds the URL of the web page, with its token. */
 export const WEB_URL_FILE = 'web-url'
 export const STATUS_FILE = 'status.json'
+/** Exists while the cloud is known to route the node's subnet to it. */
+export const CLOUD_ROUTE_FILE = 'cloud-route'

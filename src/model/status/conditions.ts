@@ -2,6 +2,7 @@
 // programs compare, and whose messages and remedies are for people. State, health, `status`, doctor, metrics, the
 // log and docs/conditions.md are rendered from it. No code compares a message. The rows stand in conditions/.
 
+import { CLOUD_CONDITIONS } from './conditions/cloud.ts'
 import { CPU_CONDITIONS } from './conditions/cpu.ts'
 import { DEVICE_CONDITIONS } from './conditions/device.ts'
 import { HOST_CONDITIONS } from './conditions/host.ts'
@@ -23,6 +24,7 @@ export const CONDITIONS = {
   ...HOST_CONDITIONS,
   ...CPU_CONDITIONS,
   ...ROUTE_CONDITIONS,
+  ...CLOUD_CONDITIONS,
   ...POD_CONDITIONS,
   ...PEER_CONDITIONS,
   ...WIREGUARD_CONDITIONS,

@@ -14,8 +14,9 @@ import type { SessionStatus, WireguardStatus } from './wireguard-status.ts'
 /**
  * `routes`: the kernel's routing forwards packets. `none`: the daemon forwards nothing. `commands`: the operator's
  * commands set up forwarding. `wireguard`: WireGuard's devices, of the kernel or of a program as `driver` says.
+ * `cloud`: the routes of the cloud's network forward packets.
  */
-export type DataplaneName = 'userspace' | 'kernel' | 'routes' | 'none' | 'commands' | 'wireguard'
+export type DataplaneName = 'userspace' | 'kernel' | 'routes' | 'cloud' | 'none' | 'commands' | 'wireguard'
 
 /** How the workers of the userspace dataplane get their CPU time. */
 export interface Scheduling {

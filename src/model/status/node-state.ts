@@ -44,6 +44,7 @@ const CHECKS: Partial<Readonly<Record<ConditionAbout, HealthCheckName>>> = {
   lease: 'lease',
   device: 'device',
   underlay: 'device',
+  cloud: 'device',
   peers: 'peers',
 }
 

@@ -49,6 +49,7 @@ function dataplaneInWords({ dataplane, driver, wireguard }: DaemonStatus): strin
   if (dataplane === 'wireguard') return `WireGuard of ${wireguard?.program ?? 'the kernel'}`
   if (dataplane === 'none') return 'no dataplane'
   if (dataplane === 'routes') return 'routes of the kernel, no tunnel'
+  if (dataplane === 'cloud') return 'routes of the cloud, no tunnel'
   if (dataplane === 'commands') return 'commands of the extension'
   return dataplane === 'kernel' ? 'kernel dataplane' : `${dataplane} dataplane, ${driver}`
 }

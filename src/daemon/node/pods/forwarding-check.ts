@@ -2,6 +2,7 @@
 // The check reads a few files of /proc whenever the node's state is read: it needs no timer, and is never out of date.
 import { readFileSync } from 'node:fs'
 import { FAMILY_NAMES, type IpFamily } from '../../../base/ip-family.ts'
+import { isCloudBackend } from '../../../config/backends/cloud.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { closedSettings, type ReadSetting } from '../../../host/forwarding.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
@@ -33,7 +34,7 @@ export class ForwardingCheck {
     const { tunnels, underlayInterface, directRouting, plain } = this.#node
     const carrying = tunnels.filter(({ networks }) => networks.some((one) => one.family === family))
     const devices = carrying.map(({ deviceName }) => deviceName).filter(Boolean)
-    const isRouted = directRouting === true || plain?.type === 'host-gw'
+    const isRouted = directRouting === true || plain?.type === 'host-gw' || isCloudBackend(plain)
     const fromPeers = isRouted ? [...devices, underlayInterface] : devices
     const name = FAMILY_NAMES[family]
     const closed = closedSettings(family, { fromPeers, bridges }, this.#read)

@@ -19,6 +19,7 @@ export type ConditionAbout =
   | 'underlay'
   | 'host'
   | 'route'
+  | 'cloud'
   | 'peers'
   | 'peer'
   | 'source'
@@ -54,7 +55,7 @@ export const kind = <Data>(row: Kind<Data>): Kind<Data> => row
 
 export type NoData = Readonly<Record<string, never>>
 /** An answer of another program, or a message of the operating system. */
-interface Caused {
+export interface Caused {
   readonly cause: string
 }
 /** An error that has its remedy. */

@@ -1,0 +1,97 @@
+// What the reconciler of routes needs from a cloud: its route tables in one form, and the calls that change them.
+import type { Ipv4Prefix } from '../../../../dataplane/index.ts'
+import type { Clock } from '../../../base/clock.ts'
+import { FlanneletteError } from '../../../base/errors.ts'
+import { type Condition, messageOf, remedyOf } from '../../../model/status/conditions.ts'
+
+export interface CloudRoute {
+  /** ID of its table. */
+  readonly table: string
+  readonly destination: Ipv4Prefix
+  /** `null` in a cloud that knows a route by its destination. */
+  readonly name: string | null
+  /** The next hop; comparable with {@link CloudView.target}. */
+  readonly target: string
+  /** True if it has the form in which flannel and this daemon write routes. No other route is ever changed. */
+  readonly isNodeRoute: boolean
+  /** True if it delivers no packets: its next hop is stopped or gone. */
+  readonly isDead: boolean
+  /** True if a node's route to the same destination can exist beside it, and is preferred. */
+  readonly yields: boolean
+}
+
+/** A route table of a VPC; in Google's cloud, the routes of a network. */
+export interface CloudTable {
+  readonly id: string
+  /** Those with an IPv4 destination, and those of other tables that keep this one from having a route to theirs. */
+  readonly routes: readonly CloudRoute[]
+}
+
+/** What one reading of the cloud shows. Its texts are safe to print. */
+export interface CloudView {
+  /** The next hop of routes that lead to this node. */
+  readonly target: string
+  /** ID of the table that the packets of this node follow. */
+  readonly ownTable: string
+  /** All tables that can have a route to this node. */
+  readonly tables: readonly CloudTable[]
+  /** The setting by which the cloud drops packets that this node forwards; `null` if it passes them. */
+  readonly obstacle: Condition | null
+  /** Addresses that the cloud may take for itself later; `null` if there are none. */
+  readonly reserved: Ipv4Prefix | null
+}
+
+/** Each call resolves when the cloud has done it, and rejects with a {@link CloudError}. */
+export interface CloudClient {
+  /** @param address this node's address on the underlay interface */
+  read(address: string): Promise<CloudView>
+  /** `table` and `target` are those of a view that this client has read. */
+  create(table: string, destination: Ipv4Prefix, target: string): Promise<void>
+  replace(route: CloudRoute, target: string): Promise<void>
+  /** A route that is gone already is not an error. */
+  remove(route: CloudRoute): Promise<void>
+  /** Ends the obstacle of a view; absent where only the operator can. */
+  enableForwarding?(target: string): Promise<void>
+  /** The command of the cloud's own program that does what `remove` does. */
+  removalCommand(route: CloudRoute): readonly string[]
+}
+
+export interface CloudRequest {
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
+  readonly url: URL
+  readonly headers: Readonly<Record<string, string>>
+  readonly body?: string
+}
+
+export interface CloudAnswer {
+  /** HTTP status code. */
+  readonly status: number
+  readonly body: string
+}
+
+export interface CloudClientOptions {
+  /** Endpoints and keys are read from it. */
+  readonly environment: NodeJS.ProcessEnv
+  readonly clock: Clock
+  /** Ends the calls that are under way, and fails later ones. */
+  readonly signal: AbortSignal
+  /** Default: Node's HTTP client. */
+  readonly send?: (request: CloudRequest, signal: AbortSignal) => Promise<CloudAnswer>
+}
+
+/** A call has failed. The error contains no credential, and has no `cause` that could. */
+export class CloudError extends FlanneletteError {
+  readonly condition: Condition
+  /** True if the cloud has refused a write because the route differs from the last reading, which may lag. */
+  readonly isOutdated: boolean
+
+  constructor(condition: Condition, isOutdated = false) {
+    super('cloud-failed', messageOf(condition), { remedy: remedyOf(condition) ?? '', retryable: true })
+    this.condition = condition
+    this.isOutdated = isOutdated
+  }
+}
+
+export function failedWith(error: unknown, code: Condition['code']): boolean {
+  return error instanceof CloudError && error.condition.code === code
+}

@@ -1,0 +1,244 @@
+// The route tables of an AWS VPC, by the EC2 Query API: a signed form is posted, and the answer is XML.
+import { createRequire } from 'node:module'
+import aws4 from 'aws4'
+import { formatPrefix, type Ipv4Prefix, parsePrefix } from '../../../../dataplane/index.ts'
+import { isJsonObject, type JsonObject } from '../../../base/json-object.ts'
+import { sanitize } from '../../../base/text.ts'
+import { condition } from '../../../model/status/conditions.ts'
+import {
+  type CloudClient,
+  type CloudClientOptions,
+  CloudError,
+  type CloudRoute,
+  type CloudTable,
+  type CloudView,
+  failedWith,
+} from './cloud-client.ts'
+import { objectsAt, textAt, valueAt } from './documents.ts'
+import { type AwsKeys, Ec2Metadata } from './ec2-metadata.ts'
+import { ExpiringCredentials } from './expiring-credentials.ts'
+import { CloudService, endpointOf, quoteCloud } from './service.ts'
+
+// The package's CommonJS form is one file; its modules take Node longer to load, and more memory.
+const { XMLParser } = createRequire(import.meta.url)('fast-xml-parser') as typeof import('fast-xml-parser')
+const XML = new XMLParser({ parseTagValue: false, isArray: (name) => name === 'item' || name === 'Error' })
+
+const API_VERSION = '2016-11-15'
+/** The largest page of DescribeRouteTables. */
+const TABLES_PER_PAGE = 100
+
+const FORBIDDEN = ['UnauthorizedOperation', 'AccessDenied']
+const THROTTLED = ['RequestLimitExceeded', 'Throttling']
+const UNAUTHENTICATED = [
+  'AuthFailure',
+  'ExpiredToken',
+  'IncompleteSignature',
+  'InvalidClientTokenId',
+  'RequestExpired',
+  'SignatureDoesNotMatch',
+]
+
+/** Members of a route that name its next hop, beside `networkInterfaceId`. */
+const OTHER_TARGETS = [
+  'gatewayId',
+  'natGatewayId',
+  'transitGatewayId',
+  'vpcPeeringConnectionId',
+  'localGatewayId',
+  'carrierGatewayId',
+  'coreNetworkArn',
+]
+
+type Form = Readonly<Record<string, string>>
+
+/** What the metadata service has told; it holds as long as the instance runs. */
+interface Instance {
+  readonly instanceId: string
+  readonly region: string
+  readonly api: CloudService
+}
+
+export class Ec2Client implements CloudClient {
+  readonly #options: CloudClientOptions
+  /** `null`: that of the instance's region. */
+  readonly #endpoint: URL | null
+  readonly #metadata: Ec2Metadata
+  readonly #keys: ExpiringCredentials<AwsKeys>
+  #instance: Instance | null = null
+
+  /** @throws FlanneletteError `usage` for wrong variables */
+  constructor(options: CloudClientOptions) {
+    const { environment, clock } = options
+    this.#options = options
+    this.#endpoint = endpointOf(environment, 'AWS_ENDPOINT_URL_EC2') ?? endpointOf(environment, 'AWS_ENDPOINT_URL')
+    this.#metadata = new Ec2Metadata(options)
+    this.#keys = new ExpiringCredentials(clock, () => this.#metadata.keys())
+  }
+
+  async read(address: string): Promise<CloudView> {
+    const { api } = await this.#identify()
+    const own = await this.#interfaceWith(address)
+    const target = idAt(own, 'networkInterfaceId')
+    const inVpc = { 'Filter.1.Name': 'vpc-id', 'Filter.1.Value.1': textAt(own, 'vpcId') }
+    const tables = await api.allPages(async (token) => {
+      const paging = { MaxResults: String(TABLES_PER_PAGE), ...(token === null ? {} : { NextToken: token }) }
+      const page = await this.#call('DescribeRouteTables', { ...inVpc, ...paging })
+      return [itemsOf(page, 'routeTableSet'), textAt(page, 'nextToken')]
+    })
+    const associated = (name: string, value: string) =>
+      tables.find((table) => itemsOf(table, 'associationSet').some((one) => textAt(one, name) === value))
+    // A subnet without a table of its own follows the main table of the VPC.
+    const ownTable = associated('subnetId', textAt(own, 'subnetId')) ?? associated('main', 'true')
+    if (ownTable === undefined) throw api.failure('it lists no route table for the subnet of this node')
+    return {
+      target,
+      ownTable: idAt(ownTable, 'routeTableId'),
+      tables: tables.map(tableOf),
+      obstacle: textAt(own, 'sourceDestCheck') === 'false' ? null : condition('cloud-source-check-on', target, {}),
+      reserved: null,
+    }
+  }
+
+  async create(table: string, destination: Ipv4Prefix, target: string): Promise<void> {
+    await this.#call('CreateRoute', { ...routeForm({ table, destination }), NetworkInterfaceId: target })
+  }
+
+  /** A role that was made for flanneld may lack ReplaceRoute. */
+  async replace(route: CloudRoute, target: string): Promise<void> {
+    try {
+      await this.#call('ReplaceRoute', { ...routeForm(route), NetworkInterfaceId: target })
+    } catch (error) {
+      if (!failedWith(error, 'cloud-permission-missing')) throw error
+      await this.remove(route)
+      await this.create(route.table, route.destination, target)
+    }
+  }
+
+  async remove(route: CloudRoute): Promise<void> {
+    try {
+      await this.#call('DeleteRoute', routeForm(route))
+    } catch (error) {
+      if (!(error instanceof CloudError && error.isOutdated)) throw error
+    }
+  }
+
+  async enableForwarding(target: string): Promise<void> {
+    const form = { NetworkInterfaceId: target, 'SourceDestCheck.Value': 'false' }
+    await this.#call('ModifyNetworkInterfaceAttribute', form)
+  }
+
+  removalCommand({ table, destination }: CloudRoute): readonly string[] {
+    const region = this.#instance === null ? [] : ['--region', this.#instance.region]
+    const route = ['--route-table-id', table, '--destination-cidr-block', formatPrefix(destination)]
+    return ['aws', 'ec2', 'delete-route', ...region, ...route]
+  }
+
+  async #identify(): Promise<Instance> {
+    if (this.#instance !== null) return this.#instance
+    const { instanceId, region } = await this.#metadata.identity()
+    const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
+    const url = this.#endpoint ?? new URL(`https://ec2.${region}.${domain}`)
+    this.#instance = { instanceId, region, api: new CloudService('the EC2 API', 'api', url, this.#options) }
+    return this.#instance
+  }
+
+  async #interfaceWith(address: string): Promise<JsonObject> {
+    const { instanceId } = await this.#identify()
+    const answer = await this.#call('DescribeInstances', { 'InstanceId.1': instanceId })
+    const found = itemsOf(answer, 'reservationSet')
+      .flatMap((reservation) => itemsOf(reservation, 'instancesSet'))
+      .flatMap((instance) => itemsOf(instance, 'networkInterfaceSet'))
+      .find((one) => [one, ...itemsOf(one, 'privateIpAddressesSet')].some((has) => has.privateIpAddress === address))
+    if (found !== undefined) return found
+    throw new CloudError(condition('cloud-address-unknown', address, { instance: instanceId }))
+  }
+
+  /** Resolves with the content of the answer's root element. */
+  async #call(action: string, form: Form): Promise<unknown> {
+    const { api, region } = await this.#identify()
+    const { url } = api
+    const body = new URLSearchParams({ Action: action, Version: API_VERSION, ...form }).toString()
+    return this.#keys.use(async (keys) => {
+      const signed = aws4.sign({ host: url.host, path: url.pathname, service: 'ec2', region, body }, keys)
+      const headers = Object.fromEntries(Object.entries(signed.headers ?? {}).map(([name, value]) => [name, `${value}`]))
+      const answer = await api.exchange({ method: 'POST', url, headers, body })
+      const document = parseXml(answer.body)
+      const content = valueAt(document, `${action}Response`)
+      if (answer.status === 200 && content !== undefined) return content
+      throw this.#refusal(api, { action: `ec2:${action}`, form, keys }, answer.status, document)
+    })
+  }
+
+  #refusal(api: CloudService, call: { action: string; form: Form; keys: AwsKeys }, status: number, document: unknown) {
+    const { action, form, keys } = call
+    // The second form is the general one of AWS's Query APIs.
+    const [error] = [...objectsAt(document, 'Response', 'Errors', 'Error'), ...objectsAt(document, 'ErrorResponse', 'Error')]
+    const secrets = Object.values(keys)
+    const code = quoteCloud(textAt(error, 'Code'), secrets)
+    const isOfRole = this.#metadata.givenKeys === null
+    if (THROTTLED.includes(code) || status === 429) return api.throttled()
+    if (code === '' || status >= 500) return api.failure(`HTTP status ${status}, ${code || 'not an answer of EC2'}`)
+    if (FORBIDDEN.includes(code)) {
+      const holder = isOfRole ? "the instance's role" : 'the owner of AWS_ACCESS_KEY_ID'
+      return new CloudError(condition('cloud-permission-missing', action, { holder }))
+    }
+    if (UNAUTHENTICATED.includes(code)) {
+      // The cloud's own words are left out: they may quote the signed request.
+      const cause = `EC2 answers ${code} to the keys of ${isOfRole ? "the instance's role" : 'the environment'}`
+      const remedy = `check this host's clock, and ${isOfRole ? 'the role' : 'restart the daemon with valid keys'}`
+      return new CloudError(condition('cloud-credentials-unusable', 'credentials', { cause, remedy }))
+    }
+    const cause = quoteCloud(`${code}: ${textAt(error, 'Message')}`, secrets)
+    if (code === 'RouteLimitExceeded') {
+      return new CloudError(condition('cloud-quota-reached', form.RouteTableId ?? action, { cause }))
+    }
+    const isOutdated = code === 'RouteAlreadyExists' || code === 'InvalidRoute.NotFound'
+    return new CloudError(condition('cloud-call-refused', action, { cause }), isOutdated)
+  }
+}
+
+/** Returns `null` for other text. */
+function parseXml(text: string): JsonObject | null {
+  try {
+    const document: unknown = XML.parse(text)
+    return isJsonObject(document) ? document : null
+  } catch {
+    return null
+  }
+}
+
+function itemsOf(element: unknown, list: string): JsonObject[] {
+  return objectsAt(element, list, 'item')
+}
+
+function idAt(element: unknown, name: string): string {
+  return sanitize(textAt(element, name), 200)
+}
+
+function routeForm({ table, destination }: Pick<CloudRoute, 'table' | 'destination'>): Form {
+  return { RouteTableId: table, DestinationCidrBlock: formatPrefix(destination) }
+}
+
+function tableOf(element: JsonObject): CloudTable {
+  const id = idAt(element, 'routeTableId')
+  const routes = itemsOf(element, 'routeSet').flatMap((route): CloudRoute[] => {
+    // Routes to prefix lists and to IPv6 have no such member.
+    const destination = parsePrefix(textAt(route, 'destinationCidrBlock'))
+    if (destination === null) return []
+    const instance = idAt(route, 'networkInterfaceId') || idAt(route, 'instanceId')
+    const other = OTHER_TARGETS.map((name) => idAt(route, name)).find((one) => one !== '')
+    const origin = textAt(route, 'origin')
+    return [
+      {
+        table: id,
+        destination,
+        name: null,
+        target: other ?? (instance || 'another kind of next hop'),
+        isNodeRoute: other === undefined && instance !== '' && ['', 'CreateRoute'].includes(origin),
+        isDead: textAt(route, 'state') === 'blackhole',
+        yields: origin === 'EnableVgwRoutePropagation',
+      },
+    ]
+  })
+  return { id, routes }
+}

@@ -1,0 +1,130 @@
+// An HTTP service of a cloud: its API or its metadata. Node's `fetch` is not used: it loads a second HTTP client with a
+// parser in WebAssembly, which costs more memory than all the rest of a cloud backend.
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { refusePastLimit } from '../../../base/input-limits.ts'
+import { MASK } from '../../../base/secrets.ts'
+import { sanitize } from '../../../base/text.ts'
+import { condition } from '../../../model/status/conditions.ts'
+import { type CloudAnswer, type CloudClientOptions, CloudError, type CloudRequest } from './cloud-client.ts'
+
+/** Both clouds serve the metadata of an instance at this link-local address. */
+export const METADATA_ADDRESS = '169.254.169.254'
+
+const KINDS = {
+  api: {
+    timeoutMs: 20_000,
+    remedy: 'check the route to it, its name and the firewall; the daemon uses no proxy',
+  },
+  metadata: {
+    timeoutMs: 3000,
+    remedy: 'check that this host is an instance of that cloud, with its metadata service enabled',
+  },
+} as const
+
+/** Pages of one listing; a server that always names a next page must not keep the daemon busy. */
+const MAX_PAGES = 200
+
+export class CloudService {
+  readonly url: URL
+  /** For operators. */
+  readonly name: string
+  readonly #kind: keyof typeof KINDS
+  readonly #options: CloudClientOptions
+
+  constructor(title: string, kind: keyof typeof KINDS, url: URL, options: CloudClientOptions) {
+    this.url = url
+    this.name = `${title} at ${url.origin}`
+    this.#kind = kind
+    this.#options = options
+  }
+
+  /** Resolves with an answer of any status. @throws CloudError `cloud-unreachable` */
+  async exchange(request: CloudRequest): Promise<CloudAnswer> {
+    const { clock, signal, send = sendByHttp } = this.#options
+    const { timeoutMs } = KINDS[this.#kind]
+    const call = new AbortController()
+    const abort = () => call.abort()
+    const timer = clock.after(timeoutMs, abort)
+    signal.addEventListener('abort', abort)
+    try {
+      signal.throwIfAborted()
+      return await send(request, call.signal)
+    } catch (error) {
+      throw this.failure(call.signal.aborted ? `no answer within ${timeoutMs / 1000} s` : causeOf(error))
+    } finally {
+      timer.cancel()
+      signal.removeEventListener('abort', abort)
+    }
+  }
+
+  /** Returns the items of all pages. `read` gets the token of a page, `null` for the first one. */
+  async allPages<Item>(read: (token: string | null) => Promise<readonly [readonly Item[], next: string]>) {
+    const pages: (readonly Item[])[] = []
+    let token: string | null = null
+    while (token !== '') {
+      if (pages.length === MAX_PAGES) throw this.failure(`a listing has more than ${MAX_PAGES} pages`)
+      const page: readonly [readonly Item[], string] = await read(token)
+      pages.push(page[0])
+      token = page[1]
+    }
+    return pages.flat()
+  }
+
+  /** The error for a missing or unusable answer. */
+  failure(cause: string): CloudError {
+    return new CloudError(condition('cloud-unreachable', this.name, { cause, remedy: KINDS[this.#kind].remedy }))
+  }
+
+  throttled(): CloudError {
+    return new CloudError(condition('cloud-throttled', this.name, {}))
+  }
+}
+
+function causeOf(error: unknown): string {
+  const { code, message } = error as NodeJS.ErrnoException
+  return sanitize(error instanceof FlanneletteError || typeof code !== 'string' ? message : code, 200)
+}
+
+/** Follows no redirect, so that credentials reach only the endpoint. */
+async function sendByHttp({ method, url, headers, body }: CloudRequest, signal: AbortSignal): Promise<CloudAnswer> {
+  const client = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
+  const request = client.request(url, { method, headers, signal, agent: false })
+  request.on('error', () => {}) // after the head, the body reports the error
+  const [response] = (await once(request.end(body), 'response')) as [IncomingMessage]
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length
+    refusePastLimit('its answer', 'cloudAnswer', bytes)
+    chunks.push(chunk)
+  }
+  return { status: response.statusCode ?? 0, body: Buffer.concat(chunks).toString() }
+}
+
+/** Returns the value of a variable; an empty one counts as unset. */
+export function variableOf(environment: NodeJS.ProcessEnv, name: string): string | null {
+  return environment[name]?.trim() || null
+}
+
+/**
+ * Returns the URL in a variable, with a final slash; `null` if it is not set.
+ * @param scheme put before a value that is only a host and a port
+ * @throws FlanneletteError `usage`, which does not repeat the value: it may contain a password
+ */
+export function endpointOf(environment: NodeJS.ProcessEnv, name: string, scheme = ''): URL | null {
+  const value = variableOf(environment, name)
+  if (value === null) return null
+  const text = `${scheme}${value}`.replace(/\/?$/, '/')
+  if (/^https?:\/\/[^/?#@]*[^/?#@:]\/[^?#]*$/.test(text) && URL.canParse(text)) return new URL(text)
+  const form = scheme === '' ? 'http://HOST[:PORT] or https://HOST[:PORT]' : 'HOST[:PORT]'
+  throw usageError(`the variable ${name} names no endpoint`, `write it as ${form}, or unset it`)
+}
+
+/** Returns a cloud's explanation of an error as a clause, without the credentials of the call, which it may quote. */
+export function quoteCloud(text: string, secrets: readonly string[]): string {
+  const forms = secrets.filter((secret) => secret !== '').flatMap((secret) => [secret, encodeURIComponent(secret)])
+  const masked = forms.reduce((rest, secret) => rest.replaceAll(secret, MASK), text)
+  return sanitize(masked, 300).replace(/[\s.:]+$/, '')
+}

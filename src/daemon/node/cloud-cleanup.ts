@@ -18,9 +18,11 @@ export interface CloudCleanup {
 
 export async function planCloudCleanup(stateDirectory: string, environment: NodeJS.ProcessEnv): Promise<CloudCleanup> {
   const persisted = new StateDirectory(stateDirectory, silentLog).readLease()
-  const backend = persistedConfig(persisted)?.backend.plain
-  const subnet = persisted && tunnelFor(persisted.lease, 'ipv4')?.subnet
-  if (!persisted || !subnet || !isCloudBackend(backend)) return { removals: [] }
+  if (persisted === null) return { removals: [] }
+  // The route of a lost lease may still lead here.
+  const backend = persistedConfig({ ...persisted, isLost: false })?.backend.plain
+  const subnet = tunnelFor(persisted.lease, 'ipv4')?.subnet
+  if (subnet === undefined || !isCloudBackend(backend)) return { removals: [] }
   const address = formatAddress(persisted.underlayAddress ?? persisted.lease.attributes.publicIp)
   const { findRouteRemovals } = await import('../backend/cloud/route-removal.ts')
   try {

@@ -17,7 +17,7 @@ import {
 import { objectsAt, textAt, valueAt } from './documents.ts'
 import { type AwsKeys, Ec2Metadata } from './ec2-metadata.ts'
 import { ExpiringCredentials } from './expiring-credentials.ts'
-import { CloudService, endpointOf, quoteCloud } from './service.ts'
+import { CloudService, endpointIn, quoteCloud } from './service.ts'
 
 // The package's CommonJS form is one file; its modules take Node longer to load, and more memory.
 const { XMLParser } = createRequire(import.meta.url)('fast-xml-parser') as typeof import('fast-xml-parser')
@@ -70,7 +70,7 @@ export class Ec2Client implements CloudClient {
   constructor(options: CloudClientOptions) {
     const { environment, clock } = options
     this.#options = options
-    this.#endpoint = endpointOf(environment, 'AWS_ENDPOINT_URL_EC2') ?? endpointOf(environment, 'AWS_ENDPOINT_URL')
+    this.#endpoint = endpointIn(environment, 'AWS_ENDPOINT_URL_EC2') ?? endpointIn(environment, 'AWS_ENDPOINT_URL')
     this.#metadata = new Ec2Metadata(options)
     this.#keys = new ExpiringCredentials(clock, () => this.#metadata.keys())
   }

@@ -5,7 +5,7 @@ import { condition } from '../../../model/status/conditions.ts'
 import { type CloudClientOptions, CloudError } from './cloud-client.ts'
 import { textAt } from './documents.ts'
 import type { IssuedCredentials } from './expiring-credentials.ts'
-import { CloudService, endpointOf, METADATA_ADDRESS, variableOf } from './service.ts'
+import { CloudService, endpointIn, METADATA_ADDRESS, variableOf } from './service.ts'
 
 export interface AwsKeys {
   readonly accessKeyId: string
@@ -35,7 +35,7 @@ export class Ec2Metadata {
   /** @throws FlanneletteError `usage` for wrong variables */
   constructor(options: CloudClientOptions) {
     const { environment } = options
-    const url = endpointOf(environment, 'AWS_EC2_METADATA_SERVICE_ENDPOINT') ?? new URL(`http://${METADATA_ADDRESS}`)
+    const url = endpointIn(environment, 'AWS_EC2_METADATA_SERVICE_ENDPOINT') ?? new URL(`http://${METADATA_ADDRESS}`)
     this.givenKeys = keysOf(environment)
     this.#service = new CloudService('the metadata service', 'metadata', url, options)
     this.#options = options

@@ -7,7 +7,7 @@ import { condition } from '../../../model/status/conditions.ts'
 import { type CloudClientOptions, CloudError, type CloudRequest } from './cloud-client.ts'
 import { objectsAt, textAt, valueAt } from './documents.ts'
 import { ExpiringCredentials, type IssuedCredentials } from './expiring-credentials.ts'
-import { CloudService, endpointOf, METADATA_ADDRESS, quoteCloud } from './service.ts'
+import { CloudService, endpointIn, METADATA_ADDRESS, quoteCloud } from './service.ts'
 
 const DEFAULT_API = 'https://compute.googleapis.com/compute/v1/'
 /** Pauses between two reads of an operation, and the time after which the next check looks at the routes instead. */
@@ -46,8 +46,8 @@ export class GceApi {
   /** @throws FlanneletteError `usage` for wrong variables */
   constructor(options: CloudClientOptions) {
     const { environment, clock } = options
-    const api = endpointOf(environment, 'CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE') ?? new URL(DEFAULT_API)
-    const metadata = endpointOf(environment, 'GCE_METADATA_HOST', 'http://') ?? new URL(`http://${METADATA_ADDRESS}`)
+    const api = endpointIn(environment, 'CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE') ?? new URL(DEFAULT_API)
+    const metadata = endpointIn(environment, 'GCE_METADATA_HOST', 'http://') ?? new URL(`http://${METADATA_ADDRESS}`)
     this.service = new CloudService('the Compute Engine API', 'api', api, options)
     this.#metadata = new CloudService('the metadata service', 'metadata', metadata, options)
     this.#options = options

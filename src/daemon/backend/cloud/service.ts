@@ -113,7 +113,7 @@ export function variableOf(environment: NodeJS.ProcessEnv, name: string): string
  * @param scheme put before a value that is only a host and a port
  * @throws FlanneletteError `usage`, which does not repeat the value: it may contain a password
  */
-export function endpointOf(environment: NodeJS.ProcessEnv, name: string, scheme = ''): URL | null {
+export function endpointIn(environment: NodeJS.ProcessEnv, name: string, scheme = ''): URL | null {
   const value = variableOf(environment, name)
   if (value === null) return null
   const text = `${scheme}${value}`.replace(/\/?$/, '/')

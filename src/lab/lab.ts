@@ -323,7 +323,8 @@ export class Lab {
   async restart(name: string): Promise<void> {
     this.startDaemon(name)
     const { faults, hosts, exercise } = this.#state
-    const mayLackPeers = exercise !== undefined || faults.some(affectsStore) || (this.hasCloud && faults.length > 0)
+    // A start cures neither a fault of the cloud nor a route that the operator has set.
+    const mayLackPeers = exercise !== undefined || faults.some(affectsStore) || this.hasCloud
     await waitReady(this.name, this.host(name), mayLackPeers ? null : hosts.length - 1)
   }
 

@@ -63,8 +63,11 @@ export interface ActiveFault {
 }
 
 export interface HostTables {
-  /** `kernel`: read from the kernel. `engine`: the forwarding table, written as a kernel VTEP would hold it. */
-  readonly origin: 'kernel' | 'engine'
+  /**
+   * `kernel`: read from the kernel. `engine`: the forwarding table, written as a kernel VTEP would hold it. `cloud`: the
+   * routes of the cloud that the host's packets follow.
+   */
+  readonly origin: 'kernel' | 'engine' | 'cloud'
   readonly routes: readonly { readonly subnet: string; readonly via: string; readonly device: string }[]
   readonly neighbours: readonly { readonly address: string; readonly mac: string }[]
   readonly fdb: readonly { readonly mac: string; readonly destination: string }[]

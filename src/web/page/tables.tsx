@@ -12,6 +12,7 @@ const REFRESH_MS = 5000
 const ORIGINS = {
   kernel: 'These tables are read from the kernel.',
   engine: 'The daemon keeps these rows in one table; Linux would use three.',
+  cloud: 'These routes are in the cloud. The host sends all packets to its default gateway.',
 }
 
 export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
@@ -45,7 +46,7 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
       <Leases cluster={cluster} marked={owner} hasVteps={hasVteps} />
       <Problem text={problem} />
       {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} isWireguard={isWireguard} />}
-      {tables && hasVteps && <div class="dim">{ORIGINS[tables.origin]}</div>}
+      {tables && (hasVteps || tables.origin === 'cloud') && <div class="dim">{ORIGINS[tables.origin]}</div>}
       {tables && <Changes host={host} history={tables.history} />}
     </div>
   )
@@ -93,7 +94,7 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
   const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ No row for {key}.</p>
   return (
     <div class="tables-lookups">
-      <Card title="1. Which next hop?" about={<code>{isWireguard ? 'wg show' : 'ip route'}</code>}>
+      <Card title="1. Which next hop?" about={tables.origin !== 'cloud' && <code>{isWireguard ? 'wg show' : 'ip route'}</code>}>
         <Table
           name="Routes"
           columns={['Subnet', 'Next hop', 'Device']}

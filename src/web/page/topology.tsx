@@ -87,7 +87,7 @@ function Vtep({ host }: { host: HostSnapshot }) {
   return (
     <div class="topology-vtep">
       <div class="topology-title">
-        <b>{host.dataplane} VTEP</b>
+        <b>{host.dataplane === 'cloud' ? 'routes of the cloud' : `${host.dataplane} VTEP`}</b>
         {host.dataplane !== '' && (
           <button
             type="button"

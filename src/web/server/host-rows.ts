@@ -104,6 +104,7 @@ export async function readTables(
   const { node, dataplane } = status
   if (dataplane === 'userspace') return { ...userspaceRows(node, await askEngines(socketPath)), history }
   if (dataplane === 'wireguard') return { ...wireguardRows(status), history }
+  if (dataplane === 'cloud') return { ...cloudRows(node, status), history }
   const vteps = dataplane === 'kernel' && node.vni > 0 ? distinct(node.device, node.ipv6Device?.device) : []
   return { ...(await kernelRows(node, vteps, where)), history }
 }
@@ -118,6 +119,13 @@ function wireguardRows({ node, peers }: DaemonStatus): Rows {
     }),
   )
   return { origin: 'kernel', routes, neighbours: [], fdb: [] }
+}
+
+/** The subnets that had a route at the daemon's last check; its status does not tell the next hop. */
+function cloudRows({ underlayInterface: device }: Node, { peers }: DaemonStatus): Rows {
+  const routed = peers.flatMap(({ ways = [] }) => ways).filter(({ way }) => way === 'direct')
+  const routes = routed.map(({ subnet }) => ({ subnet, via: 'the cloud', device }))
+  return { origin: 'cloud', routes, neighbours: [], fdb: [] }
 }
 
 function userspaceRows(node: Node, engines: readonly EngineState[]): Rows {

@@ -2,10 +2,12 @@
 import type { BpfProgram } from '../../../dataplane/index.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { attempt, firstLine, isInstalled } from '../../host/command.ts'
+import { instanceOf, rankedRoutes, type Vpc } from '../../lab/cloud/vpc.ts'
 import { hostsOf } from '../../lab/faults/fault.ts'
 import { describeFault } from '../../lab/faults/table.ts'
 import { type HostReport, Lab } from '../../lab/lab.ts'
 import { hostFiles } from '../../lab/lab-state.ts'
+import { UNDERLAY_INTERFACE } from '../../lab/plan.ts'
 import { labDaemons } from '../../lab/traced-daemons.ts'
 import { askLab } from '../../lab/why.ts'
 import { askStatus } from '../../model/instances/status-source.ts'
@@ -13,7 +15,7 @@ import { socketOfView } from '../../tools/doctor/node-view.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { followJourneys } from '../../tools/trace/journey/live.ts'
 import { selectJourneys } from '../../tools/trace/journey/selection.ts'
-import type { ClusterSnapshot, HostSnapshot, LeaseRow } from '../cluster.ts'
+import type { ClusterSnapshot, HostSnapshot, HostTables, LeaseRow } from '../cluster.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { WebServer } from './web-server.ts'
@@ -35,11 +37,19 @@ export function serveLabPage(
     trace: (filter, signal) => traceLab(name, filter, signal),
     why: async (...question) => askLab(Lab.open(name), ...question),
     async tables(hostName) {
-      const host = Lab.open(name).host(hostName)
-      return readTables(socketOf(name, host), host.status, { namespace: host.namespace })
+      const lab = Lab.open(name)
+      const host = lab.host(hostName)
+      const tables = await readTables(socketOf(name, host), host.status, { namespace: host.namespace })
+      const { cloud } = lab.report()
+      return cloud === undefined ? tables : { ...tables, origin: 'cloud', routes: cloudRoutesOf(cloud, hostName) }
     },
   }
   return new WebServer(reader).listen(address, '--listen')
+}
+
+function cloudRoutesOf(vpc: Vpc, host: string): HostTables['routes'] {
+  const routes = rankedRoutes(vpc, vpc.linkTables[instanceOf(vpc, host)!.link]!)
+  return routes.map(({ destination, target }) => ({ subnet: destination, via: target, device: UNDERLAY_INTERFACE }))
 }
 
 function socketOf(lab: string, { name, status }: HostReport): string {

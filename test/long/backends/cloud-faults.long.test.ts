@@ -26,6 +26,7 @@ import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { eventually, expectPodsReachEachOther, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { faultOf } from '../../support/scenarios/lab-faults.ts'
+import { answerOf, servingCommand } from '../../support/web/served-page.ts'
 
 const LIMIT_MS = 60_000
 /** Long enough for each daemon to check its routes twice. */
@@ -99,6 +100,12 @@ describe.each(PROVIDERS)('a lab with %s', (backend) => {
     expect((await askPing(lab(), 'host1', 'host3', '-c', '1')).result).toBe('reached')
     const trace = await attempt(flannelette('trace', '--lab', lab().name))
     expect(trace).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('tcpdump -ni eth0') })
+  })
+
+  test('shows the routes of the cloud on its web page', async () => {
+    const { url } = await servingCommand('lab', 'web', '--name', lab().name)
+    const routes = expect.arrayContaining([{ subnet: SUBNET2, via: 'host2', device: 'eth0' }])
+    expect(await answerOf(`${url}tables?host=host3`)).toMatchObject({ origin: 'cloud', routes })
   })
 
   test('restores a route that `lab route` has deleted, and shows it', async () => {

@@ -147,9 +147,7 @@ export class Inbound {
     let error = 0
     slots.first = 0
     while (packets < maxPackets) {
-      // Ask for the datagrams that complete the turn, if they hold as many packets as the earlier ones.
-      const packetsEach = total === 0 ? GRO_FRAMES : packets / total
-      slots.wanted = Math.min(Math.ceil((maxPackets - packets) / packetsEach), SLOTS) | 0
+      slots.wanted = datagramsToAsk(maxPackets - packets, total, packets)
       const received = this.#socket.receive(slots)
       if (received <= 0) {
         error = received
@@ -391,4 +389,14 @@ export class Inbound {
       segmentSize: slots.segmentSize[slot]!,
     })
   }
+}
+
+/**
+ * Returns how many datagrams are likely to hold the packets that are `left` of a turn, which has found `packets` in
+ * `datagrams` so far. Full GRO batches may follow small ones, so a receive at most doubles the datagrams for their sake.
+ */
+function datagramsToAsk(left: number, datagrams: number, packets: number): number {
+  const ifFull = Math.ceil(left / GRO_FRAMES)
+  const asBefore = datagrams === 0 ? 0 : Math.min(Math.ceil((left * datagrams) / packets), datagrams)
+  return Math.min(Math.max(ifFull, asBefore), SLOTS) | 0
 }

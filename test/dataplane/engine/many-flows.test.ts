@@ -83,6 +83,14 @@ describe('a turn with a limit', () => {
     expect(b.engine.movedPackets).toBe(moved)
   })
 
+  it('that begins with a single datagram does not take all GRO batches behind it', () => {
+    const { a, b } = enginePair()
+    a.send(KINDS.UDP(1000, 0))
+    for (let n = 0; n < 10; n++) a.sendFromTun(superPacket)
+    b.engine.inbound(32)
+    expect(b.engine.movedPackets).toBe(33)
+  })
+
   it('of one packet makes one call in each direction', () => {
     const { a, b } = enginePair()
     const read = vi.spyOn(a.device, 'read')

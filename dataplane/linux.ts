@@ -5,7 +5,7 @@ import { release } from 'node:os'
 import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { Feature } from './io/feature.ts'
 import type { IpipSockets } from './io/linux/ipip-open.ts'
-import type { OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
+import type { FlowQueues, OpenTun, TunFailure, TunOptions } from './io/linux/tun.ts'
 import type { OpenUdpSocket, PathFds, UdpFailure } from './io/linux/udp-open.ts'
 import type { RawFailure } from './io/raw/raw-package.ts'
 import type { OuterDf, UdpGsoMode } from './settings.ts'
@@ -14,7 +14,7 @@ export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
 export type { SharedTap } from './io/tap/tunnel-tap.ts'
-export type { IpipSockets, OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
+export type { FlowQueues, IpipSockets, OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */
 export async function openOverlayDevice(
@@ -24,6 +24,22 @@ export async function openOverlayDevice(
 ): Promise<OpenTun[] | TunFailure> {
   const { openTunQueues } = await import('./io/linux/tun.ts')
   return openTunQueues(name, queues, options)
+}
+
+/** As {@link openOverlayDevice}, with queues among which no flow moves, for workers that serve several each. */
+export async function openOverlayFlowQueues(
+  name: string,
+  queues: number,
+  options: TunOptions = {},
+): Promise<FlowQueues | TunFailure> {
+  const { openFlowQueues } = await import('./io/linux/tun.ts')
+  return openFlowQueues(name, queues, options)
+}
+
+/** Sets whether the kernel sends packets to these queues of a TUN. A queue that refuses stays as it is. */
+export async function setOverlayQueuesAttached(fds: readonly number[], isAttached: boolean): Promise<void> {
+  const { setQueueAttached } = await import('./io/linux/tun.ts')
+  for (const fd of fds) setQueueAttached(fd, isAttached)
 }
 
 /** Uses queues of a TUN that another process has opened with the same options. */
@@ -53,7 +69,7 @@ export async function readDeviceMtu(name: string): Promise<number> {
   return deviceMtu(name)
 }
 
-/** Opens `count` UDP sockets on `address`:`port`, one for each worker. */
+/** Opens `count` UDP sockets on `address`:`port`, at least one for each worker. */
 export async function openUnderlaySockets(
   address: UnderlayAddress,
   port: number,
@@ -68,6 +84,12 @@ export async function openUnderlaySockets(
 export async function openUnderlayIpip(address: number, workers: number): Promise<IpipSockets | UdpFailure> {
   const { openIpipSockets } = await import('./io/linux/ipip-open.ts')
   return openIpipSockets(address, workers, release())
+}
+
+/** Sends the datagrams of the port of `fd` to its first `count` sockets; with `null` to all of them again. */
+export async function receiveOnFirstUnderlaySockets(fd: number, count: number | null): Promise<void> {
+  const { receiveOnFirstSockets } = await import('./io/linux/udp-open.ts')
+  receiveOnFirstSockets(fd, count)
 }
 
 /** Uses receiving sockets that another process has opened. */

@@ -6,7 +6,7 @@
  * `tun-short-tail`: also with a shorter last segment. `tun-checksum`: packets are written with a partial checksum.
  * `udp-gso`, `udp-gro`: datagrams are sent and received in batches of one call. `tunnel-gso`: super-packets are sent
  * whole; listed only if it was asked for. `wasm-simd`: checksums use the vector instructions of the CPU; listed only if
- * they are missing.
+ * they are missing. `flow-queues`: flows wait in separate queues, and light ones go first.
  */
 export type FeatureName =
   | 'tun-tso'
@@ -20,6 +20,7 @@ export type FeatureName =
   | 'udp-gro'
   | 'tunnel-gso'
   | 'wasm-simd'
+  | 'flow-queues'
 
 export interface Feature {
   readonly name: FeatureName

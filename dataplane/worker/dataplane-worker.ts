@@ -1,10 +1,11 @@
-// The main thread's handle on a worker, one per TUN queue: posts commands, handles reports, stops it. A thread that dies is
+// The main thread's handle on a worker: posts commands, handles reports, stops it. A thread that dies is
 // replaced: device, socket, table, counters, traces and the last drops stay.
 import { Counters, cellOf } from '../engine/accounting/counters.ts'
 import type { PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import type { UnderlayAddress } from '../forwarding/remote-vtep.ts'
 import type { DataplaneSettings, WorkerDriver } from '../settings.ts'
 import type {
+  TunDescriptors,
   WorkerCommand,
   WorkerDescriptors,
   WorkerReport,
@@ -12,6 +13,7 @@ import type {
   WorkerTable,
   WorkerTrace,
 } from './messages.ts'
+import { openQueueWatch, type QueueWatch } from './queue-watch.ts'
 import { type StartLoop, startInThread } from './running-loop.ts'
 import { openWakeUpFd, type WakeUpFd } from './wake-up-fd.ts'
 import { WorkerSupervisor } from './worker-supervisor.ts'
@@ -23,7 +25,7 @@ const RESTARTS = cellOf('worker.restarts')
 export interface DataplaneWorkerOptions {
   readonly settings: DataplaneSettings
   /** The caller closes them, after {@link DataplaneWorker.stop}. */
-  readonly descriptors: Omit<WorkerDescriptors, 'wakeUpFd'>
+  readonly descriptors: Omit<WorkerDescriptors, 'wakeUpFd' | 'epollFd'>
   /** Called for events that the worker reports: failed descriptors, stalls, rejected sources. */
   onReport(report: WorkerReport): void
   /** The thread ended without a stop; the next one starts in `delayMs`. */
@@ -36,6 +38,8 @@ export class DataplaneWorker {
   readonly #traffic = new WorkerTraffic()
   readonly #supervisor: WorkerSupervisor
   readonly #wakeUp: WakeUpFd
+  /** `null` without flow queues. */
+  readonly #watch: QueueWatch | null
   readonly #options: DataplaneWorkerOptions
   readonly #tableWaiters = new Map<number, () => void>()
   #mtuWaiters: (() => void)[] = []
@@ -44,18 +48,21 @@ export class DataplaneWorker {
   /** One for each command that is not confirmed yet, oldest first. */
   readonly #traceWaiters: (() => void)[] = []
   #isStandby = false
-  #tunFd: number
+  /** `null` until the TUN is opened again. */
+  #replacedTun: TunDescriptors | null = null
   #mtuBytes: number
   #table: WorkerTable | null = null
   #threadId: number | null = null
+  /** As last read from the sockets, which the caller may close after a stop. */
+  #overflowed = 0
   #stopping = false
   /** The wake-up fd is closed, and its number may belong to another file: no command is posted any more. */
   #ended = false
 
-  private constructor(options: DataplaneWorkerOptions, wakeUp: WakeUpFd, run: StartLoop) {
+  private constructor(options: DataplaneWorkerOptions, wakeUp: WakeUpFd, watch: QueueWatch | null, run: StartLoop) {
     this.#options = options
     this.#wakeUp = wakeUp
-    this.#tunFd = options.descriptors.tunFd
+    this.#watch = watch
     this.#mtuBytes = options.settings.mtuBytes
     this.#supervisor = new WorkerSupervisor({
       run,
@@ -72,7 +79,22 @@ export class DataplaneWorker {
   /** Its thread starts with the first table: until then packets stay in the kernel's queues. @throws Error as openWakeUpFd */
   static async start(options: DataplaneWorkerOptions): Promise<DataplaneWorker> {
     const run = await starterOf(options.settings.driver)
-    return new DataplaneWorker(options, await openWakeUpFd(), run)
+    const { socketFd, moreSocketFds = [], moreTunFds = [] } = options.descriptors
+    const wakeUp = await openWakeUpFd()
+    try {
+      const socketFds = moreSocketFds.length === 0 ? [] : [socketFd, ...moreSocketFds]
+      const watch = moreTunFds.length + moreSocketFds.length === 0 ? null : await openQueueWatch(socketFds)
+      return new DataplaneWorker(options, wakeUp, watch, run)
+    } catch (error) {
+      wakeUp.close()
+      throw error
+    }
+  }
+
+  /** Datagrams that the full queues of the worker's sockets have lost. */
+  overflowed(): number {
+    if (!this.#ended) this.#overflowed = this.#watch?.overflowed() ?? 0
+    return Math.max(this.#overflowed, this.counters.get('socket.overflowed'))
   }
 
   /** The kernel's ID of the thread that was started last; `null` before the first runs. */
@@ -144,10 +166,10 @@ export class DataplaneWorker {
     })
   }
 
-  /** Continues with a TUN that was opened again. */
-  replaceDevice(fd: number): void {
-    this.#tunFd = fd
-    this.#post({ type: 'device', fd })
+  /** Continues with a TUN that was opened again, with as many queues. */
+  replaceDevice(tunFd: number, moreTunFds: readonly number[] = [], tunWriteFd = tunFd): void {
+    this.#replacedTun = { tunFd, moreTunFds, tunWriteFd }
+    this.#post({ type: 'device', ...this.#replacedTun })
   }
 
   /** Ends the pause after a stall. */
@@ -159,7 +181,11 @@ export class DataplaneWorker {
   async stop(): Promise<void> {
     this.#stopping = true
     await this.#supervisor.stop(() => this.#post({ type: 'stop' }))
-    if (!this.#ended) this.#wakeUp.close()
+    if (!this.#ended) {
+      this.overflowed()
+      this.#wakeUp.close()
+      this.#watch?.close()
+    }
     this.#ended = true
     this.#releaseTableWaiters(Number.POSITIVE_INFINITY)
     this.#releaseCommandWaiters()
@@ -175,7 +201,7 @@ export class DataplaneWorker {
     const isFirst = this.counters.get('worker.restarts') === 0
     return {
       settings: { ...settings, mtuBytes: this.#mtuBytes, warmUp: settings.warmUp && isFirst },
-      descriptors: { ...descriptors, tunFd: this.#tunFd, wakeUpFd: this.#wakeUp.fd },
+      descriptors: { ...descriptors, ...this.#replacedTun, wakeUpFd: this.#wakeUp.fd, epollFd: this.#watch?.epollFd },
       counters: this.counters.buffer,
       dropLog: this.traces.dropLog,
       traces: this.traces.running,

@@ -1,5 +1,5 @@
 // Opens the driver of the settings: a device and a socket for the engine, and the events that the worker waits for.
-// `offload` and `plain` wait in poll(2); `dgram` and `raw` need an event loop.
+// `offload` and `plain` block their thread; `dgram` and `raw` need an event loop.
 import type { PacketDevice } from '../driver/packet-device.ts'
 import type { SocketAddresses } from '../driver/socket-addresses.ts'
 import type { UnderlaySocket } from '../driver/underlay-socket.ts'
@@ -25,8 +25,10 @@ export interface OpenDriver {
   readonly socket: UnderlaySocket
   /** The descriptor to poll before receiving; -1 where the socket calls {@link DriverEvents.onReceivable}. */
   readonly receiveFd: number
-  /** Empties the error queue of `receiveFd`, which also sends where there is one source port. */
-  discardErrors(): void
+  /** Selects one of the sockets of the port for the next receives. Absent where a worker has only `receiveFd`. */
+  receiveFrom?(fd: number): void
+  /** Empties the error queue of a receiving socket, which also sends where there is one source port. */
+  discardErrors(fd: number): void
   /** Returns whether the device must not be read now. */
   isFull(): boolean
   /** Datagrams that can be received without another event. */
@@ -71,20 +73,17 @@ export function openDriver(options: DriverOptions): OpenDriver {
   }
   const oneByOne = isPlain ? { messagesPerCall: 1 } : {}
   const tunnelGso = tap && ((ports: readonly number[]) => new TunnelTap(memory, tap, Number(underlayAddress), ports))
-  return {
-    ...polled,
-    socket: new UdpSocket(memory, {
-      fd: socketFd,
-      senderFds,
-      pathFds,
-      maxSegments,
-      addresses,
-      tunnelGso,
-      errors,
-      ...oneByOne,
-    }),
-    discardErrors: () => errors.discard(socketFd),
-  }
+  const socket = new UdpSocket(memory, {
+    fd: socketFd,
+    senderFds,
+    pathFds,
+    maxSegments,
+    addresses,
+    tunnelGso,
+    errors,
+    ...oneByOne,
+  })
+  return { ...polled, socket, receiveFrom: (fd) => socket.receiveFrom(fd), discardErrors: (fd) => errors.discard(fd) }
 }
 
 /**

@@ -6,10 +6,22 @@ import type { SharedTap } from '../io/tap/tunnel-tap.ts'
 import type { DataplaneSettings } from '../settings.ts'
 import type { RecordingOptions } from '../trace/ring-sink.ts'
 
-/** The descriptors that a worker uses; the main thread closes them. */
-export interface WorkerDescriptors {
+/** The descriptors of the TUN that one worker uses. */
+export interface TunDescriptors {
   readonly tunFd: number
+  /** Further queues, which the worker reads in turn with `tunFd`. Default: none. */
+  readonly moreTunFds?: readonly number[] | undefined
+  /** The descriptor that is written; see openFlowQueues. Default: `tunFd`. */
+  readonly tunWriteFd?: number | undefined
+}
+
+/** The descriptors that a worker uses; the main thread closes them. */
+export interface WorkerDescriptors extends TunDescriptors {
   readonly socketFd: number
+  /** Further UDP sockets of the port, for the drivers `offload` and `plain`. Default: none. */
+  readonly moreSocketFds?: readonly number[] | undefined
+  /** The epoll instance of a worker with flow queues. Without one the worker waits in poll(2), and takes long turns. */
+  readonly epollFd?: number | undefined
   /** Sockets that only send, one for each source port; with none, everything is sent from the service port. */
   readonly senderFds: readonly number[]
   /** Sockets for the paths to peers where outer DF is set, else `null`; for the drivers `offload` and `plain`. */
@@ -53,8 +65,8 @@ export type WorkerCommand =
   | { readonly type: 'traces'; readonly traces: readonly WorkerTrace[] }
   /** Largest inner packet from now on; a smaller one than before holds once the TUN has been emptied. */
   | { readonly type: 'mtu'; readonly mtuBytes: number }
-  /** The TUN was opened again. */
-  | { readonly type: 'device'; readonly fd: number }
+  /** The TUN was opened again, with as many queues. */
+  | ({ readonly type: 'device' } & TunDescriptors)
   /** In standby the worker leaves TUN and socket to another process; the socket of the dgram driver is still read. */
   | { readonly type: 'standby'; readonly isStandby: boolean }
   /** Answer with `pong`, which shows that the loop runs. */

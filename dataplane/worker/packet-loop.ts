@@ -8,14 +8,17 @@ import { encapsulationOf } from '../encap/choose.ts'
 import { Counters } from '../engine/accounting/counters.ts'
 import { ENGINE_MEMORY_BYTES, Engine } from '../engine/engine.ts'
 import { Ipv6PeerAddresses } from '../engine/source-check/peer-addresses.ts'
+import { EpollSet } from '../io/linux/epoll-set.ts'
 import * as libc from '../io/linux/libc.ts'
 import { POLLERR, PollSet } from '../io/linux/poll-set.ts'
 import { PacketMemory } from '../memory/packet-memory.ts'
 import { heartbeatCell } from '../trace/record-ring.ts'
 import { joinSinks, RingSink } from '../trace/ring-sink.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
-import type { WorkerCommand, WorkerReport, WorkerSetup, WorkerTable, WorkerTrace } from './messages.ts'
+import type { TunDescriptors, WorkerCommand, WorkerReport, WorkerSetup, WorkerTable, WorkerTrace } from './messages.ts'
 import { monotonicClock } from './monotonic-clock.ts'
+import { FLOW_QUANTA, LONG_QUANTA, QueueTurns } from './queue-turns.ts'
+import { ScheduledDevice } from './scheduled-device.ts'
 import { StallDetector } from './stall-detector.ts'
 
 /** Longest sleep, milliseconds. A poll(2) in a foreign call cannot be cancelled, so it must be short. */
@@ -27,11 +30,8 @@ const SOCKET_REST_MS = 1000
 /** Shortest time between two reports of rejected sources, milliseconds. */
 const REJECTED_SOURCES_MS = 1000
 const EVENTFD_BYTES = 8
-/** A device is emptied in at most this many reads: its queue holds some 4000 packets. */
+/** A queue of the device is emptied in at most this many reads: it holds up to 4000 packets. */
 const EMPTYING_READS = 4096
-const TUN = 0
-const SOCKET = 1
-const WAKE_UP = 2
 
 interface PacketLoopChannel extends DriverEvents {
   /** The next command, or `undefined` when there is none. */
@@ -40,18 +40,20 @@ interface PacketLoopChannel extends DriverEvents {
 }
 
 export class PacketLoop {
-  /** The events to wait for before the next {@link turn}. */
+  /** The events to wait for before the next {@link turn}: the queues of the TUN, the sockets, the wake-up fd. */
   readonly waits: PollSet
   readonly driver: OpenDriver
   readonly #setup: WorkerSetup
   readonly #channel: PacketLoopChannel
   readonly #memory: PacketMemory
   readonly #engine: Engine
+  readonly #turns: QueueTurns
   /** Buffer for reads of the wake-up fd. */
   readonly #wakeUpBytes: number
   readonly #stalls = new StallDetector()
-  /** -1 after it has failed. */
-  #tunFd: number
+  #tunFds: readonly number[] = []
+  #hasTunFailed = false
+  readonly #socketFds: readonly number[]
   readonly #nowMs = monotonicClock()
   /** By the serial of their trace. */
   #sinks = new Map<number, RingSink>()
@@ -74,14 +76,20 @@ export class PacketLoop {
     this.#memory = memory
     this.#setup = setup
     this.#channel = channel
-    this.#tunFd = descriptors.tunFd
     const addresses = typeof settings.underlayAddress === 'bigint' ? new Ipv6PeerAddresses() : null
     this.driver = openDriver({ memory, setup, events: channel, addresses })
-    this.waits = new PollSet(memory, [descriptors.tunFd, this.driver.receiveFd, descriptors.wakeUpFd])
+    this.#takeTun(descriptors)
+    const { epollFd, moreSocketFds = [] } = descriptors
+    this.#socketFds = [this.driver.receiveFd, ...moreSocketFds]
+    const polled = [...this.#tunFds, ...this.#socketFds, descriptors.wakeUpFd]
+    this.waits = epollFd === undefined ? new PollSet(memory, polled) : new EpollSet(memory, epollFd, polled)
+    const quanta = epollFd === undefined ? LONG_QUANTA : FLOW_QUANTA
+    const readFrom = (queue: number) => this.driver.tun.readFrom(this.#tunFds[queue]!)
+    const device = new ScheduledDevice({ device: this.driver.device, readFrom }, this.#tunFds.length, quanta.deviceBytes)
     this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
     this.#engine = new Engine({
       memory,
-      device: this.driver.device,
+      device,
       socket: this.driver.socket,
       encapsulation: encapsulationOf(settings),
       counters: new Counters(setup.counters),
@@ -89,6 +97,16 @@ export class PacketLoop {
       nowMs: this.#nowMs,
       dropLog: setup.dropLog,
       ...(addresses === null ? {} : { peerAddresses: addresses }),
+    })
+    this.#turns = new QueueTurns({
+      engine: this.#engine,
+      device,
+      deviceQueues: this.#tunFds.length,
+      sockets: this.#socketFds.length,
+      quanta,
+      receiveFrom: (socket) => this.driver.receiveFrom?.(this.#socketFds[socket]!),
+      onDeviceFailed: (errno) => this.#loseTun(errno),
+      onSocketFailed: (errno) => this.#restSockets(errno),
     })
     channel.report({ type: 'started', threadId: Number(basename(readlinkSync('/proc/thread-self'))) })
     this.#setStandby(setup.isStandby)
@@ -98,17 +116,19 @@ export class PacketLoop {
 
   /** Longest wait before the next {@link turn}, milliseconds. */
   get sleepMs(): number {
-    return this.#sleepMs
+    return this.#engine.isHolding ? 0 : this.#sleepMs
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
   turn(ready: number): boolean {
     this.#checkForStall()
     // Also after a whole sleep: a command waits no longer than that, even if its wake-up is lost.
-    const running = (this.waits.ready(WAKE_UP) === 0 && ready !== 0) || this.#runCommands()
+    const isWoken = this.waits.ready(this.#tunFds.length + this.#socketFds.length) !== 0
+    const running = !(isWoken || (ready === 0 && this.sleepMs > 0)) || this.#runCommands()
     if (this.#nextMtu !== null && !this.#stalls.isPaused) this.#takeMtu(this.#nextMtu)
     this.#engine.recheckPaths()
     if (!this.#isStandby) this.#move()
+    if (!running) this.#turns.flush()
     this.reportPending()
     if (this.#heartbeats.length > 0) this.#writeHeartbeat()
     return running
@@ -116,14 +136,14 @@ export class PacketLoop {
 
   /** One turn of the inbound direction alone, for a socket with events. */
   receive(): void {
-    this.#inbound()
+    const result = this.#engine.inbound()
+    if (result < 0) this.#restSockets(-result)
     this.reportPending()
   }
 
   /** Leaves the device out of the next wait while the driver is full, so that the wait does not spin. */
   holdBack(): void {
-    if (this.driver.isFull()) this.waits.setDescriptor(TUN, -1)
-    else this.#pollTun()
+    this.#pollTun(this.driver.isFull())
   }
 
   /** Publishes recorded steps and reports rejected sources; pending sends add steps between two turns. */
@@ -141,6 +161,7 @@ export class PacketLoop {
    * commands
    */
   #runCommands(): boolean {
+    this.#turns.flush()
     const woken = libc.read(this.#setup.descriptors.wakeUpFd, this.#memory.addressAt(this.#wakeUpBytes), EVENTFD_BYTES)
     for (;;) {
       const command = this.#channel.nextCommand()
@@ -153,8 +174,7 @@ export class PacketLoop {
       if (command.type === 'ping') this.#channel.report({ type: 'pong' })
       if (command.type === 'mtu') this.#nextMtu = command.mtuBytes
       if (command.type === 'device') {
-        this.#tunFd = command.fd
-        this.driver.tun.replaceDescriptor(command.fd)
+        this.#takeTun(command)
         this.#pollTun()
       }
       if (command.type === 'resume') {
@@ -181,7 +201,7 @@ export class PacketLoop {
 
   #setStandby(isStandby: boolean): void {
     this.#isStandby = isStandby
-    this.waits.setDescriptor(SOCKET, isStandby ? -1 : this.driver.receiveFd)
+    this.#pollSockets(!isStandby)
     this.#pollTun()
   }
 
@@ -190,21 +210,29 @@ export class PacketLoop {
     const { waits } = this
     if (this.#socketRestsUntilMs > 0 && performance.now() >= this.#socketRestsUntilMs) {
       this.#socketRestsUntilMs = 0
-      waits.setDescriptor(SOCKET, this.driver.receiveFd)
+      this.#pollSockets(true)
     }
-    if ((waits.ready(SOCKET) & POLLERR) !== 0) this.driver.discardErrors()
-    if (waits.ready(SOCKET) !== 0) this.#inbound()
-    if (waits.ready(TUN) !== 0 && !this.#stalls.isPaused) this.#outbound()
+    const queues = this.#tunFds.length
+    for (let queue = 0; queue < queues; queue++) if (waits.ready(queue) !== 0) this.#turns.wakeDeviceQueue(queue)
+    for (let socket = 0; socket < this.#socketFds.length; socket++) {
+      const events = waits.ready(queues + socket)
+      if ((events & POLLERR) !== 0) this.driver.discardErrors(this.#socketFds[socket]!)
+      if (events !== 0) this.#turns.wakeSocket(socket)
+    }
+    this.#turns.take()
   }
 
-  /** Returns packets read. A TUN that failed is reported once and not read again until it is replaced. */
-  #outbound(): number {
-    const result = this.#engine.outbound()
-    if (result >= 0) return result
-    this.#tunFd = -1
-    this.waits.setDescriptor(TUN, -1)
-    this.#channel.report({ type: 'device-failed', errno: -result })
-    return 0
+  #takeTun({ tunFd, moreTunFds = [], tunWriteFd = tunFd }: TunDescriptors): void {
+    this.#tunFds = [tunFd, ...moreTunFds]
+    this.#hasTunFailed = false
+    this.driver.tun.replaceDescriptor(tunWriteFd)
+  }
+
+  /** A TUN that failed is reported once and not read again until it is replaced. */
+  #loseTun(errno: number): void {
+    this.#hasTunFailed = true
+    this.#pollTun()
+    this.#channel.report({ type: 'device-failed', errno })
   }
 
   /**
@@ -212,11 +240,7 @@ export class PacketLoop {
    * again when they were refused now.
    */
   #takeMtu(mtuBytes: number): void {
-    for (let left = EMPTYING_READS; left > 0 && this.#tunFd >= 0; ) {
-      const reads = this.#outbound()
-      if (reads === 0) break
-      left -= reads
-    }
+    this.#turns.emptyDevice(EMPTYING_READS)
     if (this.driver.isFull()) return // the device is not empty yet
     this.#nextMtu = null
     this.#engine.setMtu(mtuBytes)
@@ -224,9 +248,16 @@ export class PacketLoop {
     this.#channel.report({ type: 'mtu', mtuBytes })
   }
 
-  /** Polls the TUN, except during a pause and in standby. */
-  #pollTun(): void {
-    this.waits.setDescriptor(TUN, this.#stalls.isPaused || this.#isStandby ? -1 : this.#tunFd)
+  /** Polls and reads the TUN, except after a failure, during a pause and in standby. */
+  #pollTun(isDriverFull = false): void {
+    const mayRead = !this.#hasTunFailed && !this.#stalls.isPaused && !this.#isStandby
+    this.#turns.mayRead = mayRead
+    for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, mayRead && !isDriverFull ? fd : -1)
+  }
+
+  #pollSockets(isPolled: boolean): void {
+    const first = this.#tunFds.length
+    for (const [socket, fd] of this.#socketFds.entries()) this.waits.setDescriptor(first + socket, isPolled ? fd : -1)
   }
 
   #checkForStall(): void {
@@ -236,15 +267,10 @@ export class PacketLoop {
     if (stallMs !== null) this.#channel.report({ type: 'stalled', stallMs })
   }
 
-  #inbound(): void {
-    const result = this.#engine.inbound()
-    if (result < 0) this.#restSocket(-result)
-  }
-
-  /** A socket that failed is not polled for a while, so that a permanent failure costs nothing. */
-  #restSocket(errno: number): void {
+  /** After a failure the sockets are not polled for a while, so that a permanent failure costs nothing. */
+  #restSockets(errno: number): void {
     if (this.#socketRestsUntilMs > 0) return
-    this.waits.setDescriptor(SOCKET, -1)
+    this.#pollSockets(false)
     this.#socketRestsUntilMs = performance.now() + SOCKET_REST_MS
     this.#channel.report({ type: 'socket-failed', errno })
   }

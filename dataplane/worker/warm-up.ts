@@ -37,19 +37,20 @@ interface Endpoint {
   readonly podFd: number
   readonly socketFd: number
   readonly senderFds: readonly number[]
+  readonly epollFd: number | undefined
 }
 
 /**
  * Takes a second, and leaves `memory` empty. Returns the packets that crossed both loops: 0 if the kernel refuses a socket,
- * or a firewall drops them.
+ * or a firewall drops them. With `hasFlowQueues` the loops wait and take turns as a worker with flow queues does.
  */
-export function warmUp(settings: DataplaneSettings, memory: PacketMemory): number {
+export function warmUp(settings: DataplaneSettings, memory: PacketMemory, hasFlowQueues = false): number {
   // Makes V8 optimize a function after a quarter of the usual work. Its flags differ between versions.
   if (process.versions.node.startsWith('20.')) setFlagsFromString('--interrupt-budget=16000')
   const opened: number[] = []
   try {
-    const near = openEndpoint(settings, 1, opened)
-    const far = openEndpoint(settings, 2, opened)
+    const near = openEndpoint(settings, 1, hasFlowQueues, opened)
+    const far = openEndpoint(settings, 2, hasFlowQueues, opened)
     return near === null || far === null ? 0 : exchange(near, far, memory)
   } finally {
     for (const fd of opened) libc.close(fd)
@@ -71,7 +72,7 @@ function exchange(near: Endpoint, far: Endpoint, memory: PacketMemory): number {
     const loops = setups.map((setup) => new PacketLoop(setup, NO_CHANNEL, memory))
     for (let burst = 0; burst < rounds * bursts.length && hasTime(); burst++) {
       for (const packet of bursts[burst % bursts.length]!) libc.write(near.podFd, packet)
-      for (const loop of loops) while (loop.waits.wait(0) > 0 && hasTime()) loop.turn(1)
+      for (const loop of loops) while ((loop.waits.wait(0) > 0 || loop.sleepMs === 0) && hasTime()) loop.turn(1)
       while (libc.read(far.podFd, memory.addressAt(0), 1) > 0); // a short read discards the packet
     }
   }
@@ -79,7 +80,7 @@ function exchange(near: Endpoint, far: Endpoint, memory: PacketMemory): number {
 }
 
 /** The endpoint's subnets are single addresses of the node's. Adds its descriptors to `opened`. */
-function openEndpoint(node: DataplaneSettings, index: number, opened: number[]): Endpoint | null {
+function openEndpoint(node: DataplaneSettings, index: number, usesEpoll: boolean, opened: number[]): Endpoint | null {
   const pair = libc.datagramPair(QUEUE_BYTES)
   if (typeof pair === 'number') return null
   opened.push(...pair)
@@ -88,26 +89,30 @@ function openEndpoint(node: DataplaneSettings, index: number, opened: number[]):
   const socketFd = sockets[0]!.fd
   const senderFds = openSenders(node.underlayAddress, Math.min(node.sourcePorts, 4))
   opened.push(socketFd, ...senderFds)
+  const epollFd = usesEpoll ? libc.epollCreate() : undefined
+  if (epollFd !== undefined && epollFd < 0) return null
+  if (epollFd !== undefined) opened.push(epollFd)
   const settings = {
     ...node,
     mac: FIRST_MAC + index,
     subnet: node.subnet && { address: node.subnet.address + index, length: 32 },
     ipv6Subnet: node.ipv6Subnet && { address: node.ipv6Subnet.address + BigInt(index), length: 128 },
   }
-  return { settings, tunFd: pair[0], podFd: pair[1], socketFd, senderFds }
+  return { settings, tunFd: pair[0], podFd: pair[1], socketFd, senderFds, epollFd }
 }
 
 function subnetsOf({ settings }: Endpoint) {
   return [settings.subnet, settings.ipv6Subnet].filter((subnet) => subnet !== null)
 }
 
-function setupOf({ settings, tunFd, socketFd, senderFds }: Endpoint, peer: Endpoint, counters: Counters): WorkerSetup {
+function setupOf(own: Endpoint, peer: Endpoint, counters: Counters): WorkerSetup {
+  const { settings, tunFd, socketFd, senderFds, epollFd } = own
   const { underlayAddress, mac, vni } = peer.settings
   const vtep = { underlayAddress, port: localPort(peer.socketFd), mac, vni }
   const entries = subnetsOf(peer).map((prefix) => ({ prefix, vtep }))
   return {
     settings,
-    descriptors: { tunFd, socketFd, senderFds, pathFds: null, wakeUpFd: -1 },
+    descriptors: { tunFd, socketFd, senderFds, pathFds: null, wakeUpFd: -1, epollFd },
     counters: counters.buffer,
     dropLog: dropLogMemory(),
     traces: [],

@@ -1,7 +1,7 @@
-// All workers of a dataplane: worker k owns queue k of the TUN and socket k of the port. They share the forwarding table,
+// All workers of a dataplane: each owns some queues of the TUN and some sockets of the port. They share the forwarding table,
 // which is encoded once, and the sending sockets, so that a flow's source port does not depend on the worker. Each has its
 // own counters, which are summed here.
-import { Counters } from '../engine/accounting/counters.ts'
+import { Counters, cellOf } from '../engine/accounting/counters.ts'
 import { mergeTraffic, type PeerTraffic } from '../engine/accounting/peer-activity.ts'
 import { encodeForwardingTable } from '../forwarding/forwarding-table.ts'
 import { PeerIds } from '../forwarding/peer-ids.ts'
@@ -10,10 +10,18 @@ import type { PathFds } from '../io/linux/udp-open.ts'
 import type { SharedTap } from '../io/tap/tunnel-tap.ts'
 import { DataplaneWorker, type DataplaneWorkerOptions } from './dataplane-worker.ts'
 
+const OVERFLOWED = cellOf('socket.overflowed')
+
 /** The descriptors of one worker. */
 export interface WorkerQueue {
   readonly tunFd: number
+  /** Further queues of the TUN. A worker with several queues or sockets serves them in turn, light ones first. */
+  readonly moreTunFds?: readonly number[]
+  /** The descriptor that is written; see openOverlayFlowQueues. Default: `tunFd`. */
+  readonly tunWriteFd?: number | undefined
   readonly socketFd: number
+  /** Further UDP sockets of the port, for the drivers `offload` and `plain`. */
+  readonly moreSocketFds?: readonly number[]
   readonly pathFds?: PathFds
   readonly tap?: SharedTap | undefined
 }
@@ -24,6 +32,11 @@ export interface WorkerGroupOptions extends Omit<DataplaneWorkerOptions, 'descri
   readonly senderFds: readonly number[]
   /** Generation of the last table before the first of this group; 0 by default. */
   readonly generation?: number
+}
+
+/** The descriptors that fall to one of `workers` workers, when they are dealt out in turn. */
+export function shareOfWorker(fds: readonly number[], worker: number, workers: number): number[] {
+  return fds.filter((_, index) => index % workers === worker)
 }
 
 export class WorkerGroup {
@@ -79,9 +92,12 @@ export class WorkerGroup {
     await Promise.all(this.workers.map((worker) => worker.ping()))
   }
 
-  /** Continues with a TUN that was opened again: a descriptor for each worker. */
-  replaceDevice(fds: readonly number[]): void {
-    for (const [index, worker] of this.workers.entries()) worker.replaceDevice(fds[index]!)
+  /** Continues with a TUN that was opened again, with as many queues; see {@link shareOfWorker}. */
+  replaceDevice(fds: readonly number[], writeFd?: number): void {
+    for (const [index, worker] of this.workers.entries()) {
+      const [first, ...more] = shareOfWorker(fds, index, this.workers.length)
+      worker.replaceDevice(first!, more, writeFd)
+    }
   }
 
   /** Ends the pause after a stall. */
@@ -97,6 +113,7 @@ export class WorkerGroup {
     for (const { counters } of this.workers) {
       for (let cell = 0; cell < cells.length; cell++) cells[cell]! += counters.cells[cell]!
     }
+    cells[OVERFLOWED] = this.workers.reduce((sum, worker) => sum + worker.overflowed(), 0)
     if (cells.some((count, cell) => count !== before[cell])) this.#totalByName = this.#total.snapshot()
     return this.#totalByName
   }

@@ -20,7 +20,7 @@ const nextCommand = (): WorkerCommand | undefined => receiveMessageOnPort(port)?
 async function warmMemory(): Promise<PacketMemory> {
   const { warmUp, WARM_UP_MEMORY_BYTES } = await import('./warm-up.ts')
   const memory = new PacketMemory(WARM_UP_MEMORY_BYTES, libc.addressOf)
-  report({ type: 'warmed-up', packets: warmUp(setup.settings, memory) })
+  report({ type: 'warmed-up', packets: warmUp(setup.settings, memory, setup.descriptors.epollFd !== undefined) })
   return memory
 }
 

@@ -9,6 +9,7 @@ if (koffi.sizeof('void *') !== 8) throw new Error('the dataplane needs 64-bit po
 
 const library = koffi.load('libc.so.6')
 
+const EPOLL_CLOEXEC = 0x80000
 const F_DUPFD_CLOEXEC = 1030
 const PR_SET_NAME = 15
 const SO_ATTACH_FILTER = 26
@@ -36,6 +37,9 @@ const calls = {
   fcntl: declare('int fcntl(int, int, int)'),
   eventfdWrite: declare('int eventfd_write(int, uint64_t)'),
   poll: declare('int poll(uintptr_t, unsigned long, int)'),
+  epollCreate: declare('int epoll_create1(int)'),
+  epollControl: declare('int epoll_ctl(int, int, int, void *)'),
+  epollWait: declare('int epoll_wait(int, uintptr_t, int, int)'),
   socket: declare('int socket(int, int, int)'),
   socketpair: declare('int socketpair(int, int, int, void *)'),
   bind: declare('int bind(int, void *, unsigned int)'),
@@ -108,6 +112,21 @@ export function pollAside(fds: number, count: number, timeoutMs: number, done: (
   calls.poll.async(fds, count, timeoutMs, (error, ready) => done(error === null ? ready : -1))
 }
 
+/** Returns an epoll(7) instance that is closed on exec. */
+export function epollCreate(): number {
+  return orErrno(calls.epollCreate(EPOLL_CLOEXEC))
+}
+
+/** `event` is a `struct epoll_event`. */
+export function epollControl(epollFd: number, operation: number, fd: number, event: Uint8Array): number {
+  return orErrno(calls.epollControl(epollFd, operation, fd, event))
+}
+
+/** `events` is the address of an array of `struct epoll_event`. Returns how many were filled. */
+export function epollWait(epollFd: number, events: number, count: number, timeoutMs: number): number {
+  return orErrno(calls.epollWait(epollFd, events, count, timeoutMs))
+}
+
 /** Names the calling thread for ps(1) and top(1); at most 15 bytes. */
 export function setThreadName(name: string): number {
   return orErrno(calls.prctl(PR_SET_NAME, name))
@@ -167,8 +186,8 @@ export function setsockopt(fd: number, level: number, name: number, value: numbe
 /** `struct sock_filter`; a jump skips that many instructions. */
 type FilterInstruction = readonly [code: number, jumpIfTrue: number, jumpIfFalse: number, operand: number]
 
-/** Attaches a classic BPF program that selects the packets which the socket receives (socket(7), SO_ATTACH_FILTER). */
-export function attachFilter(fd: number, program: readonly FilterInstruction[]): number {
+/** Attaches a classic BPF program; by default one that selects the packets which the socket receives (socket(7)). */
+export function attachFilter(fd: number, program: readonly FilterInstruction[], option = SO_ATTACH_FILTER): number {
   // A `struct sock_fprog` (length, pointer), followed by the instructions to which it points.
   const headBytes = 16
   const words = program.flatMap(([code, ifTrue, ifFalse, operand]) => [
@@ -178,7 +197,7 @@ export function attachFilter(fd: number, program: readonly FilterInstruction[]):
   const bytes = new Uint8Array(new SharedArrayBuffer(headBytes + 4 * words.length))
   new BigUint64Array(bytes.buffer).set([BigInt(program.length), BigInt(addressOf(bytes) + headBytes)])
   new Uint32Array(bytes.buffer, headBytes).set(words)
-  return orErrno(calls.setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, bytes, headBytes))
+  return orErrno(calls.setsockopt(fd, SOL_SOCKET, option, bytes, headBytes))
 }
 
 /** The option's value (an int), or -errno. */

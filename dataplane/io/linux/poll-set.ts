@@ -5,7 +5,7 @@ import * as libc from './libc.ts'
 const POLLFD_BYTES = 8
 const EVENTS = 4
 const REVENTS = 6
-const POLLIN = 0x1
+export const POLLIN = 0x1
 export const POLLOUT = 0x4
 export const POLLERR = 0x8
 
@@ -21,15 +21,14 @@ export class PollSet {
     this.#at = memory.reserve(descriptors.length * POLLFD_BYTES)
     this.#address = memory.addressAt(this.#at)
     descriptors.forEach((fd, index) => {
-      this.setDescriptor(index, fd)
+      this.#set(index, fd)
       this.#view.setUint16(this.#at + index * POLLFD_BYTES + EVENTS, events, true)
     })
   }
 
   /** Replaces descriptor `index`; -1 leaves it out of every wait (poll(2)). */
   setDescriptor(index: number, fd: number): void {
-    this.#view.setInt32(this.#at + index * POLLFD_BYTES, fd, true)
-    this.#view.setUint16(this.#at + index * POLLFD_BYTES + REVENTS, 0, true)
+    this.#set(index, fd)
   }
 
   /** Waits until a descriptor is ready, at most `timeoutMs`. Returns how many are ready, or -errno. */
@@ -47,5 +46,14 @@ export class PollSet {
   /** Events of descriptor `index` after {@link wait}, as in poll(2) */
   ready(index: number): number {
     return this.#view.getUint16(this.#at + index * POLLFD_BYTES + REVENTS, true)
+  }
+
+  protected setReady(index: number, events: number): void {
+    this.#view.setUint16(this.#at + index * POLLFD_BYTES + REVENTS, events, true)
+  }
+
+  #set(index: number, fd: number): void {
+    this.#view.setInt32(this.#at + index * POLLFD_BYTES, fd, true)
+    this.setReady(index, 0)
   }
 }

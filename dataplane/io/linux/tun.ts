@@ -14,12 +14,15 @@ const TUNSETIFF = 0x400454ca
 const TUNSETPERSIST = 0x400454cb
 const TUNSETOFFLOAD = 0x400454d0
 const TUNSETVNETHDRSZ = 0x400454d8
+const TUNSETQUEUE = 0x400454d9
 
 const IFF_TUN = 0x0001
 const IFF_TAP = 0x0002
 const IFF_NO_PI = 0x1000
 const IFF_VNET_HDR = 0x4000
 const IFF_MULTI_QUEUE = 0x0100
+const IFF_ATTACH_QUEUE = 0x0200
+const IFF_DETACH_QUEUE = 0x0400
 
 const TUN_F_CSUM = 0x01
 const TUN_F_TSO4 = 0x02
@@ -154,12 +157,12 @@ export function deviceMtu(name: string): number {
 
 /**
  * Opens the device with `count` queues, a descriptor for each: all or none. A single queue is opened without
- * IFF_MULTI_QUEUE.
+ * IFF_MULTI_QUEUE, unless the options ask for it.
  */
 export function openTunQueues(name: string, count: number, options: TunOptions = {}): OpenTun[] | TunFailure {
   const queues: OpenTun[] = []
   for (let queue = 0; queue < count; queue++) {
-    const opened = openTun(name, { ...options, multiQueue: count > 1 })
+    const opened = openTun(name, { ...options, multiQueue: count > 1 || options.multiQueue === true })
     if ('step' in opened) {
       for (const { fd } of queues) libc.close(fd)
       return opened
@@ -167,6 +170,35 @@ export function openTunQueues(name: string, count: number, options: TunOptions =
     queues.push(opened)
   }
   return queues
+}
+
+/** Queues of a TUN that are only read, and a descriptor that is only written. */
+export interface FlowQueues {
+  readonly queues: readonly OpenTun[]
+  readonly writeFd: number
+}
+
+/**
+ * Opens the device with `count` queues over which the kernel spreads flows by their hash alone: all or none. A write to a
+ * queue would move the flow of the packet to that queue, past its packets that still wait in another. A write to a
+ * detached queue moves no flow (tun_get_user in drivers/net/tun.c).
+ */
+export function openFlowQueues(name: string, count: number, options: TunOptions = {}): FlowQueues | TunFailure {
+  const opened = openTunQueues(name, count + 1, options)
+  if ('step' in opened) return opened
+  // The first, because the kernel marks written packets with the index of the queue, and that index must exist for RPS.
+  const writeFd = opened[0]!.fd
+  const detached = setQueueAttached(writeFd, false)
+  if (detached >= 0) return { queues: opened.slice(1), writeFd }
+  for (const { fd } of opened) libc.close(fd)
+  return { step: 'attach', errno: -detached }
+}
+
+/** Sets whether the kernel sends packets to a queue; detaching discards those that wait in it. Returns 0 or -errno. */
+export function setQueueAttached(fd: number, isAttached: boolean): number {
+  const request = Buffer.alloc(IFREQ_BYTES)
+  request.writeUInt16LE(isAttached ? IFF_ATTACH_QUEUE : IFF_DETACH_QUEUE, IFNAMSIZ)
+  return libc.ioctlPointer(fd, TUNSETQUEUE, request)
 }
 
 function tunFeatures(offloads: number, wanted: boolean): Feature[] {
@@ -189,25 +221,33 @@ export function setPersistent(fd: number, persistent: boolean): number {
 
 /** An open TUN, as a worker uses it. */
 export class Tun implements PacketDevice {
-  #fd: number
+  #readFd: number
+  #writeFd: number
   readonly #memory: PacketMemory
   readonly #writable: PollSet
 
   constructor(memory: PacketMemory, fd: number) {
-    this.#fd = fd
+    this.#readFd = fd
+    this.#writeFd = fd
     this.#memory = memory
     this.#writable = new PollSet(memory, [fd], POLLOUT)
   }
 
-  /** Continues with the descriptor of a device that was created again. */
+  /** Reads and writes another descriptor from now on, such as that of a device that was created again. */
   replaceDescriptor(fd: number): void {
-    this.#fd = fd
+    this.#readFd = fd
+    this.#writeFd = fd
     this.#writable.setDescriptor(0, fd)
+  }
+
+  /** Reads another queue of the device from now on. The descriptor that is written stays the same. */
+  readFrom(fd: number): void {
+    this.#readFd = fd
   }
 
   read(at: number, capacity: number): number {
     for (;;) {
-      const result = libc.read(this.#fd, this.#memory.addressAt(at), capacity)
+      const result = libc.read(this.#readFd, this.#memory.addressAt(at), capacity)
       if (result === -EAGAIN) return 0
       if (result !== -EINTR) return result
     }
@@ -216,7 +256,7 @@ export class Tun implements PacketDevice {
   write(iovecs: number, count: number): number {
     const address = this.#memory.addressAt(iovecs)
     for (let waited = false; ; ) {
-      const result = libc.writev(this.#fd, address, count)
+      const result = libc.writev(this.#writeFd, address, count)
       if (result === -EAGAIN && !waited) {
         this.#writable.wait(WRITE_WAIT_MS)
         waited = true

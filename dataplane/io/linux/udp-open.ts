@@ -1,4 +1,4 @@
-// Opens the underlay sockets, IPv4 or IPv6, on the main thread: one that receives for each worker, and some that only send.
+// Opens the underlay sockets, IPv4 or IPv6, on the main thread: those that receive, and some that only send.
 // Options that show on the wire are those of flannel's kernel VTEP (udp(7), ip(7), ipv6(7)).
 import { EADDRNOTAVAIL } from '../../driver/errno.ts'
 import type { OuterDf } from '../../settings.ts'
@@ -19,6 +19,7 @@ const SO_SNDBUFFORCE = 32
 const SO_RCVBUFFORCE = 33
 const SO_REUSEPORT = 15
 const SO_RXQ_OVFL = 40
+const SO_ATTACH_REUSEPORT_CBPF = 51
 const UDP_SEGMENT = 103
 const UDP_GRO = 104
 /** Values of IP_MTU_DISCOVER and IPV6_MTU_DISCOVER. */
@@ -32,6 +33,8 @@ const IPV6_V6ONLY = 26
 
 /** The kernel doubles it for its accounting, in which a 1450-byte datagram costs more than 2 KiB. */
 const BUFFER_BYTES = 16 * 1024 * 1024
+/** Sockets of one port share BUFFER_BYTES, but each holds the window of a TCP stream (tcp_wmem in ip-sysctl.rst). */
+const MIN_SHARE_BYTES = 4 * 1024 * 1024
 /** Segments per send: 64 before Linux 6.9 (UDP_MAX_SEGMENTS), minus 1 because old kernels count the header too. */
 const SEGMENTS = 63
 const SEGMENTS_FROM_6_9 = 127
@@ -99,9 +102,9 @@ export function enlargeSendBuffer(fd: number): void {
 }
 
 /** With CAP_NET_ADMIN beyond the sysctl limit, else up to it. Each receive also reports the overflows of the buffer. */
-export function enlargeReceiveBuffer(fd: number): void {
-  if (libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, BUFFER_BYTES) < 0) {
-    libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUF, BUFFER_BYTES)
+export function enlargeReceiveBuffer(fd: number, bytes = BUFFER_BYTES): void {
+  if (libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUFFORCE, bytes) < 0) {
+    libc.setsockopt(fd, SOL_SOCKET, SO_RCVBUF, bytes)
   }
   libc.setsockopt(fd, SOL_SOCKET, SO_RXQ_OVFL, 1)
 }
@@ -155,7 +158,28 @@ export function openUdpSockets(
     }
     fds.push(fd)
   }
-  return fds.map((fd) => prepareReceives(fd, kernelRelease, optionsOf(address), outerDf))
+  const shareBytes = Math.max(Math.floor(BUFFER_BYTES / count), MIN_SHARE_BYTES)
+  return fds.map((fd) => prepareReceives(fd, kernelRelease, optionsOf(address), outerDf, shareBytes))
+}
+
+/** Classic BPF (linux/filter.h): loads the hash that the packet arrived with, takes a remainder, returns it or a constant. */
+const LOAD_HASH = [0x20, 0, 0, -0x1000 + 32] as const
+const BPF_MOD_K = 0x94
+const BPF_RET_A = 0x16
+const BPF_RET_K = 0x06
+/** An index that no socket has, for which the kernel chooses as it does without a program. */
+const ANY_SOCKET = -1
+
+/**
+ * Sends the datagrams of the port of `fd` to the `count` sockets that were opened first; with `null` to all of them again.
+ * Returns 0 or -errno.
+ */
+export function receiveOnFirstSockets(fd: number, count: number | null): number {
+  const program =
+    count === null
+      ? ([[BPF_RET_K, 0, 0, ANY_SOCKET]] as const)
+      : ([LOAD_HASH, [BPF_MOD_K, 0, 0, count], [BPF_RET_A, 0, 0, 0]] as const)
+  return libc.attachFilter(fd, program, SO_ATTACH_REUSEPORT_CBPF)
 }
 
 /** Returns the descriptor of a bound socket; `shared` sets SO_REUSEPORT. */
@@ -171,8 +195,14 @@ function bindUdp(address: number | bigint, port: number, shared: boolean): numbe
   return { step: 'bind', errno: -bound }
 }
 
-function prepareReceives(fd: number, kernelRelease: string, options: FamilyOptions, outerDf: OuterDf): OpenUdpSocket {
-  enlargeReceiveBuffer(fd)
+function prepareReceives(
+  fd: number,
+  kernelRelease: string,
+  options: FamilyOptions,
+  outerDf: OuterDf,
+  bufferBytes = BUFFER_BYTES,
+): OpenUdpSocket {
+  enlargeReceiveBuffer(fd, bufferBytes)
   prepareSends(fd, options, outerDf)
   libc.setsockopt(fd, options.level, options.receiveTos, 1)
   // Before 5.12 UDP_GRO exists but is unreliable.

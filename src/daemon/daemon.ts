@@ -259,7 +259,7 @@ async function takeOver(daemon: Daemon, predecessor: Predecessor): Promise<void>
   const lost = agent.lost.then((error) => Promise.reject(error))
   const unlessEnded = (work: Promise<void>) => Promise.race([work, lost, interruption(signal)])
   try {
-    await predecessor.relieve(unlessEnded(becomeReady()))
+    await predecessor.relieve(unlessEnded(becomeReady()), () => descriptors.taken)
     const forwarding = descriptors.setStandby(false)
     log.info('takeover-trial', `forwarding in place of ${predecessor.name}, which stands by`)
     await predecessor.replace(unlessEnded(forwarding.then(() => awaitTrial(() => agent.report(), clock))))

@@ -27,16 +27,12 @@ import {
 } from './routes/route-entry.ts'
 import { kernelHasIpv6, writeSetting } from './sysctl.ts'
 
-/**
- * Length of the device's queue in packets: during a stall of some 10 ms of the engine, no packet of a burst should be
- * lost.
- */
-const TX_QUEUE_PACKETS = 4000
-
 export interface OverlayLink {
   /** `flannel.<VNI>` */
   readonly name: string
   readonly mtuBytes: number
+  /** Length of each queue of the device. */
+  readonly queuePackets: number
   /** The overlay's addresses and networks, one entry for each family that the device carries. */
   readonly networks: readonly OverlayNetwork[]
 }
@@ -67,9 +63,9 @@ export async function inspectOverlayDevice(name: string, where: InNamespace = {}
   return judgeOverlayDevice(name, await readLink(name, where))
 }
 
-/** Returns whether a process has opened the TUN: without one it is up but has no carrier. */
+/** Returns whether a process has opened the TUN: without one it has no carrier and no queue. */
 export function isAttached(link: LinkInfo): boolean {
-  return link.flags.includes('LOWER_UP')
+  return link.flags.includes('LOWER_UP') || Number(link.linkinfo?.info_data?.numqueues ?? 0) > 0
 }
 
 /** Returns the error for a TUN that another process has opened. */
@@ -147,11 +143,11 @@ export function planOverlayLink(
   routes: readonly RouteInfo[],
   hasIpv6 = true,
 ): string[] {
-  const { name, mtuBytes } = overlay
+  const { name, mtuBytes, queuePackets } = overlay
   const plan: string[] = []
   if (link?.ifalias !== DEVICE_ALIAS) plan.push(`link set dev ${name} alias ${DEVICE_ALIAS}`)
-  if (link?.mtu !== mtuBytes || link.txqlen !== TX_QUEUE_PACKETS) {
-    plan.push(`link set dev ${name} mtu ${mtuBytes} txqueuelen ${TX_QUEUE_PACKETS}`)
+  if (link?.mtu !== mtuBytes || link.txqlen !== queuePackets) {
+    plan.push(`link set dev ${name} mtu ${mtuBytes} txqueuelen ${queuePackets}`)
   }
   if (hasIpv6) plan.push(...planNoLinkLocal(name, link, mtuBytes))
   if (link?.flags.includes('UP') !== true) plan.push(`link set dev ${name} up`)

@@ -48,9 +48,11 @@ export interface Offer {
   readonly descriptors: readonly (readonly [name: string, count: number])[]
 }
 
-type Message =
+export type Message =
   | Offer
-  | { readonly type: 'started' | 'forward' | 'ready' | 'done' }
+  /** `taken`: the names of the descriptors that the successor uses; version 0.2.0 does not send them. */
+  | { readonly type: 'started'; readonly taken?: readonly string[] }
+  | { readonly type: 'forward' | 'ready' | 'done' }
   | { readonly type: 'abort'; readonly why: string; readonly canStop?: boolean }
 
 /** `closed`: the other process has ended. `timeout`: it has sent nothing. `unknown`: it speaks another protocol. */

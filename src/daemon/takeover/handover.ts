@@ -54,6 +54,7 @@ export class Handover {
     if (failure === null) return this.#resolveDone(channel)
     void descriptors.setStandby(false)
     await channel.awaitExit()
+    await descriptors.restoreRetired()
     clock.resume()
     this.#successor = null
     if (this.#isCancelled) return
@@ -108,6 +109,7 @@ export class Handover {
     const deadline = performance.now() + TAKEOVER_LIMIT_MS
     const started = await channel.receive(TAKEOVER_LIMIT_MS)
     if (started.type !== 'started') return started
+    await descriptors.retireAllBut(Array.isArray(started.taken) ? started.taken : [])
     const limit = setTimeout(() => void descriptors.setStandby(false), STANDBY_LIMIT_MS)
     // Not awaited: a worker that hangs must not disable the deadline.
     void descriptors.setStandby(true).then(() => channel.send({ type: 'forward' }))

@@ -12,6 +12,7 @@ import { RestartNeededError, refuseChanges, takeoverError } from '../node/inheri
 import { apiSocketPath } from '../observe/operations.ts'
 import {
   Channel,
+  type Message,
   type Offer,
   PROTOCOL,
   type Received,
@@ -64,9 +65,9 @@ export class Predecessor {
       for (const fd of channel.fds.splice(0)) closeSync(fd)
       if (first.type === 'offer') {
         refuseOtherUnit(first, own)
-        await step(channel, Promise.resolve(), 'started', 'forward')
+        await step(channel, Promise.resolve({ type: 'started' }), 'forward')
       } else if (first.type !== 'abort' || first.canStop !== true) throw errorOf(first)
-      await step(channel, Promise.resolve(), 'ready', 'done')
+      await step(channel, Promise.resolve({ type: 'ready' }), 'done')
       await channel.awaitExit()
       return true
     } finally {
@@ -84,9 +85,13 @@ export class Predecessor {
     abort(this.#channel, error)
   }
 
-  /** Reports the outcome of `start`. Resolves when this process is to read the packets. @throws as {@link replace} */
-  relieve(start: Promise<void>): Promise<void> {
-    return step(this.#channel, start, 'started', 'forward')
+  /**
+   * Reports the outcome of `start`, and the names of the descriptors that were `taken` by then. Resolves when this process is
+   * to read the packets. @throws as {@link replace}
+   */
+  relieve(start: Promise<void>, taken: () => readonly string[] = () => []): Promise<void> {
+    const report = start.then((): Message => ({ type: 'started', taken: taken() }))
+    return step(this.#channel, report, 'forward')
   }
 
   /**
@@ -94,7 +99,8 @@ export class Predecessor {
    * @throws what `trial` throws; FlanneletteError `takeover-failed`
    */
   replace(trial: Promise<void>): Promise<void> {
-    return step(this.#channel, trial, 'ready', 'done')
+    const report = trial.then((): Message => ({ type: 'ready' }))
+    return step(this.#channel, report, 'done')
   }
 
   /** Resolves when the replaced daemon has ended. */
@@ -116,13 +122,8 @@ async function openChannel(files: Files): Promise<Channel | null> {
   return new Channel(stream, UPGRADE_REQUEST)
 }
 
-/** Sends `report` after `work`, and waits for `agreement`. A predecessor that has died counts as one that agrees. */
-async function step(
-  channel: Channel,
-  work: Promise<void>,
-  report: 'started' | 'ready',
-  agreement: 'forward' | 'done',
-): Promise<void> {
+/** Sends `report` when it resolves, and waits for `agreement`. A predecessor that has died counts as one that agrees. */
+async function step(channel: Channel, report: Promise<Message>, agreement: 'forward' | 'done'): Promise<void> {
   // Longer than the predecessor waits, so that it decides unless it hangs.
   const agreed = channel.receive(1.5 * TAKEOVER_LIMIT_MS).then((answer) => {
     if (answer.type === agreement || answer.type === 'closed') return
@@ -130,7 +131,7 @@ async function step(
     throw errorOf(answer)
   })
   try {
-    await Promise.all([work.then(() => channel.send({ type: report })), agreed])
+    await Promise.all([report.then((message) => channel.send(message)), agreed])
   } catch (error) {
     abort(channel, error)
     throw error

@@ -2,7 +2,7 @@
 // down or flushed its addresses. overlay-device.ts has the single steps; the dataplane decides when the device is checked.
 
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
-import { type OpenTun, persistOverlayDevice } from '../../../../dataplane/linux.ts'
+import { persistOverlayDevice } from '../../../../dataplane/linux.ts'
 import { inOneLine } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import { SharedDescriptors } from '../../../base/shared-descriptors.ts'
@@ -11,13 +11,17 @@ import { ConditionLog } from '../../../model/status/condition-log.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { hostUnreadable } from '../host-conditions.ts'
 import { type LocalVtep, outlivesDaemon } from '../node.ts'
-import { adoptDevice, closeAll, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
+import { closeQueues, type DeviceQueues, offerQueues, queuePacketsOf } from './device-queues.ts'
+import { adoptDevice, configureDevice, isConfigured, openDevice, TRIAL_DEVICE } from './overlay-device.ts'
+
+/** Receives the descriptors of a device that was created again: its queues, and the one that is written. */
+type OnReplaced = (fds: readonly number[], writeFd: number | undefined) => void
 
 export class DeviceSupervisor {
   readonly #settings: OperatorSettings
   readonly #log: Log
   readonly #conditionLog: ConditionLog
-  #queues: readonly OpenTun[] = []
+  #opened: DeviceQueues | null = null
   /** `device-lost` or `device-incomplete` while the device is gone or does not get the network's packets. */
   #broken: Condition | null = null
   /** Why the repair fails, where that is known; reported in place of `#broken`. */
@@ -30,32 +34,37 @@ export class DeviceSupervisor {
     this.#conditionLog = new ConditionLog(log)
   }
 
-  /** One queue for each worker; empty before `open` and after `close`. */
-  get queues(): readonly OpenTun[] {
-    return this.#queues
+  /** @throws Error before `open` and after `close` */
+  get opened(): DeviceQueues {
+    if (this.#opened === null) throw new Error('the device is not open')
+    return this.#opened
   }
 
   /** Creates or opens the device, which the kernel removes with the process until `keep`. @throws FlanneletteError as openDevice */
   async open(deviceName: string, shared = new SharedDescriptors()): Promise<void> {
-    const inherited = shared.take(`${deviceName} queues`)
-    if (inherited.length > 0) this.#queues = await adoptDevice(deviceName, inherited, this.#settings)
-    else this.#queues = await openDevice(deviceName, this.#settings, this.#log)
-    shared.offer(`${deviceName} queues`, () => this.#queues.map(({ fd }) => fd))
+    const settings = this.#settings
+    this.#opened = (await adoptDevice(deviceName, settings, shared)) ?? (await openDevice(deviceName, settings, this.#log))
+    offerQueues(deviceName, settings.workers, () => this.#opened, shared)
   }
 
   /** Checks that a device can be opened while a VTEP holds the name. @throws FlanneletteError as openDevice */
   async openTrial(): Promise<void> {
-    await closeAll(await openDevice(TRIAL_DEVICE, this.#settings, this.#log))
+    await closeQueues(await openDevice(TRIAL_DEVICE, this.#settings, this.#log))
+  }
+
+  /** @throws as configureOverlayLink */
+  configure(local: LocalVtep, device = this.opened): Promise<void> {
+    return configureDevice(local, queuePacketsOf(device, this.#settings.workers), this.#log)
   }
 
   /** Makes the device persistent once it works, if it is to outlive the daemon. */
   async keep(local: LocalVtep): Promise<void> {
-    await persistOverlayDevice(this.#queues[0]!.fd, outlivesDaemon(local))
+    await persistOverlayDevice(this.opened.queues[0]!.fd, outlivesDaemon(local))
   }
 
   async close(): Promise<void> {
-    await closeAll(this.#queues)
-    this.#queues = []
+    if (this.#opened !== null) await closeQueues(this.#opened)
+    this.#opened = null
   }
 
   /** Called when a worker cannot read the device any more; several workers may. */
@@ -76,11 +85,11 @@ export class DeviceSupervisor {
   }
 
   /**
-   * Reads the device, and configures or creates it again where needed. `onReplaced` receives the descriptors of a device
-   * that was created again; the previous ones are closed when it returns. Resolves with whether the device could be read.
+   * Reads the device, and configures or creates it again where needed. The previous descriptors are closed when
+   * `onReplaced` returns. Resolves with whether the device could be read.
    * Never rejects: a failure is logged, and the next call tries again.
    */
-  async repair(local: LocalVtep, onReplaced: (fds: readonly number[]) => void): Promise<boolean> {
+  async repair(local: LocalVtep, onReplaced: OnReplaced): Promise<boolean> {
     if (this.#isLost) this.#unreadable = null
     else await this.#read(local)
     this.#conditionLog.replace(this.#unreadable === null ? [] : [this.#unreadable])
@@ -115,24 +124,28 @@ export class DeviceSupervisor {
     }
   }
 
-  async #reopen(local: LocalVtep, onReplaced: (fds: readonly number[]) => void): Promise<void> {
-    const lost = this.#queues
-    const opened = await openDevice(local.deviceName, this.#settings, this.#log)
+  /** The workers keep running, so the new device needs as many queues as the lost one. */
+  async #reopen(local: LocalVtep, onReplaced: OnReplaced): Promise<void> {
+    const lost = this.opened
+    const withoutFlowQueues = lost.flowQueues.on ? undefined : lost.flowQueues
+    const opened = await openDevice(local.deviceName, this.#settings, this.#log, withoutFlowQueues)
     try {
-      await configureDevice(local, this.#log)
-      await persistOverlayDevice(opened[0]!.fd, outlivesDaemon(local))
+      if (opened.queues.length !== lost.queues.length) throw new Error(opened.flowQueues.why)
+      await this.configure(local, opened)
+      await persistOverlayDevice(opened.queues[0]!.fd, outlivesDaemon(local))
     } catch (error) {
-      await closeAll(opened)
+      await closeQueues(opened)
       throw error
     }
-    this.#queues = opened
+    this.#opened = opened
     this.#broken = null // from here on a worker may report that the new device is gone
-    onReplaced(opened.map(({ fd }) => fd))
-    await closeAll(lost)
+    const fds = opened.queues.map(({ fd }) => fd)
+    onReplaced(fds, opened.writeFd)
+    await closeQueues(lost)
   }
 
   async #configureAgain(local: LocalVtep): Promise<void> {
-    await configureDevice(local, this.#log)
+    await this.configure(local)
     // Unless a worker has reported in the meantime that the device is gone.
     if (!this.#isLost) this.#broken = null
   }

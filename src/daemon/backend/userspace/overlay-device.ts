@@ -5,17 +5,10 @@
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { OperatorSettings } from '../../../../dataplane/index.ts'
-import {
-  adoptOverlayDevice,
-  closeDescriptor,
-  errno,
-  type OpenTun,
-  openOverlayDevice,
-  readDeviceMtu,
-  type TunFailure,
-} from '../../../../dataplane/linux.ts'
+import { errno, type Feature, readDeviceMtu, type TunFailure } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
+import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { shellWord } from '../../../base/text.ts'
 import { deviceColumns } from '../../../host/interface.ts'
 import { batch, type LinkInfo, readLink, showJson } from '../../../host/ip.ts'
@@ -32,13 +25,18 @@ import { hasIpv6Address, hasRoute } from '../../../host/routes/proc-route.ts'
 import { DEVICE_ALIAS } from '../../../host/routes/route-entry.ts'
 import type { LocalVtep, VtepPlan } from '../node.ts'
 import { warnOfRemovedAddresses } from '../removed-addresses.ts'
+import { adoptQueues, type DeviceQueues, openQueues } from './device-queues.ts'
 
-/** Creates or opens the device. @throws FlanneletteError device-foreign, device-busy, tun-unavailable, not-permitted */
+/**
+ * Creates or opens the device; see openQueues. One that an earlier run made with one queue cannot serve several workers, and
+ * is created again. @throws FlanneletteError device-foreign, device-busy, tun-unavailable, not-permitted
+ */
 export async function openDevice(
   deviceName: string,
   settings: OperatorSettings,
   log: Log,
-): Promise<readonly OpenTun[]> {
+  withoutFlowQueues?: Feature,
+): Promise<DeviceQueues> {
   const present = await inspectOverlayDevice(deviceName)
   if (present.kind === 'foreign') {
     throw new FlanneletteError('device-foreign', `${deviceName} is already there: ${present.what}`, {
@@ -47,45 +45,30 @@ export async function openDevice(
   }
   // The kernel refuses this only for a device with one queue; to one with several it would attach another queue.
   if (present.kind === 'ours' && isAttached(present.link)) throw deviceBusy(deviceName)
-  const opened = await openQueues(deviceName, settings, log)
+  let opened = await openQueues(deviceName, settings, withoutFlowQueues)
+  if (present.kind === 'ours' && 'step' in opened && opened.step === 'attach' && opened.errno === errno.EINVAL) {
+    const lost = await lostRoutesClause(deviceName)
+    const why = `${deviceName} was made for one worker`
+    log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment${lost}`)
+    await removeOverlayLink(deviceName)
+    opened = await openQueues(deviceName, settings, withoutFlowQueues)
+  }
   if ('step' in opened) throw tunError(deviceName, opened)
   return opened
 }
 
-/** Uses the queues of a predecessor. @throws FlanneletteError tun-unavailable */
-export async function adoptDevice(deviceName: string, fds: readonly number[], settings: OperatorSettings) {
-  const queues = await adoptOverlayDevice(fds, tunOptions(settings))
-  if ('step' in queues) throw tunError(deviceName, queues)
-  return queues
+/** Uses the queues of a predecessor; resolves with `null` without one. @throws FlanneletteError tun-unavailable */
+export async function adoptDevice(deviceName: string, settings: OperatorSettings, shared: SharedDescriptors) {
+  const adopted = await adoptQueues(deviceName, settings, shared)
+  if (adopted !== null && 'step' in adopted) throw tunError(deviceName, adopted)
+  return adopted
 }
 
-function tunOptions({ driver, tunOffload }: OperatorSettings) {
-  return { header: driver !== 'plain', offloads: tunOffload }
-}
-
-/** A device that an earlier run made with one queue cannot have several, nor the reverse: it is then created again. */
-async function openQueues(deviceName: string, settings: OperatorSettings, log: Log): Promise<OpenTun[] | TunFailure> {
-  const { workers } = settings
-  const options = tunOptions(settings)
-  const opened = await openOverlayDevice(deviceName, workers, options)
-  if (!('step' in opened) || opened.step !== 'attach' || opened.errno !== errno.EINVAL) return opened
-  const why = `${deviceName} was made ${workers > 1 ? 'for one worker' : 'for several workers'}`
-  const lost = await lostRoutesClause(deviceName)
-  log.warn('device-recreated', `replaced the device: ${why}; packets are lost for a moment${lost}`)
-  await removeOverlayLink(deviceName)
-  return openOverlayDevice(deviceName, workers, options)
-}
-
-/** Closes the queues. A persistent device remains. */
-export async function closeAll(tuns: readonly OpenTun[]): Promise<void> {
-  for (const { fd } of tuns) await closeDescriptor(fd)
-}
-
-/** Sets addresses, MTU and routes. */
-export async function configureDevice(local: LocalVtep, log: Log): Promise<void> {
+/** Sets addresses, MTU, the length of the queues, and routes. */
+export async function configureDevice(local: LocalVtep, queuePackets: number, log: Log): Promise<void> {
+  const { deviceName: name, mtuBytes } = local
   const networks = local.networks.map(({ network, subnet }) => ({ network, address: subnet.address }))
-  const removed = await configureOverlayLink({ name: local.deviceName, mtuBytes: local.mtuBytes, networks })
-  warnOfRemovedAddresses(removed, local, log)
+  warnOfRemovedAddresses(await configureOverlayLink({ name, mtuBytes, queuePackets, networks }), local, log)
 }
 
 /** Whether the device is configured, by a check that is cheap enough to run often. */
@@ -106,7 +89,7 @@ function isRouted({ networks, deviceName }: LocalVtep): boolean {
   })
 }
 
-/** Packets that the device's full queue lost before the engine could read them, as the kernel counts them (proc(5)). */
+/** Packets that the device's full queues lost before the engine could read them, as the kernel counts them (proc(5)). */
 export function transmitDropped(deviceName: string): number {
   return deviceColumns(deviceName)?.[11] ?? 0
 }

@@ -1,10 +1,11 @@
-// The sockets of the userspace dataplane: one that receives for each worker, all on the service port, and a few that
+// The sockets of the userspace dataplane: some that receive for each worker, all on the service port, and a few that
 // send from other ports. The backend `ipip` has raw sockets in their place (ipip-sockets.ts).
 
 import {
   formatAddress,
   type OperatorSettings,
   type RawPorts,
+  shareOfWorker,
   type UnderlayAddress,
 } from '../../../../dataplane/index.ts'
 import {
@@ -17,17 +18,21 @@ import {
   openUnderlaySockets,
   type PathFds,
   rawDriverFailure,
+  receiveOnFirstUnderlaySockets,
 } from '../../../../dataplane/linux.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import type { Log } from '../../../base/log.ts'
 import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 import { localPortRange } from '../../../host/sysctl.ts'
 import type { VtepPlan } from '../node.ts'
+import { wantedQueues } from './device-queues.ts'
 import { openRawSockets } from './ipip-sockets.ts'
 
 export interface UnderlaySockets {
-  /** One for each worker. */
+  /** The first of each worker. */
   readonly receiving: readonly OpenUdpSocket[]
+  /** Further sockets of the port, dealt out to the workers in turn: their flow queues. Default: none. */
+  readonly moreReceivingFds?: readonly number[]
   /** One for each source port; empty when all is sent from the service port. */
   readonly sendingFds: readonly number[]
   /** One set for each worker where DF may be set; else empty. */
@@ -40,11 +45,12 @@ export interface UnderlaySockets {
   readonly missingPorts: number
 }
 
-type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'sendingFds' | 'paths' | 'idleFds'>
+type OpenSockets = Pick<UnderlaySockets, 'receiving' | 'moreReceivingFds' | 'sendingFds' | 'paths' | 'idleFds'>
 
 /** All descriptors, by their role. */
 const ROLES = {
   receiving: ({ receiving }: OpenSockets) => receiving.map(({ fd }) => fd),
+  'more-receiving': ({ moreReceivingFds = [] }: OpenSockets) => moreReceivingFds,
   sending: ({ sendingFds }: OpenSockets) => sendingFds,
   fragmenting: ({ paths }: OpenSockets) => paths.map(({ fragmentingFd }) => fragmentingFd),
   probing: ({ paths }: OpenSockets) => paths.map(({ probeFd }) => probeFd),
@@ -67,16 +73,26 @@ export async function openSockets(local: VtepPlan, settings: OperatorSettings, l
     return withPorts({ receiving, sendingFds: [], paths, idleFds: [idleFd] }, port, settings)
   }
   if (settings.driver === 'raw') await refuseWithoutRawSocket()
-  const receiving = await openUnderlaySockets(underlayAddress, port, settings.workers, settings.outerDf)
-  if ('step' in receiving) throw socketError(underlayAddress, port, receiving.errno)
-  warnOfSmallBuffer(receiving[0]!, log)
-  const paths = await openPaths(local, settings, receiving)
+  const ofPort = await openPort(local, settings)
+  warnOfSmallBuffer(ofPort[0]!, log)
+  const paths = await openPaths(local, settings, ofPort)
   const sendingFds = await openSendingSockets(underlayAddress, wantedSenders(settings), settings.outerDf)
   if (sendingFds.length < wantedSenders(settings)) {
     const got = `${sendingFds.length} of ${settings.sourcePorts} source ports could be opened`
     log.warn('source-ports-reduced', `${got}: flows spread less over links and cores of the underlay`)
   }
-  return withPorts({ receiving, sendingFds, paths }, port, settings)
+  const receiving = ofPort.slice(0, settings.workers)
+  const moreReceivingFds = ofPort.slice(settings.workers).map(({ fd }) => fd)
+  return withPorts({ receiving, moreReceivingFds, sendingFds, paths }, port, settings)
+}
+
+/** Opens a socket for each flow queue, or else for each worker. */
+async function openPort({ underlayAddress, port }: VtepPlan, settings: OperatorSettings): Promise<OpenUdpSocket[]> {
+  const open = (count: number) => openUnderlaySockets(underlayAddress, port, count, settings.outerDf)
+  const wanted = await open(wantedQueues(settings))
+  const opened = 'step' in wanted ? await open(settings.workers) : wanted
+  if ('step' in opened) throw socketError(underlayAddress, port, opened.errno)
+  return opened
 }
 
 function warnOfSmallBuffer({ receiveBufferBytes }: OpenUdpSocket, log: Log): void {
@@ -113,13 +129,19 @@ export async function adoptSockets(
     const dontFragmentFd = dontFragmentFds[index]
     return { fragmentingFd, probeFd: probeFds[index]!, ...(dontFragmentFd === undefined ? {} : { dontFragmentFd }) }
   })
-  return withPorts({ receiving, sendingFds: take('sending'), paths, idleFds: take('idle') }, port, settings)
+  const others = { moreReceivingFds: take('more-receiving'), sendingFds: take('sending'), idleFds: take('idle') }
+  return withPorts({ receiving, paths, ...others }, port, settings)
 }
 
-/** Offers a successor the sockets that are open at that time. */
+/** Offers a successor the sockets that are open at that time. Those of the port that it does not take get no more packets. */
 export function offerSockets(deviceName: string, current: () => OpenSockets | null, shared: SharedDescriptors): void {
+  const sockets = () => current() ?? { receiving: [], sendingFds: [], paths: [] }
+  const setMoreUsed = async (isUsed: boolean) => {
+    const { receiving } = sockets()
+    if (receiving[0] !== undefined) await receiveOnFirstUnderlaySockets(receiving[0].fd, isUsed ? null : receiving.length)
+  }
   for (const [role, fdsOf] of Object.entries(ROLES)) {
-    shared.offer(`${deviceName} ${role}`, () => fdsOf(current() ?? { receiving: [], sendingFds: [], paths: [] }))
+    shared.offer(`${deviceName} ${role}`, () => fdsOf(sockets()), role === 'more-receiving' ? setMoreUsed : undefined)
   }
 }
 
@@ -154,9 +176,10 @@ export async function closeSockets(sockets: OpenSockets): Promise<void> {
 }
 
 /** The descriptors of the worker of that index. */
-export function socketsOfWorker({ receiving, paths }: UnderlaySockets, index: number) {
+export function socketsOfWorker({ receiving, moreReceivingFds = [], paths }: UnderlaySockets, index: number) {
   const pathFds = paths[index]
-  return { socketFd: receiving[index]!.fd, ...(pathFds === undefined ? {} : { pathFds }) }
+  const moreSocketFds = shareOfWorker(moreReceivingFds, index, receiving.length)
+  return { socketFd: receiving[index]!.fd, moreSocketFds, ...(pathFds === undefined ? {} : { pathFds }) }
 }
 
 /** How the underlay can distinguish flows, as text for the status. */

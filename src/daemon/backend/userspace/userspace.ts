@@ -21,7 +21,7 @@ import { ConflictingRouteWatch } from '../routes/conflicting-route-watch.ts'
 import { allCarried } from '../routes/peer-route-plan.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
-import { configureDevice, findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
+import { findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { TableSupervisor } from './table-supervisor.ts'
 import { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
@@ -152,7 +152,7 @@ export class UserspaceBackend implements TunnelBackend {
     const { sockets } = this.#phase
     const started: Started = { name: 'started', node, tunnelGso: null, stoppedEngine: null }
     this.#phase = started
-    await configureDevice(node, this.#log)
+    await this.#device.configure(node)
     if (this.#settings.tunnelGso) started.tunnelGso = await this.#openTunnelGso(started)
     // The first table has the routes that the device has kept, so that a restart or takeover loses none of their packets.
     const [maxSegments] = await Promise.all([this.#startWorkers(started, sockets), this.#table.read(node.deviceName)])
@@ -160,9 +160,10 @@ export class UserspaceBackend implements TunnelBackend {
     const { receivesMerged, receiveBufferBytes } = sockets.receiving[0]!
     this.#log.info('dataplane-started', `userspace dataplane on ${node.deviceName}`, {
       driver: this.#settings.driver,
-      workers: this.#device.queues.length,
+      workers: this.#settings.workers,
+      queues: this.#device.opened.queues.length,
       entropy: entropyOf(sockets),
-      offloads: this.#device.queues[0]!.offloads,
+      offloads: this.#device.opened.queues[0]!.offloads,
       maxSegments,
       receivesMerged,
       receiveBufferBytes,
@@ -183,7 +184,7 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   async #startWorkers({ node, tunnelGso }: Started, sockets: UnderlaySockets): Promise<number> {
-    const maxSegments = await this.#workers.start(node, { queues: this.#device.queues, sockets, tap: tunnelGso?.tap })
+    const maxSegments = await this.#workers.start(node, { device: this.#device.opened, sockets, tap: tunnelGso?.tap })
     if (this.#options.descriptors?.isStandby) await this.#workers.group?.setStandby(true)
     return maxSegments
   }
@@ -236,7 +237,7 @@ export class UserspaceBackend implements TunnelBackend {
   async #changeMtu(started: Started, node: LocalVtep): Promise<void> {
     const { group, counters } = this.#workers
     if (node.mtuBytes > started.node.mtuBytes) await group?.setMtu(node.mtuBytes)
-    await configureDevice(node, this.#log)
+    await this.#device.configure(node)
     await group?.setMtu(node.mtuBytes)
     started.node = node
     counters.tryAgain()
@@ -360,7 +361,7 @@ export class UserspaceBackend implements TunnelBackend {
       await this.#move(started, node).catch(() => {})
       return { retryInMs: REST_MS }
     }
-    const isDeviceRead = await this.#device.repair(node, (fds) => this.#workers.group?.replaceDevice(fds))
+    const isDeviceRead = await this.#device.repair(node, (...fds) => this.#workers.group?.replaceDevice(...fds))
     const areRoutesRead = await this.#conflicts.check(node, this.#peers)
     return isDeviceRead && areRoutesRead && this.#impairment(started) === null ? 'in-sync' : { retryInMs: REST_MS }
   }

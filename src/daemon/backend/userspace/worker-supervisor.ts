@@ -1,13 +1,14 @@
 // The workers of the userspace dataplane: their start and stop, their table, and what they report. Counters and the
 // generation of the table continue when a move replaces the workers.
-import { type OperatorSettings, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
-import type { Feature, FeatureName, OpenTun } from '../../../../dataplane/linux.ts'
+import { type OperatorSettings, shareOfWorker, WorkerGroup, type WorkerReport } from '../../../../dataplane/index.ts'
+import type { Feature, FeatureName } from '../../../../dataplane/linux.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { BackendReport } from '../backend.ts'
 import { type LocalVtep, networkFor } from '../node.ts'
 import type { RouteTools } from '../routes/peer-routes.ts'
 import type { PlannedTable } from '../routes/table-additions.ts'
+import type { DeviceQueues } from './device-queues.ts'
 import { findFeatures } from './driver-features.ts'
 import type { TunnelGsoSupervisor } from './tunnel-gso.ts'
 import { socketsOfWorker, type UnderlaySockets } from './underlay-sockets.ts'
@@ -29,7 +30,7 @@ export interface WorkerSupervisorOptions extends Pick<RouteTools, 'clock' | 'log
 
 /** The descriptors between which workers move packets. */
 export interface WorkerDescriptors {
-  readonly queues: readonly OpenTun[]
+  readonly device: DeviceQueues
   readonly sockets: UnderlaySockets
   readonly tap: TunnelGsoSupervisor['tap'] | undefined
 }
@@ -73,15 +74,19 @@ export class WorkerSupervisor {
   }
 
   /** The workers read no packet before their first table. Resolves with the most segments that one send may carry. */
-  async start(node: LocalVtep, { queues, sockets, tap }: WorkerDescriptors): Promise<number> {
+  async start(node: LocalVtep, { device, sockets, tap }: WorkerDescriptors): Promise<number> {
     const { settings } = this.#options
-    const descriptors = { tun: queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
+    const tunFds = device.queues.map(({ fd }) => fd)
+    const descriptors = { tun: device.queues[0]!, receiving: sockets.receiving, underlayAddress: node.underlayAddress }
     const { maxSegments, features } = await findFeatures(settings, { ...descriptors, isUdp: node.port !== 0 })
-    this.counters.begin(features)
+    this.counters.begin([...features, device.flowQueues])
     const warmUp = settings.warmUp && this.#generation === 0 // not during a move, when packets are waiting
     this.#group = await WorkerGroup.start({
       settings: { ...settings, ...nodeSettings(node, features), maxSegments, warmUp, rawPorts: sockets.rawPorts },
-      queues: queues.map(({ fd }, index) => ({ tunFd: fd, tap, ...socketsOfWorker(sockets, index) })),
+      queues: Array.from({ length: settings.workers }, (_, worker) => {
+        const [tunFd, ...moreTunFds] = shareOfWorker(tunFds, worker, settings.workers)
+        return { tunFd: tunFd!, moreTunFds, tunWriteFd: device.writeFd, tap, ...socketsOfWorker(sockets, worker) }
+      }),
       senderFds: sockets.sendingFds,
       // New workers receive the same table, which keeps its generation.
       generation: Math.max(this.#generation - 1, 0),

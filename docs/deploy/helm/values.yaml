@@ -16,6 +16,9 @@ enableNFTables: false
 # Flags of `flannelette run` besides --kube-subnet-mgr, --supervise, --ready-file and --healthz-port.
 args:
   - --ip-masq
+# Further variables of the daemon, as `env` and `envFrom` of a container: for example a Secret with the keys of aws-vpc.
+env: []
+envFrom: []
 healthzPort: 8081
 # RollingUpdate replaces the pods without losing a packet. With OnDelete the operator deletes each pod, with a gap.
 updateStrategy: RollingUpdate

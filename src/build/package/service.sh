@@ -35,14 +35,26 @@ stop_service() {
   if command -v systemctl >/dev/null; then systemctl --quiet disable flannelette || true; fi
 }
 
+# The daemon's keys and endpoints for aws-vpc and gce, one word each. systemd's format is not a script.
+cloud_variables() {
+  [ ! -r /etc/default/flannelette ] ||
+    sed -nE "s/^((AWS|GCE|CLOUDSDK)_[A-Z0-9_]+)=[\"']?([^\"' ]*)[\"']? *\$/\\1=\\3/p" /etc/default/flannelette
+}
+
+clean_up() (
+  set -f
+  for variable in $(cloud_variables); do export "${variable?}"; done
+  exec "$prefix/bin/flannelette" cleanup --yes --docker-opts-file /run/flannel/docker
+)
+
 clean_host() {
   # Without state no daemon has run from this root. In a chroot, devices and rules belong to the host outside.
   [ -d /var/lib/flannelette ] || return 0
   # A host that went back to flanneld uses the same subnet.env and the same names of chains.
   if grep -qs '^flanneld' /proc/[0-9]*/comm; then
     echo 'flannelette: flanneld runs, so devices, routes, rules and subnet.env stay'
-  elif ! "$prefix/bin/flannelette" cleanup --yes --docker-opts-file /run/flannel/docker; then
-    echo 'flannelette: devices, routes and rules stay until the next boot' >&2
+  elif ! clean_up; then
+    echo 'flannelette: devices, routes and rules that are left on this host stay until the next boot' >&2
   fi
 }
 

@@ -46,7 +46,7 @@ export function flowsAlong(paths: readonly Path[], view: NodeView, links: readon
       .flatMap(({ kind, publicIp: peer, subnet, local }) => {
         const remote = { peer, subnet: subnetOf(subnet)! }
         const ofPods = (hop: Hop) => bridges.flatMap((pods) => podFlows(pods, hop, remote))
-        if (kind === 'route') return ofPods({ device: local.underlayInterface, gateway: peer })
+        if (kind === 'route') return ofPods({ device: local.underlayInterface, gateway: local.isCloud ? null : peer })
         return [...tunnelFlowsOf(view, peer, links), ...ofPods({ device: carried.device, gateway: null })]
       })
   })

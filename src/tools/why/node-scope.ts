@@ -4,6 +4,7 @@ import { familyOf } from '../../base/ip-family.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import { leaseSubnets } from '../doctor/path.ts'
+import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
 import { type Course, forwarded, type ImaginedPacket } from './course.ts'
 import { checkDevice, checkPodRoute, passKernel, routeBack } from './kernel.ts'
 import { isInOwnSubnet, missingLease, peerHolding } from './leases.ts'
@@ -56,7 +57,8 @@ function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPac
   return subnet && formatAddress(subnet.address)
 }
 
-function leave(course: Course, { stack, packet, link, nextHop }: Departure): null {
+function leave(course: Course, departure: Departure): null {
+  const { stack, packet, link, nextHop } = departure
   const { destination } = packet
   const record = course.at(stack.name, 'leave')
   if (neighbourEntry(stack, link.ifname, nextHop)?.state?.some((one) => ['FAILED', 'INCOMPLETE'].includes(one))) {
@@ -66,7 +68,9 @@ function leave(course: Course, { stack, packet, link, nextHop }: Departure): nul
       .mayStop(`${text} on ${link.ifname}`, { remedy: 'check that it exists and is up' })
   }
   const holder = peerHolding(stack, destination)
-  if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
+  if (leavesForCloud(departure)) {
+    checkCloudRoutes(course, departure, holder)
+  } else if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
     const text = `${destination} belongs to ${holder.publicIp}, but leaves for ${nextHop} without a tunnel`
     record.mayStop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
   }

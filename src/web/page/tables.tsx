@@ -15,13 +15,16 @@ const ORIGINS = {
   cloud: 'These routes are in the cloud. The host sends all packets to its default gateway.',
 }
 
+/** By dataplane, what shows the next hops where `ip route` does not. */
+const ROUTE_COMMANDS: Readonly<Record<string, string>> = { wireguard: 'wg show', cloud: 'flannelette status' }
+
 export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
   const hash = useHash()
   const names = cluster.hosts.filter(({ dataplane }) => dataplane !== '').map(({ name }) => name)
   const host = names.find((name) => name === hash.get('host')) ?? names[0] ?? ''
   const targets = subnetOwners(cluster).filter(([, owner]) => owner !== host)
   const [subnet, owner] = targets.find(([one]) => one === hash.get('subnet')) ?? targets[0] ?? []
-  const isWireguard = cluster.hosts.some(({ dataplane }) => dataplane === 'wireguard')
+  const [command = 'ip route'] = cluster.hosts.flatMap(({ dataplane }) => ROUTE_COMMANDS[dataplane] ?? [])
   const hasVteps = cluster.leases.some(({ mac }) => mac !== '')
   const revision = revisionOf(cluster, Math.floor(cluster.timeMs / REFRESH_MS))
   const { value: tables, problem } = useAnswer(() => source.tables(host), host, revision)
@@ -45,7 +48,7 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
       </div>
       <Leases cluster={cluster} marked={owner} hasVteps={hasVteps} />
       <Problem text={problem} />
-      {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} isWireguard={isWireguard} />}
+      {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} command={command} />}
       {tables && (hasVteps || tables.origin === 'cloud') && <div class="dim">{ORIGINS[tables.origin]}</div>}
       {tables && <Changes host={host} history={tables.history} />}
     </div>
@@ -83,8 +86,8 @@ function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; h
 }
 
 /** Each marked row is found by the result of the one before, so the marks end where a row is missing. */
-function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVteps: boolean; isWireguard: boolean }) {
-  const { tables, subnet, hasVteps, isWireguard } = props
+function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVteps: boolean; command: string }) {
+  const { tables, subnet, hasVteps, command } = props
   const { routes, neighbours, fdb } = tables
   const route = routes.findIndex((row) => row.subnet === subnet)
   const via = routes[route]?.via
@@ -94,7 +97,7 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
   const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ No row for {key}.</p>
   return (
     <div class="tables-lookups">
-      <Card title="1. Which next hop?" about={tables.origin !== 'cloud' && <code>{isWireguard ? 'wg show' : 'ip route'}</code>}>
+      <Card title="1. Which next hop?" about={tables.origin !== 'cloud' && <code>{command}</code>}>
         <Table
           name="Routes"
           columns={['Subnet', 'Next hop', 'Device']}

@@ -52,6 +52,8 @@ export interface CloudClient {
   remove(route: CloudRoute): Promise<void>
   /** Ends the obstacle of a view; absent where only the operator can. */
   enableForwarding?(target: string): Promise<void>
+  /** The addresses of a next hop in the last view; none if it is gone. Absent in a cloud with one table. */
+  addressesOf?(target: string): Promise<readonly string[]>
   /** The command of the cloud's own program that does what `remove` does. */
   removalCommand(route: CloudRoute): readonly string[]
 }
@@ -82,7 +84,7 @@ export interface CloudClientOptions {
 /** A call has failed. The error contains no credential, and has no `cause` that could. */
 export class CloudError extends FlanneletteError {
   readonly condition: Condition
-  /** True if the cloud has refused a write because the route differs from the last reading, which may lag. */
+  /** True if the cloud has refused the call because its subject differs from the last reading, which may lag. */
   readonly isOutdated: boolean
 
   constructor(condition: Condition, isOutdated = false) {

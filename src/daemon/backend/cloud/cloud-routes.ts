@@ -20,6 +20,7 @@ import { CheckCalls } from './check-calls.ts'
 import type { CloudClient, CloudClientOptions, CloudView } from './cloud-client.ts'
 import { openCloud } from './open-cloud.ts'
 import { OwnRoute } from './own-route.ts'
+import { PeerTables } from './peer-tables.ts'
 import { type CloudNode, ipv4Subnets, managedTables, pathsInCloud } from './route-plan.ts'
 import { RouteRecord } from './route-record.ts'
 import { findRouteRemovals } from './route-removal.ts'
@@ -48,6 +49,7 @@ interface Running {
   readonly client: CloudClient
   readonly own: OwnRoute
   readonly stale: StaleRoutes
+  readonly peerTables: PeerTables
   readonly loop: Reconciler
   node: CloudNode
 }
@@ -94,7 +96,8 @@ export class CloudRoutes implements Backend {
     const loop = new Reconciler({ clock, intervalMs: Number.POSITIVE_INFINITY, check: () => this.#check(running) })
     const node = cloudNodeOf(local)
     const own = new OwnRoute(client, this.#tools)
-    const running: Running = { client, own, stale: new StaleRoutes(client, this.#tools), loop, node }
+    const stale = new StaleRoutes(client, this.#tools)
+    const running: Running = { client, own, stale, peerTables: new PeerTables(client), loop, node }
     this.#running = running
     if (!this.#record.has(node)) {
       this.#findings = [condition('cloud-route-missing', formatPrefix(node.subnet), { tables: [] })]
@@ -181,9 +184,12 @@ export class CloudRoutes implements Backend {
     return { retryInMs: this.#delayMs(isSettled) }
   }
 
-  async #repair({ own, stale }: Running, view: CloudView, node: CloudNode, calls: CheckCalls): Promise<Condition[]> {
+  async #repair(running: Running, view: CloudView, node: CloudNode, calls: CheckCalls): Promise<Condition[]> {
+    const { own, stale, peerTables } = running
     const { routeTables } = this.#backend
-    const tables = managedTables(view, node, this.#peers ?? [], routeTables)
+    const known = managedTables(view, node, routeTables)
+    const others = routeTables === null ? view.tables.filter((table) => !known.includes(table)) : []
+    const tables = [...known, ...(await peerTables.among(others, this.#peers ?? [], calls))]
     const check = { view, node, tables, calls }
     const { isCurrent, isOwnExpired } = this.#tools.standing()
     const findings = await own.keep(check, isOwnExpired ? 'expired' : isCurrent ? 'confirmed' : 'assumed')

@@ -29,6 +29,7 @@ const TABLES_PER_PAGE = 100
 
 const FORBIDDEN = ['UnauthorizedOperation', 'AccessDenied']
 const THROTTLED = ['RequestLimitExceeded', 'Throttling']
+const OUTDATED = ['RouteAlreadyExists', 'InvalidRoute.NotFound', 'InvalidInstanceID.NotFound']
 const UNAUTHENTICATED = [
   'AuthFailure',
   'ExpiredToken',
@@ -65,6 +66,8 @@ export class Ec2Client implements CloudClient {
   readonly #metadata: Ec2Metadata
   readonly #keys: ExpiringCredentials<AwsKeys>
   #instance: Instance | null = null
+  /** By network interface, for the routes of the last reading. */
+  #instanceIds = new Map<string, string>()
 
   /** @throws FlanneletteError `usage` for wrong variables */
   constructor(options: CloudClientOptions) {
@@ -90,6 +93,8 @@ export class Ec2Client implements CloudClient {
     // A subnet without a table of its own follows the main table of the VPC.
     const ownTable = associated('subnetId', textAt(own, 'subnetId')) ?? associated('main', 'true')
     if (ownTable === undefined) throw api.failure('it lists no route table for the subnet of this node')
+    const routes = tables.flatMap((table) => itemsOf(table, 'routeSet'))
+    this.#instanceIds = new Map(routes.map((route) => [idAt(route, 'networkInterfaceId'), idAt(route, 'instanceId')]))
     return {
       target,
       ownTable: idAt(ownTable, 'routeTableId'),
@@ -127,6 +132,18 @@ export class Ec2Client implements CloudClient {
     await this.#call('ModifyNetworkInterfaceAttribute', form)
   }
 
+  async addressesOf(target: string): Promise<readonly string[]> {
+    const instanceId = this.#instanceIds.get(target)
+    if (!instanceId) return []
+    try {
+      return (await this.#interfacesOf(instanceId)).flatMap(addressesOfInterface)
+    } catch (error) {
+      // The instance is gone, or belongs to another account of a shared VPC.
+      if (error instanceof CloudError && error.isOutdated) return []
+      throw error
+    }
+  }
+
   removalCommand({ table, destination }: CloudRoute): readonly string[] {
     const region = this.#instance === null ? [] : ['--region', this.#instance.region]
     const route = ['--route-table-id', table, '--destination-cidr-block', formatPrefix(destination)]
@@ -144,13 +161,15 @@ export class Ec2Client implements CloudClient {
 
   async #interfaceWith(address: string): Promise<JsonObject> {
     const { instanceId } = await this.#identify()
-    const answer = await this.#call('DescribeInstances', { 'InstanceId.1': instanceId })
-    const found = itemsOf(answer, 'reservationSet')
-      .flatMap((reservation) => itemsOf(reservation, 'instancesSet'))
-      .flatMap((instance) => itemsOf(instance, 'networkInterfaceSet'))
-      .find((one) => [one, ...itemsOf(one, 'privateIpAddressesSet')].some((has) => has.privateIpAddress === address))
+    const found = (await this.#interfacesOf(instanceId)).find((one) => addressesOfInterface(one).includes(address))
     if (found !== undefined) return found
     throw new CloudError(condition('cloud-address-unknown', address, { instance: instanceId }))
+  }
+
+  async #interfacesOf(instanceId: string): Promise<JsonObject[]> {
+    return itemsOf(await this.#call('DescribeInstances', { 'InstanceId.1': instanceId }), 'reservationSet')
+      .flatMap((reservation) => itemsOf(reservation, 'instancesSet'))
+      .flatMap((instance) => itemsOf(instance, 'networkInterfaceSet'))
   }
 
   /** Resolves with the content of the answer's root element. */
@@ -192,8 +211,7 @@ export class Ec2Client implements CloudClient {
     if (code === 'RouteLimitExceeded') {
       return new CloudError(condition('cloud-quota-reached', form.RouteTableId ?? action, { cause }))
     }
-    const isOutdated = code === 'RouteAlreadyExists' || code === 'InvalidRoute.NotFound'
-    return new CloudError(condition('cloud-call-refused', action, { cause }), isOutdated)
+    return new CloudError(condition('cloud-call-refused', action, { cause }), OUTDATED.includes(code))
   }
 }
 
@@ -213,6 +231,14 @@ function itemsOf(element: unknown, list: string): JsonObject[] {
 
 function idAt(element: unknown, name: string): string {
   return sanitize(textAt(element, name), 200)
+}
+
+/** Its private addresses, and the public ones that AWS translates to them. */
+function addressesOfInterface(element: JsonObject): string[] {
+  return [element, ...itemsOf(element, 'privateIpAddressesSet')].flatMap((one) => [
+    textAt(one, 'privateIpAddress'),
+    textAt(one, 'association', 'publicIp'),
+  ])
 }
 
 function routeForm({ table, destination }: Pick<CloudRoute, 'table' | 'destination'>): Form {

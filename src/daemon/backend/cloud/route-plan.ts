@@ -19,22 +19,18 @@ export function ipv4Subnets(leases: readonly Lease[]): Ipv4Prefix[] {
 }
 
 /**
- * Returns the tables that need the node's route, its own table first. Each node writes its route into its own table, so
- * a table with the route of a peer is one that packets of the cluster follow. Finding them takes no further permission.
+ * Returns the tables that are known to need the node's route: its own table first, and those that have the route already.
  * @param configured the IDs that the operator has chosen instead
  */
 export function managedTables(
   view: CloudView,
   node: Pick<CloudNode, 'subnet'>,
-  peers: readonly Lease[],
   configured: readonly string[] | null,
 ): CloudTable[] {
-  const ofPeers = new Set(ipv4Subnets(peers).map(formatPrefix))
-  const isOfCluster = (route: CloudRoute) =>
-    isOwnRoute(route, view, node) || (route.isNodeRoute && !route.isDead && ofPeers.has(formatPrefix(route.destination)))
   const isOwn = ({ id }: CloudTable) => id === view.ownTable
+  const hasRoute = ({ routes }: CloudTable) => routes.some((route) => isOwnRoute(route, view, node))
   return view.tables
-    .filter((table) => configured?.includes(table.id) ?? (isOwn(table) || table.routes.some(isOfCluster)))
+    .filter((table) => configured?.includes(table.id) ?? (isOwn(table) || hasRoute(table)))
     .sort((a, b) => Number(isOwn(b)) - Number(isOwn(a)))
 }
 

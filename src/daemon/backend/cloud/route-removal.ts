@@ -22,7 +22,7 @@ export async function findRouteRemovals(
 ): Promise<RouteRemoval[]> {
   const client = await openCloud(backend, { ...options, signal: new AbortController().signal })
   const ownRoutes = (found: CloudView) =>
-    managedTables(found, node, [], backend.routeTables).flatMap(({ routes }) =>
+    managedTables(found, node, backend.routeTables).flatMap(({ routes }) =>
       routes.filter((route) => isOwnRoute(route, found, node)),
     )
   return ownRoutes(await client.read(node.address)).map((route) => ({

@@ -81,7 +81,7 @@ const FOUND_BY: Partial<Readonly<Record<ConditionCode, string>>> = {
 /** Empty if only the daemon knows one of its faults: its finding must then be read. */
 function checksThatExplain({ conditions = [] }: DaemonStatus): string[] {
   const faults = conditions.filter(({ severity, about }) => severity !== 'notice' && about !== 'peer')
-  const checks = faults.flatMap(({ code }) => FOUND_BY[code] ?? [])
+  const checks = faults.flatMap(({ code, about }) => (about === 'cloud' ? 'cloud-routes' : (FOUND_BY[code] ?? [])))
   return checks.length === faults.length ? checks : []
 }
 

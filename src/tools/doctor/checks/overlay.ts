@@ -24,6 +24,7 @@ import type { NodeView } from '../node-view.ts'
 import { leaseSubnets } from '../path.ts'
 import { RETRY_REMEDY } from '../ping/steps.ts'
 import { UDP_TUNNELS } from '../tunnel-kind.ts'
+import { cloudRoutes } from './cloud-routes.ts'
 import { routeLookup } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
 import { tunnelRoutes } from './tunnel-routes.ts'
@@ -32,6 +33,7 @@ export const OVERLAY_CHECKS: readonly Check[] = [
   { id: 'overlay-device', needsTunnel: true, judge: overlayDevice },
   { id: 'kernel-vtep', preflight: true, needsTunnel: UDP_TUNNELS, judge: kernelVtep },
   { id: 'network-route', needsTunnel: true, causes: ['overlay-device'], judge: networkRoute },
+  { id: 'cloud-routes', judge: cloudRoutes },
   { id: 'peer-routes', judge: peerRoutes },
   { id: 'tunnel-routes', needsTunnel: true, judge: tunnelRoutes },
   {

@@ -169,7 +169,8 @@ async function routeStep(path: Path, { probes }: PingRun): Promise<Outcome> {
   const obstacle = routeObstacles((await probes.flowsAlong(path)).flows).find(({ severity }) => severity === 'error')
   if (obstacle !== undefined) return { ...outcome('bad', obstacle.message, obstacle.remedy), obstacle: 'judged' }
   const reason = why === '' ? '' : ` (${why})`
-  return outcome('good', `${subnet} via ${publicIp} on ${local.underlayInterface}, without a tunnel${reason}`)
+  const via = local.isCloud ? "the cloud's route" : publicIp
+  return outcome('good', `${subnet} via ${via} on ${local.underlayInterface}, without a tunnel${reason}`)
 }
 
 function pending({ subnet, why, remedy }: Path): Outcome {
@@ -228,6 +229,8 @@ async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
   }
 }
 
+const CLOUD_ADVICE = "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "
+
 async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
   const { subnet, bridgeIp, publicIp, beside } = path
   const result = await run.ask(bridgeIp)
@@ -245,7 +248,8 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
   if (path.kind === 'tunnel' && result.refusal === '') {
     return outcome('unproven', `${text}no answer: no pod has run there yet, or its firewall drops ICMP`, next)
   }
-  return outcome('bad', text + silent(result), (await silentHostAdvice(path, run)) + next)
+  const inCloud = path.local.isCloud ? CLOUD_ADVICE : ''
+  return outcome('bad', text + silent(result), (await silentHostAdvice(path, run)) + inCloud + next)
 }
 
 /**
@@ -259,8 +263,8 @@ const ICMP_ERROR_INTERVAL_MS = 2200
  * expired. With a blackhole route, or without forwarding, it is silent.
  */
 async function lacksBridge(path: Path, run: PingRun): Promise<boolean> {
-  // Each end of a plain UDP tunnel counts as a hop.
-  const ttl = path.tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : 1
+  // Each end of a plain UDP tunnel counts as a hop, and so may the router of a cloud.
+  const ttl = path.tunnel.overheadBytes === overheadBytes('udp', false) ? 3 : path.local.isCloud ? 2 : 1
   const series = { ttl, count: 2, intervalMs: ICMP_ERROR_INTERVAL_MS, waitMs: 1000, anyAnswer: true }
   return isForwardedByPeer(await askOnce(run)(path.bridgeIp, series), path)
 }

@@ -15,14 +15,17 @@ import { PacketMemory } from '../memory/packet-memory.ts'
 import { heartbeatCell } from '../trace/record-ring.ts'
 import { joinSinks, RingSink } from '../trace/ring-sink.ts'
 import { type DriverEvents, type OpenDriver, openDriver } from './driver.ts'
+import { IdleDetector } from './idle-detector.ts'
 import type { TunDescriptors, WorkerCommand, WorkerReport, WorkerSetup, WorkerTable, WorkerTrace } from './messages.ts'
 import { monotonicClock } from './monotonic-clock.ts'
 import { FLOW_QUANTA, LONG_QUANTA, QueueTurns } from './queue-turns.ts'
 import { ScheduledDevice } from './scheduled-device.ts'
 import { StallDetector } from './stall-detector.ts'
 
-/** Longest sleep, milliseconds. A poll(2) in a foreign call cannot be cancelled, so it must be short. */
+/** Longest sleep while work may fall due, milliseconds. */
 const SLEEP_MS = 1000
+/** Longest sleep of an idle worker, milliseconds. It is below STALL_MS, so that a stall can be told from a sleep. */
+const IDLE_SLEEP_MS = 3000
 /** Interval of heartbeats while a trace runs, milliseconds. They let its reader tell an idle worker from a stalled one. */
 const HEARTBEAT_MS = 50
 /** How long a failed socket is not polled, milliseconds. */
@@ -51,6 +54,7 @@ export class PacketLoop {
   /** Buffer for reads of the wake-up fd. */
   readonly #wakeUpBytes: number
   readonly #stalls = new StallDetector()
+  readonly #idleness: IdleDetector
   #tunFds: readonly number[] = []
   #hasTunFailed = false
   readonly #socketFds: readonly number[]
@@ -87,12 +91,14 @@ export class PacketLoop {
     const readFrom = (queue: number) => this.driver.tun.readFrom(this.#tunFds[queue]!)
     const device = new ScheduledDevice({ device: this.driver.device, readFrom }, this.#tunFds.length, quanta.deviceBytes)
     this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
+    const counters = new Counters(setup.counters)
+    this.#idleness = new IdleDetector(counters)
     this.#engine = new Engine({
       memory,
       device,
       socket: this.driver.socket,
       encapsulation: encapsulationOf(settings),
-      counters: new Counters(setup.counters),
+      counters,
       settings,
       nowMs: this.#nowMs,
       dropLog: setup.dropLog,
@@ -116,7 +122,9 @@ export class PacketLoop {
 
   /** Longest wait before the next {@link turn}, milliseconds. */
   get sleepMs(): number {
-    return this.#engine.isHolding ? 0 : this.#sleepMs
+    if (this.#engine.isHolding) return 0
+    const isIdle = this.#idleness.isIdle && this.#sinks.size === 0
+    return isIdle && !this.#stalls.isPaused && this.#socketRestsUntilMs === 0 ? IDLE_SLEEP_MS : this.#sleepMs
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */
@@ -146,10 +154,11 @@ export class PacketLoop {
     this.#pollTun(this.driver.isFull())
   }
 
-  /** Publishes recorded steps and reports rejected sources; pending sends add steps between two turns. */
+  /** Publishes recorded steps, and reports rejected sources and new traffic; pending sends add steps between two turns. */
   reportPending(): void {
     if (this.#sinks.size > 0) for (const sink of this.#sinks.values()) sink.publish()
     this.#reportRejectedSources()
+    if (this.#idleness.check()) this.#channel.report({ type: 'active' })
   }
 
   close(): void {

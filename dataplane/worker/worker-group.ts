@@ -45,10 +45,13 @@ export class WorkerGroup {
   readonly #total = new Counters()
   #totalByName = this.#total.snapshot()
   #generation: number
+  /** An exit waits for all threads, and cannot cancel their sleep in a foreign call. */
+  readonly #stopAtExit = () => void this.stop()
 
   private constructor(workers: readonly DataplaneWorker[], generation: number) {
     this.workers = workers
     this.#generation = generation
+    process.once('exit', this.#stopAtExit)
   }
 
   /**
@@ -143,6 +146,7 @@ export class WorkerGroup {
 
   /** Ends all threads; see DataplaneWorker.stop. */
   async stop(): Promise<void> {
+    process.off('exit', this.#stopAtExit)
     await Promise.all(this.workers.map((worker) => worker.stop()))
   }
 }

@@ -1,4 +1,4 @@
-// The script of a worker thread, which moves packets and nothing else. It blocks in poll(2) for at most a second and is
+// The script of a worker thread, which moves packets and nothing else. It blocks in poll(2) for a few seconds at most and is
 // woken through the wake-up fd when the main thread has posted a command. The dgram driver needs the thread's event loop
 // instead.
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads'

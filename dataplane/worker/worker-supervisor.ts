@@ -8,7 +8,7 @@ const RECOVERED_MS = 10_000
 /** Delay before the second start in a row, milliseconds; doubled for each further one. */
 const FIRST_DELAY_MS = 100
 const MAX_DELAY_MS = 5000
-/** Time for a thread to end after the stop command, milliseconds: it sleeps for a second at most. */
+/** Time for a thread to end after the stop command, milliseconds. */
 const STOP_TIMEOUT_MS = 1200
 /** Time for a thread to end after it was terminated, milliseconds. */
 const TERMINATE_TIMEOUT_MS = 200

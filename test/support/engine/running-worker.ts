@@ -106,7 +106,7 @@ export async function startGroup(namespace: string, tunFds: readonly number[], g
       mergeUdp: true,
       ...given.settings,
     },
-    onReport: (report) => reports.push(report),
+    onReport: (report) => report.type === 'active' || reports.push(report),
     onWorkerDeath: ({ message }, delayMs) => deaths.push({ message, delayMs }),
   }
   // This thread makes the raw socket, also after a death.

@@ -56,7 +56,8 @@ function dataplaneInWords({ dataplane, driver, wireguard }: DaemonStatus): strin
 
 function deviceInWords({ device, mtu, vni, port }: NonNullable<DaemonStatus['node']>): string {
   if (device === '') return `none, MTU ${mtu}`
-  return `${device}, MTU ${mtu}, ${port === 0 ? 'IP protocol 4' : `VNI ${vni}, UDP port ${port}`}`
+  const ofVxlan = vni === 0 ? '' : `VNI ${vni}, `
+  return `${device}, MTU ${mtu}, ${port === 0 ? 'IP protocol 4' : `${ofVxlan}UDP port ${port}`}`
 }
 
 function facts({ status }: StatusReport, terminal: Terminal, nowMs: number): string {

@@ -15,6 +15,8 @@ describe('what is masked', () => {
     ["ExecStart=x '--token=hunter2 hunter2' y", `ExecStart=x '--token=${MASK}' y`],
     ['{"password": "hunter2\\"hunter2", "user": "a"}', `{"password": ${MASK}, "user": "a"}`],
     ['"Config": "{\\"password\\": \\"hunter2 x\\", \\"a\\": 1}"', `"Config": "{\\"password\\": ${MASK}, \\"a\\": 1}"`],
+    ['{"Type": "wireguard", "PSK":\n"hunter2+/="}', `{"Type": "wireguard", "PSK":\n${MASK}}`],
+    ['"Config":"{\\"PSK\\":\\n\\t\\"hunter2+/=\\"}"', `"Config":"{\\"PSK\\":${MASK}"${MASK}\\"}"`],
     ['  token: hunter2', `  token: ${MASK}`],
     ['    client-key-data: hunter2==', `    client-key-data: ${MASK}`],
     ['PrivateKey = hunter2=', `PrivateKey = ${MASK}`],

@@ -38,6 +38,8 @@ const CASES: Record<HostName, readonly Case[]> = {
     ['a pattern for IPv4 serves both families', 'dual iface-regex=^198', 'eth1 198.51.100.1 2001:db8:1::1 '],
     ['a pattern for IPv6 serves both families', 'dual iface-regex=db8:1:', 'eth1 198.51.100.1 2001:db8:1::1 '],
     ['a match in both families comes first', 'dual iface-regex=^19|db8:1:', 'eth1 '],
+    ['a sufficient family serves where the other is missing', 'dual sufficient iface-regex=^172', 'eth2 172.'],
+    ['a sufficient family does not exclude the other', 'dual sufficient iface-regex=^198', 'eth1 198.51.100.1 2001:'],
     ['a match that lacks a family says so', 'dual iface-regex=^172', 'interface eth2 has no usable IPv6 address'],
     ['a pattern without a match is refused', 'iface-regex=^ib', 'no interface has an address or name that matches'],
     ['of several matches the previous one wins', 'iface-regex=^eth was=172.16.0.1', 'eth2 '],
@@ -133,6 +135,7 @@ export async function outcomeOf(input: string, show: ShowIp): Promise<string> {
     families: (['ipv6', 'dual'] as const).find((one) => words.has(one)) ?? ('ipv4' as const),
     podPrefixes: [parsePrefix('10.244.0.0/16')!, parseIpv6Prefix('fd00:10:244::/48')!],
     previous: (words.get('was') ?? []).map((text) => parseIpv4(text) ?? parseIpv6(text)!),
+    sufficient: words.has('sufficient') ? ('ipv4' as const) : undefined,
     isRunning: words.has('running'),
   }
   try {

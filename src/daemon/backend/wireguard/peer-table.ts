@@ -13,7 +13,8 @@ import type { UniquePeers, WantedPeer } from './wanted-peers.ts'
 
 /**
  * A device starts a handshake when the keepalive of a peer is switched on, so it is on until the next check. Without that, a
- * peer that has lost its session, or does not know the endpoint of this node, would lose packets for up to 15 s.
+ * peer that has lost its session, or does not know the endpoint of this node, would lose packets for up to 15 s. It stays on
+ * for a silent peer, whose state would otherwise not change before a pod sends to it.
  */
 const HANDSHAKE_KEEPALIVE_SECONDS = 25
 
@@ -45,7 +46,7 @@ export class PeerTable {
   plan({ peers }: UniquePeers, present: DeviceState['peers'], contactsAll: boolean): DeviceChange {
     return {
       removed: [...present.keys()].filter((publicKey) => !peers.has(publicKey)),
-      changed: [...peers.values()].flatMap((one) => this.#changeOf(one, present.get(one.publicKey), contactsAll) ?? []),
+      changed: [...peers.values()].flatMap((one) => this.#changesOf(one, present.get(one.publicKey), contactsAll)),
     }
   }
 
@@ -79,7 +80,7 @@ export class PeerTable {
     return { status, state: known.history.state }
   }
 
-  #changeOf(wanted: WantedPeer, peer: DevicePeer | undefined, contactsAll: boolean): PeerChange | null {
+  #changesOf(wanted: WantedPeer, peer: DevicePeer | undefined, contactsAll: boolean): PeerChange[] {
     const { publicKey, subnets } = wanted
     const { presharedKey } = this.#config
     const hasAccess =
@@ -88,9 +89,12 @@ export class PeerTable {
       subnets.every((subnet) => peer.subnets.includes(subnet))
     const endpoint = this.#newEndpoint(wanted, peer)
     const contacts = endpoint !== null || (contactsAll && peer?.endpoint != null)
-    const keepaliveSeconds = this.#config.keepaliveSeconds || (contacts ? HANDSHAKE_KEEPALIVE_SECONDS : 0)
-    if (hasAccess && endpoint === null && peer.keepaliveSeconds === keepaliveSeconds) return null
-    return { publicKey, access: hasAccess ? null : { subnets, presharedKey }, endpoint, keepaliveSeconds }
+    const isAwaited = peer?.endpoint != null && isSilent(this.#known.get(publicKey)?.history ?? {})
+    const keepaliveSeconds = this.#config.keepaliveSeconds || (contacts || isAwaited ? HANDSHAKE_KEEPALIVE_SECONDS : 0)
+    const change = { publicKey, access: null, endpoint, keepaliveSeconds }
+    if (!hasAccess) return [{ ...change, access: { subnets, presharedKey } }]
+    if (contacts && peer.keepaliveSeconds > 0) return [{ ...change, keepaliveSeconds: 0 }, change]
+    return contacts || peer.keepaliveSeconds !== keepaliveSeconds ? [change] : []
   }
 
   /** Returns `null` if the device keeps the endpoint that it has. */

@@ -4,6 +4,7 @@ import type { Clock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
 import type { WireguardConfig } from '../../../config/backend-config.ts'
 import { hostFailureOf } from '../../../host/command.ts'
 import { readLink } from '../../../host/ip.ts'
@@ -49,6 +50,7 @@ export class WireguardTunnel implements TunnelBackend {
   readonly #table: PeerTable
   readonly #routeWatch: ConflictingRouteWatch
   readonly #conditionLog: ConditionLog
+  readonly #queue = new SerialQueue()
   readonly #wanted = memoizeLast(wantedPeers)
   readonly #allPending = memoizeLast(allCarried)
   readonly #pendingPaths = memoizeLast(pendingPaths)
@@ -89,6 +91,7 @@ export class WireguardTunnel implements TunnelBackend {
     const loop: Reconciler = new Reconciler({
       ...CHECKS,
       clock: tools.clock,
+      queue: this.#queue,
       intervalMs: device.readIntervalMs,
       // A repair that fails changes the link itself, and must not cut its back-off short.
       watch: (kick) =>
@@ -101,11 +104,14 @@ export class WireguardTunnel implements TunnelBackend {
 
   /** The device listens on all addresses of the host, so only peers have to learn a new one. */
   async update(node: LocalVtep): Promise<void> {
-    if (this.#running === null) return
-    this.#contactsAll ||= node.underlayAddress !== this.#running.node.underlayAddress
-    this.#running.node = node
-    await configureDevice(node, this.#options.tools.log)
-    await this.#running.loop.run()
+    const running = this.#running
+    if (running === null) return
+    await this.#queue.run(() => {
+      this.#contactsAll ||= node.underlayAddress !== running.node.underlayAddress
+      running.node = node
+      return configureDevice(node, this.#options.tools.log)
+    })
+    await running.loop.run()
   }
 
   async setPeers(peers: readonly Lease[]): Promise<number> {

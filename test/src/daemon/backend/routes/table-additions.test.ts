@@ -138,6 +138,18 @@ describe('a route through a peer', () => {
   })
 })
 
+test("with ipip the gateway of a route is the peer's host, and the tunnel's own packets are not sent into it", () => {
+  const local = localVtep({ encapsulation: 'ipip', port: 0 })
+  const routes = [RANGE, '192.0.2.0/24'].map((dst) => ({ dst, gateway: '192.0.2.2', dev: 'flannel.1' }))
+  const { conditions, ...table } = planTable([lease(2), lease(3)], local, { routes, rules: [rule(32766, 'main')] })
+  const settings = { ...DEFAULT_ENGINE_SETTINGS, ...local, encapsulation: 'ipip' } as const
+  const engine = { ...table, settings, port: 0, generation: 1 }
+  const send = (bytes: Uint8Array) => simulate(engine, { direction: 'outbound', bytes })
+  expect(conditions).toEqual([])
+  expect(send(udpPacket({ destination: SERVER })).sent).toMatchObject({ address: addressOf('192.0.2.2') })
+  expect(send(ipPacket(4, udpPacket(), { source: '192.0.2.1', destination: '192.0.2.3' })).dropped).toBe('no-route')
+})
+
 describe.each([
   {
     range: RANGE,

@@ -34,6 +34,17 @@ test('the port is opened in the base chain, for the peers on the underlay, after
   ])
 })
 
+test('IP in IP is opened by its protocol number; ufw has no command for that', () => {
+  const ends = { family: 'ipv4', local: '192.0.2.1', port: 0, underlayInterface: 'eth0', isBound: false } as const
+  const flows = tunnelFlows({ ...ends, peer: '192.0.2.2' })
+  expect(findObstacles(flows, rules(':INPUT DROP'))).toMatchObject([
+    { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -d 192.0.2.1 -p 4 -j ACCEPT' },
+  ])
+  expect(findObstacles(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n')))).toMatchObject([
+    { command: null, advice: 'allow IP protocol 4 between the nodes in the settings of ufw' },
+  ])
+})
+
 test('many peers are covered by a few prefixes', () => {
   const peers = Array.from({ length: 200 }, (_, index) => `198.51.100.${index}`)
   const [obstacle] = findObstacles(tunnel(...peers, '203.0.113.9'), rules(':INPUT DROP'))

@@ -1,0 +1,43 @@
+// The backend ipip on the userspace dataplane. test/long/backends/ipip.long.test.ts has more, test/uml the kernel's device.
+import { expect, test } from 'vitest'
+import {
+  countersOf,
+  eventually,
+  expectCleanCounters,
+  labUnderTest,
+  leaseText,
+  warningsOf,
+} from '../../support/lab/lab-under-test.ts'
+import { expectTransfer } from '../../support/lab/transfer.ts'
+import { startTrace } from '../../support/trace/running-trace.ts'
+
+const lab = labUnderTest({ name: 'ipip', backend: 'ipip', hosts: 2, pods: 1 })
+
+test("the lease is flannel's, and a stream arrives intact, coalesced and without a drop", async () => {
+  expect(leaseText('ipip', '10.244.1.0-24')).toBe('{"PublicIP":"192.168.56.11","PublicIPv6":null,"BackendType":"ipip"}')
+  await expectTransfer(lab().endpoint('pod1.1'), lab().endpoint('pod2.1'), 8)
+  await eventually(() => {
+    const counters = countersOf(lab(), 'host2')
+    expect(counters['inbound.bytes.passed']).toBeGreaterThan(8 * 2 ** 20)
+    expect(counters['inbound.calls.write']).toBeLessThan(counters['inbound.packets.passed']! / 2)
+    expectCleanCounters(counters)
+  })
+  expect(warningsOf(lab(), 'host1').filter(({ event }) => event !== 'bridge-netfilter-missing')).toEqual([])
+})
+
+test('a trace follows a ping over both hosts, and its filter sees the outer header', async () => {
+  const trace = await startTrace('-c 1 --lab ipip --max-delay 30s icmp and src host pod1.1', ['--outer', 'ip proto 4'])
+  await lab().ping('pod1.1', 'pod2.1')
+  const { stdout, exitCode } = await trace.ended
+  expect(exitCode).toBe(0)
+  for (const line of [
+    /route +10\.244\.2\.0\/24 via 192\.168\.56\.12 dev flannel\.ipip onlink$/m,
+    /outer +192\.168\.56\.11 → 192\.168\.56\.12, IP protocol 4$/m,
+    /size +84 \+ 20 IPv4 = 104 bytes$/m,
+    /7 send +1 packet, 84 bytes to 192\.168\.56\.12$/m,
+    /1 receive +84 bytes from 192\.168\.56\.11$/m,
+    /7 tun-write +1 packet, 84 bytes into the TUN$/m,
+  ]) {
+    expect(stdout).toMatch(line)
+  }
+})

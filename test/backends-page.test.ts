@@ -22,9 +22,10 @@ describe('docs/backends.md', () => {
   })
 
   test('has the overheads of the headers', () => {
-    const { vxlan, udp } = IPV4_OVERHEAD_BYTES
+    const { vxlan, udp, ipip } = IPV4_OVERHEAD_BYTES
     expect(PAGE).toContain(`| \`vxlan\`, userspace | \`/dev/net/tun\`, \`CAP_NET_ADMIN\` | ${vxlan} over IPv4`)
     expect(PAGE).toContain(`| \`udp\` | \`/dev/net/tun\`, \`CAP_NET_ADMIN\` | ${udp} | ${1500 - udp} |`)
+    expect(PAGE).toContain(`\`CAP_NET_RAW\` | ${ipip} | ${1500 - ipip} |`)
     expect(PAGE).toContain(`so ${1280 + vxlan} outside`)
   })
 })

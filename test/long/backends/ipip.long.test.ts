@@ -66,8 +66,8 @@ describe('two hosts with two workers each', () => {
   })
 
   test('a firewall that drops the protocol is found, and the remedy opens it', async () => {
-    onTestFinished(async () => void (await heal()))
     const heal = await dropInput(lab(), 'host2', 'ip protocol 4')
+    onTestFinished(async () => void (await heal()))
     const answer = await why('pod1.1', 'pod2.1', '--name', NAME)
     expect(answer).toMatchObject({ verdict: 'no', obstacle: { where: 'host2', step: 'firewall' } })
     const { steps } = await askPing(lab(), 'host1', 'host2', '-c', '1')

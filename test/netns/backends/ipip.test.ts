@@ -26,7 +26,7 @@ test("the lease is flannel's, and a stream arrives intact, coalesced and without
 })
 
 test('a trace follows a ping over both hosts, and its filter sees the outer header', async () => {
-  const trace = await startTrace('-c 1 --lab ipip --max-delay 30s icmp and src host pod1.1', ['--outer', 'ip proto 4'])
+  const trace = await startTrace('-c 1 --lab ipip --max-delay 30s --outer ip[9]=4 icmp and src host pod1.1')
   await lab().ping('pod1.1', 'pod2.1')
   const { stdout, exitCode } = await trace.ended
   expect(exitCode).toBe(0)

@@ -110,6 +110,7 @@ function overheadText(): string {
   return [
     '## Tunnel overhead',
     `In front of every inner packet: ${parts} = **${total} bytes**. An underlay with MTU 1500 carries inner packets of up to ${1500 - total} bytes.`,
+    `With \`ipip\` (RFC 2003) only an outer IPv4 header of **${ipv4.HEADER_LEN} bytes** with protocol ${ipv4.PROTOCOL_IPIP} precedes the inner packet. It has the TTL, DF and ECN of the inner header, with CE turned into ECT(0), and DSCP 0.`,
   ].join('\n\n')
 }
 

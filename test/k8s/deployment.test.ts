@@ -63,6 +63,9 @@ test.for([
     'image.tag=7',
     'imagePullSecrets[0].name=a',
     'healthzPort=9',
+    'env[0].name=AWS_ENDPOINT_URL_EC2',
+    'env[0].value=http://127.0.0.1:9',
+    'envFrom[0].secretRef.name=keys',
   ],
 ])('the server and the daemon accept the chart with %j', (values) => {
   apply()

@@ -38,6 +38,7 @@ const DEFAULTS = {
   kubernetes: null,
   iptablesForwardRules: true,
   blackholeRoute: false,
+  cloudResyncSeconds: 60,
   healthzIp: '0.0.0.0',
   healthzPort: 0,
   metricsPeers: true,
@@ -111,13 +112,14 @@ test('every flag that flannel does not have arrives', async () => {
     --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
-    --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w
+    --wireguard-program=/opt/wg --wireguard-key-file=/k --wireguard-socket-dir=/w --cloud-resync=2m
   `)
   expect(options).toEqual({
     ...DEFAULTS,
     store: 'file:/s',
     stateDirectory: '/d',
     dockerOptsFile: '/o',
+    cloudResyncSeconds: 120,
     wireguard: { program: '/opt/wg', keyFile: '/k', socketDirectory: '/w' },
     metricsAddress: { host: '127.0.0.1', port: 9401 },
     metricsPeers: false,

@@ -23,10 +23,10 @@ function modulesLoadedBy(...argv: string[]): string[] {
 const matching = (modules: readonly string[], pattern: RegExp) => modules.filter((path) => pattern.test(path))
 
 // This start ends at its store, before it changes the host. What the daemon loads later lies in its own floor or below.
-test('a daemon loads nothing of the lab, the tools or the web pages', () => {
+test('a daemon loads nothing of the lab, the tools or the web pages, and no cloud before its config asks for one', () => {
   const modules = modulesLoadedBy('run', '--store', 'unknown')
   expect(modules).toContain('daemon/daemon.js')
-  expect(matching(modules, /^(lab|tools|web|cni|cli\/(lab|trace))\//)).toEqual([])
+  expect(matching(modules, /^(lab|tools|web|cni|cli\/(lab|trace)|daemon\/backend\/cloud)\//)).toEqual([])
 })
 
 test.each([

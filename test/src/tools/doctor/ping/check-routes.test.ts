@@ -233,3 +233,11 @@ describe('IPv6 beside IPv4, both without a tunnel', () => {
     expect(verdicts).toEqual([...UP_TO_VTEP, 'sizes good', 'pod-side good', ...IPV6_GOOD])
   })
 })
+
+test('in a cloud any gateway of the underlay leads to the peer, and a silent bridge points to its firewall', async () => {
+  const inCloud = { ...HOST_GW, isCloud: true }
+  const hop = { device: 'eth0', gateway: '192.0.2.254' }
+  expect((await ping({ hop }, inCloud)).verdicts).toEqual(IPV4_GOOD)
+  expect((await ping({ hop })).verdicts).toContain('route bad')
+  expect((await ping({ hop, answers: [HOST] }, inCloud)).steps.at(-1)?.next).toContain("the cloud's firewall")
+})

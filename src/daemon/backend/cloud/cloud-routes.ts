@@ -72,7 +72,7 @@ export class CloudRoutes implements Backend {
   #findings: readonly Condition[] = []
   /** Of the calls of the last check. */
   #failures: readonly Condition[] = []
-  /** Set while a check for a new peer is due. */
+  /** Set while a check for changed peers is due. */
   #joinTimer: Timer | null = null
 
   constructor(backend: CloudBackend, tools: CloudTools) {
@@ -117,7 +117,7 @@ export class CloudRoutes implements Backend {
     this.#generation += 1
     this.#running.stale.noteLeases(ipv4Subnets(peers))
     if (isFirst) await this.#awaitFirstCheck(this.#running)
-    else if (this.#hasUnroutedPeer) this.#checkSoon()
+    else this.#checkSoon()
     return this.#generation
   }
 

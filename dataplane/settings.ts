@@ -36,7 +36,7 @@ export interface RawPorts {
 /** The settings that the operator chooses. */
 export interface OperatorSettings {
   readonly driver: WorkerDriver
-  /** Threads, each with its own queue of the TUN and its own socket: 1 to 16. */
+  /** Threads, each with its own queues of the TUN and its own sockets: 1 to 16. */
   readonly workers: number
   /** True if workers compile their hot path before the first packet (worker/warm-up.ts); needs the driver `offload`. */
   readonly warmUp: boolean

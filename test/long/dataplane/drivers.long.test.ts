@@ -45,7 +45,7 @@ describe('a daemon reports its driver and offloads', () => {
   test('without the device’s offloads when they are switched off', async () => {
     const { status, on } = await daemonWith('--tun-offload', 'off')
     expect(status.driver).toBe('offload')
-    expect(on).toEqual(['udp-gso', 'udp-gro'])
+    expect(on).toEqual(['udp-gso', 'udp-gro', 'flow-queues'])
     expect(status.features['tun-gso-tcp4']?.why).toMatch(/--tun-offload off/)
   })
 
@@ -83,7 +83,7 @@ describe('a daemon reports its driver and offloads', () => {
     const [host] = twoHosts()
     for (const driver of ['offload', 'plain', 'dgram', 'offload'] as const) {
       const daemon = await readyDaemon(host, 0, ['--driver', driver])
-      expect(daemon.status?.driver).toBe(driver)
+      expect([daemon.status?.driver, daemon.status?.features['flow-queues']?.on]).toEqual([driver, driver === 'offload'])
       await expectStopInTime(daemon)
     }
   })

@@ -34,7 +34,8 @@ test.for<Partial<LabOptions>>([{ ipv6: true }, { family: 'ipv6' }, { backend: 'u
     const record = logOf(lab, 'host1').find(({ event }) => event === 'worker-warmed-up')
     expect(record).toMatchObject({ packets: expect.toSatisfy((packets) => packets > 100) })
     expect(countersOf(lab, 'host1')).toMatchObject({ 'outbound.packets.passed': 0, 'inbound.packets.read': 0 })
-    expect((await outputOn(lab, 'host1', 'ss', '-Huan')).trim().split('\n')).toHaveLength(1)
+    const sockets = (await outputOn(lab, 'host1', 'ss', '-Huan')).trim().split('\n')
+    expect(new Set(sockets.map((line) => line.split(/\s+/)[3])).size).toBe(1) // all on the service port
     await expectTransfer(lab)
   },
 )

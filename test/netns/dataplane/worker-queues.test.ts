@@ -1,7 +1,8 @@
-// `--workers N` and `--source-ports N` of a daemon: packets pass through all of them, a persistent device of the other queue
-// mode is recreated with a warning, and the device of a running daemon is not taken.
+// `--workers N` and `--source-ports N` of a daemon: packets pass through all of them, a persistent device with one queue
+// is used or recreated, with a warning, and the device of a running daemon is not taken.
 import { expect, test } from 'vitest'
 import { readLink } from '../../../src/host/ip.ts'
+import { DEVICE_ALIAS } from '../../../src/host/routes/route-entry.ts'
 import { execIn, ip } from '../../support/host/own-namespace.ts'
 import { answered } from '../../support/lab/answered.ts'
 import {
@@ -16,20 +17,23 @@ const DEVICE = 'flannel.1'
 /** A stop must take at most 1.4 s; the limit is three times that. */
 const STOP_LIMIT_MS = 3 * 1400
 
-const isMultiQueue = async (namespace: string) =>
-  (await readLink(DEVICE, { namespace }))?.linkinfo?.info_data?.multi_queue === true
+const queuesOf = async (namespace: string) =>
+  (await readLink(DEVICE, { namespace }))?.linkinfo?.info_data?.numqueues ?? 1
 
 /** Event names of the daemon's warnings and errors. */
 const events = (warnings: readonly string[]) => warnings.map((line) => JSON.parse(line).event as string)
 
-test('the number of workers may change over a persistent device: a device of the other mode is recreated', async () => {
+test('the number of workers may change over a persistent device: one with a single queue serves one worker', async () => {
   const [first, second] = twoHosts()
   const far = await readyDaemon(second, 0)
+  ip('-n', first.namespace, 'tuntap', 'add', 'mode', 'tun', 'name', DEVICE) // as release 0.2.0 leaves it
+  ip('-n', first.namespace, 'link', 'set', DEVICE, 'alias', DEVICE_ALIAS)
+  const queues: unknown[] = []
   const shapes: unknown[] = []
   const recreated: string[][] = []
   for (const workers of [1, 2, 3, 1]) {
     const daemon = await readyDaemon(first, 1, ['--workers', String(workers), '--log-format', 'json'])
-    expect(await isMultiQueue(first.namespace)).toBe(workers > 1)
+    queues.push([await queuesOf(first.namespace), daemon.status?.features['flow-queues']?.on])
     await expect.poll(() => answered(first.namespace, far.overlayAddress, 3, 1000), { timeout: 20_000 }).toBe(3)
     shapes.push(networkStateOf(first))
     recreated.push(events(daemon.warnings))
@@ -37,7 +41,8 @@ test('the number of workers may change over a persistent device: a device of the
     expect(exitCode).toBe(0)
     expect(milliseconds).toBeLessThan(STOP_LIMIT_MS)
   }
-  expect(recreated).toEqual([[], ['device-recreated'], [], ['device-recreated']])
+  expect(queues).toEqual([[1, false], [16, true], [18, true], [16, true]])
+  expect(recreated).toEqual([['downgrade'], ['device-recreated'], [], []])
   for (const shape of shapes) expect(shape).toEqual(shapes[0])
 })
 
@@ -61,7 +66,7 @@ test('status reports the number of source ports', async () => {
   await one.ready(1)
   expect(many.status?.entropy).toBe('16 source ports')
   expect(one.status?.entropy).toBe('none')
-  expect(execIn(second.namespace, 'ss', '-Hlun').match(/192\.0\.2\.2:\d+/g)).toHaveLength(1)
+  expect(execIn(second.namespace, 'ss', '-Hlun').match(/192\.0\.2\.2:\d+/g)).toEqual(Array(16).fill('192.0.2.2:8472'))
   // Sockets that only send are bound too.
-  expect(execIn(first.namespace, 'ss', '-Hlun').match(/192\.0\.2\.1:\d+/g)).toHaveLength(17)
+  expect(execIn(first.namespace, 'ss', '-Hlun').match(/192\.0\.2\.1:\d+/g)).toHaveLength(16 + 16)
 })

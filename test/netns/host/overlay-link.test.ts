@@ -11,6 +11,7 @@ const NETWORK = parsePrefix('10.244.0.0/16')!
 const overlay = (address: string, mtuBytes = 1450) => ({
   name: 'flannel.1',
   mtuBytes,
+  queuePackets: 4000,
   networks: [{ address: parseIpv4(address)!, network: NETWORK }],
 })
 

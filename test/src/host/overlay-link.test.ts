@@ -8,6 +8,7 @@ import { judgeOverlayDevice, planOverlayLink } from '../../../src/host/overlay-l
 const OVERLAY = {
   name: 'flannel.1',
   mtuBytes: 1450,
+  queuePackets: 4000,
   networks: [{ address: parseIpv4('10.244.1.0')!, network: parsePrefix('10.244.0.0/16')! }],
 }
 const ROUTE_COMMAND = 'route add 10.244.0.0/16 dev flannel.1 proto 142 scope link src 10.244.1.0'

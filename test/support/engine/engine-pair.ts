@@ -1,6 +1,7 @@
 // Two nodes in memory, as the fixture of most engine tests: node A holds 10.244.1.0/24 and fd00:10:244:1::/64 at
 // 192.0.2.1, node B 10.244.2.0/24 and fd00:10:244:2::/64 at 192.0.2.2. VXLAN with VNI 1 on port 8472, plain UDP on
 // 8285, or ipip. What either writes to its TUN is recorded.
+import type { PacketDevice } from '../../../dataplane/driver/packet-device.ts'
 import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.ts'
 import { encapsulationOf } from '../../../dataplane/encap/choose.ts'
 import { IPV4_OVERHEAD_BYTES } from '../../../dataplane/encap/overhead.ts'
@@ -78,6 +79,8 @@ export interface NodeOptions {
   readonly settings?: Partial<EngineSettings>
   readonly receivesMerged?: boolean
   readonly queueLength?: number
+  /** Wraps the TUN, or replaces it. */
+  readonly wrapDevice?: (device: PacketDevice) => PacketDevice
   /** Wraps the socket of node A, or replaces it. */
   readonly wrapSocket?: (socket: UnderlaySocket, memory: PacketMemory) => UnderlaySocket
   readonly dropLog?: SharedArrayBuffer
@@ -112,7 +115,7 @@ export class MemoryNode {
     this.dropLog = options.dropLog ?? dropLogMemory()
     this.engine = new Engine({
       memory,
-      device: this.device,
+      device: options.wrapDevice?.(this.device) ?? this.device,
       socket: options.wrapSocket?.(this.socket, memory) ?? this.socket,
       encapsulation: encapsulationOf({ encapsulation, vni: VNI, mac: facts.mac }),
       counters: this.counters,

@@ -6,9 +6,10 @@ import { EACCES, EADDRINUSE, EADDRNOTAVAIL, EBUSY, EINVAL, EIO, EPERM } from '..
 import { openSender } from '../../../dataplane/io/linux/datagram-sender.ts'
 import { openEcho } from '../../../dataplane/io/linux/echo-socket.ts'
 import { testSegmentedSend } from '../../../dataplane/io/linux/gso-self-test.ts'
-import { deviceMtu, openTun, openTunQueues, setPersistent } from '../../../dataplane/io/linux/tun.ts'
+import { deviceMtu, openFlowQueues, openTun, openTunQueues, setPersistent } from '../../../dataplane/io/linux/tun.ts'
 import { openSenders, openUdpSocket, openUdpSockets } from '../../../dataplane/io/linux/udp-open.ts'
 import { closeDescriptor } from '../../../dataplane/linux.ts'
+import { openQueueWatch } from '../../../dataplane/worker/queue-watch.ts'
 import { openWakeUpFd } from '../../../dataplane/worker/wake-up-fd.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
@@ -16,6 +17,7 @@ import { closes, GRANTED_FD, grantAllBut, scripted } from './scripted-libc.ts'
 const { ENOENT, EBADF, ENOMEM, ENODEV, ENFILE, EMFILE, ENOTTY, ENOPROTOOPT, EAFNOSUPPORT } = constants.errno
 const TUNSETIFF = 0x400454ca
 const TUNSETVNETHDRSZ = 0x400454d8
+const TUNSETQUEUE = 0x400454d9
 const TUNSETOFFLOAD = 0x400454d0
 const SIOCGIFMTU = 0x8921
 const SOL_IP = 0
@@ -72,6 +74,14 @@ const TUN_ROWS: readonly ErrorRow[] = [
     refuseRequest('ioctlPointer', TUNSETIFF, errno)
     expect(openTun('flannel.1')).toEqual({ step: 'attach', errno })
     expect(closes()).toBe(1)
+  }),
+  ...rowsOf('ioctlPointer', 'TUNSETQUEUE', { EINVAL }, 'no flow queues, nothing left open', (errno) => {
+    refuseRequest('ioctlPointer', TUNSETQUEUE, errno)
+    expect([openFlowQueues('flannel.1', 2), closes()]).toEqual([{ step: 'attach', errno }, 3])
+  }),
+  ...rowsOf('epollCreate', 'the flow queues of a worker', { EMFILE, ENOMEM }, 'it does not start', async (errno) => {
+    refuseCall('epollCreate', errno)
+    await expect(openQueueWatch([])).rejects.toThrow(`errno ${errno}`)
   }),
   ...rowsOf('ioctlPointer', 'TUNSETVNETHDRSZ', { EINVAL }, 'fails as "offload", nothing left open', (errno) => {
     refuseRequest('ioctlPointer', TUNSETVNETHDRSZ, errno)

@@ -17,7 +17,7 @@ import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { grantAllBut, scripted } from './scripted-libc.ts'
 
-const { EBADF, ENOMEM, ENOPROTOOPT, EMFILE } = constants.errno
+const { EBADF, ENOENT, ENOMEM, ENOSPC, ENOPROTOOPT, EMFILE } = constants.errno
 const TUN = 0
 const SOCKET = 1
 const WAKE = 2
@@ -25,6 +25,7 @@ const POLLIN = 0x1
 const POLLERR = 0x8
 const POLLHUP = 0x10
 const POLLNVAL = 0x20
+const EPOLL_CTL_ADD = 1
 const POLLFD_BYTES = 8
 const REVENTS = 6
 /** The number of descriptors of a worker's poll; it also polls one alone, for room. */
@@ -80,6 +81,7 @@ async function runWorker(
   polls: readonly PollResult[],
   answer: (name: string, args: readonly number[]) => number,
   wakesForStop = true,
+  setup = setupOf('offload'),
 ): Promise<WorkerRun> {
   const reports: WorkerReport[] = []
   const polled: number[][] = []
@@ -88,7 +90,7 @@ async function runWorker(
     parentPort: {
       postMessage: (report: WorkerReport) => ['started', 'table'].includes(report.type) || reports.push(report),
     },
-    workerData: setupOf('offload'),
+    workerData: setup,
     receiveMessageOnPort: () => {
       const message = commands.shift()
       return message && { message }
@@ -114,6 +116,17 @@ async function runWorker(
   )
   vi.doUnmock('node:worker_threads')
   return { reports, polled, error }
+}
+
+/** Runs a worker with flow queues, whose sleeps return these values; the sleep after the last fails with EIO. */
+function runWithEpoll(sleeps: number[], control: (operation: number) => number = () => 0): Promise<WorkerRun> {
+  const setup = setupOf('offload')
+  const descriptors = { ...setup.descriptors, moreTunFds: [6], moreSocketFds: [7], epollFd: 8 }
+  const answer = (name: string, args: readonly number[]) => {
+    if (name === 'epollControl') return control(args[1]!)
+    return name === 'epollWait' ? (sleeps.shift() ?? -EIO) : quiet(name, args)
+  }
+  return runWorker([], answer, true, { ...setup, descriptors })
 }
 
 async function failWarmUp(call: string, errno: number): Promise<void> {
@@ -146,6 +159,20 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
   ...rowsOf('poll', "a worker's sleep", { ENOMEM, EINVAL }, 'the worker ends, and is restarted', async (errno) => {
     const { error } = await runWorker([{ result: -errno }], quiet)
     expect(error?.message).toContain(`errno ${errno}`)
+  }),
+  ...rowsOf('epollWait', "a worker's sleep", { EINTR }, 'sleeps again', async (errno) => {
+    expect((await runWithEpoll([-errno, -errno])).error?.message).toContain(`errno ${EIO}`)
+  }),
+  ...rowsOf('epollWait', "a worker's sleep", { EBADF }, 'the worker ends, and is restarted', async (errno) => {
+    expect((await runWithEpoll([-errno])).error?.message).toContain(`errno ${errno}`)
+  }),
+  ...rowsOf('epollControl', 'adding', { ENOMEM, ENOSPC }, 'the worker ends, and is restarted', async (errno) => {
+    const { error } = await runWithEpoll([], (operation) => (operation === EPOLL_CTL_ADD ? -errno : 0))
+    expect(error?.message).toBe(`epoll cannot watch descriptor 3 (errno ${errno})`)
+  }),
+  ...rowsOf('epollControl', 'removing', { ENOENT, EBADF }, 'the worker runs', async (errno) => {
+    const { error } = await runWithEpoll([], (operation) => (operation === EPOLL_CTL_ADD ? 0 : -errno))
+    expect(error?.message).toContain(`errno ${EIO}`)
   }),
   ...rowsOf('poll', 'the TUN', { POLLERR, POLLHUP, POLLNVAL }, 'device lost, reported once', async (events) => {
     const run = await runWorker([{ events: [TUN, events] }, {}, {}], failing('read', EBADFD))

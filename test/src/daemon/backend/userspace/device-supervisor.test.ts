@@ -1,7 +1,7 @@
 // The repair of an overlay device that another process has changed, with a fake device.
 import { describe, expect, test, vi } from 'vitest'
 import type { OperatorSettings } from '../../../../../dataplane/index.ts'
-import { type OpenTun, persistOverlayDevice } from '../../../../../dataplane/linux.ts'
+import { closeDescriptor, enabledFeature, type OpenTun, persistOverlayDevice, unsupportedFeature } from '../../../../../dataplane/linux.ts'
 import { DeviceSupervisor } from '../../../../../src/daemon/backend/userspace/device-supervisor.ts'
 import * as overlayDevice from '../../../../../src/daemon/backend/userspace/overlay-device.ts'
 import { RouteConflictError } from '../../../../../src/host/overlay-link.ts'
@@ -12,6 +12,8 @@ import { RecordingLog } from '../../../../support/host/recording-log.ts'
 const LOCAL = localVtep()
 const SETTINGS = { driver: 'offload', workers: 2, tunOffload: true } as OperatorSettings
 const EIO = 5
+const IN_USE = enabledFeature('flow-queues', '2 queues')
+const ONE_QUEUE = { queues: [{ fd: 20 } as OpenTun], flowQueues: unsupportedFeature('flow-queues', 'no descriptors') }
 
 vi.mock('../../../../../src/daemon/backend/userspace/overlay-device.ts')
 vi.mock('../../../../../dataplane/linux.ts', { spy: true })
@@ -23,11 +25,14 @@ async function opened() {
   let nextFd = 10
   host.openDevice.mockImplementation(async (_name, { workers }) => {
     steps.push('open')
-    return Array.from({ length: workers }, () => ({ fd: nextFd++ }) as OpenTun)
+    return { queues: Array.from({ length: workers }, () => ({ fd: nextFd++ }) as OpenTun), flowQueues: IN_USE }
   })
+  host.adoptDevice.mockResolvedValue(null)
   host.isConfigured.mockResolvedValue(true)
   host.configureDevice.mockImplementation(async () => void steps.push('configure'))
-  host.closeAll.mockImplementation(async (tuns) => void steps.push(`close ${tuns.map(({ fd }) => fd)}`))
+  vi.mocked(closeDescriptor).mockImplementation(async (fd) => {
+    steps.push(steps.at(-1)?.startsWith('close') ? `${steps.pop()},${fd}` : `close ${fd}`)
+  })
   vi.mocked(persistOverlayDevice).mockImplementation(async (fd) => steps.push(`keep ${fd}`))
   const log = new RecordingLog()
   const device = new DeviceSupervisor(SETTINGS, log)
@@ -69,7 +74,7 @@ describe('a device', () => {
     await repair()
     expect(steps).toEqual(['open', 'configure', 'keep 12', 'replace 12,13', 'close 10,11'])
     expect(events()).toEqual(['device-lost', 'device-restored'])
-    expect([device.queues.map(({ fd }) => fd), device.impairment]).toEqual([[12, 13], null])
+    expect([device.opened.queues.map(({ fd }) => fd), device.impairment]).toEqual([[12, 13], null])
   })
 
   test.each([true, false])('lost during a check is created again (configured: %s)', async (isConfigured) => {
@@ -87,7 +92,7 @@ describe('a device', () => {
     device.lose('flannel.1', EIO)
     host.openDevice.mockRejectedValueOnce(new Error('no more memory'))
     await repair()
-    expect(device.queues.map(({ fd }) => fd)).toEqual([10, 11])
+    expect(device.opened.queues.map(({ fd }) => fd)).toEqual([10, 11])
     expect(device.impairment).not.toBeNull()
     await repair()
     expect(device.impairment).toBeNull()
@@ -107,9 +112,19 @@ describe('a device', () => {
     expect(device.impairment).toEqual(condition('device-lost', 'flannel.1', {}))
   })
 
+  test('that is created again with fewer queues than the workers read is closed, and tried again', async () => {
+    const { device, repair } = await opened()
+    device.lose('flannel.1', EIO)
+    host.openDevice.mockResolvedValueOnce(ONE_QUEUE)
+    await repair()
+    expect([steps, device.impairment?.code]).toEqual([['close 20'], 'device-lost'])
+    await repair()
+    expect(device.impairment).toBeNull()
+  })
+
   test('that is opened for a trial is closed at once', async () => {
     const { device } = await opened()
     await device.openTrial()
-    expect([steps, device.queues.length]).toEqual([['open', 'close 12,13'], 2])
+    expect([steps, device.opened.queues.length]).toEqual([['open', 'close 12,13'], 2])
   })
 })

@@ -48,7 +48,6 @@ vi.mock('../../../../../src/daemon/backend/userspace/driver-features.ts', () => 
   findFeatures: async () => ({ maxSegments: 1, features: [] }),
 }))
 vi.mock('../../../../../src/daemon/backend/userspace/overlay-device.ts', () => ({
-  configureDevice: async () => {},
   findOwnVtep: async () => false,
   refuseGroupPolicy: () => {},
   transmitDropped: () => 0,
@@ -66,7 +65,8 @@ vi.mock('../../../../../src/daemon/backend/userspace/underlay-sockets.ts', () =>
 }))
 vi.mock('../../../../../src/daemon/backend/userspace/device-supervisor.ts', () => ({
   DeviceSupervisor: class {
-    queues = [{ fd: -1, offloads: [] }]
+    opened = { queues: [{ fd: -1, offloads: [] }], flowQueues: { name: 'flow-queues', on: true } }
+    configure = async () => {}
     open = async () => {}
     keep = async () => {}
     close = async () => {}

@@ -1,0 +1,55 @@
+// Takeovers and restarts between this build, which has flow queues, and the latest release, which has none.
+import { expect, type TestContext, test } from 'vitest'
+import { packageVersion } from '../../src/base/version.ts'
+import { LAST_RELEASE, programOf, requireBuild } from '../support/compat/releases.ts'
+import { untilAnswered } from '../support/lab/answered.ts'
+import { daemonArguments, type Host, RunningDaemon, readyDaemon, startDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
+import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
+import { NumberedFlows } from '../support/scenarios/numbered-flows.ts'
+import { pingedNode, replace } from '../support/scenarios/takeover.ts'
+
+/** Far fewer than the pings of a trial. The release lengthens the queues, for which the kernel stops the device. */
+const MAX_LOST_PINGS = 8
+
+function released(context: TestContext) {
+  const program = programOf(requireBuild(LAST_RELEASE, context))
+  return (host: Host, ...flags: string[]) => new RunningDaemon(host, daemonArguments(host, flags).with(1, program))
+}
+
+const flowQueuesOf = (daemon: RunningDaemon) => daemon.status?.features['flow-queues']
+
+test.for([1, 2])('this build continues on the queues of the release without a loss: %i workers', async (count, context) => {
+  const workers = `--workers=${count}`
+  const [host, peer] = twoHosts()
+  const old = released(context)(host, workers)
+  await readyDaemon(peer, 1)
+  await old.ready(1)
+  await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
+  const ping = new SteadyPing(peer.namespace, old.overlayAddress, 56, FULL_RATE)
+  await ping.nextAnswer()
+  const next = await replace(old, startDaemon(host, [workers, '--take-over']))
+  await ping.nextAnswer()
+  expect((await ping.end()).lost).toEqual([])
+  expect(flowQueuesOf(next)).toEqual({ on: false, why: expect.stringContaining('the previous daemon had none') })
+
+  // Only for several workers did the release create a device that allows several queues.
+  await next.end('SIGTERM')
+  const restarted = await readyDaemon(host, 1, [workers])
+  await untilAnswered(peer.namespace, restarted.overlayAddress, 10_000)
+  expect(flowQueuesOf(restarted)?.on).toBe(count > 1)
+})
+
+test('the release takes over from this build with one worker, and every flow continues', async (context) => {
+  const start = released(context)
+  if (packageVersion() !== LAST_RELEASE.version) context.skip('the release replaces no daemon of a newer version')
+  const { host, peer, first, successor, lost } = await pingedNode()
+  const own = { namespace: host.namespace, address: first.overlayAddress }
+  const other = { namespace: peer.namespace, address: first.status!.peers[0]!.subnet.replace(/\/\d+$/, '') }
+  const old = await replace(first, start(host, '--take-over'))
+  expect(old.output).toContain('"workers":1')
+  const last = await replace(old, successor())
+  expect((await lost()).length).toBeLessThanOrEqual(MAX_LOST_PINGS)
+  expect(flowQueuesOf(last)?.on).toBe(false)
+  await new NumberedFlows(own, other).settle()
+  await new NumberedFlows(other, own).settle()
+})

@@ -53,8 +53,8 @@ export class DataplaneWorker {
   #mtuBytes: number
   #table: WorkerTable | null = null
   #threadId: number | null = null
-  /** As last read from the sockets, which the caller may close after a stop. */
-  #overflowed = 0
+  /** As last read from the sockets, which the caller may close after a stop, and the worker's receives until then. */
+  #losses = { receives: -1, overflowed: 0 }
   #stopping = false
   /** The wake-up fd is closed, and its number may belong to another file: no command is posted any more. */
   #ended = false
@@ -93,8 +93,12 @@ export class DataplaneWorker {
 
   /** Datagrams that the full queues of the worker's sockets have lost. */
   overflowed(): number {
-    if (!this.#ended) this.#overflowed = this.#watch?.overflowed() ?? 0
-    return Math.max(this.#overflowed, this.counters.get('socket.overflowed'))
+    // A full queue is read after its last loss, so an idle node needs no system call here.
+    const receives = this.counters.get('inbound.calls.receive')
+    if (!this.#ended && receives !== this.#losses.receives) {
+      this.#losses = { receives, overflowed: this.#watch?.overflowed() ?? 0 }
+    }
+    return Math.max(this.#losses.overflowed, this.counters.get('socket.overflowed'))
   }
 
   /** The kernel's ID of the thread that was started last; `null` before the first runs. */

@@ -3,6 +3,9 @@
 import type { PacketDevice } from '../driver/packet-device.ts'
 import { LIGHT, type Lane, NO_QUEUE, QueueScheduler } from './queue-scheduler.ts'
 
+/** What a read costs besides its bytes, so that a quantum of small packets does not take much longer than one of large ones. */
+const READ_COST_BYTES = 256
+
 /** A device with several queues, of which one is read at a time. */
 export interface QueuedDevice {
   readonly device: PacketDevice
@@ -62,7 +65,7 @@ export class ScheduledDevice implements PacketDevice {
   }
 
   #charge(bytes: number): void {
-    this.hasUsedQuantum = this.scheduler.charge(this.#lane, bytes)
+    this.hasUsedQuantum = this.scheduler.charge(this.#lane, bytes + READ_COST_BYTES)
     if (this.hasUsedQuantum) this.end()
     else if (this.#state === 'one-read') {
       this.scheduler.emptied(this.#lane)

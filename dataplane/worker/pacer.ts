@@ -11,7 +11,7 @@ export const DISPLACED_MS = 1
 export const POLL_REST_MS = 250
 
 /** The kernel's scheduler, for the calling thread. */
-export interface ThreadScheduler {
+interface ThreadScheduler {
   /** Monotonic milliseconds. */
   nowMs(): number
   cpuMs(): number
@@ -25,7 +25,7 @@ interface Waits {
   wait(timeoutMs: number): number
 }
 
-export interface Pacer {
+interface Pacer {
   /** Waits as `waits` does, for at most `timeoutMs`. A loop with a backlog calls it too, with 0. */
   wait(waits: Waits, timeoutMs: number): number
 }

@@ -35,8 +35,8 @@ const POLLED: Pace = { afterChecks: 15, periodMs: 3000 }
 /** Only time changes it, when the last packets of a peer cease to be recent. */
 const SETTLING: Pace = { afterChecks: 4, periodMs: 10_000 }
 const ASLEEP: Pace = { afterChecks: 4, periodMs: 60_000 }
-/** The dataplanes whose packets the kernel counts. */
-const KERNEL_COUNTS: readonly DataplaneName[] = ['kernel', 'wireguard']
+/** The dataplanes that signal all of their changes. The kernel does not signal its counters. */
+const SIGNALLING: readonly DataplaneName[] = ['userspace', 'routes', 'none']
 /** Share of the time that checks may take: with ten thousand peers one blocks the main thread for a fifth of a second. */
 const LARGEST_SHARE = 1 / 20
 
@@ -100,10 +100,10 @@ function ownLeaseStatus({ lease, state, renewedWallMs, renewalDueInMs }: LeaseRe
   return { ...leaseStatus(lease), state, renewedAt: isoOrNull(renewedWallMs), renewsAt }
 }
 
-/** The kernel does not signal its counters, nor a path whose MTU grows; faults and keepalives depend on time. */
+/** Faults, keepalives, a missing answer and the limit of a path change with time alone. */
 function paceOf({ state, dataplane, keepaliveSeconds, peers }: DaemonStatus): Pace {
   const isPolled = ({ state, pathMtu }: PeerStatus) => state === 'sending' || state === 'no-answer' || pathMtu !== null
-  if (state !== 'ready' || KERNEL_COUNTS.includes(dataplane)) return POLLED
+  if (state !== 'ready' || !SIGNALLING.includes(dataplane)) return POLLED
   if (keepaliveSeconds !== 0 || peers.some(isPolled)) return POLLED
   return peers.some(({ state }) => state === 'active' || state === 'receiving') ? SETTLING : ASLEEP
 }

@@ -9,7 +9,7 @@ import { ConditionLog } from '../../../model/status/condition-log.ts'
 import type { RealtimeObstacle } from '../../../model/status/conditions/cpu.ts'
 import { type Condition, condition } from '../../../model/status/conditions.ts'
 import type { Scheduling } from '../../../model/status/daemon-status.ts'
-import { ownLaunch } from '../../observe/own-launch.ts'
+import { ownLaunch } from '../../../model/status/own-launch.ts'
 
 type PriorityReport = Extract<WorkerReport, { type: 'priority' }>
 

@@ -9,7 +9,7 @@ import type { Watch } from '../../../base/reconciler.ts'
  */
 const LOCAL_TYPES = [0xef53, 0x58465342, 0x9123683e, 0xf2f52010, 0x2fc12fc1, 0x01021994, 0x794c7630]
 
-export interface DirectoryWatch extends Watch {
+interface DirectoryWatch extends Watch {
   /** False if changes may pass without a hint, as for a missing directory or with no inotify instance left. */
   readonly isComplete: boolean
 }

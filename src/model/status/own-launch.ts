@@ -1,7 +1,7 @@
 // Finds out how this process was started, for the status.
 import { fstatSync, readFileSync, readlinkSync } from 'node:fs'
 import { readerOf } from '../../base/log-line.ts'
-import { type Launch, launchOf } from '../../model/status/launch.ts'
+import { type Launch, launchOf } from './launch.ts'
 
 const STDERR = 2
 

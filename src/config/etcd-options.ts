@@ -127,14 +127,14 @@ export function etcdctlCommand({ endpoints, caFile, certFile, keyFile, username 
 
 /** The command that copies this network from etcd's v2 key space. The operator fills in the password. */
 export function migrateCommandLine(options: EtcdOptions): string {
-  return commandLine('flannelette migrate etcd-v2', {
+  const password = options.password === null ? '' : 'FLANNELETTE_ETCD_PASSWORD=PASSWORD '
+  return commandLine(`${password}flannelette migrate etcd-v2`, {
     'etcd-endpoints': options.endpoints.join(','),
     'etcd-prefix': options.prefix,
     'etcd-cafile': options.caFile,
     'etcd-certfile': options.certFile,
     'etcd-keyfile': options.keyFile,
     'etcd-username': options.username,
-    'etcd-password': options.password === null ? null : 'PASSWORD',
   })
 }
 

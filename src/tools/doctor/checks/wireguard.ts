@@ -34,7 +34,6 @@ function program(facts: Facts): Finding[] {
 /** What a start would use. Only a start can try the kernel: doctor reads its list of modules. */
 function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, root }: Facts): Finding[] {
   if (start?.wireguard === undefined) return []
-  if (!root) return [unreadable('programs of WireGuard: the PATH of this user may lack them; run doctor as root')]
   const { dataplane, program: name, hasProgram, hasWg } = start.wireguard
   const kernelLacks =
     wireguardModule === 'absent' ? 'the kernel has no wireguard module' : hasWg ? null : 'the program wg is missing'
@@ -49,6 +48,7 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   if (dataplane !== 'kernel' && programLacks === null) {
     return [ok(`a start would use ${name}${mayUseKernel ? ', unless the kernel has WireGuard' : ''}`)]
   }
+  if (!root) return [unreadable('programs of WireGuard: the PATH of this user may lack them; run doctor as root')]
   const usesProgram = dataplane !== 'kernel'
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]

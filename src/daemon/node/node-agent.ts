@@ -130,9 +130,12 @@ export class NodeAgent {
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     await this.#end('stopping')
     const backendStopped = this.#joined?.forwarder.backend.stop(mode)
-    await Promise.all([backendStopped, this.#options.hostWork.stop(mode), this.#persisted.close()])
+    const parts = [backendStopped, this.#options.hostWork.stop(mode), this.#persisted.close()]
+    // A part that fails must not keep the others from their end.
+    await Promise.allSettled(parts)
     if (mode === 'remove') withdrawSubnet(this.#options)
     await this.#options.store.close()
+    await Promise.all(parts)
   }
 
   /** Leaves lease, peers and files to a successor; the backend forwards by its last table. */

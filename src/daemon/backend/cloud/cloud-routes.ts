@@ -4,7 +4,7 @@
 import { formatAddress, formatPrefix, overlaps, type Prefix } from '../../../../dataplane/index.ts'
 import { Backoff } from '../../../base/backoff.ts'
 import { delay, type Timer } from '../../../base/clock.ts'
-import { inOneLine } from '../../../base/errors.ts'
+import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
 import { memoizeLast } from '../../../base/memoize.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import type { CloudBackend } from '../../../config/backend-config.ts'
@@ -125,6 +125,7 @@ export class CloudRoutes implements Backend {
     this.#running?.loop.kick()
   }
 
+  /** @throws FlanneletteError `cloud-failed` if the route is to be removed, and stays */
   async stop(mode: 'keep' | 'remove'): Promise<void> {
     const running = this.#running
     this.#stopping.abort()
@@ -215,7 +216,8 @@ export class CloudRoutes implements Backend {
     const intervalMs = resyncMs * Math.max(1, (this.#peers?.length ?? 0) / PEERS_PER_RESYNC)
     if (isSettled) this.#backoff.reset()
     const delayMs = isSettled ? intervalMs * (1 + random() / 4) : this.#backoff.next(intervalMs)
-    return Math.max(delayMs, this.#spreadMs * (1 + random()))
+    // A node whose pods cannot be reached does not wait for its turn.
+    return isReady(this.#findings) ? Math.max(delayMs, this.#spreadMs * (1 + random())) : delayMs
   }
 
   async #removeRoutes(node: CloudNode): Promise<void> {
@@ -227,7 +229,8 @@ export class CloudRoutes implements Backend {
       await Promise.all(removals.map(({ run }) => run()))
       if (removals.length > 0) log.info('cloud-route-removed', `removed ${route}`)
     } catch (error) {
-      log.error('removal-incomplete', `cannot remove ${route}: ${inOneLine(error)}; then run: flannelette cleanup`)
+      const remedy = 'then run: flannelette cleanup'
+      throw new FlanneletteError('cloud-failed', `cannot remove ${route}: ${inOneLine(error)}`, { remedy })
     }
   }
 }

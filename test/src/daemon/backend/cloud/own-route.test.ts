@@ -216,3 +216,20 @@ test('a stop that removes deletes the route from all tables, but not that of the
   await backend.stop('remove')
   expect(vpc.tables).toEqual({ 'rtb-a': {}, 'rtb-b': {}, 'rtb-c': { [OWN]: 'eni-9' } })
 })
+
+test('a stop that cannot remove the route fails', async () => {
+  const vpc = new MemoryVpc()
+  const { backend } = await vpc.start(1)
+  vpc.refusals.set('DeleteRoute', ec2Refusal('UnauthorizedOperation', 'no', 403))
+  await expect(backend.stop('remove')).rejects.toThrow('ec2:DeleteRoute is missing')
+})
+
+test('a node among hundreds repeats a throttled first write within a second', async () => {
+  const vpc = new MemoryVpc()
+  vpc.refusals.set('CreateRoute', ec2Refusal('RequestLimitExceeded', 'no', 503))
+  const peers = Array.from({ length: 250 }, (_, index) => cloudLease(index + 2))
+  await vpc.start(1, peers)
+  vpc.refusals.clear()
+  await vpc.clock.advance(1000)
+  expect(vpc.writes).toEqual([CREATED])
+})

@@ -7,14 +7,15 @@ export const IDLE_AFTER_MS = 1000
 
 const OUTBOUND_READ = cellOf('outbound.packets.read')
 const INBOUND_READ = cellOf('inbound.packets.read')
-const PACKETS = 0
-const AT_MS = 1
+/** Probes do not count as read. */
+const OUTBOUND_PROBES = cellOf('outbound.probes')
+const INBOUND_PROBES = cellOf('inbound.probes')
 
 export class IdleDetector {
   readonly #cells: Float64Array
   readonly #nowMs: () => number
-  /** The count of packets and the time at which it last grew. Storing such numbers in fields would allocate. */
-  readonly #last = Float64Array.of(0, Number.NEGATIVE_INFINITY)
+  #packets = 0
+  #movedMs = Number.NEGATIVE_INFINITY
   #isIdle = true
 
   constructor({ cells }: Counters, nowMs = () => performance.now()) {
@@ -30,13 +31,14 @@ export class IdleDetector {
   /** Called after every turn. Returns true for the first packets after an idle time. */
   check(): boolean {
     const nowMs = this.#nowMs()
-    const packets = this.#cells[OUTBOUND_READ]! + this.#cells[INBOUND_READ]!
-    const wasIdle = nowMs - this.#last[AT_MS]! >= IDLE_AFTER_MS
-    const hasMoved = packets !== this.#last[PACKETS]
+    const cells = this.#cells
+    const packets = cells[OUTBOUND_READ]! + cells[INBOUND_READ]! + cells[OUTBOUND_PROBES]! + cells[INBOUND_PROBES]!
+    const wasIdle = nowMs - this.#movedMs >= IDLE_AFTER_MS
+    const hasMoved = packets !== this.#packets
     this.#isIdle = wasIdle && !hasMoved
     if (!hasMoved) return false
-    this.#last[PACKETS] = packets
-    this.#last[AT_MS] = nowMs
+    this.#packets = packets
+    this.#movedMs = nowMs
     return wasIdle
   }
 }

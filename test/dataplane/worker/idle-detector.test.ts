@@ -3,13 +3,15 @@ import { expect, test } from 'vitest'
 import { Counters, cellOf } from '../../../dataplane/engine/accounting/counters.ts'
 import { IDLE_AFTER_MS, IdleDetector } from '../../../dataplane/worker/idle-detector.ts'
 
-test.each(['outbound', 'inbound'] as const)('the first %s packet after a pause is reported, no other', (direction) => {
+const COUNTS = ['outbound.packets.read', 'inbound.packets.read', 'outbound.probes', 'inbound.probes'] as const
+
+test.each(COUNTS)('the first of %s after a pause is reported, no other', (name) => {
   const counters = new Counters()
   let nowMs = 0
   const detector = new IdleDetector(counters, () => nowMs)
   const turn = (afterMs: number, packets: number) => {
     nowMs += afterMs
-    counters.add(cellOf(`${direction}.packets.read`), packets)
+    counters.add(cellOf(name), packets)
     return { isReported: detector.check(), isIdle: detector.isIdle }
   }
   expect(turn(0, 0)).toEqual({ isReported: false, isIdle: true })

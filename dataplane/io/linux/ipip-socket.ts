@@ -13,14 +13,12 @@ import { MessageHeaders, type ReceivedControl } from './message-header.ts'
 import { PathProbe } from './path-probe.ts'
 import { POLLOUT, PollSet } from './poll-set.ts'
 import { SendErrors } from './send-errors.ts'
-import { SingleSends } from './single-sends.ts'
+import { SINGLE_SENDS, SingleSends } from './single-sends.ts'
 import { MSG_DONTWAIT, MSG_TRUNC } from './socket-constants.ts'
 import type { PathFds } from './udp-open.ts'
 
 /** How long the sends of one batch may wait for room, milliseconds. */
 const SEND_WAIT_MS = 10
-/** Packets of one system call, and of one message of a batch. */
-const PACKETS = 64
 /** The index after that of the only other sender. */
 const FRAGMENTING_SENDER = 1
 
@@ -40,7 +38,7 @@ export class IpipSocket implements UnderlaySocket {
   readonly #pathFds: Required<PathFds>
   readonly #singles: SingleSends
   /** The socket for each packet that `#singles` has prepared. */
-  readonly #sendFds = new Int32Array(PACKETS)
+  readonly #sendFds = new Int32Array(SINGLE_SENDS)
   readonly #writable: PollSet
   readonly #errors = new SendErrors(4)
   #mayWait = false
@@ -49,7 +47,7 @@ export class IpipSocket implements UnderlaySocket {
   /** Offset of the outer headers of the slots, without their options. */
   #outerHeaders = 0
 
-  constructor(memory: PacketMemory, { fd, pathFds, packetsPerCall = PACKETS }: IpipSocketOptions) {
+  constructor(memory: PacketMemory, { fd, pathFds, packetsPerCall = SINGLE_SENDS }: IpipSocketOptions) {
     this.maxSegments = packetsPerCall
     this.#memory = memory
     this.#fd = fd

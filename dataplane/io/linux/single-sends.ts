@@ -7,7 +7,7 @@ import { IOVEC_BYTES, type PacketMemory } from '../../memory/packet-memory.ts'
 import { MessageHeaders } from './message-header.ts'
 
 /** Datagrams prepared at a time. */
-const DATAGRAMS = 64
+export const SINGLE_SENDS = 64
 /** A frame has at most two parts; a part that frames share is split. */
 const PARTS_PER_DATAGRAM = 2
 
@@ -17,8 +17,8 @@ export class SingleSends {
   count = 0
   readonly #memory: PacketMemory
   readonly #iovecs: number
-  readonly #bytes = new Uint32Array(DATAGRAMS)
-  readonly #starts = new Uint32Array(DATAGRAMS)
+  readonly #bytes = new Uint32Array(SINGLE_SENDS)
+  readonly #starts = new Uint32Array(SINGLE_SENDS)
   /** Start of the next datagram: an iovec of the message, and a byte in it. */
   #iovec = 0
   #offset = 0
@@ -26,8 +26,8 @@ export class SingleSends {
 
   constructor(memory: PacketMemory, addresses: SocketAddresses | null = null) {
     this.#memory = memory
-    this.headers = new MessageHeaders(memory, DATAGRAMS, addresses)
-    this.#iovecs = memory.reserve(DATAGRAMS * PARTS_PER_DATAGRAM * IOVEC_BYTES)
+    this.headers = new MessageHeaders(memory, SINGLE_SENDS, addresses)
+    this.#iovecs = memory.reserve(SINGLE_SENDS * PARTS_PER_DATAGRAM * IOVEC_BYTES)
   }
 
   begin(batch: SendBatch, message: number): void {
@@ -45,11 +45,11 @@ export class SingleSends {
     return this.#starts[datagram]!
   }
 
-  /** Prepares the next datagrams of the message, up to {@link DATAGRAMS}. Returns false when none are left. */
+  /** Prepares the next datagrams of the message, up to {@link SINGLE_SENDS}. Returns false when none are left. */
   next(batch: SendBatch, message: number): boolean {
     let used = 0
     this.count = 0
-    while (this.#bytesLeft > 0 && this.count < DATAGRAMS) {
+    while (this.#bytesLeft > 0 && this.count < SINGLE_SENDS) {
       const datagram = this.count++
       const length = Math.min(batch.frameBytes[message]!, this.#bytesLeft)
       const parts = this.#gather(batch.iovecAt(message), length, used)

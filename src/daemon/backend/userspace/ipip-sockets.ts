@@ -20,7 +20,11 @@ export async function openRawSockets(
     const message = `${what} cannot be bound: the address is in a VRF, or no longer on this host`
     throw new FlanneletteError('interface-unsuitable', message, { remedy: 'choose another interface with --iface' })
   }
-  throw new FlanneletteError('not-permitted', `${what} cannot be opened (errno ${opened.errno})`, {
-    remedy: 'run as root or with CAP_NET_RAW, or load the module ipip and use --dataplane kernel',
-  })
+  const message = `${what} cannot be opened (errno ${opened.errno})`
+  const useKernel = 'load the module ipip and use --dataplane kernel'
+  if (opened.errno === errno.EPERM || opened.errno === errno.EACCES) {
+    throw new FlanneletteError('not-permitted', message, { remedy: `run as root or with CAP_NET_RAW, or ${useKernel}` })
+  }
+  const remedy = opened.errno === errno.EMFILE ? 'raise the limit of open files' : useKernel
+  throw new FlanneletteError('driver-unavailable', message, { remedy })
 }

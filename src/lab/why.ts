@@ -27,7 +27,7 @@ import type { Scope } from '../tools/why/walk.ts'
 import { answerWhy, type WhyAnswer } from '../tools/why/walk.ts'
 import { crossCloud } from './cloud/crossing.ts'
 import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
-import { instanceOf } from './cloud/vpc.ts'
+import { vpcInstanceOf } from './cloud/vpc.ts'
 import type { Lab } from './lab.ts'
 import { hostFiles } from './lab-state.ts'
 
@@ -137,7 +137,7 @@ class LabScope implements Scope {
 
   #checkCloud(course: Course, { stack, packet }: Departure, next: Stack): void {
     const { name: lab, cloud: vpc } = this.#lab.report()
-    const sender = vpc && instanceOf(vpc, stack.name)
+    const sender = vpc && vpcInstanceOf(vpc, stack.name)
     if (vpc && sender) crossCloud(course, { lab, vpc, sender, isRouted: next.name === SWITCH }, packet)
   }
 

@@ -12,7 +12,7 @@ interface RouteFlags extends LabFlags {
   readonly table?: string
 }
 
-export function routeCommand(): CliCommand {
+export function labRouteCommand(): CliCommand {
   const set = tableCommand('set', 'add a route to the cloud, in place of others to its destination')
     .argument('<target>', 'a host; gateway; or deleted, an instance that no longer exists')
     .example('flannelette lab route set 10.244.2.0/24 gateway', 'give the subnet of host2 a foreign route')

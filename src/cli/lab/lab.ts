@@ -16,7 +16,7 @@ import { LAB_DEFAULTS, LAB_FAMILIES, type LabOptions, UNDERLAY_KINDS } from '../
 import { interruption } from '../interruption.ts'
 import { choiceOption, parseDuration, wholeNumber } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
-import { routeCommand, standInCommand } from './cloud.ts'
+import { labRouteCommand, standInCommand } from './cloud.ts'
 import { demoCommand } from './demo.ts'
 import { exerciseCommand } from './exercise.ts'
 import { delayLineCommand, faultCommand, healCommand } from './faults.ts'
@@ -49,7 +49,7 @@ export function labCommand(): CliCommand {
     .addCommand(faultCommand())
     .addCommand(healCommand())
     .addCommand(restartCommand())
-    .addCommand(routeCommand())
+    .addCommand(labRouteCommand())
     .addCommand(exerciseCommand())
     .addCommand(downCommand())
     .addCommand(demoCommand())

@@ -5,7 +5,7 @@ import { mark, type Terminal } from '../../base/terminal.ts'
 import { formatBitrate } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import type { LabCloudReport } from '../../lab/cloud/lab-cloud.ts'
-import { forwardingObstacle, rankedRoutes, vpcTables } from '../../lab/cloud/vpc.ts'
+import { whyNotForwarding, rankedRoutes, vpcTables } from '../../lab/cloud/vpc.ts'
 import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
 import type { IperfResult } from '../../lab/iperf.ts'
 import type { HostReport, LabReport } from '../../lab/lab.ts'
@@ -59,7 +59,7 @@ export function cloudText(cloud: LabCloudReport, terminal: Terminal): string {
     .map((route) => [route.name ?? route.table, route.destination, route.target])
   const stopped = cloud.instances.filter(({ mayForward }) => !mayForward).map(({ host }) => host)
   const problems = [
-    ...(stopped.length === 0 ? [] : [`${forwardingObstacle(cloud)} for ${stopped.join(', ')}`]),
+    ...(stopped.length === 0 ? [] : [`${whyNotForwarding(cloud)} for ${stopped.join(', ')}`]),
     ...(cloud.standInPid === null ? ['its stand-in does not run; start it: flannelette lab heal'] : []),
   ]
   const routes = table([isNamed ? 'CLOUD ROUTE' : 'CLOUD TABLE', 'DESTINATION', 'TARGET'], rows, terminal)

@@ -2,16 +2,16 @@
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { Course, ImaginedPacket } from '../../tools/why/course.ts'
 import {
-  forwardingObstacle,
+  whyNotForwarding,
   GATEWAY_TARGET,
-  instanceOf,
+  vpcInstanceOf,
   VPC_RANGE,
   type Vpc,
   type VpcInstance,
   vpcRouteTo,
 } from './vpc.ts'
 
-export interface CloudCrossing {
+interface CloudCrossing {
   readonly lab: string
   readonly vpc: Vpc
   readonly sender: VpcInstance
@@ -25,7 +25,7 @@ export function crossCloud(course: Course, crossing: CloudCrossing, { source, de
     remedy: `read the conditions of its daemon: flannelette lab exec ${host} --name ${lab} -- flannelette status`,
   })
   const refuse = ({ host }: VpcInstance, what: string) =>
-    course.at('cloud', 'forwarding').stop(`${host} cannot ${what}: ${forwardingObstacle(vpc)}`, ask(host))
+    course.at('cloud', 'forwarding').stop(`${host} cannot ${what}: ${whyNotForwarding(vpc)}`, ask(host))
   if (!sender.mayForward && source !== sender.address) return refuse(sender, `send from ${source}`)
   if (!crossing.isRouted || covers(VPC_RANGE, destination)) return null
   const record = course.at('cloud', 'route')
@@ -35,7 +35,7 @@ export function crossCloud(course: Course, crossing: CloudCrossing, { source, de
   if (route === undefined) return record.stop(`the table ${table} has no route to ${destination}`, compare)
   const text = `${route.destination} in the table ${table} leads to`
   if (route.target === GATEWAY_TARGET) return record.stop(`${text} the gateway, and a lab has no way out`, compare)
-  const receiver = instanceOf(vpc, route.target)
+  const receiver = vpcInstanceOf(vpc, route.target)
   if (receiver === undefined) return record.stop(`${text} an instance that was deleted`, compare)
   record.pass(`${text} ${receiver.host}`)
   return receiver.mayForward ? null : refuse(receiver, `receive for ${destination}`)

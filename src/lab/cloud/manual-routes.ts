@@ -13,7 +13,7 @@ import {
   vpcTables,
 } from './vpc.ts'
 
-export interface RouteSelection {
+interface RouteSelection {
   /** `10.244.2.0/24` */
   readonly destination: string
   /** Absent for all tables. */

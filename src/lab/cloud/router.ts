@@ -5,7 +5,7 @@ import { loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
 import { batch } from '../../host/ip.ts'
 import { writeSetting } from '../../host/sysctl.ts'
 import { SWITCHES } from '../plan.ts'
-import { GATEWAY_TARGET, instanceOf, rankedRoutes, VPC_RANGE, type Vpc, type VpcRoute } from './vpc.ts'
+import { GATEWAY_TARGET, vpcInstanceOf, rankedRoutes, VPC_RANGE, type Vpc, type VpcRoute } from './vpc.ts'
 
 /** Routing table and rule priority of the first link. */
 const FIRST_TABLE = 100
@@ -31,7 +31,7 @@ export async function buildRouter(namespace: string, vpc: Vpc): Promise<void> {
 /** Changes only what differs, so that other packets keep their paths. @throws FlanneletteError `host-command` */
 export async function updateRouter(namespace: string, before: Vpc, after: Vpc): Promise<void> {
   const checks = after.instances
-    .filter(({ host, mayForward }) => mayForward !== (instanceOf(before, host)?.mayForward ?? true))
+    .filter(({ host, mayForward }) => mayForward !== (vpcInstanceOf(before, host)?.mayForward ?? true))
     .map(({ host, address, mayForward }) => {
       const chain = `chain source { type filter hook ingress device "${host}" priority -1; ip saddr != ${address} drop; }`
       return replaceTable('netdev', `${SOURCE_CHECK_TABLE}${host}`, mayForward ? '' : chain)
@@ -64,6 +64,6 @@ function kernelRoutes(vpc: Vpc): Map<string, string> {
 
 function routeWords(vpc: Vpc, { target }: VpcRoute, key: string): string {
   if (target === GATEWAY_TARGET) return `unreachable ${key}`
-  const instance = instanceOf(vpc, target)
+  const instance = vpcInstanceOf(vpc, target)
   return instance?.mayForward ? `${key} via ${instance.address}` : `blackhole ${key}`
 }

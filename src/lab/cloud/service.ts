@@ -83,7 +83,7 @@ export function pageOfListing<T>(all: readonly T[], keyOf: (item: T) => string, 
 }
 
 /** Temporary credentials of an instance. They are valid in this stand-in only, and say so. */
-export interface IssuedCredentials {
+interface InstanceCredentials {
   readonly host: string
   readonly keyId: string
   readonly secret: string
@@ -97,14 +97,14 @@ const RENEWAL_MS = 600_000
 
 export class CredentialIssuer {
   readonly #lab: StandInLab
-  #issued: IssuedCredentials[] = []
+  #issued: InstanceCredentials[] = []
 
   constructor(lab: StandInLab) {
     this.#lab = lab
   }
 
   /** The newest credentials of an instance. */
-  of(host: string): IssuedCredentials {
+  of(host: string): InstanceCredentials {
     const isStuck = hasFault(this.#lab, 'credentials-expired')
     const last = this.#issued.findLast((credentials) => credentials.host === host)
     if (last === undefined || (!isStuck && last.expiresAtMs - Date.now() < RENEWAL_MS)) this.#issue(host)
@@ -112,7 +112,7 @@ export class CredentialIssuer {
   }
 
   /** Returns the newest that match, also expired ones. Credentials that a fault has expired stay so after it. */
-  find(matches: (credentials: IssuedCredentials) => boolean): IssuedCredentials | undefined {
+  find(matches: (credentials: InstanceCredentials) => boolean): InstanceCredentials | undefined {
     if (hasFault(this.#lab, 'credentials-expired')) {
       for (const credentials of this.#issued) credentials.expiresAtMs = Math.min(credentials.expiresAtMs, Date.now() - 1)
     }

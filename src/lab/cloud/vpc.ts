@@ -69,7 +69,7 @@ export function vpcTables({ linkTables }: Vpc): string[] {
   return [...new Set(linkTables)]
 }
 
-export function instanceOf({ instances }: Vpc, host: string): VpcInstance | undefined {
+export function vpcInstanceOf({ instances }: Vpc, host: string): VpcInstance | undefined {
   return instances.find((instance) => instance.host === host)
 }
 
@@ -97,6 +97,6 @@ export function withForwarding(vpc: Vpc, host: string, mayForward: boolean): Vpc
 }
 
 /** The setting that keeps an instance from forwarding, in the words of its cloud. */
-export function forwardingObstacle({ provider }: Vpc): string {
+export function whyNotForwarding({ provider }: Vpc): string {
   return provider === 'gce' ? 'canIpForward is false' : 'the source/destination check is on'
 }

@@ -2,7 +2,7 @@
 import type { BpfProgram } from '../../../dataplane/index.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { attempt, firstLine, isInstalled } from '../../host/command.ts'
-import { instanceOf, rankedRoutes, type Vpc } from '../../lab/cloud/vpc.ts'
+import { vpcInstanceOf, rankedRoutes, type Vpc } from '../../lab/cloud/vpc.ts'
 import { hostsOf } from '../../lab/faults/fault.ts'
 import { describeFault } from '../../lab/faults/table.ts'
 import { type HostReport, Lab } from '../../lab/lab.ts'
@@ -48,7 +48,7 @@ export function serveLabPage(
 }
 
 function cloudRoutesOf(vpc: Vpc, host: string): HostTables['routes'] {
-  const routes = rankedRoutes(vpc, vpc.linkTables[instanceOf(vpc, host)!.link]!)
+  const routes = rankedRoutes(vpc, vpc.linkTables[vpcInstanceOf(vpc, host)!.link]!)
   return routes.map(({ destination, target }) => ({ subnet: destination, via: target, device: UNDERLAY_INTERFACE }))
 }
 

@@ -12,7 +12,7 @@ const REGION = 'us-east-1'
 const VERSIONS = { ec2: '2016-11-15', iam: '2010-05-08' } as const
 const MADE_UP = { accessKeyId: 'AKIAMADEUP', secretAccessKey: 'made-up' }
 
-export interface MotoInstance {
+interface MotoInstance {
   readonly address: string
   readonly instanceId: string
   readonly interfaceId: string

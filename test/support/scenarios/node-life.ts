@@ -27,7 +27,7 @@ import {
 import { SteadyPing } from '../lab/steady-ping.ts'
 import { expectTransfer } from '../lab/transfer.ts'
 
-export interface NodeLife {
+interface NodeLife {
   /** `name` has at most 16 letters and digits. */
   readonly lab: Partial<LabOptions> & { readonly name: string; readonly backend: LabBackend }
   /** The MTU of pods on an underlay of 1500 bytes. */

@@ -2,7 +2,7 @@
 import {
   DELETED_TARGET,
   GATEWAY_TARGET,
-  instanceOf,
+  vpcInstanceOf,
   VPC_RANGE,
   type Vpc,
   type VpcInstance,
@@ -10,9 +10,9 @@ import {
 } from '../vpc.ts'
 
 export const AWS_REGION = 'lab-local-1'
-export const AWS_ACCOUNT = '123456789012'
+const AWS_ACCOUNT = '123456789012'
 export const AWS_ROLE = 'lab-node'
-export const AWS_VPC_ID = 'vpc-00000001'
+const AWS_VPC_ID = 'vpc-00000001'
 export const AWS_GATEWAY_ID = 'igw-00000001'
 
 /** `i-00000002` and `eni-00000002` of host2. An instance that no longer exists has the number 0. */
@@ -20,7 +20,7 @@ export function awsIdOf(kind: 'i' | 'eni' | 'r', host: string): string {
   return `${kind}-${host.replace(/\D/g, '').padStart(8, '0')}`
 }
 
-export function awsSubnetOf({ link }: Pick<VpcInstance, 'link'>): string {
+function awsSubnetOf({ link }: Pick<VpcInstance, 'link'>): string {
   return `subnet-0000000${link + 1}`
 }
 
@@ -79,7 +79,7 @@ export function routeTableElement(vpc: Vpc, table: string) {
 
 /** The route of a terminated instance keeps its interface, and loses its instance. */
 function routeElement(vpc: Vpc, { destination, target }: VpcRoute) {
-  const attached = instanceOf(vpc, target) && { instanceId: awsIdOf('i', target), instanceOwnerId: AWS_ACCOUNT }
+  const attached = vpcInstanceOf(vpc, target) && { instanceId: awsIdOf('i', target), instanceOwnerId: AWS_ACCOUNT }
   const toInterface = { ...attached, networkInterfaceId: awsIdOf('eni', target) }
   return {
     destinationCidrBlock: destination,

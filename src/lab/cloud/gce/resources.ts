@@ -1,5 +1,5 @@
 // The lab's network as Compute Engine describes it: names, links, and the resources of its API v1.
-import { DELETED_TARGET, GATEWAY_TARGET, instanceOf, type Vpc, type VpcInstance, type VpcRoute } from '../vpc.ts'
+import { DELETED_TARGET, GATEWAY_TARGET, vpcInstanceOf, type Vpc, type VpcInstance, type VpcRoute } from '../vpc.ts'
 
 export const GCE_PROJECT = 'flannelette-lab'
 export const GCE_PROJECT_NUMBER = '123456789012'
@@ -46,7 +46,7 @@ export function instanceResource(instance: VpcInstance) {
 }
 
 export function routeResource(vpc: Vpc, { name, description, destination, target, priority }: VpcRoute) {
-  const instance = instanceOf(vpc, target)
+  const instance = vpcInstanceOf(vpc, target)
   const nextHopInstance = gceLink(gceInstancePath(instance ?? { host: DELETED_TARGET, link: 0 }))
   const warning = (code: string, predicate: string) => ({
     warnings: [{ code, message: `Next hop instance '${nextHopInstance}' ${predicate}.` }],

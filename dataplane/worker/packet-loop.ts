@@ -183,6 +183,7 @@ export class PacketLoop {
       if (command.type === 'ping') this.#channel.report({ type: 'pong' })
       if (command.type === 'mtu') this.#nextMtu = command.mtuBytes
       if (command.type === 'device') {
+        this.#pollTun(true) // a new descriptor may have the number of an old one
         this.#takeTun(command)
         this.#pollTun()
       }
@@ -257,11 +258,11 @@ export class PacketLoop {
     this.#channel.report({ type: 'mtu', mtuBytes })
   }
 
-  /** Polls and reads the TUN, except after a failure, during a pause and in standby. */
-  #pollTun(isDriverFull = false): void {
+  /** Polls and reads the TUN, except after a failure, during a pause and in standby. `isLeftOut` ends only the polling. */
+  #pollTun(isLeftOut = false): void {
     const mayRead = !this.#hasTunFailed && !this.#stalls.isPaused && !this.#isStandby
     this.#turns.mayRead = mayRead
-    for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, mayRead && !isDriverFull ? fd : -1)
+    for (const [queue, fd] of this.#tunFds.entries()) this.waits.setDescriptor(queue, mayRead && !isLeftOut ? fd : -1)
   }
 
   #pollSockets(isPolled: boolean): void {

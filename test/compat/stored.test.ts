@@ -69,7 +69,7 @@ describe.each(RELEASES)('version $version', (release) => {
     }
 
     const daemon = await readyDaemon(host, 1)
-    expect([daemon.status, daemon.warnings]).toMatchObject([same, []])
+    expect([daemon.status, daemon.warnings]).toMatchObject([same, [expect.stringContaining('allows only one queue')]])
     await daemon.end('SIGTERM')
 
     for (const [name, text] of Object.entries(state)) writeFileSync(join(host.stateDirectory, name), text)

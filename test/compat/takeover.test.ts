@@ -1,7 +1,7 @@
 // Takeovers and restarts between this build, which has flow queues, and the latest release, which has none.
 import { expect, type TestContext, test } from 'vitest'
 import { packageVersion } from '../../src/base/version.ts'
-import { LAST_RELEASE, programOf, requireBuild } from '../support/compat/releases.ts'
+import { LAST_RELEASE, programOf, RELEASES, requireBuild } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
 import { daemonArguments, type Host, RunningDaemon, readyDaemon, startDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
@@ -11,8 +11,8 @@ import { pingedNode, replace } from '../support/scenarios/takeover.ts'
 /** Far fewer than the pings of a trial. The release lengthens the queues, for which the kernel stops the device. */
 const MAX_LOST_PINGS = 8
 
-function released(context: TestContext) {
-  const program = programOf(requireBuild(LAST_RELEASE, context))
+function released(context: TestContext, release = LAST_RELEASE) {
+  const program = programOf(requireBuild(release, context))
   return (host: Host, ...flags: string[]) => new RunningDaemon(host, daemonArguments(host, flags).with(1, program))
 }
 
@@ -37,6 +37,17 @@ test.for([1, 2])('this build continues on the queues of the release without a lo
   const restarted = await readyDaemon(host, 1, [workers])
   await untilAnswered(peer.namespace, restarted.overlayAddress, 10_000)
   expect(flowQueuesOf(restarted)?.on).toBe(count > 1)
+})
+
+test.for(RELEASES)('a restart rolls back to version $version, which replaces the device', async (release, context) => {
+  const start = released(context, release)
+  const [host, peer] = twoHosts()
+  await readyDaemon(peer, 0)
+  await (await readyDaemon(host, 1)).end('SIGTERM')
+  const old = start(host)
+  await old.ready(1)
+  await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
+  expect(old.warnings).toContainEqual(expect.stringContaining('was made for several workers'))
 })
 
 test('the release takes over from this build with one worker, and every flow continues', async (context) => {

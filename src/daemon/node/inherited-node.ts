@@ -60,10 +60,15 @@ export function describeNode({ node, lease, backend, store, conditions }: NodeRe
   return {
     lease: toWritten(lease.lease),
     config,
-    invariants: invariantsOf(node, lease.lease.attributes, backend.dataplane),
+    invariants: invariantsOf(node, lease.lease.attributes, dataplaneOf(backend)),
     store: { name: store.name, isReachable: store.isReachable },
     isHealthy: !conditions.some(countsAgainstDaemon),
   }
+}
+
+/** WireGuard of the kernel and that of a program have different devices. */
+export function dataplaneOf({ dataplane, driver }: NodeReport['backend']): string {
+  return dataplane === 'wireguard' ? `wireguard (${driver})` : dataplane
 }
 
 export function invariantsOf(node: NodePlan, { publicIp, publicIpv6 }: PublicAddresses, dataplane: string): Invariants {

@@ -23,7 +23,7 @@ async function bootedMachine(context: TestContext): Promise<CleanMachine> {
   if (!existsSync(CLEAN_ROOT)) context.skip(`${CLEAN_ROOT} is missing; npm run test:package installs it`)
   const shared = temporaryDirectory()
   const libraries = execFileSync('ldd', [IPTABLES], { encoding: 'utf8' }).match(/\/\S+/g)!
-  for (const path of [IPTABLES, ...libraries]) copyFileSync(path, join(shared, basename(path)))
+  for (const path of [IPTABLES, ...libraries, '/usr/bin/wireguard-go']) copyFileSync(path, join(shared, basename(path)))
   writeFileSync(join(shared, 'flannelette'), STAND_IN)
   writeFileSync(join(shared, 'flanneld.service'), FLANNELD_UNIT)
   for (const path of ['flannelette.service', 'flanneld.service.d/flannelette.conf']) {
@@ -93,3 +93,29 @@ test.for(['flannelette', 'flanneld'])(
     expect(Math.min(...afterCrash)).toBeLessThan(Math.min(...afterFailure))
   },
 )
+
+/** Starts wireguard-go once, and leaves two more processes, of which one ignores SIGTERM in a session of its own. */
+const LEAVES_PROCESSES = `#!/bin/sh
+test -S /run/wireguard/flannel-wg.sock || /mnt/wireguard-go flannel-wg
+sleep 601 &
+setsid sh -c 'trap "" TERM; echo $PPID >${RESULT}; exec sleep 602' &
+exec sleep 600
+`
+
+test.for(['flannelette', 'flanneld'])('%s leaves only wireguard-go when its daemon ends', async (unit, context) => {
+  const machine = await bootedMachine(context)
+  const lines = await machine.run(`
+    cat >/usr/local/bin/flannelette <<'END'\n${LEAVES_PROCESSES}END
+    started() { timeout 60 sh -c 'until test -s ${RESULT}; do sleep 0.1; done'; daemon=$(cat ${RESULT}); rm ${RESULT}; }
+    processes() { grep -ls '/${unit}.service$' /proc/[0-9]*/cgroup | cut -d/ -f3 | while read pid; do echo $(cat /proc/$pid/comm):$pid; done | sort | xargs; }
+    systemctl start --no-block ${unit}; started; processes
+    kill -KILL $daemon; started; processes
+    systemctl stop ${unit}; processes
+    ip link delete flannel-wg
+    timeout 60 sh -c 'while test -S /run/wireguard/flannel-wg.sock; do sleep 0.1; done'`)
+  const [first = [], afterCrash = [], afterStop] = lines.split('\n').map((line) => line.split(' '))
+  const program = first.filter((name) => name.startsWith('wireguard-go:'))
+  expect([first.length, program.length]).toEqual([4, 1])
+  expect(afterCrash.filter((name) => first.includes(name))).toEqual(program)
+  expect(afterStop).toEqual(program)
+})

@@ -32,7 +32,7 @@ export interface DevicePeer extends PeerAccess {
 }
 
 /** Adds or changes a peer. What is `null` stays as it is: new subnets interrupt the peer's packets for a moment. */
-export interface PeerChange {
+export interface PeerSettings {
   readonly publicKey: string
   readonly access: PeerAccess | null
   readonly endpoint: string | null
@@ -44,7 +44,7 @@ export interface DeviceChange {
   readonly port?: number
   /** Public keys of the peers that are removed, before the others are changed. */
   readonly removed: readonly string[]
-  readonly changed: readonly PeerChange[]
+  readonly changed: readonly PeerSettings[]
 }
 
 export interface WireguardDevice {

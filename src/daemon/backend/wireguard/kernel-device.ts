@@ -8,7 +8,7 @@ import {
   type DeviceChange,
   type DevicePeer,
   type DeviceState,
-  type PeerChange,
+  type PeerSettings,
   type WireguardDevice,
 } from './device.ts'
 
@@ -70,7 +70,7 @@ export class KernelDevice implements WireguardDevice {
   }
 }
 
-function peerWords({ publicKey, endpoint, keepaliveSeconds }: PeerChange): string[] {
+function peerWords({ publicKey, endpoint, keepaliveSeconds }: PeerSettings): string[] {
   const where = endpoint === null ? [] : ['endpoint', endpoint]
   return ['peer', publicKey, ...where, 'persistent-keepalive', String(keepaliveSeconds)]
 }

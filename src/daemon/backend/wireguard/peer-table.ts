@@ -7,7 +7,7 @@ import { type Condition, condition } from '../../../model/status/conditions.ts'
 import { isoOrNull } from '../../../model/status/lease-status.ts'
 import { isSilent } from '../../../model/status/peer-watch.ts'
 import type { PeerSession } from '../backend.ts'
-import type { DeviceChange, DevicePeer, DeviceState, PeerChange } from './device.ts'
+import type { DeviceChange, DevicePeer, DeviceState, PeerSettings } from './device.ts'
 import { type ReadTime, SessionHistory } from './session-history.ts'
 import type { UniquePeers, WantedPeer } from './wanted-peers.ts'
 
@@ -80,7 +80,7 @@ export class PeerTable {
     return { status, state: known.history.state }
   }
 
-  #changesOf(wanted: WantedPeer, peer: DevicePeer | undefined, contactsAll: boolean): PeerChange[] {
+  #changesOf(wanted: WantedPeer, peer: DevicePeer | undefined, contactsAll: boolean): PeerSettings[] {
     const { publicKey, subnets } = wanted
     const { presharedKey } = this.#config
     const hasAccess =

@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import { getSystemErrorName } from 'node:util'
 import { FlanneletteError } from '../../../base/errors.ts'
 import { ZERO_KEY } from '../../../config/backends/wireguard.ts'
-import { canonicalSubnet, type DeviceChange, type DevicePeer, type DeviceState, type PeerChange } from './device.ts'
+import { canonicalSubnet, type DeviceChange, type DevicePeer, type DeviceState, type PeerSettings } from './device.ts'
 
 /** Longest time without a byte, milliseconds. A change of thousands of peers takes a key exchange for each. */
 const SILENCE_MS = { get: 5000, set: 20_000 } as const
@@ -42,7 +42,7 @@ export async function changeProgram(path: string, { privateKey, port, removed, c
   await exchange(path, lines, SILENCE_MS.set)
 }
 
-function peerLines({ publicKey, access, endpoint, keepaliveSeconds }: PeerChange): string[] {
+function peerLines({ publicKey, access, endpoint, keepaliveSeconds }: PeerSettings): string[] {
   const lines = [`public_key=${hexOf(publicKey)}`]
   if (access !== null) {
     lines.push(`preshared_key=${hexOf(access.presharedKey ?? ZERO_KEY)}`, 'replace_allowed_ips=true')

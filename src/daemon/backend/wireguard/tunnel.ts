@@ -174,6 +174,9 @@ export class WireguardTunnel implements TunnelBackend {
   /** Reads the device, after a repair if it needs one. Only a repair starts `ip`. */
   async #readWorking(node: LocalVtep): Promise<DeviceState> {
     const { name, device, program, tools } = this.#options
+    if (device.implementation === 'kernel' && (await isConfigured(node))) {
+      return device.read().catch((cause: unknown) => Promise.reject(new UnreadableError('unreadable', { cause })))
+    }
     const isIntact = this.#fault === null && (await isConfigured(node))
     const state = isIntact ? await device.read().catch(() => null) : null
     if (state !== null) return state
@@ -230,6 +233,9 @@ export class WireguardTunnel implements TunnelBackend {
   }
 }
 
+/** A failure of `wg` says nothing about the kernel's device, which forwards as before. */
+class UnreadableError extends Error {}
+
 function nowOf(clock: Clock) {
   return { bootMs: clock.bootMs(), wallMs: clock.wallMs() }
 }
@@ -245,6 +251,7 @@ async function requireFreePort(port: number): Promise<void> {
 
 function faultOf(device: string, error: unknown): Condition {
   if (error instanceof RouteConflictError) return condition('network-route-conflict', error.network, { route: error.route })
+  if (error instanceof UnreadableError) return hostUnreadable('device', device, error.cause)
   const { failure, cause } = hostFailureOf(error)
   // The device forwards without the daemon.
   if (failure === 'files-exhausted') return hostUnreadable('device', device, error)

@@ -8,7 +8,6 @@ import { isInstalled } from '../../../host/command.ts'
 import { readLink } from '../../../host/ip.ts'
 import { requireNetworkAdmin } from '../../../host/process.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
-import { RestartNeededError } from '../../node/inherited-node.ts'
 import type { Backend, BackendReport } from '../backend.ts'
 import { DirectRouting } from '../direct-routing.ts'
 import { type LocalNode, mapTunnels, type NodePlan } from '../node.ts'
@@ -35,7 +34,7 @@ interface Choice {
   readonly why: string | null
 }
 
-/** @throws FlanneletteError `not-permitted`, `device-foreign`, `driver-unavailable`, `takeover-failed`, `host-command` */
+/** @throws FlanneletteError `not-permitted`, `device-foreign`, `driver-unavailable`, `host-command` */
 export async function openWireguard(backend: BackendConfig, config: WireguardConfig, host: WireguardHost): Promise<Backend> {
   const { deviceName, ipv6DeviceName, port, ipv6Port = port } = backend
   requireNetworkAdmin(deviceName)
@@ -58,9 +57,9 @@ async function choose(present: Implementation | null, host: WireguardHost): Prom
   const { dataplane, options, isTakeover } = host
   const { program } = options
   const asked = dataplane === 'userspace' ? 'program' : dataplane
-  if (isTakeover && present !== null) {
-    if (asked !== 'auto' && asked !== present) throw new RestartNeededError('--dataplane would replace the WireGuard device')
-    return { implementation: present, why: asked === 'auto' ? 'the previous daemon used it' : null }
+  // A takeover cannot replace the device.
+  if (asked === 'auto' && isTakeover && present !== null) {
+    return { implementation: present, why: 'the previous daemon used it' }
   }
   if (asked === 'program') return { implementation: 'program', why: null }
   const hasKernel = present === 'kernel' || (await kernelHasWireguard())

@@ -89,7 +89,11 @@ export class PacketLoop {
     this.waits = epollFd === undefined ? new PollSet(memory, polled) : new EpollSet(memory, epollFd, polled)
     const quanta = epollFd === undefined ? LONG_QUANTA : FLOW_QUANTA
     const readFrom = (queue: number) => this.driver.tun.readFrom(this.#tunFds[queue]!)
-    const device = new ScheduledDevice({ device: this.driver.device, readFrom }, this.#tunFds.length, quanta.deviceBytes)
+    const device = new ScheduledDevice(
+      { device: this.driver.device, readFrom },
+      this.#tunFds.length,
+      quanta.deviceBytes,
+    )
     this.#wakeUpBytes = memory.reserve(EVENTFD_BYTES)
     const counters = new Counters(setup.counters)
     this.#idleness = new IdleDetector(counters)

@@ -209,7 +209,12 @@ const PROBES = [
 ]
 
 const DATAPLANE = [
-  own.choice('dataplane', 'kind', ['userspace', 'kernel', 'auto'], 'what forwards packets; auto, the default of ipip and wireguard: the kernel if it can'),
+  own.choice(
+    'dataplane',
+    'kind',
+    ['userspace', 'kernel', 'auto'],
+    'what forwards packets; auto, the default of ipip and wireguard: the kernel if it can',
+  ),
   own.choice('driver', 'kind', DRIVERS, 'I/O driver of the userspace dataplane', USERSPACE),
   own.choice('udp-gso', 'mode', ['auto', 'on', 'off'], 'send several datagrams as one GSO batch', USERSPACE),
   own.choice('tun-offload', 'mode', ['on', 'off'], 'super-packets and partial checksums on the TUN device', USERSPACE),

@@ -16,7 +16,8 @@ test.each(COUNTS)('the first of %s after a pause is reported, no other', (name) 
   }
   expect(turn(0, 0)).toEqual({ isReported: false, isIdle: true })
   expect(turn(1, 1)).toEqual({ isReported: true, isIdle: false })
-  for (const packets of [1, 1, 0]) expect(turn(IDLE_AFTER_MS - 1, packets)).toEqual({ isReported: false, isIdle: false })
+  for (const packets of [1, 1, 0])
+    expect(turn(IDLE_AFTER_MS - 1, packets)).toEqual({ isReported: false, isIdle: false })
   expect(turn(1, 0)).toEqual({ isReported: false, isIdle: true })
   expect(turn(1, 1)).toEqual({ isReported: true, isIdle: false })
   // The worker may sleep through the whole pause.

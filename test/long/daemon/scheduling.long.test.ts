@@ -34,8 +34,13 @@ test('only the worker has real-time priority, and it gives way to a flood withou
   await skipWithoutRealtime(context)
   const [host, peer] = twoHosts()
   // One packet in each call: the sender is faster than this worker.
-  const [daemon, other] = await Promise.all([readyDaemon(host, 1, [...REALTIME, '--driver=plain']), readyDaemon(peer, 1)])
-  await expect.poll(() => daemon.status?.scheduling, PATIENT).toEqual({ workers: 1, priority: 'realtime', busyPollUs: 0 })
+  const [daemon, other] = await Promise.all([
+    readyDaemon(host, 1, [...REALTIME, '--driver=plain']),
+    readyDaemon(peer, 1),
+  ])
+  await expect
+    .poll(() => daemon.status?.scheduling, PATIENT)
+    .toEqual({ workers: 1, priority: 'realtime', busyPollUs: 0 })
   const children = readFileSync(`/proc/${daemon.pid}/task/${daemon.pid}/children`, 'latin1').match(/\d+/g)!
   const all = [daemon.pid, children[0]!].flatMap(threadsOf)
   expect(all.filter(({ policy }) => policy !== SCHED_OTHER)).toEqual([{ name: 'dataplane', policy: SCHED_FIFO }])
@@ -58,7 +63,9 @@ test('without the permission the node is ready at normal priority, and says what
   const daemon = new RunningDaemon(host, [...unprivileged, ...daemonArguments(host, REALTIME)])
   await daemon.ready(0)
   const refused = { code: 'realtime-refused', message: expect.stringContaining('neither CAP_SYS_NICE') }
-  await expect.poll(() => daemon.status, PATIENT).toMatchObject({ conditions: [refused], scheduling: { priority: 'normal' } })
+  await expect
+    .poll(() => daemon.status, PATIENT)
+    .toMatchObject({ conditions: [refused], scheduling: { priority: 'normal' } })
 })
 
 test('a polling worker forwards, and sleeps after the last packet; auto follows the affinity', async () => {

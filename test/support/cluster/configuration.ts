@@ -3,8 +3,8 @@
 import { randomUUID } from 'node:crypto'
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
-import { type Certificates, makeCertificates } from '../etcd/certificates.ts'
 import { withPort } from '../../../src/base/text.ts'
+import { type Certificates, makeCertificates } from '../etcd/certificates.ts'
 import { API_SERVICE, HOST_ADDRESS, listed, NODES, POD_NETWORK, SERVICE_NETWORK } from './addresses.ts'
 import { IMAGES } from './images.ts'
 

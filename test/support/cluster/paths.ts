@@ -2,8 +2,8 @@
 // wrong NAT fails as a lost packet does.
 import { expect } from 'vitest'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
-import { attempt } from '../../../src/host/command.ts'
 import { withPort } from '../../../src/base/text.ts'
+import { attempt } from '../../../src/host/command.ts'
 import { HOST_ADDRESS, type HostName, OUTSIDE } from './addresses.ts'
 import type { Cluster } from './cluster.ts'
 import { PATIENCE_MS } from './until.ts'

@@ -37,7 +37,14 @@ export interface WorkerDescriptors {
 
 type WorkersReport = Pick<
   BackendReport,
-  'features' | 'scheduling' | 'workerRestarts' | 'workerThreads' | 'rejectedSources' | 'tracer' | 'traffic' | 'pathLimits'
+  | 'features'
+  | 'scheduling'
+  | 'workerRestarts'
+  | 'workerThreads'
+  | 'rejectedSources'
+  | 'tracer'
+  | 'traffic'
+  | 'pathLimits'
 >
 
 export class WorkerSupervisor {

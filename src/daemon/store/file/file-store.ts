@@ -74,7 +74,11 @@ export class FileStore implements LeaseStore {
   }
 
   awaitNetworkConfig(signal: AbortSignal): Promise<void> {
-    return awaitConfig(this.#polled(() => POLL_MS), () => existsSync(`${this.#directory}/config`), signal)
+    return awaitConfig(
+      this.#polled(() => POLL_MS),
+      () => existsSync(`${this.#directory}/config`),
+      signal,
+    )
   }
 
   acquire(request: AcquireRequest): Promise<Lease> {

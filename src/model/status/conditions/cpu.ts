@@ -54,7 +54,8 @@ function realtimeRemedy({ obstacle, startedBy }: RealtimeRefused): string {
   if (obstacle === 'budget') {
     return 'boot with rt_group_sched=0 (Linux 6.16), raise cpu.rt_runtime_us of the cgroup and its parents (cgroup v1), or leave --worker-priority out'
   }
-  if (startedBy === 'systemd') return 'set RestrictRealtime=no and LimitRTPRIO=1 in a drop-in of the unit, and restart it'
+  if (startedBy === 'systemd')
+    return 'set RestrictRealtime=no and LimitRTPRIO=1 in a drop-in of the unit, and restart it'
   if (obstacle === 'filter') return 'allow sched_setscheduler in the seccomp profile'
   if (startedBy === 'kubernetes') return 'add SYS_NICE to securityContext.capabilities.add of the DaemonSet'
   return 'grant CAP_SYS_NICE, or start the daemon after "ulimit -r 1"'

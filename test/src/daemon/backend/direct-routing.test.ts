@@ -1,7 +1,7 @@
 // Which peers are reached directly, when that changes, and which peers the tunnel is given.
 import { describe, expect, test } from 'vitest'
-import { SAFETY_CHECK_MS } from '../../../../src/base/reconciler.ts'
 import { parseIpv6 } from '../../../../dataplane/wire/address.ts'
+import { SAFETY_CHECK_MS } from '../../../../src/base/reconciler.ts'
 import { DirectRouting } from '../../../../src/daemon/backend/direct-routing.ts'
 import { hostUnreadable } from '../../../../src/daemon/backend/host-conditions.ts'
 import { nameOf } from '../../../../src/model/lease/lease.ts'

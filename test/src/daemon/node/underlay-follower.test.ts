@@ -38,7 +38,13 @@ describe('an address that is replaced permanently', () => {
 
   test('is looked for rarely while the watch reports nothing', async () => {
     const addr_info = [{ family: 'inet', local: OLD_TEXT, prefixlen: 24, scope: 'global' } as const]
-    const readLink = vi.fn(async () => ({ ifindex: 2, ifname: 'eth0', mtu: 1500, flags: ['UP', 'LOWER_UP'], addr_info }))
+    const readLink = vi.fn(async () => ({
+      ifindex: 2,
+      ifname: 'eth0',
+      mtu: 1500,
+      flags: ['UP', 'LOWER_UP'],
+      addr_info,
+    }))
     const node = await following({ underlayWatch: { readLink, watch: () => ({ stop: () => {} }) } })
     await node.clock.advance(2 * SAFETY_CHECK_MS)
     expect(readLink).toHaveBeenCalledTimes(2)

@@ -48,7 +48,10 @@ const ROWS = {
   'host-gw': { ...DEFAULT_ROW, hasIpv6: true, crossesRouters: false },
   wireguard: {
     ...DEFAULT_ROW,
-    hostFlags: (directory) => [`--wireguard-socket-dir=${directory}/wireguard`, `--wireguard-key-file=${directory}/wgkey`],
+    hostFlags: (directory) => [
+      `--wireguard-socket-dir=${directory}/wireguard`,
+      `--wireguard-key-file=${directory}/wgkey`,
+    ],
     tunnelMatch: 'udp dport { 51820, 51821 }',
     hasKernelDataplane: true,
     hasIpv6: true,

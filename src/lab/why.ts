@@ -65,7 +65,9 @@ class LabScope implements Scope {
     const isHost = this.#lab.hosts.some((host) => host.name === name)
     const view = isHost ? await askNodeView(hostFiles(this.#lab.name, name).stateDirectory) : null
     const read = await readStack(name, this.#lab.namespace(name), view)
-    const chains = read.ruleset.chains.filter((chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)))
+    const chains = read.ruleset.chains.filter(
+      (chain) => !LAB_TABLES.some((start) => chain.name.table.startsWith(start)),
+    )
     const stack = { ...read, ruleset: { ...read.ruleset, chains } }
     this.#stacks.set(name, stack)
     return stack

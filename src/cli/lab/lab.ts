@@ -2,8 +2,8 @@
 // and results into text or JSON.
 import { setImmediate as immediate } from 'node:timers/promises'
 import { InvalidArgumentError, Option } from 'commander'
-import { type JsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { EXIT, usageError } from '../../base/errors.ts'
+import { type JsonObject, parseJsonObject } from '../../base/json-object.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { pluralize } from '../../base/text.ts'
 import { DRIVERS } from '../../config/flag-table.ts'

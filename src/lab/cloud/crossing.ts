@@ -2,13 +2,13 @@
 import { covers } from '../../host/routes/policy-rules.ts'
 import type { Course, ImaginedPacket } from '../../tools/why/course.ts'
 import {
-  whyNotForwarding,
   GATEWAY_TARGET,
-  vpcInstanceOf,
   VPC_RANGE,
   type Vpc,
   type VpcInstance,
+  vpcInstanceOf,
   vpcRouteTo,
+  whyNotForwarding,
 } from './vpc.ts'
 
 interface CloudCrossing {

@@ -5,7 +5,7 @@ import { loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
 import { batch } from '../../host/ip.ts'
 import { writeSetting } from '../../host/sysctl.ts'
 import { SWITCHES } from '../plan.ts'
-import { GATEWAY_TARGET, vpcInstanceOf, rankedRoutes, VPC_RANGE, type Vpc, type VpcRoute } from './vpc.ts'
+import { GATEWAY_TARGET, rankedRoutes, VPC_RANGE, type Vpc, type VpcRoute, vpcInstanceOf } from './vpc.ts'
 
 /** Routing table and rule priority of the first link. */
 const FIRST_TABLE = 100

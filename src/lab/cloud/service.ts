@@ -114,7 +114,8 @@ export class CredentialIssuer {
   /** Returns the newest that match, also expired ones. Credentials that a fault has expired stay so after it. */
   find(matches: (credentials: InstanceCredentials) => boolean): InstanceCredentials | undefined {
     if (hasFault(this.#lab, 'credentials-expired')) {
-      for (const credentials of this.#issued) credentials.expiresAtMs = Math.min(credentials.expiresAtMs, Date.now() - 1)
+      for (const credentials of this.#issued)
+        credentials.expiresAtMs = Math.min(credentials.expiresAtMs, Date.now() - 1)
     }
     return this.#issued.findLast(matches)
   }

@@ -2,7 +2,7 @@
 import type { BpfProgram } from '../../../dataplane/index.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { attempt, firstLine, isInstalled } from '../../host/command.ts'
-import { vpcInstanceOf, rankedRoutes, type Vpc } from '../../lab/cloud/vpc.ts'
+import { rankedRoutes, type Vpc, vpcInstanceOf } from '../../lab/cloud/vpc.ts'
 import { hostsOf } from '../../lab/faults/fault.ts'
 import { describeFault } from '../../lab/faults/table.ts'
 import { type HostReport, Lab } from '../../lab/lab.ts'

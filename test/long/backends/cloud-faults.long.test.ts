@@ -54,7 +54,8 @@ function expectCondition(lab: Lab, host: string, wanted: { code: string; subject
 function expectSettled(lab: Lab, others: readonly (readonly [string, string])[] = []): Promise<void> {
   return eventually(() => {
     expectCloudRoutes(lab, [...NODES, ...others])
-    for (const [host] of NODES) expect([host, statusOf(lab, host).state, cloudConditions(lab, host)]).toEqual([host, 'ready', []])
+    for (const [host] of NODES)
+      expect([host, statusOf(lab, host).state, cloudConditions(lab, host)]).toEqual([host, 'ready', []])
   }, LIMIT_MS)
 }
 

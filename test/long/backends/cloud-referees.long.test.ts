@@ -66,7 +66,9 @@ test('the client of AWS works with moto, which checks its signatures and permiss
   await expect((await clientOf(users.reader)).remove(route!)).rejects.toMatchObject({
     condition: { code: 'cloud-permission-missing', subject: 'ec2:DeleteRoute' },
   })
-  await expect((await clientOf({ ...users.node, AWS_SECRET_ACCESS_KEY: 'wrong' })).remove(route!)).rejects.toMatchObject({
+  await expect(
+    (await clientOf({ ...users.node, AWS_SECRET_ACCESS_KEY: 'wrong' })).remove(route!),
+  ).rejects.toMatchObject({
     condition: { code: 'cloud-credentials-unusable' },
   })
   for (let time = 0; time < 2; time++) await client.remove(route!)

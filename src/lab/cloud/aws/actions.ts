@@ -123,7 +123,10 @@ function addressedRoute(vpc: Vpc, form: URLSearchParams) {
 function existingRoute(vpc: Vpc, form: URLSearchParams): VpcRoute {
   const { table, destination, present } = addressedRoute(vpc, form)
   if (present !== undefined) return present
-  throw badRequest('InvalidRoute.NotFound', `no route with destination-cidr-block ${destination} in route table ${table}`)
+  throw badRequest(
+    'InvalidRoute.NotFound',
+    `no route with destination-cidr-block ${destination} in route table ${table}`,
+  )
 }
 
 function targetOf(vpc: Vpc, form: URLSearchParams): string {

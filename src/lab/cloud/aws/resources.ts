@@ -2,11 +2,11 @@
 import {
   DELETED_TARGET,
   GATEWAY_TARGET,
-  vpcInstanceOf,
   VPC_RANGE,
   type Vpc,
   type VpcInstance,
   type VpcRoute,
+  vpcInstanceOf,
 } from '../vpc.ts'
 
 export const AWS_REGION = 'lab-local-1'

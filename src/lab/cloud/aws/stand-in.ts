@@ -60,7 +60,11 @@ export class AwsStandIn implements StandIn {
     if (isThrottled(this.#lab)) throw new ServiceRefusal(503, 'RequestLimitExceeded', 'Request limit exceeded.')
     const perform = EC2_ACTIONS.get(action)
     if (perform === undefined) {
-      throw new ServiceRefusal(400, 'InvalidAction', `The lab has only the actions ${[...EC2_ACTIONS.keys()].join(', ')}`)
+      throw new ServiceRefusal(
+        400,
+        'InvalidAction',
+        `The lab has only the actions ${[...EC2_ACTIONS.keys()].join(', ')}`,
+      )
     }
     if (isDenied(this.#lab, `ec2:${action}`)) throw unauthorizedOperation(action)
     if (form.get('DryRun') === 'true') {

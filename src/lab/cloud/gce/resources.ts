@@ -1,5 +1,5 @@
 // The lab's network as Compute Engine describes it: names, links, and the resources of its API v1.
-import { DELETED_TARGET, GATEWAY_TARGET, vpcInstanceOf, type Vpc, type VpcInstance, type VpcRoute } from '../vpc.ts'
+import { DELETED_TARGET, GATEWAY_TARGET, type Vpc, type VpcInstance, type VpcRoute, vpcInstanceOf } from '../vpc.ts'
 
 export const GCE_PROJECT = 'flannelette-lab'
 export const GCE_PROJECT_NUMBER = '123456789012'

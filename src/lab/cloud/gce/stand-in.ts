@@ -29,7 +29,8 @@ export class GceStandIn implements StandIn {
   }
 
   metadata({ url, headers }: ServiceCall, caller: VpcInstance): ServiceAnswer {
-    if (headers['metadata-flavor'] !== 'Google') return plainAnswer(403, 'Missing Metadata-Flavor:Google header.', FLAVOR)
+    if (headers['metadata-flavor'] !== 'Google')
+      return plainAnswer(403, 'Missing Metadata-Flavor:Google header.', FLAVOR)
     const path = url.pathname.replace(/^\/computeMetadata\/v1\//, '')
     if (path === 'instance/service-accounts/default/token') {
       const { token, expiresAtMs } = this.#issuer.of(caller.host)

@@ -36,7 +36,9 @@ test('the longest prefix wins, then the lowest priority', () => {
     { table: 'lab', destination, target: 'host3', priority: 900 },
     { table: 'lab', destination: '10.244.2.128/25', target: 'host1', priority: 2000 },
   ]
-  const targets = ['10.244.2.1', '10.244.2.200', '10.244.3.1'].map((to) => vpcRouteTo({ ...gce, routes }, 'lab', to)?.target)
+  const targets = ['10.244.2.1', '10.244.2.200', '10.244.3.1'].map(
+    (to) => vpcRouteTo({ ...gce, routes }, 'lab', to)?.target,
+  )
   expect(targets).toEqual(['host3', 'host1', 'gateway'])
 })
 

@@ -14,7 +14,9 @@ export function checkCloudRoutes(course: Course, { stack, packet }: Departure, h
   const record = course.at(stack.name, 'cloud')
   const advice = (remedy?: string | null) => (remedy ? { remedy } : {})
   if (holder !== undefined && packet.family === 'ipv6') {
-    record.mayStop('the daemons write no IPv6 routes into the cloud', { remedy: 'add them, or use Backend.Type "vxlan"' })
+    record.mayStop('the daemons write no IPv6 routes into the cloud', {
+      remedy: 'add them, or use Backend.Type "vxlan"',
+    })
     return
   }
   const pending = holder?.ways?.find(({ way }) => way === 'none')

@@ -15,7 +15,9 @@ export class CheckCalls {
       return { result: await call() }
     } catch (error) {
       const isOfCloud = error instanceof CloudError
-      this.failures.push(isOfCloud ? error.condition : condition('check-failed', 'the cloud', { cause: inOneLine(error) }))
+      this.failures.push(
+        isOfCloud ? error.condition : condition('check-failed', 'the cloud', { cause: inOneLine(error) }),
+      )
       return null
     }
   }

@@ -179,7 +179,9 @@ export class Ec2Client implements CloudClient {
     const body = new URLSearchParams({ Action: action, Version: API_VERSION, ...form }).toString()
     return this.#keys.use(async (keys) => {
       const signed = aws4.sign({ host: url.host, path: url.pathname, service: 'ec2', region, body }, keys)
-      const headers = Object.fromEntries(Object.entries(signed.headers ?? {}).map(([name, value]) => [name, `${value}`]))
+      const headers = Object.fromEntries(
+        Object.entries(signed.headers ?? {}).map(([name, value]) => [name, `${value}`]),
+      )
       const answer = await api.exchange({ method: 'POST', url, headers, body })
       const document = parseXml(answer.body)
       const content = valueAt(document, `${action}Response`)
@@ -191,7 +193,10 @@ export class Ec2Client implements CloudClient {
   #refusal(api: CloudService, call: { action: string; form: Form; keys: AwsKeys }, status: number, document: unknown) {
     const { action, form, keys } = call
     // The second form is the general one of AWS's Query APIs.
-    const [error] = [...objectsAt(document, 'Response', 'Errors', 'Error'), ...objectsAt(document, 'ErrorResponse', 'Error')]
+    const [error] = [
+      ...objectsAt(document, 'Response', 'Errors', 'Error'),
+      ...objectsAt(document, 'ErrorResponse', 'Error'),
+    ]
     const secrets = Object.values(keys)
     const code = quoteCloud(textAt(error, 'Code'), secrets)
     const isOfRole = this.#metadata.givenKeys === null

@@ -89,7 +89,8 @@ export class OwnRoute {
     if (this.#mayLag(id)) return { isRouted: true, foreign }
     const isInUse = present !== undefined && !present.isDead
     // An earlier holder of the subnet does not write again. An instance that does is a node of another cluster.
-    if (isInUse && this.#taken.get(id)?.from === present.target) return { isRouted: false, foreign: [...foreign, present] }
+    if (isInUse && this.#taken.get(id)?.from === present.target)
+      return { isRouted: false, foreign: [...foreign, present] }
     if (claim === 'expired' || (isInUse && claim !== 'confirmed')) return { isRouted: false, foreign }
     return { isRouted: (await calls.attempt(() => this.#write(id, present, check))) !== null, foreign }
   }

@@ -59,7 +59,11 @@ export function routesOfSubnet({ id, routes }: CloudTable, { target }: CloudView
 const ROUTED: PeerPath = { kind: 'direct', reason: null }
 
 /** A peer counts as routed by any live route inside the pod network: an operator may route whole ranges of it. */
-export function pathsInCloud({ tables, ownTable }: CloudView, { network }: CloudNode, peers: readonly Lease[]): PeerPaths {
+export function pathsInCloud(
+  { tables, ownTable }: CloudView,
+  { network }: CloudNode,
+  peers: readonly Lease[],
+): PeerPaths {
   const live = (tables.find(({ id }) => id === ownTable)?.routes ?? []).filter(
     ({ table, isDead, destination }) => table === ownTable && !isDead && containsPrefix(network, destination),
   )

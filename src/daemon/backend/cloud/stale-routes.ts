@@ -51,7 +51,10 @@ export class StaleRoutes {
       if (claimed()?.some((subnet) => overlaps(subnet, route.destination)) ?? true) continue
       if ((await check.calls.attempt(() => this.#client.remove(route))) === null) return
       this.#staleSince.delete(keyOf(route))
-      log.info('cloud-route-removed', `removed the route ${describeCloudRoute(route)} to ${route.target}: it has no lease`)
+      log.info(
+        'cloud-route-removed',
+        `removed the route ${describeCloudRoute(route)} to ${route.target}: it has no lease`,
+      )
     }
   }
 

@@ -33,12 +33,17 @@ export const CLOUD_CONDITIONS = {
         : `the cloud does not route ${subnet} to this node in ${tables.join(', ')}`,
     remedy: () => 'the daemon tries again by itself; flannelette status lists what stops it',
   }),
-  'cloud-source-check-on': logged<NoData>('cloud-source-check-on', (id) => `the source/destination check of ${id} is off`, {
-    severity: 'not-ready',
-    example: ['eni-0a1b2c3d', {}],
-    message: (_, id) => `the source/destination check of ${id} is on: the cloud drops the packets of pods`,
-    remedy: (_, id) => `aws ec2 modify-network-interface-attribute --network-interface-id ${id} --no-source-dest-check`,
-  }),
+  'cloud-source-check-on': logged<NoData>(
+    'cloud-source-check-on',
+    (id) => `the source/destination check of ${id} is off`,
+    {
+      severity: 'not-ready',
+      example: ['eni-0a1b2c3d', {}],
+      message: (_, id) => `the source/destination check of ${id} is on: the cloud drops the packets of pods`,
+      remedy: (_, id) =>
+        `aws ec2 modify-network-interface-attribute --network-interface-id ${id} --no-source-dest-check`,
+    },
+  ),
   'cloud-ip-forward-off': logged<NoData>('cloud-ip-forward-off', (name) => `the instance ${name} may forward packets`, {
     severity: 'not-ready',
     example: ['node-1', {}],
@@ -55,15 +60,19 @@ export const CLOUD_CONDITIONS = {
     message: ({ cause }, service) => `${service} fails (${cause}): routes in the cloud stay as they are`,
     remedy: ({ remedy }) => remedy,
   }),
-  'cloud-credentials-unusable': logged<Failed>('cloud-credentials-unusable', () => 'credentials are no longer refused', {
-    severity: 'degraded',
-    example: [
-      'credentials',
-      { cause: 'the instance has no IAM role', remedy: 'attach an instance profile to the instance' },
-    ],
-    message: ({ cause }) => `the daemon has no usable credentials for the cloud: ${cause}`,
-    remedy: ({ remedy }) => remedy,
-  }),
+  'cloud-credentials-unusable': logged<Failed>(
+    'cloud-credentials-unusable',
+    () => 'credentials are no longer refused',
+    {
+      severity: 'degraded',
+      example: [
+        'credentials',
+        { cause: 'the instance has no IAM role', remedy: 'attach an instance profile to the instance' },
+      ],
+      message: ({ cause }) => `the daemon has no usable credentials for the cloud: ${cause}`,
+      remedy: ({ remedy }) => remedy,
+    },
+  ),
   'cloud-permission-missing': logged<{ readonly holder: string }>(
     'cloud-permission-missing',
     (action) => `${action} is no longer refused`,
@@ -78,7 +87,8 @@ export const CLOUD_CONDITIONS = {
     severity: 'degraded',
     example: [TABLE, { cause: 'RouteLimitExceeded: The maximum number of routes has been reached' }],
     message: ({ cause }, table) => `the quota of routes is reached in ${table} (${cause})`,
-    remedy: () => 'ask the cloud for a higher quota, or move the cluster to Backend.Type "vxlan", which needs no routes',
+    remedy: () =>
+      'ask the cloud for a higher quota, or move the cluster to Backend.Type "vxlan", which needs no routes',
   }),
   'cloud-call-refused': logged<Caused>('cloud-call-refused', (call) => `${call} is no longer refused`, {
     severity: 'degraded',

@@ -7,7 +7,11 @@ import { alteredLease, hostLease, prefixes } from '../../../support/host/peer-le
 test('the subnet of a lease that is left out is in use, and the peers are current only while the store confirms', async () => {
   const { agent } = await running({}, { peers: [hostLease(2), alteredLease(hostLease(3), { backendType: 'host-gw' })] })
   const report = agent.report()
-  expect(leaseStanding(report)).toEqual({ isCurrent: true, isOwnExpired: false, unusedSubnets: prefixes('10.244.3.0/24') })
+  expect(leaseStanding(report)).toEqual({
+    isCurrent: true,
+    isOwnExpired: false,
+    unusedSubnets: prefixes('10.244.3.0/24'),
+  })
   expect(leaseStanding({ ...report, store: { ...report.store, isReachable: false } }).isCurrent).toBe(false)
   expect(leaseStanding({ ...report, lease: { ...report.lease!, state: 'suspect' } }).isCurrent).toBe(false)
 })

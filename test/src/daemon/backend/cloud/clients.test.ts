@@ -11,7 +11,10 @@ const ADDRESS = '192.0.2.1'
 const SUBNET = parsePrefix('10.244.1.0/24')!
 const MINUTE_MS = 60_000
 
-const ok = (body: unknown): CloudAnswer => ({ status: 200, body: typeof body === 'string' ? body : JSON.stringify(body) })
+const ok = (body: unknown): CloudAnswer => ({
+  status: 200,
+  body: typeof body === 'string' ? body : JSON.stringify(body),
+})
 
 /** Options whose transport records each request, and never connects. */
 function scripted(answer: (request: CloudRequest) => CloudAnswer | Promise<CloudAnswer>, environment = {}) {
@@ -162,7 +165,8 @@ describe('Compute Engine', () => {
   function onInstance({ network = NETWORK, routes = [] as object[], answers = [] as CloudAnswer[] } = {}) {
     const options = scripted(({ url: { pathname }, method }) => {
       if (pathname.startsWith('/computeMetadata/')) return ok(METADATA[pathname.split('/').at(-1)!])
-      if (method !== 'GET' || pathname.includes('/operations/')) return answers.length > 1 ? answers.shift()! : answers[0]!
+      if (method !== 'GET' || pathname.includes('/operations/'))
+        return answers.length > 1 ? answers.shift()! : answers[0]!
       if (pathname.endsWith('/routes')) return ok({ items: routes })
       if (pathname.endsWith(network)) return ok({ autoCreateSubnetworks: true })
       return ok({ selfLink: LINK + INSTANCE, networkInterfaces: [{ network: LINK + network, networkIP: ADDRESS }] })

@@ -1,7 +1,13 @@
 // A node's own route in the cloud: when it is written, when it is not, and what the node reports.
 import { describe, expect, test } from 'vitest'
 import { isReady } from '../../../../../src/model/status/node-state.ts'
-import { CLOUD_RESYNC_MS, cloudLease, ec2Refusal, MemoryVpc, subnetOfHost } from '../../../../support/host/memory-vpc.ts'
+import {
+  CLOUD_RESYNC_MS,
+  cloudLease,
+  ec2Refusal,
+  MemoryVpc,
+  subnetOfHost,
+} from '../../../../support/host/memory-vpc.ts'
 
 const OWN = subnetOfHost(1)
 const CREATED = `1 CreateRoute rtb-a ${OWN}`

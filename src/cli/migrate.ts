@@ -96,5 +96,8 @@ function copyTable(copies: readonly KeyCopy[], terminal: Terminal): string {
 /** @throws FlanneletteError `usage` without a terminal */
 function agrees(keys: number): Promise<boolean> {
   if (process.stdin.isTTY) return confirm(`Copy ${pluralize(keys, 'key')}?`)
-  throw usageError('migrate asks before it writes, and there is no terminal', 'use --yes, or --dry-run to print the plan')
+  throw usageError(
+    'migrate asks before it writes, and there is no terminal',
+    'use --yes, or --dry-run to print the plan',
+  )
 }

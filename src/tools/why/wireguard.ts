@@ -5,7 +5,13 @@ import { familyOf } from '../../base/ip-family.ts'
 import { commandsOf } from '../../model/status/launch.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
-import { endpointOf, handshakeInWords, type PeerEndpoint, sessionOn, silenceCauses } from '../doctor/wireguard-session.ts'
+import {
+  endpointOf,
+  handshakeInWords,
+  type PeerEndpoint,
+  sessionOn,
+  silenceCauses,
+} from '../doctor/wireguard-session.ts'
 import { type Course, headerBytesOf, type ImaginedPacket } from './course.ts'
 import { checkDevice } from './kernel.ts'
 import { missingLease, peerHolding } from './leases.ts'
@@ -31,7 +37,9 @@ export async function encrypt(course: Course, departure: Departure): Promise<InT
   if (!own || !peer) return null
   const { address, port } = peer.endpoint
   const outer = datagram(departure, [peer.localAddress, ownPort(own, link.ifname)], [address, port])
-  course.at(stack.name, 'encap').pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
+  course
+    .at(stack.name, 'encap')
+    .pass(`encrypted for the key ${peer.key}: ${outer.sizeBytes} bytes to ${address} port ${port}`)
   return inTunnel({ inner: packet, outer, senderKey: own.publicKey, receiverKey: peer.key })
 }
 
@@ -131,7 +139,8 @@ function decrypt(course: Course, stack: Stack, { inner, outer, senderKey, receiv
   const own = workingDevice(course, stack, link.ifname)
   if (own === null) return null
   const stale = { remedy: 'a lease publishes the key of its node; check that both nodes reach the store' }
-  if (own.publicKey !== receiverKey) return record.stop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
+  if (own.publicKey !== receiverKey)
+    return record.stop(`${stack.name} has the key ${own.publicKey}, not ${receiverKey}`, stale)
   const holder = peerHolding(stack, inner.source)
   if (holder === undefined || sessionOn(holder, link.ifname)?.publicKey !== senderKey) {
     const text = `${link.ifname} does not have ${inner.source} among the allowed IPs of the key ${senderKey}`

@@ -43,7 +43,21 @@ test('a takeover keeps program and session, and loses no packet', async () => {
 test('a node behind NAT is reached at the endpoint of its handshake, also after both daemons have restarted', async () => {
   const [outside, router] = twoHosts()
   const inside = { ...router, namespace: ownNamespace(), address: '172.16.0.2' }
-  ip('-n', router.namespace, 'link', 'add', 'lan', 'up', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', inside.namespace)
+  ip(
+    '-n',
+    router.namespace,
+    'link',
+    'add',
+    'lan',
+    'up',
+    'type',
+    'veth',
+    'peer',
+    'name',
+    'eth0',
+    'netns',
+    inside.namespace,
+  )
   ip('-n', router.namespace, 'address', 'add', '172.16.0.1/24', 'dev', 'lan')
   ip('-n', inside.namespace, 'address', 'add', `${inside.address}/24`, 'dev', 'eth0')
   ip('-n', inside.namespace, 'link', 'set', 'eth0', 'up')

@@ -87,8 +87,8 @@ test('flanneld is a peer, and its lease has the same form', async (context) => {
   await guest.run(`flanneld ${flags} >/tmp/log 2>&1 &`)
   await expectTraffic()
   const { lease, peers, wireguard } = daemon.status!
-  const valueOf = (subnet: string) => etcd.value(`${PREFIX}/subnets/${subnet.replace('/', '-')}`)
+  const leaseValue = (subnet: string) => etcd.value(`${PREFIX}/subnets/${subnet.replace('/', '-')}`)
   const theirKey = sessionsOf(daemon.status!)[0]!.publicKey
-  const asTheirs = valueOf(lease!.subnet).replace(wireguard!.publicKey!, theirKey).replace('192.0.2.1', '192.0.2.2')
-  expect(asTheirs).toBe(valueOf(peers[0]!.subnet))
+  const asTheirs = leaseValue(lease!.subnet).replace(wireguard!.publicKey!, theirKey).replace('192.0.2.1', '192.0.2.2')
+  expect(asTheirs).toBe(leaseValue(peers[0]!.subnet))
 })

@@ -52,14 +52,16 @@ const captureUnderlay = (filter: string) =>
 describe('secrecy', () => {
   test('the underlay shows neither payload nor addresses of pods, as it does of hosts', async () => {
     const pattern = '5ec2e7da7a0fa90d'
-    const holding = (frames: Uint8Array[], hex: string) => frames.filter((frame) => Buffer.from(frame).includes(hex, 0, 'hex'))
+    const holding = (frames: Uint8Array[], hex: string) =>
+      frames.filter((frame) => Buffer.from(frame).includes(hex, 0, 'hex'))
     const ping = (from: string, to: string) =>
       outputOn(lab(), from, 'ping', '-c', '5', '-i', '0.05', '-w', '20', '-s', '1000', '-p', pattern, to)
     const capture = await captureUnderlay('ip')
     await ping('pod1.1', POD2)
     const large = () => capture.frames().filter(({ length }) => length > 1000)
     await expect.poll(() => large().length).toBeGreaterThanOrEqual(10)
-    for (const hex of [pattern, '0af401020af40202', '0af402020af40102']) expect(holding(capture.frames(), hex)).toEqual([])
+    for (const hex of [pattern, '0af401020af40202', '0af402020af40102'])
+      expect(holding(capture.frames(), hex)).toEqual([])
 
     const [frame] = large()
     const explained = await askInHost(lab(), 'host1', 'explain', Buffer.from(frame!).toString('hex'))

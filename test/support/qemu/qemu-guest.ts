@@ -62,7 +62,9 @@ export class QemuGuest {
     const network = '-netdev tap,id=n,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=n,romfile='
     const kernel = ['-kernel', `${KERNEL_ROOT}/boot/vmlinuz-${version}`, '-initrd', makeInitramfs(version, options)]
     const settings = ['-append', 'console=ttyS0 loglevel=1 panic=-1 mitigations=off']
-    const guest = new QemuGuest(inNamespace(namespace, [QEMU, ...machine, ...network.split(' '), ...kernel, ...settings]))
+    const guest = new QemuGuest(
+      inNamespace(namespace, [QEMU, ...machine, ...network.split(' '), ...kernel, ...settings]),
+    )
     await guest.#output('the boot')
     return guest
   }
@@ -143,12 +145,17 @@ function librariesOf(path: string): string[] {
 /** What an installation has: the build, and the packages that it loads. */
 function filesOfBuild(): string[] {
   const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8'))
-  const packages = Object.entries<{ dev?: true }>(lock.packages).flatMap(([path, { dev }]) => (dev || !path ? [] : path))
+  const packages = Object.entries<{ dev?: true }>(lock.packages).flatMap(([path, { dev }]) =>
+    dev || !path ? [] : path,
+  )
   const folders = ['dist/src', 'dist/dataplane', ...packages].map((path) => join(ROOT, path)).filter(existsSync)
   const files = folders.flatMap((folder) =>
     readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
   )
-  return [join(ROOT, 'package.json'), ...files.filter((path) => !/\.(ts|map|md)$/.test(path) && statSync(path).isFile())]
+  return [
+    join(ROOT, 'package.json'),
+    ...files.filter((path) => !/\.(ts|map|md)$/.test(path) && statSync(path).isFile()),
+  ]
 }
 
 /** The kernel creates no directory that the archive does not list. */

@@ -69,7 +69,8 @@ async function get(url: URL, options: EtcdOptions, signal: AbortSignal): Promise
   const { username, password } = options
   // A separate agent leaves no connection open, and follows no proxy variable.
   const common = { agent: false, signal, ...(username === null ? {} : { auth: `${username}:${password ?? ''}` }) }
-  const request = url.protocol === 'https:' ? httpsGet(url, { ...common, ...tlsOf(url, options) }) : httpGet(url, common)
+  const request =
+    url.protocol === 'https:' ? httpsGet(url, { ...common, ...tlsOf(url, options) }) : httpGet(url, common)
   request.on('error', () => {}) // once there is a response, it reports the error
   try {
     const [response] = (await once(request, 'response')) as [IncomingMessage]

@@ -53,7 +53,9 @@ function nextImplementation({ start, wireguardModule = 'unknown', tunProblem, ro
   const unknown = 'it is not known whether the kernel has WireGuard'
   if (mayUseKernel) return [usesProgram ? warning(`${unknown}, and ${programLacks}`, forProgram) : note(unknown)]
   const causes = [dataplane !== 'userspace' && kernelLacks, usesProgram && programLacks].filter(Boolean)
-  return [error(`a start would not get a WireGuard device: ${causes.join(', and ')}`, usesProgram ? forProgram : forKernel)]
+  return [
+    error(`a start would not get a WireGuard device: ${causes.join(', and ')}`, usesProgram ? forProgram : forKernel),
+  ]
 }
 
 function ports(facts: Facts): Finding[] {
@@ -105,7 +107,9 @@ function handshakes({ view: { status, peers, alive } }: Facts): Finding[] {
 function judgeSessions(peer: PeerView, keepaliveSeconds: number): PeerFinding[] {
   const name = `${peer.publicIp} (${peer.subnet})`
   // Of two devices, the one with the older handshake is the likelier to be silent.
-  const [session] = (peer.sessions ?? []).toSorted((a, b) => (a.lastHandshake ?? '').localeCompare(b.lastHandshake ?? ''))
+  const [session] = (peer.sessions ?? []).toSorted((a, b) =>
+    (a.lastHandshake ?? '').localeCompare(b.lastHandshake ?? ''),
+  )
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) return []
   if (isSilent(peer)) {

@@ -204,7 +204,9 @@ describe('the config', () => {
     await expect(store.readNetworkConfig()).rejects.toMatchObject({
       code: 'config-missing',
       message: expect.stringContaining('only by its API v2'),
-      remedy: expect.stringContaining(`migrate etcd-v2 --etcd-endpoints http://192.0.2.10:2379 --etcd-prefix ${PREFIX}`),
+      remedy: expect.stringContaining(
+        `migrate etcd-v2 --etcd-endpoints http://192.0.2.10:2379 --etcd-prefix ${PREFIX}`,
+      ),
     })
   })
 

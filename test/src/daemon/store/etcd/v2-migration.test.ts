@@ -5,11 +5,11 @@ import { type KeyCopy, planMigration, runMigration } from '../../../../../src/da
 import { stubStore } from '../../../../support/etcd/stub-etcd.ts'
 
 const CONFIG = '{"Network":"10.244.0.0/16"}'
-const valueOf = (last: number) => `{"PublicIP":"192.0.2.${last}"}`
+const leaseValue = (last: number) => `{"PublicIP":"192.0.2.${last}"}`
 const keyOf = (third: number) => `/net/subnets/10.244.${third}.0-24`
 const leaseOf = (node: number, ttlSeconds: number | null = 1000): V2Key => ({
   name: `10.244.${node}.0-24`,
-  value: valueOf(node),
+  value: leaseValue(node),
   ttlSeconds,
 })
 
@@ -29,7 +29,7 @@ test('a plan writes nothing, and the config is written after the leases', async 
   expect(v3.revision).toBe(1)
 
   expect(statesOf(await runMigration(plan, options))).toEqual(['copied', 'copied', 'copied'])
-  expect(await stored(keyOf(9))).toMatchObject({ value: valueOf(9), leaseId: null })
+  expect(await stored(keyOf(9))).toMatchObject({ value: leaseValue(9), leaseId: null })
   expect(await stored('/net/config')).toMatchObject({ value: CONFIG, leaseId: null, modRevision: v3.revision })
 })
 
@@ -45,9 +45,9 @@ test('the time until the operator agrees counts against each lease', async () =>
 test('what v3 has is never replaced, and no subnet or node gets two leases', async () => {
   const { v3, options } = migration([...[1, 2, 3, 4, 5].map((node) => leaseOf(node)), { ...leaseOf(6), value: '{' }])
   v3.put(keyOf(1), '{"PublicIP":"192.0.2.1","PublicIPv6":null}')
-  v3.put(keyOf(2), valueOf(77))
-  v3.put('/net/subnets/10.244.3.128-25', valueOf(78))
-  v3.put(keyOf(44), valueOf(4))
+  v3.put(keyOf(2), leaseValue(77))
+  v3.put('/net/subnets/10.244.3.128-25', leaseValue(78))
+  v3.put(keyOf(44), leaseValue(4))
   v3.put(keyOf(5), 'rubbish')
   v3.put('/net/config', '{"Network":"10.244.0.0/15"}')
   const { revision } = v3
@@ -66,7 +66,7 @@ test('what v3 has is never replaced, and no subnet or node gets two leases', asy
 test('a subnet that a node takes after the plan stays with that node', async () => {
   const { v3, options, stored } = migration([leaseOf(1)])
   const plan = await planMigration(options)
-  v3.put(`${keyOf(1)}&fd00:1::-64`, valueOf(9))
+  v3.put(`${keyOf(1)}&fd00:1::-64`, leaseValue(9))
   expect(statesOf(await runMigration(plan, options))[0]).toBe('conflict another program has just written it in v3')
   expect([await stored(keyOf(1)), v3.grants.size]).toEqual([undefined, 0])
 })

@@ -51,7 +51,9 @@ test('the checks of WireGuard take the place of those of the engine and of VXLAN
 test('a port that is closed, or held by another program, is an error', () => {
   const portOf = (facts: Partial<Facts>) => linesOf('wireguard-ports', wireguardHost({}, facts))
   expect(portOf({ udpPorts: readable([]) })).toEqual(['error: flannel-wg does not listen on UDP port 51820'])
-  expect(portOf(socket({ pid: 7, program: 'nc' }))).toEqual(['error: UDP port 51820 of flannel-wg is held by nc (pid 7)'])
+  expect(portOf(socket({ pid: 7, program: 'nc' }))).toEqual([
+    'error: UDP port 51820 of flannel-wg is held by nc (pid 7)',
+  ])
 })
 
 test('the firewall is judged for datagrams from the port to the port', () => {
@@ -76,7 +78,9 @@ test('a silent peer is reported with its last handshake and the possible causes'
 test('a peer behind NAT is probed and found at its endpoint, and may share its address', () => {
   const behind = wireguardPeer(2, { endpoint: '198.51.100.7:40000' }, { publicIp: '192.0.2.3' })
   const facts = wireguardHost({ peers: [behind, wireguardPeer(3)] })
-  expect(linesOf('wireguard-handshakes', facts)).toEqual([expect.stringMatching(/^note: .* sends from 198.51.100.7:40000/)])
+  expect(linesOf('wireguard-handshakes', facts)).toEqual([
+    expect.stringMatching(/^note: .* sends from 198.51.100.7:40000/),
+  ])
   expect(findingsOf('duplicate-identity', facts)).toEqual([])
   expect(pathsTo(behind, pathOriginOf(facts.view.status, null)!)).toMatchObject([
     { publicIp: '198.51.100.7', port: 40000, isBehindNat: true, tunnel: { overheadBytes: 80 } },

@@ -16,7 +16,7 @@ const ORIGINS = {
 }
 
 /** By dataplane, what shows the next hops where `ip route` does not. */
-const ROUTE_COMMANDS: Readonly<Record<string, string>> = { wireguard: 'wg show', cloud: 'flannelette status' }
+const ROUTE_COMMANDS: Readonly<Record<string, string>> = { wireguard: 'wg show' }
 
 export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
   const hash = useHash()

@@ -105,7 +105,6 @@ export async function readTables(
   if (dataplane === 'userspace') return { ...userspaceRows(node, await askEngines(socketPath)), history }
   if (dataplane === 'wireguard') return { ...wireguardRows(status), history }
   if (dataplane === 'cloud') return { ...cloudRows(node, status), history }
-  if (dataplane === 'cloud') return { ...cloudRows(node, status), history }
   const vteps = dataplane === 'kernel' && node.vni > 0 ? distinct(node.device, node.ipv6Device?.device) : []
   return { ...(await kernelRows(node, vteps, where)), history }
 }
@@ -122,18 +121,11 @@ function wireguardRows({ node, peers }: DaemonStatus): Rows {
   return { origin: 'kernel', routes, neighbours: [], fdb: [] }
 }
 
-/** The subnets that had a route at the daemon's last check; its status does not tell the next hop. */
-function cloudRows({ underlayInterface: device }: Node, { peers }: DaemonStatus): Rows {
-  const routed = peers.flatMap(({ ways = [] }) => ways).filter(({ way }) => way === 'direct')
-  const routes = routed.map(({ subnet }) => ({ subnet, via: 'the cloud', device }))
-  return { origin: 'cloud', routes, neighbours: [], fdb: [] }
-}
-
 /** The peers to which the daemon has last seen a route in the cloud's table. */
 function cloudRows({ underlayInterface: device }: Node, { peers }: DaemonStatus): Rows {
   const routed = peers.flatMap(({ ways }) => ways ?? []).filter(({ way }) => way === 'direct')
   const routes = routed.map(({ subnet }) => ({ subnet, via: "the cloud's router", device }))
-  return { origin: 'engine', routes, neighbours: [], fdb: [] }
+  return { origin: 'cloud', routes, neighbours: [], fdb: [] }
 }
 
 function userspaceRows(node: Node, engines: readonly EngineState[]): Rows {

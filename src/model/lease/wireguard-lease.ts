@@ -1,6 +1,7 @@
 // The backend data of a `wireguard` lease, as flannel writes it: `{"PublicKey":"<base64>","Port":51820}` for each family.
-import { memoizeByObject } from '../../base/memoize.ts'
+
 import type { IpFamily } from '../../base/ip-family.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { parseWireguardKey, ZERO_KEY } from '../../config/backends/wireguard.ts'
 import type { Lease } from './lease.ts'
 

@@ -70,7 +70,10 @@ test('a session outlives the daemon; a program that dies is replaced, and ends w
 
   const last = identify(programOf(daemon)!)!
   expect((await daemon.end('SIGTERM')).exitCode).toBe(0)
-  expect([isAlive(last), (await attempt(['ip', 'link', 'show', 'flannel-wg'], { namespace })).exitCode]).toEqual([false, 1])
+  expect([isAlive(last), (await attempt(['ip', 'link', 'show', 'flannel-wg'], { namespace })).exitCode]).toEqual([
+    false,
+    1,
+  ])
 })
 
 test('cleanup ends the program, and removes the key beside subnet.env', async () => {

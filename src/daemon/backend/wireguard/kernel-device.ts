@@ -46,7 +46,8 @@ export class KernelDevice implements WireguardDevice {
 
   async ensure(link: LinkInfo | null): Promise<boolean> {
     const name = this.#name
-    if (link === null) await batch('ip', [`link add ${name} type wireguard`, `link set dev ${name} alias ${DEVICE_ALIAS}`])
+    if (link === null)
+      await batch('ip', [`link add ${name} type wireguard`, `link set dev ${name} alias ${DEVICE_ALIAS}`])
     return false
   }
 
@@ -99,18 +100,20 @@ function configText({ privateKey, port, changed }: DeviceChange): string {
 function parseDump(text: string): DeviceState {
   const valuesOf = (line: string) => line.split('\t').map((value) => (value === '(none)' ? null : value))
   const [[privateKey = null, , port] = [], ...rows] = text.trimEnd().split('\n').map(valuesOf)
-  const peers = rows.map(([publicKey, presharedKey = null, endpoint = null, subnets, handshake, received, sent, keepalive]) => {
-    const peer: DevicePeer = {
-      presharedKey,
-      endpoint,
-      subnets: subnets?.split(',').map(canonicalSubnet) ?? [],
-      // The word for 0 is `off`.
-      keepaliveSeconds: Number(keepalive) || 0,
-      handshakeWallMs: Number(handshake) * 1000,
-      sentBytes: Number(sent),
-      receivedBytes: Number(received),
-    }
-    return [publicKey ?? '', peer] as const
-  })
+  const peers = rows.map(
+    ([publicKey, presharedKey = null, endpoint = null, subnets, handshake, received, sent, keepalive]) => {
+      const peer: DevicePeer = {
+        presharedKey,
+        endpoint,
+        subnets: subnets?.split(',').map(canonicalSubnet) ?? [],
+        // The word for 0 is `off`.
+        keepaliveSeconds: Number(keepalive) || 0,
+        handshakeWallMs: Number(handshake) * 1000,
+        sentBytes: Number(sent),
+        receivedBytes: Number(received),
+      }
+      return [publicKey ?? '', peer] as const
+    },
+  )
   return { privateKey, port: Number(port), peers: new Map(peers) }
 }

@@ -60,7 +60,8 @@ function parsePeer(text: string): DevicePeer {
     subnets: [...text.matchAll(/^allowed_ip=(.*)$/gm)].map((match) => canonicalSubnet(match[1]!)),
     endpoint: fields.get('endpoint') ?? null,
     keepaliveSeconds: numberOf('persistent_keepalive_interval'),
-    handshakeWallMs: numberOf('last_handshake_time_sec') * 1000 + Math.floor(numberOf('last_handshake_time_nsec') / 1e6),
+    handshakeWallMs:
+      numberOf('last_handshake_time_sec') * 1000 + Math.floor(numberOf('last_handshake_time_nsec') / 1e6),
     sentBytes: numberOf('tx_bytes'),
     receivedBytes: numberOf('rx_bytes'),
   }

@@ -94,8 +94,7 @@ export class WireguardTunnel implements TunnelBackend {
       queue: this.#queue,
       intervalMs: device.readIntervalMs,
       // A repair that fails changes the link itself, and must not cut its back-off short.
-      watch: (kick) =>
-        tools.watch(kick, (line) => this.#fault === null && line.includes(name)),
+      watch: (kick) => tools.watch(kick, (line) => this.#fault === null && line.includes(name)),
       check: () => this.#check(running.node),
     })
     const running = { loop, node }
@@ -137,7 +136,8 @@ export class WireguardTunnel implements TunnelBackend {
     const { node } = this.#running
     const gone = underlayGone(node)
     const obstacle = (this.#fault?.code === 'host-unreadable' ? null : this.#fault) ?? gone
-    const restarted = this.#restarts === 0 ? null : condition('wireguard-restarted', name, { program, times: this.#restarts })
+    const restarted =
+      this.#restarts === 0 ? null : condition('wireguard-restarted', name, { program, times: this.#restarts })
     const paths =
       obstacle === null || this.#leases === null
         ? this.#pendingPaths(this.#table.pending)
@@ -250,7 +250,8 @@ async function requireFreePort(port: number): Promise<void> {
 }
 
 function faultOf(device: string, error: unknown): Condition {
-  if (error instanceof RouteConflictError) return condition('network-route-conflict', error.network, { route: error.route })
+  if (error instanceof RouteConflictError)
+    return condition('network-route-conflict', error.network, { route: error.route })
   if (error instanceof UnreadableError) return hostUnreadable('device', device, error.cause)
   const { failure, cause } = hostFailureOf(error)
   // The device forwards without the daemon.

@@ -56,7 +56,9 @@ function addressOf({ attributes: { publicIp, publicIpv6 } }: Lease, family: IpFa
 }
 
 /** RFC 1918 and RFC 4193. */
-const PRIVATE_PREFIXES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map((text) => parseIpPrefix(text)!)
+const PRIVATE_PREFIXES = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map(
+  (text) => parseIpPrefix(text)!,
+)
 
 function isGlobal(address: UnderlayAddress | null): boolean {
   return address !== null && !PRIVATE_PREFIXES.some((prefix) => containsAddress(prefix, address))

@@ -35,7 +35,11 @@ interface Choice {
 }
 
 /** @throws FlanneletteError `not-permitted`, `device-foreign`, `driver-unavailable`, `host-command` */
-export async function openWireguard(backend: BackendConfig, config: WireguardConfig, host: WireguardHost): Promise<Backend> {
+export async function openWireguard(
+  backend: BackendConfig,
+  config: WireguardConfig,
+  host: WireguardHost,
+): Promise<Backend> {
   const { deviceName, ipv6DeviceName, port, ipv6Port = port } = backend
   requireNetworkAdmin(deviceName)
   const second = ipv6DeviceName === null ? [] : [{ name: ipv6DeviceName, port: ipv6Port }]
@@ -70,7 +74,8 @@ async function choose(present: Implementation | null, host: WireguardHost): Prom
     })
   }
   if (!hasKernel) return { implementation: 'program', why: 'this kernel has no WireGuard' }
-  if (isInstalled('wg') || !isProgramInstalled(program)) return { implementation: 'kernel', why: 'this kernel has WireGuard' }
+  if (isInstalled('wg') || !isProgramInstalled(program))
+    return { implementation: 'kernel', why: 'this kernel has WireGuard' }
   return { implementation: 'program', why: "the kernel's device needs the program wg, which is missing" }
 }
 

@@ -32,7 +32,13 @@ test.each<[Families, string, unknown[]]>([
 })
 
 test('every key arrives, and `config check` shows all but the PSK', () => {
-  const keys = { ListenPort: 7000, ListenPortV6: 7001, MTU: 1400, PSK: `${keyOf(9)}\n`, PersistentKeepaliveInterval: 25 }
+  const keys = {
+    ListenPort: 7000,
+    ListenPortV6: 7001,
+    MTU: 1400,
+    PSK: `${keyOf(9)}\n`,
+    PersistentKeepaliveInterval: 25,
+  }
   expect(decode('dual', keys).wireguard).toEqual({ mode: 'separate', presharedKey: keyOf(9), keepaliveSeconds: 25 })
   const { findings, derived } = checkNetworkConfig(textOf('dual', keys))
   expect(findings).toEqual([])
@@ -59,7 +65,9 @@ test.each<[Families, object, RegExp]>([
 })
 
 test('a port without effect is named', () => {
-  expect(decode('dual', { Mode: 'auto', ListenPortV6: 7001 }).notices).toMatchObject([{ field: 'Backend.ListenPortV6' }])
+  expect(decode('dual', { Mode: 'auto', ListenPortV6: 7001 }).notices).toMatchObject([
+    { field: 'Backend.ListenPortV6' },
+  ])
   expect(decode('ipv6', { ListenPort: 7000 }).notices).toMatchObject([{ field: 'Backend.ListenPort' }])
 })
 

@@ -1,9 +1,9 @@
 // A node with the backend `wireguard`: its lease, its state directory, a new key, and what status and metrics show.
 import { statSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
 import { RestartNeededError } from '../../../../src/daemon/node/inherited-node.ts'
 import { metricsPage } from '../../../../src/daemon/observe/metrics.ts'
-import type { AgentOptions } from '../../../../src/daemon/node/agent-options.ts'
 import { formatLeaseValue } from '../../../../src/model/lease/flannel-json.ts'
 import { publicKeyOf } from '../../../../src/model/lease/wireguard-lease.ts'
 import { metricSources } from '../../../support/docs/status-example.ts'
@@ -13,7 +13,9 @@ import { keyOf, wireguardLease } from '../../../support/host/wireguard-leases.ts
 
 const KEY = keyOf(1)
 const IPV6 = { EnableIPv6: true, IPv6Network: 'fd00:10:244::/48' }
-const ON_BOTH = { selectUnderlay: async () => ({ ...ETH0, addresses: [ETH0.addresses[0], ip6('2001:db8::1')] as const }) }
+const ON_BOTH = {
+  selectUnderlay: async () => ({ ...ETH0, addresses: [ETH0.addresses[0], ip6('2001:db8::1')] as const }),
+}
 
 function hostWith(keys: object = {}, network: object = {}): Host {
   return makeHost(JSON.stringify({ Network: '10.244.0.0/16', ...network, Backend: { Type: 'wireguard', ...keys } }))
@@ -89,7 +91,14 @@ test('peers with one public address have their own state, session and metrics', 
       const publicKey = publicKeyOf(lease)!
       const isUp = publicKey === keyOf(2)
       const lastHandshake = isUp ? new Date(9000).toISOString() : null
-      const session = { device: 'flannel-wg', publicKey, endpoint: null, lastHandshake, sentBytes: 148, receivedBytes: 0 }
+      const session = {
+        device: 'flannel-wg',
+        publicKey,
+        endpoint: null,
+        lastHandshake,
+        sentBytes: 148,
+        receivedBytes: 0,
+      }
       return [{ status: session, state: isUp ? 'active' : 'never-answered' }]
     },
   }

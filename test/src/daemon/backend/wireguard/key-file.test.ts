@@ -7,7 +7,9 @@ import { temporaryDirectory } from '../../../../support/host/temporary-directory
 import { keyOf } from '../../../../support/host/wireguard-leases.ts'
 
 test('the public key is that of RFC 7748 section 6.1', () => {
-  const { publicKey } = keyPairOf(Buffer.from('77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab177fba51db92c2a', 'hex'))
+  const { publicKey } = keyPairOf(
+    Buffer.from('77076d0a7318a57d3c16c17251b26645df4c2f87ebc0992ab177fba51db92c2a', 'hex'),
+  )
   expect(Buffer.from(publicKey, 'base64').toString('hex')).toBe(
     '8520f0098930a754748b7ddcb43ef75a0dbf3a0d26381af4eba4a98eaa9b4e6a',
   )

@@ -65,7 +65,10 @@ test('a learnt endpoint outlasts renewals and a long pause, but not a lease with
 })
 
 test('a restarted daemon keeps subnets and a learnt endpoint, and corrects an endpoint that never worked', () => {
-  for (const [handshakeWallMs, endpoint] of [[1000, null], [0, '192.0.2.2:51820']] as const) {
+  for (const [handshakeWallMs, endpoint] of [
+    [1000, null],
+    [0, '192.0.2.2:51820'],
+  ] as const) {
     const { check, edit } = tableWith()
     edit({ endpoint: LEARNT, handshakeWallMs })
     expect(check([PEER], { contactsAll: true }).changed).toMatchObject([{ access: null, endpoint }])

@@ -16,7 +16,9 @@ async function serve(answer: (socket: Socket) => void): Promise<string> {
 
 test('an answer may arrive in pieces', async () => {
   const text = `listen_port=7\npublic_key=${'02'.repeat(32)}\nallowed_ip=fd00:0:0:2:0::/64\nrx_bytes=9\nerrno=0\n\n`
-  const path = await serve((socket) => socket.write(text.slice(0, -4), () => setTimeout(() => socket.write(text.slice(-4)), 5)))
+  const path = await serve((socket) =>
+    socket.write(text.slice(0, -4), () => setTimeout(() => socket.write(text.slice(-4)), 5)),
+  )
   const { privateKey, port, peers } = await readProgram(path)
   expect([privateKey, port]).toEqual([null, 7])
   expect(peers.get(keyOf(2))).toMatchObject({ subnets: ['fd00:0:0:2::/64'], receivedBytes: 9, endpoint: null })

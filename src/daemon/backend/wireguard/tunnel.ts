@@ -29,6 +29,8 @@ import { PeerTable } from './peer-table.ts'
 import { deleteDevice } from './program-process.ts'
 import { wantedPeers, withUniqueKeys } from './wanted-peers.ts'
 
+/** The default of a TUN; the kernel's device has no queue. */
+const QUEUE_PACKETS = 500
 const CHECKS = { restMs: 100, retryMs: 200 } as const
 /** Time after a change of peers until the next read, which finds their handshakes, milliseconds. */
 const AFTER_CHANGE_MS = 500
@@ -108,7 +110,7 @@ export class WireguardTunnel implements TunnelBackend {
     await this.#queue.run(() => {
       this.#contactsAll ||= node.underlayAddress !== running.node.underlayAddress
       running.node = node
-      return configureDevice(node, this.#options.tools.log)
+      return configureDevice(node, QUEUE_PACKETS, this.#options.tools.log)
     })
     await running.loop.run()
   }
@@ -201,7 +203,7 @@ export class WireguardTunnel implements TunnelBackend {
       await deleteDevice(name)
     }
     const hasStarted = await device.ensure(isOther ? null : link)
-    await configureDevice(node, tools.log)
+    await configureDevice(node, QUEUE_PACKETS, tools.log)
     return hasStarted
   }
 

@@ -10,9 +10,12 @@ import { findTarget } from '../../../../../src/tools/doctor/ping/target.ts'
 import {
   findingsOf,
   iptables,
+  link,
+  links,
   neverRun,
   peer,
   readable,
+  routesOf,
   status,
   withStatus,
 } from '../../../../support/commands/doctor-facts.ts'
@@ -32,8 +35,13 @@ function wireguardHost(more: Partial<DaemonStatus> = {}, facts: Partial<Facts> =
   const node = { ...status().node!, device: DEVICE, vni: 0, port: 51820, mac: '00:00:00:00:00:00', mtu: 1420 }
   const settings = { publicKey: 'key1', mode: 'separate', keepaliveSeconds: 0, hasPresharedKey: false } as const
   const wireguard = { ...settings, program: PROGRAM.program, devices: [{ device: DEVICE, port: 51820, pid: 900 }] }
+  const host = {
+    ...socket(PROGRAM),
+    ...links(link(DEVICE, { mtu: 1420 })),
+    ...routesOf('ipv4', readable([{ dst: '10.244.0.0/16', dev: DEVICE }])),
+  }
   const own = { dataplane: 'wireguard', driver: 'program', node, wireguard, counters: {} } as const
-  return withStatus({ ...own, peers: [wireguardPeer(2), wireguardPeer(3)], ...more }, { ...socket(PROGRAM), ...facts })
+  return withStatus({ ...own, peers: [wireguardPeer(2), wireguardPeer(3)], ...more }, { ...host, ...facts })
 }
 
 const linesOf = (id: string, facts: Facts) => findingsOf(id, facts).map((one) => `${one.severity}: ${one.message}`)

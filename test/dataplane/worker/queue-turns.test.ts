@@ -127,16 +127,16 @@ describe('beside full bulk queues in both directions', () => {
   }
 
   test('a turn moves one quantum, and the queues alternate', () => {
-    const { turn } = busy(3)
-    const moved = Array.from({ length: 8 }, () => {
-      const { sent, delivered } = turn()
-      return [bytesOf(BULK_PORT, sent), bytesOf(BULK_PORT + 1, sent), bytesOf(BULK_PORT, delivered)]
+    const { queues, turn } = busy(3)
+    const served = Array.from({ length: 8 }, () => {
+      const before = queues.map(({ length }) => length)
+      const segments = bytesOf(BULK_PORT, turn().delivered) / MSS
+      const reads = before.map((length, queue) => length - queues[queue]!.length)
+      expect(segments).toBeLessThan(2 * SEGMENTS)
+      return `${reads[0]} ${reads[1]} ${segments > 0 ? 1 : 0}`
     })
-    const sum = (bytes: readonly number[]) => bytes.reduce((a, b) => a + b, 0)
-    // With the last segments of the previous super-packet.
-    for (const bytes of moved) expect(sum(bytes)).toBeLessThanOrEqual((SEGMENTS + 4) * MSS)
-    const quanta = [0, 1, 2].map((queue) => Math.round(sum(moved.map((bytes) => bytes[queue]!)) / (SEGMENTS * MSS)))
-    expect(quanta).toEqual([2, 2, 4])
+    expect(served.slice(4)).toEqual(served.slice(0, 4))
+    expect(served.slice(4).sort()).toEqual(['0 0 1', '0 0 1', '0 1 0', '1 0 0'])
   })
 
   test.for([2, 3, 4, 5, 6])('a packet of a new flow leaves in the next turn, before its quantum: turn %i', (before) => {

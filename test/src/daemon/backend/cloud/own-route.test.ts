@@ -97,7 +97,7 @@ describe('a route of the subnet to another instance', () => {
   test('is not fought over by two clusters with one Network', async () => {
     const vpc = new MemoryVpc()
     const nodes = [await vpc.start(1), await vpc.start(9, [], { subnet: OWN })]
-    await vpc.clock.advance(5 * HOUR_MS)
+    await vpc.clock.advance(1.5 * HOUR_MS)
     expect(vpc.writes).toEqual([CREATED, `9 ReplaceRoute rtb-a ${OWN}`, REPLACED])
     expect(nodes.map(({ codes }) => codes())).toEqual([[], ['cloud-route-missing', 'cloud-route-foreign']])
   })

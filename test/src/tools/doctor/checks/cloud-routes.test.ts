@@ -3,6 +3,7 @@ import { expect, test } from 'vitest'
 import { conditionStatuses } from '../../../../../src/model/status/condition-status.ts'
 import { type Condition, condition } from '../../../../../src/model/status/conditions.ts'
 import { reasonStatus } from '../../../../../src/model/status/peer-paths.ts'
+import { flowsAlong, judgedPaths } from '../../../../../src/tools/doctor/node-flows.ts'
 import { checkCloudRoutes } from '../../../../../src/tools/why/cloud.ts'
 import { Course } from '../../../../../src/tools/why/course.ts'
 import type { Departure } from '../../../../../src/tools/why/position.ts'
@@ -24,6 +25,12 @@ test('doctor has a finding with a remedy for each condition of the cloud', () =>
     { severity: 'warning', remedy: 'grant ec2:CreateRoute to the role' },
     { severity: 'note' },
   ])
+})
+
+test('packets to the pods of a peer may take any gateway of the underlay', () => {
+  const view = { ...nodeWith().view, peers: [peer(2)] }
+  const hops = flowsAlong(judgedPaths(view), view, []).flatMap(({ expected }) => expected ?? [])
+  expect(hops).toEqual([{ device: 'eth0', gateway: null }])
 })
 
 test.each([

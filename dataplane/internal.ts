@@ -33,7 +33,7 @@ export async function openEchoSocket(family: 'ipv4' | 'ipv6'): Promise<EchoSocke
   return openEcho(family)
 }
 
-/** Sends an empty packet of IP in IP to learn whether a peer refuses the protocol; see io/linux/ipip-open.ts. */
+/** Sends a probe of IP in IP to learn whether a peer refuses the protocol; see io/linux/ipip-open.ts. */
 export async function probeIpip(address: number, peer: number) {
   const { sendIpipProbe } = await import('./io/linux/ipip-open.ts')
   return sendIpipProbe(address, peer)

@@ -4,6 +4,7 @@ import { EADDRNOTAVAIL } from '../../driver/errno.ts'
 import type { BpfProgram } from '../../wire/bpf.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import { ACCEPT_NOTHING, shareOfFlows } from './ipip-filter.ts'
+import { PROBE_BYTES } from './ipip-socket.ts'
 import * as libc from './libc.ts'
 import { AF_INET, SOCKADDR_BYTES, socketAddress } from './message-header.ts'
 import { SendErrors } from './send-errors.ts'
@@ -113,7 +114,7 @@ function succeed(step: UdpFailure['step'], result: number): number {
   return result
 }
 
-/** An empty packet of IP in IP that was sent to a peer. An engine counts it as a probe; the kernel's device ignores it. */
+/** A packet of IP in IP without an inner packet, sent to a peer. An engine counts it as a probe; the kernel ignores it. */
 export interface IpipProbe {
   /** Closes the socket. Returns whether the peer has answered "protocol unreachable": nothing receives IP in IP there. */
   end(): boolean
@@ -125,7 +126,7 @@ export function sendIpipProbe(address: number, peer: number): IpipProbe | null {
   try {
     const fd = openSilent(address, opened)
     succeed('bind', libc.connect(fd, socketAddress(peer, 0)))
-    succeed('socket', libc.sendto(fd, new Uint8Array(0), 0, socketAddress(peer, 0)))
+    succeed('socket', libc.sendto(fd, new Uint8Array(PROBE_BYTES), 0, socketAddress(peer, 0)))
     return {
       end: () => {
         const error = libc.getsockopt(fd, SOL_SOCKET, SO_ERROR)

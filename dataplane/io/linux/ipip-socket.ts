@@ -21,6 +21,8 @@ import type { PathFds } from './udp-open.ts'
 const SEND_WAIT_MS = 10
 /** The index after that of the only other sender. */
 const FRAGMENTING_SENDER = 1
+/** Zeros of a probe, which the engine gets as an empty datagram. The kernel discards an ICMP error that quotes fewer. */
+export const PROBE_BYTES = 8
 
 interface IpipSocketOptions {
   /** The socket that receives. */
@@ -79,7 +81,7 @@ export class IpipSocket implements UnderlaySocket {
         const inner = slots.at(slot) + outerBytes - ipv4.HEADER_LEN
         bytes.copyWithin(slots.at(slot), inner, inner + length)
       }
-      slots.length[slot] = length
+      slots.length[slot] = length === PROBE_BYTES && view.getUint32(slots.at(slot)) === 0 ? 0 : length
       slots.peer[slot] = headers.sourcePeer(slot)
       slots.tos[slot] = ipv4.getTos(view, outer)
       slots.truncated[slot] = (headers.receivedFlags(slot) & MSG_TRUNC) !== 0 ? 1 : 0

@@ -95,7 +95,8 @@ function receiveIpip(bytes: Uint8Array, ip: Header, engine: EngineState): Predic
   if (wrong !== undefined) return kernelDrop(`outer ${wrong.layer} ${wrong.name}: ${wrong.problem}`)
   const number = (name: string) => Number(fieldValue(ip, name))
   const payload = bytes.subarray(ip.at + number('headerWords') * 4, ip.at + announcedLength(ip))
-  if (payload.length === 0) return notSimulated('an empty packet is counted as a probe of ping or doctor')
+  if (payload.length <= 8 && payload.every((byte) => byte === 0))
+    return notSimulated('a packet without an inner one is a probe of ping or doctor')
   const tos = number('dscp') * 4 + number('ecn')
   return run(engine, { direction: 'inbound', bytes: payload, address: addressIn(ip, 'source'), port: 0, tos })
 }

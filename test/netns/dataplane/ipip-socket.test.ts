@@ -135,8 +135,15 @@ test('a full queue counts its losses and sends no ICMP error', async () => {
   expect(execIn(second, 'nstat', '-asz', 'IcmpOutDestUnreachs')).toMatch(/IcmpOutDestUnreachs\s+0\s/)
 })
 
+test('a probe arrives as an empty datagram', async () => {
+  const { first, receivers } = twoHosts()
+  const probe = inNetwork(first, () => sendIpipProbe(HERE, THERE))!
+  await expect.poll(receivers[0]!.receive).toMatchObject([{ packet: new Uint8Array(0), peer: HERE }])
+  expect(probe.end()).toBe(false)
+})
+
 test('an ICMP error of a peer fails no later send, and a probe reports it', async (context) => {
-  if (existsSync('/sys/module/tunnel4')) context.skip('this kernel has tunnel4, which answers no empty packet')
+  if (existsSync('/sys/module/tunnel4')) context.skip('this kernel has tunnel4, which answers no probe')
   const [first] = joinedNamespaces()
   const [sender] = workersIn(first, HERE)
   const probe = inNetwork(first, () => sendIpipProbe(HERE, THERE))!

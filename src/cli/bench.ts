@@ -110,7 +110,7 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .note(
       'Lists have commas. With --contestant, --variant, --measure or --underlay, every combination is measured in place of the standard set; the defaults are then kernel,ours and tcp and wire. Labs need root.',
     )
-    .example('flannelette bench run --peer ovs --build old=../flannelette-0.2', 'add Open vSwitch and an earlier version')
+    .example('flannelette bench run --peer ovs,nebula', 'add Open vSwitch, and an overlay that encrypts')
     .example('flannelette bench run --measure tcp,rtt --variant two=--workers=2', 'find out what a flag gains')
     .example(
       'flannelette bench run --between 192.0.2.2:5300,10.244.2.0:5300',

@@ -1,7 +1,5 @@
 // `flannelette migrate etcd-v2`: copies the network config and the leases from etcd's v2 key space to that of v3.
-import { systemClock } from '../base/clock.ts'
 import { EXIT, usageError } from '../base/errors.ts'
-import { silentLog } from '../base/log.ts'
 import { table } from '../base/table.ts'
 import { type Terminal, terminalOf } from '../base/terminal.ts'
 import { formatSpan, pluralize, sanitize } from '../base/text.ts'
@@ -9,7 +7,7 @@ import { paragraph } from '../base/wrap.ts'
 import { type EtcdOptions, etcdOptions } from '../config/etcd-options.ts'
 import { FLAGS } from '../config/flag-table.ts'
 import { type Environment, FlagValues } from '../config/flag-values.ts'
-import type { CopyState, KeyCopy } from '../daemon/store/etcd/v2-migration.ts'
+import type { CopyState, KeyCopy } from '../daemon/store/migration.ts'
 import { confirm } from './confirm.ts'
 import { addRunFlags, FLAG_NOTES, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
@@ -55,27 +53,24 @@ export function migrateCommand(
 
 /** Prints the plan, and runs it if the operator agrees. Resolves with the state of each key. */
 async function migrate(etcd: EtcdOptions, flags: Flags, output: Writers): Promise<readonly KeyCopy[]> {
-  const { EtcdConnection } = await import('../daemon/store/etcd/connection.ts')
-  const { readV2Keys } = await import('../daemon/store/etcd/v2-keys.ts')
-  const { planMigration, runMigration } = await import('../daemon/store/etcd/v2-migration.ts')
+  const { openMigration } = await import('../daemon/store/migration.ts')
   const isText = flags.output === 'text'
   const write = isText ? output.out : output.err
   const terminal = terminalOf(isText ? process.stdout : process.stderr)
-  const v3 = new EtcdConnection(etcd, silentLog)
+  const migration = openMigration(etcd)
   try {
-    const options = { etcd, v3, readV2: (name: string) => readV2Keys(etcd, name), clock: systemClock() }
-    const plan = await planMigration(options)
+    const plan = await migration.plan()
     const planned = count(plan.copies, 'copy')
     write(copyTable(plan.copies, terminal))
     if (planned === 0) write('nothing to copy\n')
     if (planned === 0 || flags.dryRun || !(flags.yes || (await agrees(planned)))) return plan.copies
-    const copies = await runMigration(plan, options)
+    const copies = await migration.run(plan)
     const failed = copies.filter(({ state }, index) => state !== 'copied' && plan.copies[index]!.state === 'copy')
     if (failed.length > 0) write(`\n${copyTable(failed, terminal)}`)
     write(paragraph(`Copied ${pluralize(count(copies, 'copied'), 'key')}. ${MOVE_ALL}`, terminal))
     return copies
   } finally {
-    v3.close()
+    migration.close()
   }
 }
 

@@ -1,5 +1,5 @@
 // The kernel's WireGuard in a guest talks with wireguard-go of a node on this machine: set up by our daemon, and by flanneld.
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { isInstalled, run } from '../../../src/host/command.ts'
 import { echo } from '../../../src/host/echo.ts'
 import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
@@ -24,6 +24,9 @@ async function nodeAndGuest(programs: readonly string[], modules: readonly strin
   const host = underlay.host(1)
   const daemon = startOnEtcd(host, [etcd], ['--dataplane', 'userspace', ...wireguardFlags(host)])
   const guest = await QemuGuest.boot({ place: underlay.place(2), modules: ['wireguard', ...modules], programs })
+  onTestFinished(async ({ task }) => {
+    if (task.result?.state === 'fail') console.log(await guest.run('tail -n 30 /tmp/log'))
+  })
   await daemon.ready(0)
 
   /** Waits for the guest's lease, and sends packets of the full size both ways. Resolves with the guest's overlay address. */
@@ -63,7 +66,8 @@ test("our daemon uses the kernel's device, which forwards through a restart and 
   const fetch = ['sh', '-c', `busybox wget -qO- http://${address}:7000/data | sha256sum`]
   expect((await run(fetch, { ...host, timeoutMs: GUEST_LIMIT_MS })).trim()).toBe(digest)
 
-  const steady = new SteadyPing(host.namespace, address)
+  // A hundred packets a second would leave the emulated processor no time for the daemon.
+  const steady = new SteadyPing(host.namespace, address, 56, ['-i', '0.2'])
   await stop(first)
   const second = await start()
   await expectSession(second)

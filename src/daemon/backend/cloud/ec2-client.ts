@@ -192,10 +192,11 @@ export class Ec2Client implements CloudClient {
 
   #refusal(api: CloudService, call: { action: string; form: Form; keys: AwsKeys }, status: number, document: unknown) {
     const { action, form, keys } = call
-    // The second form is the general one of AWS's Query APIs.
+    // The second form is the general one of AWS's Query APIs; moto, with which operators test, mixes both.
     const [error] = [
       ...objectsAt(document, 'Response', 'Errors', 'Error'),
       ...objectsAt(document, 'ErrorResponse', 'Error'),
+      ...objectsAt(document, 'ErrorResponse', 'Errors', 'Error'),
     ]
     const secrets = Object.values(keys)
     const code = quoteCloud(textAt(error, 'Code'), secrets)

@@ -19,8 +19,10 @@ export class LinuxThreadScheduler {
     return performance.now()
   }
 
+  /** @throws Error when the clock cannot be read, because no budget would ever be spent */
   cpuMs(): number {
-    libc.clockGettime(CLOCK_THREAD_CPUTIME_ID, this.#timeAddress)
+    const result = libc.clockGettime(CLOCK_THREAD_CPUTIME_ID, this.#timeAddress)
+    if (result < 0) throw new Error(`the CPU time of the thread cannot be read (errno ${-result})`)
     return this.#time[0]! * 1000 + this.#time[2]! / 1e6
   }
 

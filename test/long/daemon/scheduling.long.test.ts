@@ -33,7 +33,6 @@ async function skipWithoutRealtime(context: TestContext): Promise<void> {
 test('only the worker has real-time priority, and it gives way to a flood without an end', async (context) => {
   await skipWithoutRealtime(context)
   const [host, peer] = twoHosts()
-  // One packet in each call: the sender is faster than this worker.
   const [daemon, other] = await Promise.all([
     readyDaemon(host, 1, [...REALTIME, '--driver=plain']),
     readyDaemon(peer, 1),
@@ -47,8 +46,12 @@ test('only the worker has real-time priority, and it gives way to a flood withou
   expect(await run(flannelette('status', '--state-dir', host.stateDirectory))).toContain('1 at real-time priority')
 
   const policy = () => threadsOf(daemon.pid).find(({ name }) => name === 'dataplane')!.policy
+  // The kernel runs these rules inside each send of the worker, so that the sender of the flood is much faster.
+  const rules = 'udp length 1 counter\n'.repeat(10_000)
+  const input = `table ip slow { chain out { type filter hook output priority 0\n${rules}}\n}\n`
+  await run(['nft', '-f', '-'], { ...host, input })
   const end = new AbortController()
-  const flood = ['ping', '-q', '-f', '-l', '200', '-s', '60000', '-w', '20', other.overlayAddress]
+  const flood = ['ping', '-q', '-f', '-l', '20', '-s', '60000', '-w', '20', other.overlayAddress]
   const flooding = attempt(flood, { ...host, signal: end.signal, timeoutMs: 30_000 }).catch(() => {})
   await expect.poll(policy, { ...PATIENT, interval: 1 }).toBe(SCHED_OTHER)
   end.abort()

@@ -17,7 +17,7 @@ import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { grantAllBut, scripted } from './scripted-libc.ts'
 
-const { EBADF, ENOENT, ENOMEM, ENOSPC, ENOPROTOOPT, EMFILE } = constants.errno
+const { EPERM, EBADF, ENOENT, ENOMEM, ENOSPC, ENOPROTOOPT, EMFILE } = constants.errno
 const TUN = 0
 const SOCKET = 1
 const WAKE = 2
@@ -58,6 +58,11 @@ const setupOf = (driver: WorkerDriver) =>
     traces: [],
     table: { table: EMPTY_TABLE, activity: new WorkerTraffic().open(EMPTY_TABLE).activity },
   }) as unknown as WorkerSetup
+
+function pacedSetup(pacing: Pick<WorkerSetup['settings'], 'realtime' | 'busyPollUs'>): WorkerSetup {
+  const setup = setupOf('offload')
+  return { ...setup, settings: { ...setup.settings, ...pacing } }
+}
 
 /** The result of one sleep: what poll returns, and which descriptor has which events. */
 interface PollResult {
@@ -137,8 +142,10 @@ async function failWarmUp(call: string, errno: number): Promise<void> {
   expect(scripted.made.includes(call)).toBe(true)
 }
 
-const quiet = (name: string, [, , bytes]: readonly number[]): number =>
-  name === 'read' && bytes === EVENTFD_BYTES ? EVENTFD_BYTES : -EAGAIN
+const quiet = (name: string, [, , bytes]: readonly number[]): number => {
+  if (name === 'clockGettime') return 0
+  return name === 'read' && bytes === EVENTFD_BYTES ? EVENTFD_BYTES : -EAGAIN
+}
 const failing =
   (call: string, errno: number) =>
   (name: string, args: readonly number[]): number =>
@@ -210,6 +217,20 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
   ...rowsOf('setThreadName', 'a worker', { EINVAL }, 'the worker runs without a name', async (errno) => {
     expect(kindsOf(await runWorker([], failing('setThreadName', errno)))).toEqual(['stopped'])
     expect(scripted.made).toContain('setThreadName')
+  }),
+  ...rowsOf('schedSetscheduler', 'a worker', { EPERM, EINVAL }, 'it is reported, and the worker runs', async (errno) => {
+    const run = await runWorker([], failing('schedSetscheduler', errno), true, pacedSetup({ realtime: true }))
+    expect(run.reports).toEqual([{ type: 'priority', errno, isFiltered: errno === EPERM }, { type: 'stopped' }])
+  }),
+  ...rowsOf('clockGettime', 'a worker', { EPERM }, 'it ends before it has a priority without a bound', async (errno) => {
+    const { error } = await runWorker([], failing('clockGettime', errno), true, pacedSetup({ realtime: true }))
+    expect(error?.message).toContain(`errno ${errno}`)
+    expect(scripted.made).not.toContain('schedSetscheduler')
+  }),
+  ...rowsOf('schedYield', 'a worker', { EPERM }, 'it polls without yielding', async (errno) => {
+    const polls = [{}, { result: 0, events: [WAKE, 0] }] as const
+    const run = await runWorker(polls, failing('schedYield', errno), true, pacedSetup({ busyPollUs: 1_000_000 }))
+    expect([kindsOf(run), scripted.made.includes('schedYield')]).toEqual([['stopped'], true])
   }),
   ...rowsOf('datagramPair', 'the warm-up', { EMFILE }, 'it is left out', (errno) => failWarmUp('datagramPair', errno)),
   ...rowsOf('write', 'the warm-up', { EAGAIN }, 'it ends without packets', (errno) => failWarmUp('write', errno)),

@@ -45,6 +45,8 @@ export const scripted = new ScriptedLibc()
 
 /** The descriptor that {@link grantAllBut} gives for every open. */
 export const GRANTED_FD = 9
+/** A packet memory has at least one page. */
+const WASM_PAGE_BYTES = 65_536
 const SOL_UDP = 17
 const UDP_GRO = 104
 
@@ -81,7 +83,7 @@ export const libcModule = {
   getsockopt: given('getsockopt'),
   getsockname: given('getsockname'),
   addressOf: (bytes: Uint8Array) => {
-    scripted.bytes = bytes
+    if (bytes.length >= WASM_PAGE_BYTES) scripted.bytes = bytes
     return 0
   },
   eventfd: given('eventfd'),
@@ -89,6 +91,9 @@ export const libcModule = {
   read: given('read'),
   write: given('write'),
   setThreadName: given('setThreadName'),
+  schedSetscheduler: given('schedSetscheduler'),
+  schedYield: given('schedYield'),
+  clockGettime: given('clockGettime'),
   datagramPair: () => scripted.call('datagramPair') || [GRANTED_FD, GRANTED_FD],
   writev: given('writev'),
   poll: given('poll'),

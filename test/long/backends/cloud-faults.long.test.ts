@@ -119,6 +119,7 @@ describe.each(PROVIDERS)('a lab with %s', (backend) => {
 
   test('takes its route back from another instance', async () => {
     await setRoute(lab(), SUBNET2, 'host3')
+    await expectSettled(lab())
   })
 
   test('reports a foreign route to its subnet, and never changes it', async () => {

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { refusePastLimit } from '../../../base/input-limits.ts'
+import { memoizeLast } from '../../../base/memoize.ts'
 import { MASK } from '../../../base/secrets.ts'
 import { sanitize } from '../../../base/text.ts'
 import { condition } from '../../../model/status/conditions.ts'
@@ -87,10 +88,21 @@ function causeOf(error: unknown): string {
   return sanitize(error instanceof FlanneletteError || typeof code !== 'string' ? message : code, 200)
 }
 
+async function plainClient() {
+  return { request: (await import('node:http')).request, agent: false }
+}
+
+/** All connections share one context of TLS: each further one would hold memory until the next garbage collection. */
+const secureClient = memoizeLast(async () => {
+  const { Agent, request } = await import('node:https')
+  const { createSecureContext } = await import('node:tls')
+  return { request, agent: new Agent({ secureContext: createSecureContext() }) }
+})
+
 /** Follows no redirect, so that credentials reach only the endpoint. */
 async function sendByHttp({ method, url, headers, body }: CloudRequest, signal: AbortSignal): Promise<CloudAnswer> {
-  const client = url.protocol === 'https:' ? await import('node:https') : await import('node:http')
-  const request = client.request(url, { method, headers, signal, agent: false })
+  const client = await (url.protocol === 'https:' ? secureClient() : plainClient())
+  const request = client.request(url, { method, headers, signal, agent: client.agent })
   request.on('error', () => {}) // after the head, the body reports the error
   const [response] = (await once(request.end(body), 'response')) as [IncomingMessage]
   const chunks: Buffer[] = []

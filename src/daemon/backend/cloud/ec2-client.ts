@@ -192,12 +192,9 @@ export class Ec2Client implements CloudClient {
 
   #refusal(api: CloudService, call: { action: string; form: Form; keys: AwsKeys }, status: number, document: unknown) {
     const { action, form, keys } = call
-    // The second form is the general one of AWS's Query APIs; moto, with which operators test, mixes both.
-    const [error] = [
-      ...objectsAt(document, 'Response', 'Errors', 'Error'),
-      ...objectsAt(document, 'ErrorResponse', 'Error'),
-      ...objectsAt(document, 'ErrorResponse', 'Errors', 'Error'),
-    ]
+    // EC2 has `Response` with `Errors`, the other Query APIs `ErrorResponse` without; moto mixes both.
+    const root = valueAt(document, 'Response') ?? valueAt(document, 'ErrorResponse')
+    const [error] = objectsAt(valueAt(root, 'Errors') ?? root, 'Error')
     const secrets = Object.values(keys)
     const code = quoteCloud(textAt(error, 'Code'), secrets)
     const isOfRole = this.#metadata.givenKeys === null

@@ -1,7 +1,7 @@
 // The queues of a TUN as one device, read in the order of a scheduler. One run of the engine reads all light queues, so that
 // their packets share sends. The device looks empty as soon as a queue has used its quantum.
 import type { PacketDevice } from '../driver/packet-device.ts'
-import { LIGHT, type Lane, NO_QUEUE, QueueScheduler } from './queue-scheduler.ts'
+import { type Lane, LIGHT, NO_QUEUE, QueueScheduler } from './queue-scheduler.ts'
 
 /** What a read costs besides its bytes, so that a quantum of small packets does not take much longer than one of large ones. */
 const READ_COST_BYTES = 256

@@ -51,17 +51,25 @@ export function parseVariant(text: string, earlier: Added = {}): Added {
 export function parseBuild(text: string, earlier: Added = {}): Added {
   const pattern = new RegExp(`^([a-z][\\w-]*)=(?:(${Object.keys(CONTESTANTS).join('|')}) +)?(.+?)( +--.*)?$`)
   const [, name, base, path = '', flags = ''] = pattern.exec(text) ?? []
-  if (name === undefined) throw new InvalidArgumentError('It must be a name and a folder, such as old=../flannelette-0.2.')
+  if (name === undefined)
+    throw new InvalidArgumentError('It must be a name and a folder, such as old=../flannelette-0.2.')
   const daemonProgram = resolve(path, MAIN_IN_BUILD)
   if (!existsSync(daemonProgram)) {
-    throw new InvalidArgumentError(`It has no ${MAIN_IN_BUILD}: name an installed package, or a clone after npm run build.`)
+    throw new InvalidArgumentError(
+      `It has no ${MAIN_IN_BUILD}: name an installed package, or a clone after npm run build.`,
+    )
   }
   const contestant = withFlags(base, flags)
-  return withContestant(earlier, name, { ...contestant, about: `${contestant.about}, built in ${basename(resolve(path))}`, daemonProgram })
+  return withContestant(earlier, name, {
+    ...contestant,
+    about: `${contestant.about}, built in ${basename(resolve(path))}`,
+    daemonProgram,
+  })
 }
 
 function withFlags(base: string | undefined, flags: string): Contestant {
-  const contestant: Contestant = CONTESTANTS[oneOf(base ?? 'ours', Object.keys(CONTESTANTS)) as keyof typeof CONTESTANTS]
+  const contestant: Contestant =
+    CONTESTANTS[oneOf(base ?? 'ours', Object.keys(CONTESTANTS)) as keyof typeof CONTESTANTS]
   return { ...contestant, daemonArguments: [...(contestant.daemonArguments ?? []), ...(flags.match(/\S+/g) ?? [])] }
 }
 

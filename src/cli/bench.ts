@@ -88,7 +88,9 @@ function runCommand(output: Writers, exit: (code: number) => void): CliCommand {
     .addOption(someOf('--family <families>', 'addresses of pods and hosts, by default ipv4', ['ipv4', 'ipv6']))
     .option('--mtu <bytes,...>', 'MTU of the link, by default 1500', listOf(wholeNumber))
     .addOption(
-      between.argParser(listOf(parseServer)).conflicts(['contestant', 'variant', 'build', 'peer', 'underlay', 'family', 'mtu']),
+      between
+        .argParser(listOf(parseServer))
+        .conflicts(['contestant', 'variant', 'build', 'peer', 'underlay', 'family', 'mtu']),
     )
     .option('--rounds <count>', 'rounds after the warm-up', wholeNumber, 5)
     .addOption(

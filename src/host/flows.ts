@@ -78,7 +78,12 @@ export function tunnelFlows(ends: TunnelEnds): Flow[] {
     peer === undefined || name === undefined ? undefined : { device: name, gateway: null }
   const sourcePorts: readonly number[] = ends.sendsFromPort || port === 0 ? [port] : LOCAL_PORTS
   return sourcePorts.flatMap((sourcePort): Flow[] => {
-    const outer = { family, state: 'new', ...tunnelTransport(port).packet, ...(port === 0 ? {} : { sourcePort }) } as const
+    const outer = {
+      family,
+      state: 'new',
+      ...tunnelTransport(port).packet,
+      ...(port === 0 ? {} : { sourcePort }),
+    } as const
     const from = {
       ...outer,
       direction: 'input',

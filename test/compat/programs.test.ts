@@ -3,7 +3,15 @@ import { describe, expect, test } from 'vitest'
 import { run } from '../../src/host/command.ts'
 import { jsonFacts, runScript } from '../support/compat/lab-script.ts'
 import { offeredBy } from '../support/compat/offered.ts'
-import { FIRST_RELEASE, LAST_RELEASE, RELEASES, recorded, recordOnce, requireBuild, runBuild } from '../support/compat/releases.ts'
+import {
+  FIRST_RELEASE,
+  LAST_RELEASE,
+  RELEASES,
+  recorded,
+  recordOnce,
+  requireBuild,
+  runBuild,
+} from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 

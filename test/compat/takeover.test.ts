@@ -3,7 +3,14 @@ import { expect, type TestContext, test } from 'vitest'
 import { packageVersion } from '../../src/base/version.ts'
 import { LAST_RELEASE, programOf, RELEASES, requireBuild } from '../support/compat/releases.ts'
 import { untilAnswered } from '../support/lab/answered.ts'
-import { daemonArguments, type Host, RunningDaemon, readyDaemon, startDaemon, twoHosts } from '../support/lab/daemon-under-test.ts'
+import {
+  daemonArguments,
+  type Host,
+  RunningDaemon,
+  readyDaemon,
+  startDaemon,
+  twoHosts,
+} from '../support/lab/daemon-under-test.ts'
 import { FULL_RATE, SteadyPing } from '../support/lab/steady-ping.ts'
 import { NumberedFlows } from '../support/scenarios/numbered-flows.ts'
 import { pingedNode, replace } from '../support/scenarios/takeover.ts'
@@ -18,26 +25,29 @@ function released(context: TestContext, release = LAST_RELEASE) {
 
 const flowQueuesOf = (daemon: RunningDaemon) => daemon.status?.features['flow-queues']
 
-test.for([1, 2])('this build continues on the queues of the release without a loss: %i workers', async (count, context) => {
-  const workers = `--workers=${count}`
-  const [host, peer] = twoHosts()
-  const old = released(context)(host, workers)
-  await readyDaemon(peer, 1)
-  await old.ready(1)
-  await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
-  const ping = new SteadyPing(peer.namespace, old.overlayAddress, 56, FULL_RATE)
-  await ping.nextAnswer()
-  const next = await replace(old, startDaemon(host, [workers, '--take-over']))
-  await ping.nextAnswer()
-  expect((await ping.end()).lost).toEqual([])
-  expect(flowQueuesOf(next)).toEqual({ on: false, why: expect.stringContaining('the previous daemon had none') })
+test.for([1, 2])(
+  'this build continues on the queues of the release without a loss: %i workers',
+  async (count, context) => {
+    const workers = `--workers=${count}`
+    const [host, peer] = twoHosts()
+    const old = released(context)(host, workers)
+    await readyDaemon(peer, 1)
+    await old.ready(1)
+    await untilAnswered(peer.namespace, old.overlayAddress, 10_000)
+    const ping = new SteadyPing(peer.namespace, old.overlayAddress, 56, FULL_RATE)
+    await ping.nextAnswer()
+    const next = await replace(old, startDaemon(host, [workers, '--take-over']))
+    await ping.nextAnswer()
+    expect((await ping.end()).lost).toEqual([])
+    expect(flowQueuesOf(next)).toEqual({ on: false, why: expect.stringContaining('the previous daemon had none') })
 
-  // Only for several workers did the release create a device that allows several queues.
-  await next.end('SIGTERM')
-  const restarted = await readyDaemon(host, 1, [workers])
-  await untilAnswered(peer.namespace, restarted.overlayAddress, 10_000)
-  expect(flowQueuesOf(restarted)?.on).toBe(count > 1)
-})
+    // Only for several workers did the release create a device that allows several queues.
+    await next.end('SIGTERM')
+    const restarted = await readyDaemon(host, 1, [workers])
+    await untilAnswered(peer.namespace, restarted.overlayAddress, 10_000)
+    expect(flowQueuesOf(restarted)?.on).toBe(count > 1)
+  },
+)
 
 test.for(RELEASES)('a restart rolls back to version $version, which replaces the device', async (release, context) => {
   const start = released(context, release)

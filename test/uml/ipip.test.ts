@@ -46,7 +46,8 @@ async function stop(program: RunningProgram): Promise<void> {
 /** Repeated, because a busy guest answers late. */
 async function expectFullSizePings(): Promise<void> {
   for (const [from, to] of [[guest, OUTSIDE_OVERLAY] as const, [guest.outside, GUEST_OVERLAY] as const]) {
-    const ping = async () => (await runIn(from, ['ping', '-nqc', '2', '-i', '0.2', '-M', 'do', '-s', '1452', to])).stdout
+    const ping = async () =>
+      (await runIn(from, ['ping', '-nqc', '2', '-i', '0.2', '-M', 'do', '-s', '1452', to])).stdout
     await expect.poll(ping, { timeout: 60_000 }).toContain(' 0% packet loss')
   }
 }
@@ -129,7 +130,12 @@ const PACKETS = PINGS.length + 1
 async function outerHeaders(from: Place, to: string) {
   const isRequest = 'ip[40] = 8 or ip[26:2] & 0x1fff != 0'
   const filter = `ip proto 4 and src host ${from.address} and (${isRequest})`
-  const capture = await Capture.start({ namespace: guest.namespace, device: UNDERLAY_DEVICE, direction: 'inout', filter })
+  const capture = await Capture.start({
+    namespace: guest.namespace,
+    device: UNDERLAY_DEVICE,
+    direction: 'inout',
+    filter,
+  })
   await mustRunIn(from, ['bash', '-ec', PINGS.map((flags) => `ping -nqc1 -W20 ${flags} ${to}`).join('\n')])
   return (await capture.stop(PACKETS)).map((frame) => {
     const header = ipv4.parse(frame, ETHERNET_BYTES, frame.length)
@@ -149,7 +155,10 @@ test("the outer headers of our engine equal the kernel's", async () => {
 test("a daemon adopts flannel's device and route, and the tools follow it", async () => {
   const index = await shell('cat /sys/class/net/flannel.ipip/ifindex')
   daemon = await startDaemonIn(guest, 'vec0')
-  expect(await statusIn(guest)).toMatchObject({ dataplane: 'kernel', dataplaneWhy: 'auto: this kernel has ipip devices' })
+  expect(await statusIn(guest)).toMatchObject({
+    dataplane: 'kernel',
+    dataplaneWhy: 'auto: this kernel has ipip devices',
+  })
   expect(await shell('cat /sys/class/net/flannel.ipip/ifindex')).toBe(index)
   const route = `${OUTSIDE_OVERLAY}/24 via ${OUTSIDE} proto 142 onlink`
   expect((await shell('ip route show dev flannel.ipip')).trim()).toBe(route)
@@ -164,11 +173,14 @@ test("a daemon adopts flannel's device and route, and the tools follow it", asyn
 test('the daemon restores a deleted device, and follows a new address with it', async () => {
   await shell('ip link delete flannel.ipip')
   await expectFullSizePings()
-  const move = (from: string, to: string) => shell(`ip address add ${to}/24 dev vec0; ip address delete ${from}/24 dev vec0`)
+  const move = (from: string, to: string) =>
+    shell(`ip address add ${to}/24 dev vec0; ip address delete ${from}/24 dev vec0`)
   const local = () => shell('ip -details link show flannel.ipip; ip route show dev flannel.ipip')
   await shell('echo 1 >/proc/sys/net/ipv4/conf/vec0/promote_secondaries')
   await move(GUEST, '192.0.2.9')
-  await expect.poll(local, { timeout: 60_000 }).toMatch(/mtu 1480 .* local 192\.0\.2\.9 ttl inherit nopmtudisc.* onlink/s)
+  await expect
+    .poll(local, { timeout: 60_000 })
+    .toMatch(/mtu 1480 .* local 192\.0\.2\.9 ttl inherit nopmtudisc.* onlink/s)
   await move('192.0.2.9', GUEST)
   await expectFullSizePings()
 })
@@ -176,7 +188,10 @@ test('the daemon restores a deleted device, and follows a new address with it', 
 test('the device forwards without a daemon; DirectRouting replaces its route', async () => {
   await stop(daemon)
   await expectFullSizePings()
-  await shell('printf %s "$1" >/run/store/config', JSON.stringify({ ...CONFIG, Backend: { Type: 'ipip', DirectRouting: true } }))
+  await shell(
+    'printf %s "$1" >/run/store/config',
+    JSON.stringify({ ...CONFIG, Backend: { Type: 'ipip', DirectRouting: true } }),
+  )
   daemon = await startDaemonIn(guest, 'vec0')
   const route = () => shell(`ip route show ${OUTSIDE_OVERLAY}/24`)
   await expect.poll(route, { timeout: 30_000 }).toContain(`via ${OUTSIDE} dev vec0 proto 142`)

@@ -112,7 +112,9 @@ export function describeDaemon(
   const gso = status?.features['tunnel-gso']
   const flags = daemonArguments.join(' ')
   const notes = [
-    ...(flags.includes('--tunnel-gso') && gso?.on === false ? [`tunnel GSO is not used on ${underlay}: ${gso.why}`] : []),
+    ...(flags.includes('--tunnel-gso') && gso?.on === false
+      ? [`tunnel GSO is not used on ${underlay}: ${gso.why}`]
+      : []),
     ...(flags.includes('realtime') && status?.scheduling?.priority !== 'realtime' ? ['the priority is refused'] : []),
   ]
   return [about, ...daemonArguments, ...notes.map((note) => `(${note})`)].join(' ')

@@ -64,7 +64,9 @@ export function planBench(selection: BenchSelection): BenchPlan {
         (name, index): PlannedEntry => ({
           contestant: name,
           measures: possible(
-            isStandard ? standardMeasures(Object.hasOwn(build, name) ? 'build' : name, setting.underlay) : (measure ?? ['tcp']),
+            isStandard
+              ? standardMeasures(Object.hasOwn(build, name) ? 'build' : name, setting.underlay)
+              : (measure ?? ['tcp']),
             known[name]!,
             setting,
           ),

@@ -1,5 +1,12 @@
 // What a node would do with a frame: chooses the direction by the addresses, and runs the node's engine in memory.
-import { containsAddress, type DropReason, formatAddress, ipv4, parseIpv4, parseIpv6 } from '../../../dataplane/index.ts'
+import {
+  containsAddress,
+  type DropReason,
+  formatAddress,
+  ipv4,
+  parseIpv4,
+  parseIpv6,
+} from '../../../dataplane/index.ts'
 import type { EngineState } from '../../model/api/engine-state.ts'
 import {
   announcedLength,

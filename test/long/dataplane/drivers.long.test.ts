@@ -83,7 +83,10 @@ describe('a daemon reports its driver and offloads', () => {
     const [host] = twoHosts()
     for (const driver of ['offload', 'plain', 'dgram', 'offload'] as const) {
       const daemon = await readyDaemon(host, 0, ['--driver', driver])
-      expect([daemon.status?.driver, daemon.status?.features['flow-queues']?.on]).toEqual([driver, driver === 'offload'])
+      expect([daemon.status?.driver, daemon.status?.features['flow-queues']?.on]).toEqual([
+        driver,
+        driver === 'offload',
+      ])
       await expectStopInTime(daemon)
     }
   })

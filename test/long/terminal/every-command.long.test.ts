@@ -63,7 +63,16 @@ test('no command is missing here', async () => {
   // A trace is a stream: test/long/trace/trace-command.long.test.ts has its forms and a stalled reader.
   // test/long/lab/bench.long.test.ts has the results of bench, test/long/store/etcd-v2.long.test.ts those of migrate.
   // test/long/backends/cloud-faults.long.test.ts has those of a cloud's routes.
-  const lines = [...QUERIES, ...CHANGES, 'lab route', 'bench run', 'bench compare', 'lab demo', 'migrate etcd-v2', 'trace']
+  const lines = [
+    ...QUERIES,
+    ...CHANGES,
+    'lab route',
+    'bench run',
+    'bench compare',
+    'lab demo',
+    'migrate etcd-v2',
+    'trace',
+  ]
   expect(names.filter((name) => !lines.some((line) => line.startsWith(name)))).toEqual([])
 })
 

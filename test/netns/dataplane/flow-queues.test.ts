@@ -42,7 +42,8 @@ test('light flows pass the backlog of another flow, in the queues of the device 
     await whileStopped(daemon, async () => {
       for (let count = 0; count < BACKLOG; count++) bulk.writeNow(new Uint8Array(BULK_BYTES))
       for (const socket of light) socket.writeNow(new Uint8Array(1))
-      if (daemon === far.daemon) await expect.poll(sent, { timeout: 20_000 }).toBeGreaterThanOrEqual(2 * (BACKLOG + LIGHT_FLOWS))
+      if (daemon === far.daemon)
+        await expect.poll(sent, { timeout: 20_000 }).toBeGreaterThanOrEqual(2 * (BACKLOG + LIGHT_FLOWS))
     })
     const arrived = await receiver.readMany(BACKLOG + LIGHT_FLOWS)
     expect(arrived).toHaveLength(BACKLOG + LIGHT_FLOWS)

@@ -41,7 +41,12 @@ test('the number of workers may change over a persistent device: one with a sing
     expect(exitCode).toBe(0)
     expect(milliseconds).toBeLessThan(STOP_LIMIT_MS)
   }
-  expect(queues).toEqual([[1, false], [16, true], [18, true], [16, true]])
+  expect(queues).toEqual([
+    [1, false],
+    [16, true],
+    [18, true],
+    [16, true],
+  ])
   expect(recreated).toEqual([['downgrade'], ['device-recreated'], [], []])
   for (const shape of shapes) expect(shape).toEqual(shapes[0])
 })

@@ -105,7 +105,8 @@ export function probesOf(network: Network) {
 }
 
 function flowsOf({ kind, family, publicIp: peer, subnet, local }: Path, { hopTo }: Network): Flow[] {
-  const hop = kind === 'route' ? { device: 'eth0', gateway: local.isCloud ? null : peer } : into(local.tunnels[family].device)
+  const hop =
+    kind === 'route' ? { device: 'eth0', gateway: local.isCloud ? null : peer } : into(local.tunnels[family].device)
   const pods = podFlows({ family }, hop, { peer, subnet: subnetOf(subnet)! }).map((flow) => {
     return hopTo ? routed(flow, { hops: [hopTo(flow.packet.destination ?? '') ?? []].flat() }) : flow
   })

@@ -218,15 +218,27 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
     expect(kindsOf(await runWorker([], failing('setThreadName', errno)))).toEqual(['stopped'])
     expect(scripted.made).toContain('setThreadName')
   }),
-  ...rowsOf('schedSetscheduler', 'a worker', { EPERM, EINVAL }, 'it is reported, and the worker runs', async (errno) => {
-    const run = await runWorker([], failing('schedSetscheduler', errno), true, pacedSetup({ realtime: true }))
-    expect(run.reports).toEqual([{ type: 'priority', errno, isFiltered: errno === EPERM }, { type: 'stopped' }])
-  }),
-  ...rowsOf('clockGettime', 'a worker', { EPERM }, 'it ends before it has a priority without a bound', async (errno) => {
-    const { error } = await runWorker([], failing('clockGettime', errno), true, pacedSetup({ realtime: true }))
-    expect(error?.message).toContain(`errno ${errno}`)
-    expect(scripted.made).not.toContain('schedSetscheduler')
-  }),
+  ...rowsOf(
+    'schedSetscheduler',
+    'a worker',
+    { EPERM, EINVAL },
+    'it is reported, and the worker runs',
+    async (errno) => {
+      const run = await runWorker([], failing('schedSetscheduler', errno), true, pacedSetup({ realtime: true }))
+      expect(run.reports).toEqual([{ type: 'priority', errno, isFiltered: errno === EPERM }, { type: 'stopped' }])
+    },
+  ),
+  ...rowsOf(
+    'clockGettime',
+    'a worker',
+    { EPERM },
+    'it ends before it has a priority without a bound',
+    async (errno) => {
+      const { error } = await runWorker([], failing('clockGettime', errno), true, pacedSetup({ realtime: true }))
+      expect(error?.message).toContain(`errno ${errno}`)
+      expect(scripted.made).not.toContain('schedSetscheduler')
+    },
+  ),
   ...rowsOf('schedYield', 'a worker', { EPERM }, 'it polls without yielding', async (errno) => {
     const polls = [{}, { result: 0, events: [WAKE, 0] }] as const
     const run = await runWorker(polls, failing('schedYield', errno), true, pacedSetup({ busyPollUs: 1_000_000 }))

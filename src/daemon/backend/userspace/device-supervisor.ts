@@ -43,7 +43,8 @@ export class DeviceSupervisor {
   /** Creates or opens the device, which the kernel removes with the process until `keep`. @throws FlanneletteError as openDevice */
   async open(deviceName: string, shared = new SharedDescriptors()): Promise<void> {
     const settings = this.#settings
-    this.#opened = (await adoptDevice(deviceName, settings, shared)) ?? (await openDevice(deviceName, settings, this.#log))
+    this.#opened =
+      (await adoptDevice(deviceName, settings, shared)) ?? (await openDevice(deviceName, settings, this.#log))
     offerQueues(deviceName, settings.workers, () => this.#opened, shared)
   }
 

@@ -138,7 +138,8 @@ export function offerSockets(deviceName: string, current: () => OpenSockets | nu
   const sockets = () => current() ?? { receiving: [], sendingFds: [], paths: [] }
   const setMoreUsed = async (isUsed: boolean) => {
     const { receiving } = sockets()
-    if (receiving[0] !== undefined) await receiveOnFirstUnderlaySockets(receiving[0].fd, isUsed ? null : receiving.length)
+    if (receiving[0] !== undefined)
+      await receiveOnFirstUnderlaySockets(receiving[0].fd, isUsed ? null : receiving.length)
   }
   for (const [role, fdsOf] of Object.entries(ROLES)) {
     shared.offer(`${deviceName} ${role}`, () => fdsOf(sockets()), role === 'more-receiving' ? setMoreUsed : undefined)

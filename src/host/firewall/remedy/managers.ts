@@ -81,8 +81,7 @@ function firewalldCommands({ passages, rule }: Blockage): string[] | null {
       port === 0 ? `protocol value=${ipv4.PROTOCOL_IPIP}` : `port port=${port} protocol=udp`
     const rules = passages.flatMap(({ family, sources, port }) =>
       (sources.length === 0 ? [''] : sources.map((source) => ` source address=${source}`)).map(
-        (source) =>
-          `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(port)} accept`,
+        (source) => `--add-rich-rule=rule priority=-1 family=${family}${source} ${match(port)} accept`,
       ),
     )
     const words = [...(zone === undefined ? [] : [`--zone=${zone}`]), ...rules]

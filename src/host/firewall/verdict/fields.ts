@@ -72,7 +72,8 @@ export function fieldsOf(packet: DescribedPacket): PacketFields {
   const echoType = ECHO_TYPES[family][isNew ? 'echo-request' : 'echo-reply']
   return {
     family: NETFILTER_FAMILIES[family],
-    protocol: PROTOCOLS[protocol === 'ipip' ? 'ipencap' : protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
+    protocol:
+      PROTOCOLS[protocol === 'ipip' ? 'ipencap' : protocol === 'icmp' && family === 'ipv6' ? 'icmpv6' : protocol],
     source: numberOf(packet.source ?? ''),
     ...destinationFields(original ?? { ...packet, isLocal: direction === 'input' }),
     sourceType: ADDRESS_TYPES[direction === 'output' ? 'local' : 'unicast'],

@@ -229,7 +229,8 @@ async function podSideStep(path: Path, run: PingRun): Promise<Outcome> {
   }
 }
 
-const CLOUD_ADVICE = "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "
+const CLOUD_ADVICE =
+  "the cloud's firewall must admit the pod network and the hosts; run flannelette doctor on the peer; "
 
 async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
   const { subnet, bridgeIp, publicIp, beside } = path

@@ -99,7 +99,12 @@ function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'en
   const { udpBytes } = TUNNEL_HEADERS[node.encapsulation]
   const ipHeaderBytes = totalBytes - step.length - udpBytes
   const ip = `${ipHeaderBytes} ${isIpv6 ? 'IPv6' : 'IPv4'}`
-  const parts = [innerBytes, ...(isVxlan ? ['14 Ethernet', '8 VXLAN'] : []), ...(udpBytes ? [`${udpBytes} UDP`] : []), ip]
+  const parts = [
+    innerBytes,
+    ...(isVxlan ? ['14 Ethernet', '8 VXLAN'] : []),
+    ...(udpBytes ? [`${udpBytes} UDP`] : []),
+    ip,
+  ]
   const from = tunnelTowards(node, peer.address).underlayAddress
   const kind = { vxlan: `, VNI ${node.vni}`, udp: '', ipip: ', IP protocol 4' }[node.encapsulation]
   return [

@@ -64,12 +64,15 @@ describe('auto', () => {
     ['kernel', false, null, 'auto: this kernel has ipip devices'],
     ['userspace', false, 'this kernel has no ipip devices', 'auto: this kernel has no ipip devices'],
     ['userspace', true, null, null],
-  ])('is the default of ipip alone: %s, where the flag is set: %s', async (dataplane, isDataplaneSet, obstacle, why) => {
-    const ipipObstacle = async () => obstacle
-    const { host } = fakeHost({ dataplane: 'userspace', isDataplaneSet, ipipObstacle, vxlanObstacle: mustNotAsk })
-    expect((await openBackend({ ...VXLAN, encapsulation: 'ipip' }, host)).report()).toMatchObject({ dataplane, why })
-    expect((await openBackend(VXLAN, host)).report()).toMatchObject({ dataplane: 'userspace', why: null })
-  })
+  ])(
+    'is the default of ipip alone: %s, where the flag is set: %s',
+    async (dataplane, isDataplaneSet, obstacle, why) => {
+      const ipipObstacle = async () => obstacle
+      const { host } = fakeHost({ dataplane: 'userspace', isDataplaneSet, ipipObstacle, vxlanObstacle: mustNotAsk })
+      expect((await openBackend({ ...VXLAN, encapsulation: 'ipip' }, host)).report()).toMatchObject({ dataplane, why })
+      expect((await openBackend(VXLAN, host)).report()).toMatchObject({ dataplane: 'userspace', why: null })
+    },
+  )
 
   test('fails when the kernel cannot be asked, and opens no backend', async () => {
     const obstacle = () => Promise.reject(new FlanneletteError('not-permitted', 'no'))

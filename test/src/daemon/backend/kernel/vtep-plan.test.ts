@@ -32,7 +32,12 @@ function programmed(leases: readonly Lease[]): PresentRows {
       const entry = { lladdr: row.mac!, state: ['PERMANENT'], protocol: '142' }
       return row.subnets.map(({ gateway }) => ({ dst: gateway, ...entry }))
     }),
-    fdb: rows.map(({ mac, underlayAddress }) => ({ mac: mac!, dst: underlayAddress, state: 'permanent', flags: ['self'] })),
+    fdb: rows.map(({ mac, underlayAddress }) => ({
+      mac: mac!,
+      dst: underlayAddress,
+      state: 'permanent',
+      flags: ['self'],
+    })),
     routes: rows.flatMap(({ subnets }) => {
       const entry = { dev: 'flannel.1', protocol: '142', flags: ['onlink'] }
       return subnets.map(({ subnet: dst, gateway }) => ({

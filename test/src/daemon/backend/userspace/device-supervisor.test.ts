@@ -1,7 +1,13 @@
 // The repair of an overlay device that another process has changed, with a fake device.
 import { describe, expect, test, vi } from 'vitest'
 import type { OperatorSettings } from '../../../../../dataplane/index.ts'
-import { closeDescriptor, enabledFeature, type OpenTun, persistOverlayDevice, unsupportedFeature } from '../../../../../dataplane/linux.ts'
+import {
+  closeDescriptor,
+  enabledFeature,
+  type OpenTun,
+  persistOverlayDevice,
+  unsupportedFeature,
+} from '../../../../../dataplane/linux.ts'
 import { DeviceSupervisor } from '../../../../../src/daemon/backend/userspace/device-supervisor.ts'
 import * as overlayDevice from '../../../../../src/daemon/backend/userspace/overlay-device.ts'
 import { RouteConflictError } from '../../../../../src/host/overlay-link.ts'

@@ -40,9 +40,9 @@ test('IP in IP is opened by its protocol number; ufw has no command for that', (
   expect(findObstacles(flows, rules(':INPUT DROP'))).toMatchObject([
     { command: 'iptables -A INPUT -i eth0 -s 192.0.2.2 -d 192.0.2.1 -p 4 -j ACCEPT' },
   ])
-  expect(findObstacles(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n')))).toMatchObject([
-    { command: null, advice: 'allow IP protocol 4 between the nodes in the settings of ufw' },
-  ])
+  expect(findObstacles(flows, rules(...readFileSync('test/golden/firewall/ufw.v4', 'utf8').split('\n')))).toMatchObject(
+    [{ command: null, advice: 'allow IP protocol 4 between the nodes in the settings of ufw' }],
+  )
 })
 
 test('many peers are covered by a few prefixes', () => {

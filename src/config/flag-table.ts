@@ -9,7 +9,6 @@ export const DEFAULT_SUBNET_FILE = '/run/flannel/subnet.env'
 /** Default state directory; several daemons on one host need one directory each. */
 export const DEFAULT_STATE_DIRECTORY = '/var/lib/flannelette'
 
-export const DEFAULT_WIREGUARD_PROGRAM = 'wireguard-go'
 /** Where WireGuard's userspace programs put their sockets, and `wg` looks for them. */
 export const WIREGUARD_SOCKET_DIRECTORY = '/var/run/wireguard'
 
@@ -263,7 +262,7 @@ const DATAPLANE = [
 ]
 
 const WIREGUARD = [
-  own.text('wireguard-program', 'program', DEFAULT_WIREGUARD_PROGRAM, 'WireGuard for kernels without it'),
+  own.text('wireguard-program', 'program', 'wireguard-go', 'WireGuard for kernels without it'),
   own.text(
     'wireguard-key-file',
     'path',

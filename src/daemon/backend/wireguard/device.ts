@@ -16,7 +16,7 @@ export interface DeviceState {
 }
 
 /** What a peer may send, and the secret that it must know. */
-export interface PeerAccess {
+interface PeerAccess {
   readonly subnets: readonly string[]
   readonly presharedKey: string | null
 }

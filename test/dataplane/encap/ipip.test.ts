@@ -11,14 +11,14 @@ test('a packet of 1480 bytes arrives unchanged, also with a TTL of 1, and a larg
   const { a, b } = enginePair({ encapsulation: 'ipip' })
   a.send(sized(1480), sized(1481))
   expect(packetsIn(b.receive())).toEqual([sized(1480)])
-  expect(a.counters.get('outbound.dropped.too-big')).toBe(1)
+  expect(a.counters.dropped('outbound', 'too-big').packets).toBe(1)
 })
 
 test('an IPv6 packet is not accepted from a peer', () => {
   const { a, b } = enginePair({ encapsulation: 'ipip' })
   a.send(udpPacket(IPV6))
   expect(b.receive()).toEqual([])
-  expect(b.counters.get('inbound.dropped.bad-version')).toBe(1)
+  expect(b.counters.dropped('inbound', 'bad-version').packets).toBe(1)
 })
 
 test.each([

@@ -103,6 +103,7 @@ test('without the module a daemon uses raw sockets, and its next start with the 
 })
 
 test("our engine and flannel's device exchange 20 MiB in each direction", async () => {
+  await loadModule(guest, 'ipip')
   await shell(`ip link add flannel.ipip mtu 1480 type ipip local ${GUEST} nopmtudisc ttl inherit
     ip address add ${GUEST_OVERLAY}/32 dev flannel.ipip; ip link set flannel.ipip up
     ip route add ${OUTSIDE_OVERLAY}/24 via ${OUTSIDE} dev flannel.ipip onlink`)
@@ -146,6 +147,7 @@ async function outerHeaders(from: Place, to: string) {
 }
 
 test("the outer headers of our engine equal the kernel's", async () => {
+  expect(await kindOfDevice()).toBe('ipip')
   const ofKernel = await outerHeaders(guest, OUTSIDE_OVERLAY)
   expect(ofKernel).toHaveLength(PACKETS)
   expect(new Set(ofKernel.map(({ ttl }) => ttl))).toEqual(new Set([1, 64, 255]))

@@ -14,7 +14,7 @@ import {
   routeResource,
 } from './resources.ts'
 
-export interface GceCall extends ServiceCall {
+interface GceCall extends ServiceCall {
   /** The path below the project: `global/routes/NAME`. */
   readonly path: string
   /** The instance whose token the call has. */

@@ -1,6 +1,5 @@
 // The settings of a userspace dataplane: plain data, decoded once on the main thread and handed whole to the worker, its
 // driver and its engine. Each of them reads what it needs.
-import type { TunnelName } from './encap/overhead.ts'
 import type { UnderlayAddress } from './forwarding/remote-vtep.ts'
 import type { Ipv4Prefix, Ipv6Prefix, Prefix } from './wire/prefix.ts'
 
@@ -89,7 +88,7 @@ export const DEFAULT_ENGINE_SETTINGS: EngineSettings = {
 
 /** The settings that are known before a worker starts; its descriptors are passed with them (worker/messages.ts). */
 export interface DataplaneSettings extends OperatorSettings, EngineSettings {
-  readonly encapsulation: TunnelName
+  readonly encapsulation: 'vxlan' | 'udp' | 'ipip'
   /** 24 bits; 0 where the encapsulation has no VNI. */
   readonly vni: number
   /** This node's VTEP MAC, a 48-bit number; 0 where the encapsulation has no MACs. */

@@ -19,8 +19,9 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   expect(findings.filter(({ severity }) => severity !== 'ok')).toEqual([])
   const silent = IDS.filter((id) => !findings.some(({ check }) => check === id))
   const ofWireguard = ['wireguard-program', 'wireguard-ports', 'wireguard-handshakes']
+  const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
   // The others run only with --preflight, --ip-masq or --peers.
-  expect(silent).toEqual(['start', 'cloud-routes', ...ofWireguard, 'pods-outside', 'peer-matrix', 'peer-steps'])
+  expect(silent).toEqual(['start', 'cloud-routes', ...ofTunnels, 'pods-outside', 'peer-matrix', 'peer-steps'])
 })
 
 test('skips the checks of device and port for a backend without a tunnel', () => {

@@ -164,7 +164,10 @@ export class SendBatch {
     this.iovecCount[message] = count + 1
   }
 
-  /** Adds two parts that do not follow each other or the bytes before: header and payload of a frame. */
+  /**
+   * Adds two parts that do not follow each other or the bytes before: header and payload of a frame.
+   * @deprecated Call {@link add} for each part.
+   */
   addPair(at: number, length: number, nextAt: number, nextLength: number): void {
     const message = this.#current
     const next = this.firstIovec[message]! + this.iovecCount[message]!

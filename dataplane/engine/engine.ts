@@ -11,7 +11,7 @@ import { Outbound } from './outbound.ts'
 import { IPV4_PEER_ADDRESSES, type PeerAddresses } from './source-check/peer-addresses.ts'
 import type { RejectedSources } from './source-check/rejected-sources.ts'
 
-/** Packet memory that an engine reserves, rounded up: slots, areas, slabs and iovecs. */
+/** Packet memory that an engine reserves, rounded up: slots, areas and iovecs. */
 export const ENGINE_MEMORY_BYTES = 2560 * 1024
 
 export class Engine {

@@ -2,7 +2,7 @@
 //
 // Packets are read one behind the other, so that each one's tunnel header ends where the packet starts and starts where
 // the previous frame ends. Consecutive small packets are thus contiguous: nothing is copied and one iovec covers them.
-// The batch owns these bytes until it is sent.
+// The frames of a super-packet are built behind it, and are contiguous too. The batch owns these bytes until it is sent.
 import type { SendBatch } from '../driver/send-batch.ts'
 import type { Encapsulation } from '../encap/encapsulation.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
@@ -28,7 +28,7 @@ export const READ_BYTES = virtioNet.HEADER_LEN + 65535
  * read into the other. Always the same two, so that they stay in a core's cache. An area holds a whole turn of small
  * packets.
  */
-const AREA_BYTES = 4 * 65536
+const AREA_BYTES = 5 * 65536
 
 const SUPER_PACKETS = cellOf('outbound.super-packets')
 
@@ -67,16 +67,19 @@ export class OutboundFrames {
     this.#counters = options.counters
     this.#encapBytes = encapsulation.headerBytes
     this.#headroom = Math.max(this.#encapBytes, virtioNet.HEADER_LEN)
-    this.#segmenter = new Segmenter(memory)
+    this.#segmenter = new Segmenter(memory, this.#encapBytes)
     this.#tunnelGso = socket.tunnelGso === undefined ? null : new TunnelGso(socket.tunnelGso, options)
     this.#areas = [memory.reserve(AREA_BYTES), memory.reserve(AREA_BYTES)]
     this.#area = this.#areas[0]
     this.#cursor = this.#area
   }
 
-  /** Makes room for a read of {@link READ_BYTES}. Returns the offset for its packet, behind the virtio-net header. */
+  /**
+   * Makes room for a read of {@link READ_BYTES} and for the largest frame behind it. Returns the offset for the packet,
+   * behind its virtio-net header.
+   */
   makeRoom(): number {
-    if (this.#cursor > this.#area + AREA_BYTES - this.#headroom - READ_BYTES) this.flush()
+    if (this.#cursor > this.#area + AREA_BYTES - 2 * (this.#headroom + READ_BYTES)) this.flush()
     if (this.#batch.count === 0) this.#cursor = this.#area
     return this.#cursor + this.#headroom
   }
@@ -109,16 +112,23 @@ export class OutboundFrames {
     segmenter.begin(this.#packet, gsoSize)
     this.#encapsulate(segmenter.template, entry)
     this.#counters.add(SUPER_PACKETS, 1)
-    for (let index = 0; index < segmenter.count; index++) {
-      if (segmenter.isFull) this.flush()
-      const header = segmenter.build(index)
-      const payloadAt = segmenter.payloadAt(index)
-      const payloadLength = segmenter.payloadLength(index)
-      this.#addFrame(encapBytes + headerBytes + payloadLength, entry, alone)
-      if (id !== 0) this.#traceSegment(id, index, header, payloadAt, payloadLength)
-      batch.addPair(header - encapBytes, encapBytes + headerBytes, payloadAt, payloadLength)
-    }
     this.#cursor = at + length
+    for (let index = 0; index < segmenter.count; index++) {
+      const bytes = encapBytes + headerBytes + segmenter.payloadLength(index)
+      // Tiny segments have more bytes of headers than an area holds.
+      if (this.#cursor + bytes > this.#area + AREA_BYTES) {
+        this.flush()
+        this.#cursor = at + length
+      }
+      const frame = this.#cursor
+      segmenter.build(index, frame + encapBytes)
+      if (index === 0 || !batch.repeat(frame, bytes)) {
+        this.#addFrame(bytes, entry, alone)
+        batch.add(frame, bytes)
+      }
+      if (id !== 0) this.#traceSegment(id, index, frame + encapBytes)
+      this.#cursor += bytes
+    }
     if (!batch.isOpen) this.flush()
     this.hasTail = batch.isOpen && this.#sender.sendAllButLast()
     if (this.hasTail) this.#changeArea()
@@ -127,7 +137,6 @@ export class OutboundFrames {
   /** Sends the batch, after which all memory is free. */
   flush(): void {
     this.#sender.send()
-    this.#segmenter.reset()
     this.hasTail = false
   }
 
@@ -185,9 +194,11 @@ export class OutboundFrames {
   }
 
   /** Traces the segment just added, whose header is at `at`. */
-  #traceSegment(parent: number, index: number, at: number, payloadAt: number, payloadLength: number): void {
+  #traceSegment(parent: number, index: number, at: number): void {
     const headerLength = this.#packet.headerBytes
-    const id = packetId(this.#view, at, headerLength + payloadLength, payloadAt)
+    const payloadAt = at + headerLength
+    const payloadLength = this.#segmenter.payloadLength(index)
+    const id = packetId(this.#view, at, headerLength + payloadLength)
     this.sink?.step({ kind: 'segment', id, parent, index, at, headerLength, payloadAt, payloadLength })
     this.#traceEncap(id, at, headerLength, payloadAt, payloadLength)
   }

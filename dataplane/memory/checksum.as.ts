@@ -10,9 +10,32 @@
  * (RFC 1071 §2 B).
  */
 export function sum(at: usize, length: u32): u32 {
-  let total: u64 = ASC_FEATURE_SIMD ? sumBlocksSimd(at, length) : sumBlocksScalar(at, length)
-  at += length & ~15
-  let left: u32 = length & 15
+  const total: u64 = ASC_FEATURE_SIMD ? sumBlocksSimd(at, length) : sumBlocksScalar(at, length)
+  return finish(total, at + (length & ~15), length & 15)
+}
+
+/** As {@link sum} of the bytes at `from`, which are copied to `to` in the same pass. The regions must not overlap. */
+export function copyAndSum(to: usize, from: usize, length: u32): u32 {
+  if (!ASC_FEATURE_SIMD) {
+    copy(to, from, length)
+    return sum(from, length)
+  }
+  const blocks: u32 = length & ~15
+  const total: u64 = copyBlocksSimd(to, from, blocks)
+  copy(to + blocks, from + blocks, length & 15)
+  return finish(total, from + blocks, length & 15)
+}
+
+/** Copies between regions that do not overlap. For short ones a loop is faster than `memory.copy`, which calls V8. */
+export function copy(to: usize, from: usize, length: u32): void {
+  let done: u32 = 0
+  for (; done + 8 <= length; done += 8) store<u64>(to + done, load<u64>(from + done))
+  for (; done < length; done++) store<u8>(to + done, load<u8>(from + done))
+}
+
+/** Adds the `left` bytes at `at` to an unfolded sum, folds it, and swaps its bytes. */
+@inline
+function finish(total: u64, at: usize, left: u32): u32 {
   while (left >= 2) {
     total += <u64>load<u16>(at)
     at += 2
@@ -52,6 +75,31 @@ function sumBlocksSimd(at: usize, length: u32): u64 {
     at += 16
     left -= 16
   }
+  return sumLanes(lanes)
+}
+
+/** As {@link sumBlocksSimd}, and copies the blocks. `length` is a multiple of 16. */
+@inline
+function copyBlocksSimd(to: usize, from: usize, length: u32): u64 {
+  let lanes: v128 = i32x4.splat(0)
+  const end: usize = from + length
+  for (const unrolledEnd: usize = from + (length & ~31); from < unrolledEnd; from += 32, to += 32) {
+    const first = v128.load(from)
+    const second = v128.load(from, 16)
+    v128.store(to, first)
+    v128.store(to, second, 16)
+    lanes = i32x4.add(lanes, i32x4.add(i32x4.extadd_pairwise_i16x8_u(first), i32x4.extadd_pairwise_i16x8_u(second)))
+  }
+  if (from < end) {
+    const last = v128.load(from)
+    v128.store(to, last)
+    lanes = i32x4.add(lanes, i32x4.extadd_pairwise_i16x8_u(last))
+  }
+  return sumLanes(lanes)
+}
+
+@inline
+function sumLanes(lanes: v128): u64 {
   return (
     <u64>(<u32>i32x4.extract_lane(lanes, 0)) +
     <u64>(<u32>i32x4.extract_lane(lanes, 1)) +

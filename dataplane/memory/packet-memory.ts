@@ -53,6 +53,10 @@ export class PacketMemory {
    * One's-complement sum of `length` bytes at `at`, folded, in network byte order, not complemented (RFC 1071).
    */
   readonly sum: (at: number, length: number) => number
+  /** Copies `length` bytes to a region that does not overlap them, and returns their {@link sum}. */
+  readonly copyAndSum: (to: number, from: number, length: number) => number
+  /** Copies a header to a region that does not overlap it. `copyWithin` is slow on shared memory. */
+  readonly copy: (to: number, from: number, length: number) => void
   /** Counts the frames behind the one at `at` with identical headers. */
   readonly countIdenticalHeaders: CountIdenticalHeaders
   #reserved = FIRST_OFFSET
@@ -66,6 +70,8 @@ export class PacketMemory {
     this.baseLow = base >>> 0
     const kernels = new WebAssembly.Instance(compileKernels(), { env: { memory } }).exports
     this.sum = kernels.sum as PacketMemory['sum']
+    this.copyAndSum = kernels.copyAndSum as PacketMemory['copyAndSum']
+    this.copy = kernels.copy as PacketMemory['copy']
     this.countIdenticalHeaders = kernels.countIdenticalHeaders as CountIdenticalHeaders
   }
 

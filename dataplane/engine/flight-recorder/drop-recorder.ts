@@ -82,13 +82,11 @@ export class DropRecorder {
     for (let message = 0; message < batch.count; message++) {
       const errno = batch.errno[message]!
       if (errno === 0 || errno === EINPROGRESS) continue
-      const iovecs = batch.iovecAt(message)
-      const at = memory.iovecAt(iovecs, 0) + this.#encapBytes
+      const at = memory.iovecAt(batch.iovecAt(message), 0) + this.#encapBytes
       const length = batch.frameBytes[message]! - this.#encapBytes
-      const front = Math.min(length, memory.iovecLength(iovecs, 0) - this.#encapBytes)
       this.#begin(reasonForSendErrno(errno), STAGE.read, length, batch.packets[message]! - batch.sentPackets[message]!)
-      this.#keep(at, front)
-      this.#identify(at, length, front < length ? memory.iovecAt(iovecs, 1) : -1)
+      this.#keep(at, length)
+      this.#identify(at, length)
       this.#lookUp(STAGE.lookedUp)
       this.#publish()
     }
@@ -109,7 +107,7 @@ export class DropRecorder {
     const isDecapsulated = isLate || reason === 'inner-destination-foreign'
     this.#begin(reason, isDecapsulated ? STAGE.decapsulated : STAGE.received, length, packets)
     this.#keep(at, length)
-    this.#identify(inner, innerLength, -1)
+    this.#identify(inner, innerLength)
     this.#set(FACT.encapBytes, this.#encapBytes)
     this.#set(FACT.port, slots.port[slot]!)
     this.#set(FACT.tos, slots.tos[slot]!)
@@ -125,7 +123,7 @@ export class DropRecorder {
     const at = this.#memory.iovecAt(iovecs, 1)
     this.#begin(reason, STAGE.written, length, packets)
     this.#keep(at, this.#memory.iovecLength(iovecs, 1))
-    this.#identify(at, length, -1)
+    this.#identify(at, length)
     this.#publish()
   }
 
@@ -147,7 +145,7 @@ export class DropRecorder {
     const vnet = at - virtioNet.HEADER_LEN
     this.#begin(reason, STAGE.read, length, packets)
     this.#keep(at, length)
-    this.#identify(at, length, -1)
+    this.#identify(at, length)
     this.#set(FACT.gsoType, virtioNet.getGsoType(view, vnet))
     this.#set(FACT.segmentSize, virtioNet.getGsoSize(view, vnet))
     this.#set(FACT.needsChecksum, virtioNet.getFlags(view, vnet) & virtioNet.FLAG_NEEDS_CSUM)
@@ -160,8 +158,8 @@ export class DropRecorder {
   }
 
   /** Also parses the packet into `#packet`. */
-  #identify(at: number, length: number, payloadAt: number): void {
-    this.#set(FACT.id, signedPacketId(this.#packet, this.#memory.view, at, length, payloadAt))
+  #identify(at: number, length: number): void {
+    this.#set(FACT.id, signedPacketId(this.#packet, this.#memory.view, at, length))
   }
 
   /** Repeats the lookup of that stage for the identified packet, in the same table. */

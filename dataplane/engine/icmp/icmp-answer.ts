@@ -18,7 +18,7 @@ import { RateLimit } from './rate-limit.ts'
 /** Bytes of the dropped packet's payload that an ICMP error quotes behind its IP header (RFC 792). */
 const QUOTED_PAYLOAD_BYTES = 8
 /** An ICMPv6 error quotes as much as fits into the smallest MTU (RFC 4443 §2.4 c). */
-export const MAX_IPV6_BYTES = ipv6.LEAST_MTU_BYTES
+const MAX_IPV6_BYTES = ipv6.LEAST_MTU_BYTES
 /** flannel's value: it reaches a pod on this host. */
 const ANSWER_TTL = 8
 /** Rate of answers to one source: a scan of unused addresses is not answered packet by packet. */

@@ -14,21 +14,14 @@ function mix(hash: number, word: number): number {
 
 /**
  * ID of the inner packet of `length` bytes at `at`, an unsigned 32-bit number, never 0. It leaves out TTL, TOS and checksums, which
- * routers, congestion and offloads change, and padding. Any bytes are accepted. `payloadAt` is the offset of the transport
- * payload where it does not follow its header, as in a segment of a super-packet.
+ * routers, congestion and offloads change, and padding. Any bytes are accepted.
  */
-export function packetId(view: DataView, at: number, length: number, payloadAt = -1): number {
-  return signedPacketId(new InnerPacket(), view, at, length, payloadAt) >>> 0
+export function packetId(view: DataView, at: number, length: number): number {
+  return signedPacketId(new InnerPacket(), view, at, length) >>> 0
 }
 
 /** {@link packetId} without an allocation: the result is signed, and the packet is parsed into `packet`. */
-export function signedPacketId(
-  packet: InnerPacket,
-  view: DataView,
-  at: number,
-  length: number,
-  payloadAt: number,
-): number {
+export function signedPacketId(packet: InnerPacket, view: DataView, at: number, length: number): number {
   if (packet.read(view, at, length) !== null) return mix(length, 0) || 1
   const transport = at + packet.ipBytes
   const left = packet.length - packet.ipBytes
@@ -42,7 +35,7 @@ export function signedPacketId(
   if (packet.protocol === ipv4.PROTOCOL_TCP && left >= tcp.HEADER_LEN) {
     id = mix(id, tcp.getSequence(view, transport))
   } else if (left >= udp.HEADER_LEN + 4) {
-    id = mix(id, view.getInt32(payloadAt < 0 ? transport + udp.HEADER_LEN : payloadAt))
+    id = mix(id, view.getInt32(transport + udp.HEADER_LEN))
   }
   return id || 1
 }

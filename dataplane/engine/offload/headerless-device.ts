@@ -5,7 +5,7 @@ import { EINVAL } from '../../driver/errno.ts'
 import type { PacketDevice } from '../../driver/packet-device.ts'
 import { IOVEC_BYTES, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
-import { MAX_PACKET_IOVECS, SoftwareOffload } from './software-offload.ts'
+import { SoftwareOffload } from './software-offload.ts'
 
 const HEADER_BYTES = virtioNet.HEADER_LEN
 /** Header and the largest IP packet. */
@@ -18,14 +18,14 @@ export class HeaderlessDevice implements PacketDevice {
   readonly #softwareOffload: SoftwareOffload
   /** Holds a write that needs a checksum or segmentation. */
   readonly #scratch: number
-  readonly #iovecs: number
+  readonly #iovec: number
 
   constructor(memory: PacketMemory, bare: PacketDevice) {
     this.#memory = memory
     this.#bare = bare
     this.#softwareOffload = new SoftwareOffload(memory)
     this.#scratch = memory.reserve(LARGEST_WRITE)
-    this.#iovecs = memory.reserve(MAX_PACKET_IOVECS * IOVEC_BYTES)
+    this.#iovec = memory.reserve(IOVEC_BYTES)
   }
 
   read(at: number, capacity: number): number {
@@ -74,7 +74,8 @@ export class HeaderlessDevice implements PacketDevice {
     if (!offload.begin(this.#scratch, this.#scratch + HEADER_BYTES, length)) return -EINVAL
     let result = 0
     for (let index = 0; index < offload.count; index++) {
-      const written = this.#bare.write(this.#iovecs, offload.gather(index, this.#iovecs, 0))
+      this.#memory.setIovec(this.#iovec, 0, offload.build(index), offload.lengthOf(index))
+      const written = this.#bare.write(this.#iovec, 1)
       if (written < 0) result = written
     }
     return result

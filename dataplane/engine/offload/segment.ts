@@ -1,5 +1,5 @@
-// Segments a super-packet into its packets. Payload is never copied: every packet is a header, built in a slab, and a
-// slice of the payload at its original place. Called once per super-packet.
+// Segments a super-packet into its packets. Each one is built whole at a place that the caller chooses. Its payload is
+// copied while it is summed, which costs less than the two iovecs per packet that the kernel would have to walk.
 import { complement, complementUdp, fold, type PacketMemory } from '../../memory/packet-memory.ts'
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as ipv6 from '../../wire/ipv6.ts'
@@ -12,15 +12,10 @@ import { checksumOffsetOf, pseudoHeaderSum } from '../inner/transport-checksum.t
  * Largest IP and transport header that is segmented: IPv4 and TCP with all options, or IPv6 with a few extensions.
  */
 export const MAX_HEADER_BYTES = 60 + 60
-/**
- * Room in front of the inner header for the tunnel header; a multiple of 4, because headers are copied by words.
- */
+/** Room in front of the template for the tunnel header. */
 const ENCAP_ROOM = 24
-const STRIDE = ENCAP_ROOM + MAX_HEADER_BYTES + 16
-/** Headers of a few super-packets; a super-packet with tiny segments fills the slab several times. */
-const SLAB_PACKETS = 192
 
-/** Reused for every super-packet; reset when the sends that refer to its headers are done. */
+/** Reused for every super-packet. */
 export class Segmenter {
   /** Payload bytes of each packet but the last. */
   payloadBytes = 0
@@ -33,8 +28,7 @@ export class Segmenter {
    */
   readonly template: number
   readonly #memory: PacketMemory
-  readonly #slab: number
-  #used = 0
+  readonly #encapBytes: number
   #ipBytes = 0
   #payload = 0
   #payloadTotal = 0
@@ -46,19 +40,11 @@ export class Segmenter {
   #ipSum = 0
   #transportSum = 0
 
-  constructor(memory: PacketMemory) {
+  /** `encapBytes` in front of the template are copied in front of each packet. */
+  constructor(memory: PacketMemory, encapBytes = 0) {
     this.#memory = memory
-    this.#slab = memory.reserve(SLAB_PACKETS * STRIDE)
-    this.template = memory.reserve(STRIDE) + ENCAP_ROOM
-  }
-
-  /** Frees all headers: their bytes have been sent. */
-  reset(): void {
-    this.#used = 0
-  }
-
-  get isFull(): boolean {
-    return this.#used === SLAB_PACKETS
+    this.#encapBytes = encapBytes
+    this.template = memory.reserve(ENCAP_ROOM + MAX_HEADER_BYTES) + ENCAP_ROOM
   }
 
   /**
@@ -68,7 +54,7 @@ export class Segmenter {
    */
   begin(packet: InnerPacket, gsoSize: number): void {
     const { at, ipBytes, headerBytes } = packet
-    this.#memory.bytes.copyWithin(this.template, at, at + headerBytes)
+    this.#memory.copy(this.template, at, headerBytes)
     this.#ipBytes = ipBytes
     this.#isIpv4 = packet.version === 4
     this.#isTcp = packet.protocol === ipv4.PROTOCOL_TCP
@@ -119,24 +105,18 @@ export class Segmenter {
     }
   }
 
-  /** Offset of the payload slice of packet `index`. */
-  payloadAt(index: number): number {
-    return this.#payload + index * this.payloadBytes
-  }
-
   payloadLength(index: number): number {
     return Math.min(this.payloadBytes, this.#payloadTotal - index * this.payloadBytes)
   }
 
   /**
-   * Builds the header of packet `index` and returns its offset; {@link ENCAP_ROOM} bytes in front of it are free. The
-   * rules are the kernel's (net/ipv4/tcp_offload.c, udp_offload.c): id counts up, sequence advances, FIN and PSH only
-   * on the last, CWR only on the first.
+   * Builds packet `index` at `at`, outside the super-packet. The rules are the kernel's (net/ipv4/tcp_offload.c,
+   * udp_offload.c): id counts up, sequence advances, FIN and PSH only on the last, CWR only on the first.
    */
-  build(index: number): number {
-    const { view } = this.#memory
-    const at = this.#slab + this.#used++ * STRIDE + ENCAP_ROOM
-    this.#copyTemplate(at)
+  build(index: number, at: number): void {
+    const memory = this.#memory
+    const { view } = memory
+    memory.copy(at - this.#encapBytes, this.template - this.#encapBytes, this.#encapBytes + this.headerBytes)
     const payload = this.payloadLength(index)
     const total = this.headerBytes + payload
     if (this.#isIpv4) {
@@ -147,10 +127,9 @@ export class Segmenter {
     } else {
       ipv6.setPayloadLength(view, at, total - ipv6.HEADER_LEN)
     }
-    const payloadSum = this.#memory.sum(this.payloadAt(index), payload)
+    const payloadSum = memory.copyAndSum(at + this.headerBytes, this.#payload + index * this.payloadBytes, payload)
     if (this.#isTcp) this.#finishTcp(at + this.#ipBytes, index, total - this.#ipBytes, payloadSum)
     else this.#finishUdp(at + this.#ipBytes, total - this.#ipBytes, payloadSum)
-    return at
   }
 
   #finishTcp(transport: number, index: number, length: number, payloadSum: number): void {
@@ -170,14 +149,5 @@ export class Segmenter {
     udp.setLength(view, transport, length)
     // The length counts twice: in the pseudo-header and in the header.
     udp.setChecksum(view, transport, complementUdp(this.#transportSum + payloadSum + length + length))
-  }
-
-  /** Word by word, tunnel header included: for short headers of a multiple of 4 bytes a loop is faster than a call. */
-  #copyTemplate(to: number): void {
-    const { words } = this.#memory
-    const from = (this.template - ENCAP_ROOM) >> 2
-    const into = (to - ENCAP_ROOM) >> 2
-    const count = (ENCAP_ROOM + this.headerBytes) >> 2
-    for (let word = 0; word < count; word++) words[into + word] = words[from + word]!
   }
 }

@@ -8,14 +8,15 @@ import { InnerPacket } from '../inner/inner-packet.ts'
 import { completeChecksum } from '../inner/transport-checksum.ts'
 import { MAX_HEADER_BYTES, Segmenter } from './segment.ts'
 
-/** Iovecs of one packet at most: header and payload. */
-export const MAX_PACKET_IOVECS = 2
+const MAX_IP_BYTES = 65535
 
 export class SoftwareOffload {
   /** Packets to write, since the last {@link begin}. */
   count = 0
   readonly #memory: PacketMemory
   readonly #segmenter: Segmenter
+  /** Holds one segment at a time. */
+  readonly #segment: number
   readonly #packet = new InnerPacket()
   #at = 0
   #length = 0
@@ -24,6 +25,7 @@ export class SoftwareOffload {
   constructor(memory: PacketMemory) {
     this.#memory = memory
     this.#segmenter = new Segmenter(memory)
+    this.#segment = memory.reserve(MAX_IP_BYTES)
   }
 
   /**
@@ -45,21 +47,11 @@ export class SoftwareOffload {
     return true
   }
 
-  /**
-   * Writes packet `index` into the iovec array, from entry `first` on; returns how many entries. Valid until the next
-   * call.
-   */
-  gather(index: number, iovecs: number, first: number): number {
-    const segmenter = this.#segmenter
-    if (!this.#isGso) {
-      this.#memory.setIovec(iovecs, first, this.#at, this.#length)
-      return 1
-    }
-    segmenter.reset()
-    const header = segmenter.build(index)
-    this.#memory.setIovec(iovecs, first, header, segmenter.headerBytes)
-    this.#memory.setIovec(iovecs, first + 1, segmenter.payloadAt(index), segmenter.payloadLength(index))
-    return MAX_PACKET_IOVECS
+  /** Returns the offset of packet `index`, whose bytes are valid until the next call. */
+  build(index: number): number {
+    if (!this.#isGso) return this.#at
+    this.#segmenter.build(index, this.#segment)
+    return this.#segment
   }
 
   /** Bytes of packet `index`. */

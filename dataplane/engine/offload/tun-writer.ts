@@ -8,7 +8,7 @@ import type { StepSink } from '../../step.ts'
 import * as virtioNet from '../../wire/virtio-net.ts'
 import { type Counters, cellOf } from '../accounting/counters.ts'
 import type { DropRecorder } from '../flight-recorder/drop-recorder.ts'
-import { MAX_PACKET_IOVECS, SoftwareOffload } from './software-offload.ts'
+import { SoftwareOffload } from './software-offload.ts'
 import type { TunGsoSupport } from './tun-gso-support.ts'
 
 const READ_PACKETS = cellOf('inbound.packets.read')
@@ -40,7 +40,7 @@ export class TunWriter {
     this.#support = support
     this.#softwareOffload = new SoftwareOffload(memory)
     this.#header = memory.reserve(virtioNet.HEADER_LEN)
-    this.#single = this.reserveIovecs(MAX_PACKET_IOVECS)
+    this.#single = this.reserveIovecs(1)
   }
 
   /** Reserves an iovec for the virtio-net header, set once, and `iovecCount` more for the packet behind it. */
@@ -131,9 +131,9 @@ export class TunWriter {
     let passed = false
     for (let index = 0; index < offload.count; index++) {
       const share = index < offload.count - 1 ? offload.payloadOf(index) : left
-      const iovecCount = offload.gather(index, this.#single, 1)
+      this.#memory.setIovec(this.#single, 1, offload.build(index), offload.lengthOf(index))
       // A device that is down refuses the other packets as well.
-      if (result !== -EIO) result = this.#call(id, this.#single, iovecCount, 1, offload.lengthOf(index))
+      if (result !== -EIO) result = this.#call(id, this.#single, 1, 1, offload.lengthOf(index))
       if (this.#count(result, this.#single, 1, offload.lengthOf(index), share) >= 0) passed = true
       left -= share
     }

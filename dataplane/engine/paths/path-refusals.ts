@@ -4,7 +4,7 @@ import { EMSGSIZE } from '../../driver/errno.ts'
 import type { SendBatch } from '../../driver/send-batch.ts'
 import type { UnderlayPaths } from '../../driver/underlay-socket.ts'
 import type { PacketMemory } from '../../memory/packet-memory.ts'
-import { type IcmpAnswer, MAX_IPV6_BYTES } from '../icmp/icmp-answer.ts'
+import type { IcmpAnswer } from '../icmp/icmp-answer.ts'
 import { InnerPacket } from '../inner/inner-packet.ts'
 import { packetId } from '../inner/packet-id.ts'
 import type { PathLimits } from './path-limits.ts'
@@ -16,8 +16,6 @@ export class PathRefusals {
   readonly #paths: UnderlayPaths
   readonly #encapBytes: number
   readonly #packet = new InnerPacket()
-  /** The first bytes of a packet, gathered: as many as an ICMP error quotes. */
-  readonly #gathered: number
 
   constructor(memory: PacketMemory, icmp: IcmpAnswer, limits: PathLimits, paths: UnderlayPaths, encapBytes: number) {
     this.#memory = memory
@@ -25,7 +23,6 @@ export class PathRefusals {
     this.#limits = limits
     this.#paths = paths
     this.#encapBytes = encapBytes
-    this.#gathered = memory.reserve(MAX_IPV6_BYTES)
   }
 
   /**
@@ -51,32 +48,7 @@ export class PathRefusals {
     const at = this.#memory.iovecAt(batch.iovecAt(message), 0) + this.#encapBytes
     const limit = this.#limits.advertised(peer, mtuBytes)
     if (length <= limit) return
-    // Headers are always contiguous.
     if (packet.read(view, at, length) !== null || packet.routersMayFragment) return
-    const id = this.#icmp.sink === null ? 0 : packetId(view, at, length, this.#payloadAt(batch, message))
-    this.#gather(batch, message, Math.min(length, MAX_IPV6_BYTES))
-    packet.addressesAt += this.#gathered - at
-    packet.at = this.#gathered
-    this.#icmp.tooBig(id, packet, limit)
-  }
-
-  /** Offset of a segment's payload; -1 for a contiguous packet. */
-  #payloadAt(batch: SendBatch, message: number): number {
-    const iovecs = batch.iovecAt(message)
-    const isContiguous = this.#memory.iovecLength(iovecs, 0) >= batch.frameBytes[message]!
-    return isContiguous ? -1 : this.#memory.iovecAt(iovecs, 1)
-  }
-
-  /** Gathers `bytes` bytes of the first inner packet of a message. */
-  #gather(batch: SendBatch, message: number, bytes: number): void {
-    const iovecs = batch.iovecAt(message)
-    let skip = this.#encapBytes
-    for (let index = 0, done = 0; done < bytes && index < batch.iovecCount[message]!; index++) {
-      const at = this.#memory.iovecAt(iovecs, index) + skip
-      const now = Math.min(this.#memory.iovecLength(iovecs, index) - skip, bytes - done)
-      this.#memory.bytes.copyWithin(this.#gathered + done, at, at + now)
-      done += now
-      skip = 0
-    }
+    this.#icmp.tooBig(this.#icmp.sink === null ? 0 : packetId(view, at, length), packet, limit)
   }
 }

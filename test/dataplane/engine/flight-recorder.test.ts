@@ -86,14 +86,14 @@ test('a flood displaces only drops of its reason, and a reader counts those that
   expect(new DropLogReader(a.dropLog).take().lost).toBe(500 - 63)
 })
 
-test('a refused send is kept with the headers of its first segment', () => {
+test('a refused send is kept with its first segment', () => {
   const send = ({ errno }: { errno: Int32Array }) => void errno.fill(ENETUNREACH)
   const { a } = enginePair({ wrapSocket: () => ({ maxSegments: 64, receive: () => 0, send }) })
   const read = superFromTun(tcpPacket({ payload: countingBytes(500), checksum: 'partial' }), 100)
   a.sendFromTun(read)
   expect(dropsOf(a)).toMatchObject([
     [
-      { step: { kind: 'tun-read', length: 140 }, bytes: packetsOf(read)[0]!.slice(0, 40) },
+      { step: { kind: 'tun-read', length: 140 }, bytes: packetsOf(read)[0] },
       { step: { kind: 'lookup', entry: entryFor(NODE_B) } },
       { step: { kind: 'drop', reason: 'tx-unreachable', packets: 5 } },
     ],

@@ -1,9 +1,9 @@
 // Super-packets and single packets in one run: whether they share a send, wait for the next read or fill the memory,
 // every packet is sent once, whole and in the order in which it was read.
 import fc from 'fast-check'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Step } from '../../../dataplane/step.ts'
-import { recordSteps } from '../../support/engine/engine-pair.ts'
+import { recordSteps, wrappedPair } from '../../support/engine/engine-pair.ts'
 import {
   countingBytes,
   fromTun,
@@ -77,8 +77,17 @@ describe('super-packets of a flow that follow each other', () => {
     expect(sameBytes(tap.takePackets(), reads.flatMap(packetsOf))).toBe(true)
   })
 
+  it('need one iovec in each message', () => {
+    const iovecs: number[] = []
+    const { a, socket } = wrappedPair((socket) => socket)
+    vi.spyOn(socket, 'send').mockImplementation((batch) => void iovecs.push(...batch.iovecCount.slice(0, batch.count)))
+    a.sendFromTun(segments(45, 7))
+    expect(iovecs).toEqual([1, 1])
+  })
+
   it('of tiny segments may need more headers than the memory holds', () => {
-    const tiny = (n: number) => superFromTun(udpPacket({ payload: countingBytes(300, n), checksum: 'partial' }), 1)
+    const tiny = (n: number) =>
+      superFromTun(udpPacket({ payload: countingBytes(n === 1 ? 8000 : 300, n), checksum: 'partial' }), 1)
     const reads = [tiny(0), tiny(1), fromTun(icmpEcho()), tiny(2), tiny(3)]
     const { tap } = run(reads)
     expect(sameBytes(tap.takePackets(), reads.flatMap(packetsOf))).toBe(true)

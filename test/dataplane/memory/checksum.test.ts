@@ -68,6 +68,23 @@ describe.each([
     expect(memory.sum(base, length)).toBe(referenceSum(base, length))
   })
 
+  it('copies and sums any length between any offsets, and writes nothing beside the copy', () => {
+    const place = fc.record({ bytes: fc.uint8Array({ maxLength: 200, size: 'max' }), from: fc.nat(63), to: fc.nat(63) })
+    fc.assert(
+      fc.property(place, fc.constantFrom('copy', 'copyAndSum'), ({ bytes, from, to }, name) => {
+        const target = base + 1024 + to
+        memory.bytes.set(bytes, base + from)
+        memory.bytes.fill(0xaa, target - 1, target + bytes.length + 1)
+        const sum = memory[name](target, base + from, bytes.length)
+        expect([...memory.bytes.subarray(target - 1, target + bytes.length + 1)]).toEqual([0xaa, ...bytes, 0xaa])
+        if (name === 'copyAndSum') expect(sum).toBe(referenceSum(base + from, bytes.length))
+      }),
+      { numRuns: 500 },
+    )
+    memory.bytes.fill(0xff, base, base + 65535)
+    expect(memory.copyAndSum(base + 65536, base, 65535)).toBe(referenceSum(base, 65535))
+  })
+
   it('gives zero for nothing and for zeros only', () => {
     memory.bytes.fill(0, base, base + 4096)
     expect(memory.sum(base, 0)).toBe(0)

@@ -5,8 +5,8 @@
  * `tun-tso`, `tun-uso`: super-packets of TCP and UDP are read from the TUN. `tun-gso-…`: super-packets are written to it.
  * `tun-short-tail`: also with a shorter last segment. `tun-checksum`: packets are written with a partial checksum.
  * `udp-gso`, `udp-gro`: datagrams are sent and received in batches of one call. `tunnel-gso`: super-packets are sent
- * whole; listed only if it was asked for. `wasm-simd`: checksums use the vector instructions of the CPU; listed only if
- * they are missing. `flow-queues`: flows wait in separate queues, and light ones go first.
+ * whole; listed once it is asked for or considered. `wasm-simd`: checksums use the vector instructions of the CPU; listed
+ * only if they are missing. `flow-queues`: flows wait in separate queues, and light ones go first.
  */
 export type FeatureName =
   | 'tun-tso'

@@ -32,7 +32,7 @@ export interface Flag {
   readonly range?: readonly [least: number, most: number]
   /** For `integer`: a smaller value counts as the lower limit, because flanneld runs with it. */
   readonly acceptsLess?: boolean
-  /** For `integer`: the word `auto` is a value too. */
+  /** For `integer` and `boolean`: the word `auto` is a value too. */
   readonly acceptsAuto?: boolean
   /** For `integer`, in the plural; absent for a plain number. `seconds` and `minutes` also accept `5s` and `2m`. */
   readonly unit?: string
@@ -217,7 +217,13 @@ const DATAPLANE = [
   own.choice('driver', 'kind', DRIVERS, 'I/O driver of the userspace dataplane', USERSPACE),
   own.choice('udp-gso', 'mode', ['auto', 'on', 'off'], 'send several datagrams as one GSO batch', USERSPACE),
   own.choice('tun-offload', 'mode', ['on', 'off'], 'super-packets and partial checksums on the TUN device', USERSPACE),
-  own.toggle('tunnel-gso', false, 'leave TCP segmentation to the kernel or network card (Linux 6.17)', USERSPACE),
+  own.text(
+    'tunnel-gso',
+    'true|false|auto',
+    'auto',
+    'leave TCP segmentation to the kernel or network card (Linux 6.17); auto: under bulk traffic, where it is safe',
+    { ...USERSPACE, kind: 'boolean', acceptsAuto: true },
+  ),
   own.choice(
     'outer-df',
     'mode',

@@ -112,13 +112,14 @@ function setting(flag: Flag, origin: FlagSetting['origin'], source: string, give
 
 function check(flag: Flag, { text, asWritten }: GivenValue): void {
   const { kind, choices, range, acceptsAuto, unit = 'a number' } = flag
+  if (acceptsAuto && text === 'auto') return
   if (kind === 'boolean' && readBoolean(text) === null) {
-    throw usageError(`${asWritten} is neither true nor false`, 'use true or false')
+    throw usageError(`${asWritten} is neither true nor false`, `use true or false${acceptsAuto ? ', or auto' : ''}`)
   }
   if (choices !== undefined && !choices.includes(text)) {
     throw usageError(`${asWritten} is not a choice`, `choose one of ${choices.join(', ')}`)
   }
-  if (range === undefined || (acceptsAuto && text === 'auto')) return
+  if (range === undefined) return
   const [least, most] = range
   const number = readNumber(flag, text)
   if (Number.isInteger(number) && number >= least && number <= most) return
@@ -185,7 +186,7 @@ export function fromGoFlags(words: readonly string[]): string[] {
     else if (flag === undefined)
       out.push(name.length > 1 ? `--${name}` : `-${name}`, ...(value === undefined ? [] : [value]))
     else if (value !== undefined) out.push(`--${name}=${value}`)
-    else if (flag.kind === 'boolean') out.push(`--${name}=${bareBoolean(name, words[i + 1])}`)
+    else if (flag.kind === 'boolean') out.push(`--${name}=${bareBoolean(flag, words[i + 1])}`)
     else if (name === 'v' && !/^-?\d+$/.test(words[i + 1] ?? '')) out.push('--v=1')
     else if (i + 1 < words.length) out.push(`--${name}=${words[++i]}`)
     else out.push(`--${name}`)
@@ -193,7 +194,7 @@ export function fromGoFlags(words: readonly string[]): string[] {
   return out
 }
 
-function bareBoolean(name: string, next: string | undefined): string {
-  if (next === undefined || readBoolean(next) === null) return 'true'
+function bareBoolean({ name, acceptsAuto }: Flag, next: string | undefined): string {
+  if (next === undefined || (readBoolean(next) === null && !(acceptsAuto && next === 'auto'))) return 'true'
   throw usageError(`--${name} takes its value after an equals sign`, `write --${name}=${next}`)
 }

@@ -202,7 +202,7 @@ function operatorSettings(values: FlagValues): OperatorSettings {
     sourcePorts: values.integer('source-ports'),
     udpGso: values.choice('udp-gso'),
     tunOffload: values.text('tun-offload') === 'on',
-    tunnelGso: values.boolean('tunnel-gso'),
+    tunnelGso: values.text('tunnel-gso') === 'auto' ? 'auto' : values.boolean('tunnel-gso'),
     outerDf: values.choice('outer-df'),
     sourceCheck: values.choice('source-check'),
     sourceAllow: values.list('source-allow').map(parseCidr),

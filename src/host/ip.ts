@@ -41,6 +41,9 @@ export interface LinkInfo {
   /** Present if an XDP program is attached. */
   readonly xdp?: object
   readonly txqlen?: number
+  readonly num_tx_queues?: number
+  /** Kind of the root qdisc. */
+  readonly qdisc?: string
   /** MAC as text; absent for devices without one (TUN). */
   readonly address?: string
   readonly ifalias?: string

@@ -55,7 +55,7 @@ const DEFAULTS = {
     sourcePorts: 16,
     udpGso: 'auto',
     tunOffload: true,
-    tunnelGso: false,
+    tunnelGso: 'auto',
     outerDf: 'clear',
     sourceCheck: 'strict',
     sourceAllow: [],

@@ -58,6 +58,19 @@ describe('precedence', () => {
   })
 })
 
+test.each([
+  [[], 'auto'],
+  [['--tunnel-gso'], true],
+  [['--tunnel-gso=false'], false],
+  [['--tunnel-gso=auto'], 'auto'],
+])('tunnel GSO with %j is %s', (words, tunnelGso) => {
+  const given = fromGoFlags(words).map((word) => word.split('=')[1]!)
+  expect(runOptions(flagValues(given.length === 0 ? {} : { 'tunnel-gso': given })).userspace).toMatchObject({
+    tunnelGso,
+  })
+  expect(refusalOf(() => fromGoFlags(['--tunnel-gso', 'auto'])).message).toContain('equals sign')
+})
+
 describe('the error about a wrong value names its source', () => {
   test.each<[string, Environment, RegExp]>([
     ['a number', { FLANNELD_HEALTHZ_PORT: 'x' }, /^FLANNELD_HEALTHZ_PORT=x is not a whole number$/],

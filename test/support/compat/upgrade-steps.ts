@@ -10,12 +10,17 @@ const SUPERSEDED: readonly (readonly [fact: RegExp, words: string])[] = [
   [/^(lab (?:ping|heal)) .*-o json: (?:\[\]| is a list).*/, '`$1 -o json`'],
 ]
 
+/** Defaults that have changed, each with the words by which the upgrade steps say how to keep the old one. */
+const CHANGED_DEFAULTS: Readonly<Record<string, string>> = { 'default --tunnel-gso false': '`--tunnel-gso=false`' }
+
 /** Returns the facts of a release that are missing in `offered`, and that no upgrade step explains. */
 export function brokenPromises(release: Release, promised: readonly string[], offered: readonly string[]): string[] {
   const steps = UPGRADE_STEPS.exec(textOf('CHANGELOG.md'))?.[0] ?? ''
   const isExplained = (fact: string) =>
-    release === FIRST_RELEASE &&
-    SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))
+    fact in CHANGED_DEFAULTS
+      ? steps.includes(CHANGED_DEFAULTS[fact]!)
+      : release === FIRST_RELEASE &&
+        SUPERSEDED.some(([pattern, words]) => pattern.test(fact) && steps.includes(fact.replace(pattern, words)))
   const present = new Set(offered)
   return promised.filter((fact) => !present.has(fact) && !isExplained(fact))
 }

@@ -217,13 +217,12 @@ export function linkKindOf({ namespace }: Host, device = 'flannel.1'): { readonl
 
 /**
  * Devices, addresses, IPv4 routes and subnet.env of a host. Operational states are left out: a device that was just made
- * does not have its own yet. So is the TAP of a `--tunnel-gso` in DAEMON_FLAGS, which belongs to a process.
+ * does not have its own yet. So is the TAP of tunnel GSO, which belongs to a process and follows its traffic.
  */
 export function networkStateOf(host: Host) {
   const lines = (...args: string[]) => {
     const states = / (UNKNOWN|UP|DOWN|LOWERLAYERDOWN|linkdown)\b/g
-    const isOfAddedTap = (line: string) => DAEMON_FLAGS.includes('--tunnel-gso') && line.startsWith(TAP_PREFIX)
-    return linesOf(ip('-n', host.namespace, ...args).replace(states, '')).filter((line) => !isOfAddedTap(line))
+    return linesOf(ip('-n', host.namespace, ...args).replace(states, '')).filter((line) => !line.startsWith(TAP_PREFIX))
   }
   return {
     links: lines('-br', 'link', 'show').map((line) => line.split(' ')[0] ?? ''),

@@ -1,19 +1,32 @@
 // Reasons against tunnel GSO, each as a clause for the status, or `null`. The kernel drops a forwarded packet without an
 // error to the writer, so firewall and routes are judged before the TAP is used (docs/design/dataplane.md).
 
+import { accessSync, constants, readFileSync } from 'node:fs'
 import { formatAddress, type OperatorSettings, type UnderlayAddress } from '../../../../dataplane/index.ts'
 import { shellWord } from '../../../base/text.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
-import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
+import { attempt } from '../../../host/command.ts'
 import { describeRule, type HostRuleset } from '../../../host/firewall/verdict/ruleset.ts'
 import { judgePacket, routingMark } from '../../../host/firewall/verdict/verdict.ts'
-import type { Features } from '../../../host/interface.ts'
+import { type Features, readFeatures } from '../../../host/interface.ts'
+import { type LinkInfo, readLink } from '../../../host/ip.ts'
 import type { DescribedPacket } from '../../../host/packet.ts'
 import { describeDecision, describeHop, lookUpRoutes, type RouteDecision } from '../../../host/routes/route-lookup.ts'
-import type { VtepPlan } from '../node.ts'
+import type { Lease } from '../../../model/lease/lease.ts'
+import { forwardingEntries } from '../../../model/lease/peer-vtep.ts'
+import type { LocalVtep, VtepPlan } from '../node.ts'
 
 /** The kernel adds a number: each daemon has one TAP, also during a takeover. */
 export const TAP_PREFIX = 'flannel-gso'
+/** Peers whose routes and firewall verdicts are judged. With `--tunnel-gso` they stand for all. */
+export const JUDGED_PEERS = 256
+/** Qdiscs that report no drop to a socket either, so that the TAP hides none. */
+const QUIET_QDISCS = ['noqueue', 'fq_codel']
+
+/** Returns the addresses to which the tunnel sends, each once. */
+export function peerAddressesOf(peers: readonly Lease[], node: LocalVtep): UnderlayAddress[] {
+  return [...new Set(forwardingEntries(peers, node).map(({ vtep }) => vtep.underlayAddress))]
+}
 
 /** Returns a reason that holds as long as the daemon runs. */
 export function settingsObstacle(
@@ -42,19 +55,9 @@ export async function forwardingObstacle(
   tap: string,
   node: VtepPlan,
   peers: readonly UnderlayAddress[],
+  ruleset: HostRuleset,
 ): Promise<string | null> {
-  const ruleset = await readRuleset()
-  const toAnyPeer: DescribedPacket = {
-    family: 'ipv4',
-    direction: 'forward',
-    protocol: 'udp',
-    state: 'new',
-    source: formatAddress(node.underlayAddress),
-    destinationPort: node.port,
-    inputDevice: tap,
-    outputDevice: node.underlayInterface,
-    hasReversePath: false,
-  }
+  const toAnyPeer = forwardedPacket(tap, node)
   if (peers.length === 0) return firewallObstacle(ruleset, toAnyPeer)
   const packets = peers.map((peer) => ({ ...toAnyPeer, destination: formatAddress(peer) }))
   const both = packets.flatMap((packet) => [packet, { ...packet, direction: 'output' as const }])
@@ -69,6 +72,100 @@ export async function forwardingObstacle(
     return forwarded.hops.map(({ device }) => firewallObstacle(ruleset, { ...packet, outputDevice: device }))
   })
   return reasons.find((reason) => reason !== null) ?? null
+}
+
+/** Returns a reason unless socket and TAP share one queue of the interface, which keeps the order of a flow. */
+export function queueDifference(
+  link: Pick<LinkInfo, 'ifname' | 'linkinfo' | 'num_tx_queues' | 'qdisc'>,
+): string | null {
+  // A veth delivers at once, whichever queue it uses. Any other virtual device may lead to several queues.
+  const kind = link.linkinfo?.info_kind
+  const hasOneQueue = kind === undefined ? link.num_tx_queues === 1 : kind === 'veth'
+  if (!hasOneQueue) return `${link.ifname} may have several transmit queues, which can reorder a flow`
+  return QUIET_QDISCS.includes(link.qdisc ?? '') ? null : `drops of the qdisc of ${link.ifname} would not be counted`
+}
+
+/**
+ * Returns a reason unless the TAP is faster on that interface, and the host has nothing that is not judged.
+ * @throws FlanneletteError `host-command`
+ */
+export async function hostDifference(underlayInterface: string): Promise<string | null> {
+  const link = await readLink(underlayInterface)
+  if (link === null) return `${underlayInterface} does not exist`
+  const ofInterface = queueDifference(link) ?? interfaceObstacle(link.ifname, await readFeatures(link.ifname))
+  if (ofInterface !== null) return ofInterface
+  if (!canWriteSettings()) return '/proc/sys is read-only'
+  if (hasLegacyTables()) return 'the kernel does not report changes of iptables-legacy'
+  // The command fails on a kernel without IPsec.
+  const policies = await attempt(['ip', 'xfrm', 'policy', 'list', 'nosock'])
+  return policies.stdout.trim() === '' ? null : 'IPsec policies may treat forwarded packets differently'
+}
+
+/**
+ * Returns a reason unless each peer has one route, over the underlay interface, and the firewall lets both the socket and a
+ * TAP send to it. Needs no TAP.
+ * @throws FlanneletteError `host-command`
+ */
+export async function pathDifference(
+  node: VtepPlan,
+  peers: readonly UnderlayAddress[],
+  ruleset: HostRuleset,
+): Promise<string | null> {
+  if (peers.length > JUDGED_PEERS) return `only the paths to ${JUDGED_PEERS} peers are judged`
+  const marking = ruleset.chains.find(({ type, rules }) => type === 'route' && rules.length > 0)?.rules[0]
+  if (marking !== undefined) return `its packets would bypass ${describeRule(marking.name)}`
+  const forwarded = peers.map((peer) => ({
+    ...forwardedPacket(`${TAP_PREFIX}0`, node),
+    destination: formatAddress(peer),
+  }))
+  const sent = forwarded.map((packet) => ({ ...packet, direction: 'output' as const }))
+  const stopped = sent.find((packet) => judgePacket(ruleset, packet).verdict.kind !== 'accepted')
+  if (stopped !== undefined) return `its packets would bypass rules that may stop datagrams to ${stopped.destination}`
+  const ofFirewall = forwarded.map((packet) => firewallObstacle(ruleset, packet)).find((reason) => reason !== null)
+  if (ofFirewall !== undefined) return ofFirewall
+  const routes = await lookUpRoutes(
+    sent.map((packet) => ({ packet })),
+    [],
+  )
+  const other = routes.findIndex(({ hops }) => hops.length !== 1 || hops[0]!.device !== node.underlayInterface)
+  return other < 0 ? null : `a packet to ${sent[other]!.destination} ${describeDecision(routes[other]!)}`
+}
+
+export function hasLegacyTables(): boolean {
+  return readProcFile('thread-self/net/ip_tables_names') !== ''
+}
+
+/** Returns the text of a file below /proc; empty if it cannot be read. */
+export function readProcFile(path: string): string {
+  try {
+    return readFileSync(`/proc/${path}`, 'latin1')
+  } catch {
+    return ''
+  }
+}
+
+function canWriteSettings(): boolean {
+  try {
+    accessSync('/proc/sys/net/ipv4/conf/all/forwarding', constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** Returns a datagram of the tunnel that arrives on `tap`, for any peer. */
+function forwardedPacket(tap: string, node: VtepPlan): DescribedPacket {
+  return {
+    family: 'ipv4',
+    direction: 'forward',
+    protocol: 'udp',
+    state: 'new',
+    source: formatAddress(node.underlayAddress),
+    destinationPort: node.port,
+    inputDevice: tap,
+    outputDevice: node.underlayInterface,
+    hasReversePath: false,
+  }
 }
 
 function hopsOf({ hops }: RouteDecision): string {

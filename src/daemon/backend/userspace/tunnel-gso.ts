@@ -1,57 +1,55 @@
-// The TAP of `--tunnel-gso`: creates and repairs it, and tells the workers whether to use it. Device, address and settings
-// end with the descriptor, so that neither a crash nor a takeover leaves anything on the host.
-import { formatMac, type OperatorSettings } from '../../../../dataplane/index.ts'
-import {
-  closeDescriptor,
-  enabledFeature,
-  errno,
-  type Feature,
-  type SharedTap,
-  tunnelTapCalls,
-  unsupportedFeature,
-} from '../../../../dataplane/linux.ts'
-import type { Clock } from '../../../base/clock.ts'
+// Tunnel GSO that the operator has asked for with `--tunnel-gso`: the TAP exists as long as the daemon, and every reason
+// against its use is a warning. Without the flag, tunnel-gso-auto.ts decides.
+import type { OperatorSettings } from '../../../../dataplane/index.ts'
+import { enabledFeature, type Feature, type SharedTap, unsupportedFeature } from '../../../../dataplane/linux.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { hostFailureOf } from '../../../host/command.ts'
+import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import { readFeatures } from '../../../host/interface.ts'
-import { batch, readLink } from '../../../host/ip.ts'
-import { kernelHasIpv6, writeSetting } from '../../../host/sysctl.ts'
 import type { Lease } from '../../../model/lease/lease.ts'
-import { forwardingEntries } from '../../../model/lease/peer-vtep.ts'
 import type { LocalVtep } from '../node.ts'
-import { forwardingObstacle, interfaceObstacle, settingsObstacle, TAP_PREFIX } from './tunnel-gso-obstacles.ts'
-
-/** Locally administered; it never appears on a wire. */
-const TAP_MAC = 0x0200_0067_736f
-/** The reverse-path filter, even the loose one, drops these packets on a device without an address. */
-const TAP_ADDRESS = '127.84.72.1'
-/** Settings of the TAP alone, with which the kernel forwards packets from an address of this host (ip-sysctl.rst). */
-const TAP_SETTINGS = { forwarding: 1, accept_local: 1, rp_filter: 2 }
-/** Peers whose routes and firewall verdicts stand for all. */
-const JUDGED_PEERS = 256
+import type { RouteTools } from '../routes/peer-routes.ts'
+import {
+  forwardingObstacle,
+  interfaceObstacle,
+  JUDGED_PEERS,
+  peerAddressesOf,
+  settingsObstacle,
+} from './tunnel-gso-obstacles.ts'
+import { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
 /** A check lists the whole firewall: it repeats soon only while there are super-packets. Milliseconds. */
 const BUSY_CHECK_MS = 5000
 const IDLE_CHECK_MS = 300_000
 const PROBE_MS = 1000
 
-interface TunnelGsoOptions {
+export interface TunnelGsoOptions extends Pick<RouteTools, 'clock' | 'watch'> {
   readonly settings: OperatorSettings
-  readonly clock: Clock
   readonly node: () => LocalVtep
   readonly peers: () => readonly Lease[]
-  /** Super-packets that the workers have read so far. */
-  readonly superPackets: () => number
+  /** Returns the counters of the workers. */
+  readonly counters: () => Readonly<Record<string, number>>
   /** Called with the first state, and with each change. */
   readonly onFeature: (feature: Feature) => void
 }
 
-export class TunnelGsoSupervisor {
+/** Owns the TAP, and tells the workers whether to use it. */
+export interface TunnelGsoSupervisor {
   /** For the workers. */
   readonly tap: SharedTap
+  /** To be called when node or peers have changed. */
+  recheck(): Promise<void>
+  /** To be called when packets move after a second without one. */
+  wake?(): void
+  /** Removes the TAP; the workers must have ended. */
+  close(): Promise<void>
+}
+
+export class RequestedTunnelGso implements TunnelGsoSupervisor {
+  readonly tap: SharedTap
   readonly #options: TunnelGsoOptions
+  readonly #device: TunnelGsoTap
   readonly #loop: Reconciler
-  #name: string
   #why: string | null = null
   /** The count at the last check. */
   #superPackets = 0
@@ -60,16 +58,16 @@ export class TunnelGsoSupervisor {
 
   /** Resolves with `null`, after `onFeature` has got the reason, if this daemon can never use tunnel GSO. */
   static async open(options: TunnelGsoOptions): Promise<TunnelGsoSupervisor | null> {
-    const opened = settingsObstacle(options.settings, options.node()) ?? (await openTap())
-    if (typeof opened !== 'string') return new TunnelGsoSupervisor(options, opened.fd, opened.name)
+    const opened = settingsObstacle(options.settings, options.node()) ?? (await openWithDevice())
+    if (typeof opened !== 'string') return new RequestedTunnelGso(options, opened)
     options.onFeature(unsupportedFeature('tunnel-gso', opened))
     return null
   }
 
-  private constructor(options: TunnelGsoOptions, fd: number, name: string) {
-    this.tap = { fd, mac: TAP_MAC, enabled: new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)) }
+  private constructor(options: TunnelGsoOptions, device: TunnelGsoTap) {
+    this.tap = device.shared
     this.#options = options
-    this.#name = name
+    this.#device = device
     this.#loop = new Reconciler({
       clock: options.clock,
       check: () => this.#check(),
@@ -79,34 +77,35 @@ export class TunnelGsoSupervisor {
     })
   }
 
-  /** Checks soon, because node or peers have changed. Only the first call waits: the TAP is not used before it. */
+  /** Checks soon. Only the first call waits: the TAP is not used before it. */
   async recheck(): Promise<void> {
     if (this.#why === null) await this.#loop.run()
     else this.#loop.kick()
   }
 
-  /** Removes the TAP; the workers must have ended. */
   async close(): Promise<void> {
     await this.#loop.stop()
-    await closeDescriptor(this.tap.fd)
+    await this.#device.close()
   }
 
   /** Returns whether no check is due. New rules may drop what the TAP forwards: the socket sends until they are judged. */
   #probe(): boolean {
-    if (this.#hasNewRules()) Atomics.store(this.tap.enabled, 0, 0)
-    return this.#options.superPackets() === this.#superPackets
+    if (this.#hasNewRules()) this.#device.enable(false)
+    return this.#countSuperPackets() === this.#superPackets
+  }
+
+  #countSuperPackets(): number {
+    return this.#options.counters()['outbound.super-packets'] ?? 0
   }
 
   async #check(): Promise<CheckResult> {
-    this.#superPackets = this.#options.superPackets()
-    const { readNftGeneration } = await tunnelTapCalls()
-    const generation = readNftGeneration()
-    this.#hasNewRules = () => readNftGeneration() !== generation
+    this.#superPackets = this.#countSuperPackets()
+    this.#hasNewRules = this.#device.watchRules()
     const obstacle = await this.#findObstacle().catch((error) => hostFailureOf(error).cause)
-    Atomics.store(this.tap.enabled, 0, obstacle === null ? 1 : 0)
+    this.#device.enable(obstacle === null)
     const feature =
       obstacle === null
-        ? enabledFeature('tunnel-gso', `super-packets leave through ${this.#name}`)
+        ? enabledFeature('tunnel-gso', `super-packets leave through ${this.#device.name}`)
         : unsupportedFeature('tunnel-gso', obstacle)
     if (feature.why !== this.#why) this.#options.onFeature(feature)
     this.#why = feature.why
@@ -117,41 +116,17 @@ export class TunnelGsoSupervisor {
     const node = this.#options.node()
     const slower = interfaceObstacle(node.underlayInterface, await readFeatures(node.underlayInterface))
     if (slower !== null) return slower
-    await this.#repair()
-    const entries = forwardingEntries(this.#options.peers().slice(0, JUDGED_PEERS), node)
-    return forwardingObstacle(this.#name, node, [...new Set(entries.map(({ vtep }) => vtep.underlayAddress))])
-  }
-
-  /** The device comes up last: until then it refuses writes, and the workers use the socket. */
-  async #repair(): Promise<void> {
-    const attached = (await tunnelTapCalls()).attachTunnelTap(this.tap.fd, TAP_PREFIX)
-    if (typeof attached === 'string') this.#name = attached
-    else if (attached.errno !== errno.EEXIST) throw new Error(cannotCreate(attached.errno))
-    const name = this.#name
-    for (const [key, value] of Object.entries(TAP_SETTINGS)) await writeSetting(`net/ipv4/conf/${name}/${key}`, value)
-    const link = await readLink(name)
-    const mac = formatMac(TAP_MAC)
-    const hasAddress = link?.addr_info?.some(({ local }) => local === TAP_ADDRESS)
-    if (hasAddress && link?.address === mac && link.flags.includes('UP')) return
-    if (kernelHasIpv6()) await writeSetting(`net/ipv6/conf/${name}/disable_ipv6`, 1)
-    await batch('ip', [
-      `address replace ${TAP_ADDRESS}/32 dev ${name} scope host`,
-      `link set ${name} address ${mac} arp off up`,
-    ])
+    const name = await this.#device.repair()
+    const peers = peerAddressesOf(this.#options.peers().slice(0, JUDGED_PEERS), node)
+    return forwardingObstacle(name, node, peers, await readRuleset())
   }
 }
 
 /** Resolves with a TAP that is down, or with the reason for which there is no TAP. */
-async function openTap(): Promise<{ readonly fd: number; readonly name: string } | string> {
-  const { openCloneDevice, attachTunnelTap } = await tunnelTapCalls()
-  const fd = openCloneDevice()
-  if (fd < 0) return cannotCreate(-fd)
-  const attached = attachTunnelTap(fd, TAP_PREFIX)
-  if (typeof attached === 'string') return { fd, name: attached }
-  await closeDescriptor(fd)
-  return attached.step === 'offload' ? 'it needs Linux 6.17 or newer' : cannotCreate(attached.errno)
-}
-
-function cannotCreate(failure: number): string {
-  return `a TAP device cannot be created (errno ${failure})`
+async function openWithDevice(): Promise<TunnelGsoTap | string> {
+  const device = await TunnelGsoTap.open()
+  if (typeof device === 'string') return device
+  const failure = device.attach()
+  if (failure !== null) await device.close()
+  return failure ?? device
 }

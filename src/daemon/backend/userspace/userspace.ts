@@ -23,7 +23,8 @@ import type { RouteTools } from '../routes/peer-routes.ts'
 import { DeviceSupervisor } from './device-supervisor.ts'
 import { findOwnVtep, refuseGroupPolicy, removeOwnVtep, transmitDropped } from './overlay-device.ts'
 import { TableSupervisor } from './table-supervisor.ts'
-import { TunnelGsoSupervisor } from './tunnel-gso.ts'
+import { RequestedTunnelGso, type TunnelGsoSupervisor } from './tunnel-gso.ts'
+import { AutomaticTunnelGso } from './tunnel-gso-auto.ts'
 import {
   adoptSockets,
   closeSockets,
@@ -108,7 +109,8 @@ export class UserspaceBackend implements TunnelBackend {
       this.#loop?.kick()
     }
     const onChange = () => options.onChange?.()
-    this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed, onChange })
+    const onActive = () => (this.#phase.name === 'started' ? this.#phase.tunnelGso?.wake?.() : undefined)
+    this.#workers = new WorkerSupervisor({ settings, clock, log, onStall, onDeviceFailed, onChange, onActive })
     this.#table = new TableSupervisor(tools)
     this.#conflicts = new ConflictingRouteWatch({ table, log })
     this.#conditionLog = new ConditionLog(log)
@@ -173,12 +175,14 @@ export class UserspaceBackend implements TunnelBackend {
   }
 
   #openTunnelGso(started: Started): Promise<TunnelGsoSupervisor | null> {
-    return TunnelGsoSupervisor.open({
+    const { clock, watch } = this.#options.tools
+    return (this.#settings.tunnelGso === 'auto' ? AutomaticTunnelGso : RequestedTunnelGso).open({
       settings: this.#settings,
-      clock: this.#options.tools.clock,
+      clock,
+      watch,
       node: () => started.node,
       peers: () => this.#peers,
-      superPackets: () => this.#workers.group?.counters()['outbound.super-packets'] ?? 0,
+      counters: () => this.#workers.group?.counters() ?? {},
       onFeature: (feature) => this.#workers.counters.switch(feature),
     })
   }

@@ -57,7 +57,7 @@ export class WorkerCounters {
   switch(feature: Feature): void {
     this.#switched = feature
     if (feature.on) this.#log.info('feature-used', `${feature.name} is used: ${feature.why}`, { feature: feature.name })
-    else this.#logDowngrade(feature)
+    else if (feature.downgrade) this.#logDowngrade(feature)
   }
 
   /** Takes the workers that have started. */

@@ -24,6 +24,8 @@ export interface WorkerSupervisorOptions extends Pick<RouteTools, 'clock' | 'log
   readonly onDeviceFailed: (deviceName: string, errno: number) => void
   /** Called for each event that a worker reports. */
   readonly onChange: () => void
+  /** Called when a worker moves packets after a second or more without one. */
+  readonly onActive: () => void
   /** Called after workers stalled for so many milliseconds; resolves with whether they may resume. */
   readonly onStall: (stallMs: number) => Promise<boolean>
 }
@@ -140,6 +142,8 @@ export class WorkerSupervisor {
       log.error('socket-failed', `receiving failed (errno ${report.errno})`)
     } else if (report.type === 'warmed-up') {
       log.info('worker-warmed-up', 'warmed up a dataplane worker', { packets: report.packets })
+    } else if (report.type === 'active') {
+      this.#options.onActive()
     } else if (report.type === 'priority') {
       this.priority.note(report)
     } else if (report.type === 'stalled') {

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest'
 import {
   interfaceObstacle,
+  queueDifference,
   settingsObstacle,
 } from '../../../../../src/daemon/backend/userspace/tunnel-gso-obstacles.ts'
 
@@ -29,4 +30,14 @@ test.each([
   [{ 'tx-checksumming': true, 'tx-udp_tnl-segmentation': true }, false],
 ])('an interface with %j uses it: %s', (features, isUsed) => {
   expect(interfaceObstacle('eth0', features) === null).toBe(isUsed)
+})
+
+test.each([
+  [{ linkinfo: { info_kind: 'veth' }, num_tx_queues: 8, qdisc: 'noqueue' }, null],
+  [{ num_tx_queues: 1, qdisc: 'fq_codel' }, null],
+  [{ num_tx_queues: 8, qdisc: 'fq_codel' }, 'reorder'],
+  [{ linkinfo: { info_kind: 'vlan' }, num_tx_queues: 1, qdisc: 'noqueue' }, 'reorder'],
+  [{ num_tx_queues: 1, qdisc: 'pfifo_fast' }, 'not be counted'],
+])('without the flag, an interface with %j is refused for: %s', (link, why) => {
+  expect(queueDifference({ ifname: 'eth0', ...link })).toEqual(why && expect.stringContaining(why))
 })

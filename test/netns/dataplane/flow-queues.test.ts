@@ -1,4 +1,5 @@
 // Flow queues of two daemons on the real kernel: a light flow passes a backlog, and no flow passes itself.
+import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { type RunningDaemon, runDaemons, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
@@ -21,10 +22,12 @@ async function twoNodes() {
   return { near: near!, far: far! }
 }
 
-/** Runs `fill` while the daemon reads nothing. */
+/** Runs `fill` while the daemon reads nothing. A worker stops only after the thread that takes the signal has run. */
 async function whileStopped({ pid }: RunningDaemon, fill: () => unknown): Promise<void> {
   process.kill(pid, 'SIGSTOP')
+  const isStopped = (thread: string) => readFileSync(`/proc/${pid}/task/${thread}/status`, 'latin1').includes('(stopped)')
   try {
+    await expect.poll(() => readdirSync(`/proc/${pid}/task`).every(isStopped), { timeout: 20_000, interval: 5 }).toBe(true)
     await fill()
   } finally {
     process.kill(pid, 'SIGCONT')

@@ -35,6 +35,7 @@ export const CONTESTANTS = {
   'busy-poll': ours('--busy-poll=200'),
   'to-kernel': { about: 'flannelette sends, kernel VXLAN receives', kernel: ['host2'] },
   'gso-to-kernel': { about: 'as to-kernel, with', kernel: ['host2'], daemonArguments: ['--tunnel-gso'] },
+  'socket-to-kernel': { about: 'as to-kernel, with', kernel: ['host2'], daemonArguments: ['--tunnel-gso=false'] },
   'from-kernel': { about: 'kernel VXLAN sends, flannelette receives', kernel: ['host1'] },
   udp: { about: 'flannelette, backend udp', backend: 'udp' },
   ipip: { about: 'flannelette, backend ipip over a raw socket', backend: 'ipip' },
@@ -110,12 +111,12 @@ export function describeDaemon(
   underlay: string,
 ): string {
   const gso = status?.features['tunnel-gso']
-  const flags = daemonArguments.join(' ')
+  const isRealtime = daemonArguments.some((word) => word.endsWith('realtime'))
   const notes = [
-    ...(flags.includes('--tunnel-gso') && gso?.on === false
+    ...(daemonArguments.includes('--tunnel-gso') && gso?.on === false
       ? [`tunnel GSO is not used on ${underlay}: ${gso.why}`]
       : []),
-    ...(flags.includes('realtime') && status?.scheduling?.priority !== 'realtime' ? ['the priority is refused'] : []),
+    ...(isRealtime && status?.scheduling?.priority !== 'realtime' ? ['the priority is refused'] : []),
   ]
   return [about, ...daemonArguments, ...notes.map((note) => `(${note})`)].join(' ')
 }

@@ -55,13 +55,20 @@ export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   })
 }
 
+/** Returns the milliseconds from `nowMs` to the next multiple of `periodMs`; above 0, and at most one period. */
+export function untilMultipleMs(nowMs: number, periodMs: number): number {
+  return periodMs - (Math.round(nowMs) % periodMs)
+}
+
 function timerUntil(deadline: number, fire: () => void): Timer {
   let handle: NodeJS.Timeout
   const arm = () => {
-    const left = deadline - bootMs()
+    const nowMs = bootMs()
+    const left = deadline - nowMs
     // /proc/uptime has steps of 10 ms: a shorter remainder cannot be measured.
     if (left < 10) handle = setTimeout(fire, Math.max(0, left))
-    else handle = setTimeout(wake, Math.min(left, LONGEST_TIMER_MS))
+    // The timers of all long delays end together, and wake the process once.
+    else handle = setTimeout(wake, left > LONGEST_TIMER_MS ? untilMultipleMs(nowMs, LONGEST_TIMER_MS) : left)
   }
   const wake = () => (deadline - bootMs() < 1 ? fire() : arm())
   arm()

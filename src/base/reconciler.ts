@@ -4,7 +4,7 @@
 // Checks never overlap, neither with each other nor with other work of the same queue.
 
 import { Backoff } from './backoff.ts'
-import type { Clock, Timer } from './clock.ts'
+import { type Clock, type Timer, untilMultipleMs } from './clock.ts'
 import { SerialQueue } from './serial-queue.ts'
 
 /** A watch over something outside the process. */
@@ -29,6 +29,8 @@ export interface ReconcilerOptions {
   readonly intervalMs: number
   /** Replaces `intervalMs` after a check that resolves with `in-sync`, where the watch reports every change. */
   readonly idleMs?: number
+  /** True if an interval ends at the next multiple of its length, so that such loops wake the process together. */
+  readonly isAligned?: true
   /** Shortest delay between two checks, milliseconds: a host that changes all the time must not keep the daemon busy. */
   readonly restMs?: number
   /** Delay after the first check that resolves with `retry`, milliseconds: doubled each time, up to `intervalMs`. */
@@ -60,7 +62,7 @@ export class Reconciler {
     this.#backoff = new Backoff({ firstMs: options.retryMs ?? options.intervalMs, maxMs: options.intervalMs })
     this.#watch = options.watch?.(() => this.kick()) ?? null
     this.#armProbe()
-    this.#arm(options.intervalMs)
+    this.#arm(this.#aligned(options.intervalMs))
   }
 
   /** Causes a check soon: at once, or `restMs` after the last one. */
@@ -99,7 +101,12 @@ export class Reconciler {
     if (result === 'retry') return this.#backoff.next()
     if (result !== 'in-sync') return result.retryInMs
     this.#backoff.reset()
-    return this.#options.idleMs ?? this.#options.intervalMs
+    return this.#aligned(this.#options.idleMs ?? this.#options.intervalMs)
+  }
+
+  #aligned(intervalMs: number): number {
+    const { clock, isAligned } = this.#options
+    return isAligned ? untilMultipleMs(clock.bootMs(), intervalMs) : intervalMs
   }
 
   #restLeftMs(): number {

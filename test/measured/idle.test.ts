@@ -36,7 +36,6 @@ test('after traffic, the daemon sleeps, its worker wakes less than once in two s
   const delays = [...logging.output.slice(logged).matchAll(/^timer (\d+)$/gm)].map(([, ms]) => Number(ms))
   const periods = delays.filter((ms) => ms > CLOCK_STEP_MS)
   expect(periods.length).toBeGreaterThan(2)
-  expect(Math.min(...periods)).toBeGreaterThanOrEqual(1000 - CLOCK_STEP_MS)
   expect(periods.filter((ms) => ms < 2000).length).toBeLessThan(SECONDS / 2 + 1)
   expect(delays.length).toBeLessThanOrEqual(3 * periods.length)
 })

@@ -37,7 +37,8 @@ export class ConfigCheck {
   constructor(options: ConfigCheckOptions) {
     this.#options = options
     this.#conditionLog = new ConditionLog(options.log)
-    this.#loop = new Reconciler({ clock: options.clock, check: () => this.#check(), intervalMs: options.resyncMs })
+    const { clock, resyncMs } = options
+    this.#loop = new Reconciler({ clock, check: () => this.#check(), intervalMs: resyncMs, isAligned: true })
   }
 
   get conditions(): readonly Condition[] {

@@ -97,7 +97,7 @@ export class HostIntegration implements HostWork {
     const devices = node.tunnels.map(({ deviceName }) => deviceName)
     const running: Running = {
       rules,
-      loop: new Reconciler({ clock, queue, intervalMs, check: () => this.#check(rules) }),
+      loop: new Reconciler({ clock, queue, intervalMs, isAligned: true, check: () => this.#check(rules) }),
       sweep: () => queue.run(() => this.#removeStale(rules, devices)),
       policyRouting: new PolicyRoutingWatch(this.#options),
       bridgeWatch: this.#watchBridges(node),

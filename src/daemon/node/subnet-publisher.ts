@@ -31,7 +31,7 @@ export class SubnetPublisher {
   /** Starts the checks, also after a stop. */
   start(): void {
     const { clock, resyncMs } = this.#options
-    this.#loop ??= new Reconciler({ clock, intervalMs: resyncMs, check: async () => this.#restore() })
+    this.#loop ??= new Reconciler({ clock, intervalMs: resyncMs, isAligned: true, check: async () => this.#restore() })
   }
 
   stop(): void {

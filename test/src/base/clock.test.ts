@@ -36,7 +36,8 @@ test('a long delay is split into short timers', () => {
   systemClock()
     .after(24 * 3600_000, vi.fn())
     .cancel()
-  expect(spy.mock.calls).toEqual([[expect.any(Function), LONGEST_TIMER_MS]])
+  expect(spy).toHaveBeenCalledOnce()
+  expect(spy.mock.lastCall![1]).toBeLessThanOrEqual(LONGEST_TIMER_MS)
 })
 
 test('a cancelled timer does not fire', async () => {

@@ -36,6 +36,23 @@ describe('a reconciler', () => {
     expect(checks).toEqual([10_000, 20_000, 30_000])
   })
 
+  test('returns to the multiples of its interval after a kick, if it is aligned', async () => {
+    const { clock, checks, watch } = reconciler({ isAligned: true })
+    await clock.advance(3000)
+    watch.kick()
+    await clock.advance(20_000)
+    expect(checks).toEqual([3000, 10_000, 20_000])
+  })
+
+  test('waits for its idle time only while all is in sync', async () => {
+    const { clock, checks, watch, host } = reconciler({ idleMs: 100_000 })
+    await clock.advance(120_000)
+    host.found = 'retry'
+    watch.kick()
+    await clock.advance(25_000)
+    expect(checks).toEqual([10_000, 110_000, 120_000, 121_000, 123_000, 127_000, 135_000, 145_000])
+  })
+
   test('checks at once after a kick, and rests between two checks however often it is kicked', async () => {
     const { clock, checks, watch } = reconciler()
     await clock.advance(1000)

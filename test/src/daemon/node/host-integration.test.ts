@@ -51,7 +51,7 @@ test('it is tried again every resync, and no more after a stop', async () => {
   expect([attempts(), failures().length]).toEqual([2, 1])
 })
 
-test('a check that is asked for comes at once, and the next one a whole resync later', async () => {
+test('a check that is asked for comes at once, and the next one at its regular time', async () => {
   const { clock, host, attempts } = withoutPrograms({ ipMasq: true, iptablesForwardRules: true })
   host.resync() // before the start there is nothing to check
   await host.start(NODE, 'iptables')
@@ -62,7 +62,7 @@ test('a check that is asked for comes at once, and the next one a whole resync l
   await clock.advance(0)
   await expect.poll(attempts).toBe(2)
   await settle()
-  await clock.advance(4999)
+  await clock.advance(1999)
   expect(attempts()).toBe(2)
   await clock.advance(1)
   await expect.poll(attempts).toBe(3)

@@ -80,6 +80,11 @@ export class Engine {
     return this.#movedPackets
   }
 
+  /** Counts small outbound packets other than TCP without data, modulo 2^16: a sign of requests, which must not wait long. */
+  get smallPackets(): number {
+    return this.#outbound.smallPackets
+  }
+
   /** True while segments wait for the next {@link outbound}, which must come before a sleep or a change of the engine. */
   get isHolding(): boolean {
     return this.#outbound.isHolding

@@ -33,7 +33,7 @@ class QueueList {
 }
 
 export class QueueScheduler {
-  readonly #quantum: number
+  #quantum: number
   readonly #lanes: readonly [light: QueueList, bulk: QueueList]
   readonly #isListed: Uint8Array
   /** What each queue may still move before it goes to the end of the bulk. */
@@ -50,6 +50,12 @@ export class QueueScheduler {
     this.#isListed = new Uint8Array(queues)
     this.#credit = new Int32Array(queues)
     this.#creditRound = new Uint16Array(queues)
+  }
+
+  /** A smaller quantum holds at once, a larger one from the next turn of each queue on. */
+  setQuantum(quantum: number): void {
+    this.#quantum = quantum
+    for (let queue = 0; queue < this.#credit.length; queue++) this.#credit[queue] = Math.min(this.#credit[queue]!, quantum)
   }
 
   /** True if a queue may hold packets. */

@@ -11,8 +11,12 @@ export interface Quanta {
   readonly socketPackets: number
 }
 
-/** A little less than a full super-packet and a full GRO batch, so that one of them is one turn. */
-export const FLOW_QUANTA: Quanta = { deviceBytes: 60_000, socketPackets: 40 }
+/** Four full super-packets or GRO batches: with fewer, writes to the TUN are split and ACKs travel alone. */
+export const FLOW_QUANTA: Quanta = { deviceBytes: 240_000, socketPackets: 176 }
+/** While pods exchange requests, delay counts more than throughput: one super-packet or GRO batch. */
+const SHORT_QUANTA: Quanta = { deviceBytes: 60_000, socketPackets: 40 }
+/** Turns with short quanta after a request. */
+export const SHORT_TURNS = 64
 /** For one queue in each direction, where short turns would let no flow pass another. */
 export const LONG_QUANTA: Quanta = { deviceBytes: 2 ** 30 - 1, socketPackets: TURN_PACKETS }
 
@@ -43,6 +47,9 @@ export class QueueTurns {
   /** The queue that woke up last for the previous turn. */
   #wokenBefore = NO_QUEUE
   #isOutboundNext = true
+  /** The engine's count at the last turn. */
+  #smallPackets = 0
+  #shortTurnsLeft = 0
 
   constructor(options: QueueTurnsOptions) {
     this.#options = options
@@ -72,6 +79,7 @@ export class QueueTurns {
     this.#woken = 0
     if (!this.mayRead) this.flush()
     let hasUsedQuantum = this.#hasOutbound(LIGHT) && this.#send(LIGHT, isOnePacket)
+    if (this.#hasFlowQueues) this.#chooseQuanta()
     while (this.#sockets.next(LIGHT) !== NO_QUEUE) {
       if (!this.#receive(LIGHT, isOnePacket)) continue
       hasUsedQuantum = true
@@ -97,6 +105,19 @@ export class QueueTurns {
         left -= reads
       }
     }
+  }
+
+  #chooseQuanta(): void {
+    const wasShort = this.#shortTurnsLeft > 0
+    const { smallPackets } = this.#engine
+    if (smallPackets !== this.#smallPackets) this.#shortTurnsLeft = SHORT_TURNS
+    else if (wasShort) this.#shortTurnsLeft -= 1
+    this.#smallPackets = smallPackets
+    const isShort = this.#shortTurnsLeft > 0
+    if (isShort === wasShort) return
+    const { deviceBytes, socketPackets } = isShort ? SHORT_QUANTA : this.#options.quanta
+    this.#device.scheduler.setQuantum(deviceBytes)
+    this.#sockets.setQuantum(socketPackets)
   }
 
   /** The directions alternate. */

@@ -6,7 +6,7 @@ import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.t
 import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
 import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
-import { FLOW_QUANTA, QueueTurns } from '../../../dataplane/worker/queue-turns.ts'
+import { FLOW_QUANTA, QueueTurns, SHORT_TURNS } from '../../../dataplane/worker/queue-turns.ts'
 import { ScheduledDevice } from '../../../dataplane/worker/scheduled-device.ts'
 import { entryFor, MemoryNode, NODE_A, NODE_B, PORT, type Written } from '../../support/engine/engine-pair.ts'
 import { countingBytes, fromTun, ip, superFromTun, tcpPacket, viewOf } from '../../support/engine/packets.ts'
@@ -19,6 +19,7 @@ const SEGMENTS = 46
 const HEADER_BYTES = 40
 const BULK_PORT = 1000
 const LIGHT_PORT = 2000
+const REQUEST_PORT = 3000
 const OUTBOUND = { source: '10.244.1.2', destination: '10.244.2.3' }
 const INBOUND = { source: '10.244.2.3', destination: '10.244.1.2' }
 
@@ -116,9 +117,35 @@ function worker() {
   }
 }
 
+/** A worker that has just forwarded a request, and so takes short turns. */
+function workerAfterRequest() {
+  const running = worker()
+  running.queues[2]!.push(data(REQUEST_PORT, 0, 1))
+  running.turn()
+  return running
+}
+
+test('a quantum is four super-packets, and one for some turns after a request; an ACK is no request', () => {
+  const { queues, turn } = worker()
+  const bulk = queues[0]!
+  bulk.push(...backlog(BULK_PORT, SHORT_TURNS + 30))
+  const readsOfTurn = () => {
+    const before = bulk.length
+    turn()
+    return before - bulk.length
+  }
+  for (let warm = 0; warm < 2; warm++) turn()
+  queues[1]!.push(data(LIGHT_PORT, 0, 0))
+  expect([readsOfTurn(), readsOfTurn()]).toEqual([4, 4])
+  queues[2]!.push(data(REQUEST_PORT, 0, 1))
+  expect(Array.from({ length: SHORT_TURNS }, readsOfTurn)).toEqual(Array(SHORT_TURNS).fill(1))
+  turn()
+  expect(readsOfTurn()).toBe(4)
+})
+
 describe('beside full bulk queues in both directions', () => {
   function busy(turnsBefore: number) {
-    const running = worker()
+    const running = workerAfterRequest()
     running.queues[0]!.push(...backlog(BULK_PORT, 30))
     running.queues[1]!.push(...backlog(BULK_PORT + 1, 30))
     running.arrive(0, ...backlog(BULK_PORT, 15, INBOUND))
@@ -198,7 +225,7 @@ test('every flow keeps its order, and nothing is left when the worker sleeps', (
 })
 
 test('a device that must not be read keeps its packets, and the segments that were held leave', () => {
-  const { queues, turns, turn } = worker()
+  const { queues, turns, turn } = workerAfterRequest()
   queues[0]!.push(...backlog(BULK_PORT, 3))
   const first = bytesOf(BULK_PORT, turn().sent)
   turns.mayRead = false

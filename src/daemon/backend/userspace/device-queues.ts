@@ -20,7 +20,7 @@ import type { SharedDescriptors } from '../../../base/shared-descriptors.ts'
 const FLOW_QUEUES = 16
 /** Packets in a queue, so that a worker can pause for some milliseconds. Flow queues are shorter, to bound their sum. */
 const QUEUE_PACKETS = 4000
-const FLOW_QUEUE_PACKETS = 1000
+const FLOW_QUEUE_PACKETS = 2000
 const SEE_MANUAL = 'see docs/troubleshooting/dataplane.md#flow-queues'
 
 type QueueSettings = Pick<OperatorSettings, 'driver' | 'workers' | 'tunOffload'>

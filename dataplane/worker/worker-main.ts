@@ -11,6 +11,9 @@ import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { pacerFor } from './pacer.ts'
 import { PacketLoop } from './packet-loop.ts'
 
+/** The shortest slice, microseconds. With the default, a pod that a busy worker has woken waits milliseconds for its CPU. */
+const TIME_SLICE_US = 100
+
 const port = parentPort!
 const setup = workerData as WorkerSetup
 const report = (what: WorkerReport): void => port.postMessage(what)
@@ -38,6 +41,7 @@ if (setup.settings.driver === 'dgram') {
   const channel = { nextCommand, report, onReceivable: () => undefined, onRoom: () => undefined }
   const loop = new PacketLoop(setup, channel, setup.settings.warmUp ? await warmMemory() : undefined)
   const scheduler = new LinuxThreadScheduler()
+  scheduler.setTimeSlice(TIME_SLICE_US)
   const onPriority = (errno: number) => report({ type: 'priority', errno, isFiltered: scheduler.isFiltered() })
   const pacer = pacerFor(setup.settings, scheduler, onPriority)
   for (let running = true; running; ) {

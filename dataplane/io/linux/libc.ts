@@ -11,6 +11,8 @@ const library = koffi.load('libc.so.6')
 
 const EPOLL_CLOEXEC = 0x80000
 const F_DUPFD_CLOEXEC = 1030
+/** glibc before 2.41 has no wrapper. The second number is that of arm64 and all newer architectures. */
+const SYS_SCHED_SETATTR = process.arch === 'x64' ? 314 : 274
 const PR_SET_NAME = 15
 const SO_ATTACH_FILTER = 26
 const SO_SNDBUFFORCE = 32
@@ -53,6 +55,7 @@ const calls = {
   recvfrom: declare('long recvfrom(int, void *, size_t, int, void *, void *)'),
   prctl: declare('int prctl(int, const char *)'),
   schedSetscheduler: declare('int sched_setscheduler(int, int, void *)'),
+  schedSetattr: declare('long syscall(long, long, void *, long)'),
   schedYield: declare('int sched_yield()'),
   clockGettime: declare('int clock_gettime(int, uintptr_t)'),
   memcpy: declare('uintptr_t memcpy(void *, void *, size_t)'),
@@ -135,6 +138,11 @@ export function setThreadName(name: string): number {
 /** Sets policy and priority of the calling thread. */
 export function schedSetscheduler(policy: number, priority: number): number {
   return orErrno(calls.schedSetscheduler(0, policy, new Uint8Array(Int32Array.of(priority).buffer)))
+}
+
+/** Sets a `struct sched_attr` for the calling thread. */
+export function schedSetattr(attributes: Uint8Array): number {
+  return orErrno(calls.schedSetattr(SYS_SCHED_SETATTR, 0, attributes, 0))
 }
 
 export function schedYield(): number {

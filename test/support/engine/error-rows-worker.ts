@@ -239,6 +239,10 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
       expect(scripted.made).not.toContain('schedSetscheduler')
     },
   ),
+  ...rowsOf('schedSetattr', 'a worker', { EPERM, EINVAL }, 'it runs with the usual time slice', async (errno) => {
+    expect(kindsOf(await runWorker([], failing('schedSetattr', errno)))).toEqual(['stopped'])
+    expect(scripted.made).toContain('schedSetattr')
+  }),
   ...rowsOf('schedYield', 'a worker', { EPERM }, 'it polls without yielding', async (errno) => {
     const polls = [{}, { result: 0, events: [WAKE, 0] }] as const
     const run = await runWorker(polls, failing('schedYield', errno), true, pacedSetup({ busyPollUs: 1_000_000 }))

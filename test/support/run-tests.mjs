@@ -96,7 +96,7 @@ async function inside({ leftOut = [] } = {}) {
   const before = { namespaces: namespaces(), processes: new Set(processes().map(({ pid }) => pid)) }
   const vitest = await startVitest('test', options.filters, {
     watch: false,
-    reporters: ['default'],
+    reporters: ['default', { onTestCaseResult: printFailure }],
     passWithNoTests: true, // report() fails a run without tests
     ...(options.root === undefined
       ? { project: options.projects, config: CONFIG }
@@ -106,6 +106,13 @@ async function inside({ leftOut = [] } = {}) {
   await vitest.close()
   if (process.env[INSIDE] !== undefined) outcome.failures.push(...leftovers(before))
   return report(outcome, leftOut)
+}
+
+/** Vitest prints the causes at the end, which may be an hour later, and never in a run that is stopped. */
+function printFailure(test) {
+  const { state, errors } = test.result()
+  if (state !== 'failed') return
+  for (const { message, stack } of errors) console.log(`${test.fullName}: ${stack ?? message}`)
 }
 
 function countTests(vitest) {

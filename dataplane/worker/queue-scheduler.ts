@@ -55,7 +55,8 @@ export class QueueScheduler {
   /** A smaller quantum holds at once, a larger one from the next turn of each queue on. */
   setQuantum(quantum: number): void {
     this.#quantum = quantum
-    for (let queue = 0; queue < this.#credit.length; queue++) this.#credit[queue] = Math.min(this.#credit[queue]!, quantum)
+    for (let queue = 0; queue < this.#credit.length; queue++)
+      this.#credit[queue] = Math.min(this.#credit[queue]!, quantum)
   }
 
   /** True if a queue may hold packets. */

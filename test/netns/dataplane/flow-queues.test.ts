@@ -27,15 +27,20 @@ async function twoNodes() {
 /** The time slice of each worker, nanoseconds. */
 function timeSlicesOf({ pid }: RunningDaemon): number[] {
   const threads = readdirSync(`/proc/${pid}/task`).map((id) => readFileSync(`/proc/${pid}/task/${id}/sched`, 'latin1'))
-  return threads.filter((text) => text.startsWith('dataplane ')).map((text) => Number(/se\.slice +: +(\d+)/.exec(text)?.[1]))
+  return threads
+    .filter((text) => text.startsWith('dataplane '))
+    .map((text) => Number(/se\.slice +: +(\d+)/.exec(text)?.[1]))
 }
 
 /** Runs `fill` while the daemon reads nothing. A worker stops only after the thread that takes the signal has run. */
 async function whileStopped({ pid }: RunningDaemon, fill: () => unknown): Promise<void> {
   process.kill(pid, 'SIGSTOP')
-  const isStopped = (thread: string) => readFileSync(`/proc/${pid}/task/${thread}/status`, 'latin1').includes('(stopped)')
+  const isStopped = (thread: string) =>
+    readFileSync(`/proc/${pid}/task/${thread}/status`, 'latin1').includes('(stopped)')
   try {
-    await expect.poll(() => readdirSync(`/proc/${pid}/task`).every(isStopped), { timeout: 20_000, interval: 5 }).toBe(true)
+    await expect
+      .poll(() => readdirSync(`/proc/${pid}/task`).every(isStopped), { timeout: 20_000, interval: 5 })
+      .toBe(true)
     await fill()
   } finally {
     process.kill(pid, 'SIGCONT')

@@ -80,9 +80,9 @@ export class Engine {
     return this.#movedPackets
   }
 
-  /** Counts small outbound packets other than TCP without data, modulo 2^16: a sign of requests, which must not wait long. */
-  get smallPackets(): number {
-    return this.#outbound.smallPackets
+  /** Counts the outbound packets that are probably requests or answers, modulo 2^16. They must not wait long. */
+  get requests(): number {
+    return this.#outbound.requests.count
   }
 
   /** True while segments wait for the next {@link outbound}, which must come before a sleep or a change of the engine. */

@@ -23,10 +23,10 @@ import type { Encapsulation } from '../encap/encapsulation.ts'
 import { type ForwardingTable, NO_ENTRY } from '../forwarding/forwarding-table.ts'
 import type { PacketMemory } from '../memory/packet-memory.ts'
 import { holdsForFlow, isTraced, SKIP_FLOW, type StepSink, TRACE_PACKET } from '../step.ts'
-import * as ipv4 from '../wire/ipv4.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { type Counters, cellOf } from './accounting/counters.ts'
 import type { PeerActivity } from './accounting/peer-activity.ts'
+import { RequestCounter } from './accounting/request-counter.ts'
 import type { DropRecorder } from './flight-recorder/drop-recorder.ts'
 import { FlowCache } from './flow-cache.ts'
 import { IcmpAnswer } from './icmp/icmp-answer.ts'
@@ -51,16 +51,12 @@ const FOREIGN_SOURCE = cellOf('outbound.foreign-source')
 const PROBES = cellOf('outbound.probes')
 const OVERSIZED = cellOf('outbound.oversized')
 
-/** Packets below this size are seldom part of a transfer. */
-const SMALL_BYTES = 1000
-
 type Refusal = 'no-route' | 'too-big' | 'ttl-expired'
 
 export class Outbound {
   /** Packets of the last turn, see {@link run}. */
   movedPackets = 0
-  /** See Engine.smallPackets. */
-  smallPackets = 0
+  readonly requests = new RequestCounter()
   readonly #device: PacketDevice
   readonly #socket: UnderlaySocket
   readonly #encapsulation: Encapsulation
@@ -160,7 +156,6 @@ export class Outbound {
       if (!this.#lastFlow.matches(this.#view, at, length)) this.#take(at, length)
       else if (this.#sink !== null && this.#isLastFlowTraced) this.#repeatTraced(this.#sink, at, length)
       else this.#repeat(at)
-      if (length < SMALL_BYTES && !isBareTcpHeader(this.#packet)) this.smallPackets = (this.smallPackets + 1) & 0xffff
     }
     this.#counters.add(READ_CALLS, reads)
     if (!holdsTail || reads === 0 || !this.#frames.hasTail) this.#frames.flush()
@@ -176,6 +171,7 @@ export class Outbound {
     const packet = this.#packet
     packet.addressesAt += at - packet.at
     packet.at = at
+    this.requests.add(this.#view, packet)
     this.#frames.repeat(this.#lastFlowEntry)
   }
 
@@ -217,6 +213,7 @@ export class Outbound {
       this.#refuse('ttl-expired', id, length, entry, size, limit)
       return
     }
+    this.requests.add(this.#view, packet)
     const isOwn = this.#own.containsSource(this.#view, packet)
     if (!isOwn) this.#counters.add(FOREIGN_SOURCE, packet.segments(gsoSize))
     packet.sender = this.#senderFor(fits)
@@ -304,8 +301,4 @@ export class Outbound {
     if (id !== 0) this.#sink?.step({ kind: 'drop', id, direction: 'outbound', reason, packets, at, length })
     return packets
   }
-}
-
-function isBareTcpHeader({ protocol, length, headerBytes }: InnerPacket): boolean {
-  return protocol === ipv4.PROTOCOL_TCP && length === headerBytes
 }

@@ -20,12 +20,12 @@ interface ThreadScheduler {
   yieldCpu(): void
 }
 
-interface Waits {
+export interface Waits {
   /** Returns how many descriptors are ready, or -errno. */
   wait(timeoutMs: number): number
 }
 
-interface Pacer {
+export interface Pacer {
   /** Waits as `waits` does, for at most `timeoutMs`. A loop with a backlog calls it too, with 0. */
   wait(waits: Waits, timeoutMs: number): number
 }

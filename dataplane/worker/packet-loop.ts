@@ -21,6 +21,7 @@ import { monotonicClock } from './monotonic-clock.ts'
 import { FLOW_QUANTA, LONG_QUANTA, QueueTurns } from './queue-turns.ts'
 import { ScheduledDevice } from './scheduled-device.ts'
 import { StallDetector } from './stall-detector.ts'
+import type { Traffic } from './traffic.ts'
 
 /** Longest sleep while work may fall due, milliseconds. */
 const SLEEP_MS = 1000
@@ -114,6 +115,7 @@ export class PacketLoop {
       deviceQueues: this.#tunFds.length,
       sockets: this.#socketFds.length,
       quanta,
+      nowMs: this.#nowMs,
       receiveFrom: (socket) => this.driver.receiveFrom?.(this.#socketFds[socket]!),
       onDeviceFailed: (errno) => this.#loseTun(errno),
       onSocketFailed: (errno) => this.#restSockets(errno),
@@ -129,6 +131,11 @@ export class PacketLoop {
     if (this.#engine.isHolding) return 0
     const isIdle = this.#idleness.isIdle && this.#sinks.size === 0
     return isIdle && !this.#stalls.isPaused && this.#socketRestsUntilMs === 0 ? IDLE_SLEEP_MS : this.#sleepMs
+  }
+
+  /** What the last {@link turn} has moved. */
+  get traffic(): Traffic {
+    return this.#turns.traffic
   }
 
   /** Handles the events of the last wait, which found `ready` descriptors. Returns false after a stop command. */

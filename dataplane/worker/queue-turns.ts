@@ -4,6 +4,7 @@ import type { Engine } from '../engine/engine.ts'
 import { TURN_PACKETS } from '../engine/options.ts'
 import { BULK, type Lane, LIGHT, NO_QUEUE, QueueScheduler } from './queue-scheduler.ts'
 import type { ScheduledDevice } from './scheduled-device.ts'
+import { Traffic } from './traffic.ts'
 
 /** What a queue may move in one turn. Reads are batched by bytes; a GRO batch counts as its frames. */
 export interface Quanta {
@@ -11,12 +12,10 @@ export interface Quanta {
   readonly socketPackets: number
 }
 
-/** Four full super-packets or GRO batches: with fewer, writes to the TUN are split and ACKs travel alone. */
-export const FLOW_QUANTA: Quanta = { deviceBytes: 240_000, socketPackets: 176 }
-/** While pods exchange requests, delay counts more than throughput: one super-packet or GRO batch. */
+/** Twelve full super-packets or GRO batches: with fewer, writes to the TUN are split and ACKs travel alone. */
+export const FLOW_QUANTA: Quanta = { deviceBytes: 720_000, socketPackets: 528 }
+/** While pods exchange requests beside a transfer, delay counts more than throughput: one super-packet or GRO batch. */
 const SHORT_QUANTA: Quanta = { deviceBytes: 60_000, socketPackets: 40 }
-/** Turns with short quanta after a request. */
-export const SHORT_TURNS = 64
 /** For one queue in each direction, where short turns would let no flow pass another. */
 export const LONG_QUANTA: Quanta = { deviceBytes: 2 ** 30 - 1, socketPackets: TURN_PACKETS }
 
@@ -27,6 +26,8 @@ export interface QueueTurnsOptions {
   readonly deviceQueues: number
   readonly sockets: number
   readonly quanta: Quanta
+  /** Monotonic milliseconds. */
+  nowMs(): number
   /** Selects the socket from which `engine` receives. */
   receiveFrom(socket: number): void
   onDeviceFailed(errno: number): void
@@ -36,6 +37,7 @@ export interface QueueTurnsOptions {
 export class QueueTurns {
   /** False while the device must not be read. */
   mayRead = true
+  readonly traffic = new Traffic()
   readonly #options: QueueTurnsOptions
   readonly #engine: Engine
   readonly #device: ScheduledDevice
@@ -48,8 +50,8 @@ export class QueueTurns {
   #wokenBefore = NO_QUEUE
   #isOutboundNext = true
   /** The engine's count at the last turn. */
-  #smallPackets = 0
-  #shortTurnsLeft = 0
+  #requests = 0
+  #movedPackets = 0
 
   constructor(options: QueueTurnsOptions) {
     this.#options = options
@@ -77,6 +79,7 @@ export class QueueTurns {
     const isOnePacket = this.#hasFlowQueues && this.#woken === 1 && this.#lastWoken !== this.#wokenBefore
     this.#wokenBefore = this.#lastWoken
     this.#woken = 0
+    this.#movedPackets = 0
     if (!this.mayRead) this.flush()
     let hasUsedQuantum = this.#hasOutbound(LIGHT) && this.#send(LIGHT, isOnePacket)
     if (this.#hasFlowQueues) this.#chooseQuanta()
@@ -86,6 +89,8 @@ export class QueueTurns {
       break
     }
     if (!hasUsedQuantum) this.#moveBulk()
+    if (this.#hasFlowQueues)
+      this.traffic.endTurn(this.#movedPackets, this.#device.scheduler.hasWork || this.#sockets.hasWork)
   }
 
   /** Sends the segments that the engine holds for the next turn. */
@@ -108,14 +113,13 @@ export class QueueTurns {
   }
 
   #chooseQuanta(): void {
-    const wasShort = this.#shortTurnsLeft > 0
-    const { smallPackets } = this.#engine
-    if (smallPackets !== this.#smallPackets) this.#shortTurnsLeft = SHORT_TURNS
-    else if (wasShort) this.#shortTurnsLeft -= 1
-    this.#smallPackets = smallPackets
-    const isShort = this.#shortTurnsLeft > 0
-    if (isShort === wasShort) return
-    const { deviceBytes, socketPackets } = isShort ? SHORT_QUANTA : this.#options.quanta
+    const { traffic } = this
+    const wasShort = traffic.isShort
+    const { requests } = this.#engine
+    traffic.beginTurn(this.#options.nowMs(), (requests - this.#requests) & 0xffff)
+    this.#requests = requests
+    if (traffic.isShort === wasShort) return
+    const { deviceBytes, socketPackets } = traffic.isShort ? SHORT_QUANTA : this.#options.quanta
     this.#device.scheduler.setQuantum(deviceBytes)
     this.#sockets.setQuantum(socketPackets)
   }
@@ -144,6 +148,7 @@ export class QueueTurns {
 
   #outbound(holdsTail: boolean): number {
     const reads = this.#engine.outbound(TURN_PACKETS, holdsTail)
+    this.#movedPackets += this.#engine.movedPackets
     if (reads < 0) this.#options.onDeviceFailed(-reads)
     return reads
   }
@@ -153,6 +158,7 @@ export class QueueTurns {
     const sockets = this.#sockets
     this.#options.receiveFrom(sockets.next(lane))
     const result = this.#engine.inbound(isOnePacket ? 1 : sockets.credit(lane))
+    this.#movedPackets += this.#engine.movedPackets
     if (result < 0) this.#options.onSocketFailed(-result)
     if (sockets.charge(lane, this.#engine.movedPackets)) return true
     sockets.emptied(lane)

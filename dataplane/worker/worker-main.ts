@@ -10,9 +10,7 @@ import { EventLoopRunner } from './event-loop-runner.ts'
 import type { WorkerCommand, WorkerReport, WorkerSetup } from './messages.ts'
 import { pacerFor } from './pacer.ts'
 import { PacketLoop } from './packet-loop.ts'
-
-/** The shortest slice, microseconds. With the default, a pod that a busy worker has woken waits milliseconds for its CPU. */
-const TIME_SLICE_US = 100
+import { TrafficPacer } from './traffic-pacer.ts'
 
 const port = parentPort!
 const setup = workerData as WorkerSetup
@@ -41,9 +39,8 @@ if (setup.settings.driver === 'dgram') {
   const channel = { nextCommand, report, onReceivable: () => undefined, onRoom: () => undefined }
   const loop = new PacketLoop(setup, channel, setup.settings.warmUp ? await warmMemory() : undefined)
   const scheduler = new LinuxThreadScheduler()
-  scheduler.setTimeSlice(TIME_SLICE_US)
   const onPriority = (errno: number) => report({ type: 'priority', errno, isFiltered: scheduler.isFiltered() })
-  const pacer = pacerFor(setup.settings, scheduler, onPriority)
+  const pacer = new TrafficPacer(pacerFor(setup.settings, scheduler, onPriority), scheduler, loop.traffic)
   for (let running = true; running; ) {
     const ready = pacer.wait(loop.waits, loop.sleepMs)
     if (ready < 0 && ready !== -EINTR) throw new Error(`poll failed (errno ${-ready})`)

@@ -18,6 +18,9 @@ export class LinuxThreadScheduler {
   /** `struct timespec` as four little-endian words, of which the upper two stay 0. */
   readonly #time = new Uint32Array(new SharedArrayBuffer(16))
   readonly #timeAddress = libc.addressOf(new Uint8Array(this.#time.buffer))
+  readonly #attributes = Buffer.alloc(ATTR.bytes)
+  /** Nothing ever wakes a thread that waits for this cell. */
+  readonly #never = new Int32Array(new SharedArrayBuffer(4))
 
   nowMs(): number {
     return performance.now()
@@ -41,12 +44,16 @@ export class LinuxThreadScheduler {
    * before 6.12 ignores it. Returns 0 or -errno.
    */
   setTimeSlice(microseconds: number): number {
-    const attributes = Buffer.alloc(ATTR.bytes)
+    const attributes = this.#attributes
     attributes.writeUInt32LE(ATTR.bytes)
     attributes.writeUInt32LE(SCHED_FLAG_KEEP_POLICY, ATTR.flags)
     attributes.writeInt32LE(getPriority(), ATTR.nice)
     attributes.writeUInt32LE(1000 * microseconds, ATTR.runtime)
     return libc.schedSetattr(attributes)
+  }
+
+  pause(microseconds: number): void {
+    Atomics.wait(this.#never, 0, 0, microseconds / 1000)
   }
 
   yieldCpu(): void {

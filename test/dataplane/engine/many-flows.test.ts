@@ -107,8 +107,8 @@ it.each([
   ['a small datagram', KINDS.UDP(1000, 0), 2],
   ['an ACK', tcpPacket(), 0],
   ['a full segment', tcpPacket({ payload: countingBytes(1400) }), 0],
-])('%s, sent twice, counts as that many small packets', (_, packet, count) => {
+])('%s, sent twice, counts as that many requests', (_, packet, count) => {
   const { a } = enginePair()
   a.send(packet, packet)
-  expect(a.engine.smallPackets).toBe(count)
+  expect(a.engine.requests).toBe(count)
 })

@@ -6,8 +6,9 @@ import type { UnderlaySocket } from '../../../dataplane/driver/underlay-socket.t
 import { ENGINE_MEMORY_BYTES } from '../../../dataplane/engine/engine.ts'
 import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
-import { FLOW_QUANTA, QueueTurns, SHORT_TURNS } from '../../../dataplane/worker/queue-turns.ts'
+import { FLOW_QUANTA, QueueTurns } from '../../../dataplane/worker/queue-turns.ts'
 import { ScheduledDevice } from '../../../dataplane/worker/scheduled-device.ts'
+import { MOST_REQUESTS, SHORT_MS, TRANSFER_GAP_MS } from '../../../dataplane/worker/traffic.ts'
 import { entryFor, MemoryNode, NODE_A, NODE_B, PORT, type Written } from '../../support/engine/engine-pair.ts'
 import { countingBytes, fromTun, ip, superFromTun, tcpPacket, viewOf } from '../../support/engine/packets.ts'
 
@@ -51,7 +52,7 @@ function worker() {
   const sockets = queues.map((_, socket) =>
     underlay.open({ address: ip(addressOf(socket)), port: PORT, queueLength: SOCKET_DATAGRAMS }),
   )
-  const state = { queue: 0, socket: 0, reads: 0, sends: 0, readErrno: 0, failures: [] as number[] }
+  const state = { nowMs: 0, queue: 0, socket: 0, reads: 0, sends: 0, readErrno: 0, failures: [] as number[] }
   let device!: ScheduledDevice
   const node = new MemoryNode(underlay, NODE_A, {
     wrapDevice: (tun) => {
@@ -87,6 +88,7 @@ function worker() {
     deviceQueues: QUEUES,
     sockets: QUEUES,
     quanta: FLOW_QUANTA,
+    nowMs: () => state.nowMs,
     receiveFrom: (socket) => {
       state.socket = socket
     },
@@ -117,30 +119,78 @@ function worker() {
   }
 }
 
-/** A worker that has just forwarded a request, and so takes short turns. */
+/** A worker that has just forwarded a request beside a transfer, and so takes short turns. */
 function workerAfterRequest() {
   const running = worker()
+  running.queues[0]!.push(...backlog(BULK_PORT, 1))
+  running.turn()
+  running.turn()
   running.queues[2]!.push(data(REQUEST_PORT, 0, 1))
   running.turn()
   return running
 }
 
-test('a quantum is four super-packets, and one for some turns after a request; an ACK is no request', () => {
-  const { queues, turn } = worker()
-  const bulk = queues[0]!
-  bulk.push(...backlog(BULK_PORT, SHORT_TURNS + 30))
-  const readsOfTurn = () => {
-    const before = bulk.length
-    turn()
-    return before - bulk.length
+describe('the quantum', () => {
+  function transfer() {
+    const running = worker()
+    const bulk = running.queues[0]!
+    bulk.push(...backlog(BULK_PORT, 100))
+    for (let warm = 0; warm < 2; warm++) running.turn()
+    const readsOfTurn = () => {
+      const before = bulk.length
+      running.turn()
+      return before - bulk.length
+    }
+    return { ...running, readsOfTurn }
   }
-  for (let warm = 0; warm < 2; warm++) turn()
-  queues[1]!.push(data(LIGHT_PORT, 0, 0))
-  expect([readsOfTurn(), readsOfTurn()]).toEqual([4, 4])
-  queues[2]!.push(data(REQUEST_PORT, 0, 1))
-  expect(Array.from({ length: SHORT_TURNS }, readsOfTurn)).toEqual(Array(SHORT_TURNS).fill(1))
-  turn()
-  expect(readsOfTurn()).toBe(4)
+
+  test('is twelve super-packets, and one from a request on', () => {
+    const { queues, turns, readsOfTurn } = transfer()
+    expect([readsOfTurn(), readsOfTurn(), turns.traffic.isShort]).toEqual([12, 12, false])
+    queues[2]!.push(data(REQUEST_PORT, 0, 1))
+    expect([readsOfTurn(), turns.traffic.hasPassedTransfer]).toEqual([1, true])
+    expect([readsOfTurn(), turns.traffic.hasPassedTransfer, turns.traffic.isShort]).toEqual([1, false, true])
+  })
+
+  test('is long again two seconds after the last request', () => {
+    const { queues, state, turns, readsOfTurn } = transfer()
+    queues[2]!.push(data(REQUEST_PORT, 0, 1))
+    for (; state.nowMs < SHORT_MS; state.nowMs += TRANSFER_GAP_MS - 10) expect(readsOfTurn()).toBe(1)
+    readsOfTurn()
+    expect([readsOfTurn(), turns.traffic.isShort]).toEqual([12, false])
+  })
+
+  test('is long again when the transfer has ended, also after another request', () => {
+    const { queues, state, turns, turn } = workerAfterRequest()
+    expect(turns.traffic.isShort).toBe(true)
+    state.nowMs += TRANSFER_GAP_MS
+    queues[2]!.push(data(REQUEST_PORT, 1, 1))
+    expect([turn().sent.length, turns.traffic.isShort]).toEqual([1, false])
+  })
+
+  test.for([
+    ['an ACK', [data(LIGHT_PORT, 0, 0)]],
+    ['the tail of the transfer', [data(BULK_PORT, 0, 1)]],
+    ['a flood', Array.from({ length: MOST_REQUESTS + 1 }, (_, index) => data(LIGHT_PORT, index, 1))],
+  ] as const)('stays long after %s', ([, packets]) => {
+    const { queues, turns, readsOfTurn } = transfer()
+    queues[1]!.push(...packets)
+    expect([readsOfTurn(), readsOfTurn(), turns.traffic.isShort]).toEqual([12, 12, false])
+  })
+})
+
+test('a burst has ended when its queue is empty, and a single packet is no burst', () => {
+  const { queues, turns, turn } = worker()
+  const endsAfter = (packets: Uint8Array[]) => {
+    queues[0]!.push(...packets)
+    turn()
+    return turns.traffic.hasEndedBurst
+  }
+  expect([endsAfter([data(LIGHT_PORT, 0, 1)]), endsAfter(backlog(BULK_PORT, 13)), endsAfter([])]).toEqual([
+    false,
+    false,
+    true,
+  ])
 })
 
 describe('beside full bulk queues in both directions', () => {

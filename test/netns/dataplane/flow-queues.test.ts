@@ -1,8 +1,6 @@
 // Flow queues of two daemons on the real kernel: a light flow passes a backlog, and no flow passes itself.
 import { readdirSync, readFileSync } from 'node:fs'
-import { release } from 'node:os'
 import { expect, test } from 'vitest'
-import { isKernelAtLeast } from '../../../dataplane/io/kernel-release.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { type RunningDaemon, runDaemons, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { FLOWS, NumberedFlows } from '../../support/scenarios/numbered-flows.ts'
@@ -24,14 +22,6 @@ async function twoNodes() {
   return { near: near!, far: far! }
 }
 
-/** The time slice of each worker, nanoseconds. */
-function timeSlicesOf({ pid }: RunningDaemon): number[] {
-  const threads = readdirSync(`/proc/${pid}/task`).map((id) => readFileSync(`/proc/${pid}/task/${id}/sched`, 'latin1'))
-  return threads
-    .filter((text) => text.startsWith('dataplane '))
-    .map((text) => Number(/se\.slice +: +(\d+)/.exec(text)?.[1]))
-}
-
 /** Runs `fill` while the daemon reads nothing. A worker stops only after the thread that takes the signal has run. */
 async function whileStopped({ pid }: RunningDaemon, fill: () => unknown): Promise<void> {
   process.kill(pid, 'SIGSTOP')
@@ -49,7 +39,6 @@ async function whileStopped({ pid }: RunningDaemon, fill: () => unknown): Promis
 
 test('light flows pass the backlog of another flow, in the queues of the device and in the sockets', async () => {
   const { near, far } = await twoNodes()
-  if (isKernelAtLeast(release(), [6, 12, 0])) await expect.poll(() => timeSlicesOf(near.daemon)).toEqual([100_000])
   const receiver = NamespaceSocket.udp(far.namespace, { from: [far.address, PORT] })
   const open = () => NamespaceSocket.udp(near.namespace, { to: [far.address, PORT] })
   const bulk = open()

@@ -9,10 +9,12 @@ import { EAGAIN, EBADFD, EINTR, EINVAL, EIO } from '../../../dataplane/driver/er
 import { ReceiveSlots } from '../../../dataplane/driver/receive-slots.ts'
 import { Counters } from '../../../dataplane/engine/accounting/counters.ts'
 import { encodeForwardingTable } from '../../../dataplane/forwarding/forwarding-table.ts'
+import { LinuxThreadScheduler } from '../../../dataplane/io/linux/thread-scheduler.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import type { WorkerDriver } from '../../../dataplane/settings.ts'
 import { EventLoopRunner } from '../../../dataplane/worker/event-loop-runner.ts'
 import type { WorkerReport, WorkerSetup } from '../../../dataplane/worker/messages.ts'
+import { TrafficPacer } from '../../../dataplane/worker/traffic-pacer.ts'
 import { WorkerTraffic } from '../../../dataplane/worker/worker-traffic.ts'
 import { type ErrorRow, row, rowsOf } from './error-row.ts'
 import { grantAllBut, scripted } from './scripted-libc.ts'
@@ -239,9 +241,11 @@ export const WORKER_ROWS: readonly ErrorRow[] = [
       expect(scripted.made).not.toContain('schedSetscheduler')
     },
   ),
-  ...rowsOf('schedSetattr', 'a worker', { EPERM, EINVAL }, 'it runs with the usual time slice', async (errno) => {
-    expect(kindsOf(await runWorker([], failing('schedSetattr', errno)))).toEqual(['stopped'])
-    expect(scripted.made).toContain('schedSetattr')
+  ...rowsOf('schedSetattr', 'a worker', { EPERM, EINVAL }, 'it waits with the usual time slice', (errno) => {
+    scripted.otherwise(failing('schedSetattr', errno))
+    const traffic = { isShort: true, hasPassedTransfer: false, hasEndedBurst: false }
+    const pacer = new TrafficPacer({ wait: () => 1 }, new LinuxThreadScheduler(), traffic)
+    expect([pacer.wait({ wait: () => 0 }, 0), scripted.made]).toEqual([1, ['schedSetattr']])
   }),
   ...rowsOf('schedYield', 'a worker', { EPERM }, 'it polls without yielding', async (errno) => {
     const polls = [{}, { result: 0, events: [WAKE, 0] }] as const

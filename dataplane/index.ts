@@ -35,6 +35,7 @@ export type {
   TableAdditions,
   UnderlayAddress,
 } from './forwarding/remote-vtep.ts'
+export { USERSPACE_MAC_OCTET } from './forwarding/remote-vtep.ts'
 export { gather, MemoryDevice, type WriteListener } from './io/memory/memory-device.ts'
 export { type MemorySocket, type MemorySocketOptions, MemoryUnderlay } from './io/memory/memory-socket.ts'
 export { samplePacket } from './io/memory/sample-packet.ts'

@@ -13,7 +13,7 @@ import type { OuterDf, UdpGsoMode } from './settings.ts'
 export * as errno from './driver/errno.ts'
 export { disabledFeature, enabledFeature, type Feature, type FeatureName, unsupportedFeature } from './io/feature.ts'
 export { isKernelAtLeast } from './io/kernel-release.ts'
-export type { SharedTap } from './io/tap/tunnel-tap.ts'
+export { type SharedTap, TAP_USE } from './io/tap/tunnel-tap.ts'
 export type { FlowQueues, IpipSockets, OpenTun, OpenUdpSocket, PathFds, RawFailure, TunFailure, TunOptions, UdpFailure }
 
 /** Opens the TUN of that name with `queues` queues and creates it if necessary; see io/linux/tun.ts for the errors. */

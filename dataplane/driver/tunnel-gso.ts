@@ -30,6 +30,8 @@ export class TunnelSuperPacket {
 export interface TunnelGsoDevice {
   /** False while the device must not be used. Another thread may change it at any time. */
   readonly isEnabled: boolean
+  /** True while it serves only peers whose MAC lacks USERSPACE_MAC_OCTET. */
+  readonly isForKernelPeers?: boolean
   /** Sends all segments or none, and returns which. Does not wait, and does not change the bytes. */
   send(packet: TunnelSuperPacket): boolean
 }

@@ -165,7 +165,7 @@ export class OutboundFrames {
 
   /** Returns whether the super-packet has left whole, after the packets that were read before it. */
   #sendWhole(tunnelGso: TunnelGso, gsoSize: number, entry: number): boolean {
-    if (!tunnelGso.takes(this.#packet, gsoSize)) return false
+    if (!tunnelGso.takes(this.#packet, gsoSize, this.table, entry)) return false
     this.flush()
     return tunnelGso.send(this.#packet, gsoSize, this.table, entry)
   }

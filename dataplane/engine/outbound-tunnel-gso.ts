@@ -3,6 +3,7 @@
 import { MAX_DATAGRAM_BYTES } from '../driver/send-batch.ts'
 import { type TunnelGsoDevice, TunnelSuperPacket } from '../driver/tunnel-gso.ts'
 import type { ForwardingTable } from '../forwarding/forwarding-table.ts'
+import { USERSPACE_MAC_OCTET } from '../forwarding/remote-vtep.ts'
 import * as ipv4 from '../wire/ipv4.ts'
 import * as virtioNet from '../wire/virtio-net.ts'
 import { cellOf, MESSAGE_SIZES } from './accounting/counters.ts'
@@ -28,11 +29,12 @@ export class TunnelGso {
   }
 
   /** Returns whether a super-packet, with its virtio-net header still in front of it, may leave whole. */
-  takes(packet: InnerPacket, gsoSize: number): boolean {
+  takes(packet: InnerPacket, gsoSize: number, table: ForwardingTable, entry: number): boolean {
     const { memory, encapsulation } = this.#options
     const segments = packet.segments(gsoSize)
     return (
       this.#device.isEnabled &&
+      !(this.#device.isForKernelPeers && table.macHigh(entry) >> 8 === USERSPACE_MAC_OCTET) &&
       packet.protocol === ipv4.PROTOCOL_TCP &&
       (virtioNet.getFlags(memory.view, packet.at - virtioNet.HEADER_LEN) & virtioNet.FLAG_NEEDS_CSUM) !== 0 &&
       // The kernel completes the outer checksum only when it segments.

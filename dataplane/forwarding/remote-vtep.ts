@@ -16,6 +16,12 @@ export interface RemoteVtep {
   readonly vni: number
 }
 
+/**
+ * First octet of the MAC that a userspace dataplane draws for itself. It is a hint for speed only: one kernel host in 64 has
+ * it by chance, and a node keeps its MAC when it changes its dataplane.
+ */
+export const USERSPACE_MAC_OCTET = 0xfa
+
 /** One overlay prefix and the VTEP behind it: the kernel's route, neighbour and FDB entry in one. */
 export interface ForwardingEntry {
   readonly prefix: Prefix

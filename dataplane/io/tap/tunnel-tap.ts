@@ -18,9 +18,12 @@ export interface SharedTap {
   readonly fd: number
   /** 48-bit MAC of the TAP: the kernel forwards only frames that are sent to it. */
   readonly mac: number
-  /** One cell of shared memory, written by the main thread: 1 while the TAP is to be used. */
+  /** One cell of shared memory, written by the main thread: a value of {@link TAP_USE}. */
   readonly enabled: Int32Array
 }
+
+/** For which peers the TAP is to be used. */
+export const TAP_USE = { none: 0, all: 1, kernel: 2 } as const
 
 // Offsets from the outer Ethernet header, as the virtio-net header counts them.
 const UDP_OFFSET = ethernet.HEADER_LEN + ipv4.HEADER_LEN
@@ -54,7 +57,11 @@ export class TunnelTap implements TunnelGsoDevice {
   }
 
   get isEnabled(): boolean {
-    return Atomics.load(this.#tap.enabled, 0) === 1
+    return Atomics.load(this.#tap.enabled, 0) !== TAP_USE.none
+  }
+
+  get isForKernelPeers(): boolean {
+    return Atomics.load(this.#tap.enabled, 0) === TAP_USE.kernel
   }
 
   send(packet: TunnelSuperPacket): boolean {

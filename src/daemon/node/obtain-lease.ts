@@ -1,5 +1,5 @@
 // The lease of a start: acquired from the store, inherited, or the persisted one while the store is unreachable.
-import { formatMac } from '../../../dataplane/index.ts'
+import { formatMac, USERSPACE_MAC_OCTET } from '../../../dataplane/index.ts'
 import { Backoff } from '../../base/backoff.ts'
 import { delay } from '../../base/clock.ts'
 import { FlanneletteError, inOneLine } from '../../base/errors.ts'
@@ -154,7 +154,9 @@ function vtepMac({ plan, options }: LeaseSearch, existing: Lease | null, family:
   const { persisted, addresses } = plan
   const isSameNode = persisted === null || identityOf(persisted.lease.attributes) === identityOf(addresses)
   const own = isSameNode ? options.state.readMac(family) : null
-  return own ?? (existing === null ? null : deviceMac(existing, family)) ?? randomMac(options.random)
+  const { dataplane, why } = options.unopenedBackend
+  const isUserspace = dataplane === 'userspace' && why === null
+  return own ?? (existing === null ? null : deviceMac(existing, family)) ?? randomMac(options.random, isUserspace)
 }
 
 /** The MAC of the device over that family in a lease; `null` where IPv6 packets went through the device over IPv4. */
@@ -163,9 +165,10 @@ function deviceMac(lease: Lease, family: IpFamily): number | null {
   return family === 'ipv6' && mac === tunnelFor(lease, 'ipv4')?.vtepMac ? null : mac
 }
 
-/** A random locally administered unicast MAC, IEEE 802. */
-export function randomMac(random: () => number): number {
+/** A random locally administered unicast MAC, IEEE 802. Its first octet tells peers whether the node `isUserspace`. */
+export function randomMac(random: () => number, isUserspace = false): number {
   const octets = Array.from({ length: 6 }, () => Math.floor(random() * 256))
-  octets[0] = (octets[0]! & 0xfe) | 0x02
+  const first = (octets[0]! & 0xfc) | 0x02
+  octets[0] = isUserspace ? USERSPACE_MAC_OCTET : first === USERSPACE_MAC_OCTET ? 0x02 : first
   return octets.reduce((mac, octet) => mac * 256 + octet, 0)
 }

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import type { TunnelSuperPacket } from '../../../dataplane/driver/tunnel-gso.ts'
 import * as tcp from '../../../dataplane/wire/tcp.ts'
 import * as virtioNet from '../../../dataplane/wire/virtio-net.ts'
-import { enginePair, type MemoryNode, NODE_B, PORT, recordSteps } from '../../support/engine/engine-pair.ts'
+import { enginePair, entryFor, type MemoryNode, NODE_B, PORT, recordSteps } from '../../support/engine/engine-pair.ts'
 import {
   countingBytes,
   fromTun,
@@ -26,6 +26,7 @@ function pairWithDevice() {
   const receive = () => packets.push(...b.receive().flatMap(resplit))
   const device = {
     isEnabled: true,
+    isForKernelPeers: false,
     refuses: false,
     send(whole: TunnelSuperPacket): boolean {
       if (device.refuses) return false
@@ -106,6 +107,16 @@ test('a disabled device gets nothing', () => {
   device.isEnabled = false
   a.sendFromTun(superPacket(3000, 1000))
   expect(taken).toEqual([])
+})
+
+test('a device for kernel peers gets nothing for a userspace peer', () => {
+  const { a, device, taken } = pairWithDevice()
+  device.isForKernelPeers = true
+  a.sendFromTun(superPacket(3000, 1000))
+  expect(taken).toHaveLength(1)
+  a.learn(entryFor({ ...NODE_B, mac: 0xfa00_0000_0002 }))
+  a.sendFromTun(superPacket(3000, 1000))
+  expect([taken.length, a.counters.get('outbound.packets.passed')]).toEqual([1, 6])
 })
 
 test('a trace shows every segment', () => {

@@ -56,8 +56,9 @@ describe('a host that forwards as it sends', () => {
 describe.each([
   ['a qdisc that reports drops', 'gsoqdisc', 'tc qdisc add dev eth0 root pfifo', 'qdisc'],
   ['marks for its own packets', 'gsomark', 'iptables -t mangle -A OUTPUT -j MARK --set-mark 1', 'bypass'],
+  ['only userspace peers', 'gsouser', 'true', 'towards kernel hosts'],
 ])('a host with %s', (_, name, command, why) => {
-  const lab = labUnderTest({ name, hosts: 2, pods: 1, underlay: 'wire' })
+  const lab = labUnderTest({ name, hosts: 2, pods: 1, underlay: 'wire', kernel: name === 'gsouser' ? [] : ['host2'] })
 
   test('gets no TAP and no warning', async () => {
     await outputOn(lab(), 'host1', 'sh', '-ec', command)

@@ -11,11 +11,13 @@ import { readRuleset } from '../../../host/firewall/verdict/read-ruleset.ts'
 import type { TunnelGsoOptions, TunnelGsoSupervisor } from './tunnel-gso.ts'
 import {
   forwardingObstacle,
+  gainingPeers,
   hasLegacyTables,
   hostDifference,
   pathDifference,
   peerAddressesOf,
   settingsObstacle,
+  type TapPeers,
 } from './tunnel-gso-obstacles.ts'
 import { TunnelGsoTap } from './tunnel-gso-tap.ts'
 
@@ -38,7 +40,7 @@ type Device = Pick<TunnelGsoTap, 'shared' | 'name' | 'enable' | 'remove' | 'clos
 export type TapVerdict =
   | { readonly obstacle: string }
   /** `holds` is cheap, and returns false once the firewall or the settings of the TAP have changed. */
-  | { readonly obstacle: null; readonly holds: () => boolean }
+  | { readonly obstacle: null; readonly holds: () => boolean; readonly peers?: TapPeers }
 
 export class AutomaticTunnelGso implements TunnelGsoSupervisor {
   readonly tap: SharedTap
@@ -118,11 +120,12 @@ export class AutomaticTunnelGso implements TunnelGsoSupervisor {
     this.#superPackets = superPackets
 
     if (this.#verdict?.obstacle === null && !this.#verdict.holds()) this.#forget()
-    const isUsable = this.#verdict?.obstacle === null
+    const verdict = this.#verdict
+    const isUsable = verdict?.obstacle === null
     if (nowMs >= this.#staleMs && (isBulk || (isUsable && newSuperPackets > 0))) this.#loop.kick()
     // Only samples notice a change of the host, so the TAP is not used without them.
     const isSampling = nowMs - this.#movedMs < SILENCE_MS
-    this.#device.enable(isUsable && isSampling)
+    this.#device.enable(isUsable && isSampling, isUsable ? verdict.peers : undefined)
     this.#timer = isSampling ? clock.after(SAMPLE_MS, () => this.#sample(true)) : null
   }
 
@@ -176,11 +179,13 @@ async function judge(options: TunnelGsoOptions, device: TunnelGsoTap): Promise<T
   const peers = peerAddressesOf(options.peers(), node)
   const ofHost = await hostDifference(node.underlayInterface)
   if (ofHost !== null) return { obstacle: ofHost }
+  const gaining = await gainingPeers(node, options.peers())
+  if (gaining === null) return { obstacle: `on ${node.underlayInterface} it is faster only towards kernel hosts` }
   const hasNewRules = device.watchRules()
   const ruleset = await readRuleset()
   const obstacle =
     (await pathDifference(node, peers, ruleset)) ??
     (await forwardingObstacle(await device.repair(), node, peers, ruleset))
   if (obstacle !== null) return { obstacle }
-  return { obstacle, holds: () => !hasNewRules() && !hasLegacyTables() && device.hasSettings() }
+  return { obstacle, peers: gaining, holds: () => !hasNewRules() && !hasLegacyTables() && device.hasSettings() }
 }

@@ -2,7 +2,12 @@
 // error to the writer, so firewall and routes are judged before the TAP is used (docs/design/dataplane.md).
 
 import { accessSync, constants, readFileSync } from 'node:fs'
-import { formatAddress, type OperatorSettings, type UnderlayAddress } from '../../../../dataplane/index.ts'
+import {
+  formatAddress,
+  type OperatorSettings,
+  type UnderlayAddress,
+  USERSPACE_MAC_OCTET,
+} from '../../../../dataplane/index.ts'
 import { shellWord } from '../../../base/text.ts'
 import { tunnelOf } from '../../../config/mtu.ts'
 import { attempt } from '../../../host/command.ts'
@@ -22,6 +27,8 @@ export const TAP_PREFIX = 'flannel-gso'
 export const JUDGED_PEERS = 256
 /** Qdiscs that report no drop to a socket either, so that the TAP hides none. */
 const QUIET_QDISCS = ['noqueue', 'fq_codel']
+
+export type TapPeers = 'all' | 'kernel'
 
 /** Returns the addresses to which the tunnel sends, each once. */
 export function peerAddressesOf(peers: readonly Lease[], node: LocalVtep): UnderlayAddress[] {
@@ -45,6 +52,17 @@ export function settingsObstacle(
 export function interfaceObstacle(name: string, features: Features): string | null {
   if (features['tx-udp_tnl-csum-segmentation'] || !features['tx-checksumming']) return null
   return `it is not faster on ${name}, which has no tx-udp_tnl-csum-segmentation`
+}
+
+/**
+ * Returns the peers towards which the TAP is faster, or `null` if there is none. Where the kernel segments in software, another
+ * daemon receives from the socket with less work.
+ * @throws FlanneletteError `host-command`
+ */
+export async function gainingPeers(node: LocalVtep, peers: readonly Lease[]): Promise<TapPeers | null> {
+  if ((await readFeatures(node.underlayInterface))['tx-udp_tnl-csum-segmentation']) return 'all'
+  const isKernel = (mac: number) => Math.floor(mac / 2 ** 40) !== USERSPACE_MAC_OCTET
+  return forwardingEntries(peers, node).some(({ vtep }) => isKernel(vtep.mac)) ? 'kernel' : null
 }
 
 /**

@@ -1,10 +1,10 @@
 // The TAP of tunnel GSO, as the main thread creates, repairs and removes it. Device, address and settings end with the
 // descriptor, so that neither a crash nor a takeover leaves anything on the host.
 import { formatMac } from '../../../../dataplane/index.ts'
-import { closeDescriptor, errno, type SharedTap, tunnelTapCalls } from '../../../../dataplane/linux.ts'
+import { closeDescriptor, errno, type SharedTap, TAP_USE, tunnelTapCalls } from '../../../../dataplane/linux.ts'
 import { batch, readLink } from '../../../host/ip.ts'
 import { kernelHasIpv6, writeSetting } from '../../../host/sysctl.ts'
-import { readProcFile, TAP_PREFIX } from './tunnel-gso-obstacles.ts'
+import { readProcFile, TAP_PREFIX, type TapPeers } from './tunnel-gso-obstacles.ts'
 
 /** Locally administered; it never appears on a wire. */
 const TAP_MAC = 0x0200_0067_736f
@@ -38,9 +38,9 @@ export class TunnelGsoTap {
     return this.#name
   }
 
-  /** Tells the workers whether to use the TAP. */
-  enable(isEnabled: boolean): void {
-    Atomics.store(this.shared.enabled, 0, isEnabled ? 1 : 0)
+  /** Tells the workers whether to use the TAP, and for which peers. */
+  enable(isEnabled: boolean, peers: TapPeers = 'all'): void {
+    Atomics.store(this.shared.enabled, 0, TAP_USE[isEnabled ? peers : 'none'])
   }
 
   /** Creates the device, down, unless it exists. Returns the reason if that fails. */

@@ -30,6 +30,13 @@ describe('a start', () => {
     for (const draw of [0, 0.5, 0.999999]) expect(formatMac(randomMac(() => draw))).toMatch(/^.[26ae]:/)
   })
 
+  test('only the MAC of a userspace node starts with fa', () => {
+    const firstOctet = (draw: number, isUserspace: boolean) => formatMac(randomMac(() => draw, isUserspace)).slice(0, 2)
+    const draws = Array.from({ length: 256 }, (_, octet) => octet / 256)
+    expect(new Set(draws.map((draw) => firstOctet(draw, true)))).toEqual(new Set(['fa']))
+    expect(draws.map((draw) => firstOctet(draw, false))).not.toContain('fa')
+  })
+
   test.each([
     ['an invalid network', '{"Network":"10.0.0.0/29"}', /Network/],
     ['text that is not JSON', '{\n"Network"', /line 2/],

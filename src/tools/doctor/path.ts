@@ -36,6 +36,8 @@ export interface PathOrigin {
   readonly isWireguard?: boolean
   /** True for IP in IP, whose `port` is 0. Default: false. */
   readonly isIpip?: boolean
+  /** True for the backend `udp`, whose MTU follows the interface alone. Default: false. */
+  readonly isPlainUdp?: boolean
   /** True if routes of the cloud lead to peers, so that any gateway of the underlay will do. Default: false. */
   readonly isCloud?: boolean
   /** By the family of the inner packets; both have the same device if IPv6 uses the tunnel of IPv4. */
@@ -205,6 +207,7 @@ export function pathOriginOf(status: DaemonStatus | null, underlayMtuBytes: numb
     carriesIpv6: node.overlayIpv6 !== null,
     ...(status.wireguard && { isWireguard: true }),
     ...(encapsulationOf(status, node) === 'ipip' && { isIpip: true }),
+    ...(encapsulationOf(status, node) === 'udp' && { isPlainUdp: true }),
     ...(status.dataplane === 'cloud' && { isCloud: true }),
     tunnels: { ipv4: tunnel, ipv6: ipv6Device ? { ...tunnelOf(ipv6Device), ...ipv6Port } : tunnel },
   }

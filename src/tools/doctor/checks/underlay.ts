@@ -12,7 +12,7 @@ import { PATH_CHECKS } from '../explain.ts'
 import { type Check, type Facts, type PortSocket, readableLinks, tunnelPort } from '../facts.ts'
 import { error, type Finding, note, ok, oneForAllPeers, unreadable, warning } from '../finding.ts'
 import { isBlackHole, type LargePacketProbe } from '../ping/large-packets.ts'
-import { DIRECTION_ADVICE, icmpAdvice } from '../ping/sizes.ts'
+import { DIRECTION_ADVICE, icmpAdvice, mtuSetting } from '../ping/sizes.ts'
 import { tunnelKindOf, UDP_TUNNELS } from '../tunnel-kind.ts'
 import { firewallPort } from './flows.ts'
 import { podBridges } from './pod-bridges.ts'
@@ -130,7 +130,8 @@ function largePackets(facts: Facts): Finding[] {
     const message = `large packets to or from ${publicIp} (${subnet}) are lost: small ones are answered, those of ${bytes} bytes are not, and no router reports a limit`
     const measure = `flannelette ping ${publicIp} measures it, flannelette doctor --peers for all peers`
     const icmp = icmpAdvice({ underlayFamily: familyOf(publicIp) }, { outerDf, isIpip: tunnelKindOf(facts) === 'ipip' })
-    const repair = 'repair the path, or else set Backend.MTU on all nodes to the size that the underlay passes'
+    const setting = mtuSetting({ isPlainUdp: tunnelKindOf(facts) === 'udp' })
+    const repair = `repair the path, or else set ${setting} on all nodes to the size that the underlay passes`
     const finding = { ...error(message, `${DIRECTION_ADVICE}; ${repair}${icmp}; ${measure}`), causes: ['mtu'] }
     return { key: `${bytes}`, peer: publicIp, finding }
   })

@@ -146,10 +146,15 @@ export function judgeLinkSizes(
 export const DIRECTION_ADVICE =
   'find the direction: repeat this while flannelette trace runs on both nodes (tcpdump with other dataplanes)'
 
+/** Names what lowers the size of tunnel packets. */
+export function mtuSetting({ isPlainUdp }: Pick<PathOrigin, 'isPlainUdp'>): string {
+  return isPlainUdp ? 'the MTU of the underlay interface' : 'Backend.MTU'
+}
+
 /** The remedy if larger packets are lost silently. `largest`: the largest pod packet that passes, in bytes. */
 export function holeAdvice(tunnel: TunnelDevice, local: PathOrigin, largest: number): string {
   const passes = largest + tunnel.overheadBytes
-  const set = passes < leastUnderlayBytes(local) ? '' : `, or else set Backend.MTU to ${passes} on all nodes`
+  const set = passes < leastUnderlayBytes(local) ? '' : `, or else set ${mtuSetting(local)} to ${passes} on all nodes`
   return `the underlay seems to pass ${passes}: find what drops larger ${local.isIpip ? 'packets' : 'UDP'}${set}${icmpAdvice(tunnel, local)}`
 }
 
@@ -158,7 +163,7 @@ function smallPathAdvice({ overheadBytes }: TunnelDevice, local: PathOrigin, lim
   const least = leastUnderlayBytes(local)
   const takes = `the path passes ${limit} of ${local.underlayMtuBytes} bytes`
   if (limit < least) return `${takes}, and packets of pods need ${least} there: raise the MTU of the path`
-  return `${takes}: set Backend.MTU to ${limit} (overlay ${limit - overheadBytes}) on all nodes, or raise the MTU of the path`
+  return `${takes}: set ${mtuSetting(local)} to ${limit} (overlay ${limit - overheadBytes}) on all nodes, or raise the MTU of the path`
 }
 
 /**

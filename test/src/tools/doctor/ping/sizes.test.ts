@@ -3,7 +3,12 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { PathOrigin } from '../../../../../src/tools/doctor/path.ts'
-import { findLargest, judgeTunnelSizes, type SizeAnswer } from '../../../../../src/tools/doctor/ping/sizes.ts'
+import {
+  findLargest,
+  holeAdvice,
+  judgeTunnelSizes,
+  type SizeAnswer,
+} from '../../../../../src/tools/doctor/ping/sizes.ts'
 import { LOCAL, WITH_DF } from '../../../../support/commands/described-network.ts'
 
 /** A path with a limit: `named` when a router reports it. */
@@ -134,4 +139,10 @@ test.each([
 ])('an overlay MTU too large for an underlay of %i, where %i passes', (underlayMtuBytes, passes, verdict, text) => {
   const found = judge({ ...LOCAL, underlayMtuBytes }, largest(passes), largest(underlayMtuBytes))
   expect(found).toMatchObject({ verdict, text: expect.stringMatching(text) })
+})
+
+test('the backend udp has no Backend.MTU, so the remedy names the interface', () => {
+  const advice = (isPlainUdp: boolean) => holeAdvice(LOCAL.tunnels.ipv4, { ...LOCAL, isPlainUdp }, 1350)
+  expect(advice(false)).toContain('set Backend.MTU to 1400')
+  expect(advice(true)).toContain('set the MTU of the underlay interface to 1400')
 })

@@ -91,6 +91,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly wireguard: WireguardOptions
   /** Flags that were set and affect tunnels only: it is not known yet if the backend has one. */
   readonly tunnelFlags: readonly string[]
+  /** Those of them that affect only tunnels over UDP. */
+  readonly udpFlags: readonly string[]
   /** True if a running daemon is replaced. */
   readonly takeOver: boolean
   /** True if the daemon runs in the background; only with `takeOver`. */
@@ -145,7 +147,8 @@ export function runOptions(values: FlagValues): RunOptions {
     autoWorkers: values.text('workers') === 'auto' && hasOwnThreads(userspace.driver),
     udpChecksum: values.text('udp-checksum') === 'on',
     wireguard: wireguardOptions(values),
-    tunnelFlags: flagsOfTunnel(values),
+    tunnelFlags: settingsOfTunnel(values).map(({ source }) => source),
+    udpFlags: settingsOfTunnel(values).flatMap(({ flag, source }) => (UDP_FLAGS.includes(flag.name) ? source : [])),
     takeOver: values.boolean('take-over'),
     detach: values.boolean('detach'),
     supervise: values.boolean('supervise'),
@@ -218,6 +221,7 @@ function flagsWithoutEffect(values: FlagValues, etcd: EtcdOptions): string[] {
   })
 }
 
+const UDP_FLAGS = ['source-ports', 'udp-gso', 'udp-checksum', 'outer-df']
 const TLS_FLAGS = ['etcd-keyfile', 'etcd-certfile', 'etcd-cafile']
 
 /** Returns the reason as the end of the notice; `null` for a flag that has an effect. */
@@ -239,14 +243,14 @@ function whyIgnored(setting: FlagSetting, values: FlagValues, etcd: EtcdOptions)
 }
 
 /** Flags that were set and affect tunnels only; DF clear is the default without a tunnel as well. */
-function flagsOfTunnel(values: FlagValues): string[] {
+function settingsOfTunnel(values: FlagValues): FlagSetting[] {
   const chosen = values.choice<DataplaneKind>('dataplane')
   const counts = ({ name, dataplane }: Flag) => {
     if (name === 'outer-df') return values.text(name) === 'set'
     if (name === 'peer-keepalive') return values.integer(name) > 0
     return dataplane !== undefined && ['auto', dataplane].includes(chosen)
   }
-  return values.settings.filter(({ flag, origin }) => origin !== 'default' && counts(flag)).map(({ source }) => source)
+  return values.settings.filter(({ flag, origin }) => origin !== 'default' && counts(flag))
 }
 
 function underlayOptions(values: FlagValues): UnderlayOptions {

@@ -213,6 +213,7 @@ function createAgent(context: Context): NodeAgent {
     claimIdentity: (publicIp) => instance.claimIdentity({ publicIp: formatAddress(publicIp), store: store.name }),
     publicAddresses: [options.publicIp, options.publicIpv6].filter((address) => address !== undefined),
     tunnelFlags: options.tunnelFlags,
+    udpFlags: options.udpFlags,
     subnetFile: options.subnetFile,
     ...(options.dockerOptsFile === undefined ? {} : { dockerOptsFile: options.dockerOptsFile }),
     resyncMs: options.iptablesResyncSeconds * 1000,

@@ -57,6 +57,8 @@ export interface AgentOptions {
   readonly publicAddresses: readonly UnderlayAddress[]
   /** Names of the tunnel flags that the operator has set. Default: none. */
   readonly tunnelFlags?: readonly string[]
+  /** Those of them that affect only tunnels over UDP. Default: none. */
+  readonly udpFlags?: readonly string[]
   readonly subnetFile: string
   /** File for Docker options made from subnet.env. Default: none is written. */
   readonly dockerOptsFile?: string

@@ -134,9 +134,13 @@ function logUnderlay(
   }
 }
 
-/** Neither a backend without a tunnel nor WireGuard uses a flag of tunnels. */
-function warnOfUnusedFlags({ plain, wireguard }: BackendConfig, { tunnelFlags = [], log }: AgentOptions): void {
-  if (plain === undefined && wireguard === undefined) return
-  const why = plain === undefined ? 'wireguard has its own dataplane and keepalives' : `${plain.type} has no tunnel`
-  for (const source of tunnelFlags) log.warn('option-without-effect', `${source} has no effect: the backend ${why}`)
+/** Neither a backend without a tunnel nor WireGuard uses a flag of tunnels, and ipip none of UDP. */
+function warnOfUnusedFlags({ plain, wireguard, encapsulation }: BackendConfig, options: AgentOptions): void {
+  const { tunnelFlags = [], udpFlags = [], log } = options
+  const warn = (sources: readonly string[], why: string) => {
+    for (const source of sources) log.warn('option-without-effect', `${source} has no effect: the backend ${why}`)
+  }
+  if (plain !== undefined) warn(tunnelFlags, `${plain.type} has no tunnel`)
+  else if (wireguard !== undefined) warn(tunnelFlags, 'wireguard has its own dataplane and keepalives')
+  else if (encapsulation === 'ipip') warn(udpFlags, 'ipip has no UDP header, and copies DF from each packet')
 }

@@ -68,6 +68,14 @@ describe('a start', () => {
     expect(logged).toEqual(Array(times).fill(`--outer-df has no effect: the backend ${type} has no tunnel`))
   })
 
+  test('with the backend ipip warns of the flags of UDP alone', async () => {
+    const host = makeHost(JSON.stringify({ Network: '10.244.0.0/16', Backend: { Type: 'ipip' } }))
+    await started(host, { tunnelFlags: ['--workers', '--source-ports'], udpFlags: ['--source-ports'] })
+    expect(host.log.messages('option-without-effect')).toEqual([
+      expect.stringMatching(/^--source-ports .* ipip has no UDP/),
+    ])
+  })
+
   test('with a store that cannot be read and nothing persisted fails with exit code 1', async () => {
     const host = makeHost()
     host.shared.setOutage('switched off')

@@ -1,6 +1,5 @@
 // `flannelette bench`: measures dataplanes side by side, serves a measurement of another host, and compares results.
 
-import { existsSync } from 'node:fs'
 import { Option } from 'commander'
 import { writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
 import { checkCount } from '../base/check-count.ts'
@@ -209,7 +208,7 @@ function formatted(form: Form, data: ResultData, sections: readonly ReportSectio
 
 function requirePrograms(more: readonly string[] = []): void {
   for (const program of ['ip', 'ethtool', 'iperf3', ...more]) {
-    if (!(program.includes('/') ? existsSync(program) : isInstalled(program))) throw new MissingProgramError(program)
+    if (!isInstalled(program)) throw new MissingProgramError(program)
   }
 }
 

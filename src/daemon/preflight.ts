@@ -14,7 +14,6 @@ import type { RunOptions } from '../config/options.ts'
 import { isInstalled } from '../host/command.ts'
 import { withDeadline } from '../model/lease/lease-store.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
-import { isProgramInstalled } from './backend/wireguard/program-device.ts'
 import { openStore } from './daemon.ts'
 import { checkOnHost } from './node/host-check.ts'
 import { listenersOf } from './observe/probe-server.ts'
@@ -45,7 +44,7 @@ export async function readStartFacts({ options, origin }: StartRequest, isRunnin
   }
   const { program } = options.wireguard
   const dataplane = options.isDataplaneSet ? options.dataplane : 'auto'
-  const wireguard = { dataplane, program, hasProgram: isProgramInstalled(program), hasWg: isInstalled('wg') }
+  const wireguard = { dataplane, program, hasProgram: isInstalled(program), hasWg: isInstalled('wg') }
   return { origin, obstacles, network, underlay, namesInterface, wireguard }
 }
 

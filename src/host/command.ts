@@ -60,8 +60,9 @@ const PACKAGES: Readonly<Record<string, string>> = {
   ping: 'iputils-ping',
 }
 
-/** Returns whether a program is in PATH. */
+/** Returns whether a program is in PATH, or exists if it is given as a path. */
 export function isInstalled(program: string): boolean {
+  if (program.includes('/')) return existsSync(program)
   return (process.env.PATH ?? '').split(':').some((directory) => existsSync(`${directory}/${program}`))
 }
 

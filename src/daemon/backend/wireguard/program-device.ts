@@ -1,7 +1,6 @@
 // A WireGuard device that a userspace program implements. The daemon creates the TUN and makes it persistent: while no
 // program runs, the route of the pod network still ends there, and no packet of a pod takes the default route unencrypted.
 import { existsSync } from 'node:fs'
-import { isAbsolute } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { isInstalled, MissingProgramError } from '../../../host/command.ts'
@@ -16,11 +15,6 @@ import { changeProgram, NoAnswerError, readProgram } from './program-socket.ts'
 const END_POLL_MS = 50
 /** Size of sun_path without the final zero, unix(7). */
 const MAX_SOCKET_PATH_BYTES = 107
-
-/** Returns whether a name is in PATH, or a path exists. */
-export function isProgramInstalled(program: string): boolean {
-  return isAbsolute(program) ? existsSync(program) : isInstalled(program)
-}
 
 export class ProgramDevice implements WireguardDevice {
   readonly implementation = 'program'
@@ -41,7 +35,7 @@ export class ProgramDevice implements WireguardDevice {
   }
 
   requireTools(): void {
-    if (!isProgramInstalled(this.#options.program)) throw new MissingProgramError(this.#options.program)
+    if (!isInstalled(this.#options.program)) throw new MissingProgramError(this.#options.program)
     if (Buffer.byteLength(this.#socket) > MAX_SOCKET_PATH_BYTES) {
       const message = `the socket ${this.#socket} has more than ${MAX_SOCKET_PATH_BYTES} bytes in its path`
       throw usageError(message, 'choose a shorter --wireguard-socket-dir')

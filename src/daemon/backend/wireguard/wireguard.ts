@@ -16,7 +16,7 @@ import type { RouteTools } from '../routes/peer-routes.ts'
 import { type Implementation, implementationOf, type WireguardDevice } from './device.ts'
 import { KernelDevice, kernelHasWireguard } from './kernel-device.ts'
 import { KeyFile } from './key-file.ts'
-import { isProgramInstalled, ProgramDevice } from './program-device.ts'
+import { ProgramDevice } from './program-device.ts'
 import { WireguardTunnel } from './tunnel.ts'
 
 export interface WireguardHost {
@@ -74,8 +74,7 @@ async function choose(present: Implementation | null, host: WireguardHost): Prom
     })
   }
   if (!hasKernel) return { implementation: 'program', why: 'this kernel has no WireGuard' }
-  if (isInstalled('wg') || !isProgramInstalled(program))
-    return { implementation: 'kernel', why: 'this kernel has WireGuard' }
+  if (isInstalled('wg') || !isInstalled(program)) return { implementation: 'kernel', why: 'this kernel has WireGuard' }
   return { implementation: 'program', why: "the kernel's device needs the program wg, which is missing" }
 }
 

@@ -1,11 +1,12 @@
 // `npm run bench:footprint`: the memory of a daemon, and the conntrack entries that its tunnel needs, in labs of two hosts.
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { EXIT } from '../../src/base/errors.ts'
 import { run } from '../../src/host/command.ts'
 import { Lab } from '../../src/lab/lab.ts'
 import { labFiles } from '../../src/lab/lab-state.ts'
 import type { LabOptions } from '../../src/lab/plan.ts'
+import { memoryMiB } from '../memory.ts'
 
 const NAME = 'footprint'
 const FLOWS = 1000
@@ -21,10 +22,8 @@ const SETUPS: Readonly<Record<string, Partial<LabOptions>>> = {
   '`--dataplane kernel`': { kernel: ['host1', 'host2'] },
 }
 
-/** `VmRSS`: resident now. `VmHWM`: the most since the start. */
 function memory(lab: Lab, field: 'VmRSS' | 'VmHWM'): string {
-  const status = readFileSync(`/proc/${lab.host('host1').daemon?.pid}/status`, 'latin1')
-  return `${Math.round(Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) / 1024)} MiB`
+  return `${Math.round(memoryMiB(lab.host('host1').daemonPid!, field))} MiB`
 }
 
 /** Opens TCP connections to a closed port of a pod: each is a flow with one packet in each direction. */

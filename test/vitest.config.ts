@@ -66,7 +66,7 @@ class SlowestFirst extends BaseSequencer {
     const rank = ({ moduleId }: TestSpecification) => {
       if (LONGEST.test(moduleId)) return 0
       if (moduleId.includes('/test/cluster/')) return 1
-      return /support\/(scenarios|uml)\//.test(readFileSync(moduleId, 'utf8')) ? 2 : 3
+      return /support\/(scenarios|uml|qemu)\//.test(readFileSync(moduleId, 'utf8')) ? 2 : 3
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }

@@ -175,8 +175,11 @@ test("a daemon adopts flannel's device and route, and the tools follow it", asyn
 test('the daemon restores a deleted device, and follows a new address with it', async () => {
   await shell('ip link delete flannel.ipip')
   await expectFullSizePings()
-  const move = (from: string, to: string) =>
-    shell(`ip address add ${to}/24 dev vec0; ip address delete ${from}/24 dev vec0`)
+  const lease = () => shell(`cat /run/store/subnets/${GUEST_OVERLAY}-24`)
+  const move = async (from: string, to: string) => {
+    await shell(`ip address add ${to}/24 dev vec0; ip address delete ${from}/24 dev vec0`)
+    await expect.poll(lease, { timeout: 60_000 }).toContain(`"PublicIP":"${to}"`)
+  }
   const local = () => shell('ip -details link show flannel.ipip; ip route show dev flannel.ipip')
   await shell('echo 1 >/proc/sys/net/ipv4/conf/vec0/promote_secondaries')
   await move(GUEST, '192.0.2.9')

@@ -60,13 +60,14 @@ const DEFAULTS = { testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: {
 /** Files that take ten minutes or so. One that started late would run on alone at the end. */
 const LONGEST = /\/(reference-\w+|alerts|interop|explain-fuzz)\.long\.test\.ts$/
 
-/** In a fresh clone Vitest starts the largest files first, but the slowest are small: they only name what they run. */
-class SlowestFirst extends BaseSequencer {
+/** Clusters, guests and short files come first, where most failures are. The scenarios fill the time of the longest files. */
+class FailuresEarly extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => {
-      if (LONGEST.test(moduleId)) return 0
-      if (moduleId.includes('/test/cluster/')) return 1
-      return /support\/(scenarios|uml|qemu)\//.test(readFileSync(moduleId, 'utf8')) ? 2 : 3
+      if (LONGEST.test(moduleId)) return 2
+      const source = readFileSync(moduleId, 'utf8')
+      if (moduleId.includes('/test/cluster/') || /support\/(uml|qemu)\//.test(source)) return 0
+      return source.includes('support/scenarios/') ? 3 : 1
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }
@@ -74,7 +75,7 @@ class SlowestFirst extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    sequence: { sequencer: SlowestFirst },
+    sequence: { sequencer: FailuresEarly },
     projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
       test: { ...DEFAULTS, sequence: { groupOrder }, ...project, name, setupFiles: 'test/support/equal-bytes.ts' },
     })),

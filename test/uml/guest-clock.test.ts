@@ -22,7 +22,9 @@ const uptimeOf = async (guest: UmlGuest) => Number.parseFloat(await mustRunIn(gu
 
 function logOf({ daemon }: GuestHost) {
   const lines = daemon.output.stderr.split('\n').filter((line) => line.startsWith('{'))
-  return lines.map((line) => JSON.parse(line) as { level: string; event: string; time: string })
+  const records = lines.map((line) => JSON.parse(line) as { event: string; repeated?: number })
+  // A count of repetitions arrives up to a minute after them, for example after a slow start.
+  return records.filter(({ repeated }) => repeated === undefined)
 }
 
 const eventsOf = (booted: GuestHost, event: string) => logOf(booted).filter((line) => line.event === event)
@@ -55,7 +57,7 @@ test('a clock set 3 h ahead and 3 h back: the lease is held and renewed once, wh
     expect(now.lease).toMatchObject({ state: 'held', subnet: lease.subnet, revision: lease.revision })
     expect(now.health).toMatchObject({ live: true, ready: true })
   }
-  expect(logOf(booted).slice(logged)).toEqual([])
+  expect(JSON.stringify(logOf(booted).slice(logged), ['event', 'msg'])).toBe('[]')
 
   const isRenewed = () => eventsOf(booted, 'lease-renewed').length > 0
   await vi.waitUntil(isRenewed, { timeout: 3 * RENEWAL_SECONDS * 1000, interval: 50 })

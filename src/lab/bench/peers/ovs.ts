@@ -35,7 +35,7 @@ export const OVS: PeerOverlay = {
     return []
   },
   async configure({ number, namespace, underlayAddress, other, retry }) {
-    await retry(['ip', 'link', 'show', OUTER])
+    for (const bridge of [OUTER, INNER]) await retry(['ip', 'link', 'show', bridge])
     const commands = [
       // The kernel sees the link's packets too, and would answer ARP for the bridge.
       `link set dev ${UNDERLAY_INTERFACE} arp off`,

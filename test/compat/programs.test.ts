@@ -13,6 +13,7 @@ import {
   runBuild,
 } from '../support/compat/releases.ts'
 import { brokenPromises } from '../support/compat/upgrade-steps.ts'
+import { oneBenchmarkAtATime } from '../support/lab/one-benchmark.ts'
 import { ROOT } from '../support/rules/source-tree.ts'
 
 describe.each(RELEASES)('version $version', (release) => {
@@ -37,30 +38,34 @@ describe.each(RELEASES)('version $version', (release) => {
   })
 })
 
-test('the benchmark takes the flags of version 0.1.0, and prints its fields', async (context) => {
-  const root = requireBuild(FIRST_RELEASE, context)
-  const words = '--match ours,two-workers --load small-packets --underlay veth --rounds 1 --seconds 1 -o json'.split(
-    ' ',
-  )
-  const promised = await run([process.execPath, `${root}/dist/bench/netns/main.js`, ...words], { timeoutMs: 120_000 })
-  const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
-  expect(exitCode, stderr).toBe(0)
-  expect(stderr).not.toContain('wrote')
-  expect(brokenPromises(FIRST_RELEASE, jsonFacts(promised), jsonFacts(stdout))).toEqual([])
-  const { seconds, comparisons, entries } = JSON.parse(stdout)
-  const median = entries[1].measures['udp-64'].kiloPacketsPerSecond.median * 1000
-  expect([seconds, entries[1].about]).toEqual([1, 'flannelette --workers=2'])
-  expect(comparisons).toMatchObject([
-    { baseline: 'ours', challenger: 'two-workers', load: 'small-packets', unit: 'packets/s', challenge: { median } },
-  ])
-})
+describe('the benchmark', () => {
+  oneBenchmarkAtATime()
 
-test('the benchmark measures the daemons of the latest release', async (context) => {
-  const root = requireBuild(LAST_RELEASE, context)
-  const words = [...'--contestant ours --rounds 1 -t 1 --no-save -o json --build'.split(' '), `old=${root}`]
-  const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
-  expect(exitCode, stderr).toBe(0)
-  const [ours, old] = JSON.parse(stdout).entries
-  expect(old.measures.tcp.packetsPerCall.median).toBeGreaterThan(0)
-  expect([ours, old].map(({ features }) => features.includes('flow-queues'))).toEqual([true, false])
+  test('takes the flags of version 0.1.0, and prints its fields', async (context) => {
+    const root = requireBuild(FIRST_RELEASE, context)
+    const words = '--match ours,two-workers --load small-packets --underlay veth --rounds 1 --seconds 1 -o json'.split(
+      ' ',
+    )
+    const promised = await run([process.execPath, `${root}/dist/bench/netns/main.js`, ...words], { timeoutMs: 120_000 })
+    const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
+    expect(exitCode, stderr).toBe(0)
+    expect(stderr).not.toContain('wrote')
+    expect(brokenPromises(FIRST_RELEASE, jsonFacts(promised), jsonFacts(stdout))).toEqual([])
+    const { seconds, comparisons, entries } = JSON.parse(stdout)
+    const median = entries[1].measures['udp-64'].kiloPacketsPerSecond.median * 1000
+    expect([seconds, entries[1].about]).toEqual([1, 'flannelette --workers=2'])
+    expect(comparisons).toMatchObject([
+      { baseline: 'ours', challenger: 'two-workers', load: 'small-packets', unit: 'packets/s', challenge: { median } },
+    ])
+  })
+
+  test('measures the daemons of the latest release', async (context) => {
+    const root = requireBuild(LAST_RELEASE, context)
+    const words = [...'--contestant ours --rounds 1 -t 1 --no-save -o json --build'.split(' '), `old=${root}`]
+    const { exitCode, stdout, stderr } = await runBuild(ROOT, ['bench', ...words])
+    expect(exitCode, stderr).toBe(0)
+    const [ours, old] = JSON.parse(stdout).entries
+    expect(old.measures.tcp.packetsPerCall.median).toBeGreaterThan(0)
+    expect([ours, old].map(({ features }) => features.includes('flow-queues'))).toEqual([true, false])
+  })
 })

@@ -112,7 +112,7 @@ async function inside({ leftOut = [] } = {}) {
 function printFailure(test) {
   const { state, errors } = test.result()
   if (state !== 'failed') return
-  for (const { message, stack } of errors) console.log(`${test.fullName}: ${stack ?? message}`)
+  for (const { message, stack, diff = '' } of errors) console.log(`${test.fullName}: ${stack ?? message}\n${diff}`)
 }
 
 function countTests(vitest) {

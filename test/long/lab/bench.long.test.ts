@@ -11,11 +11,14 @@ import type { BenchResult } from '../../../src/lab/bench/result.ts'
 import { Lab } from '../../../src/lab/lab.ts'
 import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { oneBenchmarkAtATime } from '../../support/lab/one-benchmark.ts'
 import { textOf } from '../../support/rules/source-tree.ts'
 
 const validate = new Ajv2020().compile(JSON.parse(textOf('docs/bench.schema.json')))
 const command = (line: string) => flannelette('bench', ...line.split(' '))
 const leftOver = () => ['bench1', 'bench2', 'bench3'].flatMap((name) => existingNamespaces(name))
+
+oneBenchmarkAtATime()
 
 async function bench(line: string, namespace?: string) {
   const argv = command(`--rounds 1 -t 1 --no-save --json ${line}`)

@@ -66,7 +66,8 @@ test('no command is missing here', async () => {
   const lines = [
     ...QUERIES,
     ...CHANGES,
-    'lab route',
+    'lab route set',
+    'lab route delete',
     'bench run',
     'bench compare',
     'lab demo',

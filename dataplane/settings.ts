@@ -48,11 +48,10 @@ export interface OperatorSettings {
   readonly udpGso: UdpGsoMode
   /** True if GSO packets and partial checksums may cross the TUN. */
   readonly tunOffload: boolean
-  /**
-   * True if TCP super-packets are to leave whole through a TAP, where that is possible and faster. `auto`: only under bulk
-   * traffic, and where the TAP can neither lose nor reorder more than the socket.
-   */
-  readonly tunnelGso: boolean | 'auto'
+  /** True if TCP super-packets are to leave whole through a TAP, where that is possible and faster. */
+  readonly tunnelGso: boolean
+  /** True if they are to do so only under bulk traffic, and where the TAP can neither lose nor reorder more than the socket. */
+  readonly autoTunnelGso?: boolean
   readonly outerDf: OuterDf
   readonly sourceCheck: SourceCheckMode
   /** Inner sources that any peer may forward, in `strict` mode too. */

@@ -63,10 +63,11 @@ test.each([
   [['--tunnel-gso'], true],
   [['--tunnel-gso=false'], false],
   [['--tunnel-gso=auto'], 'auto'],
-])('tunnel GSO with %j is %s', (words, tunnelGso) => {
+])('tunnel GSO with %j is %s', (words, mode) => {
   const given = fromGoFlags(words).map((word) => word.split('=')[1]!)
   expect(runOptions(flagValues(given.length === 0 ? {} : { 'tunnel-gso': given })).userspace).toMatchObject({
-    tunnelGso,
+    tunnelGso: mode === true,
+    autoTunnelGso: mode === 'auto',
   })
   expect(refusalOf(() => fromGoFlags(['--tunnel-gso', 'auto'])).message).toContain('equals sign')
 })

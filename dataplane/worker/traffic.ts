@@ -1,7 +1,7 @@
 // What a worker moves, as far as its turns and waits depend on it: a transfer alone, or requests beside a transfer.
 
 /** Packets of a turn that make it a burst of a transfer: about one super-packet or GRO batch. */
-export const BURST_PACKETS = 40
+const BURST_PACKETS = 40
 /** Time without a burst after which a transfer has ended, milliseconds. */
 export const TRANSFER_GAP_MS = 50
 /** More requests in one turn are a flood, which short turns would only slow down. */

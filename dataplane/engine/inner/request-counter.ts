@@ -1,7 +1,7 @@
 // Counts the outbound packets that are probably requests or answers: small, and neither an ACK nor the tail of a transfer.
 import * as ipv4 from '../../wire/ipv4.ts'
 import * as tcp from '../../wire/tcp.ts'
-import type { InnerPacket } from '../inner/inner-packet.ts'
+import type { InnerPacket } from './inner-packet.ts'
 
 /** Packets below this size are seldom part of a transfer. */
 const SMALL_BYTES = 1000

@@ -1,6 +1,7 @@
 // Flow queues of two daemons on the real kernel: a light flow passes a backlog, and no flow passes itself.
 import { readdirSync, readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { FLOW_QUANTA } from '../../../dataplane/worker/queue-turns.ts'
 import { NamespaceSocket } from '../../support/host/namespace-socket.ts'
 import { type RunningDaemon, runDaemons, startDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { FLOWS, NumberedFlows } from '../../support/scenarios/numbered-flows.ts'
@@ -10,6 +11,8 @@ const PORT = 5000
 /** Datagrams of a backlog, which fit into one queue, and their bytes. */
 const BACKLOG = 900
 const BULK_BYTES = 1400
+/** Datagrams of the backlog in one GRO batch. A turn ends after a whole receive. */
+const MESSAGE_FRAMES = 44
 const LIGHT_FLOWS = 16
 
 async function twoNodes() {
@@ -54,7 +57,7 @@ test('light flows pass the backlog of another flow, in the queues of the device 
     const arrived = await receiver.readMany(BACKLOG + LIGHT_FLOWS)
     expect(arrived).toHaveLength(BACKLOG + LIGHT_FLOWS)
     // One flow in 16 shares the queue of the backlog, and one in 8 its socket.
-    const early = arrived.slice(0, BACKLOG / 2).filter(({ length }) => length === 1)
+    const early = arrived.slice(0, FLOW_QUANTA.socketPackets + 4 * MESSAGE_FRAMES).filter(({ length }) => length === 1)
     expect(early.length).toBeGreaterThanOrEqual(LIGHT_FLOWS / 4)
   }
 })

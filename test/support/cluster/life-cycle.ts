@@ -26,6 +26,7 @@ const TITLES: Readonly<Record<Masquerade, string>> = {
 const STAYS: Readonly<Record<string, RegExp>> = {
   '/run/flannel': /: file \/run\/flannel$/,
   '/run/flannelette': /: file \/run\/flannelette$/,
+  '/run/wireguard': /: file \/run\/wireguard$/,
   '/var/lib/flannelette': /: file \/var\/lib\/flannelette$/,
   '/var/lib/cni': /: file \/var\/lib\/cni(\/networks|\/results)?$/,
   '/run/xtables.lock': /: file \/run\/xtables\.lock$/,

@@ -9,33 +9,30 @@ import { type Sample, withSample } from '../traffic-rates.ts'
 import { KeyHint, Problem } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
+import { LanguageSwitch, TranslationNote, useTexts } from './language.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
 import { TrafficView } from './traffic.tsx'
 import { WhyView } from './why.tsx'
 
 const VIEWS = [
-  { id: 'journey', title: 'Journey', question: 'What happens to a packet, step by step?', View: JourneyView },
-  { id: 'why', title: 'Why', question: 'Would a packet arrive, and if not, why?', View: WhyView },
-  { id: 'tables', title: 'Tables', question: 'How does a host know where to send a packet?', View: TablesView },
-  {
-    id: 'traffic',
-    title: 'Traffic',
-    question: 'How much crosses the overlay, and what is dropped?',
-    View: TrafficView,
-  },
-  { id: 'topology', title: 'Topology', question: 'How are pods and hosts connected?', View: TopologyView },
+  { id: 'journey', View: JourneyView },
+  { id: 'why', View: WhyView },
+  { id: 'tables', View: TablesView },
+  { id: 'traffic', View: TrafficView },
+  { id: 'topology', View: TopologyView },
 ] as const
 
 /** `sidebar` stands in an `aside` beside every view. Its headings start at h2, those of a view at h3. */
 export function App({ source, sidebar }: { source: ClusterSource; sidebar?: ComponentChildren }) {
   const { cluster, samples, problem } = useCluster(source)
+  const { frame } = useTexts()
   const hash = useHash()
   const selected = Math.max(
     0,
     VIEWS.findIndex(({ id }) => id === hash.get('view')),
   )
-  const { id, question, View } = VIEWS[selected]!
+  const { id, View } = VIEWS[selected]!
   return (
     <>
       <header class="app-header">
@@ -43,7 +40,7 @@ export function App({ source, sidebar }: { source: ClusterSource; sidebar?: Comp
           flannelette{' '}
           {cluster && (
             <small>
-              {cluster.kind !== 'simulation' && cluster.kind} {cluster.name}
+              {cluster.kind === 'simulation' ? frame.simulation : `${frame.kinds[cluster.kind]} ${cluster.name}`}
             </small>
           )}
         </h1>
@@ -52,17 +49,18 @@ export function App({ source, sidebar }: { source: ClusterSource; sidebar?: Comp
       </header>
       <div class="app-body">
         {sidebar && (
-          <aside class="app-sidebar" aria-label="Controls">
+          <aside class="app-sidebar" aria-label={frame.controlsLabel}>
             {sidebar}
           </aside>
         )}
         <main class="app-main">
           <Problem text={problem} />
           <div id="view" role="tabpanel" aria-labelledby={`tab-${id}`}>
-            <h2 class="app-question">{question}</h2>
+            <h2 class="app-question">{frame.views[id].question}</h2>
             {cluster && <View source={source} cluster={cluster} samples={samples} />}
-            {!cluster && !problem && <p class="dim">Reading the cluster…</p>}
+            {!cluster && !problem && <p class="dim">{frame.reading}</p>}
           </div>
+          <TranslationNote />
         </main>
       </div>
     </>
@@ -88,6 +86,7 @@ function useCluster(source: ClusterSource) {
 
 /** Follows the tabs pattern of the ARIA Authoring Practices. */
 function Tabs({ selected }: { selected: number }) {
+  const { frame } = useTexts()
   useKeys(Object.fromEntries(VIEWS.map(({ id }, index) => [index + 1, () => setHash({ view: id })])))
   const onKeyDown = (event: KeyboardEvent) => {
     const index = { ArrowLeft: selected - 1, ArrowRight: selected + 1, Home: 0, End: -1 }[event.key]
@@ -100,8 +99,8 @@ function Tabs({ selected }: { selected: number }) {
   }
   // A click leaves no focus on the tab, so that the arrow keys go to the view afterwards.
   return (
-    <div class="app-tabs" role="tablist" aria-label="Views" onKeyDown={onKeyDown}>
-      {VIEWS.map(({ id, title }, index) => (
+    <div class="app-tabs" role="tablist" aria-label={frame.viewsLabel} onKeyDown={onKeyDown}>
+      {VIEWS.map(({ id }, index) => (
         <button
           key={id}
           id={`tab-${id}`}
@@ -117,7 +116,7 @@ function Tabs({ selected }: { selected: number }) {
             if (event.detail > 0) event.currentTarget.blur()
           }}
         >
-          {title} <KeyHint name={index + 1} />
+          {frame.views[id].title} <KeyHint name={index + 1} />
         </button>
       ))}
     </div>
@@ -125,6 +124,7 @@ function Tabs({ selected }: { selected: number }) {
 }
 
 function DisplaySettings() {
+  const { frame } = useTexts()
   const [system] = useState(() => matchMedia('(prefers-color-scheme: dark)'))
   const [isDark, setDark] = useState(system.matches)
   const [isLarge, setLarge] = useState(false)
@@ -135,8 +135,9 @@ function DisplaySettings() {
   }, [system, isDark, isLarge])
   return (
     <div class="controls app-display">
-      <Toggle label="Large text" shortcut="l" isOn={isLarge} onChange={setLarge} />
-      <Toggle label="Dark" shortcut="d" isOn={isDark} onChange={setDark} />
+      <Toggle label={frame.largeText} shortcut="l" isOn={isLarge} onChange={setLarge} />
+      <Toggle label={frame.dark} shortcut="d" isOn={isDark} onChange={setDark} />
+      <LanguageSwitch />
     </div>
   )
 }

@@ -1,0 +1,47 @@
+// The language of the page: `lang` in the URL hash, or else the browser's.
+import { type ComponentChildren, createContext } from 'preact'
+import { useContext, useLayoutEffect } from 'preact/hooks'
+import { chooseLanguage, LANGUAGES, type Language, type Texts } from '../texts/languages.ts'
+import { setHash, useHash } from './hooks.ts'
+
+const PageLanguage = createContext<Language>('en')
+
+/** Stands around the whole page. */
+export function WithLanguage({ children }: { children: ComponentChildren }) {
+  const language = chooseLanguage([useHash().get('lang') ?? '', ...navigator.languages])
+  useLayoutEffect(() => {
+    document.documentElement.lang = LANGUAGES[language].tag
+  }, [language])
+  return <PageLanguage.Provider value={language}>{children}</PageLanguage.Provider>
+}
+
+/** Returns the table of the page's language, and renders again when that changes. Keep no text of it in state. */
+export function useTexts(): Texts {
+  return LANGUAGES[useContext(PageLanguage)].texts
+}
+
+/** One button, which names the next language in that language. It keeps the focus when it is pressed. */
+export function LanguageSwitch() {
+  const codes = Object.keys(LANGUAGES) as Language[]
+  const next = codes[(codes.indexOf(useContext(PageLanguage)) + 1) % codes.length]!
+  return (
+    <button type="button" lang={LANGUAGES[next].tag} onClick={() => setHash({ lang: next })}>
+      {LANGUAGES[next].name}
+    </button>
+  )
+}
+
+export function TranslationNote() {
+  const { translationNote } = useTexts().frame
+  return translationNote === '' ? null : <p class="dim">{translationNote}</p>
+}
+
+/** Shows a text of the table, with what stands between backticks as code. */
+export function Prose({ text }: { text: string }) {
+  return <>{text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
+}
+
+/** Marks words that no table holds, such as a daemon's own message, so that a screen reader pronounces them. */
+export function English({ children }: { children: ComponentChildren }) {
+  return <span lang="en">{children}</span>
+}

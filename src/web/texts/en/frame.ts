@@ -1,0 +1,20 @@
+// The texts around the views: tabs, display settings, language.
+
+export const frame = {
+  views: {
+    journey: { title: 'Journey', question: 'What happens to a packet, step by step?' },
+    why: { title: 'Why', question: 'Would a packet arrive, and if not, why?' },
+    tables: { title: 'Tables', question: 'How does a host know where to send a packet?' },
+    traffic: { title: 'Traffic', question: 'How much crosses the overlay, and what is dropped?' },
+    topology: { title: 'Topology', question: 'How are pods and hosts connected?' },
+  },
+  kinds: { lab: 'lab', node: 'node' },
+  simulation: 'playground',
+  viewsLabel: 'Views',
+  controlsLabel: 'Controls',
+  reading: 'Reading the cluster…',
+  largeText: 'Large text',
+  dark: 'Dark',
+  /** Empty in the original. */
+  translationNote: '',
+}

@@ -1,0 +1,3 @@
+// The texts of the story of a lease.
+
+export const leases = {}

@@ -1,0 +1,3 @@
+// The texts of the tour.
+
+export const tour = {}

@@ -1,0 +1,7 @@
+// The type that ties a language to the English table: a text that is missing, or takes other values, does not compile.
+
+export type Translation<T> = T extends string
+  ? string
+  : T extends (...values: infer Values) => infer Text
+    ? (...values: Values) => Translation<Text>
+    : { readonly [Key in keyof T]: Translation<T[Key]> }

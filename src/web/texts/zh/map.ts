@@ -1,0 +1,5 @@
+// The texts of the map.
+import type { map as english } from '../en/map.ts'
+import type { Translation } from '../translation.ts'
+
+export const map: Translation<typeof english> = {}

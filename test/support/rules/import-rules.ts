@@ -58,7 +58,7 @@ const FLOORS: readonly (readonly string[])[] = [
   ['main.ts'],
   ['cli'],
   ['web'],
-  ['lab'],
+  ['lab', 'setup'],
   ['daemon', 'tools', 'cni'],
   ['model'],
   ['host'],

@@ -4,17 +4,27 @@ import type { Journey } from '../tools/trace/journey/journey.ts'
 import type { WhyAnswer } from '../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from './cluster.ts'
 import type { Sample } from './traffic-rates.ts'
+import type { Network } from './way/network.ts'
+import type { Trip } from './way/stop.ts'
 
 /** Each `watch…` returns the function that ends it. Promises reject with an Error whose message is shown. */
 export interface ClusterSource {
   /** The past of the counters, if the source knows it. Otherwise the page collects it from the snapshots. */
   readonly samples?: readonly Sample[]
+  /** The first exchange of the traffic that the user sent last, if the source sends traffic. Changes with the snapshot. */
+  readonly lastTrip?: Trip | null
   /** Tells the present state soon, and then each later one. Time runs backwards where a simulation is rewound. */
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void
   /** Daemons trace only while this lasts. `filter` is an expression as for `flannelette trace`; empty for all packets. */
   watchJourneys(filter: string, watcher: Watcher<RecentJourneys>): () => void
   tables(host: string): Promise<HostTables>
   why(question: WhyQuestion): Promise<WhyAnswer>
+  /** The devices and tables of all hosts, as they are now. */
+  network(): Promise<Network>
+  /** The way of an imagined packet and of its reply. Needs no engine on the path, and sends nothing. */
+  trip(question: WhyQuestion): Promise<Trip>
+  /** The way of a packet that engines have recorded. */
+  tripOf(journey: Journey): Promise<Trip>
 }
 
 export interface Watcher<T> {

@@ -11,7 +11,14 @@ export interface Scenario {
 /** Hosts are named as in the lab: `host1` has the pods `pod1.1` and `pod1.2`. IPv4 only. */
 export interface Setup {
   readonly hosts: number
-  readonly encapsulation: 'vxlan' | 'udp'
+  /** The backend. */
+  readonly encapsulation: 'vxlan' | 'udp' | 'host-gw'
+  /** Hosts whose VTEP is a device of the kernel; only with vxlan. */
+  readonly kernel?: readonly string[]
+  /** Hosts on a second link, with a router between both links. */
+  readonly routed?: readonly string[]
+  /** Hosts on one link reach each other's pods by routes; only with vxlan. */
+  readonly directRouting?: boolean
   /** The exercise whose fault is present from the start. */
   readonly exercise?: string
 }

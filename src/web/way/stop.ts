@@ -1,0 +1,185 @@
+// The way of a packet as a list of stops. All of it is data: the sentences are in the tables of texts.
+import type { DropReason, RecordedStep } from '../../../dataplane/index.ts'
+import type { Journey } from '../../tools/trace/journey/journey.ts'
+import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
+import type { FdbRow, NeighbourRow, Network, RouteRow } from './network.ts'
+
+/** Packets, and the tables that they met. */
+export interface Trip {
+  readonly network: Network
+  /** At least one, in the order of sending: a request and, if it arrived, its reply. */
+  readonly ways: readonly Way[]
+}
+
+export interface Way {
+  readonly leg: 'request' | 'reply'
+  /** Names of pods or hosts; an address where there is no name. */
+  readonly from: string
+  readonly to: string
+  /** At least one. */
+  readonly stops: readonly Stop[]
+  /** `dropped`: at the last stop. `out-of-sight`: the page does not know what lies behind the last stop. */
+  readonly end: 'delivered' | 'dropped' | 'out-of-sight'
+  /** What engines recorded of the packet; `null` if none did. */
+  readonly journey: Journey | null
+}
+
+/** The part of the map. `tunnel`: flannel.1, flannel0 and the like. `nic`: eth0 of a host. */
+export type Place =
+  | 'pod'
+  | 'veth'
+  | 'bridge'
+  | 'route'
+  | 'arp'
+  | 'fdb'
+  | 'tunnel'
+  | 'engine'
+  | 'nic'
+  | 'underlay'
+  | 'router'
+
+export interface Stop {
+  readonly place: Place
+  /** The name of a host; of the link at `underlay`; of the router at `router`. */
+  readonly host: string
+  /** Set at `pod` and `veth`. */
+  readonly pod: string | null
+  /** The device on which tcpdump shows exactly `headers`; `null` at a table, in an engine and on the underlay. */
+  readonly device: string | null
+  /** `out`: from the pod down to the underlay. `in`: up again. */
+  readonly side: 'out' | 'between' | 'in'
+  readonly space: 'kernel' | 'userspace' | 'wire'
+  /** The outermost first. At a table or in an engine: after its decision. */
+  readonly headers: readonly Header[]
+  readonly decision: Decision
+  /** The row that matched: the very object in the tables of the pod, the host or the router. */
+  readonly match: Match | null
+  /** Shows the row or the headers on a real host; at `pod` inside the pod. `null` if no command does. */
+  readonly command: string | null
+  /** True if an engine recorded the packet here. Otherwise the stop is derived from the tables. */
+  readonly isObserved: boolean
+  /** The trace of the engine that observed the stop, and those of its steps that belong here. */
+  readonly trace: PacketTrace | null
+  readonly steps: readonly RecordedStep[]
+}
+
+export type Match =
+  | { readonly table: 'routes'; readonly row: RouteRow }
+  | { readonly table: 'neighbours'; readonly row: NeighbourRow }
+  | { readonly table: 'fdb'; readonly row: FdbRow }
+
+/** A field is `null` where neither a table nor an engine tells it. */
+export type Header = {
+  readonly bytes: number
+  /** `link`: lasts for one hop. `tunnel`: added by the encapsulation. `packet`: what the pod sent. */
+  readonly part: 'link' | 'tunnel' | 'packet'
+} & (
+  | { readonly layer: 'ethernet'; readonly source: string | null; readonly destination: string | null }
+  | {
+      readonly layer: 'ipv4' | 'ipv6'
+      readonly source: string
+      readonly destination: string
+      /** Or the hop limit. */
+      readonly ttl: number
+    }
+  | { readonly layer: 'udp' | 'tcp'; readonly sourcePort: number | null; readonly destinationPort: number | null }
+  | { readonly layer: 'vxlan'; readonly vni: number }
+  /** `encrypted`: the pod's packet inside WireGuard, with padding and tag. */
+  | { readonly layer: 'icmp' | 'wireguard' | 'encrypted' | 'data' }
+)
+
+/** The values that each kind of decision has. `destination` is that of the pod's packet, `peer` a host's address. */
+export interface Decisions {
+  /** pod: the destination is in another subnet, so the frame goes to the gateway. */
+  'pod-gateway': { destination: string; gateway: string }
+  /** pod: the destination is in the pod's own subnet. */
+  'pod-neighbour': { destination: string }
+  /** veth: what enters one end of the pair leaves the other. */
+  'veth-out': { pod: string; port: string }
+  'veth-in': { pod: string; port: string }
+  /** bridge: the frame has the bridge's own MAC, so the host routes it. */
+  'bridge-up': { bridge: string }
+  /** bridge: the frame has the MAC of a pod on this bridge. */
+  'bridge-across': { bridge: string; destination: string }
+  /** bridge: ARP gives the MAC of the pod, and the frame leaves by its port. */
+  'bridge-down': { bridge: string; destination: string }
+  /** route: the route of a peer's subnet leads into the kernel's tunnel device. */
+  'route-tunnel': { destination: string; subnet: string; via: string; device: string }
+  /** route: one route for the whole pod network leads into a TUN or a WireGuard device. */
+  'route-network': { destination: string; subnet: string; device: string }
+  /** route: straight to the peer on the same link (host-gw, DirectRouting). */
+  'route-direct': { destination: string; subnet: string; via: string; device: string }
+  /** route: no route of flannel matches, but one of the underlay, such as the default route. */
+  'route-underlay': { destination: string; subnet: string; device: string }
+  /** route: the destination is behind this host's bridge. */
+  'route-local': { destination: string; subnet: string; device: string }
+  /** arp: the gateway of the route has the MAC of the peer's VTEP. */
+  'arp-vtep': { address: string; mac: string }
+  /** arp: ordinary ARP for the next hop on the underlay. */
+  'arp-link': { address: string }
+  /** fdb: the VTEP with that MAC is on that host; the tunnel headers are added. */
+  fdb: { mac: string; peer: string; vni: number }
+  /** tunnel: the kernel's VXLAN device takes the frame, or hands it up. */
+  'vxlan-out': { device: string }
+  'vxlan-in': { device: string; vni: number }
+  /** tunnel: a TUN hands the packet to a program, or takes it back. */
+  'tun-out': { device: string }
+  'tun-in': { device: string }
+  /** tunnel: the kernel's IP in IP device. */
+  'ipip-out': { device: string; peer: string }
+  'ipip-in': { device: string }
+  /** tunnel or engine: the allowed IPs choose the peer and its key. */
+  'wireguard-out': { destination: string; subnet: string; peer: string }
+  'wireguard-in': { peer: string }
+  /** engine: finds the lease of the destination. With VXLAN, `arp-vtep` and `fdb` follow. */
+  'engine-lookup': { destination: string; subnet: string }
+  /** engine: finds the lease and adds the outer headers (udp, ipip). */
+  'engine-wrap': { destination: string; subnet: string; peer: string }
+  /** engine: checks and removes the tunnel headers. */
+  'engine-unwrap': { peer: string }
+  /** nic: the frame leaves for the next hop, which is the peer or a router. */
+  'nic-out': { device: string; nextHop: string }
+  /** nic: the outer packet is for this host, and its port or protocol is that of the tunnel. */
+  'nic-in-tunnel': { device: string }
+  /** nic: the packet arrives without a tunnel. */
+  'nic-in-plain': { device: string }
+  /** underlay: a switch looks at the outermost MACs only. */
+  underlay: { nextHop: string }
+  /** router: it sees only the outermost IP header, whose destination is `address`. */
+  router: { address: string; subnet: string }
+  /** router: a route that a daemon wrote into the cloud's table. */
+  cloud: { address: string; subnet: string; peer: string }
+  /** pod, or route for the host's own address. */
+  deliver: { destination: string }
+  /** Any place. `detail` is English text of `why` or of the simulation, or empty. */
+  drop: { reason: Death; detail: string }
+}
+
+export type Decision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]
+
+/** Causes of death outside an engine. */
+export const PATH_DEATHS = [
+  /** No route of a pod, a host or a router matches, or the matching one refuses packets. */
+  'unroutable',
+  /** No ARP entry, and nobody on the link has the address. */
+  'no-neighbour',
+  'no-fdb-entry',
+  /** No WireGuard peer has the destination among its allowed IPs. */
+  'no-peer',
+  /** Longer than the MTU of a device or a link. */
+  'mtu',
+  'firewall',
+  /** Loss on the underlay. */
+  'lost',
+  /** Nothing listens on the port of the tunnel. */
+  'port-closed',
+  /** The receiver finds a wrong checksum. */
+  'damaged',
+  /** The receiver did not ask for this reply. */
+  'unasked',
+  /** `why` names the cause in `detail`. */
+  'other',
+] as const
+
+/** A kernel VTEP that drops for the same cause as the engine has the engine's reason. */
+export type Death = DropReason | (typeof PATH_DEATHS)[number]

@@ -10,33 +10,46 @@ import type { Writers } from './usage/result.ts'
 type LoadCommand = (output: Writers, exit: (code: number) => void) => Promise<CliCommand>
 
 /** By name, in the order of the help. */
-const COMMANDS: Readonly<Record<string, LoadCommand>> = {
+type Commands = Readonly<Record<string, LoadCommand>>
+
+const TO_RUN: Commands = {
   run: async (_, exit) =>
     (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
-  status: async (output, exit) => (await import('./status.ts')).statusCommand(output, exit),
-  lab: async () => (await import('./lab/lab.ts')).labCommand(),
   config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),
   'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),
   'install-cni': async (output) => (await import('./install-cni.ts')).installCniCommand(output),
-  'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
-  ping: async (_, exit) => (await import('./ping-node.ts')).pingNodeCommand(exit),
-  trace: async (_, exit) => (await import('./trace/trace.ts')).traceCommand(exit),
-  doctor: async (_, exit) => (await import('./doctor.ts')).doctorCommand(exit),
-  why: async (output, exit) => (await import('./trace/why.ts')).whyCommand(output, exit),
-  history: async (output) => (await import('./trace/history.ts')).historyCommand(output),
-  explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
-  bench: async (output, exit) => (await import('./bench.ts')).benchCommand(output, exit),
-  cleanup: async () => (await import('./cleanup.ts')).cleanupCommand(),
   migrate: async (output, exit) => (await import('./migrate.ts')).migrateCommand(output, exit),
+  cleanup: async () => (await import('./cleanup.ts')).cleanupCommand(),
   version: async (output) => (await import('./version.ts')).versionCommand(output),
   completion: async (output) => (await import('./completion/commands.ts')).completionCommand(output),
+}
+
+const TO_DIAGNOSE: Commands = {
+  status: async (output, exit) => (await import('./status.ts')).statusCommand(output, exit),
+  doctor: async (_, exit) => (await import('./doctor.ts')).doctorCommand(exit),
+  ping: async (_, exit) => (await import('./ping-node.ts')).pingNodeCommand(exit),
+  why: async (output, exit) => (await import('./trace/why.ts')).whyCommand(output, exit),
+  trace: async (_, exit) => (await import('./trace/trace.ts')).traceCommand(exit),
+  history: async (output) => (await import('./trace/history.ts')).historyCommand(output),
+}
+
+const TO_LEARN: Commands = {
+  lab: async () => (await import('./lab/lab.ts')).labCommand(),
+  explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
+  bench: async (output, exit) => (await import('./bench.ts')).benchCommand(output, exit),
+}
+
+/** Other programs call these commands, and the help leaves them out. */
+const HIDDEN: Commands = {
+  'install-cni-config': async (output) => (await import('./install-cni-config.ts')).installCniConfigCommand(output),
   __complete: async (output) => (await import('./completion/commands.ts')).candidatesCommand(output),
   extcap: async (output, exit) => (await import('./trace/extcap.ts')).extcapCommand(output, exit),
   'man-pages': async () => (await import('./usage/man-pages.ts')).manPagesCommand(),
 }
 
-/** Other programs call these commands, and the help leaves them out. */
-const HIDDEN = ['__complete', 'extcap', 'install-cni-config', 'man-pages']
+/** By their headings in the help. */
+const GROUPS = { 'Run a network': TO_RUN, Diagnose: TO_DIAGNOSE, Learn: TO_LEARN }
+const COMMANDS: Commands = Object.assign({}, ...Object.values(GROUPS), HIDDEN)
 
 /** Only a daemon with `--web-listen` loads the server. */
 const servePage: ServePage = async (...given) => (await import('../web/server/node-page.ts')).serveNodePage(...given)
@@ -69,5 +82,9 @@ export async function addCommands(
   exit: (code: number) => void,
 ): Promise<void> {
   const commands = await Promise.all(neededFor(argv).map((name) => COMMANDS[name]!(output, exit)))
-  for (const command of commands) root.addCommand(command, { hidden: HIDDEN.includes(command.name()) })
+  for (const command of commands) {
+    const [heading] = Object.entries(GROUPS).find(([, group]) => command.name() in group) ?? []
+    if (heading === undefined) root.addCommand(command, { hidden: true })
+    else root.addCommand(command.helpGroup(heading))
+  }
 }

@@ -13,7 +13,7 @@ interface Page {
   readonly synopsis: string
   /** A sentence. */
   readonly description: string
-  /** Arguments, subcommands and groups of options; no list is empty. */
+  /** Arguments, and groups of subcommands and of options; no list is empty. */
   readonly lists: readonly TermList[]
   readonly notes: readonly string[]
   readonly examples: readonly Example[]
@@ -23,14 +23,10 @@ interface Page {
 export function pageOf(command: CliCommand): Page {
   const options = command.createHelp().visibleOptions(command)
   const explained = command.registeredArguments.filter(({ description }) => description !== '')
-  const groupOf = (option: Option) => option.helpGroupHeading ?? 'Options'
   const lists: TermList[] = [
     { title: 'Arguments', entries: explained.map((one) => [one.name(), meaningOf(one)]) },
-    { title: 'Commands', entries: command.listedCommands.map((one) => [one.name(), one.description()]) },
-    ...[...new Set(options.map(groupOf))].map((title) => ({
-      title,
-      entries: options.filter((one) => groupOf(one) === title).map((one) => [termOf(one), meaningOf(one)] as const),
-    })),
+    ...grouped(command.listedCommands, (one) => [one.helpGroup() || 'Commands', one.name(), one.description()]),
+    ...grouped(options, (one) => [one.helpGroupHeading ?? 'Options', termOf(one), meaningOf(one)]),
   ]
   const exits = Object.entries(EXIT).flatMap(([name, code]) => {
     const meaning = command.exits[name as keyof typeof EXIT]
@@ -44,6 +40,15 @@ export function pageOf(command: CliCommand): Page {
     examples: command.examples,
     exits: { title: 'Exit codes', entries: exits },
   }
+}
+
+/** Returns a list for each title, in the order in which the titles first occur. */
+function grouped<T>(items: readonly T[], rowOf: (item: T) => [title: string, term: string, meaning: string]): TermList[] {
+  const rows = items.map(rowOf)
+  return [...new Set(rows.map(([title]) => title))].map((title) => ({
+    title,
+    entries: rows.filter(([own]) => own === title).map(([, term, meaning]) => [term, meaning] as const),
+  }))
 }
 
 /** An optional value follows an equals sign: `--ip-masq[=true|false]`. */

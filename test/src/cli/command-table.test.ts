@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { mainProgram } from '../../../src/base/own-program.ts'
+import { pageOf } from '../../../src/cli/usage/page.ts'
 import { program } from '../../../src/main.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
@@ -45,4 +46,13 @@ test('each command is found under its own name', async () => {
     expect(names).toContain(command.name())
     if (!['man-pages', '__complete'].includes(command.name())) expect(names).toHaveLength(1)
   }
+})
+
+test('the main help lists each command once, under run, diagnose or learn', async () => {
+  const root = await program({ out: () => {}, err: () => {} }, () => {})
+  const { lists } = pageOf(root)
+  expect(lists.map(({ title }) => title)).toEqual(['Run a network', 'Diagnose', 'Learn', 'Options'])
+  const groups = lists.slice(0, -1).map(({ entries }) => entries.map(([name]) => name))
+  expect(groups.flat()).toEqual(root.listedCommands.map((command) => command.name()))
+  expect(groups).toEqual(['run', 'doctor', 'lab'].map((name) => expect.arrayContaining([name])))
 })

@@ -11,7 +11,11 @@ export interface ExerciseText {
   /** What the users of the cluster report. */
   readonly story: string
   /** Asked before the learner looks; `answer` is an index into `choices`. */
-  readonly prediction: { readonly question: string; readonly choices: readonly string[]; readonly answer: number }
+  readonly prediction: {
+    readonly question: string
+    readonly choices: readonly [string, string, string]
+    readonly answer: number
+  }
   /** Where to look, what to compare, what to change. */
   readonly hints: readonly [string, string, string]
   /** The cause; shown with the solution. */

@@ -5,7 +5,7 @@ import { paragraph } from '../../base/wrap.ts'
 import type { Block, Page } from '../../tools/trace/html/page.ts'
 import { packetData } from '../../tools/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
-import { conclusionOf, headingOf, VERDICTS } from '../../tools/why/wording.ts'
+import { conclusionOf, headingOf, WHY_WORDS } from '../../tools/why/wording.ts'
 
 const SIGNS = { passed: 'good', stopped: 'bad', unknown: '?', 'out-of-sight': '-' } as const
 
@@ -27,13 +27,13 @@ export function whyText(answer: WhyAnswer, terminal: Terminal): string {
     })
     return `${paragraph(headingOf(leg), terminal)}${lines.join('')}\n`
   })
-  const verdict = `${paint('bold', VERDICTS[answer.verdict], terminal)}  `
+  const verdict = `${paint('bold', WHY_WORDS.verdicts[answer.verdict], terminal)}  `
   return legs.join('') + paragraph(conclusionOf(answer), terminal, verdict)
 }
 
 /** `ends` names both ends as the operator did. */
 export function whyPage(answer: WhyAnswer, ends: string): Page {
-  const verdict = { good: answer.obstacle === null, text: VERDICTS[answer.verdict] }
+  const verdict = { good: answer.obstacle === null, text: WHY_WORDS.verdicts[answer.verdict] }
   const blocks = conclusionOf(answer).map((text): Block => ({ kind: 'text', text }))
   const legs = answer.legs.map((leg) => ({ heading: headingOf(leg), blocks: blocksOf(leg) }))
   const about = `An imagined packet, followed by flannelette why at ${new Date().toISOString()}. Nothing was sent.`

@@ -1,41 +1,56 @@
-// The sentences of an answer, shared by the terminal and the web page.
+// The sentences of an answer, shared by the terminal and the web page, which passes the words of its language.
 import { describePacket } from '../../host/packet.ts'
-import type { Decision } from './course.ts'
+import type { Decision, ImaginedPacket } from './course.ts'
 import { listEndpoints } from './endpoints.ts'
 import type { WhyAnswer, WhyLeg } from './walk.ts'
 
-export const VERDICTS = { yes: 'YES', no: 'NO', unknown: 'UNKNOWN', 'not-here': 'NOT HERE' } as const
+export const WHY_WORDS = {
+  verdicts: { yes: 'YES', no: 'NO', unknown: 'UNKNOWN', 'not-here': 'NOT HERE' },
+  legs: { request: 'request', reply: 'reply' },
+  link: 'link',
+  heading: (leg: string, packet: ImaginedPacket) =>
+    `${leg}: ${describePacket({ ...packet, state: 'new', direction: 'output' })}, ${packet.sizeBytes} bytes`,
+  obstacle: (leg: string, where: string, text: string) => `${leg}, ${where}: ${text}`,
+  arrives: 'the request arrives, and so does a reply',
+  notHere: 'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
+  askOthers: 'ask the other node too, and test the underlay with flannelette ping NODE',
+  replyUnchecked: 'the path of the reply was not checked',
+  earlierStep: 'an earlier step may also stop it:',
+  oneEndpoint: (followed: string, others: string) => `only the endpoint ${followed} was followed; ask also for ${others}`,
+}
 
-export function headingOf({ name, packet }: WhyLeg): string {
-  return `${name}: ${describePacket({ ...packet, state: 'new', direction: 'output' })}, ${packet.sizeBytes} bytes`
+type WhyWords = typeof WHY_WORDS
+
+export function headingOf({ name, packet }: WhyLeg, words = WHY_WORDS): string {
+  return words.heading(words.legs[name], packet)
+}
+
+/** Returns the name of the host or pod, or the word for a link. */
+export function decisionPlace({ where }: Decision, words: WhyWords): string {
+  return where === 'link' ? words.link : where
 }
 
 /** Returns the lines below the verdict. */
-export function conclusionOf(answer: WhyAnswer): string[] {
-  if (answer.endpoints === undefined) return verdictLines(answer)
+export function conclusionOf(answer: WhyAnswer, words = WHY_WORDS): string[] {
+  if (answer.endpoints === undefined) return verdictLines(answer, words)
   const { followed, others } = answer.endpoints
-  return [...verdictLines(answer), `only the endpoint ${followed} was followed; ask also for ${listEndpoints(others)}`]
+  return [...verdictLines(answer, words), words.oneEndpoint(followed, listEndpoints(others))]
 }
 
-function verdictLines({ verdict, obstacle, legs }: WhyAnswer): string[] {
-  if (verdict === 'yes') return ['the request arrives, and so does a reply']
-  if (obstacle === null) {
-    return [
-      'nothing on this node stops the request or a reply; pods, underlay and other nodes were not read',
-      '→ ask the other node too, and test the underlay with flannelette ping NODE',
-    ]
-  }
-  const lines = obstacleLines(obstacle, legs)
-  if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver')
-    lines.push('the path of the reply was not checked')
+function verdictLines({ verdict, obstacle, legs }: WhyAnswer, words: WhyWords): string[] {
+  if (verdict === 'yes') return [words.arrives]
+  if (obstacle === null) return [words.notHere, `→ ${words.askOthers}`]
+  const lines = obstacleLines(obstacle, legs, words)
+  if (verdict === 'no' && legs.length === 1 && obstacle.step === 'deliver') lines.push(words.replyUnchecked)
   const doubt = legs.flatMap(({ decisions }) => decisions).find(({ result }) => result === 'unknown')
   if (doubt === undefined || verdict === 'unknown') return lines
-  return [...lines, 'an earlier step may also stop it:', ...obstacleLines(doubt, legs)]
+  return [...lines, words.earlierStep, ...obstacleLines(doubt, legs, words)]
 }
 
-function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[]): string[] {
-  const { where, text, notes = [], remedy } = obstacle
+function obstacleLines(obstacle: Decision, legs: readonly WhyLeg[], words: WhyWords): string[] {
+  const { text, notes = [], remedy } = obstacle
   // An obstacle is the first decision with its result. After JSON it is no longer the same object.
   const leg = legs.find(({ decisions }) => decisions.some(({ result }) => result === obstacle.result))!
-  return [`${leg.name}, ${where}: ${text}`, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]
+  const line = words.obstacle(words.legs[leg.name], decisionPlace(obstacle, words), text)
+  return [line, ...notes, ...(remedy === undefined ? [] : [`→ ${remedy}`])]
 }

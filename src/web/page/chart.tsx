@@ -3,6 +3,7 @@ import 'uplot/dist/uPlot.min.css'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { Card, Table } from './elements.tsx'
+import { useTexts } from './language.tsx'
 
 interface Pen {
   readonly stroke: string
@@ -49,13 +50,14 @@ interface ChartProps {
 }
 
 export function Chart({ title, unit, kind, seconds, series }: ChartProps) {
+  const { traffic } = useTexts()
   const pens = series.map((_, index) => PENS[kind][index % PENS[kind].length]!)
   const [isOpen, setOpen] = useState(false)
   const text = (value?: number | null) => (typeof value === 'number' ? withPrefix(value).trim() : '–')
   const rows = () =>
     seconds.map((time, row) => [COMPACT.format(Math.abs(time)), ...series.map(({ values }) => text(values[row]))])
   return (
-    <Card title={`${title}, in ${unit}`}>
+    <Card title={traffic.chartTitle(title, unit)}>
       <ul class="chart-legend">
         {series.map(({ label, values }, index) => (
           <li key={label}>
@@ -72,19 +74,19 @@ export function Chart({ title, unit, kind, seconds, series }: ChartProps) {
         ))}
       </ul>
       <Plot
-        key={series.length}
+        key={`${series.length} ${traffic.now}`}
         pens={pens}
-        label={`Chart: ${title}`}
+        label={traffic.chart(title)}
         data={[seconds, ...series.map(({ values }) => values)]}
       />
       <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-        <summary>{title} as a table</summary>
+        <summary>{traffic.asTable(title)}</summary>
         {isOpen && (
           <Table
             name={title}
-            columns={['Seconds ago', ...series.map(({ label }) => label)]}
+            columns={[traffic.secondsAgo, ...series.map(({ label }) => label)]}
             rows={rows().reverse()}
-            empty="No samples yet."
+            empty={traffic.noSamples}
           />
         )}
       </details>
@@ -94,6 +96,7 @@ export function Chart({ title, unit, kind, seconds, series }: ChartProps) {
 
 /** A canvas does not follow CSS, so the plot is made again when its size or the theme changes. */
 function Plot({ label, pens, data }: { label: string; pens: readonly Pen[]; data: uPlot.AlignedData }) {
+  const { now } = useTexts().traffic
   const frame = useRef<HTMLDivElement>(null)
   const [state] = useState<{ data: uPlot.AlignedData; plot?: uPlot }>({ data })
   useLayoutEffect(() => {
@@ -104,7 +107,7 @@ function Plot({ label, pens, data }: { label: string; pens: readonly Pen[]; data
     const element = frame.current!
     const draw = () => {
       state.plot?.destroy()
-      state.plot = new uPlot(plotOptions(element, pens), state.data, element)
+      state.plot = new uPlot(plotOptions(element, pens, now), state.data, element)
     }
     const size = new ResizeObserver(draw)
     size.observe(element)
@@ -119,7 +122,7 @@ function Plot({ label, pens, data }: { label: string; pens: readonly Pen[]; data
   return <div ref={frame} class="chart-plot" role="img" aria-label={label} />
 }
 
-function plotOptions(element: HTMLElement, pens: readonly Pen[]): uPlot.Options {
+function plotOptions(element: HTMLElement, pens: readonly Pen[], now: string): uPlot.Options {
   const { color, fontSize, fontFamily } = getComputedStyle(element)
   const em = Math.round(Number.parseFloat(fontSize))
   const axis = {
@@ -145,7 +148,7 @@ function plotOptions(element: HTMLElement, pens: readonly Pen[]): uPlot.Options 
         size: 2 * em,
         space: 6 * em,
         incrs: TICK_STEPS,
-        values: (_, ticks) => ticks.map((tick) => (tick === 0 ? 'now' : `${tick} s`)),
+        values: (_, ticks) => ticks.map((tick) => (tick === 0 ? now : `${tick} s`)),
       },
       { ...axis, size: 4 * em, space: 1.5 * em, incrs: TICK_STEPS, values: (_, ticks) => ticks.map(withPrefix) },
     ],

@@ -1,11 +1,12 @@
 // Small elements that several views use.
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
+import { Reported } from './language.tsx'
 
 export function Problem({ text }: { text: string | undefined }) {
   return text ? (
     <p class="problem" role="alert">
-      {text}
+      <Reported text={text} />
     </p>
   ) : null
 }

@@ -25,6 +25,11 @@ export function useHash(): URLSearchParams {
   return hashParameters()
 }
 
+/** A lecturer's link has `why=off`. No view then names a cause that the learner could not observe. */
+export function useIsWhyOff(): boolean {
+  return useHash().get('why') === 'off'
+}
+
 /**
  * Binds actions to values of `KeyboardEvent.key`; a letter works in either case. Keys typed into a form field, or with
  * Ctrl, Alt or Meta, are left alone.

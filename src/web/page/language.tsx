@@ -41,7 +41,17 @@ export function Prose({ text }: { text: string }) {
   return <>{text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>))}</>
 }
 
-/** Marks words that no table holds, such as a daemon's own message, so that a screen reader pronounces them. */
+/** Marks words that no table holds, so that a screen reader pronounces them. */
 export function English({ children }: { children: ComponentChildren }) {
   return <span lang="en">{children}</span>
+}
+
+/** Runs of Chinese characters and full-width punctuation. */
+const CHINESE = /([\p{Script=Han}\u3000-\u303f\uff00-\uffef]+)/u
+const TWO_WORDS = /[a-z] [a-z]/i
+
+/** Shows a text that may be, or quote, a message of a daemon or an error. Those are English on every page. */
+export function Reported({ text }: { text: string }) {
+  const marked = (part: string, index: number) => (TWO_WORDS.test(part) ? <English key={index}>{part}</English> : part)
+  return <>{useContext(PageLanguage) === 'en' ? text : text.split(CHINESE).map(marked)}</>
 }

@@ -1,24 +1,21 @@
 // The Tables view: the leases, the three tables that a host derives from them, and their changes.
-import { formatSpan, pluralize } from '../../base/text.ts'
+import { formatSpan } from '../../base/text.ts'
 import type { History } from '../../model/api/history.ts'
 import type { ClusterSnapshot, HostTables, LeaseRow } from '../cluster.ts'
 import type { ClusterSource } from '../source.ts'
+import { wordFor } from '../texts/translation.ts'
 import { Card, Choice, Problem, Table } from './elements.tsx'
 import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
+import { Reported, useTexts } from './language.tsx'
 
 /** A kernel's tables can change without any change in the snapshot. */
 const REFRESH_MS = 5000
-
-const ORIGINS = {
-  kernel: 'These tables are read from the kernel.',
-  engine: 'The daemon keeps these rows in one table; Linux would use three.',
-  cloud: 'These routes are in the cloud. The host sends all packets to its default gateway.',
-}
 
 /** By dataplane, what shows the next hops where `ip route` does not. */
 const ROUTE_COMMANDS: Readonly<Record<string, string>> = { wireguard: 'wg show' }
 
 export function TablesView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
+  const { tables: texts, terms } = useTexts()
   const hash = useHash()
   const names = cluster.hosts.filter(({ dataplane }) => dataplane !== '').map(({ name }) => name)
   const host = names.find((name) => name === hash.get('host')) ?? names[0] ?? ''
@@ -32,14 +29,14 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
     <div class="stack">
       <div class="controls">
         <Choice
-          label="Host"
+          label={terms.host}
           value={host}
           options={names.map((name) => [name, name])}
           onChange={(host) => setHash({ host })}
         />
         {subnet && (
           <Choice
-            label="Mark the rows for"
+            label={texts.markRows}
             value={subnet}
             options={targets.map(([one, name]) => [one, `${one} (${name})`])}
             onChange={(subnet) => setHash({ subnet })}
@@ -49,7 +46,7 @@ export function TablesView({ source, cluster }: { source: ClusterSource; cluster
       <Leases cluster={cluster} marked={owner} hasVteps={hasVteps} />
       <Problem text={problem} />
       {tables && <Lookups tables={tables} subnet={subnet} hasVteps={hasVteps} command={command} />}
-      {tables && (hasVteps || tables.origin === 'cloud') && <div class="dim">{ORIGINS[tables.origin]}</div>}
+      {tables && (hasVteps || tables.origin === 'cloud') && <div class="dim">{texts.origins[tables.origin]}</div>}
       {tables && <Changes host={host} history={tables.history} />}
     </div>
   )
@@ -62,22 +59,23 @@ function subnetOwners({ hosts, leases }: ClusterSnapshot): [subnet: string, host
 }
 
 function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; hasVteps: boolean }) {
+  const { tables: texts, terms } = useTexts()
   const { leases, timeMs } = props.cluster
   const columns: Record<string, (lease: LeaseRow) => string> = {
-    Host: ({ host }) => host,
-    'Pod subnet': ({ subnet }) => subnet,
-    ...(props.hasVteps && { 'Tunnel endpoint (VTEP) MAC': ({ mac }) => mac || 'none' }),
-    'Public address': ({ publicIp }) => publicIp,
+    [terms.host]: ({ host }) => host,
+    [texts.podSubnet]: ({ subnet }) => subnet,
+    ...(props.hasVteps && { [texts.endpointMac]: ({ mac }: LeaseRow) => mac || texts.noMac }),
+    [terms.publicAddress]: ({ publicIp }) => publicIp,
     ...(leases.some(({ expires }) => expires !== null) && {
-      'Expires in': ({ expires }) => (expires === null ? 'no expiry known' : formatSpan(Date.parse(expires) - timeMs)),
+      [texts.expiresIn]: ({ expires }: LeaseRow) => (expires === null ? texts.noExpiry : formatSpan(Date.parse(expires) - timeMs)),
     }),
   }
   return (
-    <Card title="Leases: what each host announces in the store">
+    <Card title={texts.leasesTitle}>
       <Table
-        name="Leases"
+        name={texts.leases}
         columns={Object.keys(columns)}
-        empty="No host holds a lease."
+        empty={texts.noLeases}
         marked={leases.findIndex(({ host }) => host === props.marked)}
         rows={leases.map((lease) => Object.values(columns).map((cell) => cell(lease)))}
       />
@@ -87,6 +85,7 @@ function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; h
 
 /** Each marked row is found by the result of the one before, so the marks end where a row is missing. */
 function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVteps: boolean; command: string }) {
+  const { tables: texts, terms } = useTexts()
   const { tables, subnet, hasVteps, command } = props
   const { routes, neighbours, fdb } = tables
   const route = routes.findIndex((row) => row.subnet === subnet)
@@ -94,38 +93,38 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
   const neighbour = neighbours.findIndex((row) => row.address === via)
   const mac = neighbours[neighbour]?.mac
   const entry = fdb.findIndex((row) => row.mac === mac)
-  const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ No row for {key}.</p>
+  const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ {texts.noRow(key)}</p>
   return (
     <div class="tables-lookups">
-      <Card title="1. Which next hop?" about={tables.origin !== 'cloud' && <code>{command}</code>}>
+      <Card title={texts.whichHop} about={tables.origin !== 'cloud' && <code>{command}</code>}>
         <Table
-          name="Routes"
-          columns={['Subnet', 'Next hop', 'Device']}
+          name={texts.routes}
+          columns={[terms.subnet, texts.nextHop, texts.device]}
           rows={routes.map((row) => [row.subnet, row.via, row.device])}
           marked={route}
-          empty="The table is empty."
+          empty={texts.empty}
         />
         {missing(subnet, route)}
       </Card>
       {hasVteps && (
         <>
-          <Card title="2. What is its MAC?" about={<code>ip neigh</code>}>
+          <Card title={texts.whichMac} about={<code>ip neigh</code>}>
             <Table
-              name="Neighbours"
-              columns={['Next hop', 'VTEP MAC']}
+              name={texts.neighbours}
+              columns={[texts.nextHop, terms.vtepMac]}
               rows={neighbours.map((row) => [row.address, row.mac])}
               marked={neighbour}
-              empty="The table is empty."
+              empty={texts.empty}
             />
             {missing(via, neighbour)}
           </Card>
-          <Card title="3. Where is that MAC?" about={<code>bridge fdb</code>}>
+          <Card title={texts.whereMac} about={<code>bridge fdb</code>}>
             <Table
               name="FDB"
-              columns={['VTEP MAC', 'Public address']}
+              columns={[terms.vtepMac, terms.publicAddress]}
               rows={fdb.map((row) => [row.mac, row.destination])}
               marked={entry}
-              empty="The table is empty."
+              empty={texts.empty}
             />
             {missing(mac, entry)}
           </Card>
@@ -136,29 +135,30 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
 }
 
 function Changes({ host, history: { generations, forgotten } }: { host: string; history: History }) {
+  const { tables: texts, terms } = useTexts()
   const rows = generations.toReversed().map(({ time, generation, cause, changes, moreChanges }) => [
     time.slice(0, 19).replace('T', ' '),
     generation,
-    cause,
+    <Reported key="cause" text={wordFor(texts.phrases, cause)} />,
     <>
       {changes.map(({ kind, subnets, publicIp, detail }) => (
         <div key={`${kind} ${subnets}`}>
-          <b class={kind === 'removed' ? 'bad' : 'good'}>{kind}</b> {subnets.join(' and ')} at {publicIp}
-          {detail && `: ${detail}`}
+          <b class={kind === 'removed' ? 'bad' : 'good'}>{texts.kinds[kind]}</b> {texts.peer(subnets, publicIp)}
+          {detail && <Reported text={terms.labelled('', wordFor(texts.phrases, detail))} />}
         </div>
       ))}
-      {moreChanges > 0 && `and ${pluralize(moreChanges, 'unlisted change')}`}
+      {moreChanges > 0 && texts.unlisted(moreChanges)}
     </>,
   ])
   return (
-    <Card title={`Changes on ${host}, the latest first`}>
+    <Card title={texts.changesOn(host)}>
       <Table
-        name="Changes"
-        columns={['Time, UTC', 'Table generation', 'Cause', 'Peers']}
+        name={texts.changes}
+        columns={[texts.time, texts.generation, texts.cause, texts.peers]}
         rows={rows}
-        empty="No change is recorded."
+        empty={texts.noChanges}
       />
-      {forgotten > 0 && <p class="dim">No longer kept: {pluralize(forgotten, 'earlier generation')}.</p>}
+      {forgotten > 0 && <p class="dim">{texts.forgotten(forgotten)}</p>}
     </Card>
   )
 }

@@ -3,19 +3,32 @@ import { useState } from 'preact/hooks'
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
 import type { Decision } from '../../tools/why/course.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
-import { conclusionOf, headingOf, VERDICTS } from '../../tools/why/wording.ts'
+import { conclusionOf, decisionPlace, headingOf } from '../../tools/why/wording.ts'
 import type { ClusterSnapshot, HostSnapshot, WhyQuestion } from '../cluster.ts'
 import type { ClusterSource } from '../source.ts'
+import { wordFor } from '../texts/translation.ts'
 import { Card, Choice, Problem, TextField } from './elements.tsx'
-import { revisionOf, setHash, useAnswer, useHash } from './hooks.ts'
-import { PROTOCOL_OPTIONS, SIZE_LABEL, STEP_TITLES } from './wording.ts'
+import { revisionOf, setHash, useAnswer, useHash, useIsWhyOff } from './hooks.ts'
+import { Reported, useTexts } from './language.tsx'
+import { PROTOCOL_OPTIONS } from './wording.ts'
 
 const PING_BYTES = 84
 const SIGNS = { passed: '✓', stopped: '✗', unknown: '?', 'out-of-sight': '–' } as const
 const WORST_FIRST = ['stopped', 'unknown', 'out-of-sight', 'passed'] as const
 const RESULTS = { yes: 'passed', no: 'stopped', unknown: 'unknown', 'not-here': 'out-of-sight' } as const
 
-export function WhyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
+interface WhyProps {
+  readonly source: ClusterSource
+  readonly cluster: ClusterSnapshot
+}
+
+export function WhyView(props: WhyProps) {
+  const { why } = useTexts()
+  return useIsWhyOff() ? <p>{why.switchedOff}</p> : <Inquiry {...props} />
+}
+
+function Inquiry({ source, cluster }: WhyProps) {
+  const { why, terms } = useTexts()
   const question = questionOf(useHash(), cluster)
   const { from, to, protocol, sizeBytes } = question
   const [repeats, setRepeats] = useState(0)
@@ -24,28 +37,28 @@ export function WhyView({ source, cluster }: { source: ClusterSource; cluster: C
   return (
     <div class="stack">
       <div class="controls">
-        <Endpoint label="From" value={from} cluster={cluster} onChange={(from) => setHash({ from })} />
-        <button type="button" aria-label="Swap" title="Swap" onClick={() => setHash({ from: to, to: from })}>
+        <Endpoint label={terms.from} value={from} cluster={cluster} onChange={(from) => setHash({ from })} />
+        <button type="button" aria-label={why.swap} title={why.swap} onClick={() => setHash({ from: to, to: from })}>
           ⇄
         </button>
-        <Endpoint label="To" value={to} cluster={cluster} onChange={(to) => setHash({ to })} />
+        <Endpoint label={terms.to} value={to} cluster={cluster} onChange={(to) => setHash({ to })} />
         <Choice
-          label="Protocol"
+          label={terms.protocol}
           value={protocol}
           options={PROTOCOL_OPTIONS}
           onChange={(protocol) => setHash({ protocol })}
         />
-        <TextField label={SIZE_LABEL} size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
+        <TextField label={terms.size} size={5} value={`${sizeBytes}`} onChange={(size) => setHash({ size })} />
         {cluster.kind !== 'simulation' && (
           <button type="button" onClick={() => setRepeats(repeats + 1)}>
-            Ask again
+            {why.askAgain}
           </button>
         )}
-        <p class="dim">{isLoading ? 'Reading the path…' : 'No packet is sent.'}</p>
+        <p class="dim">{isLoading ? why.reading : why.nothingSent}</p>
       </div>
       <Problem text={problem} />
       <div role="status" aria-busy={isLoading}>
-        {value === null ? 'Type an address and press Enter.' : value && <Verdict answer={value} />}
+        {value === null ? why.typeAddress : value && <Verdict answer={value} />}
       </div>
       {value?.legs.map((leg) => (
         <Leg key={leg.name} leg={leg} />
@@ -77,6 +90,7 @@ function endpointsOf(host: HostSnapshot, { kind }: ClusterSnapshot): string[] {
 }
 
 function Endpoint(props: { label: string; value: string; cluster: ClusterSnapshot; onChange(value: string): void }) {
+  const { why, terms } = useTexts()
   const { label, value, cluster, onChange } = props
   const names = cluster.hosts.flatMap((host) => endpointsOf(host, cluster))
   const isMember = names.includes(value)
@@ -85,23 +99,28 @@ function Endpoint(props: { label: string; value: string; cluster: ClusterSnapsho
       <Choice
         label={label}
         value={isMember ? value : ''}
-        options={[...names.map((name) => [name, name] as const), ['', 'an address…']]}
+        options={[...names.map((name) => [name, name] as const), ['', terms.anAddress]]}
         onChange={onChange}
       />
-      {!isMember && <TextField label={`${label} address`} size={15} value={value} onChange={onChange} />}
+      {!isMember && <TextField label={why.addressOf(label)} size={15} value={value} onChange={onChange} />}
     </>
   )
 }
 
 function Verdict({ answer }: { answer: WhyAnswer }) {
-  const [conclusion, ...notes] = conclusionOf(answer)
+  const { words } = useTexts().why
+  const [conclusion = '', ...notes] = conclusionOf(answer, words)
   return (
     <div class="why-verdict" data-result={RESULTS[answer.verdict]}>
-      <strong>{VERDICTS[answer.verdict]}</strong>
+      <strong>{words.verdicts[answer.verdict]}</strong>
       <div>
-        <b>{conclusion}</b>
+        <b>
+          <Reported text={conclusion} />
+        </b>
         {notes.map((note, index) => (
-          <div key={index}>{note}</div>
+          <div key={index}>
+            <Reported text={note} />
+          </div>
         ))}
       </div>
     </div>
@@ -109,23 +128,26 @@ function Verdict({ answer }: { answer: WhyAnswer }) {
 }
 
 function Leg({ leg }: { leg: WhyLeg }) {
+  const { why } = useTexts()
   return (
-    <Card title={headingOf(leg)}>
+    <Card title={headingOf(leg, why.words)}>
       <ol class="why-path">
         {placesOf(leg.decisions).map((decisions, index) => {
           const worst = WORST_FIRST.find((wanted) => decisions.some(({ result }) => result === wanted))!
           return (
             <li key={index}>
               <b class="why-place" data-result={worst}>
-                <Sign result={worst} /> {decisions[0]!.where}
+                <Sign result={worst} /> {decisionPlace(decisions[0]!, why.words)}
               </b>
               <dl>
                 {decisions.map(({ step, result, text }, row) => (
                   <div key={row} class={result === 'stopped' || result === 'unknown' ? 'bad' : ''}>
                     <dt>
-                      <Sign result={result} /> {STEP_TITLES[step] ?? step}
+                      <Sign result={result} /> {wordFor(why.steps, step)}
                     </dt>
-                    <dd>{text}</dd>
+                    <dd>
+                      <Reported text={text} />
+                    </dd>
                   </div>
                 ))}
               </dl>
@@ -138,8 +160,9 @@ function Leg({ leg }: { leg: WhyLeg }) {
 }
 
 function Sign({ result }: { result: Decision['result'] }) {
+  const { why } = useTexts()
   return (
-    <span role="img" aria-label={result}>
+    <span role="img" aria-label={why.results[result]}>
       {SIGNS[result]}
     </span>
   )

@@ -1,6 +1,7 @@
-// The panels that change the cluster: a host, a lease, a pod, the underlay, or all of it.
+// The panels that change the cluster: a host, a lease, a pod, or the underlay.
 import { useState } from 'preact/hooks'
 import { Choice } from '../page/elements.tsx'
+import { useTexts } from '../page/language.tsx'
 import {
   HEALTHY_LINK,
   type HostSettings,
@@ -9,47 +10,47 @@ import {
   RANGES,
   type Setup,
 } from '../simulation/scenario.ts'
+import type { Texts } from '../texts/languages.ts'
 import { type Fields, Form, optionsOf, Panel } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 
-const UDP_HOST_FIELDS: Fields<HostSettings> = {
-  mtuBytes: { label: 'Tunnel MTU', range: RANGES.mtuBytes },
-  port: { label: 'UDP port', range: RANGES.port },
-  sourceCheck: { label: 'Source check', options: optionsOf(['strict', 'peer', 'off']) },
+function hostFields({ terms, playground: { host } }: Texts, { encapsulation }: Setup): Fields<HostSettings> {
+  return {
+    mtuBytes: { label: host.mtu, range: RANGES.mtuBytes },
+    ...(encapsulation !== 'host-gw' && {
+      port: { label: host.port, range: RANGES.port },
+      sourceCheck: { label: host.sourceCheck, options: optionsOf(['strict', 'peer', 'off']) },
+    }),
+    ...(encapsulation === 'vxlan' && {
+      vni: { label: 'VNI', range: RANGES.vni },
+      mac: { label: terms.vtepMac, fillsRow: true },
+    }),
+  }
 }
-const MAC_FIELD = { label: 'VTEP MAC', fillsRow: true }
-const HOST_FIELDS = {
-  udp: UDP_HOST_FIELDS,
-  vxlan: { ...UDP_HOST_FIELDS, vni: { label: 'VNI', range: RANGES.vni }, mac: MAC_FIELD },
+
+function leaseFields({ terms }: Texts, { encapsulation }: Setup): Fields<LeaseFields> {
+  return {
+    subnet: { label: terms.subnet, fillsRow: true },
+    publicIp: { label: terms.publicAddress, fillsRow: true },
+    ...(encapsulation === 'vxlan' && { mac: { label: terms.vtepMac, fillsRow: true } }),
+  }
 }
-const UDP_LEASE_FIELDS: Fields<LeaseFields> = {
-  subnet: { label: 'Subnet', fillsRow: true },
-  publicIp: { label: 'Public address', fillsRow: true },
-}
-const LEASE_FIELDS = { udp: UDP_LEASE_FIELDS, vxlan: { ...UDP_LEASE_FIELDS, mac: MAC_FIELD } }
-const LINK_FIELDS: Fields<LinkSettings> = {
-  lossPercent: { label: 'Lose, %', range: RANGES.percent },
-  duplicatePercent: { label: 'Duplicate, %', range: RANGES.percent },
-  reorderPercent: { label: 'Reorder, %', range: RANGES.percent },
-  corruptPercent: { label: 'Corrupt, %', range: RANGES.percent },
-  mtuBytes: { label: 'Link MTU', range: RANGES.mtuBytes },
-  isBlocked: {
-    label: 'Firewall',
-    options: [
-      [false, 'open'],
-      [true, 'blocked'],
-    ],
-  },
-}
-const SETUP_FIELDS: Fields<Setup> = {
-  hosts: { label: 'Hosts', range: RANGES.hosts },
-  encapsulation: {
-    label: 'Encapsulation',
-    options: [
-      ['vxlan', 'VXLAN'],
-      ['udp', 'plain UDP'],
-    ],
-  },
+
+function linkFields({ playground: { underlay } }: Texts): Fields<LinkSettings> {
+  return {
+    lossPercent: { label: underlay.lose, range: RANGES.percent },
+    duplicatePercent: { label: underlay.duplicate, range: RANGES.percent },
+    reorderPercent: { label: underlay.reorder, range: RANGES.percent },
+    corruptPercent: { label: underlay.corrupt, range: RANGES.percent },
+    mtuBytes: { label: underlay.mtu, range: RANGES.mtuBytes },
+    isBlocked: {
+      label: underlay.firewall,
+      options: [
+        [false, underlay.open],
+        [true, underlay.blocked],
+      ],
+    },
+  }
 }
 
 const hostNames = ({ cluster }: Session) => cluster.hosts.map(({ name }) => name)
@@ -61,51 +62,48 @@ function disclosed<T>(session: Session, values: Partial<T>): Partial<T> {
   return isExercise(session) ? {} : values
 }
 
-/** Returns the edits of a form, of which there must be one. */
-function atLeastOne<T extends object>(edits: T): T {
-  if (Object.keys(edits).length === 0) throw new Error('Nothing to apply; change a field first.')
-  return edits
-}
-
 export function HostPanel({ session }: { session: Session }) {
+  const texts = useTexts()
+  const { terms, playground } = texts
   const { simulation } = session
   const [host, setHost] = useState(hostNames(session)[1]!)
   return (
-    <Panel title="Change a host" about="Only this host changes. Its peers are not told.">
-      <Choice label="Host" value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
+    <Panel title={playground.host.title} about={playground.host.about}>
+      <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
       <Form<HostSettings>
         key={host}
-        fields={HOST_FIELDS[simulation.scenario.setup.encapsulation]}
+        fields={hostFields(texts, simulation.scenario.setup)}
         values={disclosed(session, simulation.settingsOf(host))}
-        submit="Apply"
-        onSubmit={(edits) => session.apply({ kind: 'configure', host, ...atLeastOne(edits) })}
+        submit={terms.apply}
+        needsEdit
+        onSubmit={(edits) => session.apply({ kind: 'configure', host, ...edits })}
       />
     </Panel>
   )
 }
 
 export function LeasePanel({ session }: { session: Session }) {
+  const texts = useTexts()
+  const { terms, playground } = texts
   const [host, setHost] = useState(hostNames(session)[1]!)
   const lease = session.cluster.leases.find((row) => row.host === host)
   const renew = () => session.apply({ kind: 'renew-lease', host })
   return (
-    <Panel
-      title="Change a lease"
-      about="Peers build their tables from leases. Renew publishes the real values of the host."
-    >
-      <Choice label="Host" value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
+    <Panel title={playground.lease.title} about={playground.lease.about}>
+      <Choice label={terms.host} value={host} options={optionsOf(hostNames(session))} onChange={setHost} />
       {lease === undefined && !isExercise(session) ? (
-        <Form key={host} fields={{}} values={{}} submit="Renew" onSubmit={renew}>
-          <p class="play-full-row">{host} has no lease.</p>
+        <Form key={host} fields={{}} values={{}} submit={playground.lease.renew} onSubmit={renew}>
+          <p class="play-full-row">{playground.lease.none(host)}</p>
         </Form>
       ) : (
         <Form<LeaseFields>
           key={host}
-          fields={LEASE_FIELDS[session.simulation.scenario.setup.encapsulation]}
+          fields={leaseFields(texts, session.simulation.scenario.setup)}
           values={disclosed(session, lease ?? {})}
-          submit="Apply"
-          buttons={{ Expire: () => session.apply({ kind: 'expire-lease', host }), Renew: renew }}
-          onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...atLeastOne(edits) })}
+          submit={terms.apply}
+        needsEdit
+          buttons={{ [playground.lease.expire]: () => session.apply({ kind: 'expire-lease', host }), [playground.lease.renew]: renew }}
+          onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...edits })}
         />
       )}
     </Panel>
@@ -113,42 +111,47 @@ export function LeasePanel({ session }: { session: Session }) {
 }
 
 export function PodPanel({ session }: { session: Session }) {
+  const { terms, playground } = useTexts()
   const [pod, setPod] = useState(FIRST_PING.from)
   const names = session.cluster.hosts.flatMap(({ pods }) => pods.map(({ name }) => name))
   return (
-    <Panel title="Change a pod" about="A pod can write any source address. The receiving host checks it.">
-      <Choice label="Pod" value={pod} options={optionsOf(names)} onChange={setPod} />
+    <Panel title={playground.pod.title} about={playground.pod.about}>
+      <Choice label={playground.pod.pod} value={pod} options={optionsOf(names)} onChange={setPod} />
       <Form<{ address: string }>
         key={pod}
-        fields={{ address: { label: 'Source address', fillsRow: true } }}
+        fields={{ address: { label: playground.pod.source, fillsRow: true } }}
         values={disclosed(session, { address: session.simulation.sourceOf(pod) })}
-        submit="Apply"
-        onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: atLeastOne(edits).address! })}
+        submit={terms.apply}
+        needsEdit
+        onSubmit={(edits) => session.apply({ kind: 'pod-source', pod, address: edits.address! })}
       />
     </Panel>
   )
 }
 
 export function UnderlayPanel({ session }: { session: Session }) {
+  const texts = useTexts()
+  const { terms, playground } = texts
   const [from, setFrom] = useState(hostNames(session)[0]!)
   const [to, setTo] = useState(hostNames(session)[1]!)
-  const options = [...optionsOf(hostNames(session)), ['*', 'every host'] as const]
-  const change = (settings: Partial<LinkSettings>) => session.apply({ kind: 'link', from, to, ...atLeastOne(settings) })
+  const options = [...optionsOf(hostNames(session)), ['*', playground.underlay.everyHost] as const]
+  const change = (settings: Partial<LinkSettings>) => session.apply({ kind: 'link', from, to, ...settings })
   return (
-    <Panel title="Disturb the underlay" about="Each direction between two hosts has separate settings.">
+    <Panel title={playground.underlay.title} about={playground.underlay.about}>
       <div class="play-grid">
-        <Choice label="Leaving" value={from} options={options} onChange={setFrom} />
-        <Choice label="Entering" value={to} options={options} onChange={setTo} />
+        <Choice label={playground.underlay.leaving} value={from} options={options} onChange={setFrom} />
+        <Choice label={playground.underlay.entering} value={to} options={options} onChange={setTo} />
       </div>
       {from === to && from !== '*' ? (
-        <p>Choose two different hosts.</p>
+        <p>{playground.underlay.chooseTwo}</p>
       ) : (
         <Form<LinkSettings>
           key={`${from} ${to}`}
-          fields={LINK_FIELDS}
+          fields={linkFields(texts)}
           values={disclosed(session, commonSettings(session, from, to))}
-          submit="Apply"
-          buttons={isExercise(session) ? {} : { Heal: () => change(HEALTHY_LINK) }}
+          submit={terms.apply}
+        needsEdit
+          buttons={isExercise(session) ? {} : { [playground.underlay.heal]: () => change(HEALTHY_LINK) }}
           onSubmit={change}
         />
       )}
@@ -168,20 +171,5 @@ function commonSettings(session: Session, from: string, to: string): Partial<Lin
     Object.entries(links[0]!).filter(([name, value]) =>
       links.every((link) => link[name as keyof LinkSettings] === value),
     ),
-  )
-}
-
-export function ClusterPanel({ session }: { session: Session }) {
-  const { setup, seed } = session.simulation.scenario
-  const values = { hosts: setup.hosts, encapsulation: setup.encapsulation }
-  return (
-    <Panel title="New cluster" about="Discards all actions, and starts a cluster without faults.">
-      <Form<Setup>
-        fields={SETUP_FIELDS}
-        values={values}
-        submit="Create"
-        onSubmit={(edits) => session.load({ setup: { ...values, ...edits }, seed, actions: [FIRST_PING] })}
-      />
-    </Panel>
   )
 }

@@ -1,27 +1,32 @@
 // Exercises: the panel that starts one, and the card with its story, prediction, hints, check and solution.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { EXERCISES, type ExerciseText } from '../../lab/exercise-catalog.ts'
+import { EXERCISES } from '../../lab/exercise-catalog.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { Problem } from '../page/elements.tsx'
+import { useTexts } from '../page/language.tsx'
 import { actionText } from '../simulation/action-text.ts'
-import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES } from '../simulation/exercises.ts'
+import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES, type SimulatedExercise } from '../simulation/exercises.ts'
 import type { Simulation } from '../simulation/simulation.ts'
 import { Panel, useAttempt } from './form.tsx'
 import type { Session } from './session.ts'
 
-const LISTED_FAILURES = 3
-
 type Check = ReturnType<Simulation['check']>
+
+/** Starts a cluster with new addresses and another faulty host. `number` counts from 1, as in `lab exercise`. */
+export function startExercise(session: Session, number: number): void {
+  const seed = crypto.getRandomValues(new Uint16Array(1))[0]!
+  session.load(exerciseScenario(SIMULATED_EXERCISES[number - 1]!, seed))
+}
 
 /** Lists titles only, because the name of an exercise reveals its fault. */
 export function ExercisePanel({ session }: { session: Session }) {
-  const randomSeed = () => crypto.getRandomValues(new Uint16Array(1))[0]!
+  const { playground, exercises } = useTexts()
   return (
-    <Panel title="Exercises" about="Each one starts a new cluster with a hidden fault. Find it, and repair it.">
+    <Panel title={playground.exercise.panel} about={playground.exercise.about}>
       <div class="play-choices">
-        {SIMULATED_EXERCISES.map((name) => (
-          <button key={name} type="button" onClick={() => session.load(exerciseScenario(name, randomSeed()))}>
-            {EXERCISES[name].title}
+        {SIMULATED_EXERCISES.map((name, index) => (
+          <button key={name} type="button" onClick={() => startExercise(session, index + 1)}>
+            {exercises[name].title}
           </button>
         ))}
       </div>
@@ -31,41 +36,45 @@ export function ExercisePanel({ session }: { session: Session }) {
 
 /** Renders nothing outside an exercise. */
 export function ExerciseCard({ session }: { session: Session }) {
+  const { playground, exercises, terms } = useTexts()
   const [predicted, setPredicted] = useState<number>()
   const heading = useRef<HTMLHeadingElement>(null)
   useLayoutEffect(() => heading.current?.focus(), [])
   const name = SIMULATED_EXERCISES.find((known) => known === session.simulation.scenario.setup.exercise)
   if (name === undefined) return null
-  const text = EXERCISES[name]
+  const text = exercises[name]
   const predict = (index: number) => {
     setPredicted(index)
     heading.current?.focus()
   }
   return (
-    <section class="play-card" aria-label="Exercise">
+    <section class="play-card" aria-label={playground.exercise.label}>
       <h2 ref={heading} tabIndex={-1}>
-        Exercise: {text.title}
+        {terms.labelled(playground.exercise.label, text.title)}
       </h2>
       <p>{text.story}</p>
       {predicted === undefined ? (
         <fieldset class="play-choices">
           <legend>
-            <strong>Predict first.</strong> {text.prediction.question}
+            <strong>{playground.exercise.predictFirst}</strong> {text.question}
           </legend>
-          {text.prediction.choices.map((choice, index) => (
+          {text.choices.map((choice, index) => (
             <button key={choice} type="button" onClick={() => predict(index)}>
               {choice}
             </button>
           ))}
         </fieldset>
       ) : (
-        <Progress session={session} text={text} predicted={predicted} />
+        <Progress session={session} name={name} predicted={predicted} />
       )}
     </section>
   )
 }
 
-function Progress({ session, text, predicted }: { session: Session; text: ExerciseText; predicted: number }) {
+function Progress({ session, name, predicted }: { session: Session; name: SimulatedExercise; predicted: number }) {
+  const { playground, exercises } = useTexts()
+  const { exercise } = playground
+  const text = exercises[name]
   const { simulation } = session
   const [hintCount, setHintCount] = useState(0)
   const [checked, setChecked] = useState<{ cluster: ClusterSnapshot; result: Check; repairs: readonly string[] }>()
@@ -83,20 +92,20 @@ function Progress({ session, text, predicted }: { session: Session; text: Exerci
   const current = checked?.cluster === session.cluster ? checked : undefined
   return (
     <>
-      <p class="dim">Send packets to find the fault, repair it below, then check.</p>
+      <p class="dim">{exercise.task}</p>
       <div class="play-buttons">
         <button type="button" class="primary" onClick={() => check([])}>
-          Check
+          {exercise.check}
         </button>
         <button
           type="button"
           aria-disabled={hintCount >= text.hints.length}
           onClick={() => setHintCount(hintCount + 1)}
         >
-          Hint
+          {exercise.hint}
         </button>
         <button type="button" onClick={() => attempt(solve)}>
-          Solve
+          {exercise.solve}
         </button>
       </div>
       <Problem text={problem} />
@@ -104,18 +113,15 @@ function Progress({ session, text, predicted }: { session: Session; text: Exerci
         {current && <Verdict result={current.result} />}
         {current?.repairs.map((repair) => (
           <p key={repair}>
-            <strong>Repair:</strong> {repair}
+            <strong>{exercise.repair}</strong> {repair}
           </p>
         ))}
         {current?.result.passed ? (
-          <Explanation text={text} predicted={predicted} />
+          <Explanation name={name} predicted={predicted} />
         ) : (
           text.hints.slice(0, hintCount).map((hint, index) => (
             <p key={hint}>
-              <strong>
-                Hint {index + 1} of {text.hints.length}:
-              </strong>{' '}
-              {hint}
+              <strong>{exercise.hintNumber(index + 1, text.hints.length)}</strong> {hint}
             </p>
           ))
         )}
@@ -125,31 +131,32 @@ function Progress({ session, text, predicted }: { session: Session; text: Exerci
 }
 
 function Verdict({ result: { passed, probes } }: { result: Check }) {
-  if (passed) return <p class="good">✓ Solved: all {probes.length} probes pass.</p>
+  const { exercise } = useTexts().playground
+  if (passed) return <p class="good">{exercise.solved(probes.length)}</p>
   const failures = probes.filter((probe) => !probe.passed)
   return (
     <>
-      <p class="bad">
-        ✗ Not yet: {failures.length} of {probes.length} probes fail.
-      </p>
+      <p class="bad">{exercise.notYet(failures.length, probes.length)}</p>
       <ul>
-        {failures.slice(0, LISTED_FAILURES).map(({ text }) => (
+        {failures.map(({ text }) => (
           <li key={text}>{text}</li>
         ))}
-        {failures.length > LISTED_FAILURES && <li>and {failures.length - LISTED_FAILURES} more</li>}
       </ul>
     </>
   )
 }
 
-function Explanation({ text, predicted }: { text: ExerciseText; predicted: number }) {
-  const { question, choices, answer } = text.prediction
+function Explanation({ name, predicted }: { name: SimulatedExercise; predicted: number }) {
+  const { playground, exercises } = useTexts()
+  const { exercise } = playground
+  const { question, choices, explanation } = exercises[name]
+  const { answer } = EXERCISES[name].prediction
   return (
     <>
-      <p>{text.explanation}</p>
+      <p>{explanation}</p>
       <p>
-        {question} Answer: <strong>{choices[answer]}</strong>.{' '}
-        {predicted === answer ? 'Your prediction was right.' : `You predicted: ${choices[predicted]}.`}
+        {question} {exercise.answer} <strong>{choices[answer]}</strong>
+        {exercise.fullStop} {predicted === answer ? exercise.right : exercise.predicted(choices[predicted]!)}
       </p>
     </>
   )

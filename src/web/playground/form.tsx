@@ -2,6 +2,7 @@
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
 import { Problem } from '../page/elements.tsx'
+import { useTexts } from '../page/language.tsx'
 
 type Value = string | number | boolean
 
@@ -56,11 +57,14 @@ interface FormProps<T> {
   readonly buttons?: Readonly<Record<string, () => void>>
   /** Controls in front of the fields. */
   readonly children?: ComponentChildren
+  /** True if submitting needs at least one edited field. */
+  readonly needsEdit?: boolean
   /** Gets the fields that the user has edited. The message of an Error that it throws is shown. */
   onSubmit(edits: Partial<T>): void
 }
 
-export function Form<T>({ fields, values, submit, buttons = {}, children, onSubmit }: FormProps<T>) {
+export function Form<T>({ fields, values, submit, buttons = {}, children, needsEdit, onSubmit }: FormProps<T>) {
+  const { nothingToApply } = useTexts().playground
   const [texts, setTexts] = useState<Readonly<Record<string, string>>>({})
   const { problem, attempt } = useAttempt()
   const entries = Object.entries(fields) as [keyof T & string, Field][]
@@ -72,7 +76,10 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, onSubm
   const submitEdits = (event: Event) => {
     event.preventDefault()
     const edits = entries.flatMap(([name, field]) => (texts[name] ? [[name, parseField(field, texts[name])]] : []))
-    run(() => onSubmit(Object.fromEntries(edits)))
+    run(() => {
+      if (needsEdit && edits.length === 0) throw new Error(nothingToApply)
+      onSubmit(Object.fromEntries(edits))
+    })
   }
   return (
     <form class="play-grid" onSubmit={submitEdits}>
@@ -109,7 +116,8 @@ function parseField({ options, range }: Field, text: string): Value {
 function Input(props: { field: Field; text: string; isRequired: boolean; onInput(text: string): void }) {
   const { label, options, range, fillsRow } = props.field
   const id = useId()
-  const placeholder = props.isRequired ? '' : 'unchanged'
+  const { unchanged } = useTexts().playground
+  const placeholder = props.isRequired ? '' : unchanged
   const control = {
     id,
     value: props.text,

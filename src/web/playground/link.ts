@@ -26,6 +26,15 @@ export function writeLink(session: Session): string {
   return location.href
 }
 
+/** Returns the link as a lecturer hands it out: see `useIsWhyOff`. */
+export function withoutWhy(link: string): string {
+  const url = new URL(link)
+  const parameters = new URLSearchParams(url.hash.slice(1))
+  parameters.set('why', 'off')
+  url.hash = `${parameters}`
+  return url.href
+}
+
 function readLink(session: Session): void {
   const text = new URLSearchParams(location.hash.slice(1)).get('scenario')
   if (text === null || (text === encode(session) && session.linkProblem === undefined)) return

@@ -1,27 +1,34 @@
 // The form that sends packets.
 import { useState } from 'preact/hooks'
 import { Choice } from '../page/elements.tsx'
-import { PROTOCOL_OPTIONS, SIZE_LABEL } from '../page/wording.ts'
+import { useTexts } from '../page/language.tsx'
+import { PROTOCOL_OPTIONS } from '../page/wording.ts'
 import { RANGES, type Send } from '../simulation/scenario.ts'
+import type { Texts } from '../texts/languages.ts'
 import { type Fields, Form, optionsOf } from './form.tsx'
 import { FIRST_PING, type Session } from './session.ts'
 
-const TYPED_ADDRESS = 'an address…'
+/** The value of the choice for an address, which no pod or host has as its name. */
+const TYPED_ADDRESS = 'address'
 
-const PACKET_FIELDS: Fields<Send> = {
-  protocol: { label: 'Protocol', options: PROTOCOL_OPTIONS },
-  sizeBytes: { label: SIZE_LABEL, range: RANGES.sizeBytes },
-  count: { label: 'Count', range: RANGES.count },
-  mayFragment: {
-    label: "Don't fragment",
-    options: [
-      [false, 'set'],
-      [true, 'clear'],
-    ],
-  },
+function packetFields({ terms, playground: { send } }: Texts): Fields<Send> {
+  return {
+    protocol: { label: terms.protocol, options: PROTOCOL_OPTIONS },
+    sizeBytes: { label: terms.size, range: RANGES.sizeBytes },
+    count: { label: send.count, range: RANGES.count },
+    mayFragment: {
+      label: send.dontFragment,
+      options: [
+        [false, send.set],
+        [true, send.clear],
+      ],
+    },
+  }
 }
 
 export function SendForm({ session }: { session: Session }) {
+  const texts = useTexts()
+  const { terms, playground } = texts
   const [from, setFrom] = useState(FIRST_PING.from)
   const [to, setTo] = useState(FIRST_PING.to)
   const [last, setLast] = useState<Send>({ ...FIRST_PING, to: '10.244.99.7' })
@@ -34,16 +41,16 @@ export function SendForm({ session }: { session: Session }) {
     setLast(packet)
   }
   return (
-    <section aria-label="Send packets">
-      <h2>Send packets</h2>
+    <section aria-label={playground.send.title}>
+      <h2>{playground.send.title}</h2>
       <Form<Send>
-        fields={isTyped ? { to: { label: 'Destination address', fillsRow: true }, ...PACKET_FIELDS } : PACKET_FIELDS}
+        fields={{ ...(isTyped && { to: { label: playground.send.destination, fillsRow: true } }), ...packetFields(texts) }}
         values={{ count: 1, mayFragment: false, ...last }}
-        submit="Send"
+        submit={playground.send.submit}
         onSubmit={send}
       >
-        <Choice label="From" value={from} options={optionsOf(members)} onChange={setFrom} />
-        <Choice label="To" value={to} options={optionsOf([...members, TYPED_ADDRESS])} onChange={setTo} />
+        <Choice label={terms.from} value={from} options={optionsOf(members)} onChange={setFrom} />
+        <Choice label={terms.to} value={to} options={[...optionsOf(members), [TYPED_ADDRESS, terms.anAddress]]} onChange={setTo} />
       </Form>
     </section>
   )

@@ -4,9 +4,11 @@ import { useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
-import { ClusterPanel, HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
+import { useTexts } from '../page/language.tsx'
+import { HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
 import { ExerciseCard, ExercisePanel } from './exercise.tsx'
-import { writeLink } from './link.ts'
+import { withoutWhy, writeLink } from './link.ts'
+import { ClusterPanel } from './new-cluster.tsx'
 import { SendForm } from './send.tsx'
 import type { Session } from './session.ts'
 
@@ -37,6 +39,7 @@ export function Sidebar({ session }: { session: Session }) {
 }
 
 function Timeline({ session }: { session: Session }) {
+  const { timeline } = useTexts().playground
   const { position, outcome, scenario } = session.simulation
   const isSend = scenario.actions[position - 1]?.kind === 'send'
   const back = () => session.seek(session.simulation.position - 1)
@@ -44,10 +47,10 @@ function Timeline({ session }: { session: Session }) {
   useKeys({ b: back, f: forward })
   // A disabled button would lose the focus; `seek` stops at both ends.
   return (
-    <section class="play-card" aria-label="Timeline">
+    <section class="play-card" aria-label={timeline.title}>
       <div class="play-buttons">
         <button type="button" aria-disabled={position === 0} aria-keyshortcuts="b" onClick={back}>
-          Back <KeyHint name="B" />
+          {timeline.back} <KeyHint name="B" />
         </button>
         <button
           type="button"
@@ -55,52 +58,54 @@ function Timeline({ session }: { session: Session }) {
           aria-keyshortcuts="f"
           onClick={forward}
         >
-          Forward <KeyHint name="F" />
+          {timeline.forward} <KeyHint name="F" />
         </button>
       </div>
       <div role="status">
         <p>
-          <strong>
-            Action {position} of {scenario.actions.length}:
-          </strong>{' '}
+          <strong>{timeline.position(position, scenario.actions.length)}</strong>{' '}
           {outcome && isSend ? (
             <span class={outcome.succeeded ? 'good' : 'bad'}>
               {outcome.succeeded ? '✓' : '✗'} {outcome.text}
             </span>
           ) : (
-            (outcome?.text ?? 'the cluster has started')
+            (outcome?.text ?? timeline.started)
           )}
         </p>
-        {!isSend && <p class="dim">Send a packet to see what happens.</p>}
+        {!isSend && <p class="dim">{timeline.sendOne}</p>}
       </div>
     </section>
   )
 }
 
 function Share({ session }: { session: Session }) {
-  const [notice, setNotice] = useState<{ cluster: ClusterSnapshot; text: string }>()
+  const { share } = useTexts().playground
+  const [last, setLast] = useState<{ cluster: ClusterSnapshot; link: string; isCopied: boolean }>()
   const { cluster } = session
-  const copyLink = async () => {
-    const link = writeLink(session)
+  const copy = async (link: string) => {
     try {
       await navigator.clipboard.writeText(link)
-      const advice =
-        location.protocol === 'file:'
-          ? ' On another computer, append its part from # on to the address of the playground.'
-          : ''
-      setNotice({ cluster, text: `Link copied.${advice}` })
+      setLast({ cluster, link, isCopied: true })
     } catch {
-      setNotice({ cluster, text: 'The browser refuses access to the clipboard; copy the link from the address bar.' })
+      setLast({ cluster, link, isCopied: false })
     }
   }
+  const copied = location.protocol === 'file:' ? share.copiedFromFile : share.copied
+  const current = last?.cluster === cluster ? last : undefined
   return (
-    <section aria-label="Share">
+    <section aria-label={share.title}>
       <div class="play-buttons">
-        <button type="button" onClick={copyLink}>
-          Copy link
+        <button type="button" onClick={() => copy(writeLink(session))}>
+          {share.copy}
         </button>
+        {session.simulation.scenario.setup.exercise !== undefined && (
+          <button type="button" onClick={() => copy(withoutWhy(writeLink(session)))}>
+            {share.copyWithoutWhy}
+          </button>
+        )}
       </div>
-      <p role="status">{notice?.cluster === cluster && notice.text}</p>
+      <p role="status">{current && (current.isCopied ? copied : share.refused)}</p>
+      {current?.isCopied === false && <input readOnly aria-label={share.title} value={current.link} />}
     </section>
   )
 }

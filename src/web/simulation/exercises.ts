@@ -1,6 +1,5 @@
 // The exercises that need no kernel: the fault that a seed selects, its repair, and the traffic that checks a cluster.
 import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
-import { EXERCISE_NAMES, type ExerciseName } from '../../lab/exercise-catalog.ts'
 import { type ClusterState, drawMac, type HostState, initialState, POD_NETWORK } from './cluster-state.ts'
 import { type Draw, drawsOf } from './random.ts'
 import type { Action, Scenario, Send } from './scenario.ts'
@@ -8,7 +7,11 @@ import type { Action, Scenario, Send } from './scenario.ts'
 type Change = Exclude<Action, Send>
 type Script = Readonly<Record<'fault' | 'solution', Change[]>>
 
-const SCRIPTS: Partial<Record<ExerciseName, (victim: HostState, draw: Draw, state: ClusterState) => Script>> = {
+/** In the order of difficulty, and with the numbers that they have in the lab. */
+export const SIMULATED_EXERCISES = ['port', 'lease', 'vni', 'mac', 'spoof', 'mtu'] as const
+export type SimulatedExercise = (typeof SIMULATED_EXERCISES)[number]
+
+const SCRIPTS: Record<SimulatedExercise, (victim: HostState, draw: Draw, state: ClusterState) => Script> = {
   port: ({ name }) => ({
     fault: [{ kind: 'link', from: '*', to: name, isBlocked: true }],
     solution: [{ kind: 'link', from: '*', to: name, isBlocked: false }],
@@ -47,9 +50,6 @@ const SCRIPTS: Partial<Record<ExerciseName, (victim: HostState, draw: Draw, stat
   },
 }
 
-/** In the order of difficulty. */
-export const SIMULATED_EXERCISES: readonly ExerciseName[] = EXERCISE_NAMES.filter((name) => name in SCRIPTS)
-
 /** Three hosts, so that the faulty one differs from a majority. */
 export function exerciseScenario(name: string, seed: number): Scenario {
   return { setup: { hosts: 3, encapsulation: 'vxlan', exercise: name }, seed, actions: [] }
@@ -68,8 +68,8 @@ export function exerciseSolution(scenario: Scenario): Action[] {
 function scriptOf(scenario: Scenario): Script {
   const state = initialState(scenario)
   const draw = drawsOf(~scenario.seed)
-  const script = SCRIPTS[scenario.setup.exercise as ExerciseName]
-  return script?.(state[draw(state.length)]!, draw, state) ?? { fault: [], solution: [] }
+  const name = SIMULATED_EXERCISES.find((known) => known === scenario.setup.exercise)
+  return name === undefined ? { fault: [], solution: [] } : SCRIPTS[name](state[draw(state.length)]!, draw, state)
 }
 
 const PING_BYTES = 84

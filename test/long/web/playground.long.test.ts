@@ -61,7 +61,7 @@ test('each control adds the action that it names', async () => {
 
   const cluster = await openPanel(page, 'New cluster')
   await cluster.getByLabel('Hosts').fill('2')
-  await cluster.getByLabel('Encapsulation').selectOption('udp')
+  await cluster.getByLabel('Backend').selectOption('udp')
   await press(cluster, 'Create')
   expect(await sharedScenario(page)).toMatchObject({ setup: { hosts: 2, encapsulation: 'udp' }, actions: [PING] })
   await perform(page, { ...PING, to: 'an address…' })

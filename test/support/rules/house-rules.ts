@@ -31,8 +31,8 @@ export const namesSayWhatIsInside: Rule = (files) =>
     .filter(({ path }) => /(^|\/)(utils?|helpers?|common|types|misc)(\.|\/)/.test(path))
     .map(({ path }) => `${path}: a name that says nothing`)
 
-/** All wire files export the same names: `parse`, `emit`, `FIELDS`. */
-const SHARES_NAMES = /^dataplane\/wire\//
+/** All wire files export the same names: `parse`, `emit`, `FIELDS`. So do the languages of the page. */
+const SHARES_NAMES = /^(dataplane\/wire|src\/web\/texts)\//
 
 /** `src` and `dataplane` are counted apart: they see each other through the entry files of the dataplane alone. */
 export const aNameStandsForOneThing: Rule = (files) => {

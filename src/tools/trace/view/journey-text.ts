@@ -1,7 +1,7 @@
 // A journey on a terminal: as one line, or as a tree of nodes and steps.
 import { formatAddress } from '../../../../dataplane/index.ts'
 import { mark, paint, shownLine, type Terminal } from '../../../base/terminal.ts'
-import { pluralize, withPort } from '../../../base/text.ts'
+import { withPort } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import type { Frame } from '../dissect/frame.ts'
 import { hasFailed, type Journey } from '../journey/journey.ts'
@@ -11,6 +11,7 @@ import type { AddressNames, PacketTrace } from '../packet-trace.ts'
 import { annotatedHexdump } from './hexdump.ts'
 import { elapsedText, stepRows } from './step-rows.ts'
 import { stepLabel } from './step-text.ts'
+import { TRACE_WORDS } from './trace-words.ts'
 
 export interface TreeOptions {
   readonly names: AddressNames
@@ -19,13 +20,13 @@ export interface TreeOptions {
 }
 
 /** `pod1.1 10.244.1.2 → pod2.1 10.244.2.2  ICMP echo request seq 1, 84 bytes`. */
-export function journeyTitle({ traces: [first] }: Journey, names: AddressNames): string {
+export function journeyTitle({ traces: [first] }: Journey, names: AddressNames, words = TRACE_WORDS): string {
   const summary = summarizePacket(first.inner)
-  const size = pluralize((first.inner ?? first.frames[0])?.length ?? 0, 'byte')
-  if (summary === null) return first.inner || first.frames[0] ? `no IP header, ${size}` : 'bytes not kept'
+  const size = words.bytes((first.inner ?? first.frames[0])?.length ?? 0)
+  if (summary === null) return first.inner || first.frames[0] ? words.noIpHeader(size) : words.noBytes
   const end = (address: string, port: number | null) => `${names.get(address) ?? ''} ${withPort(address, port)}`.trim()
   const ends = `${end(summary.source, summary.sourcePort)} → ${end(summary.destination, summary.destinationPort)}`
-  return `${ends}  ${summary.text}, ${size}${first.frames.length > 1 ? ` in ${first.frames.length} segments` : ''}`
+  return words.title(`${ends}  ${summary.text}`, size, first.frames.length)
 }
 
 /** Returns the name or the address of the other node; `?` if the packet had no route. */
@@ -35,23 +36,22 @@ export function peerLabel({ peer }: PacketTrace, names: AddressNames): string {
 }
 
 /** Begins with the verdict: `dropped on host2: vni-unknown`. */
-export function journeyVerdictText({ traces, verdict, reason }: Journey, names: AddressNames): string {
+export function journeyVerdictText(journey: Journey, names: AddressNames, words = TRACE_WORDS): string {
+  const { traces, verdict, reason } = journey
   const [first, ...arrivals] = traces
   const last = traces.at(-1)!
   const segments = first.frames.length
   switch (verdict) {
     case 'delivered':
-      return `delivered on ${last.node.name} after ${elapsedText(last.steps.at(-1)!.timeNs - first.timeNs)}`
+      return words.delivered(last.node.name, elapsedText(last.steps.at(-1)!.timeNs - first.timeNs))
     case 'sent':
-      return `sent from ${first.node.name} to ${peerLabel(first, names)}`
+      return words.sent(first.node.name, peerLabel(first, names))
     case 'dropped':
-      return `dropped on ${traces.find((trace) => trace.reason !== null)!.node.name}: ${reason}`
-    case 'lost': {
-      const share = segments > 1 ? `: ${segments - arrivals.length} of ${segments} segments` : ''
-      return `lost between ${first.node.name} and ${peerLabel(first, names)}${share}`
-    }
+      return words.dropped(traces.find((trace) => trace.reason !== null)!.node.name, `${reason}`)
+    case 'lost':
+      return words.lost(first.node.name, peerLabel(first, names), segments - arrivals.length, segments)
     case 'incomplete':
-      return 'incomplete: later steps not kept'
+      return words.incomplete
   }
 }
 

@@ -7,6 +7,7 @@ import { ipLayerByVersion } from '../packet-summary.ts'
 import type { CapturedBytes, PacketTrace } from '../packet-trace.ts'
 import { leadingTraces } from './journey-text.ts'
 import { type StepRow, stepRows } from './step-rows.ts'
+import { TRACE_WORDS } from './trace-words.ts'
 
 export interface StagePacket extends Required<Frame> {
   /** Offset of the inner IP header. */
@@ -28,7 +29,7 @@ export interface Stage {
 }
 
 /** Returns at least one stage. The stages of a super-packet follow its first segment, and the first dropped one. */
-export function stagesOf(journey: Journey): Stage[] {
+export function stagesOf(journey: Journey, words = TRACE_WORDS): Stage[] {
   const [sender] = journey.traces
   const stages: Stage[] = []
   for (const trace of leadingTraces(journey)) {
@@ -36,7 +37,7 @@ export function stagesOf(journey: Journey): Stage[] {
     const isSameFrame = sender.frames.length === 1 || trace.id === sender.frames[0]?.id
     const sent = stages.findLast((stage) => stage.trace === sender)?.packet ?? null
     let packet = isSameFrame ? sent : null
-    for (const { row, details } of groupedRows(stepRows(trace, sender.timeNs, false, 'the pcapng file has them'))) {
+    for (const { row, details } of groupedRows(stepRows(trace, sender.timeNs, false, words))) {
       const next = row.recorded === undefined ? null : packetAfter(trace, row.recorded, packet === null)
       // An ICMP error is a new packet, so its bytes are compared with nothing.
       const before = next?.recorded.step.kind === 'icmp-answer' ? null : packet

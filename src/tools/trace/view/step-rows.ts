@@ -13,10 +13,11 @@ import {
   type Step,
   TUNNEL_HEADERS,
 } from '../../../../dataplane/index.ts'
-import { pluralize, withPort } from '../../../base/text.ts'
+import { withPort } from '../../../base/text.ts'
 import { firstValue } from '../packet-summary.ts'
 import { type PacketTrace, type TracedNode, type Translation, tunnelTowards } from '../packet-trace.ts'
-import { dropSentence, type ExplainedStep, explainGap, explainStep } from './step-text.ts'
+import { type ExplainedStep, explainGap, explainStep } from './step-text.ts'
+import { TRACE_WORDS, type TraceWords } from './trace-words.ts'
 
 export interface StepRow extends ExplainedStep {
   /** `+17 µs`; empty for a row that is not a recorded step. */
@@ -35,29 +36,29 @@ export function elapsedText(nanoseconds: bigint): string {
 /**
  * Returns the rows of a trace, with times that count from `startNs`.
  * @param allSegments false: of a super-packet only the first segment gets rows, and one row counts the others
- * @param hint tells in that row where the other segments can be seen
  */
-export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boolean, hint = '-v shows them'): StepRow[] {
-  const rows = trace.direction === 'outbound' ? natRows(trace.nat) : []
+export function stepRows(trace: PacketTrace, startNs: bigint, allSegments: boolean, words = TRACE_WORDS): StepRow[] {
+  const rows = trace.direction === 'outbound' ? natRows(trace.nat, words) : []
   let lastNumbered = trace.steps[0]!.step
-  if (STEPS[lastNumbered.kind].number !== 1) rows.push(detail('…', 'earlier steps not kept'))
+  if (STEPS[lastNumbered.kind].number !== 1) rows.push(detail('…', words.earlierSteps))
   let hasFirstFrame = false
   for (const recorded of trace.steps) {
     const { step, timeNs } = recorded
     if (!allSegments && hasFirstFrame && (step.kind === 'segment' || step.kind === 'encap')) continue
-    for (const gap of explainGap(trace.direction, lastNumbered, step)) rows.push({ ...gap, time: '', depth: 0 })
+    const gaps = explainGap(trace.direction, lastNumbered, step, words.unrecorded)
+    for (const gap of gaps) rows.push({ ...gap, time: '', depth: 0 })
     const time = `${timeNs < startNs ? '' : '+'}${elapsedText(timeNs - startNs)}`
-    rows.push({ ...explainStep(step), time, depth: 0, recorded })
-    if (step.kind === 'lookup' && step.entry !== null) rows.push(...kernelRows(trace.node, step.entry))
+    rows.push({ ...explainStep(step, words.step), time, depth: 0, recorded })
+    if (step.kind === 'lookup' && step.entry !== null) rows.push(...kernelRows(trace.node, step.entry, words))
     if (step.kind === 'encap' && !hasFirstFrame) {
       hasFirstFrame = true
-      rows.push(...headerRows(trace, step))
+      rows.push(...headerRows(trace, step, words))
       const more = trace.frames.length - 1
-      if (!allSegments && more > 0) rows.push(detail('…', `${pluralize(more, 'more segment')}; ${hint}`))
+      if (!allSegments && more > 0) rows.push(detail('…', words.moreSegments(more)))
     }
     if (STEPS[step.kind].number > 0) lastNumbered = step
   }
-  return [...rows, ...reasonRows(trace), ...(trace.direction === 'inbound' ? natRows(trace.nat) : [])]
+  return [...rows, ...reasonRows(trace, words), ...(trace.direction === 'inbound' ? natRows(trace.nat, words) : [])]
 }
 
 function detail(name: string, text: string): StepRow {
@@ -72,17 +73,17 @@ function item(name: string, text: string): StepRow {
  * Returns the entries that flannel's kernel VTEP would use, as `ip route`, `ip neigh` and `bridge fdb` print them. It has
  * none for plain UDP and for IPv6 over IPv4.
  */
-function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry): StepRow[] {
+function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry, words: TraceWords): StepRow[] {
   if (node.encapsulation === 'ipip') {
     const route = `${formatPrefix(prefix)} via ${formatAddress(vtep.underlayAddress)} dev ${node.device} onlink`
-    return [detail('', "the kernel's ipip device would use:"), item('route', route)]
+    return [detail('', words.kernelIpip), item('route', route)]
   }
   if (node.encapsulation !== 'vxlan' || typeof prefix.address !== typeof vtep.underlayAddress) return []
   const { device } = tunnelTowards(node, vtep.underlayAddress)
   const gateway = formatAddress(prefix.address)
   const mac = formatMac(vtep.mac)
   return [
-    detail('', 'a kernel VTEP would use:'),
+    detail('', words.kernelVtep),
     item('route', `${formatPrefix(prefix)} via ${gateway} dev ${device} onlink`),
     item('neighbour', `${gateway} dev ${device} lladdr ${mac} PERMANENT`),
     item('FDB', `${mac} dev ${device} dst ${formatAddress(vtep.underlayAddress)} self permanent`),
@@ -90,7 +91,7 @@ function kernelRows(node: TracedNode, { prefix, vtep }: ForwardingEntry): StepRo
 }
 
 /** Returns the outer addresses of the first frame, and the bytes that each of its headers adds. */
-function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'encap' }>): StepRow[] {
+function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'encap' }>, words: TraceWords): StepRow[] {
   if (peer === null) return []
   const isVxlan = node.encapsulation === 'vxlan'
   const isIpv6 = typeof peer.address === 'bigint'
@@ -109,26 +110,26 @@ function headerRows({ node, peer }: PacketTrace, step: Extract<Step, { kind: 'en
   const kind = { vxlan: `, VNI ${node.vni}`, udp: '', ipip: ', IP protocol 4' }[node.encapsulation]
   return [
     item('outer', `${from} → ${withPort(formatAddress(peer.address), peer.port || null)}${kind}`),
-    item('size', `${parts.join(' + ')} = ${totalBytes} bytes`),
+    item('size', `${parts.join(' + ')} = ${words.bytes(totalBytes)}`),
   ]
 }
 
 /** Shows both values where a field of the frame differs from a setting of the node. */
-function reasonRows({ reason, node, peer, frames: [frame] }: PacketTrace): StepRow[] {
+function reasonRows({ reason, node, peer, frames: [frame] }: PacketTrace, words: TraceWords): StepRow[] {
   if (reason === null) return []
-  const rows = [detail('reason', dropSentence(reason))]
+  const rows = [detail('reason', `${reason}: ${words.dropReasons[reason]}`)]
   const compare = (layer: string, name: string, own: string | number) => {
     const found = frame && firstValue(describeLayers(frame.bytes, 0, frame.bytes.length, 'vxlan'), layer, name)
-    if (found) rows.push(detail('', `the frame has ${found}, this node has ${own}`))
+    if (found) rows.push(detail('', words.mismatch(found, `${own}`)))
   }
   if (reason === 'vni-unknown') compare('VXLAN', 'vni', node.vni)
   if (reason === 'inner-destination-mac') compare('Ethernet', 'destination', tunnelTowards(node, peer?.address).mac)
   return rows
 }
 
-function natRows(nat: Translation | undefined): StepRow[] {
+function natRows(nat: Translation | undefined, words: TraceWords): StepRow[] {
   if (nat === undefined) return []
   return (['destination', 'source'] as const)
     .filter((end) => nat.before[end] !== nat.after[end])
-    .map((end) => detail('NAT', `the kernel changed the ${end} from ${nat.before[end]} to ${nat.after[end]}`))
+    .map((end) => detail('NAT', words.nat(end, nat.before[end], nat.after[end])))
 }

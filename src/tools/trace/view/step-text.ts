@@ -1,4 +1,4 @@
-// Renders steps as sentences. The engine emits data; no other file renders it as text.
+// Renders steps as sentences. The engine emits data; no other file renders it as English text.
 import {
   type Direction,
   DROP_REASONS,
@@ -24,28 +24,36 @@ export interface ExplainedStep {
   readonly text: string
 }
 
-export function explainStep(step: Step): ExplainedStep {
-  return { number: STEPS[step.kind].number || null, name: step.kind, text: stepSentence(step) }
+export function explainStep(step: Step, sentence = stepSentence): ExplainedStep {
+  return { number: STEPS[step.kind].number || null, name: step.kind, text: sentence(step) }
 }
 
-/** The steps that the engine does not always record, with what their absence means. */
+/** What it means that a step is absent, for those that the engine does not always record. */
+export const UNRECORDED_TEXTS = {
+  check: 'passed: version and lengths are valid',
+  segment: 'skipped: one packet, its checksum is complete',
+  'source-check': 'skipped: the source check is off',
+  checksum: 'skipped: not a whole TCP or UDP packet',
+  merge: 'skipped: the packet cannot be coalesced',
+}
+
 const UNRECORDED = {
   outbound: [
-    { number: 2, name: 'check', text: 'passed: version and lengths are valid' },
-    { number: 5, name: 'segment', text: 'skipped: one packet, its checksum is complete' },
+    { number: 2, name: 'check' },
+    { number: 5, name: 'segment' },
   ],
   inbound: [
-    { number: 3, name: 'source-check', text: 'skipped: the source check is off' },
-    { number: 5, name: 'checksum', text: 'skipped: not a whole TCP or UDP packet' },
-    { number: 6, name: 'merge', text: 'skipped: the packet cannot be coalesced' },
+    { number: 3, name: 'source-check' },
+    { number: 5, name: 'checksum' },
+    { number: 6, name: 'merge' },
   ],
-} satisfies Record<Direction, ExplainedStep[]>
+} as const
 
 /** Returns the steps whose numbers lie between two consecutive recorded steps of one packet. */
-export function explainGap(direction: Direction, before: Step, after: Step): ExplainedStep[] {
-  return UNRECORDED[direction].filter(
-    ({ number }) => number > STEPS[before.kind].number && number < STEPS[after.kind].number,
-  )
+export function explainGap(direction: Direction, before: Step, after: Step, texts = UNRECORDED_TEXTS): ExplainedStep[] {
+  return [...UNRECORDED[direction]]
+    .filter(({ number }) => number > STEPS[before.kind].number && number < STEPS[after.kind].number)
+    .map(({ number, name }) => ({ number, name, text: texts[name] }))
 }
 
 /** Columns that the number and the name of a step take on a terminal. */
@@ -89,9 +97,9 @@ export function stepSentence(step: Step): string {
     case 'encap':
       return `${step.headerLength} bytes of tunnel header in front${step.outerTos & 3 ? `, outer ECN ${ecnText(step.outerTos)}` : ''}`
     case 'send':
-      return `${pluralize(step.packets, 'packet')}, ${step.bytes} bytes to ${endpoint(step)}${outcome(step.errno)}`
+      return `${pluralize(step.packets, 'packet')}, ${step.bytes} bytes to ${endpointText(step)}${outcome(step.errno)}`
     case 'receive':
-      return `${step.length} bytes from ${endpoint(step)}${
+      return `${step.length} bytes from ${endpointText(step)}${
         step.segmentSize > 0 ? `, a GRO batch of ${step.segmentSize} bytes each` : ''
       }`
     case 'decap':
@@ -121,15 +129,19 @@ function gsoText(gsoType: number, gsoSize: number): string {
   return gsoType === 0 ? '' : `, a ${gsoTypeName(gsoType)} super-packet to be segmented at ${gsoSize}`
 }
 
-function ecnText(tos: number): string {
+export function ecnText(tos: number): string {
   return ECN_NAMES[tos & 3] ?? 'Not-ECT'
 }
 
 function outcome(errno: number): string {
-  return errno === 0 ? '' : `: failed, errno ${errno} (${packetErrnoName(errno) ?? 'see man errno'})`
+  return errno === 0 ? '' : `: failed, ${errnoText(errno)}`
+}
+
+export function errnoText(errno: number): string {
+  return `errno ${errno} (${packetErrnoName(errno) ?? 'see man errno'})`
 }
 
 /** `192.168.56.12:8472`, `[fd00::12]:8472`; IP in IP has no port. */
-function endpoint({ address, port }: { readonly address: number | bigint; readonly port: number }): string {
+export function endpointText({ address, port }: { readonly address: number | bigint; readonly port: number }): string {
   return withPort(formatAddress(address), port || null)
 }

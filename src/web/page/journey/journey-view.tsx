@@ -1,6 +1,5 @@
 // The Journey view: recent packets, and one of them step by step.
 import { useEffect, useState } from 'preact/hooks'
-import { pluralize } from '../../../base/text.ts'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
@@ -8,6 +7,7 @@ import type { ClusterSnapshot } from '../../cluster.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys } from '../../source.ts'
 import { Problem } from '../elements.tsx'
 import { setHash, useHash } from '../hooks.ts'
+import { useTexts } from '../language.tsx'
 import { downloadCapture } from './download.ts'
 import { journeyKey, PacketList } from './packet-list.tsx'
 import { Steps } from './steps.tsx'
@@ -17,6 +17,7 @@ import './journey.css'
 const EXCHANGE_NS = 100_000_000n
 
 export function JourneyView({ source, cluster }: { source: ClusterSource; cluster: ClusterSnapshot }) {
+  const { journey: texts, terms, engine } = useTexts()
   const filter = useHash().get('filter') ?? ''
   const { recent, problem } = useJourneys(source, filter)
   const [paused, setPaused] = useState<RecentJourneys | null>(null)
@@ -37,31 +38,29 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
   }
   return (
     <div class="journey">
-      <section class="journey-packets" aria-label="Packets">
+      <section class="journey-packets" aria-label={texts.packets}>
         <div class="journey-tools">
           <FilterForm filter={filter} onApply={applyFilter} />
           {cluster.kind !== 'simulation' && (
             <>
               <button type="button" onClick={() => setPaused(paused ? null : recent)}>
-                {paused ? 'Resume' : 'Pause'}
+                {paused ? texts.resume : terms.pause}
               </button>
               <button type="button" disabled={!held} onClick={() => setChosen(null)}>
-                Follow newest
+                {texts.followNewest}
               </button>
             </>
           )}
           <button type="button" disabled={!newest} onClick={() => downloadCapture(journeys, names, cluster.name)}>
-            Download pcapng
+            {texts.download}
           </button>
           <span class="dim">
-            {pluralize(journeys.length, 'packet')}
-            {omitted > 0 && `, ${omitted} not listed`}
-            {paused && recent.journeys.at(-1) !== newest && '; newer ones wait'}
+            {texts.count(journeys.length, omitted, paused !== null && recent.journeys.at(-1) !== newest)}
           </span>
         </div>
         <Problem text={problem} />
         <p class="visually-hidden" aria-live="polite">
-          {newest && `${journeyTitle(newest, names)}: ${journeyVerdictText(newest, names)}`}
+          {newest && terms.labelled(journeyTitle(newest, names, engine.trace), journeyVerdictText(newest, names, engine.trace))}
         </p>
         {shown && <PacketList journeys={journeys} names={names} shown={shown} onChoose={setChosen} />}
       </section>
@@ -105,6 +104,7 @@ function namesOf({ hosts }: ClusterSnapshot): AddressNames {
 }
 
 function FilterForm({ filter, onApply }: { filter: string; onApply(expression: string): void }) {
+  const { journey: texts, terms } = useTexts()
   return (
     <form
       onSubmit={(event) => {
@@ -115,23 +115,22 @@ function FilterForm({ filter, onApply }: { filter: string; onApply(expression: s
       <input
         name="filter"
         defaultValue={filter}
-        aria-label="Filter"
-        placeholder="Filter as in tcpdump: icmp"
+        aria-label={texts.filter}
+        placeholder={texts.filterExample}
         spellcheck={false}
         autocomplete="off"
       />
-      <button type="submit">Apply</button>
+      <button type="submit">{terms.apply}</button>
     </form>
   )
 }
 
 function NoPackets({ filter }: { filter: string }) {
+  const texts = useTexts().journey
   return (
     <div class="journey-empty">
-      <h3>{filter === '' ? 'No packets yet' : `No packet matches “${filter}” yet`}</h3>
-      <p>
-        Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.
-      </p>
+      <h3>{filter === '' ? texts.noPackets : texts.noMatch(filter)}</h3>
+      <p>{texts.sendOne}</p>
     </div>
   )
 }

@@ -1,11 +1,13 @@
 // The bytes of a packet at one step: a line for each header, a box for each field, a mark on what the step wrote.
 import { useMemo, useState } from 'preact/hooks'
 import { hexOf } from '../../../../dataplane/index.ts'
-import { pluralize } from '../../../base/text.ts'
 import { dissectFrame } from '../../../tools/trace/dissect/dissect.ts'
-import { type DissectedField, type Header, WRITERS } from '../../../tools/trace/dissect/frame.ts'
+import type { DissectedField, Header } from '../../../tools/trace/dissect/frame.ts'
 import { fieldMeaning, headerSummary, headerTitle } from '../../../tools/trace/dissect/header-text.ts'
 import { byteChange, type Stage, type StagePacket } from '../../../tools/trace/view/stages.ts'
+import type { Texts } from '../../texts/languages.ts'
+import { wordFor } from '../../texts/translation.ts'
+import { Reported, useTexts } from '../language.tsx'
 
 /** The payload of a default ping fits. */
 const SHOWN_BYTES_PER_HEADER = 64
@@ -22,44 +24,50 @@ interface Box {
 }
 
 export function PacketBytes({ stage }: { stage: Stage }) {
+  const texts = useTexts()
+  const { journey, engine } = texts
   const { packet, before } = stage
   const [pointed, setPointed] = useState('')
   const lines = useMemo(
     () => (packet ? dissectFrame(packet).map((header) => ({ header, boxes: boxesOf(header, packet) })) : []),
     [packet],
   )
-  if (packet === null) return <p>The bytes of this packet were not kept.</p>
+  if (packet === null) return <p>{journey.noBytes}</p>
   const growth = packet.innerAt - (before ?? packet).innerAt
   const explained = lines.flatMap(({ boxes }) => boxes).find(({ key }) => key === pointed)
   return (
-    <section class="journey-bytes" aria-label="Bytes" onPointerLeave={() => setPointed('')}>
+    <section class="journey-bytes" aria-label={journey.bytes} onPointerLeave={() => setPointed('')}>
       <h4>
-        {pluralize(packet.wireLength, 'byte')}
-        {growth !== 0 && `, ${Math.abs(growth)} ${growth > 0 ? 'added' : 'removed'} in front`}{' '}
+        {engine.trace.bytes(packet.wireLength)}
+        {growth !== 0 && journey.growth(growth)}{' '}
         <span class="dim">
-          as recorded at {packet.recorded.step.kind}
-          {packet.bytes.length < packet.wireLength && `; the first ${packet.bytes.length} were kept`}
+          {journey.recordedAt(engine.names[packet.recorded.step.kind])}
+          {packet.bytes.length < packet.wireLength && journey.kept(packet.bytes.length)}
         </span>
       </h4>
       {lines.map(({ header, boxes }) => (
         <div class="journey-header" data-writer={header.writer} key={header.at}>
-          <b>{headerTitle(header)}</b>
+          <b>{titleOf(header, texts)}</b>
           <div>
             {boxes.map((box) => (
               <FieldBox key={box.key} box={box} stage={stage} onPoint={() => setPointed(box.key)} />
             ))}
             <span class="dim">
               {header.length > SHOWN_BYTES_PER_HEADER && '… '}
-              {headerSummary(header)}
+              {header.layer === 'payload' ? engine.trace.bytes(header.length) : <Reported text={headerSummary(header)} />}
             </span>
           </div>
         </div>
       ))}
       <p class="dim">
-        Each box is a field: point at it for its meaning. Marks: <ins>added</ins> or <mark>changed</mark> in this step.
-        {packet.outerBytes > 0 && ' Dots: written by the kernel, not seen by the daemon.'}
+        {journey.marks.before}
+        <ins>{journey.marks.added}</ins>
+        {journey.marks.or}
+        <mark>{journey.marks.changed}</mark>
+        {journey.marks.after}
+        {packet.outerBytes > 0 && journey.dots}
       </p>
-      <p class="journey-meaning">{explained && boxText(explained)}</p>
+      <p class="journey-meaning">{explained && <Reported text={boxText(explained, texts)} />}</p>
     </section>
   )
 }
@@ -80,21 +88,28 @@ function boxesOf(header: Header, { outerBytes }: StagePacket): Box[] {
   return boxes
 }
 
-function boxText({ header, fields, isSetByKernel }: Box): string {
+function titleOf({ side, layer }: Header, { engine }: Texts): string {
+  const name = wordFor(engine.layers, layer)
+  return side === null ? name : `${engine.sides[side]} ${name}`
+}
+
+function boxText({ header, fields, isSetByKernel }: Box, texts: Texts): string {
+  const { journey, engine } = texts
   const lines = fields.map((field) => {
     const problem = field.problem === undefined || isSetByKernel ? '' : ` ✗ ${field.problem}`
-    return `${field.name} ${isSetByKernel ? '(not seen)' : `= ${field.value}`}: ${fieldMeaning(header, field)}${problem}`
+    return `${field.name} ${isSetByKernel ? journey.notSeen : `= ${field.value}`}: ${fieldMeaning(header, field)}${problem}`
   })
-  return [`${headerTitle(header)}, written by ${WRITERS[header.writer]}`, ...lines].join('\n')
+  return [journey.writtenBy(titleOf(header, texts), engine.writers[header.writer]), ...lines].join('\n')
 }
 
 function FieldBox({ box, stage, onPoint }: { box: Box; stage: Stage; onPoint(): void }) {
+  const texts = useTexts()
   const isWrong = !box.isSetByKernel && box.fields.some(({ problem }) => problem !== undefined)
   return (
     <button
       type="button"
       class={isWrong ? 'is-wrong' : ''}
-      title={boxText(box)}
+      title={boxText(box, texts)}
       onFocus={onPoint}
       onPointerEnter={onPoint}
     >

@@ -4,6 +4,7 @@ import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts
 import { isoMicroseconds } from '../../../tools/trace/journey/json-lines.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
+import { useTexts } from '../language.tsx'
 
 interface ListProps {
   readonly names: AddressNames
@@ -17,10 +18,11 @@ export function journeyKey({ traces: [{ node, direction, id, timeNs }] }: Journe
 }
 
 export function PacketList({ journeys, ...list }: ListProps & { journeys: readonly Journey[] }) {
+  const { recent } = useTexts().journey
   const frame = useRef<HTMLDivElement>(null)
   useLayoutEffect(() => revealChecked(frame.current!), [list.shown])
   return (
-    <div ref={frame} class="journey-list" role="radiogroup" aria-label="Recent packets, the newest first">
+    <div ref={frame} class="journey-list" role="radiogroup" aria-label={recent}>
       {journeys.toReversed().map((journey) => (
         <PacketRow key={journeyKey(journey)} journey={journey} {...list} />
       ))}
@@ -37,8 +39,9 @@ function revealChecked(list: HTMLElement): void {
 }
 
 function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: Journey }) {
+  const words = useTexts().engine.trace
   // A title takes a dissection, and the list is rendered for every new packet.
-  const title = useMemo(() => journeyTitle(journey, names), [journey, names.size])
+  const title = useMemo(() => journeyTitle(journey, names, words), [journey, names.size, words])
   const time = isoMicroseconds(journey.traces[0].timeNs)
   return (
     <label>
@@ -51,10 +54,11 @@ function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: J
 }
 
 export function EndMark({ journey, names }: { journey: Journey; names: AddressNames }) {
+  const words = useTexts().engine.trace
   const sign = { delivered: '✓', sent: '→', dropped: '✗', lost: '✗', incomplete: '?' }[journey.verdict]
   return (
     <b class={hasFailed(journey) ? 'bad' : 'good'}>
-      {sign} {journeyVerdictText(journey, names)}
+      {sign} {journeyVerdictText(journey, names, words)}
     </b>
   )
 }

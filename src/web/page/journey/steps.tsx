@@ -10,17 +10,12 @@ import { journeyTitle, peerLabel } from '../../../tools/trace/view/journey-text.
 import { type Stage, stagesOf } from '../../../tools/trace/view/stages.ts'
 import type { StepRow } from '../../../tools/trace/view/step-rows.ts'
 import { stepTitle } from '../../../tools/trace/view/step-text.ts'
+import type { Texts } from '../../texts/languages.ts'
+import { wordFor } from '../../texts/translation.ts'
 import { useKeys } from '../hooks.ts'
-import { STEP_PURPOSES } from '../wording.ts'
+import { useTexts } from '../language.tsx'
 import { PacketBytes } from './packet-bytes.tsx'
 import { EndMark, journeyKey } from './packet-list.tsx'
-
-/** For the lane of a host without steps. */
-const ABSENCES = {
-  sender: 'no steps seen: this host is not traced, or the datagram is a duplicate',
-  receiver: 'no steps seen: this host is not traced, or the packet is in transit',
-  lost: 'its daemon read nothing: check the underlay, the firewalls, the port, and its drops in Traffic',
-}
 
 interface JourneyProps {
   readonly journey: Journey
@@ -35,7 +30,9 @@ interface Position {
 
 /** A failed packet opens where it ends. Other packets keep the chosen position, so that they can be compared. */
 export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): void }) {
-  const stages = useMemo(() => stagesOf(journey), [journey])
+  const texts = useTexts()
+  const { engine } = texts
+  const stages = useMemo(() => stagesOf(journey, engine.trace), [journey, engine])
   const [wanted, setWanted] = useState({ key: '', index: 0 })
   const key = `${journeyKey(journey)} ${journey.verdict}`
   const index = hasFailed(journey) && wanted.key !== key ? endOf(stages) : Math.min(wanted.index, stages.length - 1)
@@ -46,9 +43,9 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
   }
   const position = { stages, index, moveTo }
   return (
-    <section class="journey-steps" aria-label="Steps">
+    <section class="journey-steps" aria-label={texts.journey.steps}>
       <div class="journey-title">
-        <h3>{journeyTitle(journey, names)}</h3>
+        <h3>{journeyTitle(journey, names, engine.trace)}</h3>
         <EndMark journey={journey} names={names} />
       </div>
       <Lanes journey={journey} names={names} {...position} />
@@ -56,13 +53,13 @@ export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): voi
       <div class="journey-panels">
         <PacketBytes stage={stage} />
         <div class="journey-facts">
-          <section class="journey-sentence" aria-label="This step" data-failed={isFailure(stage)}>
+          <section class="journey-sentence" aria-label={texts.journey.thisStep} data-failed={isFailure(stage)}>
             <h4>
-              {stageName(stage)} <span class="dim">{stage.row.time}</span>
+              {stageName(stage, texts)} <span class="dim">{stage.row.time}</span>
             </h4>
             <p>{stage.row.text}</p>
             {stage.row.recorded?.step.kind !== 'lookup' && <Rows rows={stage.details} />}
-            <div class="journey-purpose">{STEP_PURPOSES[stage.row.name]}</div>
+            <div class="journey-purpose">{wordFor(engine.purposes, stage.row.name)}</div>
           </section>
           {stages
             .filter(({ trace }) => trace === stage.trace)
@@ -81,11 +78,16 @@ function endOf(stages: readonly Stage[]): number {
   return failed >= 0 ? failed : stages.findLastIndex(({ trace }) => trace === stages[0]!.trace)
 }
 
-function stageName({ trace, row }: Stage): string {
-  return `${trace.node.name}: ${stepTitle(row)}`
+function stageName(stage: Stage, texts: Texts): string {
+  return texts.terms.labelled(stage.trace.node.name, stageTitle(stage, texts))
+}
+
+function stageTitle({ row }: Stage, { engine }: Texts): string {
+  return stepTitle({ ...row, name: wordFor(engine.names, row.name) })
 }
 
 function Lanes({ journey, names, ...position }: JourneyProps & Position) {
+  const { absences } = useTexts().journey
   const [first] = journey.traces
   const traces = [...new Set(position.stages.map(({ trace }) => trace))]
   const lanes = (direction: Direction) =>
@@ -99,11 +101,11 @@ function Lanes({ journey, names, ...position }: JourneyProps & Position) {
   const hasArrived = traces.some(({ direction }) => direction === 'inbound')
   return (
     <div class="journey-lanes">
-      {first.direction === 'inbound' ? absent(ABSENCES.sender) : lanes('outbound')}
+      {first.direction === 'inbound' ? absent(absences.sender) : lanes('outbound')}
       {(hasArrived || first.verdict === 'sent') && (
         <>
           <Wire trace={first} isLost={journey.verdict === 'lost'} />
-          {hasArrived ? lanes('inbound') : absent(journey.verdict === 'lost' ? ABSENCES.lost : ABSENCES.receiver)}
+          {hasArrived ? lanes('inbound') : absent(journey.verdict === 'lost' ? absences.lost : absences.receiver)}
         </>
       )}
     </div>
@@ -111,10 +113,12 @@ function Lanes({ journey, names, ...position }: JourneyProps & Position) {
 }
 
 function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace }) {
+  const texts = useTexts()
+  const { engine, journey } = texts
   return (
     <div class="journey-lane" data-verdict={trace.verdict}>
       <b>
-        {trace.node.name} <span class="dim">{trace.direction === 'outbound' ? 'sends' : 'receives'}</span>
+        {trace.node.name} <span class="dim">{journey.roles[trace.direction]}</span>
       </b>
       <ol>
         {stages.map(
@@ -125,12 +129,12 @@ function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace 
                   type="button"
                   tabIndex={-1}
                   class={stageClass(stage, at < index)}
-                  title={STEP_PURPOSES[stage.row.name]}
+                  title={wordFor(engine.purposes, stage.row.name)}
                   aria-current={at === index && 'step'}
                   onClick={() => moveTo(at)}
                 >
                   {isFailure(stage) && '✗ '}
-                  {stepTitle(stage.row)}
+                  {stageTitle(stage, texts)}
                 </button>
               </li>
             ),
@@ -142,6 +146,7 @@ function Lane({ trace, stages, index, moveTo }: Position & { trace: PacketTrace 
 
 /** The underlay, from the end of the sender's lane to the start of the receiver's. */
 function Wire({ trace: { node, peer, direction }, isLost }: { trace: PacketTrace; isLost: boolean }) {
+  const { journey, terms } = useTexts()
   if (peer === null) return null
   const own = tunnelTowards(node, peer.address).underlayAddress
   const other = formatAddress(peer.address)
@@ -151,9 +156,7 @@ function Wire({ trace: { node, peer, direction }, isLost }: { trace: PacketTrace
       : `${other} → ${withPort(own, node.port || null)}`
   return (
     <div class="journey-wire" data-failed={isLost}>
-      <span>
-        {isLost ? '✗ lost' : 'on the underlay'}: UDP {ends}
-      </span>
+      <span>{terms.labelled(isLost ? journey.lost : journey.onUnderlay, `UDP ${ends}`)}</span>
     </div>
   )
 }
@@ -169,21 +172,22 @@ function stageClass(stage: Stage, isPast: boolean): string {
 }
 
 function Slider({ stages, index, moveTo }: Position) {
+  const texts = useTexts()
   useKeys({ ArrowLeft: () => moveTo(index - 1), ArrowRight: () => moveTo(index + 1) })
   const stage = stages[index]!
   return (
     <div class="journey-slider">
       <input
         type="range"
-        aria-label="Step"
-        aria-valuetext={`${stageName(stage)}: ${stage.row.text}`}
+        aria-label={texts.journey.step}
+        aria-valuetext={`${stageName(stage, texts)}: ${stage.row.text}`}
         min={0}
         max={stages.length - 1}
         value={index}
         onInput={(event) => moveTo(event.currentTarget.valueAsNumber)}
       />
       <span class="dim">
-        {index + 1} of {stages.length} <kbd>←</kbd> <kbd>→</kbd>
+        {texts.journey.position(index + 1, stages.length)} <kbd>←</kbd> <kbd>→</kbd>
       </span>
     </div>
   )
@@ -191,6 +195,7 @@ function Slider({ stages, index, moveTo }: Position) {
 
 /** Renders nothing for a step that consults no table. */
 function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; names: AddressNames }) {
+  const { journey, engine, terms } = useTexts()
   const step = row.recorded?.step
   if (step?.kind !== 'lookup' && step?.kind !== 'source-check') return null
   const { entry } = step
@@ -199,14 +204,14 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
     entry === null
       ? [{ name: '', text: row.text }]
       : [
-          { name: 'subnet', text: formatPrefix(entry.prefix) },
-          { name: 'peer', text: `${withPort(address, entry.vtep.port || null)} ${names.get(address) ?? ''}` },
-          ...(entry.vtep.mac === 0 ? [] : [{ name: 'VTEP MAC', text: formatMac(entry.vtep.mac) }]),
+          { name: journey.subnet, text: formatPrefix(entry.prefix) },
+          { name: journey.peer, text: `${withPort(address, entry.vtep.port || null)} ${names.get(address) ?? ''}` },
+          ...(entry.vtep.mac === 0 ? [] : [{ name: terms.vtepMac, text: formatMac(entry.vtep.mac) }]),
         ]
   return (
-    <section aria-label="Table row">
+    <section aria-label={journey.tableRow}>
       <h4>
-        Table row of {trace.node.name} <span class="dim">used by {step.kind}</span>
+        {journey.tableRowOf(trace.node.name)} <span class="dim">{journey.usedBy(engine.names[step.kind])}</span>
       </h4>
       <Rows rows={step.kind === 'lookup' ? [...cells, ...details] : cells} />
     </section>
@@ -214,6 +219,7 @@ function TableRow({ stage: { trace, row, details }, names }: { stage: Stage; nam
 }
 
 function Rows({ rows }: { rows: readonly Pick<StepRow, 'name' | 'text'>[] }) {
+  const { details } = useTexts().engine
   return (
     <div class="journey-rows">
       {rows.map(({ name, text }) =>
@@ -221,7 +227,7 @@ function Rows({ rows }: { rows: readonly Pick<StepRow, 'name' | 'text'>[] }) {
           <b key={text}>{text}</b>
         ) : (
           <Fragment key={text}>
-            <span class="dim">{name}</span>
+            <span class="dim">{wordFor(details, name)}</span>
             <span>{text}</span>
           </Fragment>
         ),

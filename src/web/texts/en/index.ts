@@ -1,7 +1,25 @@
 // The English table of texts, assembled from one file for each area. Backticks mark code: see `Prose`.
+import { engine } from './engine.ts'
+import { exercises } from './exercises.ts'
 import { frame } from './frame.ts'
 import { leases } from './leases.ts'
 import { map } from './map.ts'
+import { playground } from './playground.ts'
 import { tour } from './tour.ts'
+import { journey, tables, terms, topology, traffic, why } from './views.ts'
 
-export const en = { frame, leases, map, tour }
+export const en = {
+  engine,
+  exercises,
+  frame,
+  journey,
+  leases,
+  map,
+  playground,
+  tables,
+  terms,
+  topology,
+  tour,
+  traffic,
+  why,
+}

@@ -1,7 +1,25 @@
 // The table of texts in Simplified Chinese. A language model translated it; docs/zh.md lists its terms.
+import { engine } from './engine.ts'
+import { exercises } from './exercises.ts'
 import { frame } from './frame.ts'
 import { leases } from './leases.ts'
 import { map } from './map.ts'
+import { playground } from './playground.ts'
 import { tour } from './tour.ts'
+import { journey, tables, terms, topology, traffic, why } from './views.ts'
 
-export const zh = { frame, leases, map, tour }
+export const zh = {
+  engine,
+  exercises,
+  frame,
+  journey,
+  leases,
+  map,
+  playground,
+  tables,
+  terms,
+  topology,
+  tour,
+  traffic,
+  why,
+}

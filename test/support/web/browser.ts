@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, onTestFinished } from 'vitest'
+import type { BrowserTab } from './tabs.ts'
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 
@@ -43,9 +44,9 @@ export async function showView(page: Page, name: string): Promise<void> {
 }
 
 /** Fails on any finding of axe, and on content wider than the window. */
-export async function expectAccessible(page: Page): Promise<void> {
+export async function expectAccessible(page: Pick<BrowserTab, 'evaluate'>): Promise<void> {
   expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0)
-  if (await page.evaluate('!window.axe')) await page.evaluate(readFileSync(AXE, 'utf8'))
+  if (await page.evaluate('!window.axe')) await page.evaluate(`(() => { ${readFileSync(AXE, 'utf8')}\n})()`)
   // Preloading would fetch the style sheet, which a file URL forbids.
   const run = `axe.run({ preload: false, resultTypes: ['violations'] })`
   const findings = `${run}.then(({ violations }) => violations.map(({ id, nodes }) => id + ': ' + nodes[0].html))`

@@ -13,6 +13,8 @@ type LoadCommand = (output: Writers, exit: (code: number) => void) => Promise<Cl
 type Commands = Readonly<Record<string, LoadCommand>>
 
 const TO_RUN: Commands = {
+  token: async (output) => (await import('./token.ts')).tokenCommand(output),
+  'add-member': async (output) => (await import('./add-member.ts')).addMemberCommand(output),
   run: async (_, exit) =>
     (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
   config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),

@@ -15,6 +15,8 @@ export interface EtcdOptions {
   readonly keyFile: string | null
   readonly certFile: string | null
   readonly caFile: string | null
+  /** The CA itself, in place of `caFile`: `join` has it before it may write a file. */
+  readonly caPem?: string
   readonly username: string | null
   /** Never part of a message. */
   readonly password: string | null

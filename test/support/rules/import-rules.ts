@@ -48,7 +48,7 @@ const DATAPLANE_MAY: Readonly<Record<string, readonly string[]>> = {
 /** The entry files of the dataplane. The first two are also for other programs: `exports` of package.json. */
 const DATAPLANE_SURFACE = ['dataplane/index.ts', 'dataplane/linux.ts', 'dataplane/internal.ts']
 const CONCRETE_STORE = /^src\/daemon\/store\/[^/]+\//
-const NAMES_STORES = /^src\/daemon\/(store\/|daemon\.ts$)/
+const NAMES_STORES = /^src\/(daemon\/(store\/|daemon\.ts$)|setup\/store\/)/
 /**
  * The entries of `src` from top to bottom. An entry imports only those of later floors, so the three products, which
  * share a floor, never import each other.

@@ -46,8 +46,8 @@ export class EtcdClient {
       hosts: endpoint.replace(/^https?:\/\//, ''),
       faultHandling: { host: () => policy, global: policy },
       // A stream has no deadline: WatchSession checks that it is not silent.
-      defaultCallOptions: ({ isStream, service }) => ({
-        interceptors: [withMetadata(service === 'Auth' ? null : this.#token)],
+      defaultCallOptions: ({ isStream, method }) => ({
+        interceptors: [withMetadata(method === 'authenticate' ? null : this.#token)],
         ...(isStream ? {} : { deadline: Date.now() + ATTEMPT_MS }),
       }),
       grpcOptions: channelOptions(endpoint, options) as NonNullable<IOptions['grpcOptions']>,

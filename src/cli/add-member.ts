@@ -1,0 +1,29 @@
+// `flannelette add-member`: adds a member to the etcd of `init`.
+import { resolve } from 'node:path'
+import { shellWord } from '../base/text.ts'
+import { STORE_DIRECTORY, storePaths } from '../setup/store/layout.ts'
+import { CliCommand } from './usage/command.ts'
+import { type OutputForm, resultText, type Writers } from './usage/result.ts'
+
+export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): CliCommand {
+  return new CliCommand('add-member')
+    .description('add a member to the etcd of `init`, and write the files for its host')
+    .argument('<address>', 'the address of the host that will run the member')
+    .argument('<directory>', 'a new directory for its key, certificate and configuration')
+    .outputForms()
+    .note('Run it as root on the first host. The member does not vote until you promote it. Two members survive no failure: add two.')
+    .example('flannelette add-member 192.0.2.11 second', 'add a second member')
+    .example('flannelette add-member 192.0.2.12 third --json', 'add a third, and print its ID for a script')
+    .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })
+    .action(async (address: string, given: string, flags: { output: OutputForm }) => {
+      const { addMember } = await import('../setup/store/add-member.ts')
+      const target = resolve(given)
+      const id = await addMember({ directory, home: STORE_DIRECTORY, address, target })
+      const lines = [
+        `added ${address} as the learner ${id}`,
+        `Copy ${shellWord(target)} to that host as ${STORE_DIRECTORY}, and start etcd there. Then, on this host:`,
+        `  . ${storePaths(directory).etcdctlVariables} && etcdctl member promote ${id}`,
+      ]
+      output.out(resultText(flags.output, { id, address, directory: target }, `${lines.join('\n')}\n`))
+    })
+}

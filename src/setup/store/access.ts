@@ -1,0 +1,99 @@
+// Calls to etcd that set up a network, and what a node needs to use it.
+import type { Etcd3 } from 'etcd3'
+import { delay, systemClock } from '../../base/clock.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { silentLog } from '../../base/log.ts'
+import { type EtcdOptions, keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
+import { inBytes } from '../../daemon/store/etcd/calls.ts'
+import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
+import { failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
+
+/** The values of a node's `--etcd-*` flags. The prefix is the default. */
+export interface NodeAccess {
+  readonly endpoints: readonly string[]
+  readonly caPem: string
+  readonly username: string
+  readonly password: string
+}
+
+/** flanneld's default, so that it needs no flag for it. */
+export const NETWORK_PREFIX = '/coreos.com/network'
+
+const RETRY_MS = 100
+
+/** Returns the options of a client of a store that `init` created. */
+export function clientOptions(
+  access: Pick<NodeAccess, 'endpoints' | 'caPem'> & Partial<NodeAccess>,
+): EtcdOptions {
+  const { endpoints, caPem, username = null, password = null } = access
+  return { endpoints, prefix: NETWORK_PREFIX, keyFile: null, certFile: null, caFile: null, caPem, username, password }
+}
+
+/**
+ * Makes calls to the first endpoint over one connection.
+ * @throws FlanneletteError `store-refused`, `store-unreadable`, with the error of etcd as its cause
+ */
+export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) => Promise<T>): Promise<T> {
+  const { EtcdClient } = await import('../../daemon/store/etcd/client.ts')
+  const client = new EtcdClient(options.endpoints[0]!, options)
+  try {
+    return await client.call(perform)
+  } catch (error) {
+    if (error instanceof FlanneletteError) throw error
+    throw storeError([failureOf(error, client.endpoint, options)], error)
+  } finally {
+    client.close()
+  }
+}
+
+/** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */
+export async function retrying<T>(limitMs: number, signal: AbortSignal | undefined, call: () => Promise<T>): Promise<T> {
+  const clock = systemClock()
+  const endMs = clock.bootMs() + limitMs
+  for (;;) {
+    refuseInterrupted(signal)
+    try {
+      return await call()
+    } catch (error) {
+      if (!(error instanceof FlanneletteError && error.retryable) || clock.bootMs() >= endMs) throw error
+    }
+    await delay(clock, RETRY_MS, signal)
+  }
+}
+
+/** @throws FlanneletteError `interrupted` after the signal has fired */
+export function refuseInterrupted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw new FlanneletteError('interrupted', 'interrupted while waiting for etcd')
+}
+
+/** Returns the endpoints of the voting members except the one that answers. */
+export async function otherEndpoints({ cluster }: Etcd3): Promise<string[]> {
+  const { header, members } = await cluster.memberList({})
+  const others = members.filter(({ ID, isLearner }) => ID !== header.member_id && !isLearner)
+  return others.flatMap(({ clientURLs }) => clientURLs.flatMap((url) => parseEndpoints(url, 'a member of etcd'))).sort()
+}
+
+/**
+ * Writes the network config unless etcd has one, and returns the one in force. A user who may only read it can call this too.
+ * @throws FlanneletteError `store-refused`, `store-unreadable`
+ */
+export async function putConfigIfAbsent(etcd: EtcdOptions, config: string): Promise<string> {
+  const name = keyUnder(etcd.prefix, 'config')
+  const key = { from: inBytes(name), to: null }
+  const connection = new EtcdConnection(etcd, silentLog)
+  try {
+    const [existing] = (await connection.range(key)).pairs
+    if (existing !== undefined) return existing.value
+    const puts = [{ key: key.from, value: config, leaseId: null }]
+    const { pairs } = await connection
+      .commit({ when: [{ ...key, version: 0 }], puts, readOtherwise: key })
+      .catch((cause: unknown) => {
+        if (!(cause instanceof FlanneletteError) || cause.code !== 'store-refused') throw cause
+        const remedy = 'write the config as a user who may, then repeat this command'
+        throw new FlanneletteError('store-refused', `cannot write ${name}: ${cause.message}`, { remedy, cause })
+      })
+    return pairs[0]?.value ?? config
+  } finally {
+    connection.close()
+  }
+}

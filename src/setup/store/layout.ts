@@ -1,0 +1,92 @@
+// The directory of the etcd that `init` runs. etcd reads and writes only `member/`; the rest is root's.
+import { existsSync } from 'node:fs'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
+import { fileProblem, readOwnFile } from '../../base/own-file.ts'
+import { jsonText, withPort } from '../../base/text.ts'
+
+export const STORE_DIRECTORY = '/var/lib/flannelette-etcd'
+/** Not etcd's 2379: Debian's package starts a server there. */
+export const DEFAULT_STORE_PORT = 2479
+
+const RECORD_VERSION = 1
+
+/** The content of `store.json`. */
+export interface StoreRecord {
+  /** The address or name at which other hosts reach this member. */
+  readonly address: string
+  /** The port for clients. */
+  readonly port: number
+  readonly rootPassword: string
+  /** The password of the user `join`, and the secret of the token. */
+  readonly joinPassword: string
+}
+
+/** Returns the TCP ports of a member: for clients, and for other members. */
+export function storePorts(port: number): [client: number, peer: number] {
+  return [port, port + 1]
+}
+
+export function httpsUrl(address: string, port: number): string {
+  return `https://${withPort(address, port)}`
+}
+
+export function storePaths(directory: string) {
+  const member = `${directory}/member`
+  return {
+    record: `${directory}/store.json`,
+    caKey: `${directory}/ca.key`,
+    ca: `${directory}/ca.pem`,
+    etcdctlVariables: `${directory}/etcdctl.env`,
+    member,
+    config: `${member}/etcd.yaml`,
+    memberCa: `${member}/ca.pem`,
+    memberChain: `${member}/server.pem`,
+    memberKey: `${member}/server.key`,
+    data: `${member}/data`,
+  }
+}
+
+/** Returns whether `init` has created a store in the directory. */
+export function hasStore(directory: string): boolean {
+  return existsSync(storePaths(directory).record)
+}
+
+/** Writes a file that only its owner can read, and that survives a power cut. */
+export function writePrivateFile(path: string, content: string): void {
+  writeFileAtomically(path, content, { mode: 0o600, durable: true })
+}
+
+export function writeStoreRecord(directory: string, record: StoreRecord): void {
+  writePrivateFile(storePaths(directory).record, jsonText({ version: RECORD_VERSION, ...record }))
+}
+
+/** @throws FlanneletteError `usage` without a store, `not-permitted`, `store-unreadable` */
+export function readStoreRecord(directory: string): StoreRecord {
+  const path = storePaths(directory).record
+  const { version, address, port, rootPassword, joinPassword } = parseJsonObject(recordText(path)) ?? {}
+  if (typeof version === 'number' && version > RECORD_VERSION) {
+    const message = `${path} has version ${version}, and this flannelette reads version ${RECORD_VERSION}`
+    throw new FlanneletteError('store-unreadable', message, { remedy: 'install the newer flannelette again' })
+  }
+  const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'
+  if (hasPasswords && typeof address === 'string' && typeof port === 'number') {
+    return { address, port, rootPassword, joinPassword }
+  }
+  throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'restore it from a backup' })
+}
+
+function recordText(path: string): string {
+  try {
+    return readOwnFile(path, 'secret')
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException
+    if (code === 'ENOENT') {
+      const remedy = 'run this command on the host on which `flannelette init` created the network'
+      throw new FlanneletteError('usage', `this host has no store: ${path} does not exist`, { remedy })
+    }
+    if (code === 'EACCES') throw new FlanneletteError('not-permitted', `cannot read ${path}`, { remedy: 'run as root' })
+    throw new FlanneletteError('store-unreadable', `cannot read ${path}: ${fileProblem(cause)}`, { cause })
+  }
+}

@@ -1,0 +1,88 @@
+// The configuration file of a member, for etcd 3.4 and later. With a file etcd ignores the `ETCD_*` variables of the host.
+import { httpsUrl, storePaths, storePorts } from './layout.ts'
+
+export interface Member {
+  /** The directory of the store on the member's host. */
+  readonly directory: string
+  /** The address at which other hosts reach the member; also its name. */
+  readonly address: string
+  readonly port: number
+  /** `NAME=URL` of each other member, which a member without data asks for the cluster's state. */
+  readonly others?: readonly string[]
+}
+
+/** Go's names of the processors on which etcd 3.4 or 3.5 starts only if a variable confirms the name. */
+const UNSUPPORTED_ARCHITECTURES: Readonly<Record<string, string>> = {
+  arm: 'arm',
+  arm64: 'arm64',
+  ia32: '386',
+  loong64: 'loong64',
+  riscv64: 'riscv64',
+  s390x: 's390x',
+}
+
+/** Returns the command line of a member. */
+export function etcdArguments(etcd: string, configFile: string): [string, ...string[]] {
+  const architecture = UNSUPPORTED_ARCHITECTURES[process.arch]
+  const argv: [string, string] = [etcd, `--config-file=${configFile}`]
+  return architecture === undefined ? argv : ['/usr/bin/env', `ETCD_UNSUPPORTED_ARCH=${architecture}`, ...argv]
+}
+
+export function peerUrl({ address, port }: Pick<Member, 'address' | 'port'>): string {
+  return httpsUrl(address, storePorts(port)[1])
+}
+
+/** Returns the file of a member in service. */
+export function memberConfig(member: Member): string {
+  return yamlText(settings(member, '0.0.0.0'))
+}
+
+/**
+ * Returns the file of the first start, which creates the cluster in `dataDirectory`. Authentication is still off, so etcd
+ * listens on loopback and accepts only a client with a certificate of the CA.
+ */
+export function firstStartConfig(member: Member, dataDirectory: string, clusterToken: string): string {
+  const usual = settings(member, '127.0.0.1')
+  return yamlText({
+    ...usual,
+    'data-dir': dataDirectory,
+    'initial-cluster-state': 'new',
+    'initial-cluster-token': clusterToken,
+    'client-transport-security': usual['peer-transport-security'],
+  })
+}
+
+function settings(member: Member, listenAddress: string) {
+  const { directory, address, port, others = [] } = member
+  const paths = storePaths(directory)
+  const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey }
+  return {
+    name: address,
+    'data-dir': paths.data,
+    // Go listens on both address families for 0.0.0.0.
+    'listen-client-urls': httpsUrl(listenAddress, port),
+    'listen-peer-urls': peerUrl({ address: listenAddress, port }),
+    'advertise-client-urls': httpsUrl(address, port),
+    'initial-advertise-peer-urls': peerUrl(member),
+    'initial-cluster': [`${address}=${peerUrl(member)}`, ...others].join(','),
+    // With `new`, a member that has lost its data would create an empty cluster without authentication.
+    'initial-cluster-state': 'existing',
+    'client-transport-security': identity,
+    'peer-transport-security': { ...identity, 'client-cert-auth': true, 'trusted-ca-file': paths.memberCa },
+    'enable-grpc-gateway': false,
+    // Passwords are 128 random bits. A slow hash adds nothing, and lets any client load the host.
+    'bcrypt-cost': 4,
+    'auto-compaction-mode': 'periodic',
+    'auto-compaction-retention': '1h',
+    'snapshot-count': 10_000,
+    'pre-vote': true,
+    logger: 'zap',
+    'log-level': 'warn',
+  }
+}
+
+/** A value in JSON is also one in YAML. */
+function yamlText(values: Readonly<Record<string, unknown>>): string {
+  const lines = Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`)
+  return `# Written by flannelette; \`flannelette init\` replaces this file.\n${lines.join('')}`
+}

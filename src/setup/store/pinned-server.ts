@@ -1,0 +1,112 @@
+// The first contact of `join` with a server. No secret is sent here.
+import { X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import type { IncomingMessage } from 'node:http'
+import { get } from 'node:https'
+import { isIP } from 'node:net'
+import { connect, type DetailedPeerCertificate } from 'node:tls'
+import { FlanneletteError } from '../../base/errors.ts'
+import { sanitize } from '../../base/text.ts'
+import { tlsTrust } from '../../daemon/store/tls-trust.ts'
+import { refuseInterrupted } from './access.ts'
+import { pinOf } from './token.ts'
+
+export interface PinnedServer {
+  readonly caPem: string
+  /** The server's wall clock in milliseconds, to a second; `null` if its answer has no date. */
+  readonly wallMs: number | null
+}
+
+/** Milliseconds for both connections together. */
+const CONTACT_MS = 10_000
+/** Certificates of a chain that are searched; a root is its own issuer, so the chain has no end. */
+const MAX_CHAIN = 8
+
+const CHECK_ADDRESS = 'check the address; `flannelette token` on the first host prints the whole command'
+
+/**
+ * Takes the CA with that pin from the server's chain. Anyone can send that CA, so a second connection verifies the server with it.
+ * @throws FlanneletteError `store-unreadable`, `store-refused`, `interrupted`
+ */
+export async function contactPinned(endpoint: string, pin: string, signal?: AbortSignal): Promise<PinnedServer> {
+  const url = new URL(endpoint)
+  const target = { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(url.port || 443) }
+  const timeout = AbortSignal.timeout(CONTACT_MS)
+  const limit = signal === undefined ? timeout : AbortSignal.any([signal, timeout])
+  const failed = (cause: unknown): never => {
+    refuseInterrupted(signal)
+    throw contactError(url.host, target.port, timeout.aborted ? 'ETIMEDOUT' : codeOf(cause), cause)
+  }
+  const chain = await readChain(target, limit).catch(failed)
+  const ca = chain.find((certificate) => pinOf(certificate) === pin)
+  if (ca === undefined) throw otherCa(url.host)
+  const caPem = new X509Certificate(ca).toString()
+  return { caPem, wallMs: await readDate(target, caPem, limit).catch(failed) }
+}
+
+interface Target {
+  readonly host: string
+  readonly port: number
+}
+
+/** Returns the certificates that the server sends, unverified. */
+async function readChain(target: Target, signal: AbortSignal): Promise<Buffer[]> {
+  const socket = connect({ ...target, servername: isIP(target.host) === 0 ? target.host : '', rejectUnauthorized: false })
+  socket.on('error', () => {}) // an error after the handshake does not change the chain
+  try {
+    await once(socket, 'secureConnect', { signal })
+    const chain: Buffer[] = []
+    let next: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
+    for (; next?.raw !== undefined && chain.length < MAX_CHAIN; next = next.issuerCertificate) chain.push(next.raw)
+    return chain
+  } finally {
+    socket.destroy()
+  }
+}
+
+/** Returns the `Date` header (RFC 9110, 6.6.1) of etcd's `/version`. */
+async function readDate(target: Target, caPem: string, signal: AbortSignal): Promise<number | null> {
+  // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED changes the default.
+  const trust = { ...tlsTrust(target.host, caPem), rejectUnauthorized: true }
+  const request = get({ ...target, ...trust, path: '/version', agent: false })
+  request.on('error', () => {}) // destroying the request reports one
+  try {
+    const [response] = (await once(request, 'response', { signal })) as [IncomingMessage]
+    response.on('error', () => {})
+    return Date.parse(response.headers.date ?? '') || null
+  } finally {
+    request.destroy()
+  }
+}
+
+function otherCa(server: string): FlanneletteError {
+  const message = `the server at ${server} does not have the CA that the token pins, so no secret was sent`
+  const remedy = `it serves another network, or one that was created again: ${CHECK_ADDRESS}`
+  return new FlanneletteError('store-refused', message, { remedy })
+}
+
+function codeOf(error: unknown): string {
+  return (error as NodeJS.ErrnoException).code ?? ''
+}
+
+function contactError(server: string, port: number, code: string, cause: unknown): FlanneletteError {
+  const unreachable = (why: string, remedy: string) =>
+    new FlanneletteError('store-unreadable', `cannot reach the store at ${server}: ${why}`, { remedy, cause })
+  const firewall = `check the address, and that no firewall blocks TCP port ${port}`
+  const reason = sanitize((cause as { reason?: string }).reason ?? (cause as Error).message, 400)
+  if (code === 'ECONNREFUSED') {
+    return unreachable('the port is closed', `${firewall}; on the first host: systemctl status flannelette-etcd`)
+  }
+  if (code === 'ETIMEDOUT') return unreachable(`no answer within ${CONTACT_MS / 1000} s`, firewall)
+  if (code === 'EHOSTUNREACH' || code === 'ENETUNREACH') return unreachable('no route to it', firewall)
+  if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return unreachable('its name cannot be resolved', CHECK_ADDRESS)
+  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
+    const message = `the certificate of the store is not valid for ${server}: ${reason}`
+    return new FlanneletteError('store-refused', message, { remedy: 'join with one of its names', cause })
+  }
+  if (/CERT|SIGNATURE/.test(code) && !code.startsWith('ERR_SSL_')) {
+    const message = `the server at ${server} sends the CA that the token pins, but no valid certificate of it (${reason}), so no secret was sent`
+    return new FlanneletteError('store-refused', message, { remedy: CHECK_ADDRESS, cause })
+  }
+  return unreachable(`no TLS connection (${code === 'EPROTO' ? 'the handshake failed' : reason})`, CHECK_ADDRESS)
+}

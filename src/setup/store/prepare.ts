@@ -1,0 +1,178 @@
+// Creates the files of the store, so that its etcd requires a login from its first start in service.
+import { spawn } from 'node:child_process'
+import { chmodSync, existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { resolve } from 'node:path'
+import { makeDirectory } from '../../base/directories.ts'
+import { FlanneletteError } from '../../base/errors.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { sanitize, shellWord } from '../../base/text.ts'
+import { endingWithParent, isInstalled, MissingProgramError } from '../../host/command.ts'
+import { clientOptions, retrying, withEtcd } from './access.ts'
+import { createAccounts, STORE_USERS } from './accounts.ts'
+import { certifyMember, createCa, isCertifiable } from './certificates.ts'
+import {
+  hasStore,
+  httpsUrl,
+  readStoreRecord,
+  type StoreRecord,
+  storePaths,
+  storePorts,
+  writePrivateFile,
+  writeStoreRecord,
+} from './layout.ts'
+import { etcdArguments, firstStartConfig, memberConfig } from './member-config.ts'
+import { newPassword } from './token.ts'
+
+export interface StorePlan {
+  readonly directory: string
+  /** The path of the program. */
+  readonly etcd: string
+  /** Addresses and DNS names for the certificate. Other hosts are told the first. */
+  readonly addresses: readonly string[]
+  /** The port for clients. An existing store keeps its port. */
+  readonly port: number
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface PreparedStore {
+  /** Runs etcd; contains no secret. */
+  readonly argv: string[]
+  /** All that etcd reads and writes. The caller gives it to the user that runs etcd. */
+  readonly memberDirectory: string
+  readonly ports: number[]
+}
+
+/** Milliseconds in which a new etcd must answer, also on an SD card. */
+export const ETCD_START_MS = 60_000
+/** Characters of etcd's log that are kept for a message. */
+const LOG_TAIL = 16_384
+
+/** Returns the path of etcd. @throws MissingProgramError with one command that installs all that a store needs */
+export function findEtcd(): string {
+  const missing = [
+    { program: 'etcd', debianPackage: 'etcd-server' },
+    { program: 'openssl', debianPackage: 'openssl' },
+  ].filter(({ program }) => !isInstalled(program))
+  if (missing[0] !== undefined) {
+    const install = `apt-get install ${missing.map(({ debianPackage }) => debianPackage).join(' ')}`
+    const remedy = `use an existing cluster with --etcd-endpoints, or install it: ${install}`
+    throw new MissingProgramError(missing[0].program, 'is missing', remedy)
+  }
+  const paths = (process.env.PATH ?? '').split(':').map((directory) => resolve(`${directory}/etcd`))
+  return paths.find((path) => existsSync(path))!
+}
+
+/**
+ * Creates the store, or brings certificate and configuration of an existing one up to date with the addresses.
+ * @throws FlanneletteError `host-command`, `store-unreadable`, `file-foreign`, `usage`, `interrupted`
+ */
+export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
+  const { directory, addresses } = plan
+  const paths = storePaths(directory)
+  const existing = hasStore(directory) ? readStoreRecord(directory) : null
+  refuseIncomplete(directory, existing !== null)
+  const record: StoreRecord = {
+    ...(existing ?? { port: plan.port, rootPassword: newPassword(), joinPassword: newPassword() }),
+    address: addresses[0]!,
+  }
+  makeDirectory(directory)
+  chmodSync(directory, 0o711)
+  mkdirSync(paths.member, { recursive: true, mode: 0o700 })
+  if (existing === null) await createCa(directory)
+  const ownNames = ['127.0.0.1', '::1', 'localhost', hostname()].filter(isCertifiable)
+  await certifyMember(directory, directory, [...addresses, ...ownNames])
+  writePrivateFile(paths.config, memberConfig({ directory, ...record }))
+  writePrivateFile(paths.etcdctlVariables, etcdctlVariables(directory, record))
+  if (existing === null) await createData(plan, record)
+  else writeStoreRecord(directory, record)
+  const argv = etcdArguments(plan.etcd, paths.config)
+  return { argv, memberDirectory: paths.member, ports: storePorts(record.port) }
+}
+
+/** New data would cut off the nodes of the old, and a new CA the other members. */
+function refuseIncomplete(directory: string, hasRecord: boolean): void {
+  const { data, record } = storePaths(directory)
+  if (hasRecord === existsSync(data)) return
+  const [present, absent] = hasRecord ? [record, data] : [data, record]
+  const remedy = hasRecord
+    ? `restore ${directory} from a backup, or move it away to create a new network`
+    : `on a further member of a store use \`flannelette join\`; else restore ${directory} from a backup, or move it away`
+  throw new FlanneletteError('store-unreadable', `${present} exists without ${absent}`, { remedy })
+}
+
+function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord): string {
+  const variables = {
+    ETCDCTL_API: '3',
+    ETCDCTL_ENDPOINTS: httpsUrl('127.0.0.1', port),
+    ETCDCTL_CACERT: storePaths(directory).ca,
+    ETCDCTL_USER: `${STORE_USERS.root}:${rootPassword}`,
+  }
+  return Object.entries(variables)
+    .map(([name, value]) => `export ${name}=${shellWord(value)}\n`)
+    .join('')
+}
+
+/** Runs etcd once to create the accounts. The data get their final name only with authentication on. */
+async function createData({ directory, etcd, signal }: StorePlan, record: StoreRecord): Promise<void> {
+  const paths = storePaths(directory)
+  const work = `${paths.member}/first-start`
+  const options = {
+    ...clientOptions({ endpoints: [httpsUrl('127.0.0.1', record.port)], caPem: readOwnFile(paths.ca, 'certificate') }),
+    certFile: paths.memberChain,
+    keyFile: paths.memberKey,
+  }
+  rmSync(work, { recursive: true, force: true })
+  writePrivateFile(`${work}/etcd.yaml`, firstStartConfig({ directory, ...record }, `${work}/data`, newPassword()))
+  const server = startEtcd(etcdArguments(etcd, `${work}/etcd.yaml`))
+  try {
+    await retrying(ETCD_START_MS, signal, () =>
+      withEtcd(options, ({ kv }) => kv.range({ key: Buffer.from('/') })).catch((error: unknown) => {
+        throw server.failure() ?? error
+      }),
+    )
+    await withEtcd(options, (client) => createAccounts(client, record))
+    await server.stop()
+    writeStoreRecord(directory, record)
+    renameSync(`${work}/data`, paths.data)
+  } finally {
+    await server.stop()
+    rmSync(work, { recursive: true, force: true })
+  }
+}
+
+function startEtcd(argv: readonly [string, ...string[]]) {
+  const [program, ...args] = endingWithParent(argv)
+  const child = spawn(program, args, { env: { PATH: process.env.PATH }, stdio: ['ignore', 'ignore', 'pipe'] })
+  let log = ''
+  let hasEnded = false
+  child.stderr.setEncoding('utf8').on('data', (text: string) => {
+    log = (log + text).slice(-LOG_TAIL)
+  })
+  child.on('error', (error) => {
+    log = error.message
+  })
+  const ended = new Promise<void>((done) => {
+    child.on('close', () => {
+      hasEnded = true
+      done()
+    })
+  })
+  return {
+    /** Returns `null` while etcd runs. */
+    failure: () => (hasEnded ? new FlanneletteError('host-command', `etcd ended at its start: ${lastEntry(log)}`) : null),
+    /** etcd has flushed its write-ahead log before each answer, and SIGKILL also ends one that hangs. */
+    stop: () => {
+      child.kill('SIGKILL')
+      return ended
+    },
+  }
+}
+
+/** Returns the last line of etcd's log; of a line in JSON, its message and error. */
+function lastEntry(log: string): string {
+  const line = log.trimEnd().split('\n').at(-1) || 'no output'
+  const { msg = line, error } = parseJsonObject(line) ?? {}
+  return sanitize(error === undefined ? String(msg) : `${msg}: ${error}`, 300)
+}

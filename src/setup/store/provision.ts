@@ -1,0 +1,85 @@
+// What the first host does as etcd's user `root`: it writes the network config, and prints and replaces the token.
+import { FlanneletteError } from '../../base/errors.ts'
+import { holdFileLock } from '../../base/file-lock.ts'
+import { readOwnFile } from '../../base/own-file.ts'
+import { withPort } from '../../base/text.ts'
+import type { EtcdOptions } from '../../config/etcd-options.ts'
+import { clientOptions, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from './access.ts'
+import { readNodePassword, STORE_USERS } from './accounts.ts'
+import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRecord } from './layout.ts'
+import { ETCD_START_MS } from './prepare.ts'
+import { formatToken, newPassword, pinOf } from './token.ts'
+
+/** The arguments of `flannelette join`. */
+export interface JoinLine {
+  /** With the port, unless that is the default. */
+  readonly address: string
+  readonly token: string
+}
+
+const LOCK_WAIT_MS = 20_000
+
+/** Waits for the etcd of `prepareStore`, and writes the network config unless it has one. Returns the config in force. */
+export async function provisionStore(request: {
+  readonly directory: string
+  readonly networkConfig: string
+  readonly signal?: AbortSignal | undefined
+}): Promise<JoinLine & { access: NodeAccess; networkConfig: string }> {
+  const { directory, signal } = request
+  const root = rootOptions(directory)
+  const access = await retrying(ETCD_START_MS, signal, () =>
+    withEtcd(root, async (etcd) => ({
+      password: await readNodePassword(etcd),
+      username: STORE_USERS.node,
+      endpoints: [...root.endpoints, ...(await otherEndpoints(etcd))],
+      caPem: readCa(directory),
+    })),
+  )
+  return { ...readJoinLine(directory), access, networkConfig: await putConfigIfAbsent(root, request.networkConfig) }
+}
+
+/** Needs no running etcd. @throws FlanneletteError `usage` without a store, `not-permitted` */
+export function readJoinLine(directory: string): JoinLine {
+  const { address, port, joinPassword } = readStoreRecord(directory)
+  return {
+    address: port === DEFAULT_STORE_PORT ? address : withPort(address, port),
+    token: formatToken({ pin: pinOf(readCa(directory)), secret: joinPassword }),
+  }
+}
+
+/** Gives the user `join` a new password. etcd gets it first: after any failure a repetition brings both in line. */
+export async function replaceToken(directory: string): Promise<void> {
+  const root = rootOptions(directory)
+  const release = await holdFileLock(`${directory}/token.lock`, LOCK_WAIT_MS)
+  if (release === null) {
+    throw new FlanneletteError('device-busy', 'another command is replacing the token', { remedy: 'wait for its end' })
+  }
+  try {
+    const password = newPassword()
+    await asRoot(root, ({ auth }) => auth.userChangePassword({ name: STORE_USERS.join, password }))
+    writeStoreRecord(directory, { ...readStoreRecord(directory), joinPassword: password })
+  } finally {
+    release()
+  }
+}
+
+/** Returns the options of a client on the first host. */
+export function rootOptions(directory: string): EtcdOptions {
+  const { port, rootPassword } = readStoreRecord(directory)
+  const endpoints = [httpsUrl('127.0.0.1', port)]
+  return clientOptions({ endpoints, caPem: readCa(directory), username: STORE_USERS.root, password: rootPassword })
+}
+
+/** As `withEtcd`, for commands that have no `--etcd-*` flags to which a remedy could point. */
+export const asRoot: typeof withEtcd = (root, perform) =>
+  withEtcd(root, perform).catch((cause: unknown) => {
+    if (!(cause instanceof FlanneletteError) || !cause.code.startsWith('store-')) throw cause
+    const remedy = cause.retryable
+      ? 'check that most members run: systemctl status flannelette-etcd'
+      : 'store.json and the data of etcd must come from the same backup'
+    throw new FlanneletteError(cause.code, cause.message, { remedy, retryable: cause.retryable, cause: cause.cause })
+  })
+
+function readCa(directory: string): string {
+  return readOwnFile(storePaths(directory).ca, 'certificate')
+}

@@ -13,7 +13,7 @@ import { type ExerciseState, hostFiles, labFiles } from '../../lab/lab-state.ts'
 import { LAB_DEFAULTS } from '../../lab/plan.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
-import { invocation } from './output.ts'
+import { aliasLine, uninstalledProgram } from './output.ts'
 import { type LabFlags, labSubcommand, printResult } from './subcommand.ts'
 
 export function exerciseCommand(): CliCommand {
@@ -79,7 +79,7 @@ function startText(lab: Lab, { name, seed }: ExerciseState): string {
     table(['HOST', 'DATAPLANE', 'UNDERLAY', 'POD', 'ADDRESS'], rows, terminalOf(process.stdout)),
     wrapped(store, 'store: '),
     wrapped([prediction.question, ...choices].join('\n'), 'predict: '),
-    `try next:\n${next.join('')}`,
+    `try next:\n${aliasLine()}${next.join('')}`,
   ].join('\n')
 }
 
@@ -131,8 +131,9 @@ function solveCommand(): CliCommand {
     const exercise = { ...requireExercise(flags.name), solutionShown: true }
     await Lab.enter(flags.name).setExercise(exercise)
     const { explanation, prediction } = EXERCISES[exercise.name]
-    const commands = exercise.repair.map((line) => line.replace(/^flannelette/, () => invocation()))
-    const text = `${causeText(exercise.name)}\nrepair:\n${commands.map((line) => `  ${line}\n`).join('')}`
+    const text = `${causeText(exercise.name)}\nrepair:\n${aliasLine()}${exercise.repair.map((line) => `  ${line}\n`).join('')}`
+    // A script that runs these commands has no aliases.
+    const commands = exercise.repair.map((line) => line.replace(/^flannelette/, (name) => uninstalledProgram() ?? name))
     printResult(flags, { ...summaryOf(exercise), explanation, prediction, commands }, text)
   })
 }
@@ -162,7 +163,7 @@ function causeText(name: ExerciseName): string {
 }
 
 function labLine(lab: string, words: string): string {
-  return `${invocation()} lab ${words}${lab === LAB_DEFAULTS.name ? '' : ` --name ${lab}`}`
+  return `flannelette lab ${words}${lab === LAB_DEFAULTS.name ? '' : ` --name ${lab}`}`
 }
 
 function wrapped(text: string, label = ''): string {

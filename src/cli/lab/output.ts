@@ -1,9 +1,11 @@
 // Renders results of lab commands as text.
-import { basename, relative } from 'node:path'
+import { basename } from 'node:path'
+import { withOwnProgram } from '../../base/own-program.ts'
 import { table } from '../../base/table.ts'
 import { mark, type Terminal } from '../../base/terminal.ts'
-import { formatBitrate } from '../../base/text.ts'
+import { formatBitrate, shellWord } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
+import { isInstalled } from '../../host/command.ts'
 import type { LabCloudReport } from '../../lab/cloud/lab-cloud.ts'
 import { rankedRoutes, vpcTables, whyNotForwarding } from '../../lab/cloud/vpc.ts'
 import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
@@ -181,22 +183,26 @@ function overflowText({ overflowedPackets, to }: IperfResult): string {
 }
 
 /** Commands to try with a new lab, ready to paste. */
-export function suggestions(report: LabReport, command = invocation()): string {
+export function suggestions(report: LabReport, alias = aliasLine()): string {
   const [first] = report.pods
   const last = report.pods.at(-1)
   const name = report.name === LAB_DEFAULTS.name ? '' : ` --name ${report.name}`
-  const line = (words: string, program = '') => `  ${command} lab ${words}${name}${program}`
+  const line = (words: string, program = '') => `  flannelette lab ${words}${name}${program}`
   const lines = [line('status'), line('ping all')]
   if (first !== undefined && last !== undefined && first !== last) {
     lines.push(line(`iperf ${first.name} ${last.name}`), line(`exec ${first.name}`, ` -- ping -c 3 ${last.address}`))
   }
   lines.push(line('web'), line('fault loss 1'), line('heal'), line('down'))
-  return `try next:\n${lines.join('\n')}\n`
+  return `try next:\n${alias}${lines.join('\n')}\n`
 }
 
-/** Returns how this program was called: `flannelette` when installed, else node with the path of the build. */
-export function invocation(script = process.argv[1] ?? '', directory = process.cwd()): string {
-  if (basename(script) !== 'main.js') return 'flannelette'
-  const path = relative(directory, script)
-  return `node ${path.startsWith('..') ? script : path}`
+/** Returns the line that defines `flannelette` for the hints that follow it; empty if the shell finds that program. */
+export function aliasLine(program = uninstalledProgram()): string {
+  return program === null ? '' : `  alias flannelette=${shellWord(program)}\n`
+}
+
+/** Returns the words that start this build if it was not started as an installed `flannelette`, as in a clone. */
+export function uninstalledProgram(script = process.argv[1] ?? ''): string | null {
+  if (basename(script) !== 'main.js' && isInstalled('flannelette')) return null
+  return withOwnProgram(['flannelette']).map(shellWord).join(' ')
 }

@@ -1,9 +1,14 @@
 // How the lab's results read, on terminals of every kind.
-import { describe, expect, test } from 'vitest'
+import { execFileSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { packageVersion } from '../../../src/base/version.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { table } from '../../../src/base/table.ts'
 import { mark, shown, terminalOf } from '../../../src/base/terminal.ts'
 import { formatBitrate } from '../../../src/base/text.ts'
-import { invocation, iperfText, labStatusText, pingMatrix, pingText, suggestions } from '../../../src/cli/lab/output.ts'
+import { aliasLine, iperfText, labStatusText, pingMatrix, pingText, suggestions, uninstalledProgram } from '../../../src/cli/lab/output.ts'
 import type { LabReport } from '../../../src/lab/lab.ts'
 import { LAB_DEFAULTS, planLab } from '../../../src/lab/plan.ts'
 
@@ -144,7 +149,7 @@ describe('suggestions', () => {
   }
 
   test('can be pasted', () => {
-    expect(suggestions(report('lab'), 'flannelette').split('\n')).toEqual(
+    expect(suggestions(report('lab'), '').split('\n')).toEqual(
       expect.arrayContaining([
         '  flannelette lab iperf pod1.1 pod3.2',
         '  flannelette lab exec pod1.1 -- ping -c 3 10.244.3.3',
@@ -153,7 +158,7 @@ describe('suggestions', () => {
   })
 
   test('name the lab where it is not the usual one, before the words of a program', () => {
-    expect(suggestions(report('demo'), 'flannelette').split('\n')).toEqual(
+    expect(suggestions(report('demo'), '').split('\n')).toEqual(
       expect.arrayContaining([
         '  flannelette lab heal --name demo',
         '  flannelette lab exec pod1.1 --name demo -- ping -c 3 10.244.3.3',
@@ -161,9 +166,18 @@ describe('suggestions', () => {
     )
   })
 
-  test('call the program as it was called', () => {
-    expect(invocation('/usr/bin/flannelette', '/home')).toBe('flannelette')
-    expect(invocation('/src/f/dist/src/main.js', '/src/f')).toBe('node dist/src/main.js')
-    expect(invocation('/src/f/dist/src/main.js', '/home')).toBe('node /src/f/dist/src/main.js')
+  test('begin with an alias that starts this build, if it runs from a clone', () => {
+    const lines = suggestions(report('lab'), aliasLine(uninstalledProgram('/src/f/dist/src/main.js'))).split('\n')
+    expect(lines[2]).toBe('  flannelette lab status')
+    const script = `shopt -s expand_aliases\n${lines[1]}\nflannelette --version`
+    expect(execFileSync('bash', ['-c', script], { encoding: 'utf8' })).toBe(`${packageVersion()}\n`)
+  })
+
+  test('have no alias if the shell finds the program', () => {
+    const directory = temporaryDirectory()
+    writeFileSync(join(directory, 'flannelette'), '')
+    vi.stubEnv('PATH', directory)
+    onTestFinished(() => void vi.unstubAllEnvs())
+    expect(aliasLine(uninstalledProgram('/usr/lib/flannelette/dist/src/launcher.cjs'))).toBe('')
   })
 })

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes a fresh Debian ready: Debian packages, npm packages, build. First step of `npm run demo` (mode demo), of
 # `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
-# Linux), of `npm run test:package` (mode package: as test, with a clean Debian root) and of `npm run test:all` (mode
+# Linux), of `npm run test:package` (mode package: as test, with clean Debian roots) and of `npm run test:all` (mode
 # all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
 # `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge, `npm run test:compat` mode compat: as
 # test, with builds of the released commits, `npm run test:cluster` mode cluster: as both, with a container runtime and images.
@@ -21,9 +21,10 @@ CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebs
 LONG_COMMANDS='git:git sockperf:sockperf nebula:nebula ovs-vswitchd:openvswitch-switch'
 LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
-# test/support/package/clean-machine.ts boots this root and never writes to it.
+# test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.
 CACHE=/var/cache/flannelette-test
-CLEAN_ROOT=$CACHE/bookworm
+# What docs/containers.md installs, and the program of its image.
+CONTAINER_HOST_PACKAGES='podman netavark aardvark-dns iptables nftables etcd-server containernetworking-plugins busybox-static'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.
@@ -148,15 +149,21 @@ build() {
   node src/build/if-stale.mjs --announce </dev/null >&2 || fail 'the build failed' 'see the words of the compiler above'
 }
 
-make_clean_root() { # the packages of a plain debootstrap
-  [ ! -d "$CLEAN_ROOT" ] || return 0
-  report "installing Debian 12 into $CLEAN_ROOT"
-  mkdir -p "${CLEAN_ROOT%/*}"
-  unshare --mount mmdebstrap --quiet --variant=important bookworm "$CLEAN_ROOT.$$" </dev/null >&2 || {
-    rm -rf --one-file-system "$CLEAN_ROOT.$$"
+make_root() { # folder in the cache, suite, options of mmdebstrap…; the packages of a plain debootstrap
+  local root=$CACHE/$1
+  [ ! -d "$root" ] || return 0
+  report "installing Debian $2 into $root"
+  mkdir -p "$CACHE"
+  unshare --mount mmdebstrap --quiet --variant=important "${@:3}" "$2" "$root.$$" </dev/null >&2 || {
+    rm -rf --one-file-system "$root.$$"
     fail 'mmdebstrap failed' 'see its words above; is there a network?'
   }
-  mv -T "$CLEAN_ROOT.$$" "$CLEAN_ROOT"
+  mv -T "$root.$$" "$root"
+}
+
+make_clean_roots() {
+  make_root bookworm bookworm
+  for suite in bookworm trixie; do make_root "$suite-podman" "$suite" --include="$CONTAINER_HOST_PACKAGES"; done
 }
 
 # Tests have no network, and one installs the package as a user does. `npm ci` caches neither the newest versions in the
@@ -230,7 +237,7 @@ flock 9
 install_packages $commands
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
-case $MODE in package | all) make_clean_root ;; esac
+case $MODE in package | all) make_clean_roots ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
 case $MODE in compat | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose

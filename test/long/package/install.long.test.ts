@@ -1,7 +1,7 @@
 // The commands of docs/install.md, word for word, with the packages of `npm run dist` on a fresh Debian. The machine has
 // no Node, and reaches only an etcd and a kernel VTEP.
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
@@ -13,7 +13,8 @@ import { execIn, ip, joinedNamespaces } from '../../support/host/own-namespace.t
 import { makePlainVtep, setPlainPeer } from '../../support/lab/plain-vtep.ts'
 import { SteadyPing } from '../../support/lab/steady-ping.ts'
 import { CLEAN_ROOT, CleanMachine } from '../../support/package/clean-machine.ts'
-import { ROOT, textOf } from '../../support/rules/source-tree.ts'
+import { packageObstacle, packInto } from '../../support/package/release.ts'
+import { textOf } from '../../support/rules/source-tree.ts'
 
 /** The metrics have the version of the running daemon. */
 const ENABLE_METRICS = 'echo FLANNELETTE_METRICS_ADDRESS=:9401 >>/etc/default/flannelette\n'
@@ -33,17 +34,11 @@ tar -c -C unpacked/tar . | gzip -1 >new/flannelette-${NEWER}.tar.gz`
 
 const release = mkdtempSync(join(tmpdir(), 'flannelette-release-'))
 
-function obstacle(): string | null {
-  if (!existsSync(CLEAN_ROOT)) return `${CLEAN_ROOT} is missing; npm run test:package installs it`
-  return process.config.variables.node_shared_openssl
-    ? 'this Node needs shared libraries, so it cannot be packed'
-    : null
-}
+const obstacle = () => packageObstacle(CLEAN_ROOT)
 
 beforeAll(() => {
   if (obstacle() !== null) return
-  // Without the build of `npm run dist`, which would replace files that other tests run.
-  execFileSync('bash', ['src/build/package/dist.sh', '--out', release], { cwd: ROOT })
+  packInto(release)
   execFileSync('bash', ['-ec', `sha256sum -c SHA256SUMS ${MAKE_NEWER}`], { cwd: release })
 }, 900_000)
 
@@ -90,6 +85,7 @@ test.for([
   await machine.run(step('Install', block))
   await machine.run(`cd ${prefix}/share; ls man/man1/flannelette-run.1.gz {bash-completion,zsh,fish}/*/*flannelette*`)
   await machine.run(`ls ${prefix}/lib/flannelette/dist/web/{live,playground}/{index.html,app.js,app.css}`)
+  await machine.run('flannelette playground --write /dev/null')
   expect(await machine.attempt('systemctl is-active flannelette')).toMatchObject({ stdout: 'inactive\n' })
   expect(await machine.attempt('flannelette doctor --preflight')).toMatchObject({
     exitCode: 1,

@@ -1,5 +1,5 @@
 // A fresh Debian with a running systemd: a container on an overlay of the root that test/support/setup.sh installs.
-import { spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,50 +13,80 @@ export const CLEAN_ROOT = process.env.FLANNELETTE_TEST_ROOT ?? '/var/cache/flann
 const LIMIT_MS = 300_000
 const ENVIRONMENT = ['env', '-i', 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin', 'LANG=C.UTF-8']
 
-/** Arguments: root, empty directory, network namespace, directory for /mnt. systemd gets a separate cgroup. */
+/**
+ * Arguments: root, empty directory, directory for /mnt, target of systemd. Boots once for each name of a network namespace
+ * on standard input, with the same disk. systemd gets a separate cgroup. Podman's overlays cannot lie on another one.
+ */
 const BOOT = `
-mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root cgroup
+mount -t tmpfs tmpfs "$2" && cd "$2" && mkdir upper work root cgroup containers
 mount -t overlay overlay -o "lowerdir=$1,upperdir=upper,workdir=work" root
 mount -t cgroup2 cgroup2 cgroup
-group=$(mktemp -d cgroup/flx-XXXXXX)
-trap 'find "$group" -type d -delete' EXIT
-(
-  echo 0 >"$group/cgroup.procs"
-  export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
-  exec unshare --cgroup --pid --fork --mount-proc sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
-    systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --directory=root --machine="$3" \\
-    --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$3" --bind="$4:/mnt" -- --unit=basic.target
-)`
+[ ! -e root/usr/bin/podman ] || storage=--bind=$2/containers:/var/lib/containers
+while read -r namespace; do
+  group=$(mktemp -d cgroup/flx-XXXXXX)
+  (
+    echo 0 >"$group/cgroup.procs"
+    export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
+    exec unshare --cgroup --pid --fork --mount-proc sh -c 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"' sh \\
+      systemd-nspawn --quiet --boot --register=no --keep-unit --link-journal=no --directory=root --machine="$namespace" \\
+      --capability=CAP_NET_ADMIN --network-namespace-path="/run/netns/$namespace" --bind="$3:/mnt" $storage -- --unit="$4"
+  ) </dev/null && code=0 || code=$?
+  find "$group" -type d -delete
+  [ "$code" = 0 ] || exit "$code"
+done`
 
 /** Logs, and the databases of dpkg and systemd, change without a package's doing. */
 const UNRELATED = /^\/(var\/(log|lib\/systemd|lib\/dpkg\/(status-old|lock.*|triggers))|run\/(systemd|log))\b/
 
 export class CleanMachine {
-  readonly #init: number
+  readonly #script: ChildProcess
+  readonly #target: string
+  /** `null` while the machine is off. */
+  #init: number | null = null
 
-  private constructor(init: number) {
-    this.#init = init
+  private constructor(script: ChildProcess, target: string) {
+    this.#script = script
+    this.#target = target
   }
 
   /** Boots in a network namespace, and ends with the test. Commands run in `shared`, which is /mnt inside. */
-  static async boot(namespace: string, shared: string): Promise<CleanMachine> {
-    const script = ['bash', '-ec', BOOT, 'boot', CLEAN_ROOT, temporaryDirectory(), namespace, shared]
-    const child = spawn('unshare', ['--mount', '--cgroup', ...script], { stdio: ['ignore', 'ignore', 'inherit'] })
-    const ended = once(child, 'exit')
-    const booted = () => {
-      if (child.exitCode !== null) throw new Error('systemd-nspawn ended before the container had booted')
-      // Below the script are unshare, systemd-nspawn and systemd.
-      const candidates = childrenOf(child.pid!).flatMap(childrenOf).flatMap(childrenOf)
-      return candidates.find((pid) => existsSync(join(`/proc/${pid}`, 'root', 'run/systemd/private')))
-    }
-    const init = await vi.waitUntil(booted, LIMIT_MS)
+  static async boot(namespace: string, shared: string, { root = CLEAN_ROOT, target = 'basic.target' } = {}): Promise<CleanMachine> {
+    const argv = ['bash', '-ec', BOOT, 'boot', root, temporaryDirectory(), shared, target]
+    // As a slave, the mount namespace gets the network namespaces that are created later.
+    const script = spawn('unshare', ['--mount', '--propagation=slave', '--cgroup', ...argv], { stdio: ['pipe', 'ignore', 'inherit'] })
+    const ended = once(script, 'exit')
+    const machine = new CleanMachine(script, target)
     onTestFinished(async () => {
-      process.kill(init, 'SIGKILL')
+      script.stdin.end()
+      for (const pid of machine.#processesOfInit()) process.kill(pid, 'SIGKILL')
       await ended
     })
-    const machine = new CleanMachine(init)
-    await machine.run('systemctl start basic.target network-online.target')
+    await machine.#powerOn(namespace)
     return machine
+  }
+
+  /** Shuts down in order. A boot forgets devices, rules and sysctls, so it needs a new network namespace. */
+  async reboot(newNamespace: () => string): Promise<void> {
+    // systemd(1): SIGRTMIN+4 powers off.
+    execFileSync('bash', ['-c', `kill -s RTMIN+4 ${this.#init}`])
+    this.#init = null
+    await vi.waitUntil(() => this.#processesOfInit().length === 0, LIMIT_MS)
+    await this.#powerOn(newNamespace())
+  }
+
+  async #powerOn(namespace: string): Promise<void> {
+    this.#script.stdin!.write(`${namespace}\n`)
+    const booted = () => {
+      if (this.#script.exitCode !== null) throw new Error('systemd-nspawn ended before the container had booted')
+      return this.#processesOfInit().find((pid) => existsSync(join(`/proc/${pid}`, 'root', 'run/systemd/private')))
+    }
+    this.#init = await vi.waitUntil(booted, LIMIT_MS)
+    await this.run(`systemctl start ${this.#target} network-online.target`)
+  }
+
+  /** Below the script are unshare, systemd-nspawn and systemd. */
+  #processesOfInit(): number[] {
+    return childrenOf(this.#script.pid!).flatMap(childrenOf).flatMap(childrenOf)
   }
 
   /** Runs a script of bash up to its first failing command. */
@@ -69,7 +99,7 @@ export class CleanMachine {
   async run(script: string): Promise<string> {
     const { exitCode, stdout, stderr } = await this.attempt(script)
     if (exitCode === 0) return stdout.trim()
-    const log = await this.attempt('journalctl -u flannelette -n 40')
+    const log = await this.attempt('journalctl -u "flannelette*" -n 40')
     throw new Error(`${script}\nexit code ${exitCode}\n${stdout}${stderr}${log.stdout}`)
   }
 

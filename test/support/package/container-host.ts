@@ -1,0 +1,65 @@
+// Hosts with Debian, systemd and Podman on one switch. A reboot keeps the disk of a host, and gives it a new network stack.
+import { execIn, ip, ownNamespace } from '../host/own-namespace.ts'
+import { CleanMachine } from './clean-machine.ts'
+
+/** test/support/setup.sh installs them. */
+export const PODMAN_ROOTS = {
+  12: '/var/cache/flannelette-test/bookworm-podman',
+  13: '/var/cache/flannelette-test/trixie-podman',
+} as const
+
+/** What Podman needs inside another container, and BusyBox under the name that it has in a registry. */
+const PREPARE = `
+cat >/etc/containers/containers.conf <<END
+[containers]
+cgroups = "disabled"
+keyring = false
+default_ulimits = []
+[engine]
+cgroup_manager = "cgroupfs"
+END
+podman network ls
+mkdir -p /tmp/image/bin
+cp /bin/busybox /tmp/image/bin
+for applet in httpd wget cat; do ln -s busybox /tmp/image/bin/$applet; done
+tar -c -C /tmp/image . | podman import --quiet --change 'ENV PATH=/bin' - docker.io/library/busybox
+systemctl enable podman-restart.service`
+
+export class Switch {
+  readonly #namespace = ownNamespace()
+  readonly #ports = new Set<string>()
+
+  /** The switch is also the gateway, 192.0.2.254. */
+  constructor() {
+    this.#ip('link add lan up type bridge')
+    this.#ip('address add 192.0.2.254/24 dev lan')
+  }
+
+  /** Returns a new namespace with the address 192.0.2.NUMBER, which replaces the last one of that number. */
+  connect(number: number): string {
+    const namespace = ownNamespace()
+    const port = `port${number}`
+    if (this.#ports.has(port)) this.#ip(`link delete ${port}`)
+    this.#ports.add(port)
+    this.#ip(`link add ${port} master lan up type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${namespace}`)
+    const steps = [
+      'echo 0 >/proc/sys/net/ipv4/ip_forward',
+      `ip address add 192.0.2.${number}/24 dev eth0`,
+      'ip link set eth0 up',
+      'ip route add default via 192.0.2.254',
+    ]
+    execIn(namespace, 'sh', '-ec', steps.join('\n'))
+    return namespace
+  }
+
+  /** Boots a host to its default target. Commands run in `shared`. */
+  async boot(number: number, root: string, shared: string): Promise<CleanMachine> {
+    const machine = await CleanMachine.boot(this.connect(number), shared, { root, target: 'multi-user.target' })
+    await machine.run(`echo host${number} >/etc/hostname; hostname host${number}\n${PREPARE}`)
+    return machine
+  }
+
+  #ip(words: string): void {
+    ip('-n', this.#namespace, ...words.split(' '))
+  }
+}

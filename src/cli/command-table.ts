@@ -18,6 +18,9 @@ const TO_RUN: Commands = {
   run: async (_, exit) =>
     (await import('./run.ts')).runCommand(runNode, exit).version(packageVersion(), '--version', 'print the version'),
   config: async (output, exit) => (await import('./config.ts')).configCommand(output.out, exit),
+  attach: async (output) => (await import('./containers/attach.ts')).attachCommand(output),
+  detach: async (output) => (await import('./containers/attach.ts')).detachCommand(output),
+  'podman-network': async (output) => (await import('./containers/podman-network.ts')).podmanNetworkCommand(output),
   'docker-opts': async () => (await import('./docker-opts.ts')).dockerOptsCommand(),
   'install-cni': async (output) => (await import('./install-cni.ts')).installCniCommand(output),
   migrate: async (output, exit) => (await import('./migrate.ts')).migrateCommand(output, exit),
@@ -36,6 +39,7 @@ const TO_DIAGNOSE: Commands = {
 }
 
 const TO_LEARN: Commands = {
+  playground: async (output) => (await import('./playground.ts')).playgroundCommand(output),
   lab: async () => (await import('./lab/lab.ts')).labCommand(),
   explain: async (output, exit) => (await import('./trace/explain.ts')).explainCommand(output, exit),
   bench: async (output, exit) => (await import('./bench.ts')).benchCommand(output, exit),

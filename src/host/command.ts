@@ -58,6 +58,8 @@ const PACKAGES: Readonly<Record<string, string>> = {
   etcd: 'etcd-server',
   etcdctl: 'etcd-client',
   ping: 'iputils-ping',
+  podman: 'podman',
+  nsenter: 'util-linux',
 }
 
 /** Returns whether a program is in PATH, or exists if it is given as a path. */

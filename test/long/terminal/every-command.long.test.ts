@@ -63,7 +63,11 @@ test('no command is missing here', async () => {
   // A trace is a stream: test/long/trace/trace-command.long.test.ts has its forms and a stalled reader.
   // test/long/lab/bench.long.test.ts has the results of bench, test/long/store/etcd-v2.long.test.ts those of migrate.
   // test/long/backends/cloud-faults.long.test.ts has those of a cloud's routes.
+  // test/netns/host/attach.test.ts has those of attach and detach, test/long/package/two-hosts.long.test.ts of podman-network.
   const lines = [
+    'attach',
+    'detach',
+    'podman-network',
     ...QUERIES,
     ...CHANGES,
     'lab route set',

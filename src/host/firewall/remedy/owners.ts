@@ -84,7 +84,7 @@ const OWNERS: readonly Owner[] = [
       advice: 'create that network again without --internal and --opt isolate',
     },
     withoutMasquerading:
-      'create the bridge yourself, and the network with podman network create --opt mode=unmanaged --interface-name BRIDGE (Podman 5.4); the daemon masquerades with --ip-masq',
+      'run flannelette podman-network, and start the containers with podman run --network flannelette',
   },
   {
     name: 'a CNI plugin',

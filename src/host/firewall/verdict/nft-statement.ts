@@ -1,5 +1,5 @@
 // The statements of `nft -j` (libnftables-json(5)). A statement that is not listed here may do anything.
-import { isTracked, NETFILTER_FAMILIES, PROTOCOLS, untrack } from './fields.ts'
+import { CT_STATUS, isTracked, NETFILTER_FAMILIES, PROTOCOLS, untrack } from './fields.ts'
 import { iptablesTarget } from './iptables-rule.ts'
 import {
   type ElementsOf,
@@ -85,6 +85,7 @@ export function parseNftStatement(statement: NftStatement, scope: TableScope): S
   if (vmap) return [lookup(vmap, scope, (verdict) => parseNftStatement(verdict as NftStatement, scope)[0]!)]
   if (mangle) return [assignment(mangle)]
   if (reject !== undefined) return [...(IMPLIED[reject?.type ?? ''] ?? []), always('drop')]
+  if (snat && isOwnSource(snat)) return KEEP_SOURCE
   if (snat) return translation(snat, () => always('snat'), scope)
   if (dnat) return translation(dnat, translatingTo, scope)
   if (xt?.type === 'match') return [matching(() => xt.name === 'comment' || undefined)]
@@ -92,6 +93,13 @@ export function parseNftStatement(statement: NftStatement, scope: TableScope): S
   const rules = scope.rulesOf((jump ?? goto)?.target ?? '')
   if (rules !== undefined) return [() => [{ kind: jump ? 'jump' : 'goto', rules }]]
   return [PLAIN[Object.keys(statement)[0] ?? ''] ?? always('unknown')]
+}
+
+/** `snat to ip saddr` changes nothing in the packet, and no later nat chain sees the connection. */
+const KEEP_SOURCE = [setting(({ ctStatus }) => ({ ctStatus: ctStatus | CT_STATUS.snat })), always('accept')]
+
+function isOwnSource({ addr, port }: Translation): boolean {
+  return port === undefined && typeof addr === 'object' && /^ip6? saddr$/.test(selectorName(addr as NftExpression))
 }
 
 function translation(

@@ -90,7 +90,7 @@ test.each([
   [
     'Podman',
     [':NETAVARK-1D87 -', '-A POSTROUTING -s 10.244.1.0/25 -j NETAVARK-1D87', '-A NETAVARK-1D87 -j MASQUERADE'],
-    /podman network create --opt mode=unmanaged/,
+    /flannelette podman-network/,
   ],
   ['a CNI plugin', [':CNI-4f2a -', '-A POSTROUTING -j CNI-4f2a', '-A CNI-4f2a -j MASQUERADE'], /"ipMasq": false/],
 ])('the masquerading of %s is ended by its own setting', (owner, lines, remedy) => {

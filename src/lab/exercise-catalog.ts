@@ -10,7 +10,7 @@ export interface ExerciseText {
   readonly title: string
   /** What the users of the cluster report. */
   readonly story: string
-  /** Asked before the learner looks; `answer` is an index into `choices`. */
+  /** Asked before the learner looks, so it names no cause either. `answer` is an index into `choices`. */
   readonly prediction: {
     readonly question: string
     readonly choices: readonly [string, string, string]
@@ -80,7 +80,7 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     needsKernel: false,
   },
   mac: {
-    title: 'Right address, wrong recipient',
+    title: 'Back from the backup',
     story: 'The store was restored from an old backup. One host has not reconnected, and its pods get no packets.',
     prediction: {
       question: 'A pod pings a pod of that host. Who drops the request?',
@@ -137,9 +137,9 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     title: 'Two hosts that cannot talk',
     story: 'A clean-up script ran on a host. Now the pods of two hosts reach the third, but not each other.',
     prediction: {
-      question: 'How many tables does a kernel host read to find the underlay address for a pod?',
-      choices: ['one', 'two', 'three'],
-      answer: 2,
+      question: 'A pod of the kernel host pings the pod that it cannot reach. How far does the request get?',
+      choices: ['it never leaves its own host', 'to the other host', 'to the other pod'],
+      answer: 0,
     },
     hints: [
       'Capture on the tunnel device and on eth0 of both hosts. Where is a packet seen last?',
@@ -155,13 +155,13 @@ export const EXERCISES: Readonly<Record<ExerciseName, ExerciseText>> = {
     title: 'Ping works, TCP does not',
     story: 'One host got a new network card. Its pods answer pings of every size, but no connection to them opens.',
     prediction: {
-      question: 'What does a sender leave to the network card for TCP, and not for ICMP?',
-      choices: ['the route', 'the checksum', 'the TTL'],
-      answer: 1,
+      question: 'A pod of that host opens a connection to a pod of another host. Who discards its first segment?',
+      choices: ['its own host', 'the other host', 'the other pod'],
+      answer: 2,
     },
     hints: [
-      'Capture a handshake in both pods. Which segment arrives and is ignored?',
-      'Read the TCP error counters of the pod that ignores it. Who should have completed the segment?',
+      'Trace a handshake. Which segment is delivered and never answered?',
+      'Compare its steps with those of a segment from a healthy host. Who should have completed the segment?',
       'The card of the kernel host gets inner checksums wrong. Turn checksum offload off on the tunnel device.',
     ],
     explanation:

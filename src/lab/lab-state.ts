@@ -39,7 +39,9 @@ export type Fault =
   | { readonly kind: 'mtu'; readonly bytes: number; readonly hosts: readonly string[] }
   | { readonly kind: 'cut' | 'store-away'; readonly hosts: readonly string[] }
   | { readonly kind: 'firewall' | 'rp-filter' | 'spoof' | 'crash'; readonly host: string }
-  | { readonly kind: 'vni' | 'mac' | 'lease-expired' | 'lease-duplicate'; readonly host: string }
+  | { readonly kind: 'vni' | 'lease-expired' | 'lease-duplicate'; readonly host: string }
+  /** Without `mac`, one that is plainly wrong. */
+  | { readonly kind: 'mac'; readonly host: string; readonly mac?: number }
   | { readonly kind: 'api-away' | 'metadata-away' | 'credentials-expired' | 'quota' }
   | { readonly kind: 'throttle'; readonly percent: number }
   | { readonly kind: 'denied'; readonly permissions: readonly string[] }
@@ -53,6 +55,8 @@ export interface ExerciseState {
   /** 0 to 3. */
   readonly hintsShown: number
   readonly solutionShown: boolean
+  /** Set by `start --no-why`. */
+  readonly isWhyOff?: boolean
 }
 
 /** The version that this build writes. migration.ts describes version 1. */
@@ -209,7 +213,16 @@ export function requireLabState(name: string): LabState {
 }
 
 /** The lab's host on which a process runs. */
+/** @throws FlanneletteError `lab-state` if the lab runs an exercise that was started with `--no-why` */
+export function refuseWhyIfOff(lab: string): void {
+  if (readLabState(lab)?.exercise?.isWhyOff !== true) return
+  throw new FlanneletteError('lab-state', 'why is switched off in this exercise', {
+    remedy: 'watch real packets: flannelette lab exercise check, flannelette trace',
+  })
+}
+
 export interface LabContext {
+  readonly lab: string
   readonly stateDirectory: string
   readonly subnetFile: string
   readonly log: string
@@ -233,7 +246,7 @@ export function currentLabHost(): LabContext | null {
     if (host === undefined) continue
     const { stateDirectory, subnetFile, log } = hostFiles(lab, host.name)
     const names = new Map(hosts.map(({ name, underlayAddress }) => [name, underlayAddress]))
-    return { stateDirectory, subnetFile, log, names }
+    return { lab, stateDirectory, subnetFile, log, names }
   }
   return null
 }

@@ -22,6 +22,7 @@ import {
   checkHealing,
   countFaults,
   healFault,
+  hideFault,
   injectFault,
   isHealedBy,
   lossesOf,
@@ -293,9 +294,12 @@ export class Lab {
     })
   }
 
-  /** Records an exercise. The faults so far stay in effect, but the lab no longer lists or heals them. */
+  /** Records an exercise. The faults so far stay in effect, but the lab no longer lists, names or heals them. */
   setExercise(exercise: ExerciseState): Promise<void> {
-    return this.#exclusively(async () => this.#save({ ...this.#state, faults: [], exercise }))
+    return this.#exclusively(async () => {
+      for (const fault of this.#state.faults) await hideFault(this.#target, fault)
+      this.#save({ ...this.#state, faults: [], exercise })
+    })
   }
 
   #refuseInExercise(): void {

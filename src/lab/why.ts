@@ -29,7 +29,7 @@ import { crossCloud } from './cloud/crossing.ts'
 import { SOURCE_CHECK_TABLE } from './cloud/router.ts'
 import { vpcInstanceOf } from './cloud/vpc.ts'
 import type { Lab } from './lab.ts'
-import { hostFiles } from './lab-state.ts'
+import { hostFiles, refuseWhyIfOff } from './lab-state.ts'
 
 const SWITCH = 'switch'
 /** Beginnings of the names of tables whose effect is known from the lab's state. */
@@ -39,6 +39,7 @@ const VLAN_TAG_BYTES = 4
 
 /** `from` and `to` are members or addresses. @throws FlanneletteError */
 export async function askLab(lab: Lab, from: string, to: string, flags: PacketOptions): Promise<WhyAnswer> {
+  refuseWhyIfOff(lab.name)
   const family = flags[6] || [from, to].some((word) => familyOf(word) === 'ipv6') ? 'ipv6' : 'ipv4'
   const sender = lab.endpoint(addressIn(from) ?? from, family)
   const packet = packetOf(sender.address, addressIn(to) ?? lab.endpoint(to, family).address, flags)

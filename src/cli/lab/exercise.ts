@@ -8,9 +8,13 @@ import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../lab/exercise-catalog.ts'
 import { checkTraffic, parseExercise, requireExercise, startExercise } from '../../lab/exercises/exercise.ts'
+import { failedPackets, type Recording, whileTracing } from '../../lab/exercises/failed-packets.ts'
 import { Lab } from '../../lab/lab.ts'
 import { type ExerciseState, hostFiles, labFiles } from '../../lab/lab-state.ts'
 import { LAB_DEFAULTS } from '../../lab/plan.ts'
+import type { Journey } from '../../tools/trace/journey/journey.ts'
+import { packetLine } from '../../tools/trace/journey/json-lines.ts'
+import { journeyTitle, markedVerdict } from '../../tools/trace/view/journey-text.ts'
 import { interruption } from '../interruption.ts'
 import { CliCommand } from '../usage/command.ts'
 import { aliasLine, uninstalledProgram } from './output.ts'
@@ -34,7 +38,7 @@ function listCommand(): CliCommand {
     .description('list the exercises, the easiest first')
     .outputForms()
     .example('flannelette lab exercise list', 'print numbers and titles')
-    .example("flannelette lab exercise list -o json | jq -r '.exercises[].name'", 'print the names')
+    .example("flannelette lab exercise list -o json | jq -r '.exercises[].title'", 'print the titles')
     .action((flags: Pick<LabFlags, 'output'>) => {
       const exercises = EXERCISE_NAMES.map((name) => ({ ...headingOf(name), needsKernel: EXERCISES[name].needsKernel }))
       const rows = exercises.map((one) => [String(one.number), one.title, one.needsKernel ? 'kernel vxlan' : '-'])
@@ -48,14 +52,17 @@ function startCommand(): CliCommand {
     .argument('<exercise>', 'number or name')
     .option('--name <name>', 'name of the lab', LAB_DEFAULTS.name)
     .option('--seed <text>', 'decides the addresses and the faulty host (default: random)')
+    .option('--no-why', 'refuse `flannelette why` in this lab, also on its web page')
     .outputForms()
     .example('flannelette lab exercise start 1', 'start the first exercise')
-    .example('flannelette lab exercise start mtu --seed ada', 'get the same lab each time')
-    .action(async (word: string, flags: LabFlags & { readonly seed?: string }) => {
+    .example('flannelette lab exercise start 6 --seed ada', 'get the same lab each time')
+    .example('flannelette lab exercise start 1 --no-why', 'let learners find the fault from packets')
+    .action(async (word: string, flags: LabFlags & { readonly seed?: string; readonly why: boolean }) => {
       const name = parseExercise(word)
       const seed = flags.seed ?? randomBytes(2).toString('hex')
       const progress = (line: string) => void process.stderr.write(`${line}\n`)
-      const lab = await startExercise(flags.name, name, seed, { progress, signal: interruption() })
+      const wanted = { name, seed, isWhyOff: !flags.why }
+      const lab = await startExercise(flags.name, wanted, { progress, signal: interruption() })
       const exercise = requireExercise(lab.name)
       const { story, prediction } = EXERCISES[name]
       const { question, choices } = prediction
@@ -111,18 +118,29 @@ function checkCommand(): CliCommand {
     .exitCodes({ failed: 'some traffic does not pass, or no exercise runs' })
     .action(async (flags: LabFlags) => {
       const exercise = requireExercise(flags.name)
-      const pairs = await checkTraffic(Lab.enter(flags.name))
-      const passed = pairs.every(({ ping, largePing, tcp }) => ping && largePing && tcp)
+      const lab = Lab.enter(flags.name)
+      const { result: pairs, ...recording } = await whileTracing(lab.name, () => checkTraffic(lab))
+      const failed = pairs.filter(({ ping, largePing, tcp }) => !(ping && largePing && tcp))
+      const passed = failed.length === 0
+      const packets = passed ? [] : failedPackets(recording, failed)
       const terminal = terminalOf(process.stdout)
       const cell = (isGood: boolean) => mark(isGood, terminal)
       const rows = pairs.map((pair) => [pair.from, pair.to, cell(pair.ping), cell(pair.largePing), cell(pair.tcp)])
       const verdict = passed
         ? `Solved.\n${causeText(exercise.name)}`
-        : `Not yet. For a hint: ${labLine(flags.name, 'exercise hint')}\n`
+        : `${packetsText(packets, recording)}Not yet. For a hint: ${labLine(flags.name, 'exercise hint')}\n`
       const text = `${table(['FROM', 'TO', 'PING', 'LARGE PING', 'TCP'], rows, terminal)}\n${verdict}`
-      printResult(flags, { ...summaryOf(exercise), passed, pairs }, text)
+      printResult(flags, { ...summaryOf(exercise), passed, pairs, packets: packets.map(packetLine) }, text)
       if (!passed) process.exitCode = EXIT.failed
     })
+}
+
+function packetsText(packets: readonly Journey[], { names, skipped }: Recording): string {
+  const terminal = terminalOf(process.stdout)
+  const lines = packets.map(
+    (packet) => wrapped(journeyTitle(packet, names)) + wrapped(markedVerdict(packet, names, terminal), '  '),
+  )
+  return `${lines.join('')}${skipped.map((line) => wrapped(line)).join('')}\n`
 }
 
 function solveCommand(): CliCommand {
@@ -152,8 +170,8 @@ function headingOf(name: ExerciseName) {
 }
 
 /** The fields that all results about a running exercise have. */
-function summaryOf({ name, seed, hintsShown, solutionShown }: ExerciseState) {
-  return { ...headingOf(name), seed, hintsShown, solutionShown }
+function summaryOf({ name, seed, hintsShown, solutionShown, isWhyOff = false }: ExerciseState) {
+  return { ...headingOf(name), seed, hintsShown, solutionShown, whyAllowed: !isWhyOff }
 }
 
 function causeText(name: ExerciseName): string {

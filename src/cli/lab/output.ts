@@ -49,8 +49,9 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     terminal,
   )
   const faults = report.faultsHidden ? 'faults: hidden during an exercise\n' : faultsText(report.faults, terminal)
+  const losses = dropsText(report.hosts, terminal) + damagesText(report.hosts, terminal)
   const cloud = report.cloud === undefined ? '' : `${cloudText(report.cloud, terminal)}\n`
-  return `${hosts}${choicesText(report.hosts, terminal)}${dropsText(report.hosts, terminal)}\n${pods}\n${cloud}${faults}`
+  return `${hosts}${choicesText(report.hosts, terminal)}${losses}\n${pods}\n${cloud}${faults}`
 }
 
 /** The route tables of a lab's cloud, and what keeps it from working. */
@@ -129,6 +130,14 @@ function dropsText(hosts: readonly HostReport[], terminal: Terminal): string {
     .sort((a, b) => b.packets - a.packets)
     .map(({ name, direction, reason, packets }) => [String(packets), name, direction, reason])
   return `\n${table(['DROPPED', 'ON', 'DIRECTION', 'REASON'], rows, terminal)}`
+}
+
+function damagesText(hosts: readonly HostReport[], terminal: Terminal): string {
+  const rows = hosts.flatMap(({ name, status }) => {
+    const packets = status?.counters['inbound.checksum.bad'] ?? 0
+    return packets === 0 ? [] : [[String(packets), name]]
+  })
+  return rows.length === 0 ? '' : `\n${table(['WRONG CHECKSUM', 'RECEIVED BY'], rows, terminal)}`
 }
 
 /** Only a running daemon reports it; the kernel dataplane has none. */

@@ -3,7 +3,7 @@ import { Option } from 'commander'
 import { EXIT, usageError } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
-import { labNames } from '../../lab/lab-state.ts'
+import { currentLabHost, labNames, refuseWhyIfOff } from '../../lab/lab-state.ts'
 import { writePage } from '../../tools/trace/html/html.ts'
 import { addressIn, askNode, type PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
@@ -47,6 +47,8 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
       if (name !== undefined && (flags.stateDir !== undefined || labNames().length === 0)) {
         throw usageError(`"${name}" is not an address`, 'give two addresses; names are known only in a lab')
       }
+      const labHost = currentLabHost()
+      if (labHost !== null) refuseWhyIfOff(labHost.lab)
       const isLab = name !== undefined || flags.name !== undefined
       const answer = isLab
         ? await askNamedLab(from, to, flags)

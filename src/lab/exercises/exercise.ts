@@ -14,7 +14,7 @@ import { tcpEcho } from './tcp-echo.ts'
 export function parseExercise(word: string): ExerciseName {
   const name = EXERCISE_NAMES.find((one, index) => word === one || word === String(index + 1))
   if (name !== undefined) return name
-  const remedy = `use 1 to ${EXERCISE_NAMES.length}, or one of ${EXERCISE_NAMES.toSorted().join(', ')}`
+  const remedy = `use 1 to ${EXERCISE_NAMES.length}; flannelette lab exercise list has their titles`
   throw usageError(`there is no exercise "${word}"`, remedy)
 }
 
@@ -24,8 +24,7 @@ export function parseExercise(word: string): ExerciseName {
  */
 export async function startExercise(
   labName: string,
-  name: ExerciseName,
-  seed: string,
+  { name, seed, isWhyOff }: Required<Pick<ExerciseState, 'name' | 'seed' | 'isWhyOff'>>,
   context: UpContext,
 ): Promise<Lab> {
   checkLabName(labName)
@@ -37,7 +36,7 @@ export async function startExercise(
   try {
     const repair = await SCENES[name](lab, variant)
     context.signal?.throwIfAborted()
-    await lab.setExercise({ name, seed, repair, hintsShown: 0, solutionShown: false })
+    await lab.setExercise({ name, seed, repair, hintsShown: 0, solutionShown: false, isWhyOff })
     return lab
   } catch (error) {
     await lab.down()

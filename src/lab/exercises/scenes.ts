@@ -4,7 +4,7 @@ import { parseIpv4, VXLAN_PORT } from '../../../dataplane/index.ts'
 import { run } from '../../host/command.ts'
 import { signal } from '../../host/process.ts'
 import type { ExerciseName } from '../exercise-catalog.ts'
-import { loadChains, portChain } from '../faults/rules.ts'
+import { HIDDEN_TABLE, loadHiddenChains, portChain } from '../faults/rules.ts'
 import type { Lab } from '../lab.ts'
 import { hostFiles, labFiles } from '../lab-state.ts'
 import { type LabOptions, UNDERLAY_INTERFACE } from '../plan.ts'
@@ -12,6 +12,8 @@ import { type LabOptions, UNDERLAY_INTERFACE } from '../plan.ts'
 /** With three hosts, the pairs that still work point to the faulty one. */
 export const EXERCISE_HOSTS = 3
 const DEVICE = 'flannel.1'
+/** The two lowest bits of the first byte of a MAC. */
+const LOCAL_UNICAST = 0b10
 
 /** What the seed decides. */
 export interface Variant {
@@ -21,6 +23,8 @@ export interface Variant {
   readonly peer: string
   /** 1200 to 1440. */
   readonly linkMtuBytes: number
+  /** Looks like the MAC of any VTEP. */
+  readonly staleMac: number
   readonly addressOffsets: NonNullable<LabOptions['addressOffsets']>
 }
 
@@ -34,6 +38,7 @@ export function variantOf(name: ExerciseName, seed: string): Variant {
     host: `host${host + 1}`,
     peer: `host${peer + 1}`,
     linkMtuBytes: 1200 + 10 * draw(2, 25),
+    staleMac: (4 * draw(5, 64) + LOCAL_UNICAST) * 2 ** 40 + digest.readUIntBE(24, 5),
     // Multiples of ten, so that the last digit still shows the host.
     addressOffsets: { subnet: 10 * draw(3, 25), underlay: 10 * draw(4, 24) },
   }
@@ -45,7 +50,7 @@ type Scene = (lab: Lab, variant: Variant) => Promise<string[]>
 export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   port: async (lab, { host }) => {
     await lab.fault({ kind: 'firewall', host })
-    return [execLine(lab, host, `nft insert rule inet fault-firewall-${host} chain0 udp dport ${VXLAN_PORT} accept`)]
+    return [execLine(lab, host, `nft insert rule inet ${HIDDEN_TABLE} chain0 udp dport ${VXLAN_PORT} accept`)]
   },
   lease: async (lab, { host }) => {
     await lab.fault({ kind: 'lease-expired', host })
@@ -58,15 +63,15 @@ export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
       `flannelette lab restart ${host} --name ${lab.name}`,
     ]
   },
-  mac: async (lab, { host, peer }) => {
+  mac: async (lab, { host, peer, staleMac }) => {
     const mac = vtepMacOf(lab, host, peer)
-    await lab.fault({ kind: 'mac', host })
+    await lab.fault({ kind: 'mac', host, mac: staleMac })
     const lease = `${labFiles(lab.name).store}/subnets/${lab.host(host).subnet.replace('/', '-')}`
     return [`sed -i 's/"VtepMAC":"[^"]*"/"VtepMAC":"${mac}"/' ${lease}`, linkStoreLine(lab, host)]
   },
   spoof: async (lab, { host }) => {
     await lab.fault({ kind: 'spoof', host })
-    return [execLine(lab, host, `nft delete table inet fault-spoof-${host}`)]
+    return [execLine(lab, host, `nft delete table inet ${HIDDEN_TABLE}`)]
   },
   mtu: async (lab, { host, linkMtuBytes }) => {
     await lab.fault({ kind: 'mtu', bytes: linkMtuBytes, hosts: [host] })
@@ -82,7 +87,7 @@ export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   },
   checksum: async (lab, { host }) => {
     const port = { namespace: lab.namespace('switch'), device: host }
-    await loadChains(`card-${host}`, [portChain(port, 'ingress', faultyCardRules(lab, host))])
+    await loadHiddenChains([portChain(port, 'ingress', faultyCardRules(lab, host))])
     return [execLine(lab, host, `ethtool -K ${DEVICE} tx-checksum-ip-generic off`)]
   },
 }

@@ -47,13 +47,24 @@ export function protocolOf(address: string): 'ip' | 'ip6' {
   return address.includes(':') ? 'ip6' : 'ip'
 }
 
+export const HIDDEN_TABLE = 'site'
+
 /** Creates or replaces the tables of that name. @throws FlanneletteError `host-command` */
-export async function loadChains(name: string, chains: readonly FaultChain[]): Promise<void> {
+export function loadChains(name: string, chains: readonly FaultChain[]): Promise<void> {
+  return loadTables(`fault-${name}`, chains)
+}
+
+/** Loads the chains of an exercise, into tables whose name says nothing. @throws FlanneletteError `host-command` */
+export function loadHiddenChains(chains: readonly FaultChain[]): Promise<void> {
+  return loadTables(HIDDEN_TABLE, chains)
+}
+
+async function loadTables(table: string, chains: readonly FaultChain[]): Promise<void> {
   for (const { namespace, family, members } of tablesOf(chains)) {
     const body = members.map(({ hook, rules }, index) =>
       [`chain chain${index} {`, `type filter hook ${hook};`, ...rules, '}'].join('\n'),
     )
-    await loadRuleset(replaceTable(family, `fault-${name}`, body.join('\n')), { namespace })
+    await loadRuleset(replaceTable(family, table, body.join('\n')), { namespace })
   }
 }
 

@@ -53,10 +53,12 @@ export const STORE_FAULTS: FaultRows<'vni' | 'mac' | 'lease-expired' | 'lease-du
     parse: ([host = '']) => ({ kind: 'mac', host }),
     describe: ({ host }) => `${host}: wrong VTEP MAC in its lease`,
     check: requireVxlan,
-    inject: ({ host }, lab) => alterLease(lab, host, (lease) => withMac(lease, wrongMac(lab, host))),
+    inject: ({ host, mac }, lab) => alterLease(lab, host, (lease) => withMac(lease, mac ?? wrongMac(lab, host))),
     heal: ({ host }, lab) => restoreLease(lab, host),
-    isSeen: ({ host }, lab, observer, { store, peers }) =>
-      observer === host ? !store.reachable : peers.some(({ vtepMac }) => vtepMac === formatMac(wrongMac(lab, host))),
+    isSeen: ({ host, mac }, lab, observer, { store, peers }) => {
+      const wrong = formatMac(mac ?? wrongMac(lab, host))
+      return observer === host ? !store.reachable : peers.some(({ vtepMac }) => vtepMac === wrong)
+    },
   },
   'lease-expired': {
     usage: '<host>',

@@ -1,14 +1,15 @@
 // The table of faults, and what is done with any row of it: check, inject, count, heal. Commands, their help and the
 // list in docs/lab.md are made from the rows.
+import { rmSync } from 'node:fs'
 import { usageError } from '../../base/errors.ts'
 import { awaitStatus } from '../daemon-process.ts'
-import type { Fault } from '../lab-state.ts'
+import { type Fault, hostFiles } from '../lab-state.ts'
 import { setSegmentation } from '../network.ts'
 import { CLOUD_FAULTS } from './cloud-faults.ts'
 import { type FaultKind, type FaultRow, type FaultRows, type FaultTarget, faultName, hostsOf } from './fault.ts'
 import { HOST_FAULTS } from './host-faults.ts'
 import { LINK_FAULTS } from './link-faults.ts'
-import { countChains, type FaultCount, loadChains, removeChains } from './rules.ts'
+import { countChains, type FaultCount, loadChains, loadHiddenChains, removeChains } from './rules.ts'
 import { countQueueDrops, shapeLinks } from './shaping.ts'
 import { STORE_FAULTS } from './store-faults.ts'
 
@@ -66,6 +67,14 @@ export async function healFault(lab: FaultTarget, fault: Fault, active: readonly
   if (row.shape) await reshape(lab, active)
   await removeChains(faultName(fault), row.chains?.(fault, lab) ?? [])
   await awaitSeen(lab, fault, false)
+}
+
+/** Keeps the only fault of a lab in effect, and removes what names it or serves to heal it. */
+export async function hideFault(lab: FaultTarget, fault: Fault): Promise<void> {
+  const chains = rowOf(fault).chains?.(fault, lab) ?? []
+  await loadHiddenChains(chains)
+  await removeChains(faultName(fault), chains)
+  for (const host of hostsOf(fault)) rmSync(hostFiles(lab.name, host).savedLease, { force: true })
 }
 
 /** Adds to each fault the packets that it has affected. Drops of the shared queues count for `rate`, if there is one. */

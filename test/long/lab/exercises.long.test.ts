@@ -1,10 +1,12 @@
 // Plays each exercise through on the command line, with two seeds: symptom, failed check, shown repair, passed check.
+import { readdirSync } from 'node:fs'
 import { afterAll, expect, test, vi } from 'vitest'
 import { attempt, run } from '../../../src/host/command.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../../src/lab/exercise-catalog.ts'
 import type { PairCheck } from '../../../src/lab/exercises/exercise.ts'
 import { variantOf } from '../../../src/lab/exercises/scenes.ts'
 import { Lab } from '../../../src/lab/lab.ts'
+import { labFiles } from '../../../src/lab/lab-state.ts'
 import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 
@@ -28,12 +30,34 @@ const SYMPTOMS: Record<ExerciseName, [typeof NOTHING, 'host' | 'peer' | 'peerPod
   checksum: [{ ...EVERYTHING, tcp: false }, 'peerPod', ['nstat', '-as'], /TcpInCsumErrors +[1-9]/],
 }
 
+/** What a failed check says of the packets. */
+const PACKETS: Record<ExerciseName, RegExp> = {
+  port: /echo reply.*\n.*lost between/,
+  lease: /dropped on host\d: no-route/,
+  vni: /dropped on host\d: vni-unknown/,
+  mac: /dropped on host\d: inner-destination-mac/,
+  spoof: /10\.244\.254\.2 .*\n.*inner-source-spoofed/,
+  mtu: /1\d{3} bytes.*\n.*lost between/,
+  fdb: /echo request.*\n.*sent from host\d to host\d/,
+  checksum: /TCP SYN.*\n.*with a wrong checksum/,
+}
+
 afterAll(async () => {
   for (const name of [...EXERCISE_NAMES, 'rules']) await Lab.down(`ex${name}`)
 })
 
 const inLab = (lab: string, line: string) => attempt(flannelette('lab', ...line.split(' '), '--name', lab), LIMIT)
 const podOf = (host: string) => `${host.replace('host', 'pod')}.1`
+
+/** Returns the names that a learner meets: of nftables tables, of the lab's files, and the MACs in the leases. */
+async function namesIn(name: string): Promise<string> {
+  const lab = Lab.open(name)
+  const members = ['switch', ...lab.hosts.map((host) => host.name)]
+  const tables = await Promise.all(members.map((member) => lab.exec(member, ['nft', 'list', 'tables'], LIMIT)))
+  const files = lab.hosts.flatMap((host) => readdirSync(`${labFiles(name).directory}/${host.name}`))
+  const macs = lab.report().hosts.flatMap(({ status }) => status?.peers.map(({ vtepMac }) => vtepMac) ?? [])
+  return [...tables.map(({ stdout }) => stdout), ...files, ...macs].join('\n')
+}
 
 async function exercise(lab: string, line: string) {
   const { stdout, stderr, exitCode } = await inLab(lab, `exercise ${line} -o json`)
@@ -59,11 +83,14 @@ test.concurrent.for(EXERCISE_NAMES)('%s is solved by the commands that solve sho
       solutionShown: false,
       pairs: result.pairs.map(expected),
     })
+    expect(result.packets).not.toEqual([])
+    expect(await namesIn(lab)).not.toMatch(new RegExp(`fault|firewall|card|02:de:ad|${EXERCISE_NAMES.join('|')}`))
+    if (seed === 'ada') expect((await inLab(lab, 'exercise check')).stdout).toMatch(PACKETS[name])
     const where = { host, peer, peerPod: podOf(peer), switch: 'switch' }[member]
     await expect.poll(async () => (await Lab.open(lab).exec(where, command, LIMIT)).stdout, POLL).toMatch(evidence)
 
     for (const line of (await exercise(lab, 'solve')).commands) await run(['sh', '-c', line], LIMIT)
-    const solved = { passed: true, exitCode: 0, seed, solutionShown: true, pairs: Array(6).fill(EVERYTHING) }
+    const solved = { passed: true, exitCode: 0, seed, solutionShown: true, pairs: Array(6).fill(EVERYTHING), packets: [] }
     await expect.poll(() => exercise(lab, 'check'), POLL).toMatchObject(solved)
   }
   expect(addresses.size).toBe(2)
@@ -92,6 +119,32 @@ test('the lab neither shows nor heals the fault, and gives hints one by one', as
       hints: EXERCISES.port.hints.slice(0, hintsShown),
     })
   }
+  await exercise('exrules', 'stop')
+})
+
+test('--no-why refuses why for the lab and on its hosts, and holds after a hint', async () => {
+  const why = () => attempt(flannelette('why', 'pod1.1', 'pod2.1', '--name', 'exrules'), LIMIT)
+  const refused = { exitCode: 1, stdout: '', stderr: expect.stringContaining('why is switched off') }
+  await exercise('exrules', 'start 1')
+  expect((await why()).stdout).toContain('request: ICMP')
+  const { pods } = await exercise('exrules', 'start 1 --no-why')
+  expect(await exercise('exrules', 'hint')).toMatchObject({ whyAllowed: false })
+  expect(await why()).toMatchObject(refused)
+  const onHost = flannelette('why', pods[0].address, pods[1].address)
+  expect(await Lab.open('exrules').exec('host1', onHost, LIMIT)).toMatchObject(refused)
+  await exercise('exrules', 'stop')
+})
+
+test('the checksum exercise is solved by what lab status and doctor say', async () => {
+  await exercise('exrules', 'start 8 --seed ada')
+  const { host, peer } = variantOf('checksum', 'ada')
+  const lab = Lab.open('exrules')
+  await exercise('exrules', 'check')
+  await expect.poll(async () => (await inLab('exrules', 'status')).stdout, POLL).toContain('WRONG CHECKSUM')
+  const { stdout } = await lab.exec(peer, flannelette('doctor', '-o', 'json'), LIMIT)
+  const [repair] = /ethtool -K [\w.]+ tx-checksum[\w-]+ off/.exec(stdout)!
+  await lab.exec(host, repair.split(' '), LIMIT)
+  expect(await exercise('exrules', 'check')).toMatchObject({ passed: true })
   await exercise('exrules', 'stop')
 })
 

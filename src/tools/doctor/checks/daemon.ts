@@ -27,6 +27,7 @@ export const DAEMON_CHECKS: readonly Check[] = [
   { id: 'api-socket', judge: apiSocket },
   { id: 'state-directory', preflight: true, judge: stateDirectory },
   { id: 'drops', needsTunnel: ENGINE_TUNNELS, judge: drops },
+  { id: 'checksums', needsTunnel: ENGINE_TUNNELS, judge: checksums },
   { id: 'silence', needsTunnel: ENGINE_TUNNELS, causes: [...PATH_CHECKS, 'peer-matrix'], judge: silence },
   { id: 'peers', judge: peers },
   { id: 'offenders', needsTunnel: ENGINE_TUNNELS, judge: rejectedSources },
@@ -173,6 +174,18 @@ function drops({ view, laterCounters }: Facts): Finding[] {
     const message = `packets are being dropped: ${what}, ${more} in the last second, ${packets} in all`
     return { ...warning(message, dropRemedy(reason)), causes: DROP_CAUSES[reason as DropReason] ?? [] }
   })
+}
+
+/** The engine delivers a packet with a wrong TCP or UDP checksum, so no drop counter has it. */
+function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[] {
+  const counter = 'inbound.checksum.bad'
+  const before = status?.counters[counter] ?? 0
+  const now = laterCounters?.[counter] ?? before
+  if (!alive || now === 0) return []
+  const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
+  const device = shellWord(status?.node?.device ?? 'DEVICE')
+  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ethtool -K ${device} tx-checksum-ip-generic off`
+  return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
 
 /** The checks whose errors explain dropped packets. */

@@ -1,6 +1,6 @@
 // A journey: the traces of one packet on all traced nodes, and how it ended.
 import type { DropReason } from '../../../../dataplane/index.ts'
-import type { AddressNames, PacketTrace, TracedNode } from '../packet-trace.ts'
+import { type AddressNames, type PacketTrace, stepsOfKind, type TracedNode } from '../packet-trace.ts'
 
 /** `sent`: what happened behind the sender is not known. `lost`: the receiver was traced, and did not get it in time. */
 export const JOURNEY_VERDICTS = ['delivered', 'sent', 'dropped', 'lost', 'incomplete'] as const
@@ -55,6 +55,11 @@ export function journeyOf(traces: Journey['traces'], isReceiverTraced = false): 
 /** Returns whether the packet is known not to have arrived. */
 export function hasFailed({ verdict }: Journey): boolean {
   return verdict === 'dropped' || verdict === 'lost'
+}
+
+/** Returns whether a receiver found a wrong TCP or UDP checksum. The engine delivers such a packet, and the pod discards it. */
+export function isDamaged({ traces }: Journey): boolean {
+  return traces.some(({ steps }) => stepsOfKind(steps, 'checksum').some(({ verdict }) => verdict === 'bad'))
 }
 
 /** Orders journeys by their first steps. */

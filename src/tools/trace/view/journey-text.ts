@@ -4,7 +4,7 @@ import { mark, paint, shownLine, type Terminal } from '../../../base/terminal.ts
 import { withPort } from '../../../base/text.ts'
 import { paragraph } from '../../../base/wrap.ts'
 import type { Frame } from '../dissect/frame.ts'
-import { hasFailed, type Journey } from '../journey/journey.ts'
+import { hasFailed, isDamaged, type Journey } from '../journey/journey.ts'
 import { isoMicroseconds } from '../journey/json-lines.ts'
 import { ipLayerByVersion, summarizePacket } from '../packet-summary.ts'
 import type { AddressNames, PacketTrace } from '../packet-trace.ts'
@@ -42,8 +42,10 @@ export function journeyVerdictText(journey: Journey, names: AddressNames, words 
   const last = traces.at(-1)!
   const segments = first.frames.length
   switch (verdict) {
-    case 'delivered':
-      return words.delivered(last.node.name, elapsedText(last.steps.at(-1)!.timeNs - first.timeNs))
+    case 'delivered': {
+      const delivered = words.delivered(last.node.name, elapsedText(last.steps.at(-1)!.timeNs - first.timeNs))
+      return isDamaged(journey) ? words.damaged(delivered) : delivered
+    }
     case 'sent':
       return words.sent(first.node.name, peerLabel(first, names))
     case 'dropped':
@@ -60,8 +62,8 @@ export const LOST_HINT =
   'the sender handed it to its kernel, and the receiving daemon did not read it in time: check the underlay, the ' +
   'firewalls of both nodes, and the counter rx-queue-full of the receiver'
 
-function markedVerdict(journey: Journey, names: AddressNames, terminal: Terminal): string {
-  const sign = journey.verdict === 'incomplete' ? '?' : mark(!hasFailed(journey), terminal)
+export function markedVerdict(journey: Journey, names: AddressNames, terminal: Terminal): string {
+  const sign = journey.verdict === 'incomplete' ? '?' : mark(!hasFailed(journey) && !isDamaged(journey), terminal)
   return `${sign} ${journeyVerdictText(journey, names)}`
 }
 

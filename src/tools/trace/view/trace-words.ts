@@ -22,6 +22,7 @@ export const TRACE_WORDS = {
   title: (packet: string, size: string, segments: number) =>
     `${packet}, ${size}${segments > 1 ? ` in ${segments} segments` : ''}`,
   delivered: (node: string, elapsed: string) => `delivered on ${node} after ${elapsed}`,
+  damaged: (delivered: string) => `${delivered}, with a wrong checksum`,
   sent: (from: string, to: string) => `sent from ${from} to ${to}`,
   dropped: (node: string, reason: string) => `dropped on ${node}: ${reason}`,
   lost: (from: string, to: string, lost: number, segments: number) =>

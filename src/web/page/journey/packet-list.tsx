@@ -1,6 +1,6 @@
 // The recent packets, the newest first. They are radio buttons, so the list is one tab stop and arrow keys move in it.
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
-import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
+import { hasFailed, isDamaged, type Journey } from '../../../tools/trace/journey/journey.ts'
 import { isoMicroseconds } from '../../../tools/trace/journey/json-lines.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
@@ -55,9 +55,10 @@ function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: J
 
 export function EndMark({ journey, names }: { journey: Journey; names: AddressNames }) {
   const words = useTexts().engine.trace
-  const sign = { delivered: '✓', sent: '→', dropped: '✗', lost: '✗', incomplete: '?' }[journey.verdict]
+  const isBad = hasFailed(journey) || isDamaged(journey)
+  const sign = { delivered: isBad ? '✗' : '✓', sent: '→', dropped: '✗', lost: '✗', incomplete: '?' }[journey.verdict]
   return (
-    <b class={hasFailed(journey) ? 'bad' : 'good'}>
+    <b class={isBad ? 'bad' : 'good'}>
       {sign} {journeyVerdictText(journey, names, words)}
     </b>
   )

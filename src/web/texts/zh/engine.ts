@@ -77,6 +77,7 @@ export const engine: Translation<typeof english> = {
     noBytes: '未保留内容',
     title: (packet, size, segments) => `${packet}，${size}${segments > 1 ? `，分为 ${segments} 段` : ''}`,
     delivered: (node, elapsed) => `${elapsed} 后送达 ${node}`,
+    damaged: (delivered) => `${delivered}，但校验和错误`,
     sent: (from, to) => `已从 ${from} 发往 ${to}`,
     dropped: (node, reason) => `被 ${node} 丢弃：${reason}`,
     lost: (from, to, lost, segments) =>

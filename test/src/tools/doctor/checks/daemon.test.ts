@@ -120,6 +120,11 @@ testCheck('network-namespace', [
 
 testCheck('state-directory', [['full', { stateProblem: 'its disk is full' }, 'error', /its disk is full: .* persist/]])
 
+testCheck('checksums', [
+  ['wrong now', later('inbound.checksum.bad', 3, 9), 'warning', /^9 packets arrived with a wrong TCP or UDP checksum/],
+  ['wrong in the past', later('inbound.checksum.bad', 3, 3), 'note', /^3 packets .* none just now/],
+])
+
 testCheck('drops', [
   ['growing', later('inbound.dropped.unknown-peer', 3, 9), 'warning', /unknown-peer, 6 in .* 9 in all/],
   [

@@ -7,7 +7,7 @@ import { mark, terminalOf } from '../../base/terminal.ts'
 import { sanitize } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../../lab/exercise-catalog.ts'
-import { checkTraffic, parseExercise, requireExercise, startExercise } from '../../lab/exercises/exercise.ts'
+import { checkTraffic, parseExercise, requireExercise, startLabExercise } from '../../lab/exercises/exercise.ts'
 import { failedPackets, type Recording, whileTracing } from '../../lab/exercises/failed-packets.ts'
 import { Lab } from '../../lab/lab.ts'
 import { type ExerciseState, hostFiles, labFiles } from '../../lab/lab-state.ts'
@@ -62,7 +62,7 @@ function startCommand(): CliCommand {
       const seed = flags.seed ?? randomBytes(2).toString('hex')
       const progress = (line: string) => void process.stderr.write(`${line}\n`)
       const wanted = { name, seed, isWhyOff: !flags.why }
-      const lab = await startExercise(flags.name, wanted, { progress, signal: interruption() })
+      const lab = await startLabExercise(flags.name, wanted, { progress, signal: interruption() })
       const exercise = requireExercise(lab.name)
       const { story, prediction } = EXERCISES[name]
       const { question, choices } = prediction

@@ -22,7 +22,7 @@ export function parseExercise(word: string): ExerciseName {
  * Brings up a lab with the fault of an exercise. Replaces an earlier exercise in a lab of that name, but no other lab.
  * @throws FlanneletteError as `Lab.up` does; the lab is then removed
  */
-export async function startExercise(
+export async function startLabExercise(
   labName: string,
   { name, seed, isWhyOff }: Required<Pick<ExerciseState, 'name' | 'seed' | 'isWhyOff'>>,
   context: UpContext,

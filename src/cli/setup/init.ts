@@ -1,0 +1,94 @@
+// `flannelette init`: starts a network on this host, and prints the command for the other hosts.
+import { InvalidArgumentError, Option } from 'commander'
+import { formatPrefix, parsePrefix } from '../../../dataplane/index.ts'
+import { usageError } from '../../base/errors.ts'
+import { terminalOf } from '../../base/terminal.ts'
+import { shellWord } from '../../base/text.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { FlagValues } from '../../config/flag-values.ts'
+import { type FirstNode, initWithEtcd, initWithOwnStore } from '../../setup/init.ts'
+import { ETCD_FLAGS, type NodeFlags } from '../../setup/node-options.ts'
+import { DEFAULT_STORE_PORT } from '../../setup/store/layout.ts'
+import { wholeNumber } from '../option-values.ts'
+import { addRunFlags, givenFlags } from '../run.ts'
+import { CliCommand } from '../usage/command.ts'
+import type { Writers } from '../usage/result.ts'
+import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
+
+interface Flags extends NewNodeFlags {
+  readonly network?: string
+  readonly backend?: string
+  readonly storePort?: number
+}
+
+/** The backends that need no further keys in the network config. */
+const BACKENDS = ['vxlan', 'wireguard', 'host-gw', 'udp', 'ipip']
+
+/** etcd runs without capabilities, and uses the next port too. */
+const STORE_PORTS = { min: 1024, max: 65_534 }
+
+export function initCommand(writers: Writers): CliCommand {
+  const command = new CliCommand('init')
+    .description('make this host the first node of a new network, and print the command for the other hosts')
+    .note('It needs the program etcd (apt-get install etcd-server), unless --etcd-endpoints names an existing cluster.')
+    .example('flannelette init', 'start a network with an etcd on this host')
+    .example('flannelette init --backend wireguard --iface eth1', 'encrypt the traffic between the hosts')
+    .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
+    .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
+    .addOption(new Option('--backend <type>', 'how packets reach other hosts (default: vxlan)').choices(BACKENDS))
+    .option('--store-port <port>', `TCP port of the new etcd, which also uses the next (default: ${DEFAULT_STORE_PORT})`, parsePort)
+  addRunFlags(addNewNodeFlags(command, 'that of the default route'), ETCD_FLAGS)
+  // The default of `run` would read as if `init` used an etcd on port 2379.
+  command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
+  return command.action(async (flags: Flags) => {
+    const { network, backend, storePort, output: form } = flags
+    const etcd = etcdFlagsOf(command, flags)
+    // Keeps a password on the command line out of the process list.
+    process.title = 'flannelette init'
+    const request = { ...setupRequestOf(flags, writers), network, backend, storePort }
+    const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
+    const line = node.join === null ? initLine(etcd ?? {}) : `flannelette join ${node.join.address} --token ${node.join.token}`
+    const data = { join: { ...node.join, command: line } }
+    await finishSetup(node, request, writers, { command: 'init', form, data, text: invitation(node, line) })
+  })
+}
+
+/** Returns `null` without `--etcd-endpoints`. Variables complete the flags, as for `run`. */
+function etcdFlagsOf(command: CliCommand, { storePort }: Flags): NodeFlags | null {
+  const given = new Map([...givenFlags(command)].filter(([name]) => ETCD_FLAGS.includes(name)))
+  if (!given.has('etcd-endpoints')) {
+    const [unused] = given.keys()
+    if (unused === undefined) return null
+    throw usageError(`--${unused} has no effect without --etcd-endpoints`, 'add that flag, or leave this one out')
+  }
+  if (storePort !== undefined) throw usageError('--store-port has no effect with --etcd-endpoints', 'leave it out')
+  const values = new FlagValues(given, process.env)
+  const set = values.settings.filter(({ flag, origin }) => ETCD_FLAGS.includes(flag.name) && origin !== 'default')
+  return Object.fromEntries(set.map(({ flag }) => [flag.name, values.text(flag.name)]).filter(([, text]) => text !== ''))
+}
+
+/** The operator fills in the password. */
+function initLine({ 'etcd-password': password, ...others }: NodeFlags): string {
+  const words = Object.entries(others).map(([name, value]) => `--${name} ${shellWord(value)}`)
+  return `${password === undefined ? '' : 'FLANNELETTE_ETCD_PASSWORD=PASSWORD '}flannelette init ${words.join(' ')}`
+}
+
+/** The command is never wrapped: the operator copies it. */
+function invitation({ join, status: { node } }: FirstNode, line: string): string {
+  const terminal = terminalOf(process.stdout)
+  const ports = [...(join === null ? [] : [`TCP port ${join.port}`]), ...(node?.port ? [`UDP port ${node.port}`] : [])]
+  const reach = ports.length === 0 ? '' : `, which must reach ${ports.join(' and ')} of this one`
+  return `${paragraph(`Run this as root on each other host${reach}:`, terminal)}\n  ${line}\n\n`
+}
+
+function parseNetwork(text: string): string {
+  const prefix = parsePrefix(text)
+  if (prefix === null) throw new InvalidArgumentError('It must be an IPv4 prefix, such as 10.244.0.0/16.')
+  return formatPrefix(prefix)
+}
+
+function parsePort(text: string): number {
+  const port = wholeNumber(text)
+  if (port >= STORE_PORTS.min && port <= STORE_PORTS.max) return port
+  throw new InvalidArgumentError(`It must be a port from ${STORE_PORTS.min} to ${STORE_PORTS.max}.`)
+}

@@ -1,0 +1,35 @@
+// `flannelette join`: makes this host a node of the network that `init` has started.
+import { usageError } from '../../base/errors.ts'
+import { joinNetwork } from '../../setup/join.ts'
+import { readToken } from '../../setup/store/token.ts'
+import { CliCommand } from '../usage/command.ts'
+import type { Writers } from '../usage/result.ts'
+import { addNewNodeFlags, finishSetup, type NewNodeFlags, setupRequestOf } from './new-node.ts'
+
+interface Flags extends NewNodeFlags {
+  readonly token?: string
+  readonly tokenFile?: string
+}
+
+export function joinCommand(writers: Writers): CliCommand {
+  const command = new CliCommand('join')
+    .description('make this host a node of the network that init has started on another host')
+    .argument('[address]', 'the first host, as init prints it; without it, start the node of a host that has joined')
+    .example('flannelette join 192.0.2.10 --token TOKEN', 'join with the line that init has printed')
+    .example('flannelette join 192.0.2.10 --token-file token.txt', "keep the token out of the shell's history")
+    .option('--token <token>', 'token of the network (default: the variable FLANNELETTE_TOKEN)')
+    .option('--token-file <file>', 'file with the token, - for standard input')
+  return addNewNodeFlags(command, 'that of the route to the first host').action(
+    async (address: string | undefined, flags: Flags) => {
+      // Keeps the token out of the process list.
+      process.title = 'flannelette join'
+      if (address === undefined && (flags.token ?? flags.tokenFile) !== undefined) {
+        throw usageError('join has a token, but no address', 'flannelette token on the first host prints the command')
+      }
+      const server = address === undefined ? null : { address, token: await readToken(flags, process.env) }
+      delete process.env.FLANNELETTE_TOKEN
+      const request = setupRequestOf(flags, writers)
+      await finishSetup(await joinNetwork(request, server), request, writers, { command: 'join', form: flags.output })
+    },
+  )
+}

@@ -1,0 +1,82 @@
+// What the commands `init` and `join` share: flags, exit codes, the result, and the time in the foreground.
+import { Option } from 'commander'
+import { terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
+import { type ReadyNode, type SetupRequest, serviceFailure } from '../../setup/host-setup.ts'
+import { interruption, surviveLostOutput } from '../interruption.ts'
+import { parseDuration } from '../option-values.ts'
+import { unitStartOf } from '../start-flags.ts'
+import type { CliCommand } from '../usage/command.ts'
+import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { type Progress, printedProgress } from './progress.ts'
+
+export interface NewNodeFlags {
+  readonly iface?: string
+  readonly publicIp?: string
+  readonly foreground?: boolean
+  readonly timeout: number
+  readonly ignoreCheck?: readonly string[]
+  readonly output: OutputForm
+}
+
+type Request = SetupRequest & { readonly report: Progress }
+
+/** @param defaultInterface the end of the help of `--iface` */
+export function addNewNodeFlags(command: CliCommand, defaultInterface: string): CliCommand {
+  const collect = (check: string, earlier: readonly string[] = []) => [...earlier, check]
+  const timeout = new Option('--timeout <duration>', 'longest wait for a service to become ready')
+  return command
+    .exitCodes({
+      ok: 'the node is ready; in the foreground: it was stopped',
+      failed: 'refused or failed; the host is as it was',
+      timeout: 'not ready within --timeout; the host is as it was',
+      notPermitted: 'not run as root',
+      interrupted: 'interrupted; the host is as it was',
+    })
+    .option('--iface <name|address>', `underlay interface (default: ${defaultInterface})`)
+    .option('--public-ip <address>', 'IPv4 address that other hosts send to (default: that of the interface)')
+    .option('--foreground', 'run in the foreground until Ctrl-C, as on a host without systemd')
+    .addOption(timeout.argParser(parseDuration).default(120_000, '2m'))
+    .option('--ignore-check <check>', 'go on after an error of this check of doctor (repeatable)', collect)
+    .outputForms()
+}
+
+export function setupRequestOf(flags: NewNodeFlags, { err }: Writers): Request {
+  const { iface, publicIp } = flags
+  return {
+    flags: { ...(iface === undefined ? {} : { iface }), ...(publicIp === undefined ? {} : { 'public-ip': publicIp }) },
+    foreground: flags.foreground === true,
+    timeoutMs: flags.timeout,
+    ignoredChecks: flags.ignoreCheck ?? [],
+    signal: interruption(),
+    report: printedProgress(err),
+    readUnitStart: unitStartOf,
+  }
+}
+
+interface Ending {
+  readonly command: 'init' | 'join'
+  readonly form: OutputForm
+  /** Further fields of the result, and further text. */
+  readonly data?: Readonly<Record<string, unknown>>
+  readonly text?: string
+}
+
+/** Prints the result. In the foreground it then runs the services until they are stopped. */
+export async function finishSetup(node: ReadyNode, { report, signal }: Request, { out }: Writers, ending: Ending) {
+  const { command, form, data, text = '' } = ending
+  const { changes, warnings } = report
+  const result = { ...summaryOf(node), changes, warnings, ...data }
+  const state = `is ready: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
+  const sentence = changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node exists already and ${state}`
+  out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text))
+  if (node.foreground === null) return
+  surviveLostOutput()
+  report.note(`running in the foreground: Ctrl-C stops the node, flannelette ${command} starts it again`)
+  const failed = await node.foreground.runToEnd(signal)
+  if (failed !== null) throw await serviceFailure(failed, node.foreground, report)
+}
+
+function summaryOf({ status: { lease, node } }: ReadyNode) {
+  return { network: node?.network, subnet: lease?.subnet, backend: lease?.backendType, publicIp: lease?.publicIp }
+}

@@ -1,0 +1,20 @@
+// Prints what `init`, `join` and `leave` do, line by line on standard error, and keeps it for their result.
+import { markColumn, terminalOf } from '../../base/terminal.ts'
+import { paragraph } from '../../base/wrap.ts'
+import type { Report } from '../../setup/report.ts'
+
+export interface Progress extends Report {
+  readonly changes: readonly string[]
+  readonly warnings: readonly string[]
+}
+
+export function printedProgress(err: (text: string) => void): Progress {
+  const terminal = terminalOf(process.stderr)
+  const changes: string[] = []
+  const warnings: string[] = []
+  const printer = (sign: 'good' | '!' | 'i', list?: string[]) => (text: string) => {
+    list?.push(text)
+    err(paragraph(text, terminal, `${markColumn(sign, terminal)} `))
+  }
+  return { changes, warnings, changed: printer('good', changes), warn: printer('!', warnings), note: printer('i') }
+}

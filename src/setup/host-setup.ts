@@ -1,0 +1,235 @@
+// One run of `init` or `join`: the steps that both have, and the undoing of the run if it fails or is interrupted.
+import { dirname } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { FlanneletteError, inOneLine, usageError } from '../base/errors.ts'
+import { mainProgram } from '../base/own-program.ts'
+import { maskSecrets } from '../base/secrets.ts'
+import { formatSpan } from '../base/text.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
+import { REGISTRY_DIRECTORY } from '../model/instances/registry.ts'
+import { findStatus } from '../model/instances/status-source.ts'
+import type { DaemonStatus } from '../model/status/daemon-status.ts'
+import { isForwarding, statusLine } from '../model/status/status-line.ts'
+import { putFile, recordDirectories } from './files.ts'
+import { enableForwarding } from './forwarding.ts'
+import { readBuiltIns } from './netfilter.ts'
+import { type NodeFlags, NodeOptions, type ReadUnitStart } from './node-options.ts'
+import { checkHost, refuseOtherNode } from './preflight.ts'
+import { SETUP_DIRECTORY, type SetupKind, SetupRecord, setupError } from './record.ts'
+import type { Report } from './report.ts'
+import { Foreground } from './services/foreground.ts'
+import { NODE_SERVICE, type Service, type ServiceManager } from './services/service.ts'
+import { hasSystemd, Systemd } from './services/systemd.ts'
+import { nodeUnit, UNIT_DIRECTORY } from './services/units.ts'
+import type { NodeAccess } from './store/access.ts'
+import { undoChange } from './undo.ts'
+
+export const CA_FILE = `${SETUP_DIRECTORY}/ca.pem`
+
+const POLL_MS = 200
+
+const ROLES: Readonly<Record<SetupKind['role'], string>> = {
+  first: 'is the first node of a network',
+  joined: 'has joined a network',
+  external: 'is a node of a network in an etcd of yours',
+}
+
+export interface SetupRequest {
+  /** The flags of the underlay that the operator has given. */
+  readonly flags: NodeFlags
+  readonly foreground: boolean
+  /** Longest wait for each service, milliseconds. */
+  readonly timeoutMs: number
+  readonly ignoredChecks: readonly string[]
+  readonly signal: AbortSignal
+  readonly report: Report
+  readonly readUnitStart: ReadUnitStart
+}
+
+export interface ReadyNode {
+  readonly status: DaemonStatus
+  /** The services, if they are children of this process. */
+  readonly foreground: Foreground | null
+}
+
+export class HostSetup {
+  readonly record: SetupRecord
+  readonly services: ServiceManager
+  readonly options: NodeOptions
+  /** True if an earlier command has got as far as the start of the node. */
+  readonly isRepeated: boolean
+  readonly #request: SetupRequest
+  /** The services that this run has started. */
+  readonly #started: string[] = []
+  #wasRestarted = false
+
+  /** Changes nothing. @throws FlanneletteError `setup-failed` if the host has another role, `usage` */
+  constructor(role: SetupKind['role'], request: SetupRequest) {
+    const manager = request.foreground || !hasSystemd() ? 'foreground' : 'systemd'
+    this.record = SetupRecord.read() ?? new SetupRecord({ role, manager })
+    const { kind } = this.record
+    if (kind.role !== role) throw setupError(`this host ${ROLES[kind.role]} already`, 'run flannelette leave first')
+    if (kind.manager === 'systemd' && manager === 'foreground') {
+      throw usageError('the node of this host is a service of systemd', 'run flannelette leave first')
+    }
+    this.#request = request
+    this.isRepeated = this.record.has('node')
+    this.services = kind.manager === 'systemd' ? new Systemd() : new Foreground()
+    this.options = new NodeOptions(request.readUnitStart)
+    if (!this.isRepeated) this.options.refuseOtherStore()
+    this.options.set(request.flags)
+  }
+
+  /** Runs the steps of a command. If they fail, undoes what they have changed. */
+  async run<T>(steps: () => Promise<T>): Promise<T> {
+    const { signal } = this.#request
+    try {
+      // A unit may start at the next boot although this command runs in the foreground.
+      if (!this.isRepeated) await refuseOtherNode(this.options.run, new Systemd())
+      const result = await steps()
+      signal.throwIfAborted()
+      this.record.commit()
+      return result
+    } catch (error) {
+      // Ctrl-C also ends the programs that this process runs.
+      const cause: unknown = signal.aborted ? signal.reason : error
+      await this.#undo(cause)
+      throw cause
+    }
+  }
+
+  async #undo(cause: unknown): Promise<void> {
+    const { report } = this.#request
+    if (!this.record.hasNewChanges) return
+    report.note('undoing these changes')
+    try {
+      await this.record.undo('new', (change) => undoChange(change, { ...this.#request, services: this.services }))
+      if (this.#wasRestarted) await this.#restartNode()
+    } catch (error) {
+      report.warn(inOneLine(cause))
+      throw setupError(`cannot undo all changes: ${inOneLine(error)}`, 'remove the cause, then run flannelette leave')
+    }
+    report.note('this host is as it was')
+  }
+
+  /** Runs the preflight checks, unless the host is a node already. */
+  async check(rawConfig: string): Promise<void> {
+    const { ignoredChecks: ignored, report, signal } = this.#request
+    if (!this.isRepeated) await checkHost({ options: this.options.run, rawConfig, ignored, warn: report.warn })
+    signal.throwIfAborted()
+  }
+
+  putFile(path: string, text: string, mode?: number): boolean {
+    const isChanged = putFile(this.record, path, text, mode)
+    if (isChanged) this.#request.report.changed(`wrote ${path}`)
+    return isChanged
+  }
+
+  /** Makes the store of `init` that of the node. */
+  useStore({ endpoints, caPem, username, password }: NodeAccess): void {
+    this.options.set({
+      'etcd-endpoints': endpoints.join(','),
+      'etcd-cafile': CA_FILE,
+      'etcd-username': username,
+      'etcd-password': password,
+    })
+    this.putFile(CA_FILE, caPem)
+  }
+
+  /** Starts a service unless it runs. With systemd it also starts at each boot; `unit` is called if systemd has none. */
+  async start(service: Service, unit: () => string): Promise<void> {
+    const { services, record } = this
+    const { report, signal } = this.#request
+    const { name } = service
+    signal.throwIfAborted()
+    if (services instanceof Systemd) {
+      if (!(await services.knows(name))) {
+        this.putFile(`${UNIT_DIRECTORY}/${services.label(name)}`, unit())
+        await services.reload()
+      }
+      if (!(await services.isEnabled(name))) {
+        record.add({ kind: 'enabled', target: name })
+        await services.enable(name)
+        report.changed(`enabled ${services.label(name)}`)
+      }
+    }
+    if (await services.isRunning(name)) return
+    record.add({ kind: 'started', target: name })
+    this.#started.push(name)
+    await services.start(service)
+    report.changed(`started ${services.label(name)}`)
+  }
+
+  /** Enables forwarding, saves the options, starts the daemon, and waits until it is ready. */
+  async startNode(): Promise<ReadyNode> {
+    const { record, options, services } = this
+    const { report } = this.#request
+    if (!this.isRepeated) options.setDefault('ip-masq', 'true')
+    const { stateDirectory, subnetFile, wireguard } = options.run
+    await enableForwarding(record, report.changed)
+    const hasNewOptions = options.save(record)
+    if (hasNewOptions) report.changed(`wrote the options to ${DEFAULT_ENVIRONMENT_FILE}`)
+    if (!this.isRepeated) {
+      const runtime = [dirname(subnetFile), dirname(REGISTRY_DIRECTORY), wireguard.socketDirectory]
+      recordDirectories(record, stateDirectory, ...runtime)
+      record.add({ kind: 'node', target: stateDirectory, netfilter: await readBuiltIns() })
+    }
+    if (hasNewOptions && (await services.isRunning(NODE_SERVICE))) await this.#restartNode()
+    const { words, variables } = options.start
+    const argv = [process.execPath, mainProgram(), 'run', ...words]
+    await this.start({ name: NODE_SERVICE, argv, variables, user: null }, () => nodeUnit(process.execPath, mainProgram()))
+    const status = await this.#awaitReady(stateDirectory)
+    return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
+  }
+
+  async #restartNode(): Promise<void> {
+    const { services } = this
+    const { report } = this.#request
+    if (!(services instanceof Systemd)) return report.warn('the running daemon keeps its options until its next start')
+    this.#wasRestarted = true
+    await services.stop(NODE_SERVICE)
+    this.#started.push(NODE_SERVICE)
+    await services.start({ name: NODE_SERVICE })
+    report.changed(`restarted ${services.label(NODE_SERVICE)}`)
+  }
+
+  async #awaitReady(stateDirectory: string): Promise<DaemonStatus> {
+    let state = 'the daemon does not answer'
+    const poll = async (signal: AbortSignal) => {
+      for (; ; await pause(POLL_MS, undefined, { signal })) {
+        const found = await findStatus({ stateDirectory }).catch(() => null)
+        if (found?.isLive !== true) continue
+        if (isForwarding(found.status)) return found.status
+        state = statusLine(found.status)
+      }
+    }
+    return this.awaiting(NODE_SERVICE, poll, () => state)
+  }
+
+  /**
+   * Runs `wait` until it ends, the time limit is reached, or a service fails that this run has started.
+   * @param state returns what the service was last seen to do
+   */
+  async awaiting<T>(name: string, wait: (signal: AbortSignal) => Promise<T>, state: () => string): Promise<T> {
+    const { signal, timeoutMs } = this.#request
+    const done = new AbortController()
+    const ending = AbortSignal.any([signal, done.signal])
+    const watch = async (): Promise<never> => {
+      for (const end = performance.now() + timeoutMs; ; await pause(POLL_MS, undefined, { signal: ending })) {
+        for (const started of this.#started) {
+          if (await this.services.hasFailed(started)) throw await serviceFailure(started, this.services, this.#request.report)
+        }
+        if (performance.now() < end) continue
+        const message = `${this.services.label(name)} is not ready after ${formatSpan(timeoutMs)}: ${state()}`
+        throw new FlanneletteError('setup-timeout', message, { remedy: 'remove the cause, or raise --timeout' })
+      }
+    }
+    return Promise.race([wait(ending), watch()]).finally(() => done.abort())
+  }
+}
+
+/** Prints the end of the service's log, and resolves with the error. */
+export async function serviceFailure(name: string, services: ServiceManager, report: Report): Promise<FlanneletteError> {
+  for (const line of await services.lastLines(name)) report.note(`${name}: ${maskSecrets(line)}`)
+  return setupError(`${services.label(name)} has failed`, 'its log above says why')
+}

@@ -1,0 +1,173 @@
+// `flannelette init`: makes this host the first node of a network, with an etcd on this host or one of the operator.
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
+import { FlanneletteError } from '../base/errors.ts'
+import { readRegularFile } from '../base/own-file.ts'
+import { parseNetworkConfig } from '../config/network-config.ts'
+import { attempt, run } from '../host/command.ts'
+import { selectUnderlay } from '../host/underlay/select.ts'
+import { SECRET_MODE } from './files.ts'
+import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
+import type { NodeFlags } from './node-options.ts'
+import { withStore } from './node-removal.ts'
+import { choosePodNetwork, readUsedPrefixes } from './pod-network.ts'
+import { refuseBusyPorts } from './preflight.ts'
+import { exclusively, SETUP_DIRECTORY, setupError } from './record.ts'
+import { type Service, STORE_SERVICE } from './services/service.ts'
+import { isHiddenFromUnit, storeUnit } from './services/units.ts'
+import { putConfigIfAbsent } from './store/access.ts'
+import { DEFAULT_STORE_PORT, hasStore, readStoreRecord, STORE_DIRECTORY, storePorts } from './store/layout.ts'
+import { findEtcd, prepareStore } from './store/prepare.ts'
+import { provisionStore } from './store/provision.ts'
+import { preferOnlyInterface, readInterfaces } from './underlay.ts'
+
+/** What is not given is chosen for a new network, and taken as it is from an existing one. */
+export interface InitRequest extends SetupRequest {
+  /** An IPv4 prefix in its usual form. */
+  readonly network: string | undefined
+  readonly backend: string | undefined
+  readonly storePort: number | undefined
+}
+
+export interface FirstNode extends ReadyNode {
+  /** `null` with an etcd of the operator. */
+  readonly join: { readonly address: string; readonly token: string; readonly port: number } | null
+}
+
+/** Debian's etcd-server creates this user. */
+const STORE_USER = 'etcd'
+
+export function initWithOwnStore(request: InitRequest): Promise<FirstNode> {
+  return exclusively(async () => {
+    const setup = new HostSetup('first', request)
+    return setup.run(async () => {
+      const etcd = findEtcd()
+      const isNew = !hasStore(STORE_DIRECTORY)
+      const port = isNew ? newStorePort(setup, request) : keptStorePort(request)
+      if (!(await setup.services.isRunning(STORE_SERVICE))) await refuseBusyPorts(storePorts(port))
+      await preferOnlyInterface(setup.options)
+      const addresses = await storeAddresses(setup, request)
+      const wanted = await newConfig(request, isNew)
+      if (isNew) await setup.check(wanted)
+      await startStore(setup, request, { etcd, addresses, port, isNew })
+      const provision = (signal: AbortSignal) =>
+        provisionStore({ directory: STORE_DIRECTORY, networkConfig: wanted, signal })
+      const store = await setup.awaiting(STORE_SERVICE, provision, () => 'it does not answer')
+      refuseOtherConfig(store.networkConfig, request, 'leave it out, or start anew: flannelette leave --delete-store')
+      setup.useStore(store.access)
+      if (!isNew) await setup.check(store.networkConfig)
+      return { ...(await setup.startNode()), join: { address: store.address, token: store.token, port } }
+    })
+  })
+}
+
+/** @param etcd the flags of `run` that lead to the operator's etcd */
+export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<FirstNode> {
+  return exclusively(async () => {
+    const setup = new HostSetup('external', request)
+    return setup.run(async () => {
+      const { options } = setup
+      const endpointsOf = () => options.run.etcd.endpoints
+      const previous = endpointsOf()
+      options.set(etcd)
+      if (setup.isRepeated && !endpointsOf().some((endpoint) => previous.includes(endpoint))) {
+        throw setupError(`this host is a node of the network in ${previous.join(',')}`, 'run flannelette leave first')
+      }
+      await preferOnlyInterface(options)
+      const stored = await withStore(options.run, (store) => store.readNetworkConfig()).catch(nullIfMissing)
+      const wanted = stored ?? (await newConfig(request, true))
+      await setup.check(wanted)
+      const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))
+      if (stored === null) request.report.note('wrote the network config to etcd, where it stays')
+      refuseOtherConfig(inForce, request, 'leave it out, or start another network with --etcd-prefix')
+      options.set(reachableFiles(setup, etcd))
+      return { ...(await setup.startNode()), join: null }
+    })
+  })
+}
+
+function nullIfMissing(error: unknown): null {
+  if (error instanceof FlanneletteError && error.code === 'config-missing') return null
+  throw error
+}
+
+/** Returns the flags of the TLS files with absolute paths. A file that the unit cannot see is copied. */
+function reachableFiles(setup: HostSetup, etcd: NodeFlags): NodeFlags {
+  const files = Object.entries(etcd).filter(([name]) => name.endsWith('file'))
+  const reachable = files.map(([name, given]) => {
+    if (!isHiddenFromUnit(resolve(given))) return [name, resolve(given)]
+    const copy = `${SETUP_DIRECTORY}/${name.replace(/file$/, '')}.pem`
+    setup.putFile(copy, readRegularFile(given, 'certificate'), SECRET_MODE)
+    return [name, copy]
+  })
+  return Object.fromEntries(reachable)
+}
+
+function newStorePort({ record }: HostSetup, { storePort = DEFAULT_STORE_PORT }: InitRequest): number {
+  if (!existsSync(STORE_DIRECTORY) || record.has('store')) return storePort
+  const message = `${STORE_DIRECTORY} exists, and is not the store of a first node`
+  throw setupError(message, 'on a further member of a store use flannelette join; otherwise move the folder away')
+}
+
+function keptStorePort({ storePort }: InitRequest): number {
+  const { port } = readStoreRecord(STORE_DIRECTORY)
+  if (storePort === undefined || storePort === port) return port
+  throw setupError(`the store in ${STORE_DIRECTORY} has the port ${port}`, 'leave out --store-port')
+}
+
+/** Resolves with the addresses under which other hosts may reach the store, that of the node first. */
+async function storeAddresses({ options, isRepeated }: HostSetup, { report }: InitRequest): Promise<string[]> {
+  if (isRepeated && hasStore(STORE_DIRECTORY)) return [readStoreRecord(STORE_DIRECTORY).address]
+  const underlay = await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
+  const interfaces = await readInterfaces()
+  const others = interfaces.filter(({ name }) => name !== underlay.name)
+  if (others.length > 0 && !options.namesUnderlay) {
+    const listed = others.map(({ name, addresses }) => `${name} (${addresses[0]})`).join(', ')
+    report.note(`using ${underlay.name} of the default route; --iface selects another interface: ${listed}`)
+  }
+  const own = [options.run.publicIp ?? underlay.addresses[0], ...underlay.addresses].map(formatAddress)
+  return [...new Set([...own, ...interfaces.flatMap(({ addresses }) => addresses)])]
+}
+
+/** @param isNew false if the store has its config, unless an earlier `init` was killed before it wrote one */
+async function newConfig({ network, backend = 'vxlan' }: InitRequest, isNew: boolean): Promise<string> {
+  const chosen = network ?? choosePodNetwork(isNew ? await readUsedPrefixes() : [])
+  return JSON.stringify({ Network: chosen, Backend: { Type: backend } })
+}
+
+function refuseOtherConfig(rawConfig: string, { network, backend }: InitRequest, remedy: string): void {
+  const { ipv4, backendType } = parseNetworkConfig(rawConfig)
+  const stored = ipv4 === null ? 'no IPv4' : formatPrefix(ipv4.network)
+  const differs = (flag: string, given: string | undefined, has: string) => {
+    if (given !== undefined && given !== has) throw setupError(`the network exists with ${has}, not ${flag} ${given}`, remedy)
+  }
+  differs('--network', network, stored)
+  differs('--backend', backend, backendType)
+}
+
+interface StorePlan {
+  readonly etcd: string
+  readonly addresses: string[]
+  readonly port: number
+  readonly isNew: boolean
+}
+
+async function startStore(setup: HostSetup, { signal, report }: InitRequest, { isNew, ...plan }: StorePlan) {
+  if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
+  const { argv, memberDirectory } = await prepareStore({ directory: STORE_DIRECTORY, ...plan, signal })
+  if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
+  else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
+  const user = await storeUser()
+  if (user !== null) await run(['chown', '-R', `${user.uid}:${user.gid}`, memberDirectory])
+  // etcd before 3.5 refuses to start on arm64 without it.
+  const variables = process.arch === 'arm64' ? { ETCD_UNSUPPORTED_ARCH: 'arm64' } : {}
+  const service: Service = { name: STORE_SERVICE, argv, variables, user }
+  await setup.start(service, () => storeUnit(service, memberDirectory))
+}
+
+async function storeUser(): Promise<Service['user']> {
+  const { exitCode, stdout } = await attempt(['getent', 'passwd', STORE_USER])
+  const [, , uid, gid] = stdout.split(':')
+  return exitCode === 0 ? { name: STORE_USER, uid: Number(uid), gid: Number(gid) } : null
+}

@@ -1,0 +1,54 @@
+// `flannelette leave`: undoes what `init` or `join` has recorded. The store's data goes only on request.
+import { pluralize } from '../base/text.ts'
+import { NodeOptions, type ReadUnitStart } from './node-options.ts'
+import { otherNodes } from './node-removal.ts'
+import { exclusively, SetupRecord, setupError } from './record.ts'
+import type { Report } from './report.ts'
+import { Foreground } from './services/foreground.ts'
+import { Systemd } from './services/systemd.ts'
+import { hasStore, STORE_DIRECTORY } from './store/layout.ts'
+import { undoChange } from './undo.ts'
+
+const MAX_NAMED_NODES = 3
+
+interface LeaveRequest {
+  readonly deletesStore: boolean
+  /** True if the first host leaves although other nodes use its store. */
+  readonly isForced: boolean
+  /** Asks the operator. */
+  readonly agrees: (question: string) => Promise<boolean>
+  readonly report: Report
+  readonly readUnitStart: ReadUnitStart
+}
+
+export type LeaveOutcome = 'left' | 'declined' | 'nothing-to-do'
+
+export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
+  return exclusively(async () => {
+    const record = SetupRecord.read()
+    const deletesStore = request.deletesStore && (hasStore(STORE_DIRECTORY) || record?.has('store') === true)
+    if (record === null && !deletesStore) return 'nothing-to-do'
+    // Options that cannot be read end the command here, before its first change.
+    const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
+    if (options !== null && record?.kind.role === 'first' && !request.isForced) refuseWhileUsed(await otherNodes(options))
+    const parts = [
+      ...(record === null ? [] : ['cut the containers of this host off the network']),
+      ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
+    ]
+    if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
+    const context = { ...request, services: record?.kind.manager === 'systemd' ? new Systemd() : new Foreground() }
+    await record?.undo('all', async (change) => (change.kind === 'store' ? undefined : undoChange(change, context)))
+    if (deletesStore) await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
+    else if (hasStore(STORE_DIRECTORY)) {
+      request.report.note(`kept the store in ${STORE_DIRECTORY}: init uses it again, leave --delete-store deletes it`)
+    }
+    return 'left'
+  })
+}
+
+function refuseWhileUsed(nodes: readonly string[]): void {
+  if (nodes.length === 0) return
+  const named = [...nodes.slice(0, MAX_NAMED_NODES), ...(nodes.length > MAX_NAMED_NODES ? ['…'] : [])].join(', ')
+  const message = `this host runs the store of ${pluralize(nodes.length, 'other node')} (${named})`
+  throw setupError(message, 'let them leave first, or add --force: they keep forwarding, but no node can join')
+}

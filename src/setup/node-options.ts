@@ -1,0 +1,99 @@
+// The options of the node in the environment file of the unit. `init` and `join` keep theirs as variables in a block, so
+// that FLANNELETTE_OPTS and every other line remain the operator's.
+import { usageError } from '../base/errors.ts'
+import { hasControls } from '../base/text.ts'
+import { DEFAULT_ENVIRONMENT_FILE, FLAGS, flagOf, variablesOf } from '../config/flag-table.ts'
+import type { FlagValues } from '../config/flag-values.ts'
+import { type RunOptions, runOptions } from '../config/options.ts'
+import { parseDotenv } from '../model/state/subnet-file.ts'
+import { putBlock, readAroundBlock } from './files.ts'
+import { type SetupRecord, setupError } from './record.ts'
+
+/** Values of flags of `run`, by the names of the flags. */
+export type NodeFlags = Readonly<Record<string, string>>
+
+/** What the unit passes to the daemon. */
+export interface UnitStart {
+  readonly words: readonly string[]
+  readonly variables: Readonly<Record<string, string>>
+  readonly values: FlagValues
+}
+
+/** Reads the text of an environment file. @throws FlanneletteError `usage` for flags that a start would refuse */
+export type ReadUnitStart = (text: string) => UnitStart
+
+const STORE_FLAG = /^(store$|etcd-|kube-subnet-mgr$)/
+const UNDERLAY_FLAG = /^(iface|public-ip$)/
+
+export class NodeOptions {
+  readonly #path: string
+  readonly #read: ReadUnitStart
+  readonly #outside: string
+  /** What the operator has set outside the block. */
+  readonly #operator: FlagValues
+  #lines: string
+
+  constructor(read: ReadUnitStart, path = DEFAULT_ENVIRONMENT_FILE) {
+    const { outside, block } = readAroundBlock(path)
+    this.#path = path
+    this.#read = read
+    this.#outside = outside
+    this.#operator = read(outside).values
+    this.#lines = block ?? ''
+  }
+
+  /** The start with the options as they are now, saved or not. */
+  get start(): UnitStart {
+    return this.#read(`${this.#outside}\n${this.#lines}`)
+  }
+
+  get run(): RunOptions {
+    return runOptions(this.start.values)
+  }
+
+  /** True if a flag selects the underlay interface. */
+  get namesUnderlay(): boolean {
+    return setFlags(this.start.values).some((name) => UNDERLAY_FLAG.test(name))
+  }
+
+  /** @throws FlanneletteError `setup-failed` if the operator has configured a store */
+  refuseOtherStore(): void {
+    const name = setFlags(this.#operator).find((one) => STORE_FLAG.test(one))
+    if (name === undefined) return
+    const message = `${this.#path} configures a store already, by ${this.#operator.source(name)}`
+    throw setupError(message, 'remove the options of that store from the file, or keep it: systemctl start flannelette')
+  }
+
+  /** Adds or replaces options. @throws FlanneletteError `setup-failed` if the operator has set another value, `usage` */
+  set(flags: NodeFlags): void {
+    const variables = parseDotenv(this.#lines)
+    for (const [name, value] of Object.entries(flags)) {
+      if (hasControls(value) || value.includes("'")) {
+        throw usageError(`the value of --${name} contains an apostrophe or a control character`, 'use another value')
+      }
+      if (!setFlags(this.#operator).includes(name)) variables.set(variablesOf(flagOf(name)!)[0]!, value)
+      else if (this.#operator.text(name) !== value) {
+        const message = `${this.#path} sets another value for --${name}, by ${this.#operator.source(name)}`
+        throw setupError(message, 'remove it there, or leave the flag out')
+      }
+    }
+    this.#lines = [...variables].map(([name, value]) => `${name}='${value}'\n`).join('')
+  }
+
+  /** Sets an option that has no value yet. */
+  setDefault(name: string, value: string): void {
+    if (!setFlags(this.start.values).includes(name)) this.set({ [name]: value })
+  }
+
+  /** Returns false if the file has these options already. */
+  save(record: SetupRecord): boolean {
+    return putBlock(record, this.#path, this.#lines)
+  }
+}
+
+function setFlags({ settings }: FlagValues): string[] {
+  return settings.filter(({ origin, values }) => origin !== 'default' && values.length > 0).map(({ flag }) => flag.name)
+}
+
+/** The flags of `run` that lead to an etcd. */
+export const ETCD_FLAGS: readonly string[] = FLAGS.map(({ name }) => name).filter((name) => name.startsWith('etcd-'))

@@ -1,0 +1,83 @@
+// Removes the node of this host: its lease from the store, then what `flannelette cleanup --state` removes.
+import { existsSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import { systemClock } from '../base/clock.ts'
+import { inOneLine } from '../base/errors.ts'
+import { silentLog } from '../base/log.ts'
+import type { RunOptions } from '../config/options.ts'
+import { openStore } from '../daemon/daemon.ts'
+import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
+import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
+import { instanceOf } from '../model/instances/registry.ts'
+import { holderOf, type Lease, sameHolder, subnetsInWords } from '../model/lease/lease.ts'
+import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
+import { StateDirectory } from '../model/state/state-directory.ts'
+import { removeEmptyBuiltIns } from './netfilter.ts'
+import type { Report } from './report.ts'
+
+/** Milliseconds after which a store counts as away. */
+const STORE_LIMIT_MS = 8000
+const STOP_LIMIT_MS = 10_000
+/** wireguard-go removes its socket a moment after its device is gone. */
+const SOCKET_LIMIT_MS = 2000
+
+/** @throws FlanneletteError of the store */
+export async function withStore<T>(options: RunOptions, use: (store: LeaseStore) => Promise<T>): Promise<T> {
+  const clock = systemClock()
+  const store = await openStore(options, silentLog, clock)
+  try {
+    return await withDeadline(clock, use(store), store.name, STORE_LIMIT_MS)
+  } finally {
+    await store.close()
+  }
+}
+
+/** Resolves with the other nodes that have a lease; while the store is away, as the daemon last knew them. */
+export async function otherNodes(options: RunOptions): Promise<string[]> {
+  const state = new StateDirectory(options.stateDirectory, silentLog)
+  const own = state.readLease()?.lease
+  const done = new AbortController()
+  const firstSnapshot = async (store: LeaseStore): Promise<readonly Lease[]> => {
+    for await (const news of store.watch(done.signal)) {
+      done.abort()
+      return news.type === 'snapshot' ? news.leases : state.readLeases()
+    }
+    return []
+  }
+  const leases = await withStore(options, firstSnapshot).catch(() => state.readLeases())
+  done.abort()
+  return leases.filter((lease) => own === undefined || !sameHolder(lease, own)).map(holderOf)
+}
+
+/** @param netfilter the result of `readBuiltIns` before the first start */
+export async function removeNode(options: RunOptions, netfilter: readonly string[] | null, report: Report) {
+  const { stateDirectory, subnetFile, dockerOptsFile } = options
+  // In the foreground a takeover leaves a daemon that is no child of `init` or `join`.
+  const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
+  if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
+  await releaseLease(options, report)
+  const cleanup = { stateDirectory, subnetFile, state: true, ...(dockerOptsFile === undefined ? {} : { dockerOptsFile }) }
+  const plan = await planCleanup(cleanup)
+  if (plan.steps.length > 0) await runCleanup(cleanup, plan)
+  if (plan.steps.some(({ kind }) => kind !== 'directory')) report.changed('removed devices, routes, rules and state')
+  for (const sentence of plan.kept) report.warn(sentence)
+  if (plan.failure !== undefined) report.warn(inOneLine(plan.failure))
+  if (netfilter !== null) await removeEmptyBuiltIns(netfilter)
+  const socket = `${options.wireguard.socketDirectory}/flannel-wg.sock`
+  for (const end = performance.now() + SOCKET_LIMIT_MS; existsSync(socket) && performance.now() < end; ) await pause(20)
+}
+
+/** A host must be able to leave a network whose store is gone for ever, so a failure is a warning. */
+async function releaseLease(options: RunOptions, report: Report): Promise<void> {
+  const own = new StateDirectory(options.stateDirectory, silentLog).readLease()?.lease
+  if (own === undefined) return
+  const release = async (store: LeaseStore) => {
+    const stored = await store.read(own)
+    if (stored === null || !sameHolder(stored, own)) return
+    await store.release(stored)
+    report.changed(`released the lease of ${subnetsInWords(own)}`)
+  }
+  await withStore(options, release).catch((error: Error) => {
+    report.warn(`the lease of ${subnetsInWords(own)} stays until it expires, within 24 hours: ${error.message}`)
+  })
+}

@@ -1,0 +1,106 @@
+// What must be true of a host before it becomes a node: no other node is or was there, the ports are free, and doctor's
+// checks of a start pass. Changes nothing.
+import { once } from 'node:events'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { formatPrefix } from '../../dataplane/index.ts'
+import { FlanneletteError, withRemedy } from '../base/errors.ts'
+import { parseNetworkConfig } from '../config/network-config.ts'
+import type { RunOptions } from '../config/options.ts'
+import { planCleanup } from '../daemon/node/cleanup.ts'
+import { readStartFacts } from '../daemon/preflight.ts'
+import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
+import { sharesNetwork } from '../host/process.ts'
+import { instanceOf } from '../model/instances/registry.ts'
+import { examine } from '../tools/doctor/checks/all.ts'
+import { gatherFacts } from '../tools/doctor/gather.ts'
+import { withForwarding } from './forwarding.ts'
+import { findOverlap, readUsedPrefixes } from './pod-network.ts'
+import { setupError } from './record.ts'
+import { NODE_SERVICE, type ServiceManager } from './services/service.ts'
+
+const MIGRATE = 'to replace flanneld and keep its network, see docs/migrating-from-flannel.md'
+
+/** `leave` removes everything of a node, so it could not restore an earlier one. @throws FlanneletteError */
+export async function refuseOtherNode(options: RunOptions, services: ServiceManager): Promise<void> {
+  const { stateDirectory, subnetFile } = options
+  const flanneld = readdirSync('/proc').find(isFlanneld)
+  if (flanneld !== undefined) throw setupError(`flanneld runs on this host (pid ${flanneld})`, MIGRATE)
+  if (await services.isEnabled('flanneld')) throw setupError('flanneld.service is enabled on this host', MIGRATE)
+  const removeIt = 'remove what it has left: flannelette cleanup --state'
+  if ((await services.isEnabled(NODE_SERVICE)) || (await services.isRunning(NODE_SERVICE))) {
+    const remedy = `if that node is to end, run systemctl disable --now ${NODE_SERVICE}, and ${removeIt}`
+    throw setupError(`${NODE_SERVICE}.service is in use on this host, and neither init nor join has set it up`, remedy)
+  }
+  const daemon = await instanceOf(stateDirectory)
+  if (daemon !== undefined) {
+    throw setupError(`a daemon runs on this host (pid ${daemon.pid})`, `if that node is to end, stop it and ${removeIt}`)
+  }
+  const { steps } = await planCleanup({ stateDirectory, subnetFile, state: true })
+  if (steps.some(({ kind }) => kind !== 'directory')) throw setupError('this host has been a node before', removeIt)
+  if (existsSync(subnetFile)) {
+    throw setupError(`${subnetFile} belongs to another node`, `remove it if that node has ended; ${MIGRATE}`)
+  }
+}
+
+function isFlanneld(pid: string): boolean {
+  try {
+    return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld') && sharesNetwork(+pid)
+  } catch {
+    return false // the process has ended
+  }
+}
+
+/** @throws FlanneletteError `port-busy` */
+export async function refuseBusyPorts(ports: readonly number[]): Promise<void> {
+  for (const port of ports) {
+    const server = createServer().listen(port)
+    try {
+      await once(server, 'listening')
+      await once(server.close(), 'close')
+    } catch (cause) {
+      const message = `the store cannot listen on TCP port ${port} (${(cause as NodeJS.ErrnoException).code})`
+      const remedy = `choose another with --store-port, or find the holder: ss -ltnp sport = :${port}`
+      throw new FlanneletteError('port-busy', message, { remedy, cause })
+    }
+  }
+}
+
+interface HostCheck {
+  readonly options: RunOptions
+  /** The network config, which the store need not have yet. */
+  readonly rawConfig: string
+  /** Checks of doctor whose errors count as warnings. */
+  readonly ignored: readonly string[]
+  readonly warn: (sentence: string) => void
+}
+
+/** Judges the host as it will be with forwarding on. @throws FlanneletteError `setup-failed` for the first error */
+export async function checkHost({ options, rawConfig, ignored, warn }: HostCheck): Promise<void> {
+  const start = await readStartFacts({ options, origin: 'these options', rawConfig }, false)
+  const [obstacle] = start.obstacles
+  if (obstacle !== undefined) throw setupError(obstacle.message, obstacle.remedy)
+  const facts = await gatherFacts({
+    stateDirectory: options.stateDirectory,
+    subnetFile: options.subnetFile,
+    cniDirectory: DEFAULT_CNI_DIRECTORY,
+    askEveryPeer: false,
+    preflight: true,
+    readNextStart: async () => start,
+  })
+  const findings = examine({ ...facts, settings: withForwarding(facts.settings) }, { preflight: true })
+  const fatal = findings.find(({ severity, check }) => severity === 'error' && !ignored.includes(check))
+  for (const finding of findings) {
+    const isProblem = finding.severity === 'error' || finding.severity === 'warning'
+    if (isProblem && finding !== fatal) warn(withRemedy(finding.message, finding.remedy))
+  }
+  if (fatal !== undefined) {
+    warn(`the check ${fatal.check} has failed; --ignore-check ${fatal.check} goes on regardless`)
+    throw setupError(fatal.message, fatal.remedy ?? '')
+  }
+  const network = parseNetworkConfig(rawConfig).ipv4?.network
+  const overlap = network === undefined ? undefined : findOverlap(network, await readUsedPrefixes())
+  if (network !== undefined && overlap !== undefined) {
+    warn(`the pod network ${formatPrefix(network)} overlaps ${overlap.user}: some addresses of one will be unreachable`)
+  }
+}

@@ -1,0 +1,143 @@
+// The record of what `init` or `join` has changed on this host. A change is stored before it is made, with what its
+// undoing needs. The same record serves a command that fails, and `leave` after any number of boots.
+import { dirname } from 'node:path'
+import { writeFileAtomically } from '../base/atomic-file.ts'
+import { removeEmptyDirectory } from '../base/directories.ts'
+import { FlanneletteError } from '../base/errors.ts'
+import { holdFileLock } from '../base/file-lock.ts'
+import { isJsonObject, parseJsonObject } from '../base/json-object.ts'
+import { kindAt, readOwnFile, removeOwnFile } from '../base/own-file.ts'
+import { jsonText, sanitize } from '../base/text.ts'
+
+export const SETUP_DIRECTORY = '/etc/flannelette'
+export const RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
+const LOCK_FILE = '/run/flannelette-setup.lock'
+
+/** See docs/formats.md. */
+const RECORD_VERSION = 1
+
+/** `target` is a path, the name of a service, or a setting. */
+export type Change = { readonly target: string } & (
+  | { readonly kind: 'directory' | 'store' | 'enabled' | 'started' }
+  /** `previous` has the bytes as Latin-1; `null` if there was no file. */
+  | { readonly kind: 'file'; readonly previous: { readonly text: string; readonly mode: number } | null }
+  /** Lines in a file of the operator. `previous` is `null` without such lines, `mode` without the file. */
+  | { readonly kind: 'block'; readonly previous: string | null; readonly mode: number | null }
+  /** Values by their paths below /proc/sys, in the order in which they are restored. */
+  | { readonly kind: 'setting'; readonly previous: Readonly<Record<string, string>> }
+  /** Lease, devices, routes, rules and state of the daemon. `netfilter`: the tables and chains from before its start. */
+  | { readonly kind: 'node'; readonly netfilter: readonly string[] | null }
+)
+
+const KINDS: readonly Change['kind'][] = ['directory', 'store', 'enabled', 'started', 'file', 'block', 'setting', 'node']
+const ROLES = ['first', 'joined', 'external'] as const
+const MANAGERS = ['systemd', 'foreground'] as const
+
+export interface SetupKind {
+  /** `first` runs the network's etcd, `joined` came with a token, `external` uses an etcd of the operator. */
+  readonly role: (typeof ROLES)[number]
+  readonly manager: (typeof MANAGERS)[number]
+}
+
+export class SetupRecord {
+  readonly kind: SetupKind
+  readonly #path: string
+  #changes: Change[]
+  /** The number of changes that earlier commands have made. */
+  #earlier: number
+
+  /** Writes nothing before the first change. */
+  constructor(kind: SetupKind, path = RECORD_FILE, changes: readonly Change[] = []) {
+    this.kind = kind
+    this.#path = path
+    this.#changes = [...changes]
+    this.#earlier = changes.length
+  }
+
+  /** Returns `null` on a host without a setup. @throws FlanneletteError `setup-failed` for a damaged or newer record */
+  static read(path = RECORD_FILE): SetupRecord | null {
+    if (kindAt(path) === null) return null
+    const { version, role, manager, changes } = parseJsonObject(readOwnFile(path)) ?? {}
+    if (typeof version === 'number' && version > RECORD_VERSION) {
+      const message = `${path} has version ${sanitize(`${version}`)}, and this program reads version ${RECORD_VERSION}`
+      throw setupError(message, 'use the version of flannelette that wrote it')
+    }
+    const knownRole = ROLES.find((one) => one === role)
+    const knownManager = MANAGERS.find((one) => one === manager)
+    const isList = Array.isArray(changes) && changes.every(isChange)
+    if (version !== RECORD_VERSION || knownRole === undefined || knownManager === undefined || !isList) {
+      throw setupError(`${path} is damaged`, 'restore it from a backup, or undo by hand what docs/install.md lists')
+    }
+    return new SetupRecord({ role: knownRole, manager: knownManager }, path, changes)
+  }
+
+  /** True if the running command has added a change. */
+  get hasNewChanges(): boolean {
+    return this.#changes.length > this.#earlier
+  }
+
+  has(kind: Change['kind']): boolean {
+    return this.#changes.some((change) => change.kind === kind)
+  }
+
+  /** Call it before the change is made. */
+  add(change: Change): void {
+    this.#store([...this.#changes, change])
+  }
+
+  /** Ends a command that has succeeded. Of several changes of one target the first has the state to restore. */
+  commit(): void {
+    if (!this.hasNewChanges) return
+    const firstOf = ({ kind, target }: Change) => this.#changes.find((one) => one.kind === kind && one.target === target)
+    this.#store(this.#changes.filter((change) => firstOf(change) === change))
+    this.#earlier = this.#changes.length
+  }
+
+  /** Undoes changes, the last one first. If `undo` fails, that change and those before it stay in the record. */
+  async undo(which: 'new' | 'all', undo: (change: Change) => Promise<void>): Promise<void> {
+    while (this.#changes.length > (which === 'new' ? this.#earlier : 0)) {
+      await undo(this.#changes.at(-1)!)
+      this.#changes.pop()
+      try {
+        this.#store(this.#changes)
+      } catch (error) {
+        // A full disk must not stop the undoing: each change may be undone twice.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      }
+    }
+  }
+
+  #store(changes: Change[]): void {
+    if (changes.length > 0) {
+      const text = jsonText({ version: RECORD_VERSION, ...this.kind, changes })
+      writeFileAtomically(this.#path, text, { mode: 0o600, durable: true })
+    } else {
+      removeOwnFile(this.#path)
+      removeEmptyDirectory(dirname(this.#path))
+    }
+    this.#changes = changes
+  }
+}
+
+function isChange(value: unknown): value is Change {
+  return isJsonObject(value) && typeof value.target === 'string' && KINDS.some((kind) => kind === value.kind)
+}
+
+export function setupError(message: string, remedy: string): FlanneletteError {
+  return new FlanneletteError('setup-failed', message, { remedy })
+}
+
+/** Runs `work` as the only `init`, `join` or `leave` of this host. @throws FlanneletteError `not-permitted`, `setup-failed` */
+export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
+  if (process.geteuid?.() !== 0) {
+    throw new FlanneletteError('not-permitted', 'cannot change this host as this user', { remedy: 'run it as root' })
+  }
+  const release = await holdFileLock(LOCK_FILE, 0)
+  if (release === null) throw setupError('another init, join or leave runs on this host', 'wait until it has ended')
+  try {
+    return await work()
+  } finally {
+    removeOwnFile(LOCK_FILE)
+    release()
+  }
+}

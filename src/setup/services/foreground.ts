@@ -1,0 +1,117 @@
+// Runs the services of a host without systemd, as children of `init` or `join`. A file in /run names the process of each,
+// by which `leave` in another terminal ends it.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { addAbortListener } from 'node:events'
+import { createInterface } from 'node:readline'
+import { writeFileAtomically } from '../../base/atomic-file.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
+import { kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
+import { withoutFlagVariables } from '../../config/flag-values.ts'
+import { endingWithParent } from '../../host/command.ts'
+import { endProcesses, identify, isAlive, type ProcessIdentity } from '../../host/process.ts'
+import { MAX_LOG_LINES, NODE_SERVICE, type Service, type ServiceManager } from './service.ts'
+
+/** As `TimeoutStopSec` of the unit. */
+const STOP_LIMIT_MS = 10_000
+
+const processFile = (name: string): string => `/run/${name}.foreground`
+
+interface Child {
+  /** Resolves when the process has ended and its output is read. */
+  readonly ended: Promise<void>
+  readonly lines: string[]
+  hasFailed: boolean
+}
+
+export class Foreground implements ServiceManager {
+  /** In the order of their starts. */
+  readonly #children = new Map<string, Child>()
+
+  /** False if another process runs the services. */
+  get hasChildren(): boolean {
+    return this.#children.size > 0
+  }
+
+  label(name: string): string {
+    return name === NODE_SERVICE ? 'the daemon' : 'etcd'
+  }
+
+  async isEnabled(): Promise<boolean> {
+    return false
+  }
+
+  async isRunning(name: string): Promise<boolean> {
+    return processOf(name) !== null
+  }
+
+  async start({ name, argv: [program = '', ...rest], variables, user }: Service): Promise<void> {
+    const [file, ...args] = endingWithParent([program, ...rest])
+    // A unit sees no variable of this shell either, such as the token, or one of etcd that contradicts its config.
+    const inherited = Object.entries(withoutFlagVariables(process.env)).filter(([key]) => !/^(ETCD|NOTIFY)_/.test(key))
+    const spawned = spawn(file, args, {
+      env: { ...Object.fromEntries(inherited), ...variables },
+      cwd: '/',
+      // Ctrl-C reaches only this process, which stops the daemon before its store.
+      detached: true,
+      stdio: ['ignore', 'ignore', name === NODE_SERVICE ? 'inherit' : 'pipe'],
+      ...(user === null ? {} : { uid: user.uid, gid: user.gid }),
+    })
+    this.#children.set(name, follow(spawned))
+    const identity = spawned.pid === undefined ? null : identify(spawned.pid)
+    if (identity === null) return
+    writeFileAtomically(processFile(name), `${JSON.stringify(identity)}\n`, { mode: 0o644, durable: false })
+  }
+
+  async stop(name: string): Promise<void> {
+    const identity = processOf(name)
+    if (identity !== null) await endProcesses([identity], STOP_LIMIT_MS)
+    removeOwnFile(processFile(name))
+  }
+
+  async hasFailed(name: string): Promise<boolean> {
+    return this.#children.get(name)?.hasFailed === true
+  }
+
+  async lastLines(name: string): Promise<string[]> {
+    return this.#children.get(name)?.lines ?? []
+  }
+
+  /**
+   * Waits for `signal`, for a failure, or until another process has stopped all children; then stops the others.
+   * Resolves with the name of the service that has failed, else `null`.
+   */
+  async runToEnd(signal: AbortSignal): Promise<string | null> {
+    const children = [...this.#children]
+    const failed = await new Promise<string | null>((resolve) => {
+      addAbortListener(signal, () => resolve(null))
+      const ends = children.map(([name, child]) => child.ended.then(() => child.hasFailed && resolve(name)))
+      void Promise.all(ends).then(() => resolve(null))
+    })
+    for (const [name] of children.reverse()) await this.stop(name)
+    return failed
+  }
+}
+
+function follow(spawned: ChildProcess): Child {
+  const lines: string[] = []
+  const keep = (line: string) => lines.splice(0, lines.push(line) - MAX_LOG_LINES)
+  if (spawned.stderr !== null) createInterface({ input: spawned.stderr }).on('line', keep)
+  const ended = new Promise<void>((resolve) => {
+    spawned.on('error', ({ message }) => keep(message))
+    spawned.on('close', (code, signal) => {
+      // etcd answers SIGTERM by a clean stop, and then ends by that signal.
+      child.hasFailed = code !== 0 && signal !== 'SIGTERM'
+      resolve()
+    })
+  })
+  const child: Child = { ended, lines, hasFailed: false }
+  return child
+}
+
+/** Returns `null` unless the process runs. */
+function processOf(name: string): ProcessIdentity | null {
+  const path = processFile(name)
+  const { pid, startTicks } = (kindAt(path) === null ? null : parseJsonObject(readOwnFile(path))) ?? {}
+  if (typeof pid !== 'number' || typeof startTicks !== 'number') return null
+  return isAlive({ pid, startTicks }) ? { pid, startTicks } : null
+}

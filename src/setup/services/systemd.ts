@@ -1,0 +1,81 @@
+// Runs the services of a host as units of systemd.
+import { existsSync } from 'node:fs'
+import { attempt, isInstalled, run } from '../../host/command.ts'
+import { MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
+
+/** The test of sd_booted(3). */
+export function hasSystemd(): boolean {
+  return existsSync('/run/systemd/system')
+}
+
+/** Longer than the 90 s after which systemd kills a service that does not stop. */
+const STOP_LIMIT_MS = 120_000
+
+export class Systemd implements ServiceManager {
+  /** Seconds since 1970. */
+  readonly #since = Math.floor(Date.now() / 1000)
+
+  label(name: string): string {
+    return `${name}.service`
+  }
+
+  /** Resolves with whether systemd has a unit of this name, also a masked one. */
+  async knows(name: string): Promise<boolean> {
+    return !['not-found', ''].includes(await this.#property(name, 'LoadState'))
+  }
+
+  async isEnabled(name: string): Promise<boolean> {
+    if (!isInstalled('systemctl')) return false
+    return (await attempt(['systemctl', 'is-enabled', this.label(name)])).stdout.trim() === 'enabled'
+  }
+
+  async enable(name: string): Promise<void> {
+    await run(['systemctl', '--quiet', 'enable', this.label(name)])
+  }
+
+  async disable(name: string): Promise<void> {
+    if (await this.isEnabled(name)) await run(['systemctl', '--quiet', 'disable', this.label(name)])
+  }
+
+  async reload(): Promise<void> {
+    if (hasSystemd()) await run(['systemctl', 'daemon-reload'])
+  }
+
+  async isRunning(name: string): Promise<boolean> {
+    return !['inactive', 'failed', ''].includes(await this.#property(name, 'ActiveState'))
+  }
+
+  async start({ name }: Pick<Service, 'name'>): Promise<void> {
+    await this.#forgetFailure(name)
+    await run(['systemctl', 'start', '--no-block', this.label(name)])
+  }
+
+  /** Also cancels a start that waits for another unit. */
+  async stop(name: string): Promise<void> {
+    if (!(await this.knows(name)) && !(await this.isRunning(name))) return
+    await run(['systemctl', 'stop', this.label(name)], { timeoutMs: STOP_LIMIT_MS })
+    await this.#forgetFailure(name)
+  }
+
+  async hasFailed(name: string): Promise<boolean> {
+    const [result, restarts] = await Promise.all([this.#property(name, 'Result'), this.#property(name, 'NRestarts')])
+    return result !== 'success' || Number(restarts) > 0
+  }
+
+  async lastLines(name: string): Promise<string[]> {
+    const selection = [`--unit=${this.label(name)}`, `--since=@${this.#since}`, `--lines=${MAX_LOG_LINES}`]
+    const { stdout } = await attempt(['journalctl', ...selection, '--output=cat', '--quiet', '--no-pager'])
+    return stdout.split('\n').filter(Boolean)
+  }
+
+  /** Fails for a unit that is not loaded, which has no failure to forget. */
+  async #forgetFailure(name: string): Promise<void> {
+    await attempt(['systemctl', 'reset-failed', this.label(name)])
+  }
+
+  /** Empty where systemd does not run, as when a package is removed in a chroot. */
+  async #property(name: string, property: string): Promise<string> {
+    if (!hasSystemd()) return ''
+    return (await run(['systemctl', 'show', `--property=${property}`, '--value', this.label(name)])).trim()
+  }
+}

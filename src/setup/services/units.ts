@@ -1,0 +1,78 @@
+// The units that `init` and `join` write: that of the network's etcd, and that of the daemon where no package has brought it.
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { FlanneletteError } from '../../base/errors.ts'
+import { readRegularFile } from '../../base/own-file.ts'
+import { NODE_SERVICE, type Service } from './service.ts'
+
+export const UNIT_DIRECTORY = '/etc/systemd/system'
+
+const HEADER = '# Written by `flannelette init` or `join`, removed by `leave`. Change it with `systemctl edit`.\n'
+
+/** Quotes a word of a command line, systemd.service(5). */
+function unitWord(word: string): string {
+  const escaped = word.replace(/[%$]/g, '$&$&')
+  return /^[\w%$=:,./@+-]+$/.test(escaped) ? escaped : `"${escaped.replace(/["\\]/g, '\\$&')}"`
+}
+
+/** @param directory all that etcd writes */
+export function storeUnit({ argv, variables, user }: Service, directory: string): string {
+  const settings = [
+    ...(user === null ? [] : [`User=${user.name}`]),
+    ...Object.entries(variables).map(([name, value]) => `Environment=${name}=${value}`),
+  ]
+  return `${HEADER}[Unit]
+Description=etcd of the flannelette network
+Wants=network-online.target
+After=network-online.target
+Before=${NODE_SERVICE}.service
+StartLimitIntervalSec=0
+
+[Service]
+# With Type=notify a member without a quorum would delay the daemon, which forwards without its store.
+Type=exec
+${[...settings, `ExecStart=${argv.map(unitWord).join(' ')}`].join('\n')}
+Restart=on-failure
+RestartSec=2
+LimitNOFILE=65536
+UMask=0077
+
+CapabilityBoundingSet=
+NoNewPrivileges=yes
+ProtectSystem=strict
+ReadWritePaths=${directory}
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectControlGroups=yes
+RestrictSUIDSGID=yes
+RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
+
+[Install]
+WantedBy=multi-user.target
+`
+}
+
+/** Returns whether the sandbox of the daemon's unit hides a path. */
+export function isHiddenFromUnit(path: string): boolean {
+  return /^\/(home|root|run\/user|tmp|var\/tmp)\//.test(path)
+}
+
+/** Returns the packaged unit with the paths of this Node and this program, which systemd's PATH may lack. */
+export function nodeUnit(node: string, program: string): string {
+  // Relative to dist/src: the npm package, and a tarball where it is unpacked.
+  const places = ['../../docs/deploy', '../../../systemd/system']
+  const paths = places.map((place) => join(dirname(program), place, `${NODE_SERVICE}.service`))
+  const packaged = paths.find((path) => existsSync(path))
+  if (packaged === undefined) {
+    throw new FlanneletteError('setup-failed', `there is no ${paths[0]}`, { remedy: 'install the package again' })
+  }
+  const command = `${unitWord(node)} ${unitWord(program)}`
+  const unit = HEADER + readRegularFile(packaged).replaceAll('/usr/bin/env flannelette', () => command)
+  if (![node, program].some(isHiddenFromUnit)) return unit
+  // Without CAP_DAC_READ_SEARCH root cannot enter the home directory of another user.
+  return unit
+    .replace('ProtectHome=yes', 'ProtectHome=read-only')
+    .replace('PrivateTmp=yes', 'PrivateTmp=no')
+    .replace('CapabilityBoundingSet=', 'CapabilityBoundingSet=CAP_DAC_READ_SEARCH ')
+}

@@ -1,0 +1,35 @@
+// The underlay interface of a new node where the default route does not decide: a joining host takes the interface that
+// leads to the first host, and a host without a default route its only interface.
+import { lookup } from 'node:dns/promises'
+import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
+import { usableAddresses } from '../host/underlay/addresses.ts'
+import { hasCarrier, isLoopback } from '../host/underlay/topology.ts'
+import type { NodeOptions } from './node-options.ts'
+
+/** Returns the interfaces with a carrier, each with its IPv4 addresses. */
+export async function readInterfaces(): Promise<{ name: string; addresses: string[] }[]> {
+  const links = await showJson<LinkInfo>('ip', ['address', 'show'])
+  return links
+    .filter((link) => hasCarrier(link) && !isLoopback(link))
+    .map((link) => ({
+      name: link.ifname,
+      addresses: usableAddresses(link).flatMap(({ family, local }) => (family === 'inet' ? [local] : [])),
+    }))
+    .filter(({ addresses }) => addresses.length > 0)
+}
+
+export async function preferOnlyInterface(options: NodeOptions): Promise<void> {
+  if (options.namesUnderlay || (await showJson('ip', ['-4', 'route', 'show', 'default'])).length > 0) return
+  const [only, ...others] = await readInterfaces()
+  if (only !== undefined && others.length === 0) options.set({ iface: only.name })
+}
+
+/** @param endpoint URL of the store, which has just answered */
+export async function preferInterfaceTo(endpoint: string, options: NodeOptions): Promise<void> {
+  if (options.namesUnderlay) return
+  const server = await lookup(new URL(endpoint).hostname, 4).catch(() => null)
+  const routes = server === null ? [] : await showJson<RouteInfo>('ip', ['route', 'get', server.address]).catch(() => [])
+  // A member of the store reaches it by loopback.
+  if (server === null || routes.every(({ type }) => type === 'local')) await preferOnlyInterface(options)
+  else options.set({ 'iface-can-reach': server.address })
+}

@@ -1,0 +1,52 @@
+// Undoes one recorded change. A change is recorded before it is made, so each case also works if it was not made.
+import { existsSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { removeEmptyDirectory } from '../base/directories.ts'
+import { restoreBlock, restoreFile } from './files.ts'
+import { restoreSettings } from './forwarding.ts'
+import { NodeOptions, type ReadUnitStart } from './node-options.ts'
+import { removeNode } from './node-removal.ts'
+import type { Change } from './record.ts'
+import type { Report } from './report.ts'
+import type { ServiceManager } from './services/service.ts'
+import { Systemd } from './services/systemd.ts'
+import { UNIT_DIRECTORY } from './services/units.ts'
+
+interface UndoContext {
+  readonly services: ServiceManager
+  readonly report: Report
+  readonly readUnitStart: ReadUnitStart
+}
+
+export async function undoChange(change: Change, { services, report, readUnitStart }: UndoContext): Promise<void> {
+  const { target } = change
+  switch (change.kind) {
+    case 'started': {
+      const wasRunning = await services.isRunning(target)
+      await services.stop(target)
+      if (wasRunning) report.changed(`stopped ${services.label(target)}`)
+      return
+    }
+    case 'enabled':
+      await new Systemd().disable(target)
+      return report.changed(`disabled ${services.label(target)}`)
+    case 'node':
+      return removeNode(new NodeOptions(readUnitStart).run, change.netfilter, report)
+    case 'setting':
+      await restoreSettings(change)
+      return report.changed(`restored ${target}`)
+    case 'block':
+      restoreBlock(change)
+      return report.changed(`${existsSync(target) ? 'restored' : 'removed'} ${target}`)
+    case 'file':
+      restoreFile(change)
+      if (dirname(target) === UNIT_DIRECTORY) await new Systemd().reload()
+      return report.changed(`${change.previous === null ? 'removed' : 'restored'} ${target}`)
+    case 'directory':
+      return void removeEmptyDirectory(target)
+    case 'store':
+      if (!existsSync(target)) return
+      rmSync(target, { recursive: true })
+      return report.changed(`deleted the store in ${target}`)
+  }
+}

@@ -36,6 +36,8 @@ export type ErrorCode =
   | 'interface-unsuitable'
   | 'daemon-unreachable'
   | 'takeover-failed'
+  | 'setup-failed'
+  | 'setup-timeout'
   | 'lab-state'
   | 'capture-invalid'
   | 'capture-unwritable'
@@ -46,6 +48,7 @@ const EXIT_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
   'config-invalid': EXIT.usage,
   'input-too-large': EXIT.usage,
   interrupted: EXIT.interrupted,
+  'setup-timeout': EXIT.timeout,
   'daemon-unreachable': EXIT.unreachable,
   'not-permitted': EXIT.notPermitted,
 }

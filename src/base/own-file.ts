@@ -76,7 +76,12 @@ export function openOwnFile(path: string, purpose: keyof typeof OPEN_FLAGS, mode
  * @throws ForeignFileError, InputTooLargeError, Error of open(2) and read(2)
  */
 export function readOwnFile(path: string, kind: InputKind = 'stateFile'): string {
-  return closing(openOwnFile(path, 'read'), (fd) => decodeText(readDescriptor(fd, path, kind)))
+  return decodeText(readOwnBytes(path, kind))
+}
+
+/** As {@link readOwnFile}, without decoding. */
+export function readOwnBytes(path: string, kind: InputKind = 'stateFile'): Buffer {
+  return closing(openOwnFile(path, 'read'), (fd) => readDescriptor(fd, path, kind))
 }
 
 /** As {@link readOwnFile} for a file of the operator, to which a link may lead. */

@@ -13,6 +13,9 @@ type LoadCommand = (output: Writers, exit: (code: number) => void) => Promise<Cl
 type Commands = Readonly<Record<string, LoadCommand>>
 
 const TO_RUN: Commands = {
+  init: async (output) => (await import('./setup/init.ts')).initCommand(output),
+  join: async (output) => (await import('./setup/join.ts')).joinCommand(output),
+  leave: async (output) => (await import('./setup/leave.ts')).leaveCommand(output),
   token: async (output) => (await import('./token.ts')).tokenCommand(output),
   'add-member': async (output) => (await import('./add-member.ts')).addMemberCommand(output),
   run: async (_, exit) =>

@@ -2,7 +2,7 @@
 
 import { EXIT, usageError } from '../base/errors.ts'
 import { terminalOf } from '../base/terminal.ts'
-import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, FLAGS } from '../config/flag-table.ts'
+import { DEFAULT_ENVIRONMENT_FILE, DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE, FLAGS } from '../config/flag-table.ts'
 import type { GivenFlags } from '../config/flag-values.ts'
 import { DEFAULT_CNI_DIRECTORY } from '../host/cni-config.ts'
 import { currentLabHost } from '../lab/lab-state.ts'
@@ -13,7 +13,7 @@ import { examine } from '../tools/doctor/checks/all.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
 import { bundleText, type DoctorReport, doctorData, doctorText, summaryOf } from './doctor-output.ts'
 import { addRunFlags, givenFlags } from './run.ts'
-import { DEFAULT_ENVIRONMENT_FILE, startRequestOf } from './start-flags.ts'
+import { startRequestOf } from './start-flags.ts'
 import { CliCommand } from './usage/command.ts'
 import { type OutputForm, resultText } from './usage/result.ts'
 

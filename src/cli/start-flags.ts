@@ -2,14 +2,14 @@
 // those in the environment file of the systemd unit. Variables count as they do for `run`.
 import { usageError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
+import { DEFAULT_ENVIRONMENT_FILE } from '../config/flag-table.ts'
 import { type Environment, FlagValues, fromGoFlags, type GivenFlags } from '../config/flag-values.ts'
 import { runOptions } from '../config/options.ts'
 import type { StartRequest } from '../daemon/preflight.ts'
 import { parseDotenv } from '../model/state/subnet-file.ts'
+import type { UnitStart } from '../setup/node-options.ts'
 import { addRunFlags, givenFlags } from './run.ts'
 import { CliCommand } from './usage/command.ts'
-
-export const DEFAULT_ENVIRONMENT_FILE = '/etc/default/flannelette'
 
 /** The variables of that file which the unit passes as arguments. The first is the spelling of version 0.1.0. */
 const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
@@ -17,8 +17,7 @@ const FLAG_VARIABLES = ['FLANNELLETTE_OPTS', 'FLANNELETTE_OPTS']
 /** @throws FlanneletteError `usage` for flags that a start would refuse; Error if the file cannot be read */
 export function startRequestOf(given: GivenFlags, file: string, environment: Environment): StartRequest {
   const variables = given.size > 0 ? new Map<string, string>() : readVariables(file)
-  const words = FLAG_VARIABLES.flatMap((name) => wordsIn(variables.get(name) ?? ''))
-  const flags = given.size > 0 ? given : parseFlags(words, file)
+  const flags = given.size > 0 ? given : parseFlags(flagWords(variables), file)
   const values = new FlagValues(flags, { ...environment, ...Object.fromEntries(variables) })
   const options = runOptions(values)
   // The unit does not see the variables of this shell, so the verdict names those on which it depends.
@@ -31,6 +30,18 @@ export function startRequestOf(given: GivenFlags, file: string, environment: Env
     ...(ofShell.length > 0 ? [`${ofShell.join(', ')} of this environment`] : []),
   ]
   return { options, origin: origins.join(' and ') || `no flags (${file} sets none)` }
+}
+
+/** Returns the start of the unit with this text in its environment file. @throws FlanneletteError `usage` */
+export function unitStartOf(text: string): UnitStart {
+  const parsed = parseDotenv(text)
+  const words = flagWords(parsed)
+  const variables = Object.fromEntries(parsed)
+  return { words, variables, values: new FlagValues(parseFlags(words, DEFAULT_ENVIRONMENT_FILE), variables) }
+}
+
+function flagWords(variables: ReadonlyMap<string, string>): string[] {
+  return FLAG_VARIABLES.flatMap((name) => wordsIn(variables.get(name) ?? ''))
 }
 
 /** A missing file sets nothing, as for the unit. */

@@ -6,6 +6,9 @@ export const DEFAULT_ETCD_ENDPOINTS = 'http://127.0.0.1:4001,http://127.0.0.1:23
 export const DEFAULT_ANNOTATION_PREFIX = 'flannel.alpha.coreos.com'
 export const DEFAULT_SUBNET_FILE = '/run/flannel/subnet.env'
 
+/** The environment of the unit. */
+export const DEFAULT_ENVIRONMENT_FILE = '/etc/default/flannelette'
+
 /** Default state directory; several daemons on one host need one directory each. */
 export const DEFAULT_STATE_DIRECTORY = '/var/lib/flannelette'
 

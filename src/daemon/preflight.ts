@@ -23,16 +23,19 @@ export interface StartRequest {
   readonly options: RunOptions
   /** Where they come from, as the end of "a start with …". */
   readonly origin: string
+  /** The network config. Default: that in the store. */
+  readonly rawConfig?: string
 }
 
 /** @param isRunning true if a daemon runs, which holds the ports and hands them to its successor */
-export async function readStartFacts({ options, origin }: StartRequest, isRunning: boolean): Promise<StartFacts> {
+export async function readStartFacts(request: StartRequest, isRunning: boolean): Promise<StartFacts> {
+  const { options, origin } = request
   const obstacles = isRunning ? [] : await takenListeners(options)
   const namesInterface = options.ifaces.length + options.ifaceRegexes.length > 0 || options.ifaceCanReach !== undefined
   let network: StartFacts['network'] = null
   let underlay: HostChoice | null = null
   try {
-    const rawConfig = await readStoredConfig(options)
+    const rawConfig = request.rawConfig ?? (await readStoredConfig(options))
     const config = parseNetworkConfig(rawConfig)
     const families = IP_FAMILIES.filter((family) => config[family] !== null)
     const { encapsulation, port, ipv6Port } = decodeBackend(config)

@@ -47,6 +47,12 @@ clean_up() (
   exec "$prefix/bin/flannelette" cleanup --yes --docker-opts-file /run/flannel/docker
 )
 
+# Without the program nothing could undo the changes of `init` or `join`. The store's data stays.
+leave_network() {
+  [ ! -f /etc/flannelette/setup.json ] || "$prefix/bin/flannelette" leave --yes --force ||
+    echo 'flannelette: the changes that /etc/flannelette/setup.json lists stay on this host' >&2
+}
+
 clean_host() {
   # Without state no daemon has run from this root. In a chroot, devices and rules belong to the host outside.
   [ -d /var/lib/flannelette ] || return 0
@@ -61,9 +67,10 @@ clean_host() {
 case $1 in
   installed)
     replace_daemon "${2:-}"
-    [ -n "${2:-}" ] || echo "flannelette: to configure and start it, see $prefix/share/doc/flannelette/docs/install.md"
+    [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
     ;;
   removing)
+    leave_network
     stop_service
     clean_host
     rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true

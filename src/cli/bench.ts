@@ -3,7 +3,7 @@
 import { Option } from 'commander'
 import { writeFileAtomically, writingProblem } from '../base/atomic-file.ts'
 import { checkCount } from '../base/check-count.ts'
-import { EXIT, usageError } from '../base/errors.ts'
+import { EXIT, FlanneletteError, usageError } from '../base/errors.ts'
 import { InputTooLargeError } from '../base/input-limits.ts'
 import { eraseLine } from '../base/standard-streams.ts'
 import { terminalOf } from '../base/terminal.ts'
@@ -11,6 +11,7 @@ import { jsonText, shellWord, withPort } from '../base/text.ts'
 import { readTextFile } from '../base/text-input.ts'
 import { JsonProblem, parsePlainJson } from '../config/json-document.ts'
 import { isInstalled, MissingProgramError } from '../host/command.ts'
+import { isRoot } from '../host/user-namespace.ts'
 import { resultChart } from '../lab/bench/chart.ts'
 import { CONTESTANTS } from '../lab/bench/contestants.ts'
 import { isMatch, LOADS, type MatchFlags, matchFields, matchSettings } from '../lab/bench/match.ts'
@@ -137,6 +138,10 @@ async function measure(flags: Flags, output: Writers): Promise<number> {
   const problem = save === false ? null : writingProblem(`${save}.json`)
   if (problem !== null) throw usageError(`cannot write ${save}.json: ${problem}`, 'name another path with --save')
   requirePrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
+  if (flags.between === undefined && !isRoot()) {
+    const message = 'a benchmark needs root: in a user namespace the socket buffers are too small for true figures'
+    throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root' })
+  }
   const command = ['flannelette', ...process.argv.slice(2)].map(shellWord).join(' ')
   const { clear, ...lines } = progressLines(output)
   const result = await runBench(plan, { rounds, seconds, command, signal: interruption(), ...lines }).finally(clear)

@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { constants } from 'node:os'
 import { FlanneletteError } from '../base/errors.ts'
 import { memoizeLast } from '../base/memoize.ts'
+import { namespacePath, withOwnNamespaces } from './user-namespace.ts'
 
 export interface CommandOptions {
   /** Name of the network namespace (`ip netns`) to run in; default: that of this process. */
@@ -60,12 +61,25 @@ const PACKAGES: Readonly<Record<string, string>> = {
   ping: 'iputils-ping',
   podman: 'podman',
   nsenter: 'util-linux',
+  unshare: 'util-linux',
+  flock: 'util-linux',
+  mount: 'mount',
+  hostname: 'hostname',
 }
 
 /** Returns whether a program is in PATH, or exists if it is given as a path. */
 export function isInstalled(program: string): boolean {
+  return isIn(process.env.PATH ?? '', program)
+}
+
+/** Returns whether a program can be run in a named namespace. */
+export function isInstalledForNamespaces(program: string): boolean {
+  return isIn(namespacePath(), program)
+}
+
+function isIn(path: string, program: string): boolean {
   if (program.includes('/')) return existsSync(program)
-  return (process.env.PATH ?? '').split(':').some((directory) => existsSync(`${directory}/${program}`))
+  return path.split(':').some((directory) => existsSync(`${directory}/${program}`))
 }
 
 /**
@@ -73,7 +87,7 @@ export function isInstalled(program: string): boolean {
  * program's).
  */
 export function inNamespace(namespace: string | undefined, argv: readonly string[]): string[] {
-  return namespace === undefined ? [...argv] : ['ip', 'netns', 'exec', namespace, ...argv]
+  return namespace === undefined ? [...argv] : withOwnNamespaces(['ip', 'netns', 'exec', namespace, ...argv])
 }
 
 /** BusyBox's setpriv and that of util-linux before 2.33 lack the option. The argument only keys the cache. */

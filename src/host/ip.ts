@@ -1,6 +1,7 @@
 // Runs `ip` and `bridge` of iproute2: JSON answers, and batches of commands in one process. Callers decide what to do.
 import { attempt, commandFailure, firstLine, type InNamespace, parseToolJson, run } from './command.ts'
 import { kernelHasIpv6 } from './sysctl.ts'
+import { withOwnNamespaces } from './user-namespace.ts'
 
 export type IpTool = 'ip' | 'bridge'
 
@@ -194,7 +195,7 @@ export function explainFailures(stderr: string): BatchFailure[] {
 
 /** The argument vector of a tool in a namespace; its `-n` saves the mounts of `ip netns exec`. */
 export function toolCommand(tool: IpTool, args: readonly string[], where: InNamespace): string[] {
-  return where.namespace === undefined ? [tool, ...args] : [tool, '-n', where.namespace, ...args]
+  return where.namespace === undefined ? [tool, ...args] : withOwnNamespaces([tool, '-n', where.namespace, ...args])
 }
 
 function batchInput(commands: readonly string[]): string {

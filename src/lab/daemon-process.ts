@@ -10,6 +10,7 @@ import { mainProgram } from '../base/own-program.ts'
 import { withoutFlagVariables } from '../config/flag-values.ts'
 import { inNamespace } from '../host/command.ts'
 import { identify, isAlive, networkNamespaceOf, type ProcessIdentity } from '../host/process.ts'
+import { namespacesDirectory } from '../host/user-namespace.ts'
 import { readStatusFile } from '../model/instances/status-source.ts'
 import { writeSubnetFile } from '../model/state/subnet-file.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
@@ -17,7 +18,7 @@ import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
 import { isOfHostSetup } from '../model/status/node-state.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { withLabEnvironment } from './cloud-endpoints.ts'
-import { hostFiles, type LabHost, NAMESPACES } from './lab-state.ts'
+import { hostFiles, type LabHost } from './lab-state.ts'
 import { type HostPlan, type LabOptions, type LabPlan, UNDERLAY_INTERFACE } from './plan.ts'
 
 const READY_LIMIT_MS = 60_000
@@ -104,7 +105,8 @@ export function runningDaemon(lab: string, { name, namespace, daemon }: LabHost)
   if (daemon !== null && isAlive(daemon)) return daemon
   try {
     const { pid } = readStatusFile(hostFiles(lab, name).stateDirectory)
-    return networkNamespaceOf(pid) === String(statSync(`${NAMESPACES}/${namespace}`).ino) ? identify(pid) : null
+    const { ino } = statSync(`${namespacesDirectory()}/${namespace}`)
+    return networkNamespaceOf(pid) === String(ino) ? identify(pid) : null
   } catch {
     return null
   }

@@ -1,5 +1,5 @@
-// State of a lab between commands: one JSON file in /run, written atomically, gone after a reboot like the namespaces
-// that it lists. Also finds out if this process runs on a host of a lab.
+// State of a lab between commands: one JSON file, written atomically. That of root is in /run, and gone after a reboot
+// like the namespaces that it lists. Also finds out if this process runs on a host of a lab.
 import { existsSync, readdirSync, renameSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
@@ -8,12 +8,20 @@ import { FlanneletteError } from '../base/errors.ts'
 import { readOwnFile } from '../base/own-file.ts'
 import { jsonText } from '../base/text.ts'
 import { identify, isAlive, type ProcessIdentity } from '../host/process.ts'
+import { isRoot, namespacesDirectory, userDirectory } from '../host/user-namespace.ts'
 import { STATUS_FILE } from '../model/state/file-names.ts'
 import type { ExerciseName } from './exercise-catalog.ts'
 import type { HostPlan, LabOptions, PodPlan } from './plan.ts'
 
-/** Holds one directory for each lab. */
-export const LABS_DIRECTORY = '/run/flannelette/lab'
+/** Holds one directory for each lab. A user without a lab sees those of root. */
+export function labsDirectory(): string {
+  return `${userDirectory() ?? '/run/flannelette'}/lab`
+}
+
+/** Returns false for a user who sees the labs of root, and can only read them. */
+export function ownsLabs(): boolean {
+  return isRoot() || userDirectory() !== null
+}
 
 export interface LabHost extends Omit<HostPlan, 'subnet' | 'ipv6Subnet'> {
   /** The subnet of its lease, `10.244.1.0/24`; empty until its daemon is ready. */
@@ -81,7 +89,7 @@ export interface LabState {
 
 /** Files that the hosts of a lab share. */
 export function labFiles(name: string) {
-  const directory = `${LABS_DIRECTORY}/${name}`
+  const directory = `${labsDirectory()}/${name}`
   return { directory, state: `${directory}/state.json`, store: `${directory}/store` }
 }
 
@@ -118,7 +126,7 @@ export function linkStore(lab: string, host: string, target = labFiles(lab).stor
 export function claimLab(state: LabState): boolean {
   removeStaleClaims()
   const { directory } = labFiles(state.name)
-  const prepared = `${LABS_DIRECTORY}/.${state.name}-${process.pid}`
+  const prepared = `${labsDirectory()}/.${state.name}-${process.pid}`
   writeLabState(state, `${prepared}/state.json`)
   try {
     renameSync(prepared, directory)
@@ -171,12 +179,13 @@ export function writeLabState(state: LabState, path = labFiles(state.name).state
 
 /** Removes directories of processes that died while they claimed a name: `.NAME-PID`, not yet renamed. */
 function removeStaleClaims(): void {
-  if (!existsSync(LABS_DIRECTORY)) return
-  for (const entry of readdirSync(LABS_DIRECTORY)) {
+  const labs = labsDirectory()
+  if (!existsSync(labs)) return
+  for (const entry of readdirSync(labs)) {
     const pid = /^\..*-(\d+)$/.exec(entry)?.[1]
     if (pid === undefined) continue
-    const claimer = readLabStateFile(`${LABS_DIRECTORY}/${entry}/state.json`)?.starter ?? identify(Number(pid))
-    if (claimer === null || !isAlive(claimer)) rmSync(`${LABS_DIRECTORY}/${entry}`, { recursive: true, force: true })
+    const claimer = readLabStateFile(`${labs}/${entry}/state.json`)?.starter ?? identify(Number(pid))
+    if (claimer === null || !isAlive(claimer)) rmSync(`${labs}/${entry}`, { recursive: true, force: true })
   }
 }
 
@@ -186,14 +195,16 @@ export function removeLabFiles(name: string): boolean {
   const present = existsSync(directory)
   rmSync(directory, { recursive: true, force: true })
   removeStaleClaims()
-  if (removeEmptyDirectory(LABS_DIRECTORY)) removeEmptyDirectory(dirname(LABS_DIRECTORY))
+  const labs = dirname(directory)
+  if (removeEmptyDirectory(labs)) removeEmptyDirectory(dirname(labs))
   return present
 }
 
 /** Names of the labs that have files here. */
 export function labNames(): string[] {
-  if (!existsSync(LABS_DIRECTORY)) return []
-  return readdirSync(LABS_DIRECTORY)
+  const labs = labsDirectory()
+  if (!existsSync(labs)) return []
+  return readdirSync(labs)
     .filter((name) => !name.startsWith('.'))
     .sort()
 }
@@ -230,9 +241,6 @@ export interface LabContext {
   readonly names: ReadonlyMap<string, string>
 }
 
-/** Named network namespaces, as listed by `ip netns`. */
-export const NAMESPACES = '/run/netns'
-
 /**
  * Returns the lab's host whose network namespace this process has, `null` outside of labs: commands about "this node"
  * find its files without flags.
@@ -255,11 +263,12 @@ export function currentLabHost(): LabContext | null {
 export function currentNamespace(): string | null {
   try {
     const own = statSync('/proc/self/ns/net')
+    const directory = namespacesDirectory()
     const isOwn = (name: string) => {
-      const other = statSync(`${NAMESPACES}/${name}`)
+      const other = statSync(`${directory}/${name}`)
       return other.ino === own.ino && other.dev === own.dev
     }
-    return readdirSync(NAMESPACES).find(isOwn) ?? null
+    return readdirSync(directory).find(isOwn) ?? null
   } catch {
     return null
   }

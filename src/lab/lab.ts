@@ -7,6 +7,7 @@ import { holdFileLock } from '../base/file-lock.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
+import { isRoot } from '../host/user-namespace.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { type LabCloudReport, labCloudReport, startStandIn } from './cloud/lab-cloud.ts'
@@ -27,6 +28,7 @@ import {
   isHealedBy,
   lossesOf,
 } from './faults/table.ts'
+import { claimWithHolder } from './holder.ts'
 import { type IperfOptions, type IperfResult, iperf } from './iperf.ts'
 import {
   type ExerciseState,
@@ -36,6 +38,8 @@ import {
   type LabPod,
   type LabState,
   labFiles,
+  labNames,
+  ownsLabs,
   requireLabState,
   writeLabState,
 } from './lab-state.ts'
@@ -43,6 +47,7 @@ import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpCo
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
+import { requireTun } from './user-obstacles.ts'
 
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
 const LOCK_LIMIT_MS = 120_000
@@ -77,12 +82,13 @@ export class Lab {
   /**
    * Brings a lab up and waits until all daemons are ready and have each other as peers. A stale lab of that name is
    * removed first; if a step fails, everything that was built is removed again.
-   * @throws FlanneletteError `usage`, `lab-state` when that lab is up already, `host-command`
+   * @throws FlanneletteError `usage`, `lab-state` when that lab is up already, `host-command`, `not-permitted`
    */
   static async up(options: Partial<LabOptions> = {}, context: UpContext = {}): Promise<Lab> {
     const whole: LabOptions = { ...LAB_DEFAULTS, ...options }
     const plan = planLab(whole)
-    requireRoot()
+    const hasTunnels = LAB_BACKEND_ROWS[whole.backend].tunnelMatch !== null
+    if (!isRoot() && hasTunnels && plan.hosts.some(({ dataplane }) => dataplane === 'userspace')) requireTun()
     const state: LabState = {
       version: LAB_STATE_VERSION,
       name: whole.name,
@@ -95,7 +101,7 @@ export class Lab {
       pods: [],
       faults: [],
     }
-    await claimName(state, context.progress)
+    await claimWithHolder(() => claimName(state, context.progress))
     try {
       const config = { mode: 0o644, durable: false }
       writeFileAtomically(`${labFiles(whole.name).store}/config`, networkConfigJson(plan, whole), config)
@@ -117,14 +123,14 @@ export class Lab {
   /** Opens a lab to run programs in its namespaces. @throws FlanneletteError `not-permitted`, `lab-state` */
   static enter(name: string = LAB_DEFAULTS.name): Lab {
     checkLabName(name)
-    requireRoot()
+    refuseLabOfRoot(name)
     return Lab.open(name)
   }
 
   /** Removes the lab of that name, running or stale. @throws FlanneletteError `usage`, `not-permitted` */
   static async down(name: string = LAB_DEFAULTS.name): Promise<Removed> {
     checkLabName(name)
-    requireRoot()
+    refuseLabOfRoot(name)
     return tearDown(name)
   }
 
@@ -258,10 +264,10 @@ export class Lab {
     }
   }
 
-  /** The faults with the packets that each has affected. Only root can read the counts: for other users they are empty. */
+  /** The faults with the packets that each has affected. Only the lab's owner can read the counts. */
   async countedFaults(): Promise<CountedFault[]> {
     const { faults } = this.#state
-    const canCount = isRoot() && !hasFirstLayout(this.#state)
+    const canCount = ownsLabs() && !hasFirstLayout(this.#state)
     return canCount ? countFaults(this.#target, faults) : faults.map((fault) => ({ ...fault, counts: [] }))
   }
 
@@ -400,14 +406,12 @@ export class Lab {
   }
 }
 
-function isRoot(): boolean {
-  return process.geteuid?.() === 0
-}
-
 /** @throws FlanneletteError `not-permitted` */
-function requireRoot(): void {
-  if (isRoot()) return
-  throw new FlanneletteError('not-permitted', 'a lab needs network namespaces', { remedy: 'run it as root' })
+function refuseLabOfRoot(name: string): void {
+  if (ownsLabs() || !labNames().includes(name)) return
+  throw new FlanneletteError('not-permitted', `the lab "${name}" belongs to root`, {
+    remedy: 'run the command as root, or bring up your own: flannelette lab up',
+  })
 }
 
 function unknownMember(name: string, members: readonly { readonly name: string }[]): FlanneletteError {

@@ -4,15 +4,17 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { formatPrefix, parseIpv6Prefix, parsePrefix } from '../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { pluralize } from '../base/text.ts'
-import { attempt } from '../host/command.ts'
-import { batch, batchEach } from '../host/ip.ts'
+import { attempt, commandFailure } from '../host/command.ts'
+import { batch } from '../host/ip.ts'
 import { endProcesses, identify, isAlive } from '../host/process.ts'
+import { isRoot, namespacesDirectory, withOwnNamespaces } from '../host/user-namespace.ts'
 import { sweepRegistry } from '../model/instances/registry.ts'
 import { readSubnetFile } from '../model/state/subnet-file.ts'
 import { awaitCloudRoutes, startStandIn } from './cloud/lab-cloud.ts'
 import { initialVpc } from './cloud/vpc.ts'
 import { createVpc } from './cloud/vpc-file.ts'
 import { runningDaemon, startDaemon, suggestSubnet, waitReady } from './daemon-process.ts'
+import { releaseHolder } from './holder.ts'
 import {
   claimLab,
   currentNamespace,
@@ -22,8 +24,8 @@ import {
   labFiles,
   labNames,
   linkStore,
-  NAMESPACES,
   newerLabProblem,
+  ownsLabs,
   readLabState,
   refuseNewerLab,
   removeLabFiles,
@@ -31,6 +33,7 @@ import {
 } from './lab-state.ts'
 import { buildPodNetwork, buildUnderlay } from './network.ts'
 import { belongsToLab, LAB_DEFAULTS, type LabPlan, podAddress, UNDERLAY_INTERFACE } from './plan.ts'
+import { namespaceRefusal } from './user-obstacles.ts'
 
 export interface UpContext {
   /** Prints one line of progress. */
@@ -52,8 +55,7 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   progress(`${size}: namespaces and underlay (${options.underlay})`)
   const members = [...plan.hosts, ...plan.pods].map(({ namespace }) => namespace)
   const namespaces = plan.switchNamespace === null ? members : [plan.switchNamespace, ...members]
-  const addCommands = namespaces.map((name) => `netns add ${name}`)
-  await batch('ip', addCommands)
+  await addNamespaces(namespaces)
   await buildUnderlay(plan, options.underlay)
   if (options.directMtuBytes !== undefined) {
     const command = `link set dev ${UNDERLAY_INTERFACE} mtu ${options.directMtuBytes}`
@@ -81,6 +83,13 @@ export async function buildLab(plan: LabPlan, initial: LabState, context: UpCont
   const state: LabState = { ...initial, phase: 'up', hosts, pods: pods.flat() }
   writeLabState(state)
   return state
+}
+
+async function addNamespaces(names: readonly string[]): Promise<void> {
+  const input = names.map((name) => `netns add ${name}\n`).join('')
+  const result = await attempt(withOwnNamespaces(['ip', '-batch', '-'], 'creator'), { input })
+  if (result.exitCode === 0) return
+  throw isRoot() ? commandFailure(['ip', 'netns', 'add'], result) : namespaceRefusal(result.stderr)
 }
 
 async function awaitHost(plan: LabPlan, host: LabHost, signal?: AbortSignal): Promise<LabHost> {
@@ -117,7 +126,8 @@ async function connectPods(plan: LabPlan, host: LabHost) {
 
 /** Namespaces that exist now and belong to the lab of that name. */
 export function existingNamespaces(lab: string): string[] {
-  const names = existsSync(NAMESPACES) ? readdirSync(NAMESPACES) : []
+  const directory = namespacesDirectory()
+  const names = existsSync(directory) ? readdirSync(directory) : []
   return names.filter((name) => belongsToLab(name, lab))
 }
 
@@ -133,6 +143,13 @@ const PROCESS_GRACE_MS = 1500
 
 /** Removes all parts of the lab of that name; does nothing if there are none. */
 export async function tearDown(name: string): Promise<Removed> {
+  if (!ownsLabs()) return { daemons: 0, namespaces: 0, files: false }
+  const removed = await removeParts(name)
+  await releaseHolder()
+  return removed
+}
+
+async function removeParts(name: string): Promise<Removed> {
   const daemons = (readLabState(name)?.hosts ?? []).flatMap((host) => runningDaemon(name, host) ?? [])
   await endProcesses(daemons, DAEMON_GRACE_MS)
   const namespaces = existingNamespaces(name)
@@ -146,14 +163,16 @@ export async function tearDown(name: string): Promise<Removed> {
  * kernel keeps a namespace as long as a process is in it.
  */
 async function removeNamespaces(names: readonly string[]): Promise<void> {
-  const pids = async (name: string) => (await attempt(['ip', 'netns', 'pids', name])).stdout.split('\n').filter(Boolean)
+  if (names.length === 0) return
+  const pids = async (name: string) =>
+    (await attempt(withOwnNamespaces(['ip', 'netns', 'pids', name]))).stdout.split('\n').filter(Boolean)
   const inside = (await Promise.all(names.map(pids))).flat()
   await endProcesses(
     inside.flatMap((pid) => identify(Number(pid)) ?? []),
     PROCESS_GRACE_MS,
   )
-  const deleteCommands = names.map((name) => `netns delete ${name}`)
-  await batchEach('ip', deleteCommands)
+  const input = names.map((name) => `netns delete ${name}\n`).join('')
+  await attempt(withOwnNamespaces(['ip', '-force', '-batch', '-'], 'creator'), { input })
 }
 
 /** Takes the lab's name, after removing a stale lab of that name. @throws FlanneletteError `lab-state` if it is in use */
@@ -167,7 +186,7 @@ export async function claimName(state: LabState, progress: UpContext['progress']
   const why = whyStale(name, existing, namespaces)
   if (why !== null) {
     progress?.(`removing the stale lab "${name}": ${why}`)
-    await tearDown(name)
+    await removeParts(name)
   } else if (existing?.phase === 'up') {
     throw taken('is up already', `take it down first: flannelette lab down --name ${name}`)
   }
@@ -189,7 +208,7 @@ export interface LabSummary {
   readonly faultsHidden?: boolean
 }
 
-/** The labs of this machine, by name. */
+/** The labs that this user sees, by name. */
 export function listLabs(): LabSummary[] {
   return labNames().map((name) => {
     const state = readLabState(name)

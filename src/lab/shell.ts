@@ -6,8 +6,10 @@ import { inNamespace } from '../host/command.ts'
 import { labFiles } from './lab-state.ts'
 import type { Endpoint } from './ping.ts'
 
-/** Runs in a new UTS namespace, with the hostname as `$0`. */
-const SET_HOSTNAME = 'echo "$0" >/proc/sys/kernel/hostname && export HOSTNAME="$0" && exec "$@"'
+/** Runs in a new UTS namespace, with the hostname as `$0`. Only the machine's root may write the file in /proc. */
+const SET_HOSTNAME =
+  'if command -v hostname >/dev/null; then hostname "$0"; else echo "$0" >/proc/sys/kernel/hostname; fi && ' +
+  'export HOSTNAME="$0" && exec "$@"'
 
 /** Returns the command line that runs `words` in a member. */
 export function inMember({ name, namespace }: Omit<Endpoint, 'address'>, words: readonly string[]): string[] {

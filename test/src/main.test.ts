@@ -1,6 +1,6 @@
 // The command line: help, mistakes, exit codes. Every failure is one line.
 import { writeFileSync } from 'node:fs'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { runCommand } from '../../src/cli/run.ts'
 import type { RunOptions } from '../../src/config/options.ts'
 import { runMain } from '../support/commands/command-line.ts'
@@ -254,22 +254,6 @@ test.each([
   const { err } = await runMain(...argv)
   expect(err).toMatch(/^flannelette: [a-z]/)
   expect(err.endsWith(`; see ${help}\n`)).toBe(true)
-})
-
-test.each([
-  ['up'],
-  ['exec', 'pod1.1', '--', 'true'],
-  ['ping', 'all'],
-  ['iperf', 'pod1.1', 'pod2.1'],
-  ['fault', 'loss', '1'],
-  ['heal'],
-  ['down'],
-  ['demo', '--once'],
-])('lab %s without the rights for it says so', async (...words) => {
-  const user = vi.spyOn(process as { geteuid(): number }, 'geteuid').mockReturnValue(1000)
-  onTestFinished(() => user.mockRestore())
-  const { err } = await runMain('lab', ...words)
-  expect(err).toBe('flannelette: a lab needs network namespaces; run it as root\n')
 })
 
 test.each([['down'], ['status'], ['ping', 'all']])('lab %s refuses a name that could be a path', async (...words) => {

@@ -5,13 +5,15 @@
 # all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
 # `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge, `npm run test:compat` mode compat: as
 # test, with builds of the released commits, `npm run test:cluster` mode cluster: as both, with a container runtime and images.
+# Mode demo also works without root: it then names the missing Debian packages.
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
 MODE=${1:-}
 NEED_NODE='20.19.0'
 # command or path:Debian package that brings it; the names are the same in Debian 12 and 13
-DEMO_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping iperf3:iperf3 nft:nftables ethtool:ethtool'
+LAB_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping nft:nftables'
+DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
 TEST_COMMANDS="$TEST_COMMANDS etcd:etcd-server etcdctl:etcd-client openssl:openssl groff:groff-base conntrack:conntrack"
 TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins busybox:busybox ps:procps"
@@ -35,7 +37,7 @@ UML_MACHINE='x86_64'
 # The guest with the kernel's WireGuard runs this machine's programs, so it needs that machine too.
 QEMU_COMMANDS='qemu-system-x86_64:qemu-system-x86 cpio:cpio'
 
-# PATH of a plain root shell may lack the folders in which ip, nft and ethtool live.
+# PATH may lack the folders in which ip, nft and ethtool live.
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -45,9 +47,11 @@ fail() { # message, remedy
 }
 report() { printf 'setup: %s\n' "$*" >&2; }
 
+is_root() { [ "$(id -u)" = 0 ]; }
+
 check_machine() {
   [ "$(uname -s)" = Linux ] || fail "this is $(uname -s), and flannelette runs on Linux only" 'use a Debian 12 or 13 machine'
-  [ "$(id -u)" = 0 ] || fail 'not root' "run it as root: sudo npm run ${npm_lifecycle_event:-$MODE}"
+  is_root || [ "$MODE" = demo ] || fail 'not root' "run it as root: sudo npm run ${npm_lifecycle_event:-$MODE}"
   command -v node >/dev/null || fail 'no node in PATH' "install Node $NEED_NODE or newer"
   local found
   found=$(node -p process.versions.node)
@@ -56,7 +60,8 @@ check_machine() {
   fi
   [ -c /dev/net/tun ] || fail 'no /dev/net/tun' \
     'modprobe tun; or mkdir -p /dev/net && mknod /dev/net/tun c 10 200; or start the container with --device /dev/net/tun'
-  unshare --net true 2>/dev/null || fail 'no network namespace can be made' \
+  # For another user the lab itself names the setting that forbids namespaces.
+  ! is_root || unshare --net true 2>/dev/null || fail 'no network namespace can be made' \
     'start the container with --cap-add NET_ADMIN --cap-add SYS_ADMIN, or --privileged'
 }
 
@@ -65,6 +70,17 @@ missing_packages() { # pairs… → the packages of those commands that are not 
   for pair in "$@"; do
     command -v "${pair%%:*}" >/dev/null || printf '%s\n' "${pair##*:}"
   done | sort -u | tr '\n' ' '
+}
+
+name_packages() { # for a user who cannot install them
+  local packages needed
+  # shellcheck disable=SC2086 — the list is split on purpose
+  packages=$(missing_packages $DEMO_COMMANDS)
+  [ -n "$packages" ] || return 0
+  # shellcheck disable=SC2086 — the list is split on purpose
+  needed=$(missing_packages $LAB_COMMANDS)
+  [ -z "$needed" ] || fail "missing: $packages(Debian package names)" "ask the administrator: apt-get install ${packages% }"
+  report "the demo runs without ${packages% }; for all of the lab, ask the administrator: apt-get install ${packages% }"
 }
 
 install_packages() { # pairs…
@@ -234,7 +250,7 @@ check_machine
 exec 9<package.json
 flock 9
 # shellcheck disable=SC2086 — the list is split on purpose
-install_packages $commands
+if is_root; then install_packages $commands; else name_packages; fi
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
 case $MODE in package | all) make_clean_roots ;; esac

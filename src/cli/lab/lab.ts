@@ -34,7 +34,7 @@ export function labCommand(): CliCommand {
     .example('flannelette lab down', 'remove the lab')
     .exitCodes({
       failed: 'failed, or there is no such lab',
-      notPermitted: 'not permitted: a lab needs root',
+      notPermitted: "not permitted: the lab is root's, or the system forbids user namespaces",
       interrupted: 'interrupted',
     })
     .addCommand(upCommand())
@@ -122,7 +122,7 @@ function labOptions({ output: _, json: __, udpChecksum, driver, daemonArg, ...op
 
 function listCommand(): CliCommand {
   return new CliCommand('list')
-    .description('list the labs of this machine')
+    .description('list your labs; without any, those of root')
     .outputForms()
     .example('flannelette lab list', 'print one line for each lab')
     .example("flannelette lab list -o json | jq -r '.labs[].name'", 'print the names')

@@ -1,8 +1,9 @@
 // `trace --nat`: asks conntrack(8) how the kernel of a node translated a packet before or behind the TUN.
 
 import { withPort } from '../../base/text.ts'
-import { isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { isInstalledForNamespaces, MissingProgramError, run } from '../../host/command.ts'
 import { sharesNetwork } from '../../host/process.ts'
+import { withOwnNamespaces } from '../../host/user-namespace.ts'
 import type { FoundDaemons } from '../../lab/traced-daemons.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { type PacketSummary, summarizePacket } from '../../tools/trace/packet-summary.ts'
@@ -17,7 +18,7 @@ export class NatLookup {
 
   /** The daemons run on this machine. @throws MissingProgramError */
   constructor(daemons: FoundDaemons['daemons']) {
-    if (!isInstalled('conntrack')) throw new MissingProgramError('conntrack')
+    if (!isInstalledForNamespaces('conntrack')) throw new MissingProgramError('conntrack')
     this.#daemons = daemons
   }
 
@@ -55,7 +56,7 @@ const TUPLE = /src=(\S+) dst=(\S+) (?:sport=(\d+) dport=(\d+)|type=\d+ code=\d+ 
 /** Finds the entry of which the packet is one tuple. `conntrack -G` prints an entry only for its original tuple. */
 async function otherTuple(pid: number, packet: PacketSummary): Promise<Endpoints | undefined> {
   const { protocol, source, destination, echo } = packet
-  const enter = sharesNetwork(pid) ? [] : ['nsenter', '-t', `${pid}`, '-n']
+  const enter = sharesNetwork(pid) ? [] : withOwnNamespaces(['nsenter', '-t', `${pid}`, '-n'])
   const list = [...enter, 'conntrack', '-L', '-p', protocol.toLowerCase()]
   for (const [index, side] of ['orig', 'reply'].entries()) {
     const entries = await run([...list, `--${side}-src`, source, `--${side}-dst`, destination])

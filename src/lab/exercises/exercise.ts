@@ -3,7 +3,7 @@ import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { echo } from '../../host/echo.ts'
 import { EXERCISE_NAMES, EXERCISES, type ExerciseName } from '../exercise-catalog.ts'
 import { Lab } from '../lab.ts'
-import { type ExerciseState, readLabState } from '../lab-state.ts'
+import { type ExerciseState, ownsLabs, readLabState } from '../lab-state.ts'
 import type { UpContext } from '../lifecycle.ts'
 import type { Endpoint } from '../ping.ts'
 import { checkLabName } from '../plan.ts'
@@ -28,7 +28,7 @@ export async function startLabExercise(
   context: UpContext,
 ): Promise<Lab> {
   checkLabName(labName)
-  if (readLabState(labName)?.exercise !== undefined) await Lab.down(labName)
+  if (ownsLabs() && readLabState(labName)?.exercise !== undefined) await Lab.down(labName)
   const variant = variantOf(name, seed)
   const kernel = EXERCISES[name].needsKernel ? [variant.host] : []
   const { addressOffsets } = variant

@@ -9,7 +9,7 @@ import { attempt } from '../../../src/host/command.ts'
 import { identify } from '../../../src/host/process.ts'
 import { iperf } from '../../../src/lab/iperf.ts'
 import { Lab } from '../../../src/lab/lab.ts'
-import { hostFiles, LABS_DIRECTORY, labFiles, readLabState, writeLabState } from '../../../src/lab/lab-state.ts'
+import { hostFiles, labFiles, labsDirectory, readLabState, writeLabState } from '../../../src/lab/lab-state.ts'
 import { existingNamespaces } from '../../../src/lab/lifecycle.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
 import { downAtEnd, labUnderTest } from '../../support/lab/lab-under-test.ts'
@@ -119,8 +119,8 @@ describe('a command that was killed', () => {
 
   test('while it claimed a name: the incomplete directory is removed with the next lab up or down', async () => {
     downAtEnd('claimed')
-    const incomplete = `${LABS_DIRECTORY}/.claimed-${NO_PID}`
-    const running = `${LABS_DIRECTORY}/.another-${process.pid}`
+    const incomplete = `${labsDirectory()}/.claimed-${NO_PID}`
+    const running = `${labsDirectory()}/.another-${process.pid}`
     const plant = () => {
       for (const directory of [incomplete, running]) mkdirSync(directory, { recursive: true })
       writeFileSync(`${incomplete}/.1-1.tmp`, '{"vers')

@@ -1,0 +1,177 @@
+// The lab as an ordinary user: every command is a separate process of that user, with Debian's PATH for users.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { attempt, run } from '../../../src/host/command.ts'
+import { identify, signal, waitGone } from '../../../src/host/process.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+import { flannelette } from '../../support/lab/daemon-under-test.ts'
+import { downAtEnd } from '../../support/lab/lab-under-test.ts'
+
+const NOBODY = 65534
+const LIMIT = { timeoutMs: 120_000 }
+const POLL = { timeout: 30_000 }
+/** The mode of the machine's device is not the test's to choose, so each command gets a node in a new mount namespace. */
+const OWN_TUN = 'mount -t tmpfs tmpfs /dev/net && mknod -m "$0" /dev/net/tun c 10 200 && exec "$@"'
+
+function sharedTmp(): string {
+  const tmp = temporaryDirectory()
+  chmodSync(tmp, 0o1777)
+  return tmp
+}
+
+/** A user whose labs are removed after the test. */
+function user({ uid = NOBODY, tmp = sharedTmp(), tunMode = '666' } = {}) {
+  const command = (argv: readonly string[]) => [
+    ...['unshare', '--mount', 'sh', '-c', OWN_TUN, tunMode],
+    ...['setpriv', `--reuid=${uid}`, `--regid=${uid}`, '--clear-groups'],
+    ...['env', '-i', '-C', tmp, `PATH=${dirname(process.execPath)}:/usr/bin:/bin`, `TMPDIR=${tmp}`, ...argv],
+  ]
+  const words = (line: string, more: string[]) => command(flannelette(...line.split(' '), ...more))
+  const tries = (line: string, ...more: string[]) => attempt(words(line, more), LIMIT)
+  const says = (line: string, ...more: string[]) => run(words(line, more), LIMIT)
+  const json = async (line: string) => JSON.parse((await tries(`${line} -o json`)).stdout)
+  onTestFinished(async () => {
+    for (const name of ['lab', 'second']) await tries(`lab down --name ${name}`)
+  })
+  /** Files, and processes that have the directory in their environment or as working directory. */
+  const leftovers = async () => {
+    const pids = (await attempt(['pgrep', '--runstates=R,S,D,T', '-u', String(uid)])).stdout.split('\n').filter(Boolean)
+    const isOfTest = async (pid: string) =>
+      (await attempt(['sh', '-c', `cat /proc/${pid}/environ; readlink /proc/${pid}/cwd`])).stdout.includes(tmp)
+    const processes = await Promise.all(pids.map(async (pid) => ((await isOfTest(pid)) ? [pid] : [])))
+    return [...readdirSync(tmp), ...processes.flat()]
+  }
+  return { tmp, command, tries, says, json, leftovers }
+}
+
+test('the demo passes, and leaves nothing', async () => {
+  const { says, leftovers } = user()
+  const tour = await says('lab demo --once')
+  expect(tour).toContain('60 of 60 pings answered')
+  expect(tour).toMatch(/bit\/s.*which overlay network/s)
+  expect(await leftovers()).toEqual([])
+})
+
+test.each(['port', 'vni', 'mac'])('the exercise %s is solved by the commands that solve shows', async (name) => {
+  const { command, says, json, leftovers } = user()
+  await says(`lab exercise start ${name} --seed ada`)
+  expect(await json('lab exercise check')).toMatchObject({ passed: false })
+  const program = `flannelette() { ${flannelette().join(' ')} "$@"; }`
+  for (const line of (await json('lab exercise solve')).commands)
+    await run(command(['sh', '-c', `${program}; ${line}`]), LIMIT)
+  await expect.poll(() => json('lab exercise check'), POLL).toMatchObject({ passed: true })
+  await says('lab exercise stop')
+  expect(await leftovers()).toEqual([])
+})
+
+test('separate commands use the lab, and down ends all that runs in it', async () => {
+  const { tmp, command, says, tries, json, leftovers } = user()
+  await says('lab up --hosts 2 --pods 1')
+  expect(await says('lab status')).toMatch(/host2 +userspace .*ready/)
+  expect(await says('lab logs host1')).toContain('ready')
+  expect(await says('lab exec pod1.1 -- sh -c', 'uname -n; pwd; ip route')).toContain(`pod1.1\n${tmp}\ndefault via 10.244.1.1`)
+  expect((await tries('lab exec host1 -- sh -c', 'exit 7')).exitCode).toBe(7)
+  expect((await tries('why pod1.1 pod2.1')).exitCode).toBe(0)
+
+  await says('lab exec pod1.1 -- sh -c', 'ping -i 0.1 -w 100 10.244.2.2 >/dev/null 2>&1 &')
+  expect(await says('trace -c 1 --nat icmp')).toMatch(/host1.*host2|host2.*host1/s)
+  const input = 'tcpdump -c 1 -ni eth0 -w one.pcap udp; tcpdump -nr one.pcap; rm one.pcap; flannelette lab list'
+  const shell = await run(command(flannelette('lab', 'shell', 'host1')), { ...LIMIT, input })
+  expect(shell).toMatch(/192\.168\.56\.1\d\.8472.*\nlab +up +vxlan +2 of 2/s)
+
+  const [program, ...words] = command(flannelette('lab', 'web'))
+  const web = spawn(program!, words, { stdio: ['ignore', 'pipe', 'ignore'] })
+  onTestFinished(() => void web.kill('SIGKILL'))
+  const url = String(await once(web.stdout, 'data')).trim()
+  expect(url).toMatch(/^http:\/\/127\.0\.0\.1:/)
+  expect(await (await fetch(`${url}tables?host=host1`)).text()).toContain('10.244.2.0/24')
+  web.kill()
+  await once(web, 'exit')
+
+  await says('lab fault cut host2')
+  expect((await tries('lab ping pod1.1 pod2.1')).stdout).toMatch(/0 of 1 answered.*lost by fault/s)
+  await says('lab fault crash host1')
+  await says('lab heal')
+  await says('lab fault delay 30ms')
+  await expect.poll(async () => (await json('lab ping pod1.1 pod2.1')).results[0].averageMs, POLL).toBeGreaterThan(59)
+
+  expect(await json('lab down')).toMatchObject({ daemons: 2, namespaces: 5 })
+  expect(await leftovers()).toEqual([])
+})
+
+test('root and two users each have a lab of one name, and a lab outlives the other one of its user', async () => {
+  const tmp = sharedTmp()
+  const [ada, grace] = [user({ tmp }), user({ tmp, uid: NOBODY - 1 })]
+  downAtEnd('second')
+  const ofRoot = await Lab.up({ name: 'second', hosts: 1, pods: 1 })
+  expect((await ada.json('lab status --name second')).hosts).toHaveLength(1)
+  for (const line of ['down', 'ping all', 'heal']) {
+    const refused = { exitCode: 5, stderr: expect.stringContaining('the lab "second" belongs to root') }
+    expect(await ada.tries(`lab ${line} --name second`)).toMatchObject(refused)
+  }
+  const up = 'lab up --hosts 2 --pods 1 --name'
+  await Promise.all([ada.says(`${up} second`), ada.says(`${up} lab`), grace.says(`${up} second`)])
+  await ada.says('lab down --name second')
+  for (const { says } of [ada, grace]) expect(await says('lab ping all')).toContain('2 of 2 pings answered')
+  for (const { says } of [ada, grace]) await says('lab down')
+  expect([...(await ada.leftovers()), ...(await grace.leftovers())]).toEqual([])
+  expect(ofRoot.host('host1').alive).toBe(true)
+})
+
+test('a lab whose holder was killed is stale, and is replaced', async () => {
+  const { tmp, says, json, leftovers } = user()
+  await says('lab up --hosts 1 --pods 1')
+  const holder = identify(JSON.parse(readFileSync(`${tmp}/flannelette-${NOBODY}/holder.json`, 'utf8')).pid)!
+  signal(holder, 'SIGKILL')
+  await waitGone([holder], 10_000)
+  expect((await json('lab list')).labs).toMatchObject([{ state: 'stale' }])
+  await says('lab up --hosts 1 --pods 1')
+  await says('lab down')
+  expect(await leftovers()).toEqual([])
+})
+
+test('a closed TUN device is named, and host-gw works without it', async () => {
+  const { says, tries, leftovers } = user({ tunMode: '600' })
+  expect(await tries('lab up')).toMatchObject({
+    exitCode: 5,
+    stderr: expect.stringMatching(/\/dev\/net\/tun has mode 0600; .* chmod 0666 \/dev\/net\/tun\n$/),
+  })
+  expect(await leftovers()).toEqual([])
+  await says('lab up --backend host-gw --hosts 2 --pods 1')
+  await says('lab ping all')
+})
+
+test.each([0, 3])('a limit of %i network namespaces is named', async (limit) => {
+  const { command, leftovers } = user()
+  // The limit is that of a user namespace of this test, as a container would have it.
+  const limited = `echo ${limit} >/proc/sys/user/max_net_namespaces && exec unshare --map-user=7 --map-group=7 "$@"`
+  const argv = command(['unshare', '--map-root-user', 'sh', '-c', limited, 'sh', ...flannelette('lab', 'up')])
+  expect(await attempt(argv, LIMIT)).toMatchObject({
+    exitCode: 5,
+    stderr: expect.stringMatching(/a limit of namespaces is reached.*user\.max_net_namespaces/),
+  })
+  expect(await leftovers()).toEqual([])
+})
+
+test.each<[string, (path: string) => void]>([
+  ['a directory of another user', (path) => mkdirSync(path, { mode: 0o755 })],
+  ['a link', (path) => symlinkSync(dirname(path), path)],
+])('%s in the place of the directory of labs is not used', async (_, create) => {
+  const { tmp, tries, leftovers } = user()
+  create(`${tmp}/flannelette-${NOBODY}`)
+  expect((await tries('lab up')).stderr).toMatch(/is not a directory that only you can use; set TMPDIR/)
+  expect(await leftovers()).toEqual([`flannelette-${NOBODY}`])
+})
+
+test('the setup of the demo names missing packages, and the command for the administrator', async () => {
+  const withoutSbin = ['unshare', '--mount', 'sh', '-c', 'mount -t tmpfs tmpfs /usr/sbin && exec "$@"', 'sh']
+  const setup = user().command(['bash', `${process.cwd()}/test/support/setup.sh`, 'demo'])
+  expect(await attempt([...withoutSbin, ...setup], LIMIT)).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringMatching(/ask the administrator: apt-get install .*nftables\n$/),
+  })
+})

@@ -2,27 +2,41 @@
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 
-const hashParameters = () => new URLSearchParams(location.hash.slice(1))
+/** A link may hold anything. Further keys are ignored, and so is a longer value in the views. */
+const MAX_HASH_KEYS = 32
+const MAX_VALUE_CHARACTERS = 8192
+
+export function hashParameters(): URLSearchParams {
+  return new URLSearchParams(location.hash.slice(1).split('&', MAX_HASH_KEYS).join('&'))
+}
 
 /** Sets keys of the URL hash and keeps the other ones. Adds no entry to the browser's history. */
 export function setHash(values: Readonly<Record<string, string>>): void {
   const parameters = hashParameters()
   for (const [key, value] of Object.entries(values)) parameters.set(key, value)
-  history.replaceState(null, '', `#${parameters}`)
+  // In a hash that is full, the new keys take the place of the first ones.
+  const kept = new URLSearchParams([...parameters].slice(-MAX_HASH_KEYS))
+  history.replaceState(null, '', `#${kept}`)
   dispatchEvent(new Event('hashset'))
 }
 
 /** Returns the URL hash, and renders again when it changes. Its values come from links: check them. */
 export function useHash(): URLSearchParams {
-  const [, setText] = useState(location.hash)
+  const [, setText] = useState(viewHash)
   useLayoutEffect(() => {
     const listening = new AbortController()
     for (const name of ['hashchange', 'hashset']) {
-      addEventListener(name, () => setText(location.hash), { signal: listening.signal })
+      addEventListener(name, () => setText(viewHash()), { signal: listening.signal })
     }
     return () => listening.abort()
   }, [])
-  return hashParameters()
+  return new URLSearchParams(viewHash())
+}
+
+/** Each render reads it, so it leaves out a long scenario before anything is decoded. */
+function viewHash(): string {
+  const parts = location.hash.slice(1).split('&', MAX_HASH_KEYS)
+  return parts.filter((part) => part.length <= MAX_VALUE_CHARACTERS).join('&')
 }
 
 /** A lecturer's link has `why=off`. No view then names a cause that the learner could not observe. */

@@ -1,11 +1,10 @@
-// Keeps the scenario in the URL hash, which browsers send to no server: `scenario` is `{ version, scenario, position }`
-// as JSON in base64url (RFC 4648).
+// Keeps the scenario in the URL hash, which browsers send to no server.
 
-import { setHash } from '../page/hooks.ts'
-import { parseScenario } from '../simulation/parse-scenario.ts'
+import { hashParameters, setHash } from '../page/hooks.ts'
+import { decodeLink, encodeLink } from '../simulation/link-format.ts'
+import { isLargeAction } from '../simulation/work.ts'
 import type { Session } from './session.ts'
 
-const LINK_VERSION = 1
 /** Browsers limit the rate at which a page may replace its URL. */
 const WRITE_DELAY_MS = 300
 
@@ -35,33 +34,21 @@ export function withoutWhy(link: string): string {
   return url.href
 }
 
+/** Stops in front of the first large action, which Forward runs. */
 function readLink(session: Session): void {
-  const text = new URLSearchParams(location.hash.slice(1)).get('scenario')
+  const text = hashParameters().get('scenario')
   if (text === null || (text === encode(session) && session.linkProblem === undefined)) return
   try {
-    const { version, scenario, position } = decode(text)
-    if (version !== LINK_VERSION) throw new Error('it was made by another version of the playground')
-    if (typeof position !== 'number' || !Number.isInteger(position)) throw new Error('its position is not an integer')
-    session.load(parseScenario(scenario), position)
+    const content = decodeLink(text)
+    if (typeof content === 'string') return session.refuseLink(({ playground }) => playground.link[content])
+    const { scenario, position } = content
+    const large = scenario.actions.findIndex(isLargeAction)
+    session.load(scenario, large < 0 ? position : Math.min(position, large))
   } catch (error) {
-    session.refuseLink(
-      `Cannot open this link: ${(error as Error).message}. Ask for a new link, or use the cluster below.`,
-    )
+    session.refuseLink(() => (error as Error).message)
   }
 }
 
-/** A valid scenario holds only ASCII, which `btoa` accepts. */
-function encode({ simulation: { scenario, position } }: Session): string {
-  return btoa(JSON.stringify({ version: LINK_VERSION, scenario, position }))
-    .replaceAll('+', '-')
-    .replaceAll('/', '_')
-    .replaceAll('=', '')
-}
-
-function decode(text: string): Record<string, unknown> {
-  try {
-    return { ...JSON.parse(atob(text.replaceAll('-', '+').replaceAll('_', '/'))) }
-  } catch (cause) {
-    throw new Error('it is incomplete or damaged', { cause })
-  }
+function encode({ simulation: { scenario }, goal }: Session): string {
+  return encodeLink({ scenario, position: goal })
 }

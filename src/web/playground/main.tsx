@@ -1,25 +1,32 @@
 // Starts the playground: the views of the web page over a simulated cluster, with controls beside them.
 import { render } from 'preact'
+import { useLayoutEffect } from 'preact/hooks'
 import { App } from '../page/app.tsx'
 import { Problem } from '../page/elements.tsx'
-import { WithLanguage } from '../page/language.tsx'
+import { useTexts, WithLanguage } from '../page/language.tsx'
 import { followAddressBar } from './link.ts'
 import { Session } from './session.ts'
 import { Sidebar } from './sidebar.tsx'
 import './playground.css'
 
-try {
-  const session = new Session()
-  followAddressBar(session)
-  render(
-    <WithLanguage>
-      <App source={session} sidebar={<Sidebar session={session} />} />
-    </WithLanguage>,
-    document.body,
-  )
-} catch (error) {
-  render(
-    <Problem text={`The playground cannot start: ${error}. It needs a browser with WebAssembly SIMD enabled.`} />,
-    document.body,
-  )
+function Playground({ session }: { session: Session }) {
+  const texts = useTexts()
+  useLayoutEffect(() => session.speak(texts), [session, texts])
+  return <App source={session} sidebar={<Sidebar session={session} />} />
 }
+
+function CannotStart({ error }: { error: unknown }) {
+  return <Problem text={useTexts().playground.cannotStart(`${error}`)} />
+}
+
+function start() {
+  try {
+    const session = new Session()
+    followAddressBar(session)
+    return <Playground session={session} />
+  } catch (error) {
+    return <CannotStart error={error} />
+  }
+}
+
+render(<WithLanguage>{start()}</WithLanguage>, document.body)

@@ -5,10 +5,14 @@ import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../simulation/scenario.ts'
 import { Simulation } from '../simulation/simulation.ts'
+import { sliceEnd } from '../simulation/work.ts'
 import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
+import { LANGUAGES, type Texts } from '../texts/languages.ts'
 
 /** Every new cluster begins with this ping, so that the views have a packet to show. */
 export const FIRST_PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
+
+type Phrase = (texts: Texts) => string
 
 /** Methods that change the simulation throw an Error for bad input; its message can be shown. */
 export class Session implements ClusterSource {
@@ -19,31 +23,51 @@ export class Session implements ClusterSource {
   /** Number of scenarios loaded so far. */
   generation = 0
   /** Why the link in the address bar was refused; holds until the next change. */
-  linkProblem: string | undefined
+  linkProblem: Phrase | undefined
+  /** The position that the simulation has, or that a replay under way will reach. */
+  goal = this.simulation.position
   readonly #listeners = new Set<() => void>()
+  #texts: Texts = LANGUAGES.en.texts
+  #replay: ReturnType<typeof setTimeout> | undefined
 
   get samples() {
     return this.simulation.samples
   }
 
-  load(scenario: Scenario, position?: number): void {
-    this.simulation.load(scenario, position)
+  load(scenario: Scenario, position = Infinity): void {
+    this.simulation.load(scenario, 0)
     this.generation++
-    this.#publish()
+    this.seek(position)
   }
 
+  /** Ends a replay where it is. */
   apply(action: Action): void {
     this.simulation.apply(action)
-    this.#publish()
+    this.seek(this.simulation.position)
   }
 
+  /** A long way is replayed in slices, between which the page shows its progress and takes input. */
   seek(position: number): void {
-    this.simulation.seek(position)
+    const { simulation } = this
+    const { actions } = simulation.scenario
+    clearTimeout(this.#replay)
+    this.goal = Math.max(0, Math.min(position, actions.length))
+    simulation.seek(sliceEnd(actions, this.goal < simulation.position ? 0 : simulation.position, this.goal))
+    if (simulation.position < this.goal) this.#replay = setTimeout(() => this.seek(this.goal))
     this.#publish()
   }
 
-  refuseLink(problem: string): void {
-    this.#publish(problem)
+  /** Ends a replay, whose next slice would remove the message. */
+  refuseLink(cause: Phrase): void {
+    this.seek(this.simulation.position)
+    this.#publish((texts) => texts.playground.link.refused(cause(texts)))
+  }
+
+  /** Sets the language of all that the session tells. */
+  speak(texts: Texts): void {
+    if (texts === this.#texts) return
+    this.#texts = texts
+    this.#publish(this.linkProblem)
   }
 
   /** Calls `listener` after each change. Returns the function that ends this. */
@@ -55,14 +79,14 @@ export class Session implements ClusterSource {
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void {
     return this.#watch(() => {
       watcher.onValue(this.cluster)
-      if (this.linkProblem !== undefined) watcher.onProblem(this.linkProblem)
+      if (this.linkProblem !== undefined) watcher.onProblem(this.linkProblem(this.#texts))
     })
   }
 
   watchJourneys(filter: string, watcher: Watcher<RecentJourneys>): () => void {
     const matches = matcherOf(filter)
     return this.#watch(() => {
-      if (matches === null) return watcher.onProblem(`Cannot use the filter '${filter}'; use ${BASIC_SYNTAX}.`)
+      if (matches === null) return watcher.onProblem(this.#texts.playground.badFilter(filter, BASIC_SYNTAX))
       const { journeys, omitted } = this.simulation.journeys()
       watcher.onValue({ journeys: journeys.filter(({ traces }) => traces.some(matches)), omitted })
     })
@@ -81,7 +105,7 @@ export class Session implements ClusterSource {
     return this.subscribe(listener)
   }
 
-  #publish(linkProblem?: string): void {
+  #publish(linkProblem?: Phrase): void {
     this.linkProblem = linkProblem
     this.cluster = this.simulation.snapshot()
     for (const listener of this.#listeners) listener()

@@ -5,6 +5,7 @@ import type { ClusterSnapshot } from '../cluster.ts'
 import { KeyHint } from '../page/elements.tsx'
 import { useKeys } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
+import { isLargeAction } from '../simulation/work.ts'
 import { HostPanel, LeasePanel, PodPanel, UnderlayPanel } from './changes.tsx'
 import { ExerciseCard, ExercisePanel } from './exercise.tsx'
 import { withoutWhy, writeLink } from './link.ts'
@@ -42,8 +43,10 @@ function Timeline({ session }: { session: Session }) {
   const { timeline } = useTexts().playground
   const { position, outcome, scenario } = session.simulation
   const isSend = scenario.actions[position - 1]?.kind === 'send'
-  const back = () => session.seek(session.simulation.position - 1)
-  const forward = () => session.seek(session.simulation.position + 1)
+  const isReplaying = position < session.goal
+  const next = scenario.actions[position]
+  const back = () => session.seek(session.goal - 1)
+  const forward = () => session.seek(session.goal + 1)
   useKeys({ b: back, f: forward })
   // A disabled button would lose the focus; `seek` stops at both ends.
   return (
@@ -61,7 +64,7 @@ function Timeline({ session }: { session: Session }) {
           {timeline.forward} <KeyHint name="F" />
         </button>
       </div>
-      <div role="status">
+      <div role="status" aria-busy={isReplaying}>
         <p>
           <strong>{timeline.position(position, scenario.actions.length)}</strong>{' '}
           {outcome && isSend ? (
@@ -72,7 +75,9 @@ function Timeline({ session }: { session: Session }) {
             (outcome?.text ?? timeline.started)
           )}
         </p>
-        {!isSend && <p class="dim">{timeline.sendOne}</p>}
+        {isReplaying && <p class="dim">{timeline.replaying(session.goal)}</p>}
+        {!isReplaying && next !== undefined && isLargeAction(next) && <p>{timeline.nextIsLarge}</p>}
+        {!isReplaying && !isSend && <p class="dim">{timeline.sendOne}</p>}
       </div>
     </section>
   )

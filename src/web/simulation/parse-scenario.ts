@@ -5,6 +5,7 @@ import { sanitize } from '../../base/text.ts'
 import { type ClusterState, initialState } from './cluster-state.ts'
 import { SIMULATED_EXERCISES } from './exercises.ts'
 import { type Action, RANGES, type Scenario, type Setup } from './scenario.ts'
+import { addWork } from './work.ts'
 
 interface Check {
   readonly expected: string
@@ -89,7 +90,10 @@ function checked<T>(what: string, value: unknown, [required, optional]: Shape): 
 
 /** Returns a copy. `what` names the action in errors. @throws FlanneletteError `usage` */
 export function parseAction(value: unknown, state: ClusterState, what: string): Action {
-  const shapes = actionShapes(state)
+  return checkedAction(value, actionShapes(state), what)
+}
+
+function checkedAction(value: unknown, shapes: ReturnType<typeof actionShapes>, what: string): Action {
   const kind = oneOf(Object.keys(shapes))
   demand(what, value, OBJECT)
   demand(`"kind" of ${what}`, (value as Action).kind, kind)
@@ -105,34 +109,12 @@ export function parseScenario(value: unknown): Scenario {
     { hosts: integer(RANGES.hosts), encapsulation },
     { exercise: oneOf(SIMULATED_EXERCISES) },
   ])
-  const state = initialState({ setup, seed: outer.seed })
+  const shapes = actionShapes(initialState({ setup, seed: outer.seed }))
   let work = 0
   const actions = outer.actions.map((one, index) => {
-    const action = parseAction(one, state, `action ${index + 1}`)
+    const action = checkedAction(one, shapes, `action ${index + 1}`)
     work = addWork(work, action)
     return action
   })
   return { setup, seed: outer.seed, actions }
-}
-
-/** Work is counted in exchanges of small packets. */
-const MOST_WORK = 20_000
-const CHANGE_WORK = 4
-const HANDSHAKE_WORK = 2
-
-function workOf(action: Action): number {
-  if (action.kind !== 'send') return CHANGE_WORK
-  const [leastMtuBytes] = RANGES.mtuBytes
-  const { count = 1, protocol, sizeBytes } = action
-  return count * (Math.ceil(sizeBytes / leastMtuBytes) + (protocol === 'tcp' ? HANDSHAKE_WORK : 0))
-}
-
-/** Returns the work of a scenario with one more action. @throws FlanneletteError `usage` above the limit */
-export function addWork(work: number, action: Action): number {
-  const sum = work + workOf(action)
-  if (sum <= MOST_WORK) return sum
-  throw usageError(
-    `a scenario holds at most ${MOST_WORK} small exchanges, or fewer large ones`,
-    'step back, or start a new cluster',
-  )
 }

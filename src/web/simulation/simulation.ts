@@ -10,7 +10,7 @@ import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, storedLease } from './cluster-view.ts'
 import { exerciseFault, exerciseProbes } from './exercises.ts'
-import { addWork, parseAction, parseScenario } from './parse-scenario.ts'
+import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import {
   type Action,
@@ -22,6 +22,7 @@ import {
 } from './scenario.ts'
 import { type SendReport, SimulatedCluster, type Transit } from './simulated-cluster.ts'
 import { simulatedWhy } from './simulated-why.ts'
+import { addWork } from './work.ts'
 
 interface Outcome {
   /** The action, and for traffic what its sender and a trace would show. */

@@ -3,6 +3,7 @@ import type { Page } from 'playwright-core'
 import { expect, test } from 'vitest'
 import { EXERCISES } from '../../../src/lab/exercise-catalog.ts'
 import { exerciseSolution, SIMULATED_EXERCISES } from '../../../src/web/simulation/exercises.ts'
+import { decodeLink, type LinkContent } from '../../../src/web/simulation/link-format.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../../../src/web/simulation/scenario.ts'
 import { tsharkFields } from '../../support/trace/capture-tools.ts'
 import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
@@ -18,7 +19,7 @@ function linkTo(scenario: unknown, position = 0, version = 1): string {
 async function sharedScenario(page: Page): Promise<Scenario> {
   await press(page, 'Copy link')
   const text = new URLSearchParams(await page.evaluate<string>('location.hash.slice(1)')).get('scenario')!
-  return JSON.parse(Buffer.from(text, 'base64url').toString()).scenario
+  return (decodeLink(text) as LinkContent).scenario
 }
 
 const expectIn = (page: Page, label: string) =>
@@ -64,7 +65,7 @@ test('each control adds the action that it names', async () => {
   await cluster.getByLabel('Backend').selectOption('udp')
   await press(cluster, 'Create')
   expect(await sharedScenario(page)).toMatchObject({ setup: { hosts: 2, encapsulation: 'udp' }, actions: [PING] })
-  await perform(page, { ...PING, to: 'an address…' })
+  await perform(page, { ...PING, to: 'address' })
   await expectIn(page, 'Packets').toContain('no-route')
 })
 
@@ -118,7 +119,7 @@ test('a broken link gets a message, and leaves a working cluster', async () => {
   const expectAlert = () => expect.poll(() => page.getByRole('alert').allTextContents().then(String))
   await expectAlert().toMatch(/^Cannot open this link: it is incomplete or damaged\. Ask for a new link/)
   for (const [link, cause] of [
-    [linkTo(DEFAULT_SCENARIO, 0, 2), /another version/],
+    [linkTo(DEFAULT_SCENARIO, 0, 3), /another version/],
     [linkTo(DEFAULT_SCENARIO, 0.5), /position/],
     [linkTo({ ...DEFAULT_SCENARIO, setup: { hosts: 99, encapsulation: 'vxlan' } }), /hosts.*2.*8/],
     [linkTo({ ...DEFAULT_SCENARIO, actions: [{ ...PING, from: 'pod9.9' }] }), /"from" of action 1/],

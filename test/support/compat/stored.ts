@@ -12,7 +12,7 @@ import { readStatusFile } from '../../../src/model/instances/status-source.ts'
 import { parseSubnetKey } from '../../../src/model/lease/flannel-json.ts'
 import { formatLeaseFile, parseLeaseFile } from '../../../src/model/lease/lease-file.ts'
 import { StateDirectory, toWritten } from '../../../src/model/state/state-directory.ts'
-import { parseScenario } from '../../../src/web/simulation/parse-scenario.ts'
+import { decodeLink } from '../../../src/web/simulation/link-format.ts'
 import { Simulation } from '../../../src/web/simulation/simulation.ts'
 import { RecordingLog } from '../host/recording-log.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
@@ -73,7 +73,7 @@ const CHECKS = {
   },
   'playground link': (files) => {
     const { scenario, position } = linkContent(files.hash!)
-    expect(parseScenario(scenario)).toEqual(scenario)
+    expect(decodeLink(new URLSearchParams(files.hash!.slice(1)).get('scenario')!)).toEqual({ scenario, position })
     const simulation = new Simulation(scenario)
     simulation.load(scenario, position)
     expect([simulation.scenario, simulation.position]).toEqual([scenario, scenario.actions.length])

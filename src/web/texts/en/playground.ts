@@ -1,4 +1,5 @@
 // The texts of the playground's controls.
+import { INPUT_LIMITS } from '../../../base/input-limits.ts'
 
 export const playground = {
   cannotStart: (error: string) =>
@@ -73,6 +74,8 @@ export const playground = {
     forward: 'Forward',
     position: (position: number, count: number) => `Action ${position} of ${count}:`,
     started: 'the cluster has started',
+    replaying: (goal: number) => `Replaying up to action ${goal}…`,
+    nextIsLarge: 'The next action sends thousands of packets. Forward runs it, and the page stops for some seconds.',
     sendOne: 'Send a packet to see what happens.',
   },
   share: {
@@ -88,8 +91,7 @@ export const playground = {
     damaged: 'it is incomplete or damaged',
     otherVersion: 'it was made by another version of the playground',
     badPosition: 'its position is not an integer',
-    tooLong: (limit: number) => `it has more than ${limit} characters`,
-    opening: (position: number, count: number) => `Opening the link: action ${position} of ${count}…`,
+    tooLong: `it has more than ${INPUT_LIMITS.playgroundLink.most} characters`,
   },
   exercise: {
     panel: 'Exercises',

@@ -1,4 +1,5 @@
 // The texts of the playground's controls.
+import { INPUT_LIMITS } from '../../../base/input-limits.ts'
 import type { playground as english } from '../en/playground.ts'
 import type { Translation } from '../translation.ts'
 
@@ -74,6 +75,8 @@ export const playground: Translation<typeof english> = {
     forward: '前进',
     position: (position, count) => `操作 ${position}/${count}：`,
     started: '集群已启动',
+    replaying: (goal) => `正在重放到操作 ${goal}…`,
+    nextIsLarge: '下一个操作要发送数千个数据包。按“前进”执行它，页面会停顿几秒。',
     sendOne: '发一个数据包，看看会怎样。',
   },
   share: {
@@ -89,8 +92,7 @@ export const playground: Translation<typeof english> = {
     damaged: '它不完整或已损坏',
     otherVersion: '它由另一个版本的演练场生成',
     badPosition: '其中的位置不是整数',
-    tooLong: (limit) => `它超过了 ${limit} 个字符`,
-    opening: (position, count) => `正在打开链接：操作 ${position}/${count}…`,
+    tooLong: `它超过了 ${INPUT_LIMITS.playgroundLink.most} 个字符`,
   },
   exercise: {
     panel: '练习',

@@ -1,0 +1,56 @@
+// The `scenario` of a link: `{ version, scenario, position }` as JSON in base64url (RFC 4648). It is not compressed, so
+// its length limits the work of reading it. Version 1 has the name of an exercise, which tells the cause; version 2 its number.
+import { INPUT_LIMITS } from '../../base/input-limits.ts'
+import { SIMULATED_EXERCISES } from './exercises.ts'
+import { parseScenario } from './parse-scenario.ts'
+import type { Scenario } from './scenario.ts'
+
+const LINK_VERSION = 2
+
+export interface LinkContent {
+  readonly scenario: Scenario
+  /** From 0 to the number of actions. */
+  readonly position: number
+}
+
+export type LinkRefusal = 'tooLong' | 'damaged' | 'otherVersion' | 'badPosition'
+
+/** A valid scenario holds only ASCII, which `btoa` accepts. */
+export function encodeLink({ scenario, position }: LinkContent): string {
+  const number = SIMULATED_EXERCISES.findIndex((name) => name === scenario.setup.exercise) + 1
+  const setup = number === 0 ? scenario.setup : { ...scenario.setup, exercise: number }
+  return btoa(JSON.stringify({ version: LINK_VERSION, scenario: { ...scenario, setup }, position }))
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+    .replaceAll('=', '')
+}
+
+/** @throws FlanneletteError `usage` for a scenario that is not valid */
+export function decodeLink(text: string): LinkContent | LinkRefusal {
+  if (text.length > INPUT_LIMITS.playgroundLink.most) return 'tooLong'
+  const content = parsedJson(text)
+  if (!isRecord(content)) return 'damaged'
+  const { version, position } = content
+  if (version !== 1 && version !== LINK_VERSION) return 'otherVersion'
+  if (typeof position !== 'number' || !Number.isInteger(position)) return 'badPosition'
+  const scenario = parseScenario(version === 1 ? content.scenario : withExerciseName(content.scenario))
+  return { scenario, position: Math.max(0, Math.min(position, scenario.actions.length)) }
+}
+
+function parsedJson(text: string): unknown {
+  try {
+    return JSON.parse(atob(text.replaceAll('-', '+').replaceAll('_', '/')))
+  } catch {
+    return null
+  }
+}
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** Leaves anything else to `parseScenario`. */
+function withExerciseName(scenario: unknown): unknown {
+  if (!isRecord(scenario) || !isRecord(scenario.setup) || typeof scenario.setup.exercise !== 'number') return scenario
+  return { ...scenario, setup: { ...scenario.setup, exercise: SIMULATED_EXERCISES[scenario.setup.exercise - 1] ?? null } }
+}

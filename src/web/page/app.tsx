@@ -5,34 +5,55 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ClusterSnapshot } from '../cluster.ts'
 import type { ClusterSource } from '../source.ts'
+import type { Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import { KeyHint, Problem } from './elements.tsx'
 import { setHash, useHash, useKeys } from './hooks.ts'
 import { JourneyView } from './journey/journey-view.tsx'
 import { LanguageSwitch, TranslationNote, useTexts } from './language.tsx'
+import { MapView } from './map/map-view.tsx'
 import { TablesView } from './tables.tsx'
 import { TopologyView } from './topology.tsx'
 import { TrafficView } from './traffic.tsx'
 import { WhyView } from './why.tsx'
 
-const VIEWS = [
+interface ViewEntry {
+  readonly id: keyof Texts['frame']['views']
+  readonly View: (props: { source: ClusterSource; cluster: ClusterSnapshot; samples: readonly Sample[] }) => ComponentChildren
+  /** True for a view that the sidebar does not act on, and that takes its room. */
+  readonly isWide?: boolean
+  /** True if the view shows a heading of its own, so that the question is left to screen readers. */
+  readonly hasOwnHeading?: boolean
+}
+
+const MAP: ViewEntry = { id: 'map', View: MapView }
+const INSPECTING_VIEWS: readonly ViewEntry[] = [
   { id: 'journey', View: JourneyView },
   { id: 'why', View: WhyView },
   { id: 'tables', View: TablesView },
   { id: 'traffic', View: TrafficView },
   { id: 'topology', View: TopologyView },
-] as const
+]
 
-/** `sidebar` stands in an `aside` beside every view. Its headings start at h2, those of a view at h3. */
-export function App({ source, sidebar }: { source: ClusterSource; sidebar?: ComponentChildren }) {
+interface AppProps {
+  readonly source: ClusterSource
+  /** Stands in an `aside` beside the view; on a phone, below it. Its headings start at h2, those of a view at h3. */
+  readonly sidebar?: ComponentChildren
+  /** Their tabs follow that of the map. */
+  readonly extraViews?: readonly ViewEntry[]
+  /** One line above the map. */
+  readonly banner?: ComponentChildren
+}
+
+export function App({ source, sidebar, extraViews = [], banner }: AppProps) {
   const { cluster, samples, problem } = useCluster(source)
   const { frame } = useTexts()
   const hash = useHash()
-  const selected = Math.max(
-    0,
-    VIEWS.findIndex(({ id }) => id === hash.get('view')),
-  )
-  const { id, View } = VIEWS[selected]!
+  const views = [MAP, ...extraViews, ...INSPECTING_VIEWS]
+  // Only Journey has a filter, and the links of release 0.2 leave out the name of that view.
+  const wanted = hash.get('view') ?? (hash.has('filter') ? 'journey' : 'map')
+  const view = views.find(({ id }) => id === wanted) ?? MAP
+  const { id, View, isWide, hasOwnHeading } = view
   return (
     <>
       <header class="app-header">
@@ -44,24 +65,27 @@ export function App({ source, sidebar }: { source: ClusterSource; sidebar?: Comp
             </small>
           )}
         </h1>
-        <Tabs selected={selected} />
+        <Tabs views={views} selected={views.indexOf(view)} />
         <DisplaySettings />
       </header>
       <div class="app-body">
-        {sidebar && (
-          <aside class="app-sidebar" aria-label={frame.controlsLabel}>
-            {sidebar}
-          </aside>
-        )}
         <main class="app-main">
           <Problem text={problem} />
           <div id="view" role="tabpanel" aria-labelledby={`tab-${id}`}>
-            <h2 class="app-question">{frame.views[id].question}</h2>
+            <div class={hasOwnHeading ? 'visually-hidden' : 'app-question'}>
+              <h2>{frame.views[id].question}</h2>
+              {view === MAP && banner}
+            </div>
             {cluster && <View source={source} cluster={cluster} samples={samples} />}
             {!cluster && !problem && <p class="dim">{frame.reading}</p>}
           </div>
           <TranslationNote />
         </main>
+        {sidebar && (
+          <aside class="app-sidebar" aria-label={frame.controlsLabel} hidden={isWide}>
+            {sidebar}
+          </aside>
+        )}
       </div>
     </>
   )
@@ -85,22 +109,22 @@ function useCluster(source: ClusterSource) {
 }
 
 /** Follows the tabs pattern of the ARIA Authoring Practices. */
-function Tabs({ selected }: { selected: number }) {
+function Tabs({ views, selected }: { views: readonly ViewEntry[]; selected: number }) {
   const { frame } = useTexts()
-  useKeys(Object.fromEntries(VIEWS.map(({ id }, index) => [index + 1, () => setHash({ view: id })])))
+  useKeys(Object.fromEntries(views.map(({ id }, index) => [index + 1, () => setHash({ view: id })])))
   const onKeyDown = (event: KeyboardEvent) => {
     const index = { ArrowLeft: selected - 1, ArrowRight: selected + 1, Home: 0, End: -1 }[event.key]
     if (index === undefined || event.altKey) return
     event.preventDefault()
     event.stopPropagation()
-    const { id } = VIEWS.at(index % VIEWS.length)!
+    const { id } = views.at(index % views.length)!
     setHash({ view: id })
     document.getElementById(`tab-${id}`)!.focus()
   }
   // A click leaves no focus on the tab, so that the arrow keys go to the view afterwards.
   return (
     <div class="app-tabs" role="tablist" aria-label={frame.viewsLabel} onKeyDown={onKeyDown}>
-      {VIEWS.map(({ id }, index) => (
+      {views.map(({ id }, index) => (
         <button
           key={id}
           id={`tab-${id}`}

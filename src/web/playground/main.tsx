@@ -4,6 +4,7 @@ import { useLayoutEffect } from 'preact/hooks'
 import { App } from '../page/app.tsx'
 import { Problem } from '../page/elements.tsx'
 import { useTexts, WithLanguage } from '../page/language.tsx'
+import { Backends } from './backends.tsx'
 import { followAddressBar } from './link.ts'
 import { Session } from './session.ts'
 import { Sidebar } from './sidebar.tsx'
@@ -12,7 +13,7 @@ import './playground.css'
 function Playground({ session }: { session: Session }) {
   const texts = useTexts()
   useLayoutEffect(() => session.speak(texts), [session, texts])
-  return <App source={session} sidebar={<Sidebar session={session} />} />
+  return <App source={session} extraViews={[{ id: 'backends', View: () => <Backends />, isWide: true }]} sidebar={<Sidebar session={session} />} />
 }
 
 function CannotStart({ error }: { error: unknown }) {

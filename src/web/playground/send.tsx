@@ -39,6 +39,9 @@ export function SendForm({ session }: { session: Session }) {
     const packet = { ...last, ...edits, from }
     session.apply(isTyped ? packet : { ...packet, to })
     setLast(packet)
+    // On a phone the form stands below the view, which shows the result.
+    const view = document.querySelector('main')!
+    if (view.offsetWidth === document.body.offsetWidth) view.scrollIntoView()
   }
   return (
     <section aria-label={playground.send.title}>

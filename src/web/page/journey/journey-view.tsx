@@ -1,15 +1,15 @@
 // The Journey view: recent packets, and one of them step by step.
 import { useEffect, useState } from 'preact/hooks'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
-import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
 import type { ClusterSnapshot } from '../../cluster.ts'
-import { type ClusterSource, NO_JOURNEYS, type RecentJourneys } from '../../source.ts'
+import type { ClusterSource, RecentJourneys } from '../../source.ts'
 import { Problem } from '../elements.tsx'
 import { setHash, useHash } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 import { downloadCapture } from './download.ts'
 import { journeyKey, PacketList } from './packet-list.tsx'
+import { namesOf, useJourneys } from './recent.ts'
 import { Steps } from './steps.tsx'
 import './journey.css'
 
@@ -76,31 +76,12 @@ function followedJourney(journeys: readonly Journey[]): Journey | undefined {
   return latest.find(hasFailed) ?? latest[0]
 }
 
-function useJourneys(source: ClusterSource, filter: string) {
-  const [state, setState] = useState({ recent: NO_JOURNEYS, problem: '' })
-  useEffect(() => {
-    setState({ recent: NO_JOURNEYS, problem: '' })
-    return source.watchJourneys(filter, {
-      onValue: (recent) => setState({ recent, problem: '' }),
-      onProblem: (problem) => setState(({ recent }) => ({ recent, problem })),
-    })
-  }, [source, filter])
-  return state
-}
-
 /** A real packet stays on the screen when newer ones push it from the list; a simulated one may have been undone. */
 function presentState(chosen: Journey, journeys: readonly Journey[], { kind }: ClusterSnapshot): Journey | null {
   if (journeys.includes(chosen)) return chosen
   return (
     journeys.find((journey) => journeyKey(journey) === journeyKey(chosen)) ?? (kind === 'simulation' ? null : chosen)
   )
-}
-
-function namesOf({ hosts }: ClusterSnapshot): AddressNames {
-  const owners = hosts
-    .flatMap((host) => [host, ...host.pods])
-    .filter(({ name, addresses }) => !addresses.includes(name))
-  return new Map(owners.flatMap(({ name, addresses }) => addresses.map((address) => [address, name] as const)))
 }
 
 function FilterForm({ filter, onApply }: { filter: string; onApply(expression: string): void }) {

@@ -8,7 +8,7 @@ import { useTexts } from '../language.tsx'
 
 interface ListProps {
   readonly names: AddressNames
-  readonly shown: Journey
+  readonly shown: Journey | null
   onChoose(journey: Journey): void
 }
 

@@ -2,7 +2,7 @@
 
 import { Fragment } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { type Direction, formatAddress, formatMac, formatPrefix } from '../../../../dataplane/index.ts'
+import { type Direction, formatAddress, formatMac, formatPrefix, type RecordedStep } from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
 import { type AddressNames, type PacketTrace, tunnelTowards } from '../../../tools/trace/packet-trace.ts'
@@ -22,24 +22,32 @@ interface JourneyProps {
   readonly names: AddressNames
 }
 
+interface StepsOptions {
+  readonly startAt?: RecordedStep | undefined
+  onStep?(): void
+}
+
 interface Position {
   readonly stages: readonly Stage[]
   readonly index: number
   moveTo(index: number): void
 }
 
-/** A failed packet opens where it ends. Other packets keep the chosen position, so that they can be compared. */
-export function Steps({ journey, names, onStep }: JourneyProps & { onStep(): void }) {
+/** Opens at `startAt`; without it, a failed packet opens where it ends. Other packets keep the chosen position, so that they can be compared. */
+export function Steps({ journey, names, startAt, onStep }: JourneyProps & StepsOptions) {
   const texts = useTexts()
   const { engine } = texts
   const stages = useMemo(() => stagesOf(journey, engine.trace), [journey, engine])
-  const [wanted, setWanted] = useState({ key: '', index: 0 })
   const key = `${journeyKey(journey)} ${journey.verdict}`
+  const [wanted, setWanted] = useState(() => {
+    const index = startAt ? stages.findIndex(({ row }) => row.recorded === startAt) : -1
+    return index < 0 ? { key: '', index: 0 } : { key, index }
+  })
   const index = hasFailed(journey) && wanted.key !== key ? endOf(stages) : Math.min(wanted.index, stages.length - 1)
   const stage = stages[index]!
   const moveTo = (next: number) => {
     setWanted({ key, index: Math.max(0, Math.min(next, stages.length - 1)) })
-    onStep()
+    onStep?.()
   }
   const position = { stages, index, moveTo }
   return (

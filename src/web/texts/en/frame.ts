@@ -2,6 +2,10 @@
 
 export const frame = {
   views: {
+    map: { title: 'Map', question: 'Which way does a packet take?' },
+    tour: { title: 'Tour', question: 'How does an overlay network work?' },
+    backends: { title: 'Backends', question: 'The same ping over udp, vxlan and host-gw' },
+    leases: { title: 'Leases', question: 'How do hosts learn of each other?' },
     journey: { title: 'Journey', question: 'What happens to a packet, step by step?' },
     why: { title: 'Why', question: 'Would a packet arrive, and if not, why?' },
     tables: { title: 'Tables', question: 'How does a host know where to send a packet?' },

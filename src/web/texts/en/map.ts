@@ -1,3 +1,186 @@
-// The texts of the map.
+// The texts of the map: its parts, one sentence for each stop, and the comparison of backends.
+import { pluralize } from '../../../base/text.ts'
+import type { Decisions, PATH_DEATHS, Place } from '../../way/stop.ts'
 
-export const map = {}
+type Sentences = { readonly [Kind in Exclude<keyof Decisions, 'drop'>]: (values: Decisions[Kind]) => string }
+
+const decisions: Sentences = {
+  'pod-gateway': ({ destination, gateway }) =>
+    `\`${destination}\` is not in the pod’s subnet, so the pod sends the frame to the MAC of its gateway, \`${gateway}\`.`,
+  'pod-neighbour': ({ destination }) =>
+    `\`${destination}\` is in the pod’s own subnet, so the pod sends the frame straight to its MAC.`,
+  'veth-out': ({ pod, port }) =>
+    `A veth pair is a virtual cable: what ${pod} sends comes out on the host, unchanged, at \`${port}\`.`,
+  'veth-in': ({ pod, port }) => `The frame enters the veth pair at \`${port}\`, and comes out inside ${pod}.`,
+  'bridge-up': ({ bridge }) =>
+    `The bridge \`${bridge}\` is the pods’ switch and their gateway: the frame has its MAC, so the host takes the packet and routes it.`,
+  'bridge-across': ({ bridge, destination }) =>
+    `The bridge \`${bridge}\` switches the frame to the port of \`${destination}\`, without routing and without a tunnel.`,
+  'bridge-down': ({ bridge, destination }) =>
+    `ARP gives the MAC of \`${destination}\`, and the bridge \`${bridge}\` sends a new frame to that pod’s port.`,
+  'route-tunnel': ({ subnet, via, device }) =>
+    `The route for \`${subnet}\` leads into \`${device}\`, with the next hop \`${via}\`: the other host’s tunnel endpoint (VTEP).`,
+  'route-network': ({ destination, subnet, device }) =>
+    `\`${destination}\` is on another host, and the route for \`${subnet}\` leads into the tunnel device \`${device}\`.`,
+  'route-direct': ({ subnet, via }) =>
+    `The route for \`${subnet}\` names the other host, \`${via}\`, as the next hop: it is on the same link, so no tunnel is needed.`,
+  'route-underlay': ({ destination, device }) =>
+    `No route of the overlay matches \`${destination}\`, so the packet takes an ordinary route out of \`${device}\`, without a tunnel.`,
+  'route-local': ({ destination, subnet, device }) =>
+    `\`${destination}\` is in this host’s own subnet, \`${subnet}\`, so the route leads to \`${device}\`.`,
+  'arp-vtep': ({ address, mac }) =>
+    `The ARP table maps IP to MAC: the next hop \`${address}\` is the VTEP \`${mac}\`, as the other host’s lease says.`,
+  'arp-link': ({ address }) =>
+    `ARP gives the MAC of the next hop \`${address}\`; the frame goes to that MAC, while the IP addresses stay the pods’.`,
+  fdb: ({ mac, peer }) =>
+    `The FDB maps MAC to host: the VTEP \`${mac}\` is at \`${peer}\`, so the frame is wrapped in VXLAN, UDP and IP for that address.`,
+  'vxlan-out': ({ device }) => `The kernel’s VXLAN device \`${device}\` takes the frame, which goes from VTEP to VTEP.`,
+  'vxlan-in': ({ device, vni }) =>
+    `VNI ${vni} selects \`${device}\`, which removes the outer headers and receives the inner frame.`,
+  'tun-out': ({ device }) =>
+    `\`${device}\` is a TUN device: it hands the bare IP packet from the kernel to a program in userspace.`,
+  'tun-in': ({ device }) => `The program writes the pod’s packet to \`${device}\`, and so back into the kernel.`,
+  'ipip-out': ({ device, peer }) => `\`${device}\` puts a second IP header, for \`${peer}\`, in front of the packet.`,
+  'ipip-in': ({ device }) => `\`${device}\` removes the outer IP header.`,
+  'wireguard-out': ({ subnet, peer }) =>
+    `\`${subnet}\` is among the allowed IPs of the peer \`${peer}\`, so WireGuard encrypts the packet with that peer’s key.`,
+  'wireguard-in': ({ peer }) => `WireGuard decrypts the packet, and checks that \`${peer}\` may use its source address.`,
+  'engine-lookup': ({ destination, subnet }) =>
+    `The engine looks for the lease that covers \`${destination}\`: that of \`${subnet}\`, whose host has the next tunnel endpoint (VTEP).`,
+  'engine-wrap': ({ subnet, peer }) =>
+    `The lease of \`${subnet}\` belongs to the host \`${peer}\`, so the engine sends the whole packet there, behind outer headers.`,
+  'engine-unwrap': ({ peer }) =>
+    `The engine reads the datagram of \`${peer}\`, checks it, and removes the tunnel’s headers.`,
+  'nic-out': ({ device, nextHop }) => `The frame leaves by \`${device}\`, for the MAC of the next hop \`${nextHop}\`.`,
+  'nic-in-tunnel': ({ device }) =>
+    `\`${device}\` receives a packet for the host itself, whose port or protocol is that of the tunnel.`,
+  'nic-in-plain': ({ device }) =>
+    `\`${device}\` receives the frame because it has this host’s MAC; there is no tunnel header to remove.`,
+  underlay: ({ nextHop }) =>
+    `The underlay, the real network between the hosts, carries the frame to \`${nextHop}\` by its outermost MAC alone.`,
+  router: ({ address }) =>
+    `The router reads only the outermost IP header, with the destination \`${address}\`; it lowers that TTL and writes new MACs.`,
+  cloud: ({ subnet, peer }) =>
+    `The cloud’s router has a route that the daemon wrote: \`${subnet}\` is behind \`${peer}\`.`,
+  deliver: ({ destination }) => `The packet has arrived at \`${destination}\`, without any header of a tunnel.`,
+}
+
+const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
+  unroutable: 'no route leads to the destination',
+  'no-neighbour': 'ARP finds no MAC for the next hop',
+  'no-fdb-entry': 'the FDB does not say on which host this MAC is',
+  'no-peer': 'no WireGuard peer has the destination among its allowed IPs',
+  mtu: 'the packet is longer than the MTU',
+  firewall: 'a firewall refuses the packet',
+  lost: 'the underlay loses the packet',
+  'port-closed': 'nothing listens on the port of the tunnel',
+  damaged: 'the checksum is wrong',
+  unasked: 'the receiver did not ask for this reply',
+  other: 'the packet gets no further',
+}
+
+const places: Readonly<Record<Place, string>> = {
+  pod: 'pod',
+  veth: 'veth pair',
+  bridge: 'bridge',
+  route: 'routing table',
+  arp: 'ARP table',
+  fdb: 'FDB',
+  tunnel: 'tunnel device',
+  engine: 'engine',
+  nic: 'interface',
+  underlay: 'underlay',
+  router: 'router',
+}
+
+export const map = {
+  picture: (hosts: string, backend: string) =>
+    `Map of a network with the backend ${backend}: ${hosts}, each from its pods down to the underlay`,
+  /** Labels inside the picture; they have little room. */
+  parts: {
+    bridge: 'bridge',
+    routes: 'routing table',
+    routeCount: (count: number) => pluralize(count, 'route'),
+    engine: 'engine',
+    kernel: 'kernel',
+    userspace: 'userspace',
+    unknown: 'only its lease is known',
+    underlay: 'underlay',
+    link: (number: number) => `link ${number}`,
+    router: 'router',
+    cloud: 'cloud router',
+    routerDetail: 'of the underlay',
+    store: 'lease store',
+    storeExample: 'such as etcd',
+    others: (more: number) => (more === 0 ? 'another host' : `and ${more} more`),
+  },
+  places,
+  controls: {
+    play: 'Play',
+    pause: 'Pause',
+    replay: 'Replay',
+    previous: 'Previous stop',
+    next: 'Next stop',
+    slider: 'Stop',
+    stop: (number: number) => `stop ${number}`,
+  },
+  stopLabel: 'This stop',
+  rowsLabel: 'Rows of the table',
+  decisions,
+  deaths,
+  /** `counter` is the name under which an engine counts the drop, or empty. */
+  dropped: (cause: string, counter: string) => `Dropped here${counter && ` as \`${counter}\``}: ${cause}.`,
+  outOfSight: 'What follows cannot be seen from here.',
+  observed: 'Observed: the engine recorded the packet here.',
+  derived: 'Derived from the tables, not observed.',
+  packet: {
+    label: 'The packet at this stop',
+    size: (bytes: number) => pluralize(bytes, 'byte'),
+    outer: (name: string) => `outer ${name}`,
+    inner: (name: string) => `inner ${name}`,
+    data: 'data',
+    encrypted: 'encrypted packet',
+    from: 'from',
+    to: 'to',
+    fromPort: 'from port',
+    toPort: 'to port',
+    unknown: 'not known',
+    newMacs: 'new MACs',
+  },
+  inside: {
+    title: 'Steps and bytes in the engine',
+    none: 'No engine recorded this packet, so there are no steps and bytes.',
+    nearest: 'This stop has no step of the engine; the nearest one is shown.',
+  },
+  legs: { request: 'Request', reply: 'Reply' },
+  ends: { delivered: '✓ arrives', dropped: '✗ dropped', 'out-of-sight': '→ leaves' },
+  nothingSent: 'Send a packet to a pod to see its way.',
+  chooseEnds: 'Choose where a packet starts and ends.',
+  imagined: {
+    title: 'An imagined packet',
+    about: 'Its way is derived from the present tables of the hosts. Nothing is sent.',
+    show: 'Show',
+  },
+  recorded: {
+    title: 'A real packet',
+    about: 'Ping a pod on another host. Packets that pass a userspace engine appear here; choose one.',
+  },
+  backends: {
+    switches: { hasRouter: 'Router between the hosts', directRouting: 'DirectRouting', isUserspace: 'vxlan in userspace' },
+    onWire: 'on the underlay',
+    overhead: 'overhead',
+    mtu: 'MTU of the pods',
+    crossings: 'crossings between kernel and userspace',
+    notes: {
+      udp: 'A program wraps each packet in UDP. That works across routers, but the packet is copied to userspace and back on both hosts.',
+      vxlan:
+        'The whole Ethernet frame is wrapped in UDP. That works across routers, which see only the addresses of the hosts.',
+      direct:
+        '`DirectRouting` finds the other host on the same link, and routes as host-gw does. The MTU stays that of the tunnel.',
+      fallback: '`DirectRouting` finds a router on the way to the other host, and chooses the tunnel.',
+      hostGw: 'No tunnel: each host is the gateway to its pods. The frame goes to its MAC, so both must be on one link.',
+      noLink:
+        'A next hop must be on the same link. The other host is not, and the router knows no pod subnet, so nothing leads there.',
+    },
+  },
+}

@@ -1,5 +1,161 @@
-// The texts of the map.
+// The texts of the map: its parts, one sentence for each stop, and the comparison of backends.
 import type { map as english } from '../en/map.ts'
 import type { Translation } from '../translation.ts'
 
-export const map: Translation<typeof english> = {}
+export const map: Translation<typeof english> = {
+  picture: (hosts, backend) => `使用 ${backend} 后端的网络全景图：${hosts}，每台宿主机从 Pod 画到底层网络`,
+  parts: {
+    bridge: '网桥',
+    routes: '路由表',
+    routeCount: (count) => `${count} 条路由`,
+    engine: '转发引擎',
+    kernel: '内核态',
+    userspace: '用户态',
+    unknown: '只知道它的租约',
+    underlay: '底层网络',
+    link: (number) => `二层网络 ${number}`,
+    router: '路由器',
+    cloud: '云路由器',
+    routerDetail: '属于底层网络',
+    store: '租约存储',
+    storeExample: '例如 etcd',
+    others: (more) => (more === 0 ? '另一台宿主机' : `及另外 ${more} 台`),
+  },
+  places: {
+    pod: 'Pod',
+    veth: 'veth pair',
+    bridge: '网桥',
+    route: '路由表',
+    arp: 'ARP 表',
+    fdb: 'FDB 表',
+    tunnel: '隧道设备',
+    engine: '转发引擎',
+    nic: '网卡',
+    underlay: '底层网络',
+    router: '路由器',
+  },
+  controls: {
+    play: '播放',
+    pause: '暂停',
+    replay: '重播',
+    previous: '上一个途经点',
+    next: '下一个途经点',
+    slider: '途经点',
+    stop: (number) => `第 ${number} 个途经点`,
+  },
+  stopLabel: '当前途经点',
+  rowsLabel: '表项',
+  decisions: {
+    'pod-gateway': ({ destination, gateway }) =>
+      `\`${destination}\` 不在 Pod 所在的子网，所以 Pod 把帧发往网关 \`${gateway}\` 的 MAC 地址。`,
+    'pod-neighbour': ({ destination }) => `\`${destination}\` 与 Pod 在同一子网，所以 Pod 把帧直接发往它的 MAC 地址。`,
+    'veth-out': ({ pod, port }) => `veth pair 相当于一根虚拟网线：${pod} 发出的帧原样出现在宿主机的 \`${port}\` 上。`,
+    'veth-in': ({ pod, port }) => `帧从 \`${port}\` 进入 veth pair，从 ${pod} 内的另一端出来。`,
+    'bridge-up': ({ bridge }) =>
+      `网桥 \`${bridge}\` 既是 Pod 的交换机，也是它们的网关：帧的目的 MAC 正是网桥自己，所以宿主机收下数据包并查路由。`,
+    'bridge-across': ({ bridge, destination }) =>
+      `网桥 \`${bridge}\` 把帧直接交换到 \`${destination}\` 所在的端口，不经过路由，也不经过隧道。`,
+    'bridge-down': ({ bridge, destination }) =>
+      `ARP 给出 \`${destination}\` 的 MAC 地址，网桥 \`${bridge}\` 把新的帧发往该 Pod 的端口。`,
+    'route-tunnel': ({ subnet, via, device }) =>
+      `\`${subnet}\` 的路由指向 \`${device}\`，下一跳是 \`${via}\`，即对端宿主机的隧道端点（VTEP）。`,
+    'route-network': ({ destination, subnet, device }) =>
+      `\`${destination}\` 在另一台宿主机上，\`${subnet}\` 的路由指向隧道设备 \`${device}\`。`,
+    'route-direct': ({ subnet, via }) =>
+      `\`${subnet}\` 的路由把对端宿主机 \`${via}\` 作为下一跳：两者二层互通，不需要隧道。`,
+    'route-underlay': ({ destination, device }) =>
+      `Overlay 网络的路由都不匹配 \`${destination}\`，数据包按普通路由从 \`${device}\` 发出，不经过隧道。`,
+    'route-local': ({ destination, subnet, device }) =>
+      `\`${destination}\` 属于本机的子网 \`${subnet}\`，所以路由指向 \`${device}\`。`,
+    'arp-vtep': ({ address, mac }) =>
+      `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`，这条信息来自对端宿主机的租约。`,
+    'arp-link': ({ address }) => `ARP 给出下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址仍然是 Pod 的。`,
+    fdb: ({ mac, peer }) =>
+      `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
+    'vxlan-out': ({ device }) => `内核的 VXLAN 设备 \`${device}\` 收下这个从 VTEP 发往 VTEP 的帧。`,
+    'vxlan-in': ({ device, vni }) => `内核根据 VNI ${vni} 找到 \`${device}\`，由它去掉外层头部，收下内层帧。`,
+    'tun-out': ({ device }) => `\`${device}\` 是 TUN 设备：它把不带以太网头部的 IP 包从内核交给用户态程序。`,
+    'tun-in': ({ device }) => `程序把 Pod 的数据包写入 \`${device}\`，数据包由此回到内核。`,
+    'ipip-out': ({ device, peer }) => `\`${device}\` 在数据包前再加一个 IP 头部，目的地址是 \`${peer}\`。`,
+    'ipip-in': ({ device }) => `\`${device}\` 去掉外层 IP 头部。`,
+    'wireguard-out': ({ subnet, peer }) =>
+      `\`${subnet}\` 在对端 \`${peer}\` 的 AllowedIPs 中，所以 WireGuard 用该对端的密钥加密数据包。`,
+    'wireguard-in': ({ peer }) => `WireGuard 解密数据包，并检查 \`${peer}\` 是否有权使用其中的源地址。`,
+    'engine-lookup': ({ destination, subnet }) =>
+      `转发引擎查找包含 \`${destination}\` 的租约，找到 \`${subnet}\`；下一个隧道端点（VTEP）就在持有它的宿主机上。`,
+    'engine-wrap': ({ subnet, peer }) =>
+      `\`${subnet}\` 的租约属于宿主机 \`${peer}\`，所以转发引擎给整个数据包加上外层头部，发往那里。`,
+    'engine-unwrap': ({ peer }) => `转发引擎读取 \`${peer}\` 发来的数据报，检查后去掉隧道头部（解封装）。`,
+    'nic-out': ({ device, nextHop }) => `帧从 \`${device}\` 发出，目的 MAC 是下一跳 \`${nextHop}\` 的。`,
+    'nic-in-tunnel': ({ device }) => `\`${device}\` 收到发给宿主机自己的数据包，其端口或协议正是隧道所用的。`,
+    'nic-in-plain': ({ device }) => `帧的目的 MAC 是本机的，所以 \`${device}\` 收下它；没有隧道头部需要去掉。`,
+    underlay: ({ nextHop }) => `底层网络是宿主机之间的真实网络，它只看最外层的 MAC 地址，把帧送到 \`${nextHop}\`。`,
+    router: ({ address }) => `路由器只读最外层的 IP 头部，目的地址是 \`${address}\`；它把这一层的 TTL 减一，并改写 MAC 地址。`,
+    cloud: ({ subnet, peer }) => `云路由器里有一条守护进程写入的路由：\`${subnet}\` 在 \`${peer}\` 后面。`,
+    deliver: ({ destination }) => `数据包到达 \`${destination}\`，不带任何隧道头部。`,
+  },
+  deaths: {
+    unroutable: '没有通往目的地址的路由',
+    'no-neighbour': 'ARP 找不到下一跳的 MAC 地址',
+    'no-fdb-entry': 'FDB 表里没有这个 MAC 所在的宿主机',
+    'no-peer': '没有哪个 WireGuard 对端的 AllowedIPs 包含目的地址',
+    mtu: '数据包超过了 MTU',
+    firewall: '防火墙拦截了数据包',
+    lost: '底层网络丢失了数据包',
+    'port-closed': '没有程序监听隧道的端口',
+    damaged: '校验和错误',
+    unasked: '接收方没有发过对应的请求',
+    other: '数据包没能继续前进',
+  },
+  dropped: (cause, counter) => `在这里被丢弃${counter && `（\`${counter}\`）`}：${cause}。`,
+  outOfSight: '之后的路径从这里看不到。',
+  observed: '实际观测：转发引擎在这里记录了数据包。',
+  derived: '根据各表推导，并非实际观测。',
+  packet: {
+    label: '此处的数据包',
+    size: (bytes) => `${bytes} 字节`,
+    outer: (name) => `外层 ${name}`,
+    inner: (name) => `内层 ${name}`,
+    data: '数据',
+    encrypted: '加密的数据包',
+    from: '源',
+    to: '目的',
+    fromPort: '源端口',
+    toPort: '目的端口',
+    unknown: '未知',
+    newMacs: '新的 MAC 地址',
+  },
+  inside: {
+    title: '转发引擎内的步骤和字节',
+    none: '没有转发引擎记录过这个数据包，所以没有步骤和字节可看。',
+    nearest: '这个途经点没有转发引擎的步骤，下面显示最近的一步。',
+  },
+  legs: { request: '请求', reply: '应答' },
+  ends: { delivered: '✓ 到达', dropped: '✗ 被丢弃', 'out-of-sight': '→ 已发出' },
+  nothingSent: '向某个 Pod 发送数据包，就能看到它的路径。',
+  chooseEnds: '请选择数据包的起点和终点。',
+  imagined: {
+    title: '假想的数据包',
+    about: '路径根据各宿主机当前的表推导，不会真的发包。',
+    show: '显示',
+  },
+  recorded: {
+    title: '真实的数据包',
+    about: 'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，选一个即可。',
+  },
+  backends: {
+    switches: { hasRouter: '宿主机之间有路由器', directRouting: 'DirectRouting', isUserspace: '用户态 vxlan' },
+    onWire: '在底层网络上',
+    overhead: '封装开销',
+    mtu: 'Pod 的 MTU',
+    crossings: '内核态与用户态之间的拷贝次数',
+    notes: {
+      udp: '用户态程序把每个数据包封装进 UDP。这样可以跨越路由器，但在两台宿主机上，数据包都要拷贝到用户态再拷贝回来。',
+      vxlan: '整个以太网帧被封装进 UDP。这样可以跨越路由器，因为路由器只看到宿主机的地址。',
+      direct: '`DirectRouting` 发现对端宿主机与本机二层互通，于是像 host-gw 一样直接路由。MTU 仍按隧道计算。',
+      fallback: '`DirectRouting` 发现通往对端宿主机的路上有路由器，于是选择隧道。',
+      hostGw: '没有隧道：每台宿主机就是其 Pod 的网关。帧直接发往它的 MAC 地址，所以两台宿主机必须二层互通。',
+      noLink: '下一跳必须与本机二层互通。对端宿主机不满足这一点，路由器又不认识 Pod 子网，所以无路可走。',
+    },
+  },
+}

@@ -1,0 +1,24 @@
+// The packets that engines have recorded, and the names of their addresses.
+import { useEffect, useState } from 'preact/hooks'
+import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
+import type { ClusterSnapshot } from '../../cluster.ts'
+import { type ClusterSource, NO_JOURNEYS } from '../../source.ts'
+
+export function useJourneys(source: ClusterSource, filter: string) {
+  const [state, setState] = useState({ recent: NO_JOURNEYS, problem: '' })
+  useEffect(() => {
+    setState({ recent: NO_JOURNEYS, problem: '' })
+    return source.watchJourneys(filter, {
+      onValue: (recent) => setState({ recent, problem: '' }),
+      onProblem: (problem) => setState(({ recent }) => ({ recent, problem })),
+    })
+  }, [source, filter])
+  return state
+}
+
+export function namesOf({ hosts }: ClusterSnapshot): AddressNames {
+  const owners = hosts
+    .flatMap((host) => [host, ...host.pods])
+    .filter(({ name, addresses }) => !addresses.includes(name))
+  return new Map(owners.flatMap(({ name, addresses }) => addresses.map((address) => [address, name] as const)))
+}

@@ -1,0 +1,50 @@
+// What a stop did to the headers of a packet. Headers are added and removed in front, so they are compared from the end.
+import type { Header } from '../../way/stop.ts'
+
+export interface ShownHeader {
+  readonly header: Header
+  /** Stays the same from stop to stop. */
+  readonly key: string
+  /** `outer`: by which the underlay carries the tunnel's datagram. */
+  readonly tone: Header['part'] | 'outer'
+  readonly isAdded: boolean
+  /** The same header one stop earlier. */
+  readonly before: Header | undefined
+}
+
+export const LAYER_NAMES: Readonly<Record<Exclude<Header['layer'], 'data' | 'encrypted'>, string>> = {
+  ethernet: 'Ethernet',
+  ipv4: 'IP',
+  ipv6: 'IPv6',
+  udp: 'UDP',
+  tcp: 'TCP',
+  icmp: 'ICMP',
+  vxlan: 'VXLAN',
+  wireguard: 'WireGuard',
+}
+
+/** Without `earlier`, nothing counts as added or removed. */
+export function compareHeaders(headers: readonly Header[], earlier: readonly Header[] = headers) {
+  return { present: against(headers, earlier), removed: against(earlier, headers).filter(({ isAdded }) => isAdded) }
+}
+
+function against(headers: readonly Header[], others: readonly Header[]): ShownHeader[] {
+  return headers.map((header, index) => {
+    const depth = headers.length - index
+    const twin = others[others.length - depth]
+    const before = twin?.layer === header.layer ? twin : undefined
+    const isOuter = header.part === 'tunnel' && ['ipv4', 'ipv6', 'udp'].includes(header.layer)
+    return { header, key: `${depth} ${header.layer}`, tone: isOuter ? 'outer' : header.part, isAdded: !before, before }
+  })
+}
+
+/** Returns the TTL before and after the stop, if the stop changed it. */
+export function ttlChange({ header, before }: ShownHeader): readonly [number, number] | null {
+  return before && 'ttl' in before && 'ttl' in header && before.ttl !== header.ttl ? [before.ttl, header.ttl] : null
+}
+
+/** True for an Ethernet header that the stop wrote, whether in place of another one or not. */
+export function hasNewMacs({ header, before }: ShownHeader): boolean {
+  if (header.layer !== 'ethernet') return false
+  return before?.layer !== 'ethernet' || before.source !== header.source || before.destination !== header.destination
+}

@@ -1,0 +1,120 @@
+// The Map view. The playground shows the packet that was sent last; a lab or a node an imagined or a recorded one.
+import { useRef, useState } from 'preact/hooks'
+import type { Journey } from '../../../tools/trace/journey/journey.ts'
+import type { ClusterSnapshot } from '../../cluster.ts'
+import type { ClusterSource } from '../../source.ts'
+import type { Trip, Way } from '../../way/stop.ts'
+import { Card, Problem } from '../elements.tsx'
+import { revisionOf, useAnswer, useHash } from '../hooks.ts'
+import { journeyKey, PacketList } from '../journey/packet-list.tsx'
+import { namesOf, useJourneys } from '../journey/recent.ts'
+import { useTexts } from '../language.tsx'
+import { QuestionFields, questionOf } from '../question.tsx'
+import { PacketMap } from './packet-map.tsx'
+
+interface ViewProps {
+  readonly source: ClusterSource
+  readonly cluster: ClusterSnapshot
+}
+
+export function MapView({ source, cluster }: ViewProps) {
+  const { lastTrip } = source
+  const { map } = useTexts()
+  // The packet with which the view opens waits for Play; those that the user then sends start by themselves.
+  const [first] = useState(lastTrip)
+  if (lastTrip === undefined) return <LiveMap source={source} cluster={cluster} />
+  if (lastTrip === null) return <MapAtRest source={source} cluster={cluster} note={map.nothingSent} />
+  return <TripMap trip={lastTrip} autoplay={lastTrip !== first} />
+}
+
+function MapAtRest({ source, cluster, note }: ViewProps & { note: string }) {
+  const { value, problem } = useAnswer(() => source.network(), 'network', revisionOf(cluster, 0))
+  return (
+    <>
+      {value && <PacketMap network={value} way={null} />}
+      <Problem text={problem} />
+      <p>{note}</p>
+    </>
+  )
+}
+
+function LiveMap({ source, cluster }: ViewProps) {
+  const { map, why } = useTexts()
+  const question = questionOf(useHash(), cluster)
+  const asked = JSON.stringify(question)
+  const { recent, problem: traceProblem } = useJourneys(source, '')
+  const [choice, setChoice] = useState<{ journey: Journey; asked: string } | null>(null)
+  const [repeats, setRepeats] = useState(0)
+  // Another question ends the choice of a recorded packet.
+  const journey = choice?.asked === asked ? choice.journey : null
+  const ask = async () => {
+    if (journey !== null) return source.tripOf(journey)
+    return question.from === '' || question.to === '' ? null : source.trip(question)
+  }
+  const { value, problem, isLoading } = useAnswer(
+    ask,
+    journey ? journeyKey(journey) : asked,
+    journey ? null : revisionOf(cluster, repeats),
+  )
+  // The last picture stays while the next one loads, so that the controls below it do not jump.
+  const kept = useRef<{ trip: Trip; isRecorded: boolean } | null>(null)
+  if (value !== undefined || !isLoading) kept.current = value ? { trip: value, isRecorded: journey !== null } : null
+  const imagine = () => {
+    setChoice(null)
+    setRepeats(repeats + 1)
+  }
+  const listed = journey && recent.journeys.find((one) => journeyKey(one) === journeyKey(journey))
+  return (
+    <>
+      {kept.current && <TripMap trip={kept.current.trip} autoplay={kept.current.isRecorded} />}
+      {!kept.current && isLoading && <p class="dim">{why.reading}</p>}
+      {!kept.current && !isLoading && <MapAtRest source={source} cluster={cluster} note={map.chooseEnds} />}
+      <Problem text={problem} />
+      <div class="stack map-choice">
+        <Card title={map.imagined.title} about={map.imagined.about}>
+          <div class="controls">
+            <QuestionFields question={question} cluster={cluster} />
+            <button type="button" onClick={imagine}>
+              {map.imagined.show}
+            </button>
+          </div>
+        </Card>
+        <Card title={map.recorded.title} about={map.recorded.about}>
+          <Problem text={traceProblem} />
+          {recent.journeys.length > 0 && (
+            <PacketList
+              journeys={recent.journeys}
+              names={namesOf(cluster)}
+              shown={listed ?? null}
+              onChoose={(chosen) => setChoice({ journey: chosen, asked })}
+            />
+          )}
+        </Card>
+      </div>
+    </>
+  )
+}
+
+/** A trip with a dropped packet opens where that packet dies. */
+function TripMap({ trip, autoplay }: { trip: Trip; autoplay: boolean }) {
+  const { map } = useTexts()
+  const [chosen, setChosen] = useState<Way | null>(null)
+  const { network, ways } = trip
+  const isChosen = chosen !== null && ways.includes(chosen)
+  const way = isChosen ? chosen : (ways.find(({ end }) => end === 'dropped') ?? ways[0]!)
+  const startAt = way.end === 'dropped' ? way.stops.length - 1 : 0
+  return (
+    <PacketMap network={network} way={way} startAt={startAt} autoplay={autoplay || isChosen}>
+      <div class="map-legs">
+        {ways.map((one, index) => (
+          <button key={index} type="button" aria-pressed={one === way} onClick={() => setChosen(one)}>
+            <b class={one.end === 'dropped' ? 'bad' : ''}>
+              {map.legs[one.leg]} {map.ends[one.end]}
+            </b>{' '}
+            {one.from} → {one.to}
+          </button>
+        ))}
+      </div>
+    </PacketMap>
+  )
+}

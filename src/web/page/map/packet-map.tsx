@@ -1,0 +1,94 @@
+// The map with one packet: the picture, its controls, the stop in words, the headers, and the engine's steps and bytes.
+import './map.css'
+import type { ComponentChildren } from 'preact'
+import { useMemo, useState } from 'preact/hooks'
+import type { Network } from '../../way/network.ts'
+import type { Way } from '../../way/stop.ts'
+import { Steps } from '../journey/steps.tsx'
+import { useTexts } from '../language.tsx'
+import { Drawing } from './drawing.tsx'
+import { Headers } from './headers.tsx'
+import { PlayerControls, usePlayer } from './player.tsx'
+import { StopCard, useStopTitle } from './stop-card.tsx'
+
+/** Long enough to read one sentence. */
+const STOP_MS = 3200
+
+interface PacketMapProps {
+  readonly network: Network
+  /** `null` draws the map at rest. Another object starts again. */
+  readonly way: Way | null
+  /** The index of the first stop that is shown. */
+  readonly startAt?: number
+  /** Ignored if the user asks for reduced motion. */
+  readonly autoplay?: boolean
+  /** The stop at which `autoplay` pauses. With reduced motion the map opens there. */
+  readonly pauseAt?: number
+  /** Stands beside the picture, below the stop. */
+  readonly children?: ComponentChildren
+}
+
+/** Binds P and the arrow keys, so a page has one. Its headings are h3 and h4. */
+export function PacketMap(props: PacketMapProps) {
+  const { network, way, startAt = 0, autoplay = false, pauseAt, children } = props
+  const player = usePlayer(way, { count: way?.stops.length ?? 1, startAt, autoplay, pauseAt, stopMs: STOP_MS })
+  const { index } = player
+  const [isOpen, setOpen] = useState(false)
+  const { map } = useTexts()
+  const titleOf = useStopTitle()
+  return (
+    <div class="map">
+      <div class="map-scene">
+        <Drawing network={network} way={way} index={index} onChoose={player.moveTo} />
+        {(way || children) && (
+          <div class="map-side">
+            {way && (
+              <>
+                <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)} />
+                <StopCard network={network} way={way} index={index} />
+              </>
+            )}
+            {children}
+          </div>
+        )}
+      </div>
+      {way && (
+        <>
+          <Headers network={network} headers={way.stops[index]!.headers} earlier={way.stops[index - 1]?.headers} />
+          <details class="map-inside" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+            <summary>{map.inside.title}</summary>
+            {isOpen && <Inside network={network} way={way} index={index} />}
+          </details>
+        </>
+      )}
+    </div>
+  )
+}
+
+/** A stop outside an engine opens at the step that is nearest to it. */
+function Inside({ network, way: { journey, stops }, index }: { network: Network; way: Way; index: number }) {
+  const { inside } = useTexts().map
+  const names = useMemo(() => namesIn(network), [network])
+  if (journey === null) return <p>{inside.none}</p>
+  const { steps } = stops[index]!
+  const telling = steps.find(({ step }) => step.kind === 'encap' || step.kind === 'decap' || step.kind === 'drop')
+  const nearest = stops.slice(0, index).flatMap((stop) => stop.steps).at(-1) ?? journey.traces[0].steps[0]
+  return (
+    <>
+      {steps.length === 0 && <p class="dim">{inside.nearest}</p>}
+      <div class="journey">
+        <Steps key={index} journey={journey} names={names} startAt={telling ?? steps[0] ?? nearest} />
+      </div>
+    </>
+  )
+}
+
+function namesIn({ hosts }: Network): Map<string, string> {
+  const ofPods = hosts
+    .flatMap(({ pods }) => pods)
+    .map(({ name, devices }) => ({ name, addresses: devices.flatMap(({ addresses }) => addresses) }))
+  const pairs = [...hosts, ...ofPods].flatMap(({ name, addresses }) =>
+    addresses.map((address) => [address.split('/')[0]!, name] as const),
+  )
+  return new Map(pairs.filter(([address, name]) => address !== name))
+}

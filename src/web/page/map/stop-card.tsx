@@ -1,0 +1,163 @@
+// One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
+import type { Network } from '../../way/network.ts'
+import { type Decision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
+import { useIsWhyOff } from '../hooks.ts'
+import { English, Prose, useTexts } from '../language.tsx'
+import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
+import { useHeaderName } from './headers.tsx'
+
+/** Rows of a table that are shown around the lit one. */
+const MAX_ROWS = 5
+
+/** The table that has no row for a packet that dies at a place. */
+const TABLES: Partial<Record<Stop['place'], Match['table']>> = {
+  route: 'routes',
+  router: 'routes',
+  arp: 'neighbours',
+  fdb: 'fdb',
+}
+
+export function StopCard({ network, way, index }: { network: Network; way: Way; index: number }) {
+  const { map } = useTexts()
+  const stop = way.stops[index]!
+  const titleOf = useStopTitle()
+  const isWhyOff = useIsWhyOff()
+  return (
+    <section class="map-stop" aria-label={map.stopLabel} data-dropped={stop.decision.kind === 'drop'}>
+      <div aria-live="polite" aria-atomic="true">
+        <h3>
+          <span class="dim">
+            {index + 1}/{way.stops.length}
+          </span>{' '}
+          {titleOf(stop)}
+        </h3>
+        <p class="map-sentence">
+          <Sentence decision={stop.decision} />
+          {way.end === 'out-of-sight' && index === way.stops.length - 1 && ` ${map.outOfSight}`}
+        </p>
+        <Changes stop={stop} before={way.stops[index - 1]} />
+      </div>
+      {!(isWhyOff && isOnPath(stop.decision)) && <Terminal network={network} stop={stop} />}
+      <p class="map-origin" data-observed={stop.isObserved}>
+        {stop.isObserved ? map.observed : map.derived}
+      </p>
+    </section>
+  )
+}
+
+/** Returns the function that names a stop: `host1 · routing table`. */
+export function useStopTitle(): (stop: Stop) => string {
+  const { places } = useTexts().map
+  return ({ place, host, pod, device, side }) => {
+    if (side === 'between') return places[place]
+    if (place === 'pod') return `${host} · ${pod}`
+    return `${host} · ${place === 'veth' ? places.veth : (device ?? places[place])}`
+  }
+}
+
+export function Sentence({ decision }: { decision: Decision }) {
+  const { map, engine } = useTexts()
+  const isWhyOff = useIsWhyOff()
+  if (decision.kind !== 'drop') {
+    const sentenceOf = map.decisions[decision.kind] as (values: Decision) => string
+    return <Prose text={sentenceOf(decision)} />
+  }
+  const { reason, detail } = isWhyOff && isOnPath(decision) ? ({ reason: 'other', detail: '' } as const) : decision
+  const causes = { ...engine.trace.dropReasons, ...map.deaths }
+  return (
+    <>
+      <Prose text={map.dropped(causes[reason], isOnPath(decision) ? '' : reason)} />{' '}
+      {detail !== '' && !isWhyOff && (
+        <small class="map-detail-text">
+          <English>{detail}</English>
+        </small>
+      )}
+    </>
+  )
+}
+
+/** True for a drop outside an engine, whose cause only Why tells. */
+function isOnPath(decision: Decision): boolean {
+  return decision.kind === 'drop' && PATH_DEATHS.some((death) => death === decision.reason)
+}
+
+function Changes({ stop, before }: { stop: Stop; before: Stop | undefined }) {
+  const { packet } = useTexts().map
+  const nameOf = useHeaderName()
+  const { present, removed } = compareHeaders(stop.headers, before?.headers)
+  const added = present.filter(({ isAdded }) => isAdded)
+  const marks = present.flatMap((shown) => {
+    const ttl = ttlChange(shown)
+    if (ttl !== null) return `TTL ${ttl.join(' → ')}`
+    return hasNewMacs(shown) ? packet.newMacs : []
+  })
+  return (
+    <p class="map-changes">
+      {removed.map((shown) => (
+        <del key={shown.key} data-tone={shown.tone}>
+          − {nameOf(shown)}
+        </del>
+      ))}
+      {added.map((shown) => (
+        <ins key={shown.key} data-tone={shown.tone}>
+          + {nameOf(shown)}
+        </ins>
+      ))}
+      {[...new Set(marks)].map((mark) => (
+        <mark key={mark}>{mark}</mark>
+      ))}
+    </p>
+  )
+}
+
+/** The command, and below it the table as `ip` and `bridge` print it. */
+function Terminal({ network, stop }: { network: Network; stop: Stop }) {
+  const { map } = useTexts()
+  const rows = rowsOf(network, stop)
+  const lit = stop.match && rowText(stop.match.row)
+  const first = Math.max(0, Math.min(rows.indexOf(lit ?? '') - 2, rows.length - MAX_ROWS))
+  if (stop.command === null && rows.length === 0) return null
+  return (
+    <div class="map-terminal">
+      {stop.command !== null && (
+        <div>
+          <span class="map-prompt">{stop.place === 'pod' ? stop.pod : stop.host}#</span> <code>{stop.command}</code>
+        </div>
+      )}
+      {rows.length > 0 && (
+        <ul aria-label={map.rowsLabel}>
+          {first > 0 && <li>…</li>}
+          {rows.slice(first, first + MAX_ROWS).map((row) => (
+            <li key={row} aria-current={row === lit}>
+              {row}
+            </li>
+          ))}
+          {first + MAX_ROWS < rows.length && <li>…</li>}
+        </ul>
+      )}
+    </div>
+  )
+}
+
+/** Returns the table that decides at a stop; empty if none does. */
+function rowsOf({ hosts, router }: Network, { match, place, host, pod, space, decision }: Stop): string[] {
+  const isMiss = decision.kind === 'drop' && (place !== 'engine' || decision.reason === 'no-route')
+  const table = match?.table ?? (isMiss ? TABLES[place === 'engine' ? 'route' : place] : undefined)
+  if (table === undefined) return []
+  const owner = hosts.find(({ name }) => name === host)
+  const stack = place === 'pod' ? owner?.pods.find(({ name }) => name === pod) : (owner ?? router)
+  const rows: readonly Match['row'][] = (table === 'fdb' ? owner?.fdb : stack?.[table]) ?? []
+  const isListed = ({ holder, device }: Match['row']) =>
+    match === null
+      ? (holder === 'engine') === (space === 'userspace')
+      : holder === match.row.holder && (table === 'routes' || device === match.row.device)
+  return [...new Set([...rows.filter(isListed), ...(match ? [match.row] : [])].map(rowText))]
+}
+
+function rowText(row: Match['row']): string {
+  if ('destination' in row) return `${row.mac} dst ${row.destination}`
+  if ('address' in row) return `${row.address} lladdr ${row.mac}`
+  const subnet = row.subnet.endsWith('/0') ? 'default' : row.subnet
+  if (row.type !== undefined) return `${row.type} ${subnet}`
+  return `${subnet}${row.via === null ? '' : ` via ${row.via}`}${row.device === '' ? '' : ` dev ${row.device}`}`
+}

@@ -1,0 +1,132 @@
+// The same ping over udp, vxlan and host-gw, side by side, with what each costs. Every picture is a cluster of its own.
+import './backends.css'
+import '../page/map/map.css'
+import { useMemo, useState } from 'preact/hooks'
+import { Prose, useTexts } from '../page/language.tsx'
+import { Drawing } from '../page/map/drawing.tsx'
+import { compareHeaders } from '../page/map/header-changes.ts'
+import { useHeaderName } from '../page/map/headers.tsx'
+import { PlayerControls, usePlayer } from '../page/map/player.tsx'
+import { Sentence, useStopTitle } from '../page/map/stop-card.tsx'
+import { tripIn } from '../simulation/sample-trip.ts'
+import type { Setup } from '../simulation/scenario.ts'
+import { figuresOf } from '../way/figures.ts'
+import type { Trip } from '../way/stop.ts'
+import { FIRST_PING } from './session.ts'
+
+const BACKENDS = ['udp', 'vxlan', 'host-gw'] as const
+const SWITCHES = ['hasRouter', 'directRouting', 'isUserspace'] as const
+/** There is no sentence to read, and the point is which packet arrives first. */
+const STOP_MS = 1000
+
+type Backend = (typeof BACKENDS)[number]
+type Switches = Readonly<Record<(typeof SWITCHES)[number], boolean>>
+
+function setupOf(encapsulation: Backend, { hasRouter, directRouting, isUserspace }: Switches): Setup {
+  return {
+    hosts: 2,
+    encapsulation,
+    ...(hasRouter && { routed: ['host2'] }),
+    ...(encapsulation === 'vxlan' && { directRouting, kernel: isUserspace ? [] : ['host1', 'host2'] }),
+  }
+}
+
+/** The props are the first positions of the switches. */
+export function Backends({ hasRouter = false, directRouting = false }: { hasRouter?: boolean; directRouting?: boolean }) {
+  const { backends, controls } = useTexts().map
+  const [switches, setSwitches] = useState<Switches>({ hasRouter, directRouting, isUserspace: false })
+  const trips = useMemo(() => BACKENDS.map((backend) => tripIn(setupOf(backend, switches), FIRST_PING)), [switches])
+  // Position 0 shows every packet on the wire, or where it dies. Position N is stop N of each.
+  const count = 1 + Math.max(...trips.map(({ ways }) => ways[0]!.stops.length))
+  const player = usePlayer(trips, { count, startAt: 0, autoplay: false, stopMs: STOP_MS })
+  return (
+    <div class="backends">
+      <div class="backends-controls">
+        <PlayerControls player={player} position={player.index === 0 ? backends.onWire : controls.stop(player.index)} />
+        <div class="backends-switches">
+          {SWITCHES.map((name) => (
+            <label key={name}>
+              <input
+                type="checkbox"
+                checked={switches[name]}
+                onChange={(event) => setSwitches({ ...switches, [name]: event.currentTarget.checked })}
+              />
+              {backends.switches[name]}
+            </label>
+          ))}
+        </div>
+      </div>
+      <div class="backends-cards">
+        {BACKENDS.map((backend, at) => (
+          <BackendCard key={backend} backend={backend} trip={trips[at]!} position={player.index} switches={switches} />
+        ))}
+      </div>
+    </div>
+  )
+}
+
+function BackendCard(props: { backend: Backend; trip: Trip; position: number; switches: Switches }) {
+  const { backend, trip, position, switches } = props
+  const { backends, ends } = useTexts().map
+  const titleOf = useStopTitle()
+  const nameOf = useHeaderName()
+  const way = trip.ways[0]!
+  const { stops, end } = way
+  const onWire = end === 'delivered' ? stops.findIndex(({ place }) => place === 'underlay') : stops.length - 1
+  const index = position === 0 ? onWire : Math.min(position, stops.length) - 1
+  const figures = figuresOf(trip)
+  const isDirect = stops.some(({ decision }) => decision.kind === 'route-direct')
+  const notes = {
+    udp: backends.notes.udp,
+    vxlan: backends.notes[isDirect ? 'direct' : switches.directRouting ? 'fallback' : 'vxlan'],
+    'host-gw': backends.notes[end === 'dropped' ? 'noLink' : 'hostGw'],
+  }
+  return (
+    <section class="backends-card" aria-label={backend} data-end={end}>
+      <h3>
+        {backend} <span class={end === 'dropped' ? 'bad' : 'good'}>{ends[end]}</span>
+      </h3>
+      <div>
+        <Drawing network={trip.network} way={way} index={index} />
+        <p class="dim">
+          {index + 1}/{stops.length} {titleOf(stops[index]!)}
+        </p>
+      </div>
+      <div>
+        {figures && (
+          <>
+            <p class="map-changes">
+              {compareHeaders(figures.headers).present.map((shown) => (
+                <span key={shown.key} data-tone={shown.tone}>
+                  {nameOf(shown)} {shown.header.bytes}
+                </span>
+              ))}
+            </p>
+            <dl>
+              <Figure label={backends.overhead} value={`${figures.overheadBytes} B`} />
+              <Figure label={backends.mtu} value={figures.mtuBytes} />
+              <Figure label={backends.crossings} value={figures.crossings} />
+            </dl>
+          </>
+        )}
+        <p>
+          <Prose text={notes[backend]} />
+        </p>
+        {end === 'dropped' && (
+          <p class="problem">
+            <Sentence decision={stops.at(-1)!.decision} />
+          </p>
+        )}
+      </div>
+    </section>
+  )
+}
+
+function Figure({ label, value }: { label: string; value: string | number }) {
+  return (
+    <div>
+      <dt>{label}</dt>
+      <dd>{value}</dd>
+    </div>
+  )
+}

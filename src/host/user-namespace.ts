@@ -55,14 +55,17 @@ export function runningHolder(): ProcessIdentity | null {
   }
 }
 
-function holderToEnter(): ProcessIdentity | null {
-  return isRoot() ? null : runningHolder()
+/** Returns true if the files of a user's labs have outlived their namespaces, as after a reboot. */
+export function hasLostHolder(): boolean {
+  return !isRoot() && userDirectory() !== null && runningHolder() === null
 }
 
-/** Returns the directory that `ip netns` lists, as this process can read it. */
+/** Returns the directory that `ip netns` lists, as this process can read it. It need not exist. */
 export function namespacesDirectory(): string {
-  const holder = holderToEnter()
-  return holder === null ? '/run/netns' : `/proc/${holder.pid}/root/run/netns`
+  const directory = isRoot() ? null : userDirectory()
+  if (directory === null) return '/run/netns'
+  const holder = runningHolder()
+  return holder === null ? `${directory}/no-namespaces` : `/proc/${holder.pid}/root/run/netns`
 }
 
 /**
@@ -70,7 +73,7 @@ export function namespacesDirectory(): string {
  * program of it replaces itself by the next. `creator`: in the user namespace that must own new network namespaces.
  */
 export function withOwnNamespaces(argv: readonly string[], role: 'user' | 'creator' = 'user'): string[] {
-  const holder = holderToEnter()
+  const holder = isRoot() ? null : runningHolder()
   if (holder === null) return [...argv]
   const user = role === 'creator' ? '--user' : `--user=/proc/${holder.pid}/fd/${PROGRAMS_FD}`
   const enter = ['nsenter', `--target=${holder.pid}`, user, '--mount', '--net', '--preserve-credentials']

@@ -7,7 +7,7 @@ import { holdFileLock } from '../base/file-lock.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
-import { isRoot } from '../host/user-namespace.ts'
+import { hasLostHolder, isRoot } from '../host/user-namespace.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { type LabCloudReport, labCloudReport, startStandIn } from './cloud/lab-cloud.ts'
@@ -124,7 +124,10 @@ export class Lab {
   static enter(name: string = LAB_DEFAULTS.name): Lab {
     checkLabName(name)
     refuseLabOfRoot(name)
-    return Lab.open(name)
+    const lab = Lab.open(name)
+    if (!hasLostHolder()) return lab
+    const remedy = `remove it: flannelette lab down --name ${name}`
+    throw new FlanneletteError('lab-state', `the namespaces of the lab "${name}" are gone`, { remedy })
   }
 
   /** Removes the lab of that name, running or stale. @throws FlanneletteError `usage`, `not-permitted` */

@@ -1,6 +1,7 @@
 // What each exercise breaks in a lab, and the commands that repair it. ../exercise-catalog.ts has the texts.
 import { createHash } from 'node:crypto'
 import { parseIpv4, VXLAN_PORT } from '../../../dataplane/index.ts'
+import { shellWord } from '../../base/text.ts'
 import { run } from '../../host/command.ts'
 import { signal } from '../../host/process.ts'
 import type { ExerciseName } from '../exercise-catalog.ts'
@@ -59,14 +60,14 @@ export const SCENES: Readonly<Record<ExerciseName, Scene>> = {
   vni: async (lab, { host }) => {
     await lab.fault({ kind: 'vni', host })
     return [
-      `sed -i 's/"VNI":2/"VNI":1/' ${hostFiles(lab.name, host).store}/config`,
+      `sed -i 's/"VNI":2/"VNI":1/' ${shellWord(hostFiles(lab.name, host).store)}/config`,
       `flannelette lab restart ${host} --name ${lab.name}`,
     ]
   },
   mac: async (lab, { host, peer, staleMac }) => {
     const mac = vtepMacOf(lab, host, peer)
     await lab.fault({ kind: 'mac', host, mac: staleMac })
-    const lease = `${labFiles(lab.name).store}/subnets/${lab.host(host).subnet.replace('/', '-')}`
+    const lease = `${shellWord(labFiles(lab.name).store)}/subnets/${lab.host(host).subnet.replace('/', '-')}`
     return [`sed -i 's/"VtepMAC":"[^"]*"/"VtepMAC":"${mac}"/' ${lease}`, linkStoreLine(lab, host)]
   },
   spoof: async (lab, { host }) => {
@@ -97,7 +98,7 @@ function execLine(lab: Lab, member: string, command: string): string {
 }
 
 function linkStoreLine(lab: Lab, host: string): string {
-  return `ln -sfn ${labFiles(lab.name).store} ${hostFiles(lab.name, host).store}`
+  return `ln -sfn ${shellWord(labFiles(lab.name).store)} ${shellWord(hostFiles(lab.name, host).store)}`
 }
 
 /** Returns the VTEP MAC that `observer` has for `host`. */

@@ -123,12 +123,13 @@ test('root and two users each have a lab of one name, and a lab outlives the oth
 })
 
 test('a lab whose holder was killed is stale, and is replaced', async () => {
-  const { tmp, says, json, leftovers } = user()
+  const { tmp, says, tries, json, leftovers } = user()
   await says('lab up --hosts 1 --pods 1')
   const holder = identify(JSON.parse(readFileSync(`${tmp}/flannelette-${NOBODY}/holder.json`, 'utf8')).pid)!
   signal(holder, 'SIGKILL')
   await waitGone([holder], 10_000)
   expect((await json('lab list')).labs).toMatchObject([{ state: 'stale' }])
+  expect((await tries('lab exec host1 -- true')).stderr).toContain('the namespaces of the lab "lab" are gone')
   await says('lab up --hosts 1 --pods 1')
   await says('lab down')
   expect(await leftovers()).toEqual([])

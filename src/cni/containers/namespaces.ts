@@ -1,7 +1,7 @@
 // Connects network namespaces to the pod network as a container runtime does: with the config that the CNI plugin makes of
 // subnet.env, and its delegates `bridge` and `host-local`. The records lie beside subnet.env, so a boot removes them
 // together with the namespaces.
-import { rmSync, statfsSync, statSync } from 'node:fs'
+import { existsSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
@@ -41,8 +41,8 @@ interface AddResult {
   readonly ips: readonly { readonly address: string }[]
 }
 
-/** The config of the delegate; with the connection once its ADD has succeeded. */
-type SavedConfig = JsonObject & { readonly connection?: Connection }
+/** The config of the delegate; with the namespace during its ADD, and with the connection after it. */
+type SavedConfig = JsonObject & { readonly netns?: string; readonly connection?: Connection }
 
 export class AttachedNamespaces {
   readonly #subnetFile: string
@@ -63,6 +63,7 @@ export class AttachedNamespaces {
     requirePlugins()
     await refuseSharedAddresses(share, BRIDGE)
     return this.#locked(async (lock) => {
+      await this.#refuseBridgeOfOthers()
       const present = this.#read(attachment)
       if (present?.connection !== undefined && isCurrent(present, this.#configOf(share, false)))
         return { ...present.connection, isNew: false, ipMasq: share.ipMasq }
@@ -74,14 +75,14 @@ export class AttachedNamespaces {
   /** Resolves with the removed connections; with none also for a namespace that is gone. @throws FlanneletteError */
   detach(name: string): Promise<Connection[]> {
     const netns = pathOf(name)
-    const id = statSync(netns, { throwIfNoEntry: false }) === undefined ? null : idOf(netns)
+    const id = idOf(netns)
     // The path /proc/PID/ns/net ends with its process, which the namespace may outlive.
     return this.#detach(({ containerID }, connection) => (id === null ? connection.netns === netns : containerID === id))
   }
 
   /** @throws FlanneletteError */
   async detachAll(): Promise<Connection[]> {
-    return statSync(this.#directory, { throwIfNoEntry: false }) === undefined ? [] : this.#detach(() => true)
+    return existsSync(this.#directory) ? this.#detach(() => true) : []
   }
 
   #detach(isMeant: (attachment: Attachment, connection: Connection) => boolean): Promise<Connection[]> {
@@ -122,7 +123,7 @@ export class AttachedNamespaces {
       throw usageError(`${netns} has an interface ${ifname} already`, 'choose another name with --interface')
     const defaultRoutes = await Promise.all(ipFamilies().map((family) => showIn(netns, family, 'route', 'show', 'default')))
     const config = this.#configOf(share, defaultRoutes.flat().length === 0)
-    this.#saved.write(attachment, config)
+    this.#saved.write(attachment, { ...config, netns })
     try {
       const { interfaces, ips }: AddResult = JSON.parse(await runDelegate(config, variables('ADD', attachment, netns), lock))
       await run(['nsenter', `--net=${netns}`, 'ip', 'link', 'set', 'lo', 'up'])
@@ -131,8 +132,8 @@ export class AttachedNamespaces {
       this.#saved.write(attachment, { ...config, connection })
       return connection
     } catch (error) {
-      await runDelegate(config, variables('DEL', attachment, netns), lock).catch(() => {})
-      this.#saved.remove(attachment)
+      // If this fails too, the next command repeats it.
+      await this.#remove(attachment, lock).catch(() => {})
       throw error
     }
   }
@@ -142,14 +143,24 @@ export class AttachedNamespaces {
     const config = this.#read(attachment)
     const port = config?.connection?.hostInterface
     if (port !== undefined && (await portsOfBridge())?.includes(port)) await attempt(['ip', 'link', 'delete', 'dev', port])
-    if (config !== null) await runDelegate(config, variables('DEL', attachment, ''), lock)
+    // After an unfinished ADD only the namespace leads to the pair.
+    const netns = config?.netns !== undefined && idOf(config.netns) === attachment.containerID ? config.netns : ''
+    if (config !== null) await runDelegate(config, variables('DEL', attachment, netns), lock)
     this.#saved.remove(attachment)
+  }
+
+  /** The delegate would replace the address of the bridge, which is the gateway of its namespaces. */
+  async #refuseBridgeOfOthers(): Promise<void> {
+    if (this.#saved.list().length > 0 || ((await portsOfBridge()) ?? []).length === 0) return
+    throw new FlanneletteError('device-foreign', `the bridge ${BRIDGE} has namespaces that ${this.#directory} does not list`, {
+      remedy: 'detach them first, with the --subnet-file that attached them',
+    })
   }
 
   async #removeIfUnused(): Promise<void> {
     const ports = await portsOfBridge()
-    if (this.#saved.list().length > 0 || (ports ?? []).length > 0) return
-    if (ports !== null) await run(['ip', 'link', 'delete', 'dev', BRIDGE])
+    if (this.#saved.list().length > 0) return
+    if (ports?.length === 0) await run(['ip', 'link', 'delete', 'dev', BRIDGE])
     rmSync(this.#directory, { recursive: true, force: true })
   }
 
@@ -173,9 +184,9 @@ function pathOf(name: string): string {
   return name.includes('/') ? resolve(name) : join('/run/netns', name)
 }
 
-/** Several paths can lead to one namespace, so its inode names it. */
-function idOf(netns: string): string {
-  return `netns-${statSync(netns).ino}`
+/** Several paths can lead to one namespace, so its inode names it. Returns `null` if the path leads nowhere. */
+function idOf(netns: string): string | null {
+  return existsSync(netns) ? `netns-${statSync(netns).ino}` : null
 }
 
 /** @throws FlanneletteError `usage` */
@@ -191,7 +202,7 @@ function attachmentIn(netns: string, ifname: string): Attachment {
   if (problem !== null) throw usageError(`${sanitize(netns)} ${problem}`, remedy)
   if (!/^\w[\w.-]{0,14}$/.test(ifname))
     throw usageError(`"${sanitize(ifname)}" is not a name for an interface`, 'give up to 15 letters and digits')
-  return { containerID: idOf(netns), ifname }
+  return { containerID: idOf(netns)!, ifname }
 }
 
 function variables(command: 'ADD' | 'DEL', { containerID, ifname }: Attachment, netns: string) {

@@ -31,7 +31,7 @@ export interface PodmanSetup {
   readonly isPersistent: boolean
 }
 
-/** The rules as they were loaded last. The file is also the record that this host has the network. */
+/** The file of the rules is also the record that this host has the network, so it is written before the network. */
 function rulesFile(stateDirectory: string): string {
   return join(stateDirectory, 'podman.nft')
 }
@@ -52,16 +52,16 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   await refuseSharedAddresses(share, present?.network_interface ?? null)
   const changes: string[] = []
   const [before, wanted] = [present && describeNetwork(present), describeShare(share.subnets, share.mtuBytes)]
-  if (before !== wanted) {
-    if (before !== null) changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
-    const subnets = share.subnets.flatMap((subnet) => ['--subnet', subnet])
-    await podman('network', 'create', ...subnets, '--opt', `mtu=${share.mtuBytes}`, '--label', `${LABEL}=true`, PODMAN_NETWORK)
-    changes.push(`created the Podman network ${PODMAN_NETWORK} with ${wanted}`)
-  }
+  if (before !== null && before !== wanted) changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
   const file = rulesFile(host.stateDirectory)
   if (!holdsAlready(file, rules)) {
     writeFileAtomically(file, rules, { mode: 0o644, durable: true })
     changes.push(`wrote ${file}: packets to other pods keep their source address`)
+  }
+  if (before !== wanted) {
+    const subnets = share.subnets.flatMap((subnet) => ['--subnet', subnet])
+    await podman('network', 'create', ...subnets, '--opt', `mtu=${share.mtuBytes}`, '--label', `${LABEL}=true`, PODMAN_NETWORK)
+    changes.push(`created the Podman network ${PODMAN_NETWORK} with ${wanted}`)
   }
   await run(['nft', '-f', '-'], { input: rules })
   const isPersistent = await isDaemonService()

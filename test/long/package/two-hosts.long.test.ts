@@ -20,9 +20,9 @@ const IMAGE = 'docker.io/library/busybox'
 const POLL = { timeout: 120_000, interval: 500 }
 
 /** Returns the commands under a heading of the page. */
-function step(title: string): string {
+function step(title: string, block = 0): string {
   const sections = textOf('docs/containers.md').split(/^## /m)
-  return codeBlocks(sections.find((section) => section.startsWith(title))!, 'sh')[0]!
+  return codeBlocks(sections.find((section) => section.startsWith(title))!, 'sh')[block]!
 }
 
 function addressOfServer(host: CleanMachine): Promise<string> {
@@ -90,6 +90,7 @@ test('containers of two hosts see each other, also after reboots, until the host
   const hosts = await Promise.all([lan.boot(1, PODMAN_ROOTS[12], release), lan.boot(2, PODMAN_ROOTS[13], release)])
   const [first, second] = hosts
   await Promise.all(hosts.map((host) => host.run(step('Install'))))
+  await first.run(step('Install', 1))
   const fresh = await Promise.all(hosts.map(stateOf))
 
   for (const title of ['The first host', 'The second host']) expect(linesOf(step(title))).toHaveLength(3)

@@ -16,6 +16,7 @@ function hostWith(subnet: string, more = '') {
   lease(subnet)
   return {
     namespace,
+    file,
     lease,
     run: (...args: string[]) =>
       attempt(['nsenter', `--net=/run/netns/${namespace}`, ...flannelette(...args, '--subnet-file', file)]),
@@ -36,6 +37,10 @@ test('namespaces get addresses of the lower half and reach each other, and the l
   const again = await host.run('attach', `/run/netns/${green}`, '--json')
   expect(again.stderr).toContain('attached already')
   expect(JSON.parse(again.stdout)).toMatchObject({ version: 1, interface: 'eth0', addresses: [address] })
+
+  const other = hostWith('10.244.8.1/24')
+  const second = flannelette('attach', ownNamespace(), '--subnet-file', other.file)
+  expect((await attempt(second, { namespace: host.namespace })).stderr).toContain('cni-netns has namespaces')
 
   expect(await host.run('detach', green)).toMatchObject({ exitCode: 0, stdout: `released ${address}\n` })
   expect(ip('-n', green, 'link')).not.toContain('eth0')

@@ -1,19 +1,37 @@
 // Starts the playground: the views of the web page over a simulated cluster, with controls beside them.
 import { render } from 'preact'
-import { useLayoutEffect } from 'preact/hooks'
+import { useLayoutEffect, useMemo } from 'preact/hooks'
 import { App } from '../page/app.tsx'
 import { Problem } from '../page/elements.tsx'
+import { setHash } from '../page/hooks.ts'
 import { useTexts, WithLanguage } from '../page/language.tsx'
 import { Backends } from './backends.tsx'
+import { startExercise } from './exercise.tsx'
 import { followAddressBar } from './link.ts'
 import { Session } from './session.ts'
 import { Sidebar } from './sidebar.tsx'
+import { LeasesView } from './tour/leases-view.tsx'
+import { TourInvitation, TourView } from './tour/tour-view.tsx'
 import './playground.css'
 
 function Playground({ session }: { session: Session }) {
   const texts = useTexts()
   useLayoutEffect(() => session.speak(texts), [session, texts])
-  return <App source={session} extraViews={[{ id: 'backends', View: () => <Backends />, isWide: true }]} sidebar={<Sidebar session={session} />} />
+  // Another function as `View` would reset that view, for example when the language changes.
+  const views = useMemo(() => ownViews(session), [session])
+  return <App source={session} extraViews={views} banner={<TourInvitation />} sidebar={<Sidebar session={session} />} />
+}
+
+function ownViews(session: Session) {
+  const onExercise = () => {
+    setHash({ view: 'map' })
+    startExercise(session, 1)
+  }
+  return [
+    { id: 'tour', View: () => <TourView onExercise={onExercise} />, isWide: true, hasOwnHeading: true },
+    { id: 'backends', View: () => <Backends />, isWide: true },
+    { id: 'leases', View: LeasesView, isWide: true, hasOwnHeading: true },
+  ] as const
 }
 
 function CannotStart({ error }: { error: unknown }) {

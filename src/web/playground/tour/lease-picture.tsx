@@ -1,0 +1,183 @@
+// One scene of the lease story: the store above the hosts, what passes between them, and a close-up of what changes.
+import './lease-picture.css'
+import type { ComponentChildren } from 'preact'
+import { memoizeLast } from '../../../base/memoize.ts'
+import { useTexts } from '../../page/language.tsx'
+import { DEFAULT_SCENARIO } from '../../simulation/scenario.ts'
+import {
+  CHAPTERS,
+  type Chapter,
+  CONFIG_TEXT,
+  type Scene,
+  type SceneHost,
+  STORE_PREFIX,
+  type StoreCall,
+  tellLeaseStory,
+} from './lease-story.ts'
+
+/** With the seed of the playground, host1 and host2 have the same MACs here as on the map. */
+export const leaseStory = memoizeLast(() => tellLeaseStory(DEFAULT_SCENARIO.seed))
+
+type Change = 'added' | 'removed' | 'kept'
+
+const ARROWS: Record<StoreCall, string> = { read: '↓', watch: '↓', write: '↑', renew: '↑', unanswered: '✗' }
+
+/** `hidesOutcome` leaves out the pings and the close-up, for a question about them. */
+export function LeasePicture({ chapter, hidesOutcome = false }: { chapter: Chapter; hidesOutcome?: boolean }) {
+  const { picture } = useTexts().leases
+  const scene = leaseStory()[chapter]
+  const before = leaseStory()[CHAPTERS[CHAPTERS.indexOf(chapter) - 1] ?? chapter]
+  // The key starts the animations again.
+  return (
+    <section key={chapter} class="lease-picture" aria-label={picture.label}>
+      <div class="lease-world">
+        <Store scene={scene} before={before} />
+        <div class="lease-hosts">
+          {scene.hosts.map((host, index) => (
+            <Host key={host.name} host={host} before={before.hosts[index]!} />
+          ))}
+        </div>
+        {!hidesOutcome && <Pings scene={scene} />}
+      </div>
+      {!hidesOutcome && <CloseUp chapter={chapter} scene={scene} before={before} />}
+    </section>
+  )
+}
+
+function Store({ scene, before }: { scene: Scene; before: Scene }) {
+  const { picture } = useTexts().leases
+  const isAway = scene.hosts.every(({ call }) => call === 'unanswered')
+  return (
+    <div class="lease-store" data-away={isAway}>
+      <p class="lease-title">
+        <strong>{isAway ? picture.storeAway : picture.store}</strong>
+        <span class="dim">{picture.clock(scene.hours)}</span>
+      </p>
+      {compared(before.leases, scene.leases, ({ key }) => key).map(([lease, change]) => (
+        <Row key={lease.key} change={change}>
+          <code class="lease-subnet">{lease.subnet}</code>
+          <code>{lease.publicIp}</code>
+          <code class="lease-mac">{lease.mac}</code>
+          <span class="lease-life">
+            <span aria-hidden="true" style={{ '--hours': change === 'removed' ? 0 : lease.hoursLeft }} />
+            {change === 'removed' ? picture.expired : picture.hoursLeft(lease.hoursLeft)}
+          </span>
+        </Row>
+      ))}
+    </div>
+  )
+}
+
+function Host({ host, before }: { host: SceneHost; before: SceneHost }) {
+  const { picture } = useTexts().leases
+  const routes = compared(before.rows.routes, host.rows.routes, ({ subnet }) => subnet)
+  return (
+    <div class="lease-column">
+      <div class="lease-wire" data-arrow={host.call && ARROWS[host.call]} data-off={host.isOff}>
+        {host.call && (
+          <span>
+            <span aria-hidden="true">{ARROWS[host.call]}</span> {picture.calls[host.call]}
+          </span>
+        )}
+      </div>
+      <div class="lease-host" data-off={host.isOff}>
+        <strong>{host.name}</strong>
+        <code>{host.address}</code>
+        <span class="dim">{host.isOff ? picture.off : routes.length > 0 ? picture.knows : picture.knowsNothing}</span>
+        {!host.isOff &&
+          routes.map(([{ subnet }, change]) => (
+            <Row key={subnet} change={change}>
+              <code>{subnet}</code>
+            </Row>
+          ))}
+      </div>
+    </div>
+  )
+}
+
+function Pings({ scene }: { scene: Scene }) {
+  const { picture } = useTexts().leases
+  return (
+    <ul class="lease-pings">
+      {scene.pings.map(({ from, to, isAnswered }) => (
+        <li key={to} class={isAnswered ? 'good' : 'bad'}>
+          {from} <span class="lease-track" data-answered={isAnswered} /> {to}
+          <strong>{isAnswered ? `✓ ${picture.answered}` : `✗ ${picture.unanswered}`}</strong>
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function CloseUp({ chapter, scene, before }: { chapter: Chapter; scene: Scene; before: Scene }) {
+  const { picture } = useTexts().leases
+  const newcomer = scene.hosts.at(-1)!
+  if (chapter === 'config') {
+    return <Listing title={picture.config} command={`etcdctl get ${STORE_PREFIX}/config`} text={CONFIG_TEXT} />
+  }
+  if (chapter === 'lease') {
+    const { key, value } = scene.leases.find(({ host }) => host === newcomer.name)!
+    return <Listing title={picture.lease} command={`etcdctl get ${key}`} text={value} />
+  }
+  if (chapter === 'file') {
+    return <Listing title={picture.file} command="cat /run/flannel/subnet.env" text={newcomer.subnetFile!} />
+  }
+  const earlier = rowTexts(before.hosts[0]!)
+  const now = rowTexts(scene.hosts[0]!)
+  return (
+    <div class="lease-close-up">
+      <strong>{picture.tables}</strong>
+      {(['route', 'arp', 'fdb'] as const).map((table) => (
+        <div key={table}>
+          <p class="lease-title">
+            {picture[table]} <code class="dim">$ {TABLE_COMMANDS[table]}</code>
+          </p>
+          {compared(earlier[table], now[table], (text) => text).map(([text, change]) => (
+            <Row key={text} change={change}>
+              <code>{text}</code>
+            </Row>
+          ))}
+        </div>
+      ))}
+    </div>
+  )
+}
+
+const TABLE_COMMANDS = { route: 'ip route', arp: 'ip neigh', fdb: 'bridge fdb' }
+
+function rowTexts({ rows }: SceneHost) {
+  return {
+    route: rows.routes.map(({ subnet, via }) => `${subnet} via ${via}`),
+    arp: rows.neighbours.map(({ address, mac }) => `${address} lladdr ${mac}`),
+    fdb: rows.fdb.map(({ mac, destination }) => `${mac} dst ${destination}`),
+  }
+}
+
+function Listing({ title, command, text }: { title: string; command: string; text: string }) {
+  return (
+    <div class="lease-close-up">
+      <strong>{title}</strong>
+      <code class="dim">$ {command}</code>
+      <pre>{text}</pre>
+    </div>
+  )
+}
+
+function Row({ change, children }: { change: Change; children: ComponentChildren }) {
+  const { picture } = useTexts().leases
+  return (
+    <div class="lease-row" data-change={change}>
+      {change !== 'kept' && <span class="visually-hidden">{picture[change]}</span>}
+      {children}
+    </div>
+  )
+}
+
+/** Returns the present items, and behind them those that are gone. */
+function compared<T>(before: readonly T[], now: readonly T[], keyOf: (item: T) => string): [T, Change][] {
+  const isIn = (items: readonly T[], item: T) => items.some((other) => keyOf(other) === keyOf(item))
+  return [
+    ...now.map((item): [T, Change] => [item, isIn(before, item) ? 'kept' : 'added']),
+    ...before.filter((item) => !isIn(now, item)).map((item): [T, Change] => [item, 'removed']),
+  ]
+}

@@ -1,0 +1,142 @@
+// Plays the tour and the lease story as a student does. With SCREENSHOTS=FOLDER it saves a picture of every page there.
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { LANGUAGES } from '../../../src/web/texts/languages.ts'
+import { CHAPTERS } from '../../../src/web/playground/tour/lease-story.ts'
+import { CHOICES, planTour } from '../../../src/web/playground/tour/tour-stops.ts'
+import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../support/web/browser.ts'
+import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
+
+const BROWSERS = { Chromium: chromiumTab, Firefox: firefoxTab }
+const PHONE = { width: 390, height: 844 }
+const LAPTOP = { width: 1280, height: 720 }
+const RUNS = (['en', 'zh'] as const).flatMap((language) => [PHONE, LAPTOP].map((size) => ({ language, ...size })))
+
+const { stops, values } = planTour()
+
+describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
+  let tab: BrowserTab
+  beforeAll(async () => {
+    tab = await launch({ reducesMotion: true })
+  })
+  afterAll(() => tab.close())
+
+  const element = (selector: string) => `document.querySelector(${JSON.stringify(selector)})`
+  const expectText = (selector: string) =>
+    expect.poll(() => tab.evaluate(`${element(selector)}?.textContent ?? ''`))
+  const boxOf = async (selector: string) => (await tab.evaluate(`${element(selector)}.getBoundingClientRect()`)) as Box
+  /** Does not scroll: a control that the student cannot see is missed. */
+  const click = async (selector: string) => {
+    const { x, y, width, height } = await boxOf(selector)
+    await tab.click(x + width / 2, y + height / 2)
+  }
+  const open = async (hash: string, size: typeof PHONE) => {
+    await tab.goto('about:blank')
+    await tab.resize(size)
+    await tab.goto(`${PLAYGROUND_URL}#${hash}`)
+  }
+  const inspect = async (name: string) => {
+    const folder = process.env.SCREENSHOTS
+    if (folder !== undefined) {
+      mkdirSync(folder, { recursive: true })
+      writeFileSync(join(folder, `${browser}-${name}.png`), await tab.screenshot())
+    }
+    await expectAccessible(tab)
+    const elsewhere = tab.requests.filter((url) => !url.startsWith(new URL('.', PLAYGROUND_URL).href))
+    expect([...tab.complaints, ...elsewhere.filter((url) => !url.startsWith('data:'))]).toEqual([])
+  }
+
+  test.for(RUNS)('the tour leads into an exercise: $language, $width px', async ({ language, ...size }) => {
+    const { tour } = LANGUAGES[language].texts
+    const name = (page: string) => `${language}-${size.width}-tour-${page}`
+    await open(`lang=${language}`, size)
+    await expectText('.guide-invitation').toContain(tour.invitation)
+    await click('.guide-invitation button')
+    for (const [index, stop] of stops.entries()) {
+      const { title, question, answer } = tour.stops(values)[stop.name]
+      await expectText('#guide-title').toBe(title)
+      await expectText('.guide-choices legend').toContain(question)
+      if (size.width === PHONE.width) {
+        expect((await boxOf('.guide-words')).y - (await boxOf('.guide-picture')).y).toBeGreaterThan(250)
+      }
+      await inspect(name(`${index + 1}a`))
+      await click('.guide-choices button')
+      await expectText('.guide-answer').toContain(answer.replaceAll('`', ''))
+      await expectText('.guide-answer strong').toContain(stop.right === CHOICES[0] ? '✓' : '✗')
+      await inspect(name(`${index + 1}b`))
+      await click('.guide-next')
+    }
+    await expectText('#guide-title').toBe(tour.end.title)
+    await inspect(name('end'))
+    await click('.guide-choices .primary')
+    await expectText('.play-choices legend').not.toBe('')
+    await inspect(name('exercise'))
+  })
+
+  test.for([RUNS[1]!, RUNS[2]!])('the lease story: $language, $width px', async ({ language, ...size }) => {
+    await open(`lang=${language}&view=leases`, size)
+    for (const [index, chapter] of CHAPTERS.entries()) {
+      await expectText('.guide-turn option:checked').toContain(`${index + 1}/${CHAPTERS.length}`)
+      await inspect(`${language}-${size.width}-leases-${index + 1}`)
+      const changes = `[...document.querySelectorAll('.lease-close-up .lease-row:not([data-change=kept])')]`
+      const expected = { watch: 'added', expire: 'removed' }[chapter as string]
+      expect(await tab.evaluate(`${changes}.map((row) => row.dataset.change)`)).toEqual(
+        expected === undefined ? [] : [expected, expected, expected],
+      )
+      await click('.guide-next')
+    }
+  })
+})
+
+describe('with motion', () => {
+  const open = browserUnderTest()
+
+  test('the keyboard alone plays the tour, and never loses its place', async () => {
+    const page = await open(`${PLAYGROUND_URL}#view=tour`)
+    const press = async (...keys: string[]) => {
+      for (const key of keys) await page.keyboard.press(key)
+    }
+    const expectFocusOn = (selector: string) => page.locator(`${selector}:focus`).waitFor()
+    await page.locator('#guide-title').focus()
+    for (const [index, { right }] of stops.entries()) {
+      await press('Tab', ...CHOICES.slice(0, CHOICES.indexOf(right)).map(() => 'Tab'), index % 2 ? 'Space' : 'Enter')
+      await expectFocusOn('.guide-answer:has(.good)')
+      await press(...(index === 0 ? [] : ['Tab']), 'Tab', 'Tab', 'Enter')
+      await expectFocusOn('#guide-title')
+    }
+    await press('Tab', 'Enter')
+    await expectFocusOn('aside h2')
+  })
+
+  test('a link opens its stop, and any other number the first', async () => {
+    const page = await open(`${PLAYGROUND_URL}#view=tour&stop=4`)
+    await page.getByRole('heading', { name: 'The MTU' }).waitFor()
+    await page.getByRole('button', { name: 'Next', exact: true }).click()
+    expect(page.url()).toContain('stop=5')
+    for (const stop of ['0', '9', '1.5', '1e99', 'constructor']) {
+      await page.goto(`${PLAYGROUND_URL}#view=tour&stop=2`)
+      await page.getByRole('heading', { name: 'The ARP table' }).waitFor()
+      await page.goto(`${PLAYGROUND_URL}#view=tour&stop=${stop}`)
+      await page.getByRole('heading', { name: 'Two networks' }).waitFor()
+    }
+  })
+
+  test('a scene of the lease story comes to rest, and does not move with reduced motion', async () => {
+    const page = await open(`${PLAYGROUND_URL}#view=leases&step=5`)
+    const animations = () => page.evaluate('document.getAnimations().length')
+    await expect.poll(animations).toBeGreaterThan(0)
+    await expect.poll(animations, { timeout: 20_000 }).toBe(0)
+    await page.emulateMedia({ reducedMotion: 'reduce' })
+    await page.getByRole('button', { name: 'Next', exact: true }).click()
+    await page.getByRole('heading', { name: 'Renew' }).waitFor()
+    expect(await animations()).toBe(0)
+  })
+})
+
+interface Box {
+  readonly x: number
+  readonly y: number
+  readonly width: number
+  readonly height: number
+}

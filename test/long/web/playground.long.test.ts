@@ -132,6 +132,42 @@ test('a broken link gets a message, and leaves a working cluster', async () => {
   await expectAlert().toBe('')
 })
 
+test('a link at the limit of work takes input while it replays, and stops in front of a large action', async () => {
+  const small = Array(200).fill({ ...PING, count: 100 })
+  const page = await open(linkTo({ ...DEFAULT_SCENARIO, actions: small }, small.length))
+  await expectIn(page, 'Timeline').toContain('Replaying up to action 200')
+  await page.keyboard.press('b')
+  await expectIn(page, 'Timeline').toContain('Replaying up to action 199')
+  const large = { ...PING, sizeBytes: 65535, count: 100, mayFragment: true }
+  await page.goto(linkTo({ ...DEFAULT_SCENARIO, actions: [PING, large, PING] }, 3))
+  await expectIn(page, 'Timeline').toMatch(/Action 1 of 3.*The next action sends thousands of packets/)
+})
+
+test('the views ignore an endless value, and the page works with endless keys', async () => {
+  const page = await open(`${PLAYGROUND_URL}#view=journey&filter=${'x'.repeat(500_000)}${'&a'.repeat(200_000)}`)
+  await expectIn(page, 'Packets').toContain('2 packets')
+  await showView(page, 'Tables')
+})
+
+test('a failed check shows its packets, and a link without Why names no cause', async () => {
+  const lecturer = await open(PLAYGROUND_URL, { permissions: ['clipboard-read', 'clipboard-write'] })
+  await press(await openPanel(lecturer, 'Exercises'), EXERCISES.port.title)
+  await press(lecturer, 'Copy link without Why')
+  await expectIn(lecturer, 'Share').toContain('Link copied')
+  const page = await open(await lecturer.evaluate<string>('navigator.clipboard.readText()'))
+  await showView(page, 'Why')
+  await page.getByText('Why is switched off').waitFor()
+  await press(page, EXERCISES.port.prediction.choices[0])
+  await press(page, 'Check')
+  await expectIn(page, 'This stop').toContain('Dropped here')
+  expect(await page.locator('main').textContent()).not.toMatch(/firewall|block|nft/i)
+  await showView(page, 'Journey')
+  await page.getByRole('button', { name: /^TCP / }).last().click()
+  await expectIn(page, 'Steps').toMatch(/TCP SYN.*lost between/)
+  await expectIn(page, 'Exercise').toContain('8 of 12 probes fail')
+  await expectAccessible(page)
+})
+
 test('tshark finds the handshake in the capture, with valid checksums and without filtered packets', async () => {
   const page = await open(PLAYGROUND_URL)
   await perform(page, { ...PING, protocol: 'tcp', sizeBytes: 40 })

@@ -117,17 +117,23 @@ function keptStorePort({ storePort }: InitRequest): number {
 }
 
 /** Resolves with the addresses under which other hosts may reach the store, that of the node first. */
-async function storeAddresses({ options, isRepeated }: HostSetup, { report }: InitRequest): Promise<string[]> {
-  if (isRepeated && hasStore(STORE_DIRECTORY)) return [readStoreRecord(STORE_DIRECTORY).address]
-  const underlay = await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
+async function storeAddresses({ options, isRepeated }: HostSetup, { report, flags }: InitRequest): Promise<string[]> {
+  const { publicIp } = options.run
   const interfaces = await readInterfaces()
+  const ofHost = interfaces.flatMap(({ addresses }) => addresses)
+  if (isRepeated && hasStore(STORE_DIRECTORY) && Object.keys(flags).length === 0) {
+    // The bridge of a container is no reason for a new certificate.
+    const { address } = readStoreRecord(STORE_DIRECTORY)
+    if (publicIp === undefined ? ofHost.includes(address) : formatAddress(publicIp) === address) return [address]
+  }
+  const underlay = await selectUnderlay(options.run, { families: 'ipv4', podPrefixes: [], previous: [] })
   const others = interfaces.filter(({ name }) => name !== underlay.name)
   if (others.length > 0 && !options.namesUnderlay) {
     const listed = others.map(({ name, addresses }) => `${name} (${addresses[0]})`).join(', ')
     report.note(`using ${underlay.name} of the default route; --iface selects another interface: ${listed}`)
   }
-  const own = [options.run.publicIp ?? underlay.addresses[0], ...underlay.addresses].map(formatAddress)
-  return [...new Set([...own, ...interfaces.flatMap(({ addresses }) => addresses)])]
+  const own = [publicIp ?? underlay.addresses[0], ...underlay.addresses].map(formatAddress)
+  return [...new Set([...own, ...ofHost])]
 }
 
 /** @param isNew false if the store has its config, unless an earlier `init` was killed before it wrote one */
@@ -155,14 +161,14 @@ interface StorePlan {
 
 async function startStore(setup: HostSetup, { signal, report }: InitRequest, { isNew, ...plan }: StorePlan) {
   if (isNew) setup.record.add({ kind: 'store', target: STORE_DIRECTORY })
+  const hasMoved = !isNew && readStoreRecord(STORE_DIRECTORY).address !== plan.addresses[0]
   const { argv, memberDirectory } = await prepareStore({ directory: STORE_DIRECTORY, ...plan, signal })
   if (isNew) report.changed(`created the store in ${STORE_DIRECTORY}`)
   else if (!setup.isRepeated) report.note(`using the store in ${STORE_DIRECTORY}, with its network and its token`)
+  if (hasMoved) report.changed(`gave the store the address ${plan.addresses[0]}; repeat join on the other hosts`)
   const user = await storeUser()
   if (user !== null) await run(['chown', '-R', `${user.uid}:${user.gid}`, memberDirectory])
-  // etcd before 3.5 refuses to start on arm64 without it.
-  const variables = process.arch === 'arm64' ? { ETCD_UNSUPPORTED_ARCH: 'arm64' } : {}
-  const service: Service = { name: STORE_SERVICE, argv, variables, user }
+  const service: Service = { name: STORE_SERVICE, argv, variables: {}, user }
   await setup.start(service, () => storeUnit(service, memberDirectory))
 }
 

@@ -1,5 +1,6 @@
 // `flannelette leave`: undoes what `init` or `join` has recorded. The store's data goes only on request.
 import { pluralize } from '../base/text.ts'
+import { refuseContainersInUse, removeContainerNetworks } from '../cni/containers/removal.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { otherNodes } from './node-removal.ts'
 import { exclusively, SetupRecord, setupError } from './record.ts'
@@ -31,11 +32,13 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
     if (options !== null && record?.kind.role === 'first' && !request.isForced) refuseWhileUsed(await otherNodes(options))
+    if (options !== null) await refuseContainersInUse(options.stateDirectory)
     const parts = [
       ...(record === null ? [] : ['cut the containers of this host off the network']),
       ...(deletesStore ? ['delete the store with all leases and its CA'] : []),
     ]
     if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
+    for (const line of options === null ? [] : await removeContainerNetworks(options)) request.report.changed(line)
     const context = { ...request, services: record?.kind.manager === 'systemd' ? new Systemd() : new Foreground() }
     await record?.undo('all', async (change) => (change.kind === 'store' ? undefined : undoChange(change, context)))
     if (deletesStore) await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)

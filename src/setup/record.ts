@@ -29,7 +29,17 @@ export type Change = { readonly target: string } & (
   | { readonly kind: 'node'; readonly netfilter: readonly string[] | null }
 )
 
-const KINDS: readonly Change['kind'][] = ['directory', 'store', 'enabled', 'started', 'file', 'block', 'setting', 'node']
+/** The fields that each kind has besides its target. */
+const FIELDS: Readonly<Record<Change['kind'], readonly string[]>> = {
+  directory: [],
+  store: [],
+  enabled: [],
+  started: [],
+  file: ['previous'],
+  block: ['previous', 'mode'],
+  setting: ['previous'],
+  node: ['netfilter'],
+}
 const ROLES = ['first', 'joined', 'external'] as const
 const MANAGERS = ['systemd', 'foreground'] as const
 
@@ -120,7 +130,8 @@ export class SetupRecord {
 }
 
 function isChange(value: unknown): value is Change {
-  return isJsonObject(value) && typeof value.target === 'string' && KINDS.some((kind) => kind === value.kind)
+  if (!isJsonObject(value) || typeof value.target !== 'string') return false
+  return Object.entries(FIELDS).some(([kind, fields]) => kind === value.kind && fields.every((name) => name in value))
 }
 
 export function setupError(message: string, remedy: string): FlanneletteError {

@@ -2,6 +2,7 @@
 // leads to the first host, and a host without a default route its only interface.
 import { lookup } from 'node:dns/promises'
 import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
+import { DEVICE_ALIAS } from '../host/routes/route-entry.ts'
 import { usableAddresses } from '../host/underlay/addresses.ts'
 import { hasCarrier, isLoopback } from '../host/underlay/topology.ts'
 import type { NodeOptions } from './node-options.ts'
@@ -10,7 +11,7 @@ import type { NodeOptions } from './node-options.ts'
 export async function readInterfaces(): Promise<{ name: string; addresses: string[] }[]> {
   const links = await showJson<LinkInfo>('ip', ['address', 'show'])
   return links
-    .filter((link) => hasCarrier(link) && !isLoopback(link))
+    .filter((link) => hasCarrier(link) && !isLoopback(link) && link.ifalias !== DEVICE_ALIAS)
     .map((link) => ({
       name: link.ifname,
       addresses: usableAddresses(link).flatMap(({ family, local }) => (family === 'inet' ? [local] : [])),

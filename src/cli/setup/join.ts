@@ -26,7 +26,7 @@ export function joinCommand(writers: Writers): CliCommand {
       if (address === undefined && (flags.token ?? flags.tokenFile) !== undefined) {
         throw usageError('join has a token, but no address', 'flannelette token on the first host prints the command')
       }
-      const server = address === undefined ? null : { address, token: await readToken(flags, process.env) }
+      const server = address === undefined ? null : { address, token: readToken(flags, process.env) }
       delete process.env.FLANNELETTE_TOKEN
       const request = setupRequestOf(flags, writers)
       await finishSetup(await joinNetwork(request, server), request, writers, { command: 'join', form: flags.output })

@@ -27,7 +27,7 @@ export function leaveCommand({ out, err }: Writers): CliCommand {
     .example('flannelette leave --yes --delete-store', 'on the first host, after all others: end the network')
     .exitCodes({
       ok: 'done, also when nothing was set up or the store is away',
-      failed: 'other nodes use the store of this host; or a step failed, at which the next leave goes on',
+      failed: 'containers or other nodes need this host; or a step failed, at which the next leave goes on',
       notPermitted: 'not run as root',
     })
     .option('-y, --yes', 'do not ask')

@@ -7,6 +7,7 @@ export const STORE_SERVICE = 'flannelette-etcd'
 export interface Service {
   readonly name: string
   readonly argv: readonly string[]
+  /** For the foreground: a unit names its environment file. */
   readonly variables: Readonly<Record<string, string>>
   /** `null` for root. */
   readonly user: { readonly name: string; readonly uid: number; readonly gid: number } | null

@@ -16,11 +16,7 @@ function unitWord(word: string): string {
 }
 
 /** @param directory all that etcd writes */
-export function storeUnit({ argv, variables, user }: Service, directory: string): string {
-  const settings = [
-    ...(user === null ? [] : [`User=${user.name}`]),
-    ...Object.entries(variables).map(([name, value]) => `Environment=${name}=${value}`),
-  ]
+export function storeUnit({ argv, user }: Service, directory: string): string {
   return `${HEADER}[Unit]
 Description=etcd of the flannelette network
 Wants=network-online.target
@@ -31,7 +27,8 @@ StartLimitIntervalSec=0
 [Service]
 # With Type=notify a member without a quorum would delay the daemon, which forwards without its store.
 Type=exec
-${[...settings, `ExecStart=${argv.map(unitWord).join(' ')}`].join('\n')}
+User=${user?.name ?? 'root'}
+ExecStart=${argv.map(unitWord).join(' ')}
 Restart=on-failure
 RestartSec=2
 LimitNOFILE=65536

@@ -64,7 +64,11 @@ test('no command is missing here', async () => {
   // test/long/lab/bench.long.test.ts has the results of bench, test/long/store/etcd-v2.long.test.ts those of migrate.
   // test/long/backends/cloud-faults.long.test.ts has those of a cloud's routes.
   // test/netns/host/attach.test.ts has those of attach and detach, test/long/package/two-hosts.long.test.ts of podman-network.
+  // test/long/setup/init-join-leave.long.test.ts has those of these three commands.
   const lines = [
+    'init',
+    'join',
+    'leave',
     'attach',
     'detach',
     'podman-network',

@@ -1,0 +1,181 @@
+// The store of `init` with a real etcd: who may do what, the token, and each refusal of `join`.
+import { once } from 'node:events'
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { createServer as createTcpServer, type Server } from 'node:net'
+import { createServer } from 'node:tls'
+import { expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/base/clock.ts'
+import { type FlanneletteError, inOneLine } from '../../../src/base/errors.ts'
+import { tokenCommand } from '../../../src/cli/token.ts'
+import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
+import { clientOptions, putConfigIfAbsent } from '../../../src/setup/store/access.ts'
+import { certifyMember, createCa } from '../../../src/setup/store/certificates.ts'
+import { type JoinRequest, verifyJoin } from '../../../src/setup/store/join.ts'
+import { readStoreRecord, storePaths } from '../../../src/setup/store/layout.ts'
+import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
+import { formatToken, parseToken, pinOf } from '../../../src/setup/store/token.ts'
+import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
+import { freePort } from '../../support/etcd/etcd-server.ts'
+import { createOwnStore, etcdctlAsRoot, freePortPair, shellLine } from '../../support/etcd/own-store.ts'
+import { A, B, collectNews, request, subnetsOf } from '../../support/etcd/store-harness.ts'
+import { RecordingLog } from '../../support/host/recording-log.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
+
+const DAY_MS = 86_400_000
+
+function refusalOf(join: JoinRequest): Promise<string> {
+  return verifyJoin(join).then(
+    () => 'joined',
+    (error: FlanneletteError) => `${error.code}: ${inOneLine(error)}`,
+  )
+}
+
+async function listening(server: Server, port: number): Promise<string> {
+  onTestFinished(() => void server.close())
+  await once(server.listen(port, '127.0.0.1'), 'listening')
+  return `127.0.0.1:${port}`
+}
+
+test('a node reads the config and writes leases, the token only admits, and a stranger gets no key', async () => {
+  const { directory, ca, access, address, token, member, provision } = await createOwnStore()
+  expect(await verifyJoin({ address, token })).toEqual({ ...access, networkConfig: CONFIG })
+  const { secret } = parseToken(token)
+  const lease = `${PREFIX}/subnets/10.244.9.0-24`
+  const calls = [
+    `get ${PREFIX}/config`,
+    `get --prefix ${PREFIX}/subnets`,
+    `put ${lease} x`,
+    `del ${lease}`,
+    `put ${PREFIX}/config x`,
+    `put ${PREFIX}/subnets-2 x`,
+    'get /flannelette/node-password',
+    'user add other:word',
+  ]
+  const allowedFor = (user: string) =>
+    calls.filter((call) => {
+      const { code, text } = shellLine(`etcdctl --endpoints ${access.endpoints[0]} --cacert ${ca} ${user} ${call}`)
+      if (code !== 0) expect(text).toMatch(/permission denied|user name is empty/)
+      return code === 0
+    })
+  expect(allowedFor(`--user node:${access.password}`)).toEqual(calls.slice(0, 4))
+  expect(allowedFor(`--user join:${secret}`)).toEqual(['get /flannelette/node-password'])
+  expect(allowedFor('')).toEqual([])
+
+  // The config in force stays, also for a user who cannot write it.
+  expect((await provision('{}')).networkConfig).toBe(CONFIG)
+  expect(await putConfigIfAbsent(clientOptions(access), '{}')).toBe(CONFIG)
+  expect(etcdctlAsRoot(directory, `del ${PREFIX}/config`).code).toBe(0)
+  await expect(putConfigIfAbsent(clientOptions(access), '{}')).rejects.toThrow(/cannot write .*permission denied/)
+  expect(await refusalOf({ address, token })).toMatch(/^config-missing: /)
+
+  const files = readdirSync(directory, { recursive: true, encoding: 'utf8' }).map((name) => `${directory}/${name}`)
+  const outsideData = files.filter((path) => !path.startsWith(`${storePaths(directory).data}/`))
+  expect(outsideData.filter((path) => (statSync(path).mode & 0o077) !== 0)).toEqual([])
+  for (const word of [secret, access.password, readStoreRecord(directory).rootPassword]) {
+    expect(member.log + readFileSync(storePaths(directory).config, 'utf8')).not.toContain(word)
+  }
+})
+
+test('join names what is wrong, and a replaced token leaves the nodes alone', async () => {
+  const { directory, access, address, token, plan } = await createOwnStore()
+  const revision = () => /"revision":(\d+)/.exec(etcdctlAsRoot(directory, 'get x -w json').text)![1]
+  const before = revision()
+  const off = (ms: number) => refusalOf({ address, token, clock: { wallMs: () => Date.now() + ms } })
+  expect(await off(DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d ahead of that of 127/)
+  expect(await off(-DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d behind that of 127/)
+  expect(await off(-600_000)).toBe('joined')
+  expect(await refusalOf({ address: `127.0.0.1:${await freePort()}`, token })).toMatch(/: the port is closed; /)
+  expect(await refusalOf({ address: `127.0.0.2:${plan.port}`, token })).toMatch(/not valid for 127.0.0.2.*127.0.0.1/)
+  const plain = createTcpServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 400 Bad Request\r\n\r\n').resume())
+  expect(await refusalOf({ address: await listening(plain, await freePort()), token })).toMatch(/no TLS connection/)
+  for (const host of ['localhost', '[::1]']) {
+    expect(await refusalOf({ address: `${host}:${plan.port}`, token })).toMatch(/^joined$|the port is closed|no route/)
+  }
+  expect(revision()).toBe(before)
+
+  const store = openEtcdStore(clientOptions(access), { clock: systemClock(), log: new RecordingLog(), random: Math.random })
+  onTestFinished(() => store.close())
+  const lease = await store.acquire(request(A))
+  const printed: string[] = []
+  const output = { out: (text: string) => printed.push(text), err: () => {} }
+  for (const words of [[], ['--replace', '-q']]) await tokenCommand(output, directory).parseAsync(words, { from: 'user' })
+  expect(printed[0]).toBe(`flannelette join ${address} --token ${token}\n`)
+  expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* but the token was replaced; /)
+  expect(await verifyJoin({ address, token: printed[1]!.trim() })).toMatchObject(access)
+  expect((await store.renew(lease)).revision).toBeGreaterThan(lease.revision)
+})
+
+test('a server of another CA gets no byte, also if it sends the pinned CA along', async () => {
+  const pinned = temporaryDirectory()
+  const other = temporaryDirectory()
+  for (const directory of [pinned, other]) await createCa(directory)
+  await certifyMember(other, other, ['127.0.0.1'])
+  const read = (path: string) => readFileSync(path, 'utf8')
+  const token = formatToken({ pin: pinOf(read(storePaths(pinned).ca)), secret: 'a'.repeat(32) })
+  const { memberKey, memberChain } = storePaths(other)
+  const received: Buffer[] = []
+  for (const cert of [read(memberChain), read(memberChain) + read(storePaths(pinned).ca)]) {
+    const server = createServer({ key: read(memberKey), cert }, (socket) => {
+      socket.on('data', (data: Buffer) => received.push(data)).on('error', () => {})
+    })
+    const address = await listening(server, await freePort())
+    expect(await refusalOf({ address, token })).toMatch(/^store-refused: the server at .* so no secret was sent; /)
+  }
+  expect(received).toEqual([])
+})
+
+test('a repetition keeps the token, and lost data do not become an open etcd', async () => {
+  const { directory, plan, member, provision, token } = await createOwnStore()
+  await member.stop()
+  await prepareStore({ ...plan, addresses: ['127.0.0.2'], port: 1 })
+  member.start()
+  const again = await provision()
+  expect([again.address, again.token]).toEqual([`127.0.0.2:${plan.port}`, token])
+  expect(await refusalOf(again)).toBe('joined')
+
+  await member.stop()
+  rmSync(storePaths(directory).data, { recursive: true })
+  member.start()
+  expect(await member.exitCode()).toBe(1)
+  await expect(prepareStore(plan)).rejects.toThrow(/store.json exists without .*data$/)
+})
+
+test('a first start that fails quotes etcd, and leaves no store', async () => {
+  const directory = `${temporaryDirectory()}/store`
+  const port = await freePortPair()
+  await listening(createTcpServer(), port + 1)
+  const failed = prepareStore({ directory, etcd: findEtcd(), addresses: ['127.0.0.1'], port })
+  await expect(failed).rejects.toThrow(/^etcd ended at its start: .*address already in use/)
+  expect(() => readStoreRecord(directory)).toThrow(/^this host has no store/)
+})
+
+test('names travel beside the leases, and a role without rights on them loses nothing else', async () => {
+  const { directory, access } = await createOwnStore()
+  const log = new RecordingLog()
+  const open = (hostName: string) => {
+    const store = openEtcdStore(clientOptions(access), { clock: systemClock(), log, random: Math.random, hostName })
+    const { news, stop } = collectNews(store)
+    onTestFinished(() => stop().then(() => store.close()))
+    return { store, news, names: () => [...store.hostNames!.values()] }
+  }
+  const root = (words: string) => etcdctlAsRoot(directory, words).text.trim()
+  root(`put ${PREFIX}/names/192.0.2.9 "$(printf 'a\\033[2J')"`)
+  const first = open('db1')
+  const second = open('web1')
+  await first.store.acquire(request(A, '10.244.1.0/24'))
+  const lease = await second.store.renew(await second.store.acquire(request(B, '10.244.2.0/24')))
+  await expect.poll(first.names).toEqual(['db1', 'web1'])
+  expect(root(`get --prefix ${PREFIX}/subnets`)).not.toMatch(/db1|web1/)
+  expect(root('lease list')).toMatch(/^found 2 leases/)
+  await second.store.release(lease)
+  await expect.poll(first.names).toEqual(['db1'])
+  expect(root('lease list')).toMatch(/^found 1 leases/)
+
+  root(`role revoke-permission node --prefix ${PREFIX}/names/`)
+  const third = open('web2')
+  await expect.poll(() => subnetsOf(third.news.at(-1))).toEqual(['10.244.1.0/24'])
+  await second.store.acquire(request(B, '10.244.2.0/24'))
+  await expect.poll(() => subnetsOf(third.news.at(-1))).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
+  expect([third.names(), third.news.filter(({ type }) => type !== 'snapshot')]).toEqual([[], []])
+  expect(log.of('name-unpublished')).toHaveLength(1)
+})

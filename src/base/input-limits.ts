@@ -23,6 +23,7 @@ function ofBytes(noun: string, most: number, remedy = WRONG_FILE): InputLimit {
 export const INPUT_LIMITS = {
   networkConfig: ofBytes('a network config', 256 * KIB),
   leaseValue: ofBytes('a lease value', 64 * KIB, 'delete the lease, or restart the node that holds it'),
+  hostName: { noun: 'the name of a host', most: 253, unit: 'characters', remedy: 'give a shorter one' },
   etcdV2Answer: ofBytes("an answer of etcd's API v2", 64 * MIB, 'check --etcd-endpoints and --etcd-prefix'),
   subnetFile: ofBytes('a subnet.env', 64 * KIB),
   kubeconfig: ofBytes('a kubeconfig', 4 * MIB, ONE_CONTEXT),

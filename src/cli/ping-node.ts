@@ -31,11 +31,11 @@ interface Flags {
 export function pingNodeCommand(exit: (code: number) => void): CliCommand {
   return new CliCommand('ping')
     .description('check the path to another node, layer by layer: lease, underlay, VTEP, sizes, pod side')
-    .example('flannelette ping 192.0.2.7', 'check a node by its public address')
+    .example('flannelette ping db1', 'check a node by the name that `status` shows')
     .example('flannelette ping 10.244.2.17 -c 20', 'check the node of a pod, with enough echo requests to show loss')
     .example('flannelette lab exec host1 -- flannelette ping host2', 'in a lab, hosts have names')
     .exitCodes({ ok: 'no step failed', failed: 'a step failed', timeout: 'the time limit is reached' })
-    .argument('<node>', 'name of a Kubernetes Node, public address, subnet, or an address in the subnet')
+    .argument('<node>', 'name, public address, subnet, or an address in the subnet')
     .option('-c, --count <n>', 'echo requests at each step (1-1000)', wholeNumber, 3)
     .optionAlias('-n <n>', 'count') // the flag of version 0.1.0
     .addOption(
@@ -105,7 +105,7 @@ function unknownNode(word: string, names: readonly string[]): FlanneletteError {
   const remedy =
     names.length > 0
       ? `give an address or one of ${names.join(', ')}`
-      : 'give a public address, a subnet, or an address in it; names of a lab are known on its hosts: flannelette lab exec host1 -- …'
+      : 'give a public address, a subnet, an address in it, or a name that flannelette status shows'
   return usageError(`"${word}" does not belong to any node`, remedy)
 }
 

@@ -13,6 +13,8 @@ import {
   type WorkerDriver,
 } from '../../dataplane/index.ts'
 import { FlanneletteError, usageError } from '../base/errors.ts'
+import { isHostName } from '../base/host-name.ts'
+import { formatLimit } from '../base/input-limits.ts'
 import type { LogFormat } from '../base/log-line.ts'
 import { type EtcdOptions, etcdOptions } from './etcd-options.ts'
 import { type Flag, KUBERNETES_FLAGS } from './flag-table.ts'
@@ -49,6 +51,8 @@ export interface RunOptions extends UnderlayOptions {
   readonly etcd: EtcdOptions
   /** `null` with another store, beside which its flags may have any value. */
   readonly kubernetes: KubernetesOptions | null
+  /** Absent: the name that the kernel has. */
+  readonly hostName?: string
   readonly subnetFile: string
   /** Absent: the file is not written. */
   readonly dockerOptsFile?: string
@@ -122,6 +126,7 @@ export function runOptions(values: FlagValues): RunOptions {
     etcd,
     kubernetes: store === 'kubernetes' ? kubernetesOptions(values) : null,
     ...underlayOptions(values),
+    ...hostNameOption(values),
     subnetFile: values.text('subnet-file'),
     ...(values.last('docker-opts-file') === null ? {} : { dockerOptsFile: values.text('docker-opts-file') }),
     stateDirectory: values.text('state-dir'),
@@ -345,6 +350,14 @@ function refuseOuterDf(dataplane: DataplaneKind, driver: WorkerDriver): void {
     `--driver ${driver} cannot set DF on tunnel packets`,
     'leave --outer-df out, or use --driver offload or plain',
   )
+}
+
+function hostNameOption(values: FlagValues): Pick<RunOptions, 'hostName'> {
+  const given = values.last('host-name')
+  if (given === null) return {}
+  if (isHostName(given.text)) return { hostName: given.text }
+  const remedy = `give at most ${formatLimit('hostName')}: letters, digits, dots and hyphens, and not an address`
+  throw usageError(`${given.asWritten} is not the name of a host`, remedy)
 }
 
 function parseHostName({ text, asWritten }: GivenValue): string {

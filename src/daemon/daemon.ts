@@ -1,5 +1,8 @@
 // `flannelette run` as a process: the only place that names concrete stores and dataplanes, and that handles signals.
+import { hostname } from 'node:os'
 import { resolve } from 'node:path'
+import { LAB_HOST_VARIABLE } from '../model/status/launch.ts'
+import { isHostName } from '../base/host-name.ts'
 import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { formatAddress } from '../../dataplane/index.ts'
@@ -332,22 +335,26 @@ async function interruption(signal: Promise<string>): Promise<never> {
 }
 
 /** @throws FlanneletteError `usage` for a store that this version does not know */
-export async function openStore({ store, etcd, kubernetes }: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
+export async function openStore(options: RunOptions, log: Log, clock: Clock): Promise<LeaseStore> {
+  const { store, etcd, kubernetes } = options
+  // The hosts of a lab share the hostname of their machine.
+  const hostName = options.hostName ?? process.env[LAB_HOST_VARIABLE]?.split('/')[1] ?? hostname()
+  const tools = { clock, log, random: Math.random, hostName: isHostName(hostName) ? hostName : null }
   if (store === 'etcd') {
     // Its client is large: other daemons do not load it.
     const { openEtcdStore } = await import('./store/etcd/etcd-store.ts')
-    return openEtcdStore(etcd, { clock, log, random: Math.random })
+    return openEtcdStore(etcd, tools)
   }
   if (kubernetes !== null) {
     const { openKubernetesStore } = await import('./store/kubernetes/kubernetes-store.ts')
-    return openKubernetesStore(kubernetes, { clock, log, random: Math.random })
+    return openKubernetesStore(kubernetes, tools)
   }
   const directory = /^file:(.+)$/.exec(store)?.[1]
   if (directory === undefined) {
     const remedy = 'use --store etcd, --store kubernetes, or --store file:DIRECTORY'
     throw new FlanneletteError('usage', `--store ${store} is not known`, { remedy })
   }
-  return new FileStore(resolve(directory), { clock, log, random: Math.random })
+  return new FileStore(resolve(directory), tools)
 }
 
 function backendHost(

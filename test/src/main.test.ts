@@ -110,7 +110,7 @@ test('every flag of flannel arrives', async () => {
 
 test('every flag that flannel does not have arrives', async () => {
   const options = await optionsOf(`
-    --store=file:/s --state-dir=/d --dataplane=kernel --source-check=off --udp-checksum=off
+    --store=file:/s --host-name=db1 --state-dir=/d --dataplane=kernel --source-check=off --udp-checksum=off
     --source-allow=10.8.1.1/16 --source-allow=fd00:8::1/64 --workers=2 --source-ports=1
     --driver=plain --udp-gso=on --tun-offload=off --on-exit=remove --log-format=json -v
     --metrics-address=:9401 --metrics-peers=off --api-socket=/run/x.sock --docker-opts-file=/o
@@ -119,6 +119,7 @@ test('every flag that flannel does not have arrives', async () => {
   expect(options).toEqual({
     ...DEFAULTS,
     store: 'file:/s',
+    hostName: 'db1',
     stateDirectory: '/d',
     dockerOptsFile: '/o',
     cloudResyncSeconds: 120,
@@ -227,6 +228,7 @@ test.each([
   ['run --store file:/x --workers 0', /1 to 16/],
   ['run --store file:/x --source-ports 1.5', /1 to 256/],
   ['run --store file:/x --subnet-lease-renew-margin 0', /1 to 1439/],
+  ['run --host-name 192.0.2.1', /is not the name of a host; give at most 253 characters/],
   ['ping host9', /"host9" does not belong to any node; give a public address/],
   ['ping 192.0.2.2 --timeout 30x', /--timeout.*must be a duration/],
   ['ping 192.0.2.2 --timeout 25h', /at most 24h/],

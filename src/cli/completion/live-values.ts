@@ -4,6 +4,8 @@ import { networkInterfaces } from 'node:os'
 import { currentLabHost, type LabState, labNames, readLabState } from '../../lab/lab-state.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
+import { isHostName } from '../../base/host-name.ts'
+import { nameOfNode } from '../../model/status/node-names.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
 
 const SOURCES: Readonly<Record<string, (flags: TypedFlags) => Completion[] | Promise<Completion[]>>> = {
@@ -34,8 +36,14 @@ export async function liveValues(placeholder: string, flags: TypedFlags): Promis
 async function peers(flags: TypedFlags): Promise<Completion[]> {
   const labHost = currentLabHost()
   const directory = flags.get('state-dir') ?? labHost?.stateDirectory ?? (await selectDaemon()).stateDirectory
-  const addresses = readStatusFile(directory).peers.map(({ publicIp, subnet }): Completion => [publicIp, subnet])
-  return [...(labHost?.names ?? []), ...addresses]
+  const { peers: known } = readStatusFile(directory)
+  const names = new Map(labHost?.names)
+  for (const peer of known) {
+    const name = nameOfNode(peer)
+    // The shell must not get other characters from a store.
+    if (name !== undefined && isHostName(name)) names.set(name, peer.publicIp)
+  }
+  return [...names, ...known.map(({ publicIp, subnet }): Completion => [publicIp, subnet])]
 }
 
 /** Returns a source that lists parts of the lab which the command line is about. Only such a Tab loads the lab's code. */

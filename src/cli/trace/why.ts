@@ -1,6 +1,6 @@
 // `flannelette why FROM TO`: would a packet and its reply arrive, and if not, what stops them?
 import { Option } from 'commander'
-import { EXIT, usageError } from '../../base/errors.ts'
+import { EXIT } from '../../base/errors.ts'
 import { terminalOf } from '../../base/terminal.ts'
 import { DEFAULT_STATE_DIRECTORY } from '../../config/flag-table.ts'
 import { currentLabHost, labNames, refuseWhyIfOff } from '../../lab/lab-state.ts'
@@ -31,25 +31,22 @@ export function whyCommand({ out }: Writers, exit: (code: number) => void): CliC
       unreachable: 'there is no status of a daemon',
       notPermitted: 'not permitted',
     })
-    .argument('<from>', 'source address, or a pod or host of a lab')
-    .argument('<to>', 'destination address, or a pod or host of a lab')
+    .argument('<from>', 'source: an address, the name of a node, or a pod of a lab')
+    .argument('<to>', 'destination: an address, the name of a node, or a pod of a lab')
     .option('--tcp <port>', 'a TCP connection to this port, in place of a ping', wholeNumber)
     .addOption(new Option('--udp <port>', 'a UDP datagram to this port').argParser(wholeNumber).conflicts('tcp'))
     .option('--size <bytes>', 'bytes of the IP packet with its headers, in both directions', wholeNumber)
     .option('--may-fragment', 'allow fragmentation: DF is clear')
-    .option('-6', 'use the IPv6 addresses of pods and hosts of a lab')
+    .option('-6', 'use the IPv6 addresses of nodes and pods that are given by name')
     .addOption(new Option('--name <lab>', 'name of the lab; needed only if several are up').conflicts('stateDir'))
     .option('--state-dir <path>', `state directory of the daemon (default: ${DEFAULT_STATE_DIRECTORY})`)
     .option('--html <file>', 'also write the answer as a self-contained web page')
     .outputForms()
     .action(async (from: string, to: string, flags: Flags) => {
-      const name = [from, to].find((word) => addressIn(word) === null)
-      if (name !== undefined && (flags.stateDir !== undefined || labNames().length === 0)) {
-        throw usageError(`"${name}" is not an address`, 'give two addresses; names are known only in a lab')
-      }
+      const hasName = [from, to].some((word) => addressIn(word) === null)
       const labHost = currentLabHost()
       if (labHost !== null) refuseWhyIfOff(labHost.lab)
-      const isLab = name !== undefined || flags.name !== undefined
+      const isLab = flags.name !== undefined || (hasName && flags.stateDir === undefined && labNames().length > 0)
       const answer = isLab
         ? await askNamedLab(from, to, flags)
         : await askNode(await chooseStateDirectory(flags.stateDir), from, to, flags)

@@ -3,6 +3,7 @@ import { formatPrefix } from '../../../dataplane/index.ts'
 import type { History } from '../../model/api/history.ts'
 import { type Lease, leaseKey, nameOf } from '../../model/lease/lease.ts'
 import type { LeaseReport } from '../../model/lease/lease-manager.ts'
+import type { HostNames } from '../../model/lease/lease-store.ts'
 import type { LeaseConflict, LeftOutPeer } from '../../model/lease/peer-selection.ts'
 import { TableHistory } from '../../model/lease/table-history.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
@@ -32,6 +33,7 @@ export interface StoreReport {
   readonly isReachable: boolean
   /** Why the store is unreachable, or what a start waits for although it answers; else empty. */
   readonly why: string
+  readonly hostNames?: HostNames | undefined
 }
 
 export interface PeersReport {

@@ -33,9 +33,9 @@ export class StoreContact {
   }
 
   report(): StoreReport {
-    const { name, client } = this.#store
+    const { name, client, hostNames } = this.#store
     const why = this.#error?.message ?? (this.#isReachable ? '' : 'not asked yet')
-    return { name, client, isReachable: this.#isReachable, why }
+    return { name, client, isReachable: this.#isReachable, why, hostNames }
   }
 
   conditions(hasLease: boolean): readonly Condition[] {

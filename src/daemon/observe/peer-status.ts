@@ -21,7 +21,7 @@ const vniOf = memoizeByObject(
 
 /** Returns the status of each peer of the forwarding table, in address order. */
 export function peerStatuses(
-  { peers: { peers }, backend, node }: NodeReport,
+  { peers: { peers }, backend, node, store }: NodeReport,
   clock: Clock,
   watch: PeerWatch,
 ): PeerStatus[] {
@@ -63,7 +63,7 @@ export function peerStatuses(
     const inTraffic = seen.length === 0 ? null : trafficStatus(seen.reduce(sumTraffic))
     const fields = { subnet, ipv6Subnet, publicIp, publicIpv6, backendType, vtepMac, expiresAt, revision }
     const ofTunnel = sessions === undefined ? differingVni(lease, node?.vni ?? 0) : sessionsField(sessions)
-    return Object.assign(fields, nameField(lease), ofTunnel, {
+    return Object.assign(fields, nameField(lease, store.hostNames), ofTunnel, {
       state,
       traffic: inTraffic,
       pathMtu,

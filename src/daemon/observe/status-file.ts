@@ -19,7 +19,7 @@ import { peerConditions } from '../../model/status/peer-paths.ts'
 import { PeerWatch } from '../../model/status/peer-watch.ts'
 import { unreadableLeases } from '../../model/status/unreadable-leases.ts'
 import { type LocalNode, type LocalTunnel, localNetworks, networkFor } from '../backend/node.ts'
-import type { NodeReport } from '../node/node-report.ts'
+import type { NodeReport, StoreReport } from '../node/node-report.ts'
 import type { HealthWatch } from './health.ts'
 import { peerStatuses } from './peer-status.ts'
 
@@ -72,13 +72,13 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     },
     node: node === null ? null : nodeStatus(node),
     ...(backend.wireguard === undefined ? {} : { wireguard: backend.wireguard.status }),
-    lease: report.lease === null ? null : ownLeaseStatus(report.lease, clock),
+    lease: report.lease === null ? null : ownLeaseStatus(report.lease, store, clock),
     generation: peers.generation,
     peers: peerStatuses(report, clock, watch),
     pendingPeers: peers.pendingCount,
     keepaliveSeconds: watch.keepaliveMs / 1000,
     leftOut: peers.leftOut.map(({ lease, subnet, reason, detail }) => {
-      return { subnet, publicIp: identityInWords(lease.attributes), ...nameField(lease), reason, detail }
+      return { subnet, publicIp: identityInWords(lease.attributes), ...nameField(lease, store.hostNames), reason, detail }
     }),
     conflicts: peers.conflicts.map(describeConflict),
     unreadableLeases: unreadableLeases(report.lease?.unreadable ?? []),
@@ -95,9 +95,9 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
   return { ...status, ...conditionStatuses(all) }
 }
 
-function ownLeaseStatus({ lease, state, renewedWallMs, renewalDueInMs }: LeaseReport, clock: Clock) {
+function ownLeaseStatus({ lease, state, renewedWallMs, renewalDueInMs }: LeaseReport, store: StoreReport, clock: Clock) {
   const renewsAt = isoOrNull(toWallSecond(clock, renewalDueInMs))
-  return { ...leaseStatus(lease), state, renewedAt: isoOrNull(renewedWallMs), renewsAt }
+  return { ...leaseStatus(lease), ...nameField(lease, store.hostNames), state, renewedAt: isoOrNull(renewedWallMs), renewsAt }
 }
 
 /** Faults, keepalives, a missing answer and the limit of a path change with time alone. */

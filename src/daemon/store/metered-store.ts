@@ -52,6 +52,10 @@ export class MeteredStore implements LeaseStore {
     return [...this.#counts].map(([operation, count]) => ({ operation, ...count }))
   }
 
+  get hostNames(): LeaseStore['hostNames'] {
+    return this.#store.hostNames
+  }
+
   /** Wall clock, milliseconds; `null` before the first. */
   get lastSuccessWallMs(): number | null {
     return this.#lastSuccessWallMs

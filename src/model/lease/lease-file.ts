@@ -1,9 +1,11 @@
 // A lease as the text of a file: flannel's value on the first line, expiry and revision on the second. The file store and
 // the state directory use this format.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { parseJsonObject } from '../../base/json-object.ts'
 import { parseJson } from '../../config/json-document.ts'
 import { JsonFields } from '../../config/json-fields.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue } from './flannel-json.ts'
+import { isHostName } from '../../base/host-name.ts'
 import { type Lease, type LeaseKey, MOST_NODE_ADDRESSES } from './lease.ts'
 
 /** The same instant as an expiry, on the boot clock, which operators cannot set. */
@@ -19,10 +21,11 @@ export const LARGEST_REVISION = 2 ** 50
 const LATEST_BOOT_MS = 1e14
 
 /** Returns flannel's value, byte for byte, and a second line with expiry and revision. */
-export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null): string {
+export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null, hostName: string | null = null): string {
   const meta = {
     Expires: lease.expiresAtMs === null ? null : new Date(lease.expiresAtMs).toISOString(),
     Revision: lease.revision,
+    Host: hostName ?? undefined,
     Node: lease.nodeName,
     NodeAddresses: lease.nodeAddresses?.map(formatAddress).join(),
     ...(boot === null ? {} : { Boot: boot.bootId, ExpiresAtBootMs: Math.round(boot.atBootMs) }),
@@ -30,8 +33,11 @@ export function formatLeaseFile(lease: Lease, boot: BootExpiry | null = null): s
   return `${formatLeaseValue(lease.attributes)}\n${JSON.stringify(meta)}\n`
 }
 
-/** The lease, and its expiry on the boot clock if the file has one. @throws JsonProblem */
-export function parseLeaseFile(key: LeaseKey, text: string): { lease: Lease; boot: BootExpiry | null } {
+/** The lease, with its expiry on the boot clock and the name of its host if the file has them. @throws JsonProblem */
+export function parseLeaseFile(
+  key: LeaseKey,
+  text: string,
+): { lease: Lease; boot: BootExpiry | null; hostName?: string } {
   const [value = '', meta = ''] = text.split('\n')
   const attributes = parseLeaseValue(value)
   if (meta.trim() === '') return { lease: makeLease(key, attributes, null, 0), boot: null }
@@ -49,5 +55,7 @@ export function parseLeaseFile(key: LeaseKey, text: string): { lease: Lease; boo
   const bootId = fields.get('Boot', 'string') ?? ''
   const atBootMs = fields.get('ExpiresAtBootMs', 'integer') ?? 0
   if (Math.abs(atBootMs) > LATEST_BOOT_MS) throw fields.refusal('ExpiresAtBootMs', 'is out of range')
-  return { lease, boot: bootId === '' ? null : { bootId, atBootMs } }
+  const hostName = parseJsonObject(meta)?.Host
+  const named = typeof hostName === 'string' && isHostName(hostName) ? { hostName } : {}
+  return { lease, boot: bootId === '' ? null : { bootId, atBootMs }, ...named }
 }

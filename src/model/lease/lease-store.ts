@@ -9,11 +9,16 @@ import type { NetworkConfig } from '../../config/network-config.ts'
 import type { Assignment } from './assignment.ts'
 import type { Lease, LeaseAttributes, LeaseKey } from './lease.ts'
 
+/** Names by the identity of the node (`identityOf`). For operators only: any node can write any name, and two may be equal. */
+export type HostNames = ReadonlyMap<UnderlayAddress, string>
+
 export interface StoreOptions {
   readonly clock: Clock
   readonly log: Log
   /** Numbers in [0, 1), for the choice among free subnets and for pauses. */
   readonly random: () => number
+  /** The name to publish beside the own lease; `null` for none. Absent: the names of peers need not be read either. */
+  readonly hostName?: string | null
 }
 
 export interface AcquireRequest {
@@ -80,6 +85,8 @@ export interface LeaseStore {
   readonly hasLocalConfig?: boolean | undefined
   /** Longest pause of a start between two calls that are not answered, milliseconds. Default: 1000, as with flannel. */
   readonly longestRetryMs?: number | undefined
+  /** The names that the holders of the watched leases have published, as last read. Absent where leases have names. */
+  readonly hostNames?: HostNames | undefined
   /** Raw network config JSON. @throws FlanneletteError `config-missing` (retryable), `store-unreadable` (retryable) */
   readNetworkConfig(): Promise<string>
   /**

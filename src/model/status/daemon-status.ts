@@ -104,6 +104,7 @@ export interface DaemonStatus {
     readonly subnet: string
     readonly publicIp: string
     readonly nodeName?: string
+    readonly hostName?: string
     readonly reason: string
     readonly detail: string
   }[]

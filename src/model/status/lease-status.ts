@@ -1,7 +1,8 @@
 // A lease in the status document: text and ISO 8601 in place of numbers.
 import { formatIpv6, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-import { identityInWords, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
+import { identityInWords, identityOf, type Lease, nameOf, tunnelFor } from '../lease/lease.ts'
+import type { HostNames } from '../lease/lease-store.ts'
 
 export interface LeaseStatus {
   /** The IPv4 subnet; for a lease without one, the IPv6 subnet. */
@@ -20,6 +21,8 @@ export interface LeaseStatus {
   readonly revision: number
   /** Name of the Kubernetes Node; absent with other stores. */
   readonly nodeName?: string
+  /** With other stores, the name that the host has published; absent without one, as for flanneld. Not unique. */
+  readonly hostName?: string
 }
 
 /** Memoized by lease, which is immutable: formatting ten thousand leases takes a tenth of a second. */
@@ -41,9 +44,14 @@ export const leaseStatus = memoizeByObject((lease: Lease): LeaseStatus => {
   }
 })
 
-/** The field that names the holder of a lease in a status; no field where the store has no names. */
-export function nameField({ nodeName }: Lease): Pick<LeaseStatus, 'nodeName'> {
-  return nodeName === undefined ? {} : { nodeName }
+/** The field that names the holder of a lease in a status; no field for a holder without a name. */
+export function nameField(
+  { nodeName, attributes }: Lease,
+  hostNames?: HostNames,
+): Pick<LeaseStatus, 'nodeName' | 'hostName'> {
+  if (nodeName !== undefined) return { nodeName }
+  const hostName = hostNames?.get(identityOf(attributes))
+  return hostName === undefined ? {} : { hostName }
 }
 
 /** ISO 8601. */

@@ -1,4 +1,5 @@
 // A status report as text, on one screen; details only for items that need attention.
+import { nameOfNode } from './node-names.ts'
 import { table } from '../../base/table.ts'
 import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
 import { formatBytes, formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
@@ -115,7 +116,7 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
     return iso === null ? 'never' : `${formatSpan(nowMs - Date.parse(iso))} ago`
   }
   const hasPaths = listed.some(({ ways }) => ways != null)
-  const hasNames = listed.some(({ nodeName }) => nodeName !== undefined)
+  const hasNames = listed.some((peer) => nameOfNode(peer) !== undefined)
   const hasSessions = status.wireguard !== undefined
   // Omitted if no path is limited, which is the usual case.
   const limited = listed.some(({ pathMtu = null }) => pathMtu !== null)
@@ -138,7 +139,7 @@ function peersText({ daemon, status }: StatusReport, terminal: Terminal, nowMs: 
     const endpoints = sessions.flatMap(({ endpoint }) => endpoint ?? []).join(', ') || '-'
     const identity = hasSessions ? [endpoints, sessions[0]?.publicKey ?? '-'] : [vtepMac ?? '-']
     const cells = [
-      ...(hasNames ? [peer.nodeName ?? '-'] : []),
+      ...(hasNames ? [nameOfNode(peer) ?? '-'] : []),
       publicIp,
       subnet,
       ...(hasPaths ? [pathOf(peer)] : []),

@@ -25,6 +25,8 @@ const GRANTS: Readonly<Record<keyof typeof STORE_USERS, readonly Grant[]>> = {
     // flanneld lists and watches the leases without the final slash.
     ['Read', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets'))],
     ['Readwrite', keysUnder(keyUnder(NETWORK_PREFIX, 'subnets/'))],
+    // The name that a node writes with its lease.
+    ['Readwrite', keysUnder(keyUnder(NETWORK_PREFIX, 'names/'))],
   ],
 }
 

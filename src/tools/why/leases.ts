@@ -5,6 +5,7 @@ import { type BridgeFault, bridgeFaults } from '../../host/bridge-faults.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
 import { historyOfAddress } from '../../model/api/history.ts'
 import type { LeaseStatus } from '../../model/status/lease-status.ts'
+import { addressAndName } from '../../model/status/node-names.ts'
 import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets, subnetOf } from '../doctor/path.ts'
 import { addressValue, type Decision } from './course.ts'
@@ -63,9 +64,9 @@ export function lastChange({ name, history }: Stack, address: string): string[] 
 function nearestSubnets(peers: readonly LeaseStatus[], address: string): string[] {
   const value = addressValue(address)
   const subnets = peers
-    .flatMap(({ subnet, ipv6Subnet, publicIp }) => {
-      const text = familyOf(address) === 'ipv6' ? ipv6Subnet : subnet
-      return text === null ? [] : { last: lastAddress(subnetOf(text)!), text: `${text} at ${publicIp}` }
+    .flatMap((peer) => {
+      const text = familyOf(address) === 'ipv6' ? peer.ipv6Subnet : peer.subnet
+      return text === null ? [] : { last: lastAddress(subnetOf(text)!), text: `${text} at ${addressAndName(peer)}` }
     })
     .sort((a, b) => (a.last < b.last ? -1 : 1))
   const around = [subnets.findLast(({ last }) => last < value), subnets.find(({ last }) => last > value)]

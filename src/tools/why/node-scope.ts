@@ -2,7 +2,9 @@
 import { formatAddress } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { describeDecision } from '../../host/routes/route-lookup.ts'
+import { addressAndName, nameOfNode } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
+import type { PeerView } from '../doctor/node-view.ts'
 import { leaseSubnets } from '../doctor/path.ts'
 import { checkCloudRoutes, leavesForCloud } from './cloud.ts'
 import { type Course, forwarded, type ImaginedPacket } from './course.ts'
@@ -32,7 +34,8 @@ async function arrive(course: Course, stack: Stack, packet: ImaginedPacket, isOu
   }
   const link = linkNamed(stack, hop.device)!
   if (isOuter || !isOverlayDevice(stack, link)) {
-    course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}`)
+    const from = nodeNote('from', peerAt(stack, source))
+    course.at(stack.name, 'arrive').outOfSight(`assumed: the packet from ${source} arrives on ${hop.device}${from}`)
     checkDevice(course, stack, link)
     return { stack, packet, inputDevice: hop.device }
   }
@@ -57,6 +60,18 @@ function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPac
   return subnet && formatAddress(subnet.address)
 }
 
+/** Returns the peer with this address of a pod or of its host. */
+function peerAt(stack: Stack, address: string): PeerView | undefined {
+  const peers = stack.view?.peers ?? []
+  return peerHolding(stack, address) ?? peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(address))
+}
+
+/** ` (to the node db1)`; empty without a name. */
+function nodeNote(preposition: 'from' | 'to', peer: PeerView | undefined): string {
+  const name = peer && nameOfNode(peer)
+  return name === undefined ? '' : ` (${preposition} the node ${name})`
+}
+
 function leave(course: Course, departure: Departure): null {
   const { stack, packet, link, nextHop } = departure
   const { destination } = packet
@@ -71,12 +86,12 @@ function leave(course: Course, departure: Departure): null {
   if (leavesForCloud(departure)) {
     checkCloudRoutes(course, departure, holder)
   } else if (holder !== undefined && ![holder.publicIp, holder.publicIpv6].includes(nextHop)) {
-    const text = `${destination} belongs to ${holder.publicIp}, but leaves for ${nextHop} without a tunnel`
+    const text = `${destination} belongs to ${addressAndName(holder)}, but leaves for ${nextHop} without a tunnel`
     record.mayStop(text, { remedy: 'look for a conflicting route with flannelette doctor' })
   }
-  const peer = holder ?? stack.view?.peers.find((one) => [one.publicIp, one.publicIpv6].includes(destination))
+  const peer = peerAt(stack, destination)
   if (peer !== undefined && isSilent(peer)) {
-    record.mayStop(`the peer ${peer.publicIp} has the state ${peer.state}`, {
+    record.mayStop(`the peer ${addressAndName(peer)} has the state ${peer.state}`, {
       remedy: `flannelette ping ${peer.publicIp}`,
     })
   }
@@ -85,5 +100,5 @@ function leave(course: Course, departure: Departure): null {
   for (const { message, remedy } of conditions.filter(({ about }) => about === 'lease' || about === 'store')) {
     course.at(stack.name, 'lease').mayStop(message, remedy === null ? {} : { remedy })
   }
-  return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}`)
+  return record.outOfSight(`${packet.sizeBytes} bytes leave by ${link.ifname} for ${nextHop}${nodeNote('to', peer)}`)
 }

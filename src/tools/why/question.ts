@@ -7,7 +7,9 @@ import { ownerOf } from '../../host/firewall/remedy/owners.ts'
 import { destinationTargets } from '../../host/firewall/verdict/destination-nat.ts'
 import { sharesNetwork } from '../../host/process.ts'
 import { covers } from '../../host/routes/policy-rules.ts'
-import { askNodeView } from '../doctor/node-view.ts'
+import { sanitize } from '../../base/text.ts'
+import { nodeNamed } from '../../model/status/node-names.ts'
+import { askNodeView, type NodeView } from '../doctor/node-view.ts'
 import { headerBytesOf, type ImaginedPacket } from './course.ts'
 import { isInOwnSubnet, isInPodNetwork, peerHolding } from './leases.ts'
 import { nodeScope } from './node-scope.ts'
@@ -52,15 +54,25 @@ export function packetOf(source: string, destination: string, flags: PacketOptio
   return { family, protocol, state: 'new', source, destination, ...ports, sizeBytes, mayFragment }
 }
 
-/** `from` and `to` are addresses. @throws FlanneletteError */
+/** Returns the address, or the public address of the node with that name. @throws FlanneletteError `usage` */
+function addressOf(word: string, { status, peers }: NodeView, isIpv6: boolean): string {
+  const node = addressIn(word) === null ? nodeNamed(word, [...(status?.lease ? [status.lease] : []), ...peers]) : null
+  const address = addressIn(node ? (isIpv6 && node.publicIpv6) || node.publicIp : word)
+  if (address !== null) return address
+  const remedy = 'give an address, or the name of a node as flannelette status shows it'
+  throw usageError(`"${sanitize(word)}" is not an address`, remedy)
+}
+
+/** `from` and `to` are addresses, or names of nodes. @throws FlanneletteError */
 export async function askNode(
   stateDirectory: string,
   from: string,
   to: string,
   flags: PacketOptions,
 ): Promise<WhyAnswer> {
-  const packet = packetOf(addressIn(from)!, addressIn(to)!, flags)
   const view = await askNodeView(stateDirectory)
+  const isIpv6 = flags[6] === true || [from, to].some((word) => word.includes(':'))
+  const packet = packetOf(addressOf(from, view, isIpv6), addressOf(to, view, isIpv6), flags)
   const { status } = view
   if (status?.node == null) {
     const remedy = 'check it with flannelette status; for a lab, give names or --name'

@@ -1,5 +1,6 @@
 // Both ends of a WireGuard tunnel, by the peers that the daemon has last read from its device: a packet goes to the peer
 // whose allowed IPs hold its destination, and is accepted from the peer whose allowed IPs hold its source.
+import { addressAndName } from '../../model/status/node-names.ts'
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { commandsOf } from '../../model/status/launch.ts'
@@ -112,7 +113,7 @@ async function findPeer(course: Course, { stack, link }: Departure, address: str
   const endpoint = endpointOf(peer, session)
   if (session === undefined || endpoint === null) {
     const { why = 'it has no endpoint', remedy } = peer.ways?.find(({ way }) => way === 'none') ?? {}
-    return record.stop(`${link.ifname} cannot send to ${peer.publicIp}: ${why}`, remedy ? { remedy } : {})
+    return record.stop(`${link.ifname} cannot send to ${addressAndName(peer)}: ${why}`, remedy ? { remedy } : {})
   }
   record.pass(`${address} is among the allowed IPs of the peer at ${session.endpoint}`)
   if (isSilent(peer)) {

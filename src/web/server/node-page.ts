@@ -1,4 +1,4 @@
-// The page of one node, served by its daemon. Of peers it knows the leases; hosts are named by their public addresses.
+// The page of one node, served by its daemon. Of peers it knows the leases; a host without a unique name has its address as one.
 import { addAbortListener } from 'node:events'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
@@ -7,13 +7,14 @@ import { readOwnFile } from '../../base/own-file.ts'
 import { apiSocketPath, type PageSources, type ServePage } from '../../daemon/observe/operations.ts'
 import { WEB_URL_FILE } from '../../model/state/file-names.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import { uniqueNames } from '../../model/status/node-names.ts'
 import { daemonAt } from '../../tools/trace/daemon-at.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from '../../tools/trace/filter/basic-expression.ts'
 import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import { StepJoiner } from '../../tools/trace/step-joiner.ts'
 import { openTrace, type TraceStream } from '../../tools/trace/trace-stream.ts'
-import { addressIn, askNode } from '../../tools/why/question.ts'
+import { askNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
@@ -55,7 +56,7 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
       // libpcap resolves names in a blocking call, which would stall the daemon.
       const filter = expression === '' ? undefined : compileBasicExpression(expression)
       if (filter === null) throw usageError('a daemon cannot use this filter', `use only ${BASIC_SYNTAX}`)
-      const { node } = await daemonAt({ stateDirectory, apiSocket })
+      const { node } = await daemonAt({ stateDirectory, apiSocket }, nameOf(status()))
       return journeysOf(node, await openTrace(apiSocket, { isLazy: true, ...(filter && { filter }) }), signal)
     },
     async tables(host) {
@@ -63,20 +64,21 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
       if (host !== nameOf(now)) throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
       return readTables(apiSocket, now)
     },
-    async why(from, to, packet) {
-      if (addressIn(from) === null || addressIn(to) === null)
-        throw usageError('a node knows no names', 'give two addresses')
-      return askNode(stateDirectory, from, to, packet)
-    },
+    why: (from, to, packet) => askNode(stateDirectory, from, to, packet),
   }
 }
 
-function nameOf({ lease }: DaemonStatus): string {
-  return lease?.publicIp ?? 'this node'
+function namesIn({ lease, peers }: DaemonStatus) {
+  return uniqueNames(lease === null ? peers : [lease, ...peers])
+}
+
+function nameOf(status: DaemonStatus): string {
+  return status.lease === null ? 'this node' : namesIn(status)(status.lease)
 }
 
 function snapshotOf(status: DaemonStatus): ClusterSnapshot {
   const peers = status.peers.slice(0, MOST_PEERS)
+  const name = namesIn(status)
   const own = hostOfStatus(nameOf(status), status)
   const notes = status.peers.length > MOST_PEERS ? [`the page lists ${MOST_PEERS} of ${status.peers.length} peers`] : []
   return {
@@ -85,9 +87,9 @@ function snapshotOf(status: DaemonStatus): ClusterSnapshot {
     timeMs: Date.parse(status.since),
     hosts: [
       { ...own, conditions: [...own.conditions, ...notes] },
-      ...peers.map((peer) => hostOfLease(peer.publicIp, peer)),
+      ...peers.map((peer) => hostOfLease(name(peer), peer)),
     ],
-    leases: [status.lease, ...peers].flatMap((lease) => (lease === null ? [] : leaseRow(lease.publicIp, lease))),
+    leases: [status.lease, ...peers].flatMap((lease) => (lease === null ? [] : leaseRow(name(lease), lease))),
     faults: [],
   }
 }

@@ -25,6 +25,8 @@ export interface RangeRequest extends KeyRange {
   readonly revision?: number
   /** Only keys written at or after that revision. */
   readonly minModRevision?: number
+  /** Tries once, on the connection in use, and keeps that after a failure: the watch shares it. */
+  readonly isOptional?: true
 }
 
 export interface RangeAnswer {

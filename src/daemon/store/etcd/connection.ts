@@ -42,7 +42,8 @@ export class EtcdConnection implements EtcdCalls {
   }
 
   async range(request: RangeRequest): Promise<RangeAnswer> {
-    const { header, kvs, more } = await this.#call(({ kv }) => kv.range(rangeRequest(request)))
+    const read = ({ kv }: Etcd3) => kv.range(rangeRequest(request))
+    const { header, kvs, more } = await (request.isOptional ? this.#callOnce(read) : this.#call(read))
     return { clusterId: header.cluster_id, revision: Number(header.revision), pairs: kvs.map(keyValueOf), more }
   }
 
@@ -144,6 +145,14 @@ export class EtcdConnection implements EtcdCalls {
         else if (!failure.tryNext || left <= 0) throw storeError(failures, error)
       }
     }
+  }
+
+  async #callOnce<T>(perform: (client: Etcd3) => Promise<T>): Promise<T> {
+    const link = this.#link
+    if (link === null) throw new FlanneletteError('store-unreadable', 'etcd is not connected', { retryable: true })
+    return link.call(perform).catch((error: unknown) => {
+      throw storeError([failureOf(error, link.endpoint, this.#options, true)], error)
+    })
   }
 
   /** Loads the client at the first call: that takes longer than all that a restarted daemon does before it forwards. */

@@ -26,6 +26,7 @@ import {
 import { EtcdConnection } from './connection.ts'
 import { LeaseKeys, LeaseTable } from './lease-table.ts'
 import { LeaseWatch } from './lease-watch.ts'
+import { NameKeys } from './name-keys.ts'
 import { WatchSession } from './watch-session.ts'
 
 /** Number of lost races after which acquiring fails, as with flannel. */
@@ -72,6 +73,7 @@ export class EtcdStore implements LeaseStore {
   readonly #calls: EtcdCalls
   readonly #options: StoreOptions
   readonly #keys: LeaseKeys
+  readonly #names: NameKeys
   /** The etcd lease of the last write of this process: it outlives a key that another program deletes. */
   #lastLeaseId: string | null = null
 
@@ -85,6 +87,11 @@ export class EtcdStore implements LeaseStore {
     this.#calls = calls
     this.#options = options
     this.#keys = new LeaseKeys(inBytes(prefix), options.clock)
+    this.#names = new NameKeys(prefix, calls, options)
+  }
+
+  get hostNames(): LeaseStore['hostNames'] {
+    return this.#names.names
   }
 
   async readNetworkConfig(): Promise<string> {
@@ -132,7 +139,7 @@ export class EtcdStore implements LeaseStore {
   async release(lease: Lease): Promise<void> {
     const key = this.#keyOf(lease)
     const change = { when: [this.#unchanged(lease)], deletes: [key], readOtherwise: { from: key, to: null } }
-    await this.#revokeUnused(await this.#calls.commit(change))
+    await this.#revokeUnused(await this.#names.commit(change, lease))
   }
 
   async read(own: Lease): Promise<Lease | null> {
@@ -146,13 +153,15 @@ export class EtcdStore implements LeaseStore {
   }
 
   watch(signal: AbortSignal): AsyncIterable<LeaseNews> {
-    const { clock, random } = this.#options
-    return new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
+    const { clock, random, hostName } = this.#options
+    const news = new LeaseWatch({ calls: this.#calls, keys: this.#keys, clock, random }).run(signal)
+    return hostName === undefined ? news : this.#names.following(news)
   }
 
   async publishReady(): Promise<void> {}
 
   async close(): Promise<void> {
+    this.#names.close()
     this.#calls.close()
   }
 
@@ -317,7 +326,7 @@ export class EtcdStore implements LeaseStore {
     }
     const readAfter = absentAt === undefined ? {} : { readAfter: { ...this.#keys.range, minModRevision: absentAt + 1 } }
     const readOtherwise = this.#keys.rivalsOf(leaseKey(lease))
-    const commit = this.#calls.commit({ when, puts: [put], deletes, ...readAfter, readOtherwise })
+    const commit = this.#names.commit({ when, puts: [put], deletes, ...readAfter, readOtherwise }, lease)
     const answer = await commit.catch(async (error: unknown) => {
       // The write may have happened nevertheless: revoking its etcd lease now would delete a renewed key.
       if (absentAt !== undefined) await this.#revoke(put.leaseId)

@@ -60,6 +60,10 @@ export class FileStore implements LeaseStore {
     this.#files = new LeaseFiles(`${directory}/subnets`, options.clock)
   }
 
+  get hostNames(): LeaseStore['hostNames'] {
+    return this.#files.hostNames
+  }
+
   async readNetworkConfig(): Promise<string> {
     this.#requireDirectory()
     const path = `${this.#directory}/config`
@@ -159,7 +163,7 @@ export class FileStore implements LeaseStore {
     const options = { mode: 0o644, durable: true }
     for (const change of changes) {
       const path = `${this.#directory}/subnets/${change.key}`
-      if (change.type === 'put') writeFileAtomically(path, this.#files.format(change.lease), options)
+      if (change.type === 'put') writeFileAtomically(path, this.#files.format(change.lease, this.#options.hostName), options)
       else rmSync(path, { force: true })
     }
   }

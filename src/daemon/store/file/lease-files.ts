@@ -6,15 +6,16 @@ import type { Prefix } from '../../../../dataplane/index.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { fileProblem, readRegularFile } from '../../../base/own-file.ts'
 import { parseSubnetKey } from '../../../model/lease/flannel-json.ts'
-import type { Lease } from '../../../model/lease/lease.ts'
+import { identityOf, type Lease } from '../../../model/lease/lease.ts'
 import { type BootExpiry, formatLeaseFile, parseLeaseFile } from '../../../model/lease/lease-file.ts'
-import type { UnreadableEntry } from '../../../model/lease/lease-store.ts'
+import type { HostNames, UnreadableEntry } from '../../../model/lease/lease-store.ts'
 
 interface KnownFile {
   /** Changes whenever the file is written or replaced. */
   readonly stamp: string
   readonly lease: Lease | null
   readonly boot: BootExpiry | null
+  readonly hostName?: string
   /** Why its present content is not a lease; `null` if it is a lease. */
   readonly problem: string | null
 }
@@ -24,17 +25,28 @@ export class LeaseFiles {
   readonly #clock: Clock
   readonly #bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
   #known = new Map<string, KnownFile>()
+  #hostNames: HostNames | null = null
 
   constructor(directory: string, clock: Clock) {
     this.#directory = directory
     this.#clock = clock
   }
 
+  /** The names in the files, as of the last `read`. */
+  get hostNames(): HostNames {
+    this.#hostNames ??= new Map(
+      [...this.#known.values()].flatMap(({ lease, hostName }) =>
+        lease === null || hostName === undefined ? [] : [[identityOf(lease.attributes), hostName] as const],
+      ),
+    )
+    return this.#hostNames
+  }
+
   /** The text of a lease's file. */
-  format(lease: Lease): string {
-    if (lease.expiresAtMs === null) return formatLeaseFile(lease)
+  format(lease: Lease, hostName: string | null = null): string {
+    if (lease.expiresAtMs === null) return formatLeaseFile(lease, null, hostName)
     const lifetimeMs = lease.expiresAtMs - this.#clock.wallMs()
-    return formatLeaseFile(lease, { bootId: this.#bootId, atBootMs: this.#clock.bootMs() + lifetimeMs })
+    return formatLeaseFile(lease, { bootId: this.#bootId, atBootMs: this.#clock.bootMs() + lifetimeMs }, hostName)
   }
 
   /**
@@ -48,6 +60,7 @@ export class LeaseFiles {
       if (file !== null) now.set(name, file)
     }
     this.#known = now
+    this.#hostNames = null
     const unknown = [...now].filter(([, file]) => file.lease === null)
     return {
       leases: [...now.values()].flatMap((file) =>

@@ -1,6 +1,7 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
 
+import { addressAndName } from '../../../model/status/node-names.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { formatSpan, shellWord } from '../../../base/text.ts'
@@ -115,7 +116,7 @@ function storeStep(target: Target, view: NodeView, now: number): Outcome {
     return outcome('bad', `no lease covers it${nearest}`, 'check that its daemon runs, with the same store and network')
   }
   const { lease } = target
-  const what = `lease ${lease.subnet}, ${lease.publicIp}`
+  const what = `lease ${lease.subnet}, ${addressAndName(lease)}`
   if (target.kind === 'self') return outcome('bad', `${what} is this node's own`, 'name another node')
   const left = lease.expiresAt === null ? null : Date.parse(lease.expiresAt) - now
   if (left !== null && left <= 0) {

@@ -1,7 +1,8 @@
 // Finds the node for a word on the command line: by public address, by subnet, by any address in the subnet, or by the
-// name of a Kubernetes Node or of a lab's host.
+// name of a node or of a lab's host.
 import { containsAddress, formatPrefix, parseIpAddress, samePrefix } from '../../../../dataplane/index.ts'
 import type { LeaseStatus } from '../../../model/status/lease-status.ts'
+import { addressAndName, nodeNamed } from '../../../model/status/node-names.ts'
 import type { NodeView, PeerView } from '../node-view.ts'
 import { leaseSubnets, type Subnets, subnetOf } from '../path.ts'
 import { endpointOf } from '../wireguard-session.ts'
@@ -17,10 +18,10 @@ export type Target =
   /** `publicIp`: `null` for an address of a pod or a subnet. `nearest`: the leases before and after it, as text. */
   | { readonly kind: 'unknown'; readonly publicIp: string | null; readonly nearest: string }
 
-/** @returns `null` when the word is neither a name nor an address nor a subnet */
+/** @returns `null` when the word is neither a name nor an address nor a subnet @throws FlanneletteError `usage` for an ambiguous name */
 export function findTarget(word: string, view: NodeView, names: NodeNames = new Map()): Target | null {
   const { lease: own = null, leftOut = [], node } = view.status ?? {}
-  const named = [own, ...view.peers, ...leftOut].find((one) => one?.nodeName === word)
+  const named = nodeNamed(word, [...(own === null ? [] : [own]), ...view.peers, ...leftOut])
   const text = named?.subnet ?? names.get(word) ?? word
   const address = parseIpAddress(text)
   const subnet = subnetOf(text)
@@ -49,7 +50,7 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
 
 function nearestOf(peers: readonly LeaseStatus[], address: number | bigint): string {
   const all = peers.flatMap((peer) => {
-    return leaseSubnets(peer).map((its) => ({ at: its.address, text: `${formatPrefix(its)} of ${peer.publicIp}` }))
+    return leaseSubnets(peer).map((its) => ({ at: its.address, text: `${formatPrefix(its)} of ${addressAndName(peer)}` }))
   })
   const inOrder = all.filter(({ at }) => typeof at === typeof address).sort((a, b) => (a.at < b.at ? -1 : 1))
   const below = inOrder.findLast(({ at }) => at <= address)

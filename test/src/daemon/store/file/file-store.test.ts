@@ -305,3 +305,17 @@ test('a store below /proc fails instead of hanging', async () => {
   const store = new FileStore('/proc/sys', { clock: new VirtualClock(), log: silentLog, random: seededRandom(1) })
   await expect(store.acquire(request('192.0.2.1'))).rejects.toMatchObject({ code: 'store-unreadable' })
 })
+
+test("the name of a host stands beside flannel's value, and a malformed one costs no lease", async () => {
+  const directory = temporaryDirectory()
+  const open = (hostName: string) =>
+    new FileStore(directory, { clock: new VirtualClock(), log: silentLog, random: seededRandom(1), hostName })
+  await open('db1').acquire(request('192.0.2.1', '10.244.1.0/24'))
+  await open('\u001b[2J').acquire(request('192.0.2.2', '10.244.2.0/24'))
+  expect(readFileSync(`${directory}/subnets/10.244.1.0-24`, 'utf8').split('\n')[0]).not.toContain('db1')
+  const store = open('web1')
+  const { news, stop } = collectNews(store)
+  await expect.poll(() => subnetsOf(news.at(-1))).toEqual(['10.244.1.0/24', '10.244.2.0/24'])
+  await stop()
+  expect([...store.hostNames!.values()]).toEqual(['db1'])
+})

@@ -1,0 +1,24 @@
+// Writes the moving picture of the README: the playground's map at each stop of its first ping.
+import { expect, test } from 'vitest'
+import { mapShapes } from '../support/docs/map-shapes.ts'
+import { movingMap } from '../support/docs/map-svg.ts'
+import { savePicture } from '../support/docs/pictures.ts'
+import { browserUnderTest, PLAYGROUND_URL } from '../support/web/browser.ts'
+import { atEachStop } from '../support/web/map.ts'
+
+const open = browserUnderTest()
+
+test('a ping from pod to pod, as an SVG that moves', async () => {
+  const page = await open(PLAYGROUND_URL, { reducedMotion: 'reduce', viewport: { width: 1280, height: 900 } })
+  // The picture has no controls, and a column of whole pixels makes a unit of the drawing one pixel.
+  await page.evaluate(`document.querySelector('.map-scene').style.gridTemplateColumns = '560px 1fr'`)
+  await page.evaluate(`document.querySelector('.map-stop').style.order = -1`)
+  await page.locator('.map-drawing svg[viewBox^="0 0 560 "]').waitFor()
+  const stops = await atEachStop(page, () => page.evaluate(mapShapes))
+  const still = stops.findIndex(({ shapes }) => shapes.some(([, svg]) => svg.includes('The FDB maps')))
+  expect(still).toBeGreaterThan(0)
+  const svg = movingMap(stops, 'A ping travels from a pod through VXLAN to a pod on another host', still)
+  // The packages contain the docs.
+  expect(svg.length).toBeLessThan(150_000)
+  savePicture('map.svg', svg)
+})

@@ -30,7 +30,7 @@ async function applyFilter(page: Page, expression: string): Promise<void> {
 
 /** Resolves once the page lists the echo requests of pod1.1. */
 async function tracingPage(): Promise<Page> {
-  const page = await open((await servingCommand('lab', 'web', '--name', 'journey')).url)
+  const page = await open(`${(await servingCommand('lab', 'web', '--name', 'journey')).url}#view=journey`)
   await applyFilter(page, 'icmp and src host 10.244.1.2')
   const listed = (name: string) => page.getByRole('radio', { name }).count()
   // A packet that crosses while only host1 is traced would be listed late, among those of the test. A drop is listed at

@@ -25,11 +25,11 @@ async function bundledDigest(): Promise<string> {
   return `(() => { ${output[0].code}; return bundle.digestScenarios })()`
 }
 
-test('the folder is below 1 MB compressed', () => {
+test('the folder is below 250 kB compressed', () => {
   const folder = new URL('.', PLAYGROUND_URL)
   const bytes = readdirSync(folder).reduce((sum, name) => sum + gzipSync(readFileSync(new URL(name, folder))).length, 0)
   console.log(`playground: ${bytes} bytes compressed`)
-  expect(bytes).toBeLessThan(1_000_000)
+  expect(bytes).toBeLessThan(250_000)
 })
 
 describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
@@ -46,13 +46,16 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
 
   test('shows a first ping, sends a packet, and opens every view', async () => {
     await page.goto(PLAYGROUND_URL)
-    await expectText('main').toContain('echo reply seq 1')
+    await expectText('main').toContain('host1 · pod1.1')
     const startMs = Number(await page.evaluate('performance.now()'))
     console.log(`${name}: first ping shown after ${Math.round(startMs)} ms`)
     expect(await page.evaluate('getComputedStyle(document.body).margin')).toBe('0px')
+    await click('[aria-label="Next stop"]')
+    await expectText('.map-stop').toContain('veth pair')
+    await click('#tab-journey')
     await click('aside [type=submit]')
     await expectText('main').toContain('echo reply seq 2')
-    for (const view of ['why', 'tables', 'traffic', 'topology']) {
+    for (const view of ['backends', 'why', 'tables', 'traffic', 'topology']) {
       await click(`#tab-${view}`)
       await expectText(`[aria-labelledby=tab-${view}]`).toContain('host1')
     }

@@ -10,6 +10,7 @@ import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '..
 import { openPanel, perform, press } from '../../support/web/playground-controls.ts'
 
 const open = browserUnderTest()
+const JOURNEY_URL = `${PLAYGROUND_URL}#view=journey`
 const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
 
 function linkTo(scenario: unknown, position = 0, version = 1): string {
@@ -26,7 +27,7 @@ const expectIn = (page: Page, label: string) =>
   expect.poll(() => page.locator(`[aria-label="${label}"]`).first().textContent())
 
 test('each control adds the action that it names', async () => {
-  const page = await open(PLAYGROUND_URL)
+  const page = await open(JOURNEY_URL)
   const actions: Action[] = [
     { kind: 'send', protocol: 'udp', from: 'pod3.2', to: 'host1', sizeBytes: 3000, count: 2, mayFragment: true },
     {
@@ -70,7 +71,7 @@ test('each control adds the action that it names', async () => {
 })
 
 test('Journey opens on the request, and on the step at which a packet ends', async () => {
-  const page = await open(PLAYGROUND_URL)
+  const page = await open(JOURNEY_URL)
   await expectIn(page, 'Steps').toMatch(/echo request.*on the underlay: UDP 192.168.56.1 → 192.168.56.2:8472/)
   await press(page, '4 fit')
   await expectIn(page, 'This step').toContain('Does the packet fit?')
@@ -85,7 +86,7 @@ test('Journey opens on the request, and on the step at which a packet ends', asy
 })
 
 test('back undoes an action, and a copied link restores actions and position', async () => {
-  const page = await open(PLAYGROUND_URL, { permissions: ['clipboard-read', 'clipboard-write'] })
+  const page = await open(JOURNEY_URL, { permissions: ['clipboard-read', 'clipboard-write'] })
   await perform(page, { kind: 'expire-lease', host: 'host2' })
   await perform(page, PING)
   await expectIn(page, 'Timeline').toMatch(/Action 3 of 3.*✗/)
@@ -169,7 +170,7 @@ test('a failed check shows its packets, and a link without Why names no cause', 
 })
 
 test('tshark finds the handshake in the capture, with valid checksums and without filtered packets', async () => {
-  const page = await open(PLAYGROUND_URL)
+  const page = await open(JOURNEY_URL)
   await perform(page, { ...PING, protocol: 'tcp', sizeBytes: 40 })
   await page.getByLabel('Filter').fill('tcp')
   await page.keyboard.press('Enter')
@@ -227,7 +228,7 @@ test('hints come one by one, and Solve also undoes a wrong repair', async () => 
 
 test('stepping through 10,000 packets leaks neither memory nor elements', async () => {
   const actions = Array.from({ length: 60 }, () => ({ ...PING, sizeBytes: 1000, count: 100 }))
-  const page = await open(linkTo({ ...DEFAULT_SCENARIO, actions }))
+  const page = await open(`${linkTo({ ...DEFAULT_SCENARIO, actions })}&view=journey`)
   const devtools = await page.context().newCDPSession(page)
   const stepAndMeasure = async (steps: number, totalPackets: number) => {
     for (let step = 0; step < steps; step++) await page.keyboard.press('f')

@@ -28,9 +28,9 @@ const verdict = (page: Page) => poll(() => page.getByRole('status').innerText())
 
 test('keys choose the view, the theme and the size, and other keys of the link stay', async () => {
   const page = await open('view=nonsense&other=1')
-  await selectedTab(page).toContain('Journey')
+  await selectedTab(page).toContain('Map')
   await page.keyboard.press('Tab')
-  for (const [key, title] of Object.entries({ 3: 'Tables', Home: 'Journey', ArrowLeft: 'Topology' })) {
+  for (const [key, title] of Object.entries({ 4: 'Tables', Home: 'Map', ArrowLeft: 'Topology' })) {
     await page.keyboard.press(key)
     await selectedTab(page).toContain(title)
   }

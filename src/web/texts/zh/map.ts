@@ -38,12 +38,12 @@ export const map: Translation<typeof english> = {
     play: '播放',
     pause: '暂停',
     replay: '重播',
-    previous: '上一个途经点',
-    next: '下一个途经点',
-    slider: '途经点',
-    stop: (number) => `第 ${number} 个途经点`,
+    previous: '上一站',
+    next: '下一站',
+    slider: '位置',
+    stop: (number) => `第 ${number} 站`,
   },
-  stopLabel: '当前途经点',
+  stopLabel: '当前位置',
   rowsLabel: '表项',
   decisions: {
     'pod-gateway': ({ destination, gateway }) =>
@@ -56,7 +56,7 @@ export const map: Translation<typeof english> = {
     'bridge-across': ({ bridge, destination }) =>
       `网桥 \`${bridge}\` 把帧直接交换到 \`${destination}\` 所在的端口，不经过路由，也不经过隧道。`,
     'bridge-down': ({ bridge, destination }) =>
-      `ARP 给出 \`${destination}\` 的 MAC 地址，网桥 \`${bridge}\` 把新的帧发往该 Pod 的端口。`,
+      `通过 ARP 查到 \`${destination}\` 的 MAC 地址，网桥 \`${bridge}\` 把新的帧发往该 Pod 的端口。`,
     'route-tunnel': ({ subnet, via, device }) =>
       `\`${subnet}\` 的路由指向 \`${device}\`，下一跳是 \`${via}\`，即对端宿主机的隧道端点（VTEP）。`,
     'route-network': ({ destination, subnet, device }) =>
@@ -69,7 +69,7 @@ export const map: Translation<typeof english> = {
       `\`${destination}\` 属于本机的子网 \`${subnet}\`，所以路由指向 \`${device}\`。`,
     'arp-vtep': ({ address, mac }) =>
       `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`，这条信息来自对端宿主机的租约。`,
-    'arp-link': ({ address }) => `ARP 给出下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址仍然是 Pod 的。`,
+    'arp-link': ({ address }) => `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址仍然是 Pod 的。`,
     fdb: ({ mac, peer }) =>
       `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
     'vxlan-out': ({ device }) => `内核的 VXLAN 设备 \`${device}\` 收下这个从 VTEP 发往 VTEP 的帧。`,
@@ -91,7 +91,7 @@ export const map: Translation<typeof english> = {
     'nic-in-plain': ({ device }) => `帧的目的 MAC 是本机的，所以 \`${device}\` 收下它；没有隧道头部需要去掉。`,
     underlay: ({ nextHop }) => `底层网络是宿主机之间的真实网络，它只看最外层的 MAC 地址，把帧送到 \`${nextHop}\`。`,
     router: ({ address }) => `路由器只读最外层的 IP 头部，目的地址是 \`${address}\`；它把这一层的 TTL 减一，并改写 MAC 地址。`,
-    cloud: ({ subnet, peer }) => `云路由器里有一条守护进程写入的路由：\`${subnet}\` 在 \`${peer}\` 后面。`,
+    cloud: ({ subnet, peer }) => `云路由器里有一条守护进程写入的路由：发往 \`${subnet}\` 的数据包交给 \`${peer}\`。`,
     deliver: ({ destination }) => `数据包到达 \`${destination}\`，不带任何隧道头部。`,
   },
   deaths: {
@@ -101,7 +101,7 @@ export const map: Translation<typeof english> = {
     'no-peer': '没有哪个 WireGuard 对端的 AllowedIPs 包含目的地址',
     mtu: '数据包超过了 MTU',
     firewall: '防火墙拦截了数据包',
-    lost: '底层网络丢失了数据包',
+    lost: '数据包在底层网络中丢失',
     'port-closed': '没有程序监听隧道的端口',
     damaged: '校验和错误',
     unasked: '接收方没有发过对应的请求',
@@ -126,9 +126,9 @@ export const map: Translation<typeof english> = {
     newMacs: '新的 MAC 地址',
   },
   inside: {
-    title: '转发引擎内的步骤和字节',
+    title: '转发引擎内的处理步骤和字节内容',
     none: '没有转发引擎记录过这个数据包，所以没有步骤和字节可看。',
-    nearest: '这个途经点没有转发引擎的步骤，下面显示最近的一步。',
+    nearest: '这一站没有转发引擎的步骤，下面显示最近的一步。',
   },
   legs: { request: '请求', reply: '应答' },
   ends: { delivered: '✓ 到达', dropped: '✗ 被丢弃', 'out-of-sight': '→ 已发出' },
@@ -148,7 +148,7 @@ export const map: Translation<typeof english> = {
     onWire: '在底层网络上',
     overhead: '封装开销',
     mtu: 'Pod 的 MTU',
-    crossings: '内核态与用户态之间的拷贝次数',
+    crossings: '内核态与用户态之间的切换（拷贝）次数',
     notes: {
       udp: '用户态程序把每个数据包封装进 UDP。这样可以跨越路由器，但在两台宿主机上，数据包都要拷贝到用户态再拷贝回来。',
       vxlan: '整个以太网帧被封装进 UDP。这样可以跨越路由器，因为路由器只看到宿主机的地址。',

@@ -1,0 +1,200 @@
+// The map and the comparison of backends in Chromium: in the playground, over a real lab, and on a phone.
+// biome-ignore-all lint/performance/useDomNodeTextContent: the tests read what is rendered
+import type { Page } from 'playwright-core'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { serveLabPage } from '../../../src/web/server/lab-page.ts'
+import type { Send } from '../../../src/web/simulation/scenario.ts'
+import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '../../support/web/browser.ts'
+import { atEachStop, stopCard, stopSlider } from '../../support/web/map.ts'
+import { nodeWithPage } from '../../support/web/node-page.ts'
+import { perform, press } from '../../support/web/playground-controls.ts'
+
+const open = browserUnderTest()
+const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
+const STILL = { reducedMotion: 'reduce' } as const
+
+const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 30_000 })
+const expectStop = (page: Page) => poll(() => stopCard(page).innerText())
+const blocksOf = async (page: Page) =>
+  (await page.locator('.map-block:not([data-change=gone])').allTextContents()).join(' ')
+
+/** Returns what the page shows at its present stop. */
+async function shown(page: Page) {
+  const card = stopCard(page)
+  return {
+    title: (await card.getByRole('heading').innerText()).replace(/^\S+ /, ''),
+    text: await card.innerText(),
+    row: (await card.locator('[aria-current=true]').allInnerTexts()).join(),
+    command: (await card.locator('.map-terminal code').allInnerTexts()).join(),
+    marks: await page.locator('.map-headers mark').allInnerTexts(),
+    blocks: await blocksOf(page),
+  }
+}
+
+test('the first view shows a ping stop by stop, with its headers, rows and commands', async () => {
+  const page = await open(PLAYGROUND_URL, STILL)
+  const stops = await atEachStop(page, () => shown(page))
+  const at = (title: string) => stops.find((stop) => stop.title === title)!
+  expect([stops[0]!.title, stops.at(-1)!.title]).toEqual(['host1 · pod1.1', 'host2 · pod2.1'])
+  expect(['host1 · cni0', 'host1 · flannel.1', 'underlay', 'host2 · pod2.1'].map((title) => at(title).blocks)).toEqual([
+    'Eth IP ICMP',
+    'IP ICMP',
+    'Eth IP UDP VXLAN Eth IP ICMP',
+    'Eth IP ICMP',
+  ])
+  const ttls = stops.flatMap(({ title, marks }) => marks.filter((mark) => mark.includes('→')).map((mark) => [title, mark]))
+  expect(ttls).toEqual([
+    ['host1 · routing table', '64→63'],
+    ['host2 · routing table', '63→62'],
+  ])
+  const [, mac] = /^10\.244\.2\.0 lladdr (\S+)$/.exec(at('host1 · ARP table').row)!
+  expect(at('host1 · ARP table').marks).toContain(mac)
+  expect(at('host1 · FDB').row).toBe(`${mac} dst 192.168.56.2`)
+  expect(at('host1 · routing table').command).toMatch(/^ip route/)
+  expect(at('host1 · cni0').text).toContain('Derived')
+  expect(at('host1 · FDB').text).toContain('Observed')
+})
+
+test('keys and clicks choose a stop, which opens the step of the engine', async () => {
+  const page = await open(PLAYGROUND_URL, STILL)
+  await expectStop(page).toMatch(/^1\//)
+  for (const key of ['ArrowLeft', 'ArrowRight', 'ArrowRight', 'ArrowLeft']) await page.keyboard.press(key)
+  await expectStop(page).toMatch(/^2\/.*veth/)
+  for (const title of ['engine', 'ARP table', 'FDB']) {
+    await page.locator('.map-box[data-kind=engine]').first().click()
+    await expectStop(page).toContain(`host1 · ${title}`)
+  }
+  await page.getByText('Steps and bytes').click()
+  await poll(() => page.getByRole('region', { name: 'This step' }).innerText()).toMatch(/host1: \d encap/)
+  expect(await page.locator('.journey-header ins').count()).toBe(22)
+  await expectAccessible(page)
+})
+
+test('a dropped packet is shown where it dies', async () => {
+  const page = await open(PLAYGROUND_URL, STILL)
+  await perform(page, { kind: 'link', from: 'host2', to: 'host1', isBlocked: true })
+  await perform(page, PING)
+  await expectStop(page).toMatch(/Dropped here: a firewall/)
+  expect(await page.locator('.map-legs [aria-pressed=true]').innerText()).toContain('Reply ✗')
+  await perform(page, { kind: 'configure', host: 'host2', vni: 2 })
+  await perform(page, PING)
+  await expectStop(page).toMatch(/host2 · engine.*Dropped here as vni-unknown/s)
+  expect(await page.locator('.map-box[data-state=dropped]').getAttribute('data-kind')).toBe('engine')
+  await expectAccessible(page)
+})
+
+test('the packet moves while it is played, and a paused page has no timer and no animation', async () => {
+  const page = await open(PLAYGROUND_URL)
+  await page.addInitScript(`for (const name of ['setTimeout', 'setInterval', 'requestAnimationFrame']) {
+    const schedule = window[name]
+    window[name] = (run, ...rest) => schedule((...values) => { window.wakeUps++; run(...values) }, ...rest)
+  }
+  window.wakeUps = 0`)
+  await page.reload()
+  const animations = () => page.evaluate<number>('document.getAnimations().length')
+  await press(page, 'Play')
+  await page.waitForFunction(`document.querySelector('.map-packet').getAnimations().length > 0`)
+  await poll(async () => Number(await stopSlider(page).inputValue())).toBeGreaterThan(1)
+  await page.keyboard.press('p')
+  await page.getByRole('button', { name: 'Play', exact: true }).waitFor()
+  await poll(animations).toBe(0)
+  const state = () => page.evaluate(`[wakeUps, document.querySelector('.map').innerHTML]`)
+  const paused = await state()
+  // Longer than the time at one stop.
+  await page.waitForTimeout(4000)
+  expect(await state()).toEqual(paused)
+  expect(await animations()).toBe(0)
+})
+
+test('with reduced motion, a new packet waits for Play and jumps from stop to stop', async () => {
+  const page = await open(PLAYGROUND_URL, STILL)
+  await perform(page, { ...PING, to: 'pod3.2' })
+  await expectStop(page).toContain('10.244.3.3')
+  await press(page, 'Play')
+  await expectStop(page).not.toMatch(/^1\//)
+  expect(await page.evaluate('document.getAnimations().length')).toBe(0)
+})
+
+test('a router stops host-gw, and makes DirectRouting choose the tunnel', async () => {
+  const page = await open(`${PLAYGROUND_URL}#view=backends`, STILL)
+  const summary = () =>
+    Promise.all(
+      ['udp', 'vxlan', 'host-gw'].map(async (name) => {
+        const card = page.getByRole('region', { name, exact: true })
+        const end = await card.getAttribute('data-end')
+        return end === 'dropped' ? end : (await card.locator('dd').allInnerTexts()).join(', ')
+      }),
+    )
+  await poll(summary).toEqual(['28 B, 1472, 4', '50 B, 1450, 0', '0 B, 1500, 0'])
+  await page.getByLabel('DirectRouting').check()
+  await poll(summary).toEqual(['28 B, 1472, 4', '0 B, 1450, 0', '0 B, 1500, 0'])
+  await page.getByLabel('Router between the hosts').check()
+  await page.getByLabel('vxlan in userspace').check()
+  await poll(summary).toEqual(['28 B, 1472, 4', '50 B, 1450, 4', 'dropped'])
+  await expectAccessible(page)
+})
+
+test.each(['light', 'dark'] as const)('on a phone the picture comes first and is legible: %s', async (colorScheme) => {
+  const page = await open(PLAYGROUND_URL, { ...STILL, colorScheme, viewport: { width: 390, height: 844 } })
+  const picture = page.locator('.map-drawing svg')
+  const expectOnScreen = async () => {
+    for (const part of [picture, stopSlider(page)]) {
+      const { y, height } = (await part.boundingBox())!
+      expect([y >= 0, y + height <= 844]).toEqual([true, true])
+    }
+  }
+  await expectOnScreen()
+  const [, , unitsWide] = (await picture.getAttribute('viewBox'))!.split(' ').map(Number)
+  expect((await picture.boundingBox())!.width / unitsWide!).toBeGreaterThan(0.99)
+  await perform(page, { ...PING, to: 'pod3.2' })
+  await poll(() => picture.getAttribute('aria-label')).toContain('host1, host3')
+  await expectOnScreen()
+  await stopSlider(page).fill('8')
+  for (const view of ['Map', 'Backends', 'Journey', 'Why', 'Tables', 'Traffic', 'Topology']) {
+    await showView(page, view)
+    await expectAccessible(page)
+  }
+})
+
+describe('over a lab', () => {
+  const lab = labUnderTest({ name: 'map', hosts: 3, pods: 1, kernel: ['host3'] })
+  const openLab = async (hash = '') => {
+    const server = await serveLabPage(lab().name)
+    onTestFinished(() => server.close())
+    return open(`${server.url}#${hash}`, STILL)
+  }
+
+  test('on a kernel host, the command beside each lit row prints that row', async () => {
+    const page = await openLab('from=pod3.1&to=pod1.1')
+    const stops = await atEachStop(page, () => shown(page))
+    expect(stops.filter(({ text }) => !text.includes('Derived'))).toEqual([])
+    for (const table of ['routing table', 'ARP table', 'FDB']) {
+      const { row, command } = stops.find(({ title }) => title === `host3 · ${table}`)!
+      const printed = await outputOn(lab(), 'host3', 'sh', '-c', command)
+      const values = row.split(' ').filter((word) => /^[\da-f]+[.:]/.test(word))
+      expect(values).toHaveLength(2)
+      for (const value of values) expect(printed).toContain(value)
+    }
+    await expectAccessible(page)
+  })
+
+  test('a recorded packet can be chosen, and has observed stops', async () => {
+    const page = await openLab()
+    const recorded = page.getByRole('radio', { name: /echo request.*delivered/ })
+    await poll(() => lab().ping('pod2.1', 'pod1.1').then(() => recorded.count())).toBeGreaterThan(0)
+    await recorded.first().click()
+    await expectStop(page).toContain('host2 · pod2.1')
+    const stops = await atEachStop(page, () => shown(page))
+    expect(stops.find(({ title }) => title === 'host2 · FDB')!.text).toContain('Observed')
+    await press(page, 'Show')
+    await expectStop(page).toContain('host1 · pod1.1')
+  })
+})
+
+test('the map of a daemon draws its peer as not known', async () => {
+  const page = await open((await nodeWithPage()).url, STILL)
+  await poll(() => page.locator('.map-drawing').textContent()).toContain('only its lease is known')
+  expect((await atEachStop(page, () => shown(page))).at(-1)!.text).toContain('cannot be seen from here')
+  await expectAccessible(page)
+})

@@ -51,9 +51,12 @@ export async function certifyMember(directory: string, target: string, names: re
   const { memberKey, memberChain, memberCa } = storePaths(target)
   const caPem = readOwnFile(ca, 'certificate')
   const hasFiles = [memberKey, memberChain, memberCa].every((path) => existsSync(path))
-  if (hasFiles && covers(readOwnFile(memberChain, 'certificate'), caPem, names)) return
+  const previous = hasFiles ? new X509Certificate(readOwnFile(memberChain, 'certificate')) : null
+  if (previous !== null && covers(previous, caPem, names)) return
   const key = hasFiles ? readOwnFile(memberKey, 'certificate') : newKey()
-  const alternatives = [...new Set(names)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`)
+  // Nodes may use any name of the previous certificate.
+  const all = [...(previous === null ? [] : namesIn(previous)), ...names.filter((name) => !previous || !hasName(previous, name))]
+  const alternatives = [...new Set(all)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`)
   const extensions = [...MEMBER_EXTENSIONS, `subjectAltName = ${alternatives.join(', ')}`]
   const certificate = await sign(directory, { key, subject: 'flannelette etcd', extensions, issuer: ['-cert', ca] })
   writePrivateFile(memberKey, key)
@@ -61,10 +64,17 @@ export async function certifyMember(directory: string, target: string, names: re
   writePrivateFile(memberChain, certificate + caPem)
 }
 
-function covers(chain: string, caPem: string, names: readonly string[]): boolean {
-  const certificate = new X509Certificate(chain)
-  const has = (name: string) => (isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name))
-  return certificate.verify(new X509Certificate(caPem).publicKey) && names.every((name) => has(name) !== undefined)
+function covers(certificate: X509Certificate, caPem: string, names: readonly string[]): boolean {
+  return certificate.verify(new X509Certificate(caPem).publicKey) && names.every((name) => hasName(certificate, name))
+}
+
+function hasName(certificate: X509Certificate, name: string): boolean {
+  return (isIP(name) === 0 ? certificate.checkHost(name) : certificate.checkIP(name)) !== undefined
+}
+
+function namesIn({ subjectAltName = '' }: X509Certificate): string[] {
+  const names = subjectAltName.split(', ').map((entry) => entry.replace(/^(DNS|IP Address):/, ''))
+  return names.filter(isCertifiable)
 }
 
 function newKey(): string {

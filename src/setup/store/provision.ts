@@ -1,4 +1,5 @@
 // What the first host does as etcd's user `root`: it writes the network config, and prints and replaces the token.
+import type { Etcd3 } from 'etcd3'
 import { FlanneletteError } from '../../base/errors.ts'
 import { holdFileLock } from '../../base/file-lock.ts'
 import { readOwnFile } from '../../base/own-file.ts'
@@ -7,6 +8,7 @@ import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { clientOptions, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
 import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRecord } from './layout.ts'
+import { peerUrl } from './member-config.ts'
 import { ETCD_START_MS } from './prepare.ts'
 import { formatToken, newPassword, pinOf } from './token.ts'
 
@@ -35,7 +37,15 @@ export async function provisionStore(request: {
       caPem: readCa(directory),
     })),
   )
+  await asRoot(root, (etcd) => updatePeerUrl(etcd, peerUrl(readStoreRecord(directory))))
   return { ...readJoinLine(directory), access, networkConfig: await putConfigIfAbsent(root, request.networkConfig) }
+}
+
+/** etcd takes the URL for other members from its configuration only once, and the host may have moved since. */
+async function updatePeerUrl({ cluster }: Etcd3, url: string): Promise<void> {
+  const { header, members } = await cluster.memberList({})
+  const own = members.find(({ ID }) => ID === header.member_id)
+  if (own !== undefined && !own.peerURLs.includes(url)) await cluster.memberUpdate({ ID: own.ID, peerURLs: [url] })
 }
 
 /** Needs no running etcd. @throws FlanneletteError `usage` without a store, `not-permitted` */

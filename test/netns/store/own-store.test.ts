@@ -127,11 +127,12 @@ test('a server of another CA gets no byte, also if it sends the pinned CA along'
 test('a repetition keeps the token, and lost data do not become an open etcd', async () => {
   const { directory, plan, member, provision, token } = await createOwnStore()
   await member.stop()
-  await prepareStore({ ...plan, addresses: ['127.0.0.2'], port: 1 })
+  for (const address of ['127.0.0.3', '127.0.0.2']) await prepareStore({ ...plan, addresses: [address], port: 1 })
   member.start()
   const again = await provision()
   expect([again.address, again.token]).toEqual([`127.0.0.2:${plan.port}`, token])
-  expect(await refusalOf(again)).toBe('joined')
+  for (const address of [again.address, `127.0.0.3:${plan.port}`]) expect(await refusalOf({ address, token })).toBe('joined')
+  expect(etcdctlAsRoot(directory, 'member list').text).toContain(`https://127.0.0.2:${plan.port + 1}`)
 
   await member.stop()
   rmSync(storePaths(directory).data, { recursive: true })

@@ -13,7 +13,7 @@ export interface PacketSummary {
   /** `null` unless the protocol has ports. */
   readonly destinationPort: number | null
   /** `null` unless it is an echo request or reply. */
-  readonly echo: { readonly identifier: number } | null
+  readonly echo: { readonly identifier: number; readonly isReply: boolean } | null
   /** The sequence number of a TCP segment with data, SYN or FIN; else `null`. */
   readonly sequence: number | null
   /** `ICMP echo request seq 3`, `TCP SYN,ACK`. */
@@ -105,7 +105,8 @@ export function summarizePacket(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   // An ICMP error can quote an echo request, whose fields have the same layer.
   const identifier = type !== null && ECHO_TYPES[protocol]?.includes(type) ? field('identifier') : null
   if (identifier === null) return { ...summary, text }
-  return { ...summary, echo: { identifier }, text: `${text} seq ${field('sequence') ?? '?'}` }
+  const isReply = type === ECHO_TYPES[protocol]?.[1]
+  return { ...summary, echo: { identifier, isReply }, text: `${text} seq ${field('sequence') ?? '?'}` }
 }
 
 /** Returns the first value of a field; `null` if it is missing or truncated. */

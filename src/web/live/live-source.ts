@@ -1,8 +1,12 @@
 // Reads a cluster from the server of the page. Paths are relative, because the page's own path holds the token.
 
-import type { ClusterSnapshot } from '../cluster.ts'
+import { summarizePacket } from '../../tools/trace/packet-summary.ts'
+import type { WhyAnswer } from '../../tools/why/walk.ts'
+import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { decodeEvents } from '../events.ts'
 import { type ClusterSource, NO_JOURNEYS, type RecentJourneys, type Watcher } from '../source.ts'
+import type { Network } from '../way/network.ts'
+import { tripOfAnswer, tripOfJourney } from '../way/trip.ts'
 
 const MAX_JOURNEYS = 200
 const RETRY_MS = 1000
@@ -43,8 +47,27 @@ export function liveSource(): ClusterSource {
       )
     },
     tables: (host) => ask('tables', { host }),
-    why: (question) => ask('why', { ...question, sizeBytes: String(question.sizeBytes) }),
+    why: askWhy,
+    network: () => askNetwork([]),
+    async trip(question) {
+      const answer = await askWhy(question)
+      const { source, destination } = answer.legs[0]!.packet
+      return tripOfAnswer(await askNetwork([source, destination]), answer)
+    },
+    async tripOf(journey) {
+      const packet = summarizePacket(journey.traces[0].inner)
+      const hosts = journey.traces.slice(0, 2).map(({ node }) => node.underlayAddress)
+      return tripOfJourney(await askNetwork(packet === null ? hosts : [...hosts, packet.source, packet.destination]), journey)
+    },
   }
+}
+
+function askWhy(question: WhyQuestion): Promise<WhyAnswer> {
+  return ask('why', { ...question, sizeBytes: String(question.sizeBytes) })
+}
+
+function askNetwork(about: readonly string[]): Promise<Network> {
+  return ask('network', { about: about.join() })
 }
 
 /** Resolves with the answer to a question, which the server sends as a stream of one event. */

@@ -1,6 +1,7 @@
 // The state of the playground: one simulation, which the controls change and the views watch.
 
 import { BASIC_SYNTAX, compileBasicExpression, runBasicProgram } from '../../tools/trace/filter/basic-expression.ts'
+import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../simulation/scenario.ts'
@@ -32,6 +33,10 @@ export class Session implements ClusterSource {
 
   get samples() {
     return this.simulation.samples
+  }
+
+  get lastTrip() {
+    return this.simulation.lastTrip
   }
 
   load(scenario: Scenario, position = Infinity): void {
@@ -98,6 +103,18 @@ export class Session implements ClusterSource {
 
   async why(question: WhyQuestion) {
     return this.simulation.why(question)
+  }
+
+  async network() {
+    return this.simulation.network()
+  }
+
+  async trip(question: WhyQuestion) {
+    return this.simulation.trip(question)
+  }
+
+  async tripOf(journey: Journey) {
+    return this.simulation.tripOf(journey)
   }
 
   #watch(listener: () => void): () => void {

@@ -4,6 +4,7 @@ import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { PacketOptions } from '../../tools/why/question.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables } from '../cluster.ts'
+import type { Network } from '../way/network.ts'
 
 export interface ClusterReader {
   snapshot(): Promise<ClusterSnapshot>
@@ -13,5 +14,7 @@ export interface ClusterReader {
    */
   trace(filter: string, signal: AbortSignal): Promise<AsyncIterable<Journey | 'gap'> | Iterable<Journey | 'gap'>>
   tables(host: string): Promise<HostTables>
+  /** A large cluster is read in part; the part holds all that packets between the addresses of `about` meet. */
+  network(about: readonly string[]): Promise<Network>
   why(from: string, to: string, packet: PacketOptions): Promise<WhyAnswer>
 }

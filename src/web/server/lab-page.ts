@@ -18,6 +18,7 @@ import { selectJourneys } from '../../tools/trace/journey/selection.ts'
 import type { ClusterSnapshot, HostSnapshot, HostTables, LeaseRow } from '../cluster.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { distinct, hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
+import { readLabNetwork } from './lab-network.ts'
 import { WebServer } from './web-server.ts'
 
 /** Holds a whole frame of the lab's links. */
@@ -36,6 +37,7 @@ export function serveLabPage(
     snapshot: async () => snapshotOf(Lab.open(name)),
     trace: (filter, signal) => traceLab(name, filter, signal),
     why: async (...question) => askLab(Lab.open(name), ...question),
+    network: async (about) => readLabNetwork(Lab.open(name), about),
     async tables(hostName) {
       const lab = Lab.open(name)
       const host = lab.host(hostName)

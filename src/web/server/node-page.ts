@@ -7,6 +7,7 @@ import { readOwnFile } from '../../base/own-file.ts'
 import { apiSocketPath, type PageSources, type ServePage } from '../../daemon/observe/operations.ts'
 import { WEB_URL_FILE } from '../../model/state/file-names.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
+import type { LeaseStatus } from '../../model/status/lease-status.ts'
 import { uniqueNames } from '../../model/status/node-names.ts'
 import { daemonAt } from '../../tools/trace/daemon-at.ts'
 import { BASIC_SYNTAX, compileBasicExpression } from '../../tools/trace/filter/basic-expression.ts'
@@ -16,7 +17,10 @@ import { StepJoiner } from '../../tools/trace/step-joiner.ts'
 import { openTrace, type TraceStream } from '../../tools/trace/trace-stream.ts'
 import { askNode } from '../../tools/why/question.ts'
 import type { ClusterSnapshot } from '../cluster.ts'
+import { isInSubnet } from '../way/lookup.ts'
+import type { Network } from '../way/network.ts'
 import type { ClusterReader } from './cluster-reader.ts'
+import { readHost, unreadHost, withFewerRows } from './host-network.ts'
 import { hostOfLease, hostOfStatus, leaseRow, readTables } from './host-rows.ts'
 import { WebServer } from './web-server.ts'
 
@@ -64,6 +68,7 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
       if (host !== nameOf(now)) throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
       return readTables(apiSocket, now)
     },
+    network: (about) => readNodeNetwork(status(), apiSocket, about),
     why: (from, to, packet) => askNode(stateDirectory, from, to, packet),
   }
 }
@@ -91,6 +96,26 @@ function snapshotOf(status: DaemonStatus): ClusterSnapshot {
     ],
     leases: [status.lease, ...peers].flatMap((lease) => (lease === null ? [] : leaseRow(name(lease), lease))),
     faults: [],
+  }
+}
+
+async function readNodeNetwork(status: DaemonStatus, apiSocket: string, about: readonly string[]): Promise<Network> {
+  const identityOf = (name: string, lease: LeaseStatus | null) => {
+    const { addresses, subnets } = hostOfLease(name, lease)
+    return { name, addresses, subnets, link: '' }
+  }
+  const name = namesIn(status)
+  const peers = status.peers
+    .map((peer) => identityOf(name(peer), peer))
+    .filter(({ subnets }, index) => index < MOST_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))))
+  const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
+  const own = await readHost(identityOf(nameOf(status), status.lease), sources)
+  return {
+    // The leases of udp and alloc have no type.
+    backend: status.lease?.backendType || (status.dataplane === 'userspace' ? 'udp' : 'alloc'),
+    isWhole: false,
+    hosts: [withFewerRows(own, about, MOST_PEERS), ...peers.map(unreadHost)],
+    router: null,
   }
 }
 

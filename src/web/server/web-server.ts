@@ -5,6 +5,7 @@
 //   GET /TOKEN/cluster                                  events: a snapshot each second
 //   GET /TOKEN/journeys?filter                          events: new journeys, and the number of skipped ones
 //   GET /TOKEN/tables?host, why?from&to&protocol&sizeBytes   one event
+//   GET /TOKEN/network?about                            one event; `about` lists addresses, with commas
 //   GET /TOKEN/refusals                                 JSON: refused requests by reason
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
@@ -26,6 +27,7 @@ import {
   refuseRequest,
 } from '../../daemon/observe/http-server.ts'
 import { packetData } from '../../tools/why/course.ts'
+import { addressIn } from '../../tools/why/question.ts'
 import { encodeEvent } from '../events.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
@@ -34,6 +36,8 @@ import { Feed, journeys, type Producer, snapshots } from './feeds.ts'
 const MOST_TRACES = 4
 const MOST_FILTER_LENGTH = 256
 const MOST_WAITING_QUESTIONS = 64
+/** Both ends of a packet and of its tunnel. */
+const MAX_ADDRESSES = 4
 const QUESTION_PAUSE_MS = 50
 /** TCP keepalives find a viewer that has vanished while no packet is sent to it, milliseconds. */
 const KEEPALIVE_MS = 30_000
@@ -159,6 +163,7 @@ export class WebServer {
     if (path === 'cluster') return this.#stream(null, snapshots(this.#reader), response)
     if (path === 'journeys') return this.#trace(text('filter').trim(), response)
     if (path === 'tables') return this.#ask(() => this.#reader.tables(text('host')), response)
+    if (path === 'network') return this.#ask(() => this.#network(text('about')), response)
     if (path === 'why') return this.#ask(() => this.#why(text), response)
     const file =
       path === 'refusals' ? { type: 'application/json', body: JSON.stringify(this.#refusals) } : this.#files.get(path)
@@ -183,6 +188,12 @@ export class WebServer {
     feed.add(response)
     if (running === undefined) void feed.run(produce).then(() => this.#feeds.delete(key))
     return null
+  }
+
+  async #network(about: string): Promise<unknown> {
+    const addresses = about === '' ? [] : about.split(',').map((word) => addressIn(word) ?? '')
+    if (addresses.length <= MAX_ADDRESSES && !addresses.includes('')) return this.#reader.network(addresses)
+    throw usageError(`"about" is not a list of at most ${MAX_ADDRESSES} addresses`, 'separate IP addresses by commas')
   }
 
   async #why(text: (name: string) => string): Promise<unknown> {

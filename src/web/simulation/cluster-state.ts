@@ -1,7 +1,6 @@
 // The configuration of a simulated cluster: hosts, pods, leases and links. Plain data, so that it can be cloned.
 import {
   formatMac,
-  IPV4_OVERHEAD_BYTES,
   type Ipv4Prefix,
   parseIpv4,
   parseMac,
@@ -9,6 +8,7 @@ import {
 } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
+import { chooseMtu } from '../../config/mtu.ts'
 import { makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { type Draw, drawsOf } from './random.ts'
@@ -18,14 +18,22 @@ import {
   type LeaseFields,
   type LinkSettings,
   type Scenario,
-  type Setup,
 } from './scenario.ts'
 
 /** Addresses are unsigned 32-bit numbers. */
 export interface HostState {
   readonly name: string
-  readonly encapsulation: Setup['encapsulation']
+  /** `none`: host-gw. */
+  readonly encapsulation: 'vxlan' | 'udp' | 'none'
+  readonly dataplane: 'userspace' | 'kernel' | 'routes'
+  /** True if peers on its link get routes without the tunnel: host-gw and DirectRouting. */
+  readonly routesDirectly: boolean
   readonly underlayAddress: number
+  readonly link: UnderlayLink
+  /** Its default gateway; `null` in a cluster without a router. */
+  readonly router: number | null
+  /** The other addresses on its link. */
+  readonly neighbours: readonly number[]
   readonly subnet: Ipv4Prefix
   /** The host itself with its overlay address, and its pods. */
   readonly members: readonly [own: MemberState, first: MemberState, second: MemberState]
@@ -43,31 +51,58 @@ export interface MemberState {
   source: number
 }
 
+interface UnderlayLink {
+  readonly name: string
+  readonly prefix: Ipv4Prefix
+}
+
 export type ClusterState = readonly HostState[]
 
 export const POD_NETWORK = parsePrefix('10.244.0.0/16')!
-const UNDERLAY = parseIpv4('192.168.56.0')!
-const PORTS = { vxlan: 8472, udp: 8285 } as const
+/** Named as in the lab. The second has the hosts behind the router. */
+export const LINKS = [
+  { name: 'switch', prefix: parsePrefix('192.168.56.0/24')! },
+  { name: 'switch2', prefix: parsePrefix('192.168.57.0/24')! },
+] as const
+const PORTS = { vxlan: 8472, udp: 8285, none: 0 } as const
+
+/** Returns the address of the router on a link. */
+export function routerOn({ prefix }: UnderlayLink): number {
+  return prefix.address + 254
+}
 
 /** Returns a healthy cluster. No subnet lies above 10.244.208.0. */
 export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>): ClusterState {
-  const { encapsulation } = setup
+  const { kernel = [], routed = [], directRouting = false } = setup
+  const encapsulation = setup.encapsulation === 'host-gw' ? 'none' : setup.encapsulation
   const draw = drawsOf(seed)
   const shift = () => (setup.exercise === undefined ? 0 : draw(200))
   const subnetShift = shift()
   const addressShift = shift()
-  const mtuBytes = HEALTHY_LINK.mtuBytes - IPV4_OVERHEAD_BYTES[encapsulation]
+  const mtuBytes = chooseMtu(encapsulation, HEALTHY_LINK.mtuBytes, null).overlayBytes
   const numbers = Array.from({ length: setup.hosts }, (_, index) => index + 1)
+  const linkOf = (number: number) => LINKS[routed.includes(`host${number}`) ? 1 : 0]
+  const underlayAddressOf = (number: number) => linkOf(number).prefix.address + addressShift + number
   return numbers.map((number) => {
     const name = `host${number}`
+    const link = linkOf(number)
+    const router = routed.length > 0 ? routerOn(link) : null
+    const onLink = numbers.filter((peer) => peer !== number && linkOf(peer) === link).map(underlayAddressOf)
+    const dataplane = encapsulation === 'none' ? 'routes' : kernel.includes(name) ? 'kernel' : 'userspace'
     const address = POD_NETWORK.address + (subnetShift + number) * 256
     const member = (name: string, offset: number) => ({ name, address: address + offset, source: address + offset })
     const host: HostState = {
       name,
       encapsulation,
-      underlayAddress: UNDERLAY + addressShift + number,
+      dataplane,
+      routesDirectly: dataplane === 'routes' || directRouting,
+      underlayAddress: underlayAddressOf(number),
+      link,
+      router,
+      neighbours: router === null ? onLink : [...onLink, router],
       subnet: { address, length: 24 },
-      members: [member(name, 0), member(`pod${number}.1`, 2), member(`pod${number}.2`, 3)],
+      // Without a tunnel device, the host has only the address of its bridge.
+      members: [member(name, dataplane === 'routes' ? 1 : 0), member(`pod${number}.1`, 2), member(`pod${number}.2`, 3)],
       links: new Map(numbers.filter((peer) => peer !== number).map((peer) => [`host${peer}`, HEALTHY_LINK])),
       settings: { mtuBytes, vni: 1, port: PORTS[encapsulation], sourceCheck: 'strict', mac: drawMac(draw, number) },
       lease: null,
@@ -93,7 +128,7 @@ export function editedLease(host: HostState, fields: Partial<LeaseFields>, revis
   const publicIp = parseIpv4(fields.publicIp ?? '') ?? host.lease?.attributes.publicIp ?? host.underlayAddress
   const mac = parseMac(fields.mac ?? '') ?? stored?.vtepMac ?? parseMac(host.settings.mac)!
   const vxlan = { backendType: 'vxlan', backendData: vxlanData(host.settings.vni, mac) }
-  const backend = host.encapsulation === 'vxlan' ? vxlan : { backendType: '' }
+  const backend = host.encapsulation === 'vxlan' ? vxlan : { backendType: host.encapsulation === 'udp' ? '' : 'host-gw' }
   return makeLease([subnet], { publicIp, publicIpv6: null, ...backend }, null, revision)
 }
 

@@ -1,32 +1,46 @@
 // A simulated cluster in the forms that the web page shows.
-import { formatIpv4, formatMac, formatPrefix } from '../../../dataplane/index.ts'
+import { formatAddress, formatIpv4, formatMac, formatPrefix } from '../../../dataplane/index.ts'
 import { identityInWords, nameOf } from '../../model/lease/lease.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
-import type { ActiveFault, HostSnapshot, LeaseRow } from '../cluster.ts'
+import { type ActiveFault, engineRows, type HostSnapshot, type HostTables, type LeaseRow } from '../cluster.ts'
 import { settingTexts } from './action-text.ts'
 import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
-import type { SimulatedHost } from './simulated-host.ts'
+import { type SimulatedHost, sourceCheckOf } from './simulated-host.ts'
 
-export function simulatedSnapshot({ state, selection, traffic }: SimulatedHost): HostSnapshot {
-  const { mac, vni, port, mtuBytes, sourceCheck } = state.settings
+export function simulatedSnapshot({ state, selection, traffic, unreachable }: SimulatedHost): HostSnapshot {
+  const { mac, vni, port, mtuBytes } = state.settings
   const vtep = state.encapsulation === 'vxlan' ? { MAC: mac, VNI: `${vni}` } : {}
+  const MTU = `${mtuBytes}`
+  const ofTunnel = { ...vtep, port: `${port}`, MTU, 'source check': sourceCheckOf(state) }
   return {
     name: state.name,
-    dataplane: 'userspace',
+    dataplane: state.dataplane,
     state: state.lease === null ? 'not-ready' : 'ready',
     conditions: [
       ...(state.lease === null ? ['the store holds no lease of this host'] : []),
       ...selection.leftOut.map(({ subnet, detail }) => `the lease for ${subnet} is left out: ${detail}`),
       ...selection.conflicts.map(describeConflict),
+      ...unreachable.map(
+        ({ prefix, vtep }) => `no route to ${formatPrefix(prefix)}: ${formatAddress(vtep.underlayAddress)} is not on the link of eth0`,
+      ),
     ],
     addresses: [formatIpv4(state.underlayAddress)],
     subnets: [formatPrefix(state.subnet)],
     pods: state.members.slice(1).map(({ name, address }) => ({ name, addresses: [formatIpv4(address)] })),
-    settings: { ...vtep, port: `${port}`, MTU: `${mtuBytes}`, 'source check': sourceCheck },
+    settings: state.dataplane === 'routes' ? { MTU } : ofTunnel,
     traffic,
   }
+}
+
+/** Returns the rows that the server of a lab lists for such a host. */
+export function simulatedTables({ state, node, entries, tables, history }: SimulatedHost): HostTables {
+  const rows = { ...engineRows([{ ...node, entries }]), history: history.current }
+  if (state.dataplane === 'userspace') return rows
+  const toPeers = tables.routes.filter(({ subnet }) => subnet !== '0.0.0.0/0')
+  const routes = toPeers.flatMap(({ subnet, via, device }) => (via === null ? [] : { subnet, via, device }))
+  return { ...rows, origin: 'kernel', routes }
 }
 
 /** Returns no row after the expiry of the lease. */
@@ -58,8 +72,7 @@ export function simulatedFaults(state: ClusterState): ActiveFault[] {
       faults.filter((fault) => !shared.has(fault)).map((fault) => ({ hosts, text: `${hosts.join(' → ')}: ${fault}` })),
     ),
     ...state.flatMap((host) => hostFaults(host).map((text) => ({ hosts: [host.name], text }))),
-    ...mismatches(state, 'vni'),
-    ...mismatches(state, 'port'),
+    ...(state[0]!.dataplane === 'routes' ? [] : [...mismatches(state, 'vni'), ...mismatches(state, 'port')]),
   ]
 }
 

@@ -37,9 +37,9 @@ const SCRIPTS: Record<SimulatedExercise, (victim: HostState, draw: Draw, state: 
     const unleased = POD_NETWORK.address + (220 + draw(30)) * 256
     return { fault: sendFrom(unleased), solution: sendFrom(subnet.address) }
   },
-  mtu: ({ name, encapsulation }, draw, state) => {
+  mtu: ({ name }, draw, state) => {
     const mtuBytes = 1200 + 10 * draw(24)
-    const innerBytes = mtuBytes - IPV4_OVERHEAD_BYTES[encapsulation]
+    const innerBytes = mtuBytes - IPV4_OVERHEAD_BYTES.vxlan
     return {
       fault: [
         { kind: 'link', from: '*', to: name, mtuBytes },

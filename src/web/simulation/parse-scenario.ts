@@ -101,14 +101,31 @@ function checkedAction(value: unknown, shapes: ReturnType<typeof actionShapes>, 
   return checked(what, value, [{ kind, ...required }, optional])
 }
 
+function hostList(count: number): Check {
+  const names: unknown[] = Array.from({ length: count }, (_, index) => `host${index + 1}`)
+  const accepts = (value: unknown) =>
+    Array.isArray(value) && value.every((name, index) => names.includes(name) && value.indexOf(name) === index)
+  return { expected: `a list of different hosts from host1 to host${count}`, accepts }
+}
+
+function parseSetup(value: Setup): Setup {
+  const hosts = integer(RANGES.hosts)
+  demand('"hosts" of the setup', value.hosts, hosts)
+  const isExercise = value.exercise !== undefined
+  const encapsulation = oneOf(isExercise ? ['vxlan'] : ['vxlan', 'udp', 'host-gw'])
+  const list = hostList(value.hosts)
+  const options = isExercise ? { exercise: oneOf(SIMULATED_EXERCISES) } : { kernel: list, routed: list, directRouting: BOOLEAN }
+  const setup = checked<Setup>('the setup', value, [{ hosts, encapsulation }, options])
+  if (setup.encapsulation !== 'vxlan' && (setup.directRouting || setup.kernel?.length)) {
+    throw usageError(`${setup.encapsulation} has neither kernel hosts nor DirectRouting`, 'choose vxlan, or leave them out')
+  }
+  return structuredClone(setup)
+}
+
 /** Returns a copy. @throws FlanneletteError `usage` */
 export function parseScenario(value: unknown): Scenario {
   const outer = checked<Scenario>('the scenario', value, [{ setup: OBJECT, seed: integer(RANGES.seed), actions: LIST }])
-  const encapsulation = oneOf(outer.setup.exercise === undefined ? ['vxlan', 'udp'] : ['vxlan'])
-  const setup = checked<Setup>('the setup', outer.setup, [
-    { hosts: integer(RANGES.hosts), encapsulation },
-    { exercise: oneOf(SIMULATED_EXERCISES) },
-  ])
+  const setup = parseSetup(outer.setup)
   const shapes = actionShapes(initialState({ setup, seed: outer.seed }))
   let work = 0
   const actions = outer.actions.map((one, index) => {

@@ -82,7 +82,7 @@ export class PacketReceiver {
   /** `incomplete`: further fragments are needed. `damaged`: a checksum or a header is wrong. */
   take(packet: Uint8Array): PodMessage | 'incomplete' | 'damaged' {
     const header = ipv4.parse(packet, 0, packet.length)
-    if (typeof header === 'string') return 'damaged'
+    if (typeof header === 'string' || finishChecksum(sumWords(packet, 0, ipv4.HEADER_LEN)) !== 0) return 'damaged'
     const body = this.#reassemble(header, packet.subarray(header.headerWords * 4, header.totalLength))
     if (body === null) return 'incomplete'
     const transport = checksumOf(header, body) === 0 ? transportOf(header.protocol, body) : null

@@ -2,6 +2,8 @@
 import { containsAddress, formatIpv4, type PacketMemory, parseIpv4 } from '../../../dataplane/index.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
+import { kernelRoute } from '../way/lookup.ts'
+import type { Network, RouteRow } from '../way/network.ts'
 import {
   type ClusterState,
   destinationAddress,
@@ -19,23 +21,37 @@ import { PacketReceiver, type PodMessage, packetsOf } from './pod-packets.ts'
 import { type Draw, drawsOf } from './random.ts'
 import type { Action, Send } from './scenario.ts'
 import { SimulatedHost } from './simulated-host.ts'
-import { answersDirectly, arrivingCopies, type Discard, underlayObstacle } from './underlay.ts'
+import { SIMULATED_ROUTER } from './simulated-network.ts'
+import { answersDirectly, arrivingCopies, type Discard, packetObstacle, underlayObstacle } from './underlay.ts'
 
 /** What happened to one packet or fragment. */
 export interface Transit {
   /** `request`: from the client to the server. */
   readonly leg: 'request' | 'reply'
   readonly message: PodMessage
+  /** As it is behind the route of its host, which has lowered the TTL of a pod. */
+  readonly packet: Uint8Array
   readonly from: HostState
+  /** The route of that host towards another one. */
+  route?: RouteRow
+  /** The host to which the underlay carries it. */
+  to?: HostState
   /** The name of the pod or host that sent it. */
   readonly sender: string
-  /** The trace of the sender, then one for each copy that arrived; empty if the packet did not enter the tunnel. */
+  /**
+   * The trace of the sender, then one for each copy that arrived; empty if the packet did not enter the tunnel. Includes
+   * those of engines that stand for a kernel.
+   */
   readonly traces: PacketTrace[]
   underlayDiscard?: Discard
   /** Set if a kernel or a pod discarded the packet. */
   stackDiscard?: Discard
   /** The name of the pod or host that accepted it. */
   receiver?: string
+}
+
+export function isStopped({ traces, underlayDiscard, stackDiscard }: Transit): boolean {
+  return (underlayDiscard ?? stackDiscard) !== undefined || traces.some(({ reason }) => reason !== null)
 }
 
 export interface SendReport {
@@ -54,6 +70,8 @@ interface Session {
 }
 
 const TTL = 64
+/** The default of ip_local_port_range, from which the kernel's VTEP takes the source port of a flow. */
+const KERNEL_PORTS = { first: 32_768, count: 28_232 }
 
 export class SimulatedCluster {
   readonly clock = new EventClock()
@@ -70,6 +88,16 @@ export class SimulatedCluster {
     this.#draw = draw
     this.hosts = state.map((host, index) => new SimulatedHost(host, memories[index]!, this.clock))
     this.#publishLeases()
+  }
+
+  get network(): Network {
+    const { encapsulation, router } = this.state[0]!
+    return {
+      backend: encapsulation === 'none' ? 'host-gw' : encapsulation,
+      isWhole: true,
+      hosts: this.hosts.map(({ tables }) => tables),
+      router: router === null ? null : SIMULATED_ROUTER,
+    }
   }
 
   /** Returns a cluster with equal settings and tables, for traffic that must leave this one unchanged. */
@@ -157,10 +185,10 @@ export class SimulatedCluster {
       fragmentBytes: mayFragment ? from.settings.mtuBytes : null,
     })
     for (const packet of packets) {
-      const transit: Transit = { ...origin, sender: sender.name, traces: [] }
+      const transit: Transit = { ...origin, packet, sender: sender.name, traces: [] }
       session.transits.push(transit)
       if (containsAddress(from.subnet, message.destination)) this.#deliver(session, transit, from, packet)
-      else if (containsAddress(POD_NETWORK, message.destination)) this.#tunnel(session, transit, packet)
+      else if (containsAddress(POD_NETWORK, message.destination)) this.#route(session, transit)
       else {
         const text = `${formatIpv4(message.destination)} lies outside the pod network`
         transit.stackDiscard = { where: from.name, step: 'route', text }
@@ -168,22 +196,65 @@ export class SimulatedCluster {
     }
   }
 
-  #tunnel(session: Session, transit: Transit, packet: Uint8Array): void {
-    const { from } = transit
+  /** Sends a packet for the pod network as the routes of its host say. */
+  #route(session: Session, transit: Transit): void {
+    const { from, packet, sender } = transit
+    const { tables, node } = this.host(from.name)
+    const { mtuBytes } = from.settings
+    const destination = formatIpv4(transit.message.destination)
+    const route = kernelRoute(tables, destination)
+    const isTunnelled = route?.device === node.device
+    if (route !== undefined) transit.route = route
+    // An engine refuses a long packet itself, which shows its step for that.
+    if (packet.length > mtuBytes && !(isTunnelled && from.dataplane === 'userspace')) {
+      const text = `${packet.length} bytes exceed the MTU ${mtuBytes} of ${sender}`
+      transit.stackDiscard = { where: sender, step: 'size', text, remedy: 'send a smaller packet, or clear DF' }
+    } else if (isTunnelled) this.#tunnel(session, transit)
+    else if (route?.via != null && route.subnet !== '0.0.0.0/0') this.#direct(session, transit, parseIpv4(route.via)!)
+    else {
+      const where = route === undefined ? from.name : SIMULATED_ROUTER.name
+      const onLink = from.dataplane === 'routes' ? `, on the link of ${from.name}` : ''
+      const remedy = `a host must hold a usable lease for the destination${onLink}`
+      transit.stackDiscard = { where, step: 'route', text: `${where} has no route to ${destination}`, remedy }
+    }
+  }
+
+  #direct(session: Session, transit: Transit, gateway: number): void {
+    const { from, packet } = transit
+    const peer = this.#hostAt(gateway)?.state
+    const obstacle = packetObstacle(from, peer, gateway, packet.length)
+    if (obstacle !== null) transit.underlayDiscard = obstacle
+    else this.#carry(transit, peer!, packet, (bytes) => this.#deliver(session, transit, peer!, bytes))
+  }
+
+  #tunnel(session: Session, transit: Transit): void {
+    const { from, packet, message } = transit
     const { trace, datagram } = this.host(from.name).encapsulate(packet)
     transit.traces.push(trace)
     if (datagram === null) return
     const peer = this.#hostAt(datagram.address)
     const obstacle = underlayObstacle(from, peer?.state, datagram)
+    if (peer !== undefined) transit.to = peer.state
     if (obstacle !== null) transit.underlayDiscard = obstacle
     if (obstacle !== null || peer === undefined) return
-    for (const { bytes, delayUs } of arrivingCopies(from.links.get(peer.state.name)!, datagram.bytes, this.#draw)) {
-      this.clock.after(delayUs, () => {
-        const arrival = peer.decapsulate({ bytes, address: from.underlayAddress, port: from.settings.port })
-        transit.traces.push(arrival.trace)
-        if (arrival.packet !== null) this.#deliver(session, transit, peer.state, arrival.packet)
-      })
+    const flow = message.source + 3 * message.destination + (message.protocol === 'icmp' ? 0 : message.sourcePort)
+    const port = from.dataplane === 'kernel' ? KERNEL_PORTS.first + (flow % KERNEL_PORTS.count) : from.settings.port
+    this.#carry(transit, peer.state, datagram.bytes, (bytes) => {
+      const arrival = peer.decapsulate({ bytes, address: from.underlayAddress, port })
+      transit.traces.push(arrival.trace)
+      if (arrival.packet !== null) this.#deliver(session, transit, peer.state, arrival.packet)
+    })
+  }
+
+  /** Calls `arrive` with each copy that the link delivers. */
+  #carry(transit: Transit, to: HostState, sent: Uint8Array, arrive: (bytes: Uint8Array) => void): void {
+    const { from } = transit
+    const copies = arrivingCopies(from.links.get(to.name)!, sent, this.#draw)
+    transit.to = to
+    if (copies.length === 0) {
+      transit.underlayDiscard = { where: 'link', step: 'underlay', text: `the link from ${from.name} to ${to.name} loses it` }
     }
+    for (const { bytes, delayUs } of copies) this.clock.after(delayUs, () => arrive(bytes))
   }
 
   #deliver(session: Session, transit: Transit, host: HostState, packet: Uint8Array): void {

@@ -1,6 +1,8 @@
 // The daemon of a simulated host: the real engine on a TUN in memory, with a table that the real lease code derives.
+// The kernel's VTEP writes and checks the same headers as an engine without a source check, so such an engine stands for it.
 import {
   Counters,
+  containsAddress,
   DEFAULT_ENGINE_SETTINGS,
   type DropReason,
   Engine,
@@ -15,12 +17,14 @@ import {
   type ReceiveSlots,
   type RecordedStep,
   type SendBatch,
+  type SourceCheckMode,
   stepBytes,
   UdpEncapsulation,
   type UnderlaySocket,
   VIRTIO_NET_BYTES,
   VxlanEncapsulation,
 } from '../../../dataplane/index.ts'
+import { memoizeLast } from '../../base/memoize.ts'
 import { diffLeases } from '../../model/lease/diff.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { type PeerSelection, selectPeers } from '../../model/lease/peer-selection.ts'
@@ -28,8 +32,10 @@ import { forwardingEntries } from '../../model/lease/peer-vtep.ts'
 import { TableHistory } from '../../model/lease/table-history.ts'
 import { type PacketTrace, packetTraceOf, type TracedNode } from '../../tools/trace/packet-trace.ts'
 import type { TrafficTotals } from '../cluster.ts'
+import type { NetworkHost } from '../way/network.ts'
 import { type HostState, POD_NETWORK, trueLease } from './cluster-state.ts'
 import type { EventClock } from './event-clock.ts'
+import { networkHostOf } from './simulated-network.ts'
 
 /** A UDP datagram of the tunnel; `address` and `port` are those of the peer. */
 export interface TunnelDatagram {
@@ -37,8 +43,6 @@ export interface TunnelDatagram {
   readonly address: number
   readonly port: number
 }
-
-const SELECTION = { network: POD_NETWORK, ipv6Network: null, hasNetworkRoute: true }
 
 /** Is also the socket of its engine: MemorySocket delivers at once and ignores ports, which leaves no room for faults. */
 export class SimulatedHost implements UnderlaySocket {
@@ -53,7 +57,10 @@ export class SimulatedHost implements UnderlaySocket {
   readonly #clock: EventClock
   readonly #device: MemoryDevice
   readonly #totals = { sentPackets: 0, sentBytes: 0, receivedPackets: 0, receivedBytes: 0 }
-  readonly #drops: Partial<Record<DropReason, number>> = {}
+  readonly #drops: Partial<Record<DropReason | 'kernel', number>> = {}
+  readonly #tables = memoizeLast((node: TracedNode, _: PeerSelection) =>
+    networkHostOf(this.state, node, { tunnelled: this.entries, direct: this.#direct }),
+  )
   /** Starts with the first packet. */
   #engine: Engine | null = null
   #arriving: TunnelDatagram | null = null
@@ -72,13 +79,30 @@ export class SimulatedHost implements UnderlaySocket {
     })
   }
 
+  /** Of its tunnel. An engine has all peers, whose direct routes are more specific than the route into its device. */
   get entries(): ForwardingEntry[] {
-    const { underlayAddress } = this.state
-    return forwardingEntries(this.selection.peers, { ...this.node, underlayAddress, networks: [{ family: 'ipv4' }] })
+    const { dataplane } = this.state
+    if (dataplane === 'userspace') return this.#allEntries
+    const entries = dataplane === 'kernel' ? this.#allEntries.filter((entry) => !this.#isDirect(entry)) : []
+    // The kernel's tables hold one row for each MAC and each gateway.
+    const collide = (a: ForwardingEntry, b: ForwardingEntry) =>
+      a.prefix.address === b.prefix.address || (a.vtep.mac === b.vtep.mac && a.vtep.underlayAddress !== b.vtep.underlayAddress)
+    return entries.filter((entry, index) => !entries.slice(0, index).some((earlier) => collide(earlier, entry)))
   }
 
-  get traffic(): TrafficTotals {
-    return { ...this.#totals, drops: { ...this.#drops } }
+  /** With host-gw: the peers whose routes the kernel refuses, because their addresses are not on its link. */
+  get unreachable(): ForwardingEntry[] {
+    return this.state.dataplane === 'routes' ? this.#allEntries.filter((entry) => !this.#isDirect(entry)) : []
+  }
+
+  /** The same object until a setting or a lease changes. */
+  get tables(): NetworkHost {
+    return this.#tables(this.node, this.selection)
+  }
+
+  /** `null` without a tunnel device, which would count. */
+  get traffic(): TrafficTotals | null {
+    return this.state.dataplane === 'routes' ? null : { ...this.#totals, drops: { ...this.#drops } }
   }
 
   /** Applies `state.settings`. Table and totals stay. */
@@ -89,7 +113,8 @@ export class SimulatedHost implements UnderlaySocket {
 
   setLeases(leases: readonly Lease[]): void {
     const before = this.selection.peers
-    this.selection = selectPeers(leases, trueLease(this.state, 0), SELECTION)
+    const config = { network: POD_NETWORK, ipv6Network: null, hasNetworkRoute: this.state.dataplane === 'userspace' }
+    this.selection = selectPeers(leases, trueLease(this.state, 0), config)
     const { peers, leftOut } = this.selection
     const diff = diffLeases(before, peers)
     if (diff.added.length + diff.updated.length + diff.removed.length === 0) return
@@ -143,6 +168,20 @@ export class SimulatedHost implements UnderlaySocket {
     return this.node.port
   }
 
+  get #allEntries(): ForwardingEntry[] {
+    const { underlayAddress, encapsulation } = this.state
+    const own = { ...this.node, encapsulation, underlayAddress, networks: [{ family: 'ipv4' }] } as const
+    return forwardingEntries(this.selection.peers, own)
+  }
+
+  get #direct(): ForwardingEntry[] {
+    return this.#allEntries.filter((entry) => this.#isDirect(entry))
+  }
+
+  #isDirect({ vtep }: ForwardingEntry): boolean {
+    return this.state.routesDirectly && containsAddress(this.state.link.prefix, vtep.underlayAddress)
+  }
+
   #run(direction: 'outbound' | 'inbound'): PacketTrace {
     const steps: RecordedStep[] = []
     this.#sent = null
@@ -154,13 +193,15 @@ export class SimulatedHost implements UnderlaySocket {
     })
     this.#engine[direction]()
     const trace = packetTraceOf(this.node, steps)
-    if (trace.reason !== null) this.#drops[trace.reason] = (this.#drops[trace.reason] ?? 0) + 1
+    const reason = trace.reason !== null && this.state.dataplane === 'kernel' ? 'kernel' : trace.reason
+    if (reason !== null) this.#drops[reason] = (this.#drops[reason] ?? 0) + 1
     return trace
   }
 
   #startEngine(): Engine {
     const { encapsulation, subnet } = this.state
-    const { mtuBytes, sourceCheck, vni, mac } = this.state.settings
+    const { mtuBytes, vni, mac } = this.state.settings
+    const sourceCheck = sourceCheckOf(this.state)
     this.#memory.reset()
     const engine = new Engine({
       memory: this.#memory,
@@ -177,11 +218,16 @@ export class SimulatedHost implements UnderlaySocket {
   }
 }
 
+export function sourceCheckOf({ dataplane, settings }: HostState): SourceCheckMode {
+  return dataplane === 'userspace' ? settings.sourceCheck : 'off'
+}
+
+/** Means nothing with host-gw, where no engine starts. */
 function nodeOf({ name, encapsulation, underlayAddress, settings: { vni, mac, port } }: HostState): TracedNode {
   const tunnel =
     encapsulation === 'vxlan'
-      ? { device: `flannel.${vni}`, vni, mac }
-      : { device: 'flannel0', vni: 0, mac: formatMac(0) }
+      ? { encapsulation, device: `flannel.${vni}`, vni, mac }
+      : { encapsulation: 'udp' as const, device: 'flannel0', vni: 0, mac: formatMac(0) }
   const underlay = { underlayAddress: formatIpv4(underlayAddress), underlayInterface: 'eth0', port }
-  return { name, encapsulation, ...tunnel, ...underlay, ipv6Tunnel: null }
+  return { name, ...tunnel, ...underlay, ipv6Tunnel: null }
 }

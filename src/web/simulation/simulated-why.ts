@@ -1,14 +1,14 @@
 // Answers `why` by experiment: the packets are sent through a copy of the cluster, and their traces become decisions.
-import { DROP_REASONS, type DropReason, formatIpv4, formatPrefix, type PacketMemory } from '../../../dataplane/index.ts'
+import { DROP_REASONS, type DropReason, formatAddress, formatIpv4, type PacketMemory } from '../../../dataplane/index.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { stepSentence } from '../../tools/trace/view/step-text.ts'
 import { Course, headerBytesOf, type ImaginedPacket } from '../../tools/why/course.ts'
 import { DECIDED_BY, recordSteps } from '../../tools/why/engine-steps.ts'
 import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
 import { settingTexts } from './action-text.ts'
-import { destinationAddress, findMember, POD_NETWORK } from './cluster-state.ts'
+import { destinationAddress, findMember, type HostState } from './cluster-state.ts'
 import type { LinkSettings, Send } from './scenario.ts'
-import type { SimulatedCluster, Transit } from './simulated-cluster.ts'
+import { isStopped, type SimulatedCluster, type Transit } from './simulated-cluster.ts'
 
 const REMEDIES: Partial<Record<DropReason, string>> = {
   'no-route': 'a host must hold a usable lease for the destination',
@@ -50,10 +50,6 @@ export function simulatedWhy(cluster: SimulatedCluster, memories: readonly Packe
   return { verdict: stop ? 'no' : obstacle ? 'unknown' : 'yes', obstacle, legs }
 }
 
-function isStopped({ traces, underlayDiscard, stackDiscard }: Transit): boolean {
-  return (underlayDiscard ?? stackDiscard) !== undefined || traces.some(({ reason }) => reason !== null)
-}
-
 function outsideOverlay({ state }: SimulatedCluster, { from, to, protocol, sizeBytes }: Send): WhyAnswer {
   const { host, member } = findMember(state, from)
   const ends = { source: formatIpv4(member.source), destination: formatIpv4(destinationAddress(state, to)) }
@@ -81,26 +77,31 @@ function packetOf({ leg, message }: Transit): ImaginedPacket {
 
 function courseOf(cluster: SimulatedCluster, transit: Transit): Course {
   const course = new Course()
-  const { name, links, encapsulation } = cluster.host(transit.from.name).state
+  const { from, to, sender, underlayDiscard } = transit
+  const { name, links } = cluster.host(from.name).state
   const [sent, arrived] = transit.traces
-  const discard = transit.underlayDiscard ?? transit.stackDiscard
+  const discard = underlayDiscard ?? transit.stackDiscard
   const destination = formatIpv4(transit.message.destination)
-  const route = sent
-    ? `the route for the whole pod network, ${formatPrefix(POD_NETWORK)}, leads into ${sent.node.device}`
-    : `${destination} is behind the bridge cni0`
-  if (transit.sender !== name)
-    course.at(transit.sender, 'send').pass(`the packet leaves the pod for the bridge of ${name}`)
-  if (discard?.step !== 'route') course.at(name, 'route').pass(route)
-  if (sent !== undefined) recordTrace(course, sent)
-  if (sent?.frames[0] !== undefined) course.frame = { bytes: sent.frames[0].bytes, encapsulation }
-  if (arrived !== undefined) {
-    recordLink(course, `${name} → ${arrived.node.name}`, links.get(arrived.node.name)!)
-    recordTrace(course, arrived)
+  const isSent = discard?.step !== 'size' || underlayDiscard !== undefined
+  if (isSent && sender !== name) course.at(sender, 'send').pass(`the packet leaves the pod for the bridge of ${name}`)
+  if (isSent && (discard?.step !== 'route' || discard.where !== name)) course.at(name, 'route').pass(routeText(transit))
+  if (sent !== undefined) recordTrace(course, from, sent)
+  if (sent?.frames[0] !== undefined) course.frame = { bytes: sent.frames[0].bytes, encapsulation: sent.node.encapsulation }
+  if (to !== undefined && underlayDiscard === undefined) {
+    recordLink(course, `${name} → ${to.name}`, links.get(to.name)!)
+    if (arrived !== undefined) recordTrace(course, to, arrived)
   }
   if (discard !== undefined) course.at(discard.where, discard.step).stop(discard.text, discard)
   if (transit.receiver !== undefined)
     course.at(transit.receiver, 'deliver').pass(`${transit.receiver} has the address ${destination}`)
   return course
+}
+
+function routeText({ route, message }: Transit): string {
+  if (route === undefined) return `${formatIpv4(message.destination)} is behind the bridge cni0`
+  const { subnet, via, device } = route
+  if (via === null) return `the route for the whole pod network, ${subnet}, leads into ${device}`
+  return `the route for ${subnet} leads to ${via} on ${device}`
 }
 
 function recordLink(course: Course, label: string, { lossPercent, corruptPercent }: LinkSettings): void {
@@ -112,13 +113,20 @@ function recordLink(course: Course, label: string, { lossPercent, corruptPercent
   else record.pass(`${label} carries the datagram`)
 }
 
-function recordTrace(course: Course, trace: PacketTrace): void {
+function recordTrace(course: Course, { dataplane }: HostState, trace: PacketTrace): void {
   const { node, reason, direction } = trace
-  const steps = trace.steps.map(({ step }) => step)
+  const isKernel = dataplane === 'kernel'
+  const steps = isKernel ? [] : trace.steps.map(({ step }) => step)
+  if (isKernel && reason === null) {
+    if (direction === 'inbound') course.at(node.name, 'decap').pass(`${node.device} accepts the VNI and the VTEP MAC`)
+    else course.at(node.name, 'fdb').pass(`the VTEP of the next hop is behind ${formatAddress(trace.peer!.address)}`)
+  }
   recordSteps(course, node.name, { steps, dropped: reason })
   if (reason === null) return
   const notes = steps.filter(({ kind }) => kind === DECIDED_BY[reason] || kind === 'icmp-answer').map(stepSentence)
   const remedy = REMEDIES[reason] ?? `see docs/troubleshooting/dataplane.md#${reason}`
   const record = course.at(node.name, DECIDED_BY[reason] ?? (direction === 'outbound' ? 'encap' : 'decap'))
-  record.stop(`${reason}: ${DROP_REASONS[reason].about}`, { reason, notes, remedy })
+  const { about } = DROP_REASONS[reason]
+  if (isKernel) record.stop(`the kernel drops the packet: ${about}`, { remedy })
+  else record.stop(`${reason}: ${about}`, { reason, notes, remedy })
 }

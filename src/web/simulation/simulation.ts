@@ -1,14 +1,18 @@
 // A scenario and a position in it. Stepping forward runs an action; stepping back replays the scenario from its start.
 import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../../dataplane/index.ts'
+import { memoizeByObject } from '../../base/memoize.ts'
 import { byStart, hasFailed, type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
 import type { AddressNames, TracedNode } from '../../tools/trace/packet-trace.ts'
 import { journeyVerdictText } from '../../tools/trace/view/journey-text.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
-import { type ClusterSnapshot, engineRows, type HostTables, type WhyQuestion } from '../cluster.ts'
+import type { ClusterSnapshot, HostTables, WhyQuestion } from '../cluster.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
+import type { Network } from '../way/network.ts'
+import type { Trip } from '../way/stop.ts'
+import { tripOfJourney } from '../way/trip.ts'
 import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
-import { simulatedFaults, simulatedNames, simulatedSnapshot, storedLease } from './cluster-view.ts'
+import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
 import { exerciseFault, exerciseProbes } from './exercises.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
@@ -21,6 +25,7 @@ import {
   type Send,
 } from './scenario.ts'
 import { type SendReport, SimulatedCluster, type Transit } from './simulated-cluster.ts'
+import { journeysOf, tripOfSend, wayOfTransit } from './simulated-trip.ts'
 import { simulatedWhy } from './simulated-why.ts'
 import { addWork } from './work.ts'
 
@@ -38,11 +43,15 @@ interface Run {
   position: number
   work: number
   outcome: Outcome | null
+  /** Makes the trip of the last traffic: a replay needs only the last one. */
+  lastTrip: (() => Trip) | null
   samples: readonly Sample[]
   recent: { readonly journeys: readonly Journey[]; readonly omitted: number }
 }
 
 const MOST_JOURNEYS = 200
+
+const madeOnce = memoizeByObject((make: () => Trip) => make())
 
 /**
  * Holds up to 4 MiB of WebAssembly memory for each host, and reuses it: browsers limit the number of such memories, so keep
@@ -50,6 +59,8 @@ const MOST_JOURNEYS = 200
  */
 export class Simulation {
   readonly #memories = { cluster: [] as PacketMemory[], copy: [] as PacketMemory[] }
+  /** The packet behind each journey, and the tables that it met. */
+  readonly #origins = new WeakMap<Journey, { readonly network: Network; readonly transit: Transit }>()
   #scenario: Scenario
   #run: Run
 
@@ -75,6 +86,11 @@ export class Simulation {
     return this.#run.outcome
   }
 
+  /** Of the last traffic up to the position; see `tripOfSend` for the choice among its packets. */
+  get lastTrip(): Trip | null {
+    return this.#run.lastTrip && madeOnce(this.#run.lastTrip)
+  }
+
   /** The counters at the start and after each action; of a long scenario, the latest. */
   get samples(): readonly Sample[] {
     return this.#run.samples
@@ -85,7 +101,7 @@ export class Simulation {
   }
 
   get nodes(): TracedNode[] {
-    return this.#run.cluster.hosts.map(({ node }) => node)
+    return this.#run.cluster.hosts.filter(({ state }) => state.dataplane === 'userspace').map(({ node }) => node)
   }
 
   load(scenario: Scenario, position = Infinity): void {
@@ -122,8 +138,34 @@ export class Simulation {
   }
 
   tables(host: string): HostTables {
-    const { node, entries, history } = this.#run.cluster.host(host)
-    return { ...engineRows([{ ...node, entries }]), history: history.current }
+    return simulatedTables(this.#run.cluster.host(host))
+  }
+
+  network(): Network {
+    return this.#run.cluster.network
+  }
+
+  /** Changes nothing. A link that may pass the packet passes it. */
+  trip(question: WhyQuestion): Trip {
+    const send = this.#sendFor(question)
+    const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
+    const certain = (percent: number) => (percent === 100 ? percent : 0)
+    for (const { links } of copy.state) {
+      for (const [peer, link] of links) {
+        const chances = { lossPercent: certain(link.lossPercent), corruptPercent: certain(link.corruptPercent) }
+        links.set(peer, { ...link, ...chances, duplicatePercent: 0, reorderPercent: 0 })
+      }
+    }
+    return tripOfSend(copy.network, copy.state, send, copy.send(send))
+  }
+
+  /** Shows a listed journey in the tables of its time. */
+  tripOf(journey: Journey): Trip {
+    const origin = this.#origins.get(journey)
+    if (origin === undefined) return tripOfJourney(this.network(), journey)
+    const { network, transit } = origin
+    const isDuplicate = journey !== journeysOf(transit)[0]
+    return isDuplicate ? tripOfJourney(network, journey) : { network, ways: [wayOfTransit(network, transit)] }
   }
 
   /** Returns the last 200 journeys, the oldest first, and the number of earlier ones. */
@@ -148,11 +190,8 @@ export class Simulation {
   }
 
   /** Changes nothing. */
-  why({ from, to, protocol, sizeBytes }: WhyQuestion): WhyAnswer {
-    const { cluster } = this.#run
-    const send = { kind: 'send', from: findMember(cluster.state, from).member.name, to, protocol, sizeBytes } as const
-    parseAction(send, cluster.state, 'the question')
-    return simulatedWhy(cluster, this.#memoriesFor('copy'), send)
+  why(question: WhyQuestion): WhyAnswer {
+    return simulatedWhy(this.#run.cluster, this.#memoriesFor('copy'), this.#sendFor(question))
   }
 
   /** Sends traffic between all hosts of a copy of the cluster. The texts name no cause: finding it is the exercise. */
@@ -163,6 +202,13 @@ export class Simulation {
       passed: copy.send(send).completed > 0,
     }))
     return { passed: probes.every(({ passed }) => passed), probes }
+  }
+
+  #sendFor({ from, to, protocol, sizeBytes }: WhyQuestion): Send {
+    const { state } = this.#run.cluster
+    const send = { kind: 'send', from: findMember(state, from).member.name, to, protocol, sizeBytes } as const
+    parseAction(send, state, 'the question')
+    return send
   }
 
   #memoriesFor(user: 'cluster' | 'copy'): PacketMemory[] {
@@ -177,7 +223,8 @@ export class Simulation {
     for (const change of exerciseFault(scenario)) cluster.change(change)
     const hidden = new Set(simulatedFaults(cluster.state).map(({ text }) => text))
     const samples = withCounters([], cluster)
-    return { cluster, hidden, position: 0, work: 0, outcome: null, samples, recent: { journeys: [], omitted: 0 } }
+    const recent = { journeys: [], omitted: 0 }
+    return { cluster, hidden, position: 0, work: 0, outcome: null, lastTrip: null, samples, recent }
   }
 
   #perform(action: Action): Outcome {
@@ -185,7 +232,12 @@ export class Simulation {
     run.work = addWork(run.work, action)
     run.position += 1
     if (action.kind === 'send') {
+      const { network, state } = run.cluster
       const report = run.cluster.send(action)
+      run.lastTrip = () => tripOfSend(network, state, action, report)
+      for (const transit of report.transits) {
+        for (const journey of journeysOf(transit)) this.#origins.set(journey, { network, transit })
+      }
       const all = run.recent.journeys.concat(report.transits.flatMap(journeysOf).sort(byStart))
       const journeys = all.slice(-MOST_JOURNEYS)
       run.recent = { journeys, omitted: run.recent.omitted + all.length - journeys.length }
@@ -213,17 +265,15 @@ function withCounters(samples: readonly Sample[], cluster: SimulatedCluster): Sa
   return withSample(samples, { timeMs: cluster.clock.nowMs, hosts })
 }
 
-/** A duplicate is a journey of the receiver alone, as in a trace of daemons. */
-function journeysOf({ traces: [sent, ...arrivals] }: Transit): Journey[] {
-  if (sent === undefined) return []
-  return [journeyOf([sent, ...arrivals.slice(0, 1)], true), ...arrivals.slice(1).map((trace) => journeyOf([trace]))]
-}
-
 function firstFailure(transits: readonly Transit[], names: AddressNames): string[] {
   for (const transit of transits) {
     if (transit.stackDiscard !== undefined) return [transit.stackDiscard.text]
-    const failed = journeysOf(transit).find(hasFailed)
+    // A kernel's VTEP is judged by the engine that stands for it.
+    const [sent, ...arrivals] = transit.traces
+    const journeys = sent === undefined ? [] : [journeyOf([sent, ...arrivals.slice(0, 1)], true), ...journeysOf(transit)]
+    const failed = journeys.find(hasFailed)
     if (failed !== undefined) return [`${transit.leg} ${journeyVerdictText(failed, names)}`]
+    if (transit.underlayDiscard !== undefined) return [`${transit.leg}: ${transit.underlayDiscard.text}`]
   }
   return []
 }

@@ -1,5 +1,6 @@
 // The network between simulated hosts: which datagrams arrive, when, how often, and with which bytes.
 import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
+import { overheadBytes } from '../../config/mtu.ts'
 import type { Decision } from '../../tools/why/course.ts'
 import type { HostState } from './cluster-state.ts'
 import type { Draw } from './random.ts'
@@ -13,19 +14,24 @@ const TCP_ACK_BYTES = 40
 const DELAY_US = 100
 const MOST_REORDER_US = 2000
 
-/** Returns what stops every such datagram; `null` if only chance does. */
-export function underlayObstacle(from: HostState, to: HostState | undefined, datagram: TunnelDatagram): Discard | null {
+/** Returns what stops every such packet on its way to an address of the underlay; `null` if only chance does. */
+export function packetObstacle(from: HostState, to: HostState | undefined, address: number, bytes: number): Discard | null {
   if (to === undefined) {
-    const text = `no host has the address ${formatIpv4(datagram.address)}`
+    const text = `no host has the address ${formatIpv4(address)}`
     return { where: 'link', step: 'neighbour', text, remedy: 'correct the public address in the lease' }
   }
-  const { isBlocked, mtuBytes } = from.links.get(to.name)!
-  const outerBytes = IPV4_OVERHEAD_BYTES.udp + datagram.bytes.length
-  if (outerBytes > mtuBytes) {
-    const text = `${outerBytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`
-    const remedy = `lower the MTU of the hosts to ${mtuBytes - IPV4_OVERHEAD_BYTES[from.encapsulation]}`
-    return { where: 'link', step: 'size', text, remedy }
-  }
+  const { mtuBytes } = from.links.get(to.name)!
+  if (bytes <= mtuBytes) return null
+  const text = `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`
+  const remedy = `lower the MTU of the hosts to ${mtuBytes - overheadBytes(from.encapsulation, false)}`
+  return { where: 'link', step: 'size', text, remedy }
+}
+
+/** Returns what stops every such datagram of a tunnel; `null` if only chance does. */
+export function underlayObstacle(from: HostState, to: HostState | undefined, datagram: TunnelDatagram): Discard | null {
+  const obstacle = packetObstacle(from, to, datagram.address, IPV4_OVERHEAD_BYTES.udp + datagram.bytes.length)
+  if (obstacle !== null || to === undefined) return obstacle
+  const { isBlocked } = from.links.get(to.name)!
   if (isBlocked) {
     const text = `a firewall drops UDP port ${datagram.port} from ${from.name} to ${to.name}`
     return { where: 'link', step: 'firewall', text, remedy: 'unblock the link in this direction' }

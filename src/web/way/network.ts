@@ -4,6 +4,8 @@ import type { TunnelName } from '../../../dataplane/index.ts'
 export interface Network {
   /** As in flannel's network config: `vxlan`, `udp`, `host-gw`, `ipip`, `wireguard`, `aws-vpc`, `gce`, … */
   readonly backend: string
+  /** False on a single node, which sees neither its pods nor the underlay. */
+  readonly isWhole: boolean
   readonly hosts: readonly NetworkHost[]
   /** Between the links of the hosts, with one device on each; `null` if there is none, or if that is not known. */
   readonly router: Router | null
@@ -18,7 +20,7 @@ export interface Stack {
 }
 
 export interface NetworkHost extends Stack {
-  /** False for a peer of a single node: only its lease is known, and it has no devices or tables here. */
+  /** False for a peer of a single node, and for a host of a large lab that was not read: it has no devices or tables. */
   readonly isKnown: boolean
   /** The addresses by which its peers know it. */
   readonly addresses: readonly string[]
@@ -26,10 +28,11 @@ export interface NetworkHost extends Stack {
   /** The name of the link that it is on, and of the router's device there; empty if that is not known. */
   readonly link: string
   readonly fdb: readonly FdbRow[]
-  /** Empty on a single node, which does not look into its pods. */
+  /** Empty on a single node; of many, some. */
   readonly pods: readonly Pod[]
 }
 
+/** Has one device. */
 export interface Pod extends Stack {
   /** The end of its veth pair on the host. */
   readonly port: string
@@ -82,6 +85,10 @@ export interface RouteRow extends Row {
   readonly via: string | null
   /** Set for a route that refuses packets; it has no device. */
   readonly type?: 'blackhole' | 'unreachable' | 'prohibit'
+  /** The UDP port of a WireGuard peer. */
+  readonly port?: number
+  /** Set if the route holds only for packets from this link: a cloud may have a table for each. */
+  readonly fromLink?: string
 }
 
 export interface NeighbourRow extends Row {

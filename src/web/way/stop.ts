@@ -18,11 +18,13 @@ export interface Way {
   readonly to: string
   /** At least one. */
   readonly stops: readonly Stop[]
-  /** `dropped`: at the last stop. `out-of-sight`: the page does not know what lies behind the last stop. */
-  readonly end: 'delivered' | 'dropped' | 'out-of-sight'
+  readonly end: WayEnd
   /** What engines recorded of the packet; `null` if none did. */
   readonly journey: Journey | null
 }
+
+/** `dropped`: at the last stop. `out-of-sight`: the page does not know what lies behind the last stop. */
+export type WayEnd = 'delivered' | 'dropped' | 'out-of-sight'
 
 /** The part of the map. `tunnel`: flannel.1, flannel0 and the like. `nic`: eth0 of a host. */
 export type Place =
@@ -49,7 +51,7 @@ export interface Stop {
   /** `out`: from the pod down to the underlay. `in`: up again. */
   readonly side: 'out' | 'between' | 'in'
   readonly space: 'kernel' | 'userspace' | 'wire'
-  /** The outermost first. At a table or in an engine: after its decision. */
+  /** The outermost first; their bytes add up to the length. At a table or in an engine: after its decision. */
   readonly headers: readonly Header[]
   readonly decision: Decision
   /** The row that matched: the very object in the tables of the pod, the host or the router. */
@@ -80,7 +82,7 @@ export type Header = {
       readonly source: string
       readonly destination: string
       /** Or the hop limit. */
-      readonly ttl: number
+      readonly ttl: number | null
     }
   | { readonly layer: 'udp' | 'tcp'; readonly sourcePort: number | null; readonly destinationPort: number | null }
   | { readonly layer: 'vxlan'; readonly vni: number }

@@ -26,6 +26,7 @@ async function serve(requestMs = 20_000) {
     snapshot: vi.fn().mockResolvedValue({ name: 'one' }),
     trace: vi.fn<ClusterReader['trace']>(async (_, signal) => oneJourney(signal)),
     tables: vi.fn().mockRejectedValue(usageError('no such host', 'name another')),
+    network: vi.fn().mockResolvedValue({ hosts: [] }),
     why: vi.fn().mockResolvedValue({ verdict: 'yes', legs: [] }),
   }
   const server = new WebServer(reader, { token: 'secret', requestMs })
@@ -48,7 +49,7 @@ async function serve(requestMs = 20_000) {
 
 const request = (line: string, host = 'localhost', more = '') => `${line} HTTP/1.1\r\nHost: ${host}\r\n${more}\r\n`
 
-const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'why', 'refusals']
+const PATHS = ['', 'app.js', 'cluster', 'journeys', 'tables', 'network', 'why', 'refusals']
 const PREFIXES = ['/', '/secreT/', '/secret2/', '/secret/../', '/secret/%2e%2e/']
 const HOSTILE = [
   [

@@ -1,0 +1,21 @@
+// The way of a packet in a new, healthy cluster: for pictures that do not depend on what the user has changed.
+import { ENGINE_MEMORY_BYTES, PacketMemory } from '../../../dataplane/index.ts'
+import type { WhyQuestion } from '../cluster.ts'
+import type { Trip } from '../way/stop.ts'
+import { initialState } from './cluster-state.ts'
+import { drawsOf } from './random.ts'
+import { DEFAULT_SCENARIO, type Setup } from './scenario.ts'
+import { SimulatedCluster } from './simulated-cluster.ts'
+import { tripOfSend } from './simulated-trip.ts'
+
+/** Browsers limit the number of WebAssembly memories, and a trip keeps none. */
+const MEMORIES: PacketMemory[] = []
+
+/** Runs the real engine. @throws FlanneletteError `usage` for a name that the cluster does not have */
+export function tripIn(setup: Setup, question: WhyQuestion): Trip {
+  const { seed } = DEFAULT_SCENARIO
+  while (MEMORIES.length < setup.hosts) MEMORIES.push(new PacketMemory(ENGINE_MEMORY_BYTES))
+  const cluster = new SimulatedCluster(initialState({ setup, seed }), MEMORIES, drawsOf(seed))
+  const send = { ...question, kind: 'send' } as const
+  return tripOfSend(cluster.network, cluster.state, send, cluster.send(send))
+}

@@ -1,0 +1,139 @@
+// Packets as lists of headers: read from recorded bytes, made for an imagined packet, and added by a tunnel.
+import { describeLayers, TUNNEL_HEADERS, udp, wireguard } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { firstValue, summarizePacket } from '../../tools/trace/packet-summary.ts'
+import type { CapturedBytes } from '../../tools/trace/packet-trace.ts'
+import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/course.ts'
+import type { Tunnel } from './network.ts'
+import type { Header } from './stop.ts'
+
+export type IpHeader = Extract<Header, { layer: 'ipv4' | 'ipv6' }>
+
+/** The default of Linux, which a tunnel also gives to its outer header. */
+export const FIRST_TTL = 64
+const ETHERNET_BYTES = 14
+const ICMP_BYTES = 8
+const WORD_BYTES = 4
+/** WireGuard's header and its tag are equally long, and it pads a packet to a multiple of as much. */
+const WIREGUARD_BLOCK_BYTES = wireguard.DATA_OVERHEAD_BYTES / 2
+
+export function ethernetHeader(part: Header['part'], source: string | null, destination: string | null): Header {
+  return { layer: 'ethernet', part, bytes: ETHERNET_BYTES, source, destination }
+}
+
+function ipHeader(part: Header['part'], source: string, destination: string, ttl: number | null): IpHeader {
+  const layer = familyOf(source)
+  return { layer, part, bytes: IP_HEADER_BYTES[layer], source, destination, ttl }
+}
+
+/** Returns the outermost IP header. */
+export function ipOf(headers: readonly Header[]): IpHeader | undefined {
+  return headers.find((header): header is IpHeader => header.layer === 'ipv4' || header.layer === 'ipv6')
+}
+
+/** Adds `change` to the TTL of the outermost IP header. */
+export function withTtlChanged(headers: readonly Header[], change: number): Header[] {
+  const ip = ipOf(headers)
+  return headers.map((header) => (header === ip && ip.ttl !== null ? { ...ip, ttl: ip.ttl + change } : header))
+}
+
+function lengthOf(headers: readonly Header[]): number {
+  return headers.reduce((sum, { bytes }) => sum + bytes, 0)
+}
+
+function withData(headers: readonly Header[], totalBytes: number): Header[] {
+  const bytes = totalBytes - lengthOf(headers)
+  return bytes > 0 ? [...headers, { layer: 'data', part: 'packet', bytes }] : [...headers]
+}
+
+export type DescribedPacket = Pick<
+  ImaginedPacket,
+  'source' | 'destination' | 'protocol' | 'sourcePort' | 'destinationPort' | 'sizeBytes'
+>
+
+/** Returns the packet as its sender writes it. */
+export function imaginedHeaders(packet: DescribedPacket): Header[] {
+  const { protocol, sourcePort = null, destinationPort = null } = packet
+  const ip = ipHeader('packet', packet.source, packet.destination, FIRST_TTL)
+  const shared = { part: 'packet', bytes: headerBytesOf({ family: ip.layer, protocol }) - ip.bytes } as const
+  const transport: Header =
+    protocol === 'tcp' || protocol === 'udp'
+      ? { ...shared, layer: protocol, sourcePort, destinationPort }
+      : { ...shared, layer: 'icmp' }
+  return withData([ip, transport], packet.sizeBytes)
+}
+
+/** Accepts any bytes: what is no IP packet counts as data. Options and extensions count as part of the IP header. */
+export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> | null): Header[] {
+  const summary = summarizePacket(packet)
+  if (packet === null || summary === null) return withData([], packet?.length ?? 0)
+  const { source, destination, protocol, sourcePort, destinationPort } = summary
+  const family = familyOf(source)
+  const notes = describeLayers(packet.bytes, 0, packet.bytes.length, family)
+  const ttl = family === 'ipv4' ? firstValue(notes, 'IPv4', 'ttl') : firstValue(notes, 'IPv6', 'hopLimit')
+  const ip = ipHeader('packet', source, destination, ttl === null ? null : Number(ttl))
+  const transportAt = notes.find(({ layer }) => layer === protocol)!.at
+  if (transportAt === 0) return withData([ip], packet.length)
+  const ports = { part: 'packet', sourcePort, destinationPort } as const
+  const transport: Header =
+    protocol === 'TCP'
+      ? { ...ports, layer: 'tcp', bytes: WORD_BYTES * Number(firstValue(notes, protocol, 'headerWords')) }
+      : protocol === 'UDP'
+        ? { ...ports, layer: 'udp', bytes: udp.HEADER_LEN }
+        : { part: 'packet', layer: 'icmp', bytes: ICMP_BYTES }
+  return withData([{ ...ip, bytes: transportAt }, transport], packet.length)
+}
+
+/** The fields of a tunnel's headers. The last three matter for VXLAN only. */
+export interface Envelope {
+  readonly source: string
+  readonly destination: string
+  readonly ttl: number | null
+  readonly sourcePort: number | null
+  readonly destinationPort: number
+  readonly vni: number
+  readonly sourceMac: string | null
+  readonly destinationMac: string | null
+}
+
+/** Returns the fields of VXLAN in a recorded frame. */
+export function recordedVxlan({ bytes }: CapturedBytes): Pick<Envelope, 'vni' | 'sourceMac' | 'destinationMac'> {
+  const notes = describeLayers(bytes, 0, bytes.length, 'vxlan')
+  return {
+    vni: Number(firstValue(notes, 'VXLAN', 'vni')),
+    sourceMac: firstValue(notes, 'Ethernet', 'source'),
+    destinationMac: firstValue(notes, 'Ethernet', 'destination'),
+  }
+}
+
+/** Returns the packet as the underlay carries it. `mtuBytes` is that of the tunnel device. */
+export function encapsulated(
+  packet: readonly Header[],
+  encapsulation: Tunnel['encapsulation'],
+  envelope: Envelope,
+  mtuBytes: number,
+): Header[] {
+  const { sourcePort, destinationPort, vni } = envelope
+  const part = 'tunnel'
+  const ip = ipHeader(part, envelope.source, envelope.destination, envelope.ttl)
+  const datagram: Header[] = [ip, { layer: 'udp', part, bytes: udp.HEADER_LEN, sourcePort, destinationPort }]
+  switch (encapsulation) {
+    case 'ipip':
+      return [ip, ...packet]
+    case 'udp':
+      return [...datagram, ...packet]
+    case 'vxlan': {
+      const vxlan: Header = { layer: 'vxlan', part, bytes: TUNNEL_HEADERS.vxlan.headerBytes - ETHERNET_BYTES, vni }
+      return [...datagram, vxlan, ethernetHeader(part, envelope.sourceMac, envelope.destinationMac), ...packet]
+    }
+    case 'wireguard': {
+      const bytes = lengthOf(packet)
+      const padded = Math.min(Math.ceil(bytes / WIREGUARD_BLOCK_BYTES) * WIREGUARD_BLOCK_BYTES, Math.max(mtuBytes, bytes))
+      return [
+        ...datagram,
+        { layer: 'wireguard', part, bytes: WIREGUARD_BLOCK_BYTES },
+        { layer: 'encrypted', part: 'packet', bytes: padded + WIREGUARD_BLOCK_BYTES },
+      ]
+    }
+  }
+}

@@ -1,0 +1,80 @@
+// Finds rows, devices and owners of addresses in the tables of a network.
+import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
+import { familyOf } from '../../base/ip-family.ts'
+import { shellWord } from '../../base/text.ts'
+import type { Device, NeighbourRow, Network, NetworkHost, Pod, RouteRow, Stack } from './network.ts'
+import type { Match } from './stop.ts'
+
+/** Returns -1 unless the subnet holds the address. */
+function matchedBits(subnet: string, address: string): number {
+  const prefix = parseIpPrefix(subnet)
+  const value = parseIpAddress(address)
+  if (prefix === null || value === null || typeof prefix.address !== typeof value) return -1
+  return containsAddress(prefix, value) ? prefix.length : -1
+}
+
+export function isInSubnet(subnet: string, address: string): boolean {
+  return matchedBits(subnet, address) >= 0
+}
+
+/** Returns the row with the longest prefix; of equal ones the first, as `ip` lists them by metric. */
+export function longestMatch(routes: readonly RouteRow[], address: string): RouteRow | undefined {
+  const bits = routes.map(({ subnet }) => matchedBits(subnet, address))
+  const most = Math.max(-1, ...bits)
+  return most < 0 ? undefined : routes[bits.indexOf(most)]
+}
+
+export function kernelRoute({ routes }: Stack, address: string): RouteRow | undefined {
+  return longestMatch(
+    routes.filter(({ holder }) => holder === 'kernel'),
+    address,
+  )
+}
+
+export function neighbourRow({ neighbours }: Stack, device: string, address: string): NeighbourRow | undefined {
+  return neighbours.find((row) => row.device === device && row.address === address)
+}
+
+export function deviceNamed({ devices }: Stack, name: string): Device | undefined {
+  return devices.find((device) => device.name === name)
+}
+
+export function deviceWithRole({ devices }: Stack, role: Device['role']): Device | undefined {
+  return devices.find((device) => device.role === role)
+}
+
+/** Returns the addresses of a device without their prefix lengths. */
+export function addressesOf({ addresses }: Device): string[] {
+  return addresses.map((address) => address.split('/')[0]!)
+}
+
+export function hasAddress({ devices }: Stack, address: string): boolean {
+  return devices.some((device) => addressesOf(device).includes(address))
+}
+
+export interface Member {
+  readonly host: NetworkHost
+  /** Absent for the host itself. */
+  readonly pod?: Pod
+}
+
+/** Finds a pod or a host by its name or one of its addresses. */
+export function memberOf({ hosts }: Network, text: string): Member | undefined {
+  const isMeant = (stack: Stack) => stack.name === text || hasAddress(stack, text)
+  for (const host of hosts) {
+    if (isMeant(host) || host.addresses.includes(text)) return { host }
+    const pod = host.pods.find(isMeant)
+    if (pod !== undefined) return { host, pod }
+  }
+  return undefined
+}
+
+/** Returns the command that lists the row on a real host. */
+export function commandFor({ table, row }: Match): string | null {
+  const device = shellWord(row.device)
+  if (row.holder === 'cloud') return null
+  if (row.holder === 'engine') return 'flannelette status'
+  if (row.holder === 'wireguard') return `wg show ${device} allowed-ips`
+  if (table === 'routes') return familyOf(row.subnet) === 'ipv6' ? 'ip -6 route' : 'ip route'
+  return table === 'fdb' ? `bridge fdb show dev ${device}` : `ip neigh show dev ${device}`
+}

@@ -65,7 +65,7 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
     },
     async tables(host) {
       const now = status()
-      if (host !== nameOf(now)) throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
+      if (host !== nameOf(now) && host !== now.lease?.publicIp) throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
       return readTables(apiSocket, now)
     },
     network: (about) => readNodeNetwork(status(), apiSocket, about),

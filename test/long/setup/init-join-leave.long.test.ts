@@ -187,5 +187,6 @@ test('init --etcd-endpoints starts a network in an existing etcd, and enters it 
   expect(await first.command('leave --yes')).toMatchObject({ exitCode: 0 })
   await init.ended
   expect(await first.state()).toBe(before)
-  expect(etcd.ctl('get', '--prefix', '--keys-only', '/coreos.com/network').match(/^\S+/gm)).toHaveLength(2)
+  // The config, and lease and name of the second host.
+  expect(etcd.ctl('get', '--prefix', '--keys-only', '/coreos.com/network').match(/^\S+/gm)).toHaveLength(3)
 })

@@ -32,7 +32,7 @@ describe('why', () => {
   test('names the nearest peer of an address without a lease, on a node', async () => {
     const obstacle = {
       reason: 'no-route',
-      notes: expect.arrayContaining(['nearest peers: 10.244.3.0/24 at 192.168.56.13']),
+      notes: expect.arrayContaining(['nearest peers: 10.244.3.0/24 at 192.168.56.13 (host3)']),
     }
     const answer = await askInHost(lab(), 'host1', 'why', '10.244.1.2', '10.244.9.7')
     expect(answer).toMatchObject({ exitCode: 1, json: { verdict: 'no', obstacle } })

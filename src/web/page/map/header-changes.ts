@@ -40,7 +40,8 @@ function against(headers: readonly Header[], others: readonly Header[]): ShownHe
 
 /** Returns the TTL before and after the stop, if the stop changed it. */
 export function ttlChange({ header, before }: ShownHeader): readonly [number, number] | null {
-  return before && 'ttl' in before && 'ttl' in header && before.ttl !== header.ttl ? [before.ttl, header.ttl] : null
+  const [from, to] = [before, header].map((one) => (one && 'ttl' in one ? one.ttl : null))
+  return from != null && to != null && from !== to ? [from, to] : null
 }
 
 /** True for an Ethernet header that the stop wrote, whether in place of another one or not. */

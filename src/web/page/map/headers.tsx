@@ -65,7 +65,7 @@ function Fields({ shown, owners }: { shown: ShownHeader; owners: ReadonlyMap<str
       {'ttl' in header && (
         <div class="map-ttl">
           <small>TTL</small>
-          {ttl ? <mark class="mono">{ttl.join('→')}</mark> : <span class="mono">{header.ttl}</span>}
+          {ttl ? <mark class="mono">{ttl.join('→')}</mark> : <span class="mono">{header.ttl ?? packet.unknown}</span>}
         </div>
       )}
     </div>

@@ -1,4 +1,6 @@
 // Where the parts of the map stand. A unit is a pixel at the normal text size; a host is a column, from its pods down to eth0.
+import { ipOf } from '../../way/headers.ts'
+import { addressesOf, isInSubnet } from '../../way/lookup.ts'
 import type { Device, Network, NetworkHost } from '../../way/network.ts'
 import type { Stop } from '../../way/stop.ts'
 
@@ -114,16 +116,20 @@ export function layoutOf(network: Network, stops: readonly Stop[], width: number
 
 /** Keeps the order of the cluster, so that a reply finds the hosts where its request left them. */
 function chosenHosts({ hosts }: Network, stops: readonly Stop[], room: number): NetworkHost[] {
-  const chosen = preferred(hosts, ({ name }) => stops.some(({ host }) => host === name), room)
+  const ip = ipOf(stops[0]?.headers.filter(({ part }) => part === 'packet') ?? [])
+  const ends = ip ? [ip.source, ip.destination] : []
+  const isOnWay = ({ name }: NetworkHost) => stops.some(({ host }) => host === name)
+  // The packet may be dropped, or out of sight, before it reaches the host that it is meant for.
+  const isEnd = ({ subnets }: NetworkHost) => subnets.some((subnet) => ends.some((end) => isInSubnet(subnet, end)))
+  const chosen = preferred(hosts, room, hosts.filter(isOnWay), hosts.filter(isEnd))
   const links = [...new Set(chosen.map(({ link }) => link))]
   return links.flatMap((link) => chosen.filter((host) => host.link === link))
 }
 
-/** Returns all wanted items, and others up to `room`, in their order. */
-function preferred<T>(items: readonly T[], isWanted: (item: T) => boolean, room: number): T[] {
-  const wanted = items.filter(isWanted)
-  const fillers = items.filter((item) => !wanted.includes(item)).slice(0, Math.max(0, room - wanted.length))
-  return items.filter((item) => wanted.includes(item) || fillers.includes(item))
+/** Returns all `needed` items, and up to `room` with the `wanted` ones and then others; in their order. */
+function preferred<T>(items: readonly T[], room: number, needed: readonly T[], wanted: readonly T[] = []): T[] {
+  const chosen = [...new Set([...needed, ...wanted, ...items])].slice(0, Math.max(room, needed.length))
+  return items.filter((item) => chosen.includes(item))
 }
 
 /** A part at which the packet stops is drawn even if the tables lack it, as they do the pods of a single node. */
@@ -136,9 +142,9 @@ function contentOf(host: NetworkHost, allStops: readonly Stop[]) {
   const devices = { bridge: deviceOf('bridge'), tunnel: deviceOf('tunnel'), nic: deviceOf('nic') }
   const present = { ...devices, route: host.isKnown, engine: devices.tunnel?.tunnel?.isUserspace }
   const levels = new Set(LEVELS.filter((level) => present[level] || stops.some((stop) => levelOf(stop) === level)))
-  const visited = stops.flatMap(({ pod }) => pod ?? [])
+  const visited = [...new Set(stops.flatMap(({ pod }) => pod ?? []))]
   const names = [...new Set([...host.pods.map(({ name }) => name), ...visited])]
-  const pods = preferred(names, (name) => visited.includes(name), MAX_PODS).map((name) => ({
+  const pods = preferred(names, MAX_PODS, visited).map((name) => ({
     name,
     address: addressOf(host.pods.find((pod) => pod.name === name)?.devices[0]),
   }))
@@ -147,5 +153,5 @@ function contentOf(host: NetworkHost, allStops: readonly Stop[]) {
 
 /** Returns the first address of a device without its prefix length; empty if there is none. */
 export function addressOf(device: Device | undefined): string {
-  return device?.addresses[0]?.split('/')[0] ?? ''
+  return (device && addressesOf(device)[0]) ?? ''
 }

@@ -1,4 +1,5 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
+import { commandFor } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
 import { type Decision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
 import { useIsWhyOff } from '../hooks.ts'
@@ -122,6 +123,11 @@ function Terminal({ network, stop }: { network: Network; stop: Stop }) {
       {stop.command !== null && (
         <div>
           <span class="map-prompt">{stop.place === 'pod' ? stop.pod : stop.host}#</span> <code>{stop.command}</code>
+        </div>
+      )}
+      {stop.match?.row.holder === 'engine' && network.backend === 'vxlan' && (
+        <div class="map-comment">
+          # {map.onKernel} <code>{commandFor({ ...stop.match, row: { ...stop.match.row, holder: 'kernel' } } as Match)}</code>
         </div>
       )}
       {rows.length > 0 && (

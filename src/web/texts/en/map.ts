@@ -125,6 +125,8 @@ export const map = {
     stop: (number: number) => `stop ${number}`,
   },
   stopLabel: 'This stop',
+  /** In front of the command that lists the same rows where the VTEP is a device of the kernel. */
+  onKernel: 'with a kernel VTEP:',
   rowsLabel: 'Rows of the table',
   decisions,
   deaths,
@@ -180,7 +182,7 @@ export const map = {
       fallback: '`DirectRouting` finds a router on the way to the other host, and chooses the tunnel.',
       hostGw: 'No tunnel: each host is the gateway to its pods. The frame goes to its MAC, so both must be on one link.',
       noLink:
-        'A next hop must be on the same link. The other host is not, and the router knows no pod subnet, so nothing leads there.',
+        'The kernel refuses a route whose next hop is not on its link. The packet takes the default route, to a router that knows no pod subnet.',
     },
   },
 }

@@ -44,6 +44,7 @@ export const map: Translation<typeof english> = {
     stop: (number) => `第 ${number} 站`,
   },
   stopLabel: '当前位置',
+  onKernel: '内核态 VTEP 上用：',
   rowsLabel: '表项',
   decisions: {
     'pod-gateway': ({ destination, gateway }) =>
@@ -155,7 +156,7 @@ export const map: Translation<typeof english> = {
       direct: '`DirectRouting` 发现对端宿主机与本机二层互通，于是像 host-gw 一样直接路由。MTU 仍按隧道计算。',
       fallback: '`DirectRouting` 发现通往对端宿主机的路上有路由器，于是选择隧道。',
       hostGw: '没有隧道：每台宿主机就是其 Pod 的网关。帧直接发往它的 MAC 地址，所以两台宿主机必须二层互通。',
-      noLink: '下一跳必须与本机二层互通。对端宿主机不满足这一点，路由器又不认识 Pod 子网，所以无路可走。',
+      noLink: '下一跳与本机二层不通，内核拒绝添加这条路由。数据包只能走默认路由，而路由器并不认识 Pod 子网。',
     },
   },
 }

@@ -18,7 +18,7 @@ interface GuideProps {
   readonly index: number
   readonly picture: ComponentChildren
   readonly children: ComponentChildren
-  /** True while the page waits for an answer: the next page is offered less prominently. */
+  /** True while the page waits for a prediction. Afterwards `children` have an element of the class `guide-answer`. */
   readonly isAsking?: boolean
   onTurn(index: number): void
 }
@@ -26,23 +26,27 @@ interface GuideProps {
 export function Guide({ titles, index, picture, children, isAsking = false, onTurn }: GuideProps) {
   const { guide } = useTexts().tour
   const frame = useRef<HTMLDivElement>(null)
-  const heading = useRef<HTMLHeadingElement>(null)
-  const shown = useRef(index)
-  // A new page is read from its heading. The first page leaves the focus where it is, for example in the tabs.
+  const text = useRef<HTMLDivElement>(null)
+  const shown = useRef({ index, isAsking })
+  // A new page is read from its heading, and an answer replaces the button that had the focus. The first page leaves the
+  // focus where it is, for example in the tabs.
   useLayoutEffect(() => {
-    if (shown.current === index) return
-    shown.current = index
+    const before = shown.current
+    shown.current = { index, isAsking }
+    if (before.index === index && before.isAsking === isAsking) return
+    const start = text.current!.querySelector<HTMLElement>(before.index === index ? '.guide-answer' : 'h3')!
     // The arrow keys of the list turn pages, too, and must keep working.
-    if (!document.activeElement?.matches('select')) heading.current!.focus({ preventScroll: true })
-    heading.current!.parentElement!.scrollTop = 0
-    if (frame.current!.getBoundingClientRect().top < 0) frame.current!.scrollIntoView()
-  }, [index])
+    if (!document.activeElement?.matches('select')) start.focus({ preventScroll: true })
+    text.current!.scrollTop = 0
+    const isStacked = getComputedStyle(frame.current!).flexDirection !== 'row'
+    if (isStacked || frame.current!.getBoundingClientRect().top < 0) frame.current!.scrollIntoView()
+  }, [index, isAsking])
   return (
     <div ref={frame} class="guide">
       <section class="guide-words" aria-labelledby="guide-title">
         {/* biome-ignore lint/a11y/noNoninteractiveTabindex: on a phone the keyboard must be able to scroll it */}
-        <div class="guide-text" tabIndex={0}>
-          <h3 ref={heading} id="guide-title" tabIndex={-1}>
+        <div ref={text} class="guide-text" tabIndex={0}>
+          <h3 id="guide-title" tabIndex={-1}>
             {titles[index]}
           </h3>
           {children}

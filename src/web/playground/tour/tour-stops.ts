@@ -26,8 +26,9 @@ export interface TourStop {
   readonly answering: TourScene
 }
 
+const USERSPACE: Setup = { hosts: 2, encapsulation: 'vxlan' }
 /** The kernel's VXLAN, as on a host of flannel: its way has no detour through a program. */
-const VXLAN: Setup = { hosts: 2, encapsulation: 'vxlan', kernel: ['host1', 'host2'] }
+const VXLAN: Setup = { ...USERSPACE, kernel: ['host1', 'host2'] }
 const HOST_GW: Setup = { hosts: 3, encapsulation: 'host-gw', routed: ['host3'] }
 
 const ping = (setup: Setup, to: string, sizeBytes = 84) =>
@@ -52,7 +53,7 @@ export const planTour = memoizeLast((): { stops: readonly TourStop[]; values: To
     { name: 'join', right: 'c', asking: { chapter: 'lease' }, answering: { chapter: 'watch' } },
     { name: 'outage', right: 'a', asking: { chapter: 'away', hidesOutcome: true }, answering: { chapter: 'away' } },
   ]
-  return { stops, values, last: travel(small, 'pod') }
+  return { stops, values, last: rest(ping(USERSPACE, 'pod2.1'), 'pod') }
 })
 
 /** Without `until`, the packet travels to the end of its way. */

@@ -1,5 +1,5 @@
 // The view Tour: each stop asks for a prediction, and then shows the answer in its picture. The last page leads on.
-import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { useState } from 'preact/hooks'
 import { setHash } from '../../page/hooks.ts'
 import { Prose, useTexts } from '../../page/language.tsx'
 import { Drawing } from '../../page/map/drawing.tsx'
@@ -27,7 +27,6 @@ export function TourView({ onExercise }: { onExercise(): void }) {
         <End onExercise={onExercise} />
       ) : (
         <Question
-          key={stop.name}
           stop={stop}
           predicted={predicted}
           onPredict={(choice) => setPredictions({ ...predictions, [stop.name]: choice })}
@@ -83,14 +82,6 @@ interface QuestionProps {
 function Question({ stop, predicted, onPredict }: QuestionProps) {
   const { tour } = useTexts()
   const { setting, question, choices, answer } = tour.stops(planTour().values)[stop.name]
-  const verdict = useRef<HTMLParagraphElement>(null)
-  const wasAsking = useRef(predicted === undefined)
-  // The answer replaces the button that had the focus.
-  useLayoutEffect(() => {
-    if (predicted === undefined || !wasAsking.current) return
-    verdict.current!.focus({ preventScroll: true })
-    verdict.current!.parentElement!.scrollTop = 0
-  }, [predicted])
   if (predicted === undefined) {
     return (
       <>
@@ -114,7 +105,7 @@ function Question({ stop, predicted, onPredict }: QuestionProps) {
   return (
     <>
       <p class="dim">{question}</p>
-      <p ref={verdict} class="guide-answer" tabIndex={-1}>
+      <p class="guide-answer" tabIndex={-1}>
         <strong class={isRight ? 'good' : 'bad'}>
           {isRight ? `✓ ${tour.right}` : `✗ ${tour.wrong(choices[predicted])}`}
         </strong>{' '}

@@ -28,7 +28,7 @@ export const tour = {
       setting:
         'A pod is a container with its own IP address. The network between the hosts, the underlay, has no routes to pods. Yet pod1.1 can ping pod2.1.',
       question: 'Which destination address does the packet carry on the underlay?',
-      choices: { a: `That of pod2.1, ${pod}`, b: `That of host2, ${host}`, c: 'Both' },
+      choices: { a: `Only that of pod2.1, ${pod}`, b: `Only that of host2, ${host}`, c: 'Both' },
       answer: `It carries both. host1 puts the pod’s packet inside a UDP packet for \`${host}\`, and host2 takes it out again. The underlay reads only the outer address. This tunnel is called VXLAN, and the network of the pods is an overlay.`,
     },
     arp: {
@@ -80,12 +80,12 @@ export const tour = {
       question: 'Which running pods can still talk to each other?',
       choices: { a: 'All', b: 'Only those on one host', c: 'None' },
       answer:
-        'All of them. Packets never pass through etcd, and each host keeps its rows. Only changes must wait: no new host can join, and no lease can be renewed.',
+        'All of them. Packets never pass through etcd, and each host keeps its rows for as long as the outage lasts. Only changes must wait: no new host can join, and no lease can be renewed.',
     },
   }),
   end: {
     title: 'Your turn',
-    text: 'You have seen all parts of the way. In each exercise one of them is broken. Send packets, see where they stop, and repair the fault.',
+    text: 'Press Play to follow the whole way. Here flannelette’s engine, an ordinary program, does the work of the tunnel. In each exercise one thing on this way is broken: send packets, see where they stop, and repair it.',
     exercise: 'Start the first exercise',
     backends: 'Compare three backends',
     leases: 'Follow a lease to its end',

@@ -30,7 +30,7 @@ export const leases: Translation<typeof english> = {
     },
     away: {
       title: '存储宕机',
-      text: '数据包从不经过存储。每台宿主机都保留着自己的表项，所以 Pod 之间照常通信。只有变更需要等待：新宿主机无法加入，租约也无法续约。',
+      text: '数据包从不经过存储。每台宿主机都保留着自己的表项，所以 Pod 之间照常通信。只有变更需要等待：新宿主机无法加入，租约也无法续期。',
     },
     expire: {
       title: '过期',
@@ -45,7 +45,7 @@ export const leases: Translation<typeof english> = {
     hoursLeft: (hours) => `剩 ${hours} 小时`,
     expired: '已过期',
     calls: { read: '读取', write: '写入', watch: '监听触发', renew: '续约', unanswered: '无响应' },
-    knows: '有表项通往',
+    knows: '已有表项：',
     knowsNothing: '没有表项',
     off: '已关机',
     answered: 'ping 有应答',

@@ -15,7 +15,7 @@ export const tour: Translation<typeof english> = {
       setting:
         'Pod 是拥有独立 IP 地址的容器。宿主机之间的网络叫底层网络，其中没有通往 Pod 的路由。但 pod1.1 却能 ping 通 pod2.1。',
       question: '数据包在底层网络上带着哪个目的地址？',
-      choices: { a: `pod2.1 的地址 ${pod}`, b: `host2 的地址 ${host}`, c: '两个都有' },
+      choices: { a: `只有 pod2.1 的地址 ${pod}`, b: `只有 host2 的地址 ${host}`, c: '两个都有' },
       answer: `两个都有。host1 把 Pod 的数据包封装进一个发往 \`${host}\` 的 UDP 包，host2 再把它取出来。底层网络只看外层地址。这种隧道叫 VXLAN，Pod 所在的网络叫 Overlay 网络。`,
     },
     arp: {
@@ -67,14 +67,14 @@ export const tour: Translation<typeof english> = {
       question: '正在运行的 Pod 中，哪些还能互相通信？',
       choices: { a: '全部', b: '只有同一台宿主机上的', c: '都不能' },
       answer:
-        '全部都能。数据包从不经过 etcd，每台宿主机也都保留着自己的表项。只有变更需要等待：新宿主机无法加入，租约也无法续约。',
+        '全部都能。数据包从不经过 etcd，不管故障持续多久，每台宿主机都保留着自己的表项。只有变更需要等待：新宿主机无法加入，租约也无法续期。',
     },
   }),
   end: {
     title: '轮到你了',
-    text: '整条路径的各个环节你都看过了。每道练习里都有一个环节出了故障。发送数据包，看它停在哪里，再把故障修好。',
+    text: '点“播放”可以看完整条路径。这里由 flannelette 的引擎（一个普通的用户态程序）完成隧道的工作。每道练习里，这条路径上都有一处故障：发送数据包，看它停在哪里，再把故障修好。',
     exercise: '开始第一道练习',
     backends: '对比三种后端',
-    leases: '看完一份租约的全过程',
+    leases: '看一份租约的完整生命周期',
   },
 }

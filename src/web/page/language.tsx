@@ -15,15 +15,19 @@ export function WithLanguage({ children }: { children: ComponentChildren }) {
   return <PageLanguage.Provider value={language}>{children}</PageLanguage.Provider>
 }
 
+export function useLanguage(): Language {
+  return useContext(PageLanguage)
+}
+
 /** Returns the table of the page's language, and renders again when that changes. Keep no text of it in state. */
 export function useTexts(): Texts {
-  return LANGUAGES[useContext(PageLanguage)].texts
+  return LANGUAGES[useLanguage()].texts
 }
 
 /** One button, which names the next language in that language. It keeps the focus when it is pressed. */
 export function LanguageSwitch() {
   const codes = Object.keys(LANGUAGES) as Language[]
-  const next = codes[(codes.indexOf(useContext(PageLanguage)) + 1) % codes.length]!
+  const next = codes[(codes.indexOf(useLanguage()) + 1) % codes.length]!
   return (
     <button type="button" lang={LANGUAGES[next].tag} onClick={() => setHash({ lang: next })}>
       {LANGUAGES[next].name}
@@ -53,5 +57,5 @@ const TWO_WORDS = /[a-z] [a-z]/i
 /** Shows a text that may be, or quote, a message of a daemon or an error. Those are English on every page. */
 export function Reported({ text }: { text: string }) {
   const marked = (part: string, index: number) => (TWO_WORDS.test(part) ? <English key={index}>{part}</English> : part)
-  return <>{useContext(PageLanguage) === 'en' ? text : text.split(CHINESE).map(marked)}</>
+  return <>{useLanguage() === 'en' ? text : text.split(CHINESE).map(marked)}</>
 }

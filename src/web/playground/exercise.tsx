@@ -1,11 +1,12 @@
 // Exercises: the panel that starts one, and the card with its story, prediction, hints, check and solution.
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { EXERCISES } from '../../lab/exercise-catalog.ts'
-import type { ClusterSnapshot } from '../cluster.ts'
 import { Problem } from '../page/elements.tsx'
+import { setHash, useHash } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
 import { actionText } from '../simulation/action-text.ts'
 import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES, type SimulatedExercise } from '../simulation/exercises.ts'
+import type { Action, Send } from '../simulation/scenario.ts'
 import type { Simulation } from '../simulation/simulation.ts'
 import { Panel, useAttempt } from './form.tsx'
 import type { Session } from './session.ts'
@@ -72,29 +73,38 @@ export function ExerciseCard({ session }: { session: Session }) {
 }
 
 function Progress({ session, name, predicted }: { session: Session; name: SimulatedExercise; predicted: number }) {
-  const { playground, exercises } = useTexts()
-  const { exercise } = playground
-  const text = exercises[name]
+  const texts = useTexts()
+  const { exercise } = texts.playground
+  const text = texts.exercises[name]
+  const view = useHash().get('view')
   const { simulation } = session
   const [hintCount, setHintCount] = useState(0)
-  const [checked, setChecked] = useState<{ cluster: ClusterSnapshot; result: Check; repairs: readonly string[] }>()
+  const [checked, setChecked] = useState<{ changes: string; result: Check; repairs: readonly Action[] }>()
   const { problem, attempt } = useAttempt()
-  const check = (repairs: readonly string[]) =>
-    setChecked({ cluster: session.cluster, result: simulation.check(), repairs })
+  const show = (probe: Send) => {
+    session.apply(probe)
+    if (view !== 'journey') setHash({ view: 'map' })
+  }
+  const check = (repairs: readonly Action[]) => {
+    const result = simulation.check()
+    setChecked({ changes: changesOf(simulation), result, repairs })
+    const failure = result.probes.find(({ passed }) => !passed)
+    if (failure !== undefined) show(failure.send)
+  }
   const solve = () => {
     const repairs = exerciseSolution(simulation.scenario)
     // The solution repairs the fault of the exercise, not the changes of the learner.
     const firstChange = simulation.scenario.actions.findIndex(({ kind }) => kind !== 'send')
     if (firstChange >= 0) session.seek(firstChange)
     for (const repair of repairs) session.apply(repair)
-    check(repairs.map((repair) => actionText(repair)))
+    check(repairs)
   }
-  const current = checked?.cluster === session.cluster ? checked : undefined
+  const current = checked?.changes === changesOf(simulation) ? checked : undefined
   return (
     <>
       <p class="dim">{exercise.task}</p>
       <div class="play-buttons">
-        <button type="button" class="primary" onClick={() => check([])}>
+        <button type="button" class="primary" onClick={() => attempt(() => check([]))}>
           {exercise.check}
         </button>
         <button
@@ -110,10 +120,10 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
       </div>
       <Problem text={problem} />
       <div aria-live="polite">
-        {current && <Verdict result={current.result} />}
-        {current?.repairs.map((repair) => (
-          <p key={repair}>
-            <strong>{exercise.repair}</strong> {repair}
+        {current && <Verdict result={current.result} onShow={(probe) => attempt(() => show(probe))} />}
+        {current?.repairs.map((repair, index) => (
+          <p key={index}>
+            <strong>{exercise.repair}</strong> {actionText(repair, texts)}
           </p>
         ))}
         {current?.result.passed ? (
@@ -130,18 +140,30 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
   )
 }
 
-function Verdict({ result: { passed, probes } }: { result: Check }) {
-  const { exercise } = useTexts().playground
+/** The result of a check holds while this stays the same: sending packets changes nothing. */
+function changesOf({ scenario, position }: Simulation): string {
+  return JSON.stringify(scenario.actions.slice(0, position).filter(({ kind }) => kind !== 'send'))
+}
+
+function Verdict({ result: { passed, probes }, onShow }: { result: Check; onShow(probe: Send): void }) {
+  const texts = useTexts()
+  const { exercise } = texts.playground
   if (passed) return <p class="good">{exercise.solved(probes.length)}</p>
   const failures = probes.filter((probe) => !probe.passed)
   return (
     <>
       <p class="bad">{exercise.notYet(failures.length, probes.length)}</p>
-      <ul>
-        {failures.map(({ text }) => (
-          <li key={text}>{text}</li>
-        ))}
-      </ul>
+      <p class="dim">{exercise.firstShown}</p>
+      <details>
+        <summary>{exercise.failedProbes}</summary>
+        <div class="play-choices">
+          {failures.map(({ send }, index) => (
+            <button key={index} type="button" onClick={() => onShow(send)}>
+              {actionText(send, texts)}
+            </button>
+          ))}
+        </div>
+      </details>
     </>
   )
 }

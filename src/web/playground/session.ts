@@ -8,7 +8,7 @@ import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../simu
 import { Simulation } from '../simulation/simulation.ts'
 import { sliceEnd } from '../simulation/work.ts'
 import type { ClusterSource, RecentJourneys, Watcher } from '../source.ts'
-import { LANGUAGES, type Texts } from '../texts/languages.ts'
+import type { Texts } from '../texts/languages.ts'
 
 /** Every new cluster begins with this ping, so that the views have a packet to show. */
 export const FIRST_PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
@@ -28,7 +28,6 @@ export class Session implements ClusterSource {
   /** The position that the simulation has, or that a replay under way will reach. */
   goal = this.simulation.position
   readonly #listeners = new Set<() => void>()
-  #texts: Texts = LANGUAGES.en.texts
   #replay: ReturnType<typeof setTimeout> | undefined
 
   get samples() {
@@ -70,8 +69,8 @@ export class Session implements ClusterSource {
 
   /** Sets the language of all that the session tells. */
   speak(texts: Texts): void {
-    if (texts === this.#texts) return
-    this.#texts = texts
+    if (texts === this.simulation.texts) return
+    this.simulation.texts = texts
     this.#publish(this.linkProblem)
   }
 
@@ -84,14 +83,14 @@ export class Session implements ClusterSource {
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void {
     return this.#watch(() => {
       watcher.onValue(this.cluster)
-      if (this.linkProblem !== undefined) watcher.onProblem(this.linkProblem(this.#texts))
+      if (this.linkProblem !== undefined) watcher.onProblem(this.linkProblem(this.simulation.texts))
     })
   }
 
   watchJourneys(filter: string, watcher: Watcher<RecentJourneys>): () => void {
     const matches = matcherOf(filter)
     return this.#watch(() => {
-      if (matches === null) return watcher.onProblem(this.#texts.playground.badFilter(filter, BASIC_SYNTAX))
+      if (matches === null) return watcher.onProblem(this.simulation.texts.playground.badFilter(filter, BASIC_SYNTAX))
       const { journeys, omitted } = this.simulation.journeys()
       watcher.onValue({ journeys: journeys.filter(({ traces }) => traces.some(matches)), omitted })
     })

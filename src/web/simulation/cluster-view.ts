@@ -4,12 +4,14 @@ import { identityInWords, nameOf } from '../../model/lease/lease.ts'
 import { describeConflict } from '../../model/lease/peer-selection.ts'
 import type { AddressNames } from '../../tools/trace/packet-trace.ts'
 import { type ActiveFault, engineRows, type HostSnapshot, type HostTables, type LeaseRow } from '../cluster.ts'
+import type { Texts } from '../texts/languages.ts'
 import { settingTexts } from './action-text.ts'
 import { type ClusterState, type HostState, trueLease } from './cluster-state.ts'
 import { HEALTHY_LINK } from './scenario.ts'
 import { type SimulatedHost, sourceCheckOf } from './simulated-host.ts'
 
-export function simulatedSnapshot({ state, selection, traffic, unreachable }: SimulatedHost): HostSnapshot {
+export function simulatedSnapshot({ state, selection, traffic, unreachable }: SimulatedHost, texts: Texts): HostSnapshot {
+  const { conditions } = texts.simulation
   const { mac, vni, port, mtuBytes } = state.settings
   const vtep = state.encapsulation === 'vxlan' ? { MAC: mac, VNI: `${vni}` } : {}
   const MTU = `${mtuBytes}`
@@ -19,11 +21,11 @@ export function simulatedSnapshot({ state, selection, traffic, unreachable }: Si
     dataplane: state.dataplane,
     state: state.lease === null ? 'not-ready' : 'ready',
     conditions: [
-      ...(state.lease === null ? ['the store holds no lease of this host'] : []),
-      ...selection.leftOut.map(({ subnet, detail }) => `the lease for ${subnet} is left out: ${detail}`),
+      ...(state.lease === null ? [conditions.noLease] : []),
+      ...selection.leftOut.map(({ subnet, detail }) => conditions.leftOut(subnet, detail)),
       ...selection.conflicts.map(describeConflict),
       ...unreachable.map(
-        ({ prefix, vtep }) => `no route to ${formatPrefix(prefix)}: ${formatAddress(vtep.underlayAddress)} is not on the link of eth0`,
+        ({ prefix, vtep }) => conditions.offLink(formatPrefix(prefix), formatAddress(vtep.underlayAddress)),
       ),
     ],
     addresses: [formatIpv4(state.underlayAddress)],
@@ -57,46 +59,47 @@ export function simulatedNames(state: ClusterState): AddressNames {
 }
 
 /** Returns one row for each faulty setting of a link, host, lease or pod. What all links share is one row. */
-export function simulatedFaults(state: ClusterState): ActiveFault[] {
-  const healthy = new Set(settingTexts(HEALTHY_LINK))
+export function simulatedFaults(state: ClusterState, texts: Texts): ActiveFault[] {
+  const { labelled } = texts.terms
+  const healthy = new Set(settingTexts(HEALTHY_LINK, texts))
   const links = state.flatMap(({ name, links }) =>
     [...links].map(([peer, link]) => ({
       hosts: [name, peer],
-      faults: settingTexts(link).filter((one) => !healthy.has(one)),
+      faults: settingTexts(link, texts).filter((one) => !healthy.has(one)),
     })),
   )
   const shared = new Set(links[0]!.faults.filter((fault) => links.every(({ faults }) => faults.includes(fault))))
   return [
-    ...[...shared].map((fault) => ({ hosts: [], text: `all links: ${fault}` })),
+    ...[...shared].map((fault) => ({ hosts: [], text: labelled(texts.simulation.faults.allLinks, fault) })),
     ...links.flatMap(({ hosts, faults }) =>
-      faults.filter((fault) => !shared.has(fault)).map((fault) => ({ hosts, text: `${hosts.join(' → ')}: ${fault}` })),
+      faults.filter((fault) => !shared.has(fault)).map((fault) => ({ hosts, text: labelled(hosts.join(' → '), fault) })),
     ),
-    ...state.flatMap((host) => hostFaults(host).map((text) => ({ hosts: [host.name], text }))),
-    ...(state[0]!.dataplane === 'routes' ? [] : [...mismatches(state, 'vni'), ...mismatches(state, 'port')]),
+    ...state.flatMap((host) => hostFaults(host, texts).map((text) => ({ hosts: [host.name], text }))),
+    ...(state[0]!.dataplane === 'routes' ? [] : [...mismatches(state, 'vni', texts), ...mismatches(state, 'port', texts)]),
   ]
 }
 
 /** Returns the hosts that differ from the most common value of a setting on which all must agree. */
-function mismatches(state: ClusterState, setting: 'vni' | 'port'): ActiveFault[] {
+function mismatches(state: ClusterState, setting: 'vni' | 'port', texts: Texts): ActiveFault[] {
   const othersThan = (host: HostState) => state.filter(({ settings }) => settings[setting] !== host.settings[setting])
   const usual = state.reduce((best, host) => (othersThan(host).length < othersThan(best).length ? host : best))
   return othersThan(usual).map(({ name, settings }) => ({
     hosts: [name],
-    text: `${name} has ${settingTexts({ [setting]: settings[setting] })}, unlike ${usual.name}`,
+    text: texts.simulation.faults.differs(name, texts.simulation.settings[setting](settings[setting]), usual.name),
   }))
 }
 
-function hostFaults(host: HostState): string[] {
+function hostFaults(host: HostState, texts: Texts): string[] {
+  const { faults, actions } = texts.simulation
   const { name, members } = host
-  const right = new Set(storedLease({ name, lease: trueLease(host, 0) }).flatMap(settingTexts))
-  const wrong = storedLease(host)
-    .flatMap(settingTexts)
-    .filter((field) => !right.has(field))
+  const fieldsOf = (lease: HostState['lease']) => storedLease({ name, lease }).flatMap((row) => settingTexts(row, texts))
+  const right = new Set(fieldsOf(trueLease(host, 0)))
+  const wrong = fieldsOf(host.lease).filter((field) => !right.has(field))
   return [
-    ...(host.lease === null ? [`the lease of ${name} has expired`] : []),
-    ...wrong.map((field) => `the lease of ${name} has the wrong ${field}`),
+    ...(host.lease === null ? [faults.expired(name)] : []),
+    ...wrong.map((field) => faults.wrongLease(name, field)),
     ...members
       .filter(({ address, source }) => address !== source)
-      .map((pod) => `${pod.name} sends from ${formatIpv4(pod.source)}`),
+      .map((pod) => actions.sendsFrom(pod.name, formatIpv4(pod.source))),
   ]
 }

@@ -190,8 +190,8 @@ export class SimulatedCluster {
       if (containsAddress(from.subnet, message.destination)) this.#deliver(session, transit, from, packet)
       else if (containsAddress(POD_NETWORK, message.destination)) this.#route(session, transit)
       else {
-        const text = `${formatIpv4(message.destination)} lies outside the pod network`
-        transit.stackDiscard = { where: from.name, step: 'route', text }
+        const address = formatIpv4(message.destination)
+        transit.stackDiscard = { where: from.name, step: 'route', explain: (words) => words.outside(address) }
       }
     }
   }
@@ -207,15 +207,14 @@ export class SimulatedCluster {
     if (route !== undefined) transit.route = route
     // An engine refuses a long packet itself, which shows its step for that.
     if (packet.length > mtuBytes && !(isTunnelled && from.dataplane === 'userspace')) {
-      const text = `${packet.length} bytes exceed the MTU ${mtuBytes} of ${sender}`
-      transit.stackDiscard = { where: sender, step: 'size', text, remedy: 'send a smaller packet, or clear DF' }
+      const explain: Discard['explain'] = (words) => words.senderMtu(packet.length, mtuBytes, sender)
+      transit.stackDiscard = { where: sender, step: 'size', explain }
     } else if (isTunnelled) this.#tunnel(session, transit)
     else if (route?.via != null && route.subnet !== '0.0.0.0/0') this.#direct(session, transit, parseIpv4(route.via)!)
     else {
       const where = route === undefined ? from.name : SIMULATED_ROUTER.name
-      const onLink = from.dataplane === 'routes' ? `, on the link of ${from.name}` : ''
-      const remedy = `a host must hold a usable lease for the destination${onLink}`
-      transit.stackDiscard = { where, step: 'route', text: `${where} has no route to ${destination}`, remedy }
+      const onLinkOf = from.dataplane === 'routes' ? from.name : ''
+      transit.stackDiscard = { where, step: 'route', explain: (words) => words.noRoute(where, destination, onLinkOf) }
     }
   }
 
@@ -252,7 +251,7 @@ export class SimulatedCluster {
     const copies = arrivingCopies(from.links.get(to.name)!, sent, this.#draw)
     transit.to = to
     if (copies.length === 0) {
-      transit.underlayDiscard = { where: 'link', step: 'underlay', text: `the link from ${from.name} to ${to.name} loses it` }
+      transit.underlayDiscard = { where: 'link', step: 'underlay', explain: (words) => words.lost(from.name, to.name) }
     }
     for (const { bytes, delayUs } of copies) this.clock.after(delayUs, () => arrive(bytes))
   }
@@ -264,16 +263,12 @@ export class SimulatedCluster {
     const member = host.members.find(({ address }) => address === destination)
     const isRequest = transit.leg === 'request'
     if (member === undefined) {
-      const text = `no pod of ${host.name} has the address ${formatIpv4(destination)}`
-      transit.stackDiscard = { where: host.name, step: 'neighbour', text }
+      const address = formatIpv4(destination)
+      transit.stackDiscard = { where: host.name, step: 'neighbour', explain: (words) => words.noPod(host.name, address) }
     } else if (message === 'damaged') {
-      transit.stackDiscard = { where: member.name, step: 'checksum', text: `${member.name} finds a wrong checksum` }
+      transit.stackDiscard = { where: member.name, step: 'checksum', explain: (words) => words.damaged(member.name) }
     } else if (!isRequest && member !== session.client) {
-      transit.stackDiscard = {
-        where: member.name,
-        step: 'socket',
-        text: `${member.name} gets a reply that it did not ask for`,
-      }
+      transit.stackDiscard = { where: member.name, step: 'socket', explain: (words) => words.unasked(member.name) }
     } else {
       transit.receiver = member.name
       for (const answer of isRequest ? session.exchanges.atServer(message) : session.exchanges.atClient(message)) {

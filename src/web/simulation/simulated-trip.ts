@@ -2,6 +2,7 @@
 import { formatIpv4 } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
 import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
+import { LANGUAGES } from '../texts/languages.ts'
 import { imaginedHeaders, recordedHeaders, withTtlChanged } from '../way/headers.ts'
 import type { Network } from '../way/network.ts'
 import { type Obstacle, stoppedBy } from '../way/obstacle.ts'
@@ -10,6 +11,7 @@ import { wayOfPacket } from '../way/trip.ts'
 import { type ClusterState, destinationAddress, findMember } from './cluster-state.ts'
 import type { Send } from './scenario.ts'
 import { isStopped, type SendReport, type Transit } from './simulated-cluster.ts'
+import type { Discard } from './underlay.ts'
 
 /**
  * Returns what a trace of the daemons shows of a packet: nothing of a kernel's VTEP, and a duplicate as a journey of the
@@ -39,8 +41,16 @@ export function wayOfTransit(network: Network, transit: Transit): Way {
 function obstacleOf({ traces, underlayDiscard, stackDiscard, receiver }: Transit): Obstacle | undefined {
   if (receiver !== undefined) return undefined
   const refusal = traces.slice(0, 2).find(({ reason }) => reason !== null)
-  if (refusal === undefined) return underlayDiscard ?? stackDiscard
+  const discard = underlayDiscard ?? stackDiscard
+  if (refusal === undefined) return discard && inAllLanguages(discard)
   return { where: refusal.node.name, step: 'decap', text: '', reason: refusal.reason! }
+}
+
+/** A trip outlasts a change of the page's language. */
+function inAllLanguages({ where, step, explain }: Discard): Obstacle {
+  const all = Object.entries(LANGUAGES).map(([code, { texts }]) => [code, explain(texts.simulation.discards).text])
+  const translations: Record<string, string> = Object.fromEntries(all)
+  return { where, step, text: translations.en!, translations }
 }
 
 /** Returns the request that was stopped, else the largest; and, if it has arrived, the reply that was stopped, else the next. */

@@ -1,11 +1,11 @@
 // A scenario and a position in it. Stepping forward runs an action; stepping back replays the scenario from its start.
 import { ENGINE_MEMORY_BYTES, formatIpv4, PacketMemory } from '../../../dataplane/index.ts'
 import { memoizeByObject } from '../../base/memoize.ts'
-import { byStart, hasFailed, type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
+import { byStart, type Journey } from '../../tools/trace/journey/journey.ts'
 import type { AddressNames, TracedNode } from '../../tools/trace/packet-trace.ts'
-import { journeyVerdictText } from '../../tools/trace/view/journey-text.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import type { ClusterSnapshot, HostTables, WhyQuestion } from '../cluster.ts'
+import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import type { Network } from '../way/network.ts'
 import type { Trip } from '../way/stop.ts'
@@ -14,6 +14,7 @@ import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
 import { exerciseFault, exerciseProbes } from './exercises.ts'
+import { type Outcome, outcomeOfSend } from './outcome.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import {
@@ -24,25 +25,18 @@ import {
   type Scenario,
   type Send,
 } from './scenario.ts'
-import { type SendReport, SimulatedCluster, type Transit } from './simulated-cluster.ts'
+import { SimulatedCluster, type Transit } from './simulated-cluster.ts'
 import { journeysOf, tripOfSend, wayOfTransit } from './simulated-trip.ts'
 import { simulatedWhy } from './simulated-why.ts'
 import { addWork } from './work.ts'
 
-interface Outcome {
-  /** The action, and for traffic what its sender and a trace would show. */
-  readonly text: string
-  readonly succeeded: boolean
-}
-
 /** All that a replay discards. */
 interface Run {
   readonly cluster: SimulatedCluster
-  /** The texts of the faults of an exercise. */
-  readonly hidden: ReadonlySet<string>
   position: number
   work: number
-  outcome: Outcome | null
+  /** Tells the outcome of the last action in a language. */
+  outcome: ((texts: Texts) => Outcome) | null
   /** Makes the trip of the last traffic: a replay needs only the last one. */
   lastTrip: (() => Trip) | null
   samples: readonly Sample[]
@@ -58,6 +52,8 @@ const madeOnce = memoizeByObject((make: () => Trip) => make())
  * one instance and call `load`. Wrong input throws FlanneletteError `usage` and changes nothing.
  */
 export class Simulation {
+  /** The language of outcomes, snapshots and answers. */
+  texts: Texts = LANGUAGES.en.texts
   readonly #memories = { cluster: [] as PacketMemory[], copy: [] as PacketMemory[] }
   /** The packet behind each journey, and the tables that it met. */
   readonly #origins = new WeakMap<Journey, { readonly network: Network; readonly transit: Transit }>()
@@ -83,7 +79,7 @@ export class Simulation {
 
   /** Of the last action that has run. */
   get outcome(): Outcome | null {
-    return this.#run.outcome
+    return this.#run.outcome?.(this.texts) ?? null
   }
 
   /** Of the last traffic up to the position; see `tripOfSend` for the choice among its packets. */
@@ -114,9 +110,9 @@ export class Simulation {
   apply(action: Action): Outcome {
     const parsed = parseAction(action, this.#run.cluster.state, 'the action')
     const actions = this.#scenario.actions.slice(0, this.position).concat(parsed)
-    const outcome = this.#perform(parsed)
+    this.#perform(parsed)
     this.#scenario = { ...this.#scenario, actions }
-    return outcome
+    return this.outcome!
   }
 
   /** A position outside the scenario stands for its start or its end. */
@@ -125,15 +121,16 @@ export class Simulation {
     for (const action of this.#scenario.actions.slice(this.position, Math.max(0, position))) this.#perform(action)
   }
 
+  /** An exercise lists no faults: those of the learner are told by comparison, which would show the hidden one. */
   snapshot(): ClusterSnapshot {
-    const { cluster, hidden } = this.#run
+    const { cluster } = this.#run
     return {
       kind: 'simulation',
       name: 'playground',
       timeMs: cluster.clock.nowMs,
-      hosts: cluster.hosts.map(simulatedSnapshot),
+      hosts: cluster.hosts.map((host) => simulatedSnapshot(host, this.texts)),
       leases: cluster.state.flatMap(storedLease),
-      faults: simulatedFaults(cluster.state).filter(({ text }) => !hidden.has(text)),
+      faults: this.#scenario.setup.exercise === undefined ? simulatedFaults(cluster.state, this.texts) : [],
     }
   }
 
@@ -191,16 +188,13 @@ export class Simulation {
 
   /** Changes nothing. */
   why(question: WhyQuestion): WhyAnswer {
-    return simulatedWhy(this.#run.cluster, this.#memoriesFor('copy'), this.#sendFor(question))
+    return simulatedWhy(this.#run.cluster, this.#memoriesFor('copy'), this.#sendFor(question), this.texts)
   }
 
-  /** Sends traffic between all hosts of a copy of the cluster. The texts name no cause: finding it is the exercise. */
-  check(): { passed: boolean; probes: { text: string; passed: boolean }[] } {
+  /** Sends traffic between all hosts of a copy of the cluster. */
+  check(): { passed: boolean; probes: { send: Send; passed: boolean }[] } {
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
-    const probes = exerciseProbes(copy.state).map((send) => ({
-      text: actionText(send),
-      passed: copy.send(send).completed > 0,
-    }))
+    const probes = exerciseProbes(copy.state).map((send) => ({ send, passed: copy.send(send).completed > 0 }))
     return { passed: probes.every(({ passed }) => passed), probes }
   }
 
@@ -221,13 +215,12 @@ export class Simulation {
     const scenario = this.#scenario
     const cluster = new SimulatedCluster(initialState(scenario), this.#memoriesFor('cluster'), drawsOf(scenario.seed))
     for (const change of exerciseFault(scenario)) cluster.change(change)
-    const hidden = new Set(simulatedFaults(cluster.state).map(({ text }) => text))
     const samples = withCounters([], cluster)
     const recent = { journeys: [], omitted: 0 }
-    return { cluster, hidden, position: 0, work: 0, outcome: null, lastTrip: null, samples, recent }
+    return { cluster, position: 0, work: 0, outcome: null, lastTrip: null, samples, recent }
   }
 
-  #perform(action: Action): Outcome {
+  #perform(action: Action): void {
     const run = this.#run
     run.work = addWork(run.work, action)
     run.position += 1
@@ -241,39 +234,16 @@ export class Simulation {
       const all = run.recent.journeys.concat(report.transits.flatMap(journeysOf).sort(byStart))
       const journeys = all.slice(-MOST_JOURNEYS)
       run.recent = { journeys, omitted: run.recent.omitted + all.length - journeys.length }
-      run.outcome = this.#outcomeOf(action, report)
+      run.outcome = (texts) => outcomeOfSend(action, report, this.names, texts)
     } else {
       run.cluster.change(action)
-      run.outcome = { text: actionText(action), succeeded: true }
+      run.outcome = (texts) => ({ text: actionText(action, texts), succeeded: true })
     }
     run.samples = withCounters(run.samples, run.cluster)
-    return run.outcome
-  }
-
-  #outcomeOf(send: Send, { transits, completed }: SendReport): Outcome {
-    const { count = 1 } = send
-    const succeeded = completed === count
-    const clauses = [count > 1 ? `${completed} of ${count} answered` : succeeded ? 'answered' : 'no answer']
-    if (transits.every(({ traces }) => traces.length === 0)) clauses.push('this traffic does not use the tunnel')
-    if (!succeeded) clauses.push(...firstFailure(transits, this.names))
-    return { text: `${actionText(send)}: ${clauses.join('; ')}`, succeeded }
   }
 }
 
 function withCounters(samples: readonly Sample[], cluster: SimulatedCluster): Sample[] {
   const hosts = cluster.hosts.map(({ state, traffic }) => ({ name: state.name, traffic }))
   return withSample(samples, { timeMs: cluster.clock.nowMs, hosts })
-}
-
-function firstFailure(transits: readonly Transit[], names: AddressNames): string[] {
-  for (const transit of transits) {
-    if (transit.stackDiscard !== undefined) return [transit.stackDiscard.text]
-    // A kernel's VTEP is judged by the engine that stands for it.
-    const [sent, ...arrivals] = transit.traces
-    const journeys = sent === undefined ? [] : [journeyOf([sent, ...arrivals.slice(0, 1)], true), ...journeysOf(transit)]
-    const failed = journeys.find(hasFailed)
-    if (failed !== undefined) return [`${transit.leg} ${journeyVerdictText(failed, names)}`]
-    if (transit.underlayDiscard !== undefined) return [`${transit.leg}: ${transit.underlayDiscard.text}`]
-  }
-  return []
 }

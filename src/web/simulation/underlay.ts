@@ -2,13 +2,16 @@
 import { formatIpv4, IPV4_OVERHEAD_BYTES } from '../../../dataplane/index.ts'
 import { overheadBytes } from '../../config/mtu.ts'
 import type { Decision } from '../../tools/why/course.ts'
+import type { Texts } from '../texts/languages.ts'
 import type { HostState } from './cluster-state.ts'
 import type { Draw } from './random.ts'
 import { HEALTHY_LINK, type LinkSettings, type Send } from './scenario.ts'
 import type { TunnelDatagram } from './simulated-host.ts'
 
 /** The reason for which a packet is discarded outside an engine. */
-export type Discard = Pick<Decision, 'where' | 'step' | 'text' | 'remedy'>
+export interface Discard extends Pick<Decision, 'where' | 'step'> {
+  explain(words: Texts['simulation']['discards']): Pick<Decision, 'text' | 'remedy'>
+}
 
 const TCP_ACK_BYTES = 40
 const DELAY_US = 100
@@ -17,14 +20,12 @@ const MOST_REORDER_US = 2000
 /** Returns what stops every such packet on its way to an address of the underlay; `null` if only chance does. */
 export function packetObstacle(from: HostState, to: HostState | undefined, address: number, bytes: number): Discard | null {
   if (to === undefined) {
-    const text = `no host has the address ${formatIpv4(address)}`
-    return { where: 'link', step: 'neighbour', text, remedy: 'correct the public address in the lease' }
+    return { where: 'link', step: 'neighbour', explain: (words) => words.noHost(formatIpv4(address)) }
   }
   const { mtuBytes } = from.links.get(to.name)!
   if (bytes <= mtuBytes) return null
-  const text = `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`
-  const remedy = `lower the MTU of the hosts to ${mtuBytes - overheadBytes(from.encapsulation, false)}`
-  return { where: 'link', step: 'size', text, remedy }
+  const innerBytes = mtuBytes - overheadBytes(from.encapsulation, false)
+  return { where: 'link', step: 'size', explain: (words) => words.linkMtu(bytes, mtuBytes, innerBytes) }
 }
 
 /** Returns what stops every such datagram of a tunnel; `null` if only chance does. */
@@ -32,13 +33,11 @@ export function underlayObstacle(from: HostState, to: HostState | undefined, dat
   const obstacle = packetObstacle(from, to, datagram.address, IPV4_OVERHEAD_BYTES.udp + datagram.bytes.length)
   if (obstacle !== null || to === undefined) return obstacle
   const { isBlocked } = from.links.get(to.name)!
-  if (isBlocked) {
-    const text = `a firewall drops UDP port ${datagram.port} from ${from.name} to ${to.name}`
-    return { where: 'link', step: 'firewall', text, remedy: 'unblock the link in this direction' }
-  }
-  if (datagram.port === to.settings.port) return null
-  const text = `the datagram is for port ${datagram.port}, and ${to.name} listens on ${to.settings.port}`
-  return { where: to.name, step: 'socket', text, remedy: 'give all hosts the same port' }
+  const { port } = datagram
+  const listening = to.settings.port
+  if (isBlocked) return { where: 'link', step: 'firewall', explain: (words) => words.firewall(port, from.name, to.name) }
+  if (port === listening) return null
+  return { where: to.name, step: 'socket', explain: (words) => words.otherPort(port, to.name, listening) }
 }
 
 /** Returns none, one or two copies of a datagram. */

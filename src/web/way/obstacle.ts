@@ -1,9 +1,9 @@
 // Ends a way where `why` or the simulation stops the packet: they know of firewalls, MTUs and faults, which no table shows.
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import type { Decision as Finding } from '../../tools/why/course.ts'
-import type { Death, Place, Stop, Way } from './stop.ts'
+import type { Death, Decisions, Place, Stop, Way } from './stop.ts'
 
-export type Obstacle = Pick<Finding, 'where' | 'step' | 'text' | 'reason'>
+export type Obstacle = Pick<Finding, 'where' | 'step' | 'text' | 'reason'> & Pick<Decisions['drop'], 'translations'>
 
 const DEATH_BY_STEP: Readonly<Record<string, Death>> = {
   size: 'mtu',
@@ -26,7 +26,7 @@ const TUNNEL_STEPS = ['encap', 'fdb', 'decap']
  * @param earlier the steps that the packet has passed before it
  */
 export function stoppedBy(way: Way, obstacle: Obstacle, earlier: readonly Pick<Finding, 'where' | 'step'>[] = []): Way {
-  const { where, step, text } = obstacle
+  const { where, step, text, translations } = obstacle
   const isPastTunnel = earlier.some((one) => one.where === where && TUNNEL_STEPS.includes(one.step))
   const last = way.stops.at(-1)!
   const hasLeft = last.host !== where && way.stops.some(({ host }) => host === where)
@@ -38,7 +38,7 @@ export function stoppedBy(way: Way, obstacle: Obstacle, earlier: readonly Pick<F
     // A packet that dies on its way out does not reach the capture point, and an engine has not changed it.
     device: stop.side === 'out' ? null : stop.device,
     headers: stop.place === 'engine' ? (before.at(-1) ?? stop).headers.filter(({ part }) => part !== 'link') : stop.headers,
-    decision: { kind: 'drop', reason: deathOf(obstacle, stop), detail: text },
+    decision: { kind: 'drop', reason: deathOf(obstacle, stop), detail: text, ...(translations && { translations }) },
   }
   return { ...way, stops: [...before, dead], end: 'dropped' }
 }

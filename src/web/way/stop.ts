@@ -153,8 +153,8 @@ export interface Decisions {
   cloud: { address: string; subnet: string; peer: string }
   /** pod, or route for the host's own address. */
   deliver: { destination: string }
-  /** Any place. `detail` is English text of `why` or of the simulation, or empty. */
-  drop: { reason: Death; detail: string }
+  /** Any place. `detail` is English text of `why` or of the simulation, or empty; the simulation has it in each language. */
+  drop: { reason: Death; detail: string; translations?: Readonly<Record<string, string>> }
 }
 
 export type Decision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]

@@ -163,6 +163,7 @@ test('a failed check shows its packets, and a link without Why names no cause', 
   await expectIn(page, 'This stop').toContain('Dropped here')
   expect(await page.locator('main').textContent()).not.toMatch(/firewall|block|nft/i)
   await showView(page, 'Journey')
+  await page.getByText('Send another failed probe').click()
   await page.getByRole('button', { name: /^TCP / }).last().click()
   await expectIn(page, 'Steps').toMatch(/TCP SYN.*lost between/)
   await expectIn(page, 'Exercise').toContain('8 of 12 probes fail')

@@ -3,7 +3,7 @@ import { commandFor } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
 import { type Decision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
 import { useIsWhyOff } from '../hooks.ts'
-import { English, Prose, useTexts } from '../language.tsx'
+import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
 import { useHeaderName } from './headers.tsx'
 
@@ -58,6 +58,7 @@ export function useStopTitle(): (stop: Stop) => string {
 
 export function Sentence({ decision }: { decision: Decision }) {
   const { map, engine } = useTexts()
+  const language = useLanguage()
   const isWhyOff = useIsWhyOff()
   if (decision.kind !== 'drop') {
     const sentenceOf = map.decisions[decision.kind] as (values: Decision) => string
@@ -70,7 +71,7 @@ export function Sentence({ decision }: { decision: Decision }) {
       <Prose text={map.dropped(causes[reason], isOnPath(decision) ? '' : reason)} />{' '}
       {detail !== '' && !isWhyOff && (
         <small class="map-detail-text">
-          <English>{detail}</English>
+          <Reported text={decision.translations?.[language] ?? detail} />
         </small>
       )}
     </>

@@ -5,6 +5,7 @@ import { frame } from './frame.ts'
 import { leases } from './leases.ts'
 import { map } from './map.ts'
 import { playground } from './playground.ts'
+import { simulation } from './simulation.ts'
 import { tour } from './tour.ts'
 import { journey, tables, terms, topology, traffic, why } from './views.ts'
 
@@ -16,6 +17,7 @@ export const zh = {
   leases,
   map,
   playground,
+  simulation,
   tables,
   terms,
   topology,

@@ -27,3 +27,12 @@ it('does not accept a disabled source check for a spoofed source', () => {
   for (const { name } of simulation.nodes) simulation.apply({ kind: 'configure', host: name, sourceCheck: 'off' })
   expect(simulation.check().passed).toBe(false)
 })
+
+it('does not list the hidden VNI when the learner changes another one', () => {
+  const simulation = new Simulation(exerciseScenario('vni', 1))
+  for (const host of ['host1', 'host2']) {
+    simulation.apply({ kind: 'configure', host, vni: 9999 })
+    expect(simulation.snapshot().faults).toEqual([])
+    simulation.seek(0)
+  }
+})

@@ -1,6 +1,11 @@
 // The choice of a language, and what the type of a table cannot check.
 import { expect, it } from 'vitest'
+import { stagesOf } from '../../../../src/tools/trace/view/stages.ts'
+import { conclusionOf } from '../../../../src/tools/why/wording.ts'
+import { DEFAULT_SCENARIO } from '../../../../src/web/simulation/scenario.ts'
+import { Simulation } from '../../../../src/web/simulation/simulation.ts'
 import { chooseLanguage, LANGUAGES } from '../../../../src/web/texts/languages.ts'
+import { randomScenario } from '../../../support/simulation/random-scenario.ts'
 
 /** Names that Chinese articles leave in English. */
 const KEPT = ['VTEP MAC', 'veth pair']
@@ -28,4 +33,24 @@ it('has Chinese for each English phrase, with the same code between backticks', 
     expect.soft(chinese.get(path), path).toMatch(/\p{Script=Han}/u)
     expect.soft(codeIn(chinese.get(path)!), path).toEqual(codeIn(english))
   }
+})
+
+it('tells outcomes, faults, steps and the answers of why in Chinese, whatever happens', () => {
+  const { texts } = LANGUAGES.zh
+  const simulation = Object.assign(new Simulation(DEFAULT_SCENARIO), { texts })
+  const told: string[] = []
+  for (let seed = 0; seed < 40; seed++) {
+    const scenario = randomScenario(seed)
+    simulation.load(scenario, 0)
+    for (const action of scenario.actions) {
+      told.push(simulation.apply(action).text, ...simulation.snapshot().faults.map(({ text }) => text))
+      if (action.kind !== 'send') continue
+      const answer = simulation.why(action)
+      const stages = simulation.journeys().journeys.slice(-2).flatMap((journey) => stagesOf(journey, texts.engine.trace))
+      told.push(...conclusionOf(answer, texts.why.words), ...stages.map(({ row }) => row.text))
+      told.push(...answer.legs.flatMap(({ decisions }) => decisions.map(({ text }) => text)))
+    }
+  }
+  expect(new Set(told).size).toBeGreaterThan(300)
+  expect(told.filter((text) => /undefined|\b[a-z]{2,} [a-z]{2,} /.test(text))).toEqual([])
 })

@@ -1,0 +1,105 @@
+// The texts of the simulated cluster: its actions and their outcomes, its faults, and its answers to `why`.
+
+export const simulation = {
+  settings: {
+    mtuBytes: (value: unknown) => `MTU ${value}`,
+    vni: (value: unknown) => `VNI ${value}`,
+    port: (value: unknown) => `port ${value}`,
+    sourceCheck: (value: unknown) => `source check ${value}`,
+    mac: (value: unknown) => `MAC ${value}`,
+    subnet: (value: unknown) => `subnet ${value}`,
+    publicIp: (value: unknown) => `public address ${value}`,
+    lossPercent: (value: unknown) => `${value} % lost`,
+    duplicatePercent: (value: unknown) => `${value} % duplicated`,
+    reorderPercent: (value: unknown) => `${value} % reordered`,
+    corruptPercent: (value: unknown) => `${value} % corrupted`,
+    isBlocked: (value: unknown) => `tunnel port ${value ? 'blocked' : 'open'}`,
+  },
+  actions: {
+    noChange: 'no change',
+    allHosts: 'all hosts',
+    leaseOf: (host: string) => `lease of ${host}`,
+    expires: (host: string) => `the lease of ${host} expires`,
+    renews: (host: string) => `${host} renews its lease`,
+    sendsFrom: (pod: string, address: string) => `${pod} sends from ${address}`,
+    handshake: 'handshake',
+    send: (packets: string, size: string, mayFragment: boolean) => `${packets}, ${size}${mayFragment ? ', DF clear' : ''}`,
+  },
+  outcomes: {
+    answered: 'answered',
+    noAnswer: 'no answer',
+    someAnswered: (answered: number, count: number) => `${answered} of ${count} answered`,
+    noTunnel: 'this traffic does not use the tunnel',
+    failure: (leg: string, verdict: string) => `${leg} ${verdict}`,
+    clauses: (clauses: readonly string[]) => clauses.join('; '),
+  },
+  conditions: {
+    noLease: 'the store holds no lease of this host',
+    leftOut: (subnet: string, cause: string) => `the lease for ${subnet} is left out: ${cause}`,
+    offLink: (subnet: string, address: string) => `no route to ${subnet}: ${address} is not on the link of eth0`,
+  },
+  faults: {
+    allLinks: 'all links',
+    differs: (host: string, setting: string, other: string) => `${host} has ${setting}, unlike ${other}`,
+    expired: (host: string) => `the lease of ${host} has expired`,
+    wrongLease: (host: string, field: string) => `the lease of ${host} has the wrong ${field}`,
+  },
+  /** Why a packet ends outside an engine. */
+  discards: {
+    noHost: (address: string) => ({
+      text: `no host has the address ${address}`,
+      remedy: 'correct the public address in the lease',
+    }),
+    linkMtu: (bytes: number, mtuBytes: number, innerBytes: number) => ({
+      text: `${bytes} bytes exceed the link's MTU of ${mtuBytes}, and no ICMP error is sent`,
+      remedy: `lower the MTU of the hosts to ${innerBytes}`,
+    }),
+    firewall: (port: number, from: string, to: string) => ({
+      text: `a firewall drops UDP port ${port} from ${from} to ${to}`,
+      remedy: 'unblock the link in this direction',
+    }),
+    otherPort: (port: number, host: string, listening: number) => ({
+      text: `the datagram is for port ${port}, and ${host} listens on ${listening}`,
+      remedy: 'give all hosts the same port',
+    }),
+    senderMtu: (bytes: number, mtuBytes: number, sender: string) => ({
+      text: `${bytes} bytes exceed the MTU ${mtuBytes} of ${sender}`,
+      remedy: 'send a smaller packet, or clear DF',
+    }),
+    /** `onLinkOf` is empty with a tunnel. */
+    noRoute: (where: string, destination: string, onLinkOf: string) => ({
+      text: `${where} has no route to ${destination}`,
+      remedy: `a host must hold a usable lease for the destination${onLinkOf && `, on the link of ${onLinkOf}`}`,
+    }),
+    outside: (address: string) => ({ text: `${address} lies outside the pod network` }),
+    lost: (from: string, to: string) => ({ text: `the link from ${from} to ${to} loses it` }),
+    noPod: (host: string, address: string) => ({ text: `no pod of ${host} has the address ${address}` }),
+    damaged: (pod: string) => ({ text: `${pod} finds a wrong checksum` }),
+    unasked: (pod: string) => ({ text: `${pod} gets a reply that it did not ask for` }),
+  },
+  why: {
+    outside: (address: string) => `${address} lies outside the pod network, and needs no tunnel`,
+    leavesPod: (host: string) => `the packet leaves the pod for the bridge of ${host}`,
+    behindBridge: (address: string) => `${address} is behind the bridge cni0`,
+    networkRoute: (network: string, device: string) =>
+      `the route for the whole pod network, ${network}, leads into ${device}`,
+    subnetRoute: (subnet: string, via: string, device: string) => `the route for ${subnet} leads to ${via} on ${device}`,
+    vtepBehind: (address: string) => `the VTEP of the next hop is behind ${address}`,
+    accepts: (device: string) => `${device} accepts the VNI and the VTEP MAC`,
+    carries: (link: string) => `${link} carries the datagram`,
+    hasAddress: (member: string, address: string) => `${member} has the address ${address}`,
+    kernelDrops: 'the kernel drops the packet',
+    healLink: 'set loss and corruption of the link to 0',
+    see: (page: string) => `see ${page}`,
+    remedies: {
+      'no-route': 'a host must hold a usable lease for the destination',
+      'too-big': 'send a smaller packet, or clear DF',
+      'vni-unknown': 'give all hosts the same VNI',
+      'inner-destination-mac': 'the lease for the destination must have the address and the MAC of its host',
+      'inner-source-mac': 'give each host a different unicast MAC',
+      'unknown-peer': 'the sending host must hold a lease with its public address',
+      'inner-source-spoofed': 'send from an address inside the lease of the sending host',
+      'inner-destination-foreign': 'the lease of the receiving host must have its subnet',
+    },
+  },
+}

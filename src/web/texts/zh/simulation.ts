@@ -1,0 +1,101 @@
+// The texts of the simulated cluster: its actions and their outcomes, its faults, and its answers to `why`.
+import type { simulation as english } from '../en/simulation.ts'
+import type { Translation } from '../translation.ts'
+
+export const simulation: Translation<typeof english> = {
+  settings: {
+    mtuBytes: (value) => `MTU ${value}`,
+    vni: (value) => `VNI ${value}`,
+    port: (value) => `端口 ${value}`,
+    sourceCheck: (value) => `源地址检查 ${value}`,
+    mac: (value) => `MAC ${value}`,
+    subnet: (value) => `子网 ${value}`,
+    publicIp: (value) => `对外地址 ${value}`,
+    lossPercent: (value) => `丢包 ${value}%`,
+    duplicatePercent: (value) => `重复 ${value}%`,
+    reorderPercent: (value) => `乱序 ${value}%`,
+    corruptPercent: (value) => `损坏 ${value}%`,
+    isBlocked: (value) => `${value ? '拦截' : '放行'}隧道端口`,
+  },
+  actions: {
+    noChange: '没有变化',
+    allHosts: '所有宿主机',
+    leaseOf: (host) => `${host} 的租约`,
+    expires: (host) => `${host} 的租约过期`,
+    renews: (host) => `${host} 续约`,
+    sendsFrom: (pod, address) => `${pod} 以 ${address} 为源地址发包`,
+    handshake: '握手',
+    send: (packets, size, mayFragment) => `${packets}，${size}${mayFragment ? '，允许分片' : ''}`,
+  },
+  outcomes: {
+    answered: '有应答',
+    noAnswer: '没有应答',
+    someAnswered: (answered, count) => `${count} 个中有 ${answered} 个得到应答`,
+    noTunnel: '这些流量不经过隧道',
+    failure: (leg, verdict) => `${leg}${verdict}`,
+    clauses: (clauses) => clauses.join('；'),
+  },
+  conditions: {
+    noLease: '存储中没有这台宿主机的租约',
+    leftOut: (subnet, cause) => `${subnet} 的租约未被采用：${cause}`,
+    offLink: (subnet, address) => `没有到 ${subnet} 的路由：${address} 与 eth0 二层不通`,
+  },
+  faults: {
+    allLinks: '所有链路',
+    differs: (host, setting, other) => `${host} 与 ${other} 不一致（${setting}）`,
+    expired: (host) => `${host} 的租约已过期`,
+    wrongLease: (host, field) => `${host} 的租约有误（${field}）`,
+  },
+  discards: {
+    noHost: (address) => ({ text: `没有宿主机使用地址 ${address}`, remedy: '改正租约中的对外地址' }),
+    linkMtu: (bytes, mtuBytes, innerBytes) => ({
+      text: `${bytes} 字节超过了链路的 MTU ${mtuBytes}，而且没有 ICMP 差错报文`,
+      remedy: `把各宿主机的 MTU 降到 ${innerBytes}`,
+    }),
+    firewall: (port, from, to) => ({
+      text: `防火墙丢弃了从 ${from} 发往 ${to} 的 UDP ${port} 端口的数据报`,
+      remedy: '在这个方向上放行',
+    }),
+    otherPort: (port, host, listening) => ({
+      text: `数据报发往端口 ${port}，而 ${host} 监听的是 ${listening}`,
+      remedy: '让所有宿主机使用同一个端口',
+    }),
+    senderMtu: (bytes, mtuBytes, sender) => ({
+      text: `${bytes} 字节超过了 ${sender} 的 MTU ${mtuBytes}`,
+      remedy: '发送更小的数据包，或清除 DF 标志',
+    }),
+    noRoute: (where, destination, onLinkOf) => ({
+      text: `${where} 没有到 ${destination} 的路由`,
+      remedy: `必须有宿主机持有包含目的地址的有效租约${onLinkOf && `，并且与 ${onLinkOf} 二层互通`}`,
+    }),
+    outside: (address) => ({ text: `${address} 不在 Pod 网段内` }),
+    lost: (from, to) => ({ text: `在 ${from} 到 ${to} 的链路上丢失` }),
+    noPod: (host, address) => ({ text: `${host} 上没有地址为 ${address} 的 Pod` }),
+    damaged: (pod) => ({ text: `${pod} 发现校验和错误` }),
+    unasked: (pod) => ({ text: `${pod} 收到一个应答，但它没有发过请求` }),
+  },
+  why: {
+    outside: (address) => `${address} 不在 Pod 网段内，不需要隧道`,
+    leavesPod: (host) => `数据包离开 Pod，到达 ${host} 的网桥`,
+    behindBridge: (address) => `${address} 接在网桥 cni0 上`,
+    networkRoute: (network, device) => `整个 Pod 网段 ${network} 的路由指向 ${device}`,
+    subnetRoute: (subnet, via, device) => `${subnet} 的路由经 ${device} 指向下一跳 ${via}`,
+    vtepBehind: (address) => `下一跳的 VTEP 在 ${address} 上`,
+    accepts: (device) => `VNI 和 VTEP MAC 都与 ${device} 相符`,
+    carries: (link) => `${link} 的链路正常传送数据报`,
+    hasAddress: (member, address) => `${address} 正是 ${member} 的地址`,
+    kernelDrops: '内核丢弃了数据包',
+    healLink: '把链路的丢包率和损坏率设为 0',
+    see: (page) => `参见 ${page}`,
+    remedies: {
+      'no-route': '必须有宿主机持有包含目的地址的有效租约',
+      'too-big': '发送更小的数据包，或清除 DF 标志',
+      'vni-unknown': '让所有宿主机使用同一个 VNI',
+      'inner-destination-mac': '目的子网的租约中，地址和 MAC 必须是它所在宿主机的',
+      'inner-source-mac': '给每台宿主机设置不同的单播 MAC',
+      'unknown-peer': '发送方宿主机必须持有一份写着其对外地址的租约',
+      'inner-source-spoofed': '使用发送方宿主机租约内的地址作为源地址',
+      'inner-destination-foreign': '接收方宿主机的租约中必须是它自己的子网',
+    },
+  },
+}

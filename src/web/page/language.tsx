@@ -46,7 +46,7 @@ export function Prose({ text }: { text: string }) {
 }
 
 /** Marks words that no table holds, so that a screen reader pronounces them. */
-export function English({ children }: { children: ComponentChildren }) {
+function English({ children }: { children: ComponentChildren }) {
   return <span lang="en">{children}</span>
 }
 

@@ -17,7 +17,7 @@ import { textOf } from '../../support/rules/source-tree.ts'
 const EXAMPLE_SERVER = '10.244.1.130'
 const RUN = 'podman run --network flannelette'
 const IMAGE = 'docker.io/library/busybox'
-const POLL = { timeout: 120_000, interval: 500 }
+const POLL = { timeout: 60_000, interval: 500 }
 
 /** Returns the commands under a heading of the page. */
 function step(title: string, block = 0): string {

@@ -33,7 +33,9 @@ export function dockerOptsCommand(): CliCommand {
       'write one variable for the unit of Docker',
     )
     .note("The letters of the flags are those of flannel's mk-docker-opts.sh.")
-    .note('Docker 28 and later also drop the packets of other nodes; flannelette doctor prints the rules that admit them.')
+    .note(
+      'Docker 28 and later also drop the packets of other nodes; flannelette doctor prints the rules that admit them.',
+    )
     .exitCodes({ failed: 'subnet.env is missing or invalid, or its subnet is routed elsewhere' })
     .option('-f <file>', "this node's subnet.env", DEFAULT_SUBNET_FILE)
     .option('-d <file>', 'file to write; its directory must exist', '/run/docker_opts.env')

@@ -32,7 +32,9 @@ export function playgroundCommand({ out, err }: Writers): CliCommand {
       const { playgroundDocument, servePlayground } = await import('../web/server/playground-page.ts')
       if (write !== undefined) return out(`${writePage(resolve(write), playgroundDocument())}\n`)
       const address =
-        listen === undefined ? { host: '127.0.0.1', port: 0 } : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
+        listen === undefined
+          ? { host: '127.0.0.1', port: 0 }
+          : parseListenAddress({ text: listen, asWritten: `--listen ${listen}` })
       const signal = interruption()
       const server = await servePlayground(playgroundDocument(), address)
       out(`${server.url}\n`)

@@ -32,7 +32,11 @@ export function detachCommand({ out, err }: Writers): CliCommand {
     .description('disconnect a network namespace, and release its address')
     .example('flannelette detach blue', 'disconnect a namespace of "ip netns list"')
     .example('flannelette detach /proc/4242/ns/net', 'disconnect a running container')
-    .exitCodes({ ok: 'done, also when it was not attached', failed: 'a CNI plugin fails', notPermitted: 'not permitted' })
+    .exitCodes({
+      ok: 'done, also when it was not attached',
+      failed: 'a CNI plugin fails',
+      notPermitted: 'not permitted',
+    })
     .action(async (name: string, flags: { output: OutputForm }, command: CliCommand) => {
       const detached = await namespacesOf(command).detach(name)
       if (detached.length === 0) err(`${sanitize(name)} is not attached\n`)
@@ -50,7 +54,9 @@ function namespaceCommand(name: string): CliCommand {
 /** @throws FlanneletteError `not-permitted` */
 function namespacesOf(command: CliCommand): AttachedNamespaces {
   if (process.getuid!() !== 0)
-    throw new FlanneletteError('not-permitted', `${command.name()} changes the devices of this host`, { remedy: 'run it as root' })
+    throw new FlanneletteError('not-permitted', `${command.name()} changes the devices of this host`, {
+      remedy: 'run it as root',
+    })
   return new AttachedNamespaces(nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile))
 }
 

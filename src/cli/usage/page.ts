@@ -43,7 +43,10 @@ export function pageOf(command: CliCommand): Page {
 }
 
 /** Returns a list for each title, in the order in which the titles first occur. */
-function grouped<T>(items: readonly T[], rowOf: (item: T) => [title: string, term: string, meaning: string]): TermList[] {
+function grouped<T>(
+  items: readonly T[],
+  rowOf: (item: T) => [title: string, term: string, meaning: string],
+): TermList[] {
   const rows = items.map(rowOf)
   return [...new Set(rows.map(([title]) => title))].map((title) => ({
     title,

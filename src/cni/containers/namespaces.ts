@@ -77,7 +77,9 @@ export class AttachedNamespaces {
     const netns = pathOf(name)
     const id = idOf(netns)
     // The path /proc/PID/ns/net ends with its process, which the namespace may outlive.
-    return this.#detach(({ containerID }, connection) => (id === null ? connection.netns === netns : containerID === id))
+    return this.#detach(({ containerID }, connection) =>
+      id === null ? connection.netns === netns : containerID === id,
+    )
   }
 
   /** @throws FlanneletteError */
@@ -104,12 +106,16 @@ export class AttachedNamespaces {
       try {
         const ports = await portsOfBridge()
         for (const attachment of this.#saved.list()) {
-          if (!ports?.includes(this.#read(attachment)?.connection?.hostInterface ?? '')) await this.#remove(attachment, lock)
+          if (!ports?.includes(this.#read(attachment)?.connection?.hostInterface ?? ''))
+            await this.#remove(attachment, lock)
         }
         return await operation(lock)
       } catch (error) {
         if (!(error instanceof CniError)) throw error
-        throw new FlanneletteError('host-command', sanitize(error.message, 400), { remedy: error.details, cause: error })
+        throw new FlanneletteError('host-command', sanitize(error.message, 400), {
+          remedy: error.details,
+          cause: error,
+        })
       } finally {
         await this.#removeIfUnused()
       }
@@ -121,11 +127,15 @@ export class AttachedNamespaces {
     // The DEL after a failed ADD would delete an interface of this name, also one that was there before.
     if ((await showIn<LinkInfo>(netns, 'link')).some((link) => link.ifname === ifname))
       throw usageError(`${netns} has an interface ${ifname} already`, 'choose another name with --interface')
-    const defaultRoutes = await Promise.all(ipFamilies().map((family) => showIn(netns, family, 'route', 'show', 'default')))
+    const defaultRoutes = await Promise.all(
+      ipFamilies().map((family) => showIn(netns, family, 'route', 'show', 'default')),
+    )
     const config = this.#configOf(share, defaultRoutes.flat().length === 0)
     this.#saved.write(attachment, { ...config, netns })
     try {
-      const { interfaces, ips }: AddResult = JSON.parse(await runDelegate(config, variables('ADD', attachment, netns), lock))
+      const { interfaces, ips }: AddResult = JSON.parse(
+        await runDelegate(config, variables('ADD', attachment, netns), lock),
+      )
       await run(['nsenter', `--net=${netns}`, 'ip', 'link', 'set', 'lo', 'up'])
       const hostInterface = interfaces.find(({ name, sandbox }) => name !== BRIDGE && !sandbox)!.name
       const connection = { netns, interface: ifname, addresses: ips.map(({ address }) => address), hostInterface }
@@ -142,7 +152,8 @@ export class AttachedNamespaces {
   async #remove(attachment: Attachment, lock: readonly number[]): Promise<void> {
     const config = this.#read(attachment)
     const port = config?.connection?.hostInterface
-    if (port !== undefined && (await portsOfBridge())?.includes(port)) await attempt(['ip', 'link', 'delete', 'dev', port])
+    if (port !== undefined && (await portsOfBridge())?.includes(port))
+      await attempt(['ip', 'link', 'delete', 'dev', port])
     // After an unfinished ADD only the namespace leads to the pair.
     const netns = config?.netns !== undefined && idOf(config.netns) === attachment.containerID ? config.netns : ''
     if (config !== null) await runDelegate(config, variables('DEL', attachment, netns), lock)
@@ -152,9 +163,13 @@ export class AttachedNamespaces {
   /** The delegate would replace the address of the bridge, which is the gateway of its namespaces. */
   async #refuseBridgeOfOthers(): Promise<void> {
     if (this.#saved.list().length > 0 || ((await portsOfBridge()) ?? []).length === 0) return
-    throw new FlanneletteError('device-foreign', `the bridge ${BRIDGE} has namespaces that ${this.#directory} does not list`, {
-      remedy: 'detach them first, with the --subnet-file that attached them',
-    })
+    throw new FlanneletteError(
+      'device-foreign',
+      `the bridge ${BRIDGE} has namespaces that ${this.#directory} does not list`,
+      {
+        remedy: 'detach them first, with the --subnet-file that attached them',
+      },
+    )
   }
 
   async #removeIfUnused(): Promise<void> {
@@ -171,7 +186,10 @@ export class AttachedNamespaces {
   /** The delegate would also masquerade packets to the pods of other nodes, so that is left to the daemon. */
   #configOf(share: SubnetEnv, isDefaultGateway: boolean): JsonObject {
     const delegate = { bridge: BRIDGE, isDefaultGateway, forceAddress: true, ipMasq: false }
-    return delegateConfig({ name: 'addresses', cniVersion: '0.4.0', delegate, ipam: { dataDir: this.#directory } }, share)
+    return delegateConfig(
+      { name: 'addresses', cniVersion: '0.4.0', delegate, ipam: { dataDir: this.#directory } },
+      share,
+    )
   }
 }
 
@@ -197,7 +215,8 @@ function attachmentIn(netns: string, ifname: string): Attachment {
     if (statfsSync(netns).type !== NSFS_MAGIC) problem = 'is not a namespace'
     else problem = idOf(netns) === idOf('/proc/self/ns/net') ? 'is the namespace of this host' : null
   } catch (error) {
-    problem = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'does not exist' : `cannot be read: ${fileProblem(error)}`
+    problem =
+      (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'does not exist' : `cannot be read: ${fileProblem(error)}`
   }
   if (problem !== null) throw usageError(`${sanitize(netns)} ${problem}`, remedy)
   if (!/^\w[\w.-]{0,14}$/.test(ifname))

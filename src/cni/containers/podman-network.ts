@@ -45,14 +45,19 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   await run(['nft', '--check', '-f', '-'], { input: rules })
   const present = await inspectNetwork()
   if (present !== null && !isOwn(present)) {
-    throw new FlanneletteError('device-foreign', `Podman has a network ${PODMAN_NETWORK} that this command did not create`, {
-      remedy: `remove it if it is unused: podman network rm ${PODMAN_NETWORK}`,
-    })
+    throw new FlanneletteError(
+      'device-foreign',
+      `Podman has a network ${PODMAN_NETWORK} that this command did not create`,
+      {
+        remedy: `remove it if it is unused: podman network rm ${PODMAN_NETWORK}`,
+      },
+    )
   }
   await refuseSharedAddresses(share, present?.network_interface ?? null)
   const changes: string[] = []
   const [before, wanted] = [present && describeNetwork(present), describeShare(share.subnets, share.mtuBytes)]
-  if (before !== null && before !== wanted) changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
+  if (before !== null && before !== wanted)
+    changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
   const file = rulesFile(host.stateDirectory)
   if (!holdsAlready(file, rules)) {
     writeFileAtomically(file, rules, { mode: 0o644, durable: true })
@@ -60,7 +65,16 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   }
   if (before !== wanted) {
     const subnets = share.subnets.flatMap((subnet) => ['--subnet', subnet])
-    await podman('network', 'create', ...subnets, '--opt', `mtu=${share.mtuBytes}`, '--label', `${LABEL}=true`, PODMAN_NETWORK)
+    await podman(
+      'network',
+      'create',
+      ...subnets,
+      '--opt',
+      `mtu=${share.mtuBytes}`,
+      '--label',
+      `${LABEL}=true`,
+      PODMAN_NETWORK,
+    )
     changes.push(`created the Podman network ${PODMAN_NETWORK} with ${wanted}`)
   }
   await run(['nft', '-f', '-'], { input: rules })
@@ -120,7 +134,10 @@ async function inspectNetwork(): Promise<InspectedNetwork | null> {
 }
 
 function describeNetwork({ subnets = [], options }: InspectedNetwork): string {
-  return describeShare(subnets.map(({ subnet }) => subnet), Number(options?.mtu))
+  return describeShare(
+    subnets.map(({ subnet }) => subnet),
+    Number(options?.mtu),
+  )
 }
 
 function describeShare(subnets: readonly string[], mtuBytes: number): string {

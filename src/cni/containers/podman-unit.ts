@@ -40,7 +40,14 @@ export async function removePodmanUnit(): Promise<string[]> {
 }
 
 function unitText({ subnetFile, stateDirectory }: ContainerHost): string {
-  const words = withOwnProgram(['flannelette', 'podman-network', '--subnet-file', subnetFile, '--state-dir', stateDirectory])
+  const words = withOwnProgram([
+    'flannelette',
+    'podman-network',
+    '--subnet-file',
+    subnetFile,
+    '--state-dir',
+    stateDirectory,
+  ])
   // systemd.service(5): quotes take the escapes of C, and a doubled % or $ is the character itself.
   const command = words.map((word) => JSON.stringify(word).replace(/[%$]/g, '$&$&')).join(' ')
   return `# Written by flannelette podman-network; its --remove and flannelette leave remove it.

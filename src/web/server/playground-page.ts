@@ -9,7 +9,11 @@ import { withPort } from '../../base/text.ts'
 import type { ListenAddress } from '../../config/options.ts'
 import { createHttpServer, drainServer, refuseRequest } from '../../daemon/observe/http-server.ts'
 
-const HEADERS = { 'content-type': 'text/html; charset=utf-8', 'x-content-type-options': 'nosniff', 'cache-control': 'no-cache' }
+const HEADERS = {
+  'content-type': 'text/html; charset=utf-8',
+  'x-content-type-options': 'nosniff',
+  'cache-control': 'no-cache',
+}
 
 /** Returns the page with its script and style inside. @throws FlanneletteError `usage` if it is not built */
 export function playgroundDocument(): string {
@@ -37,10 +41,16 @@ export async function servePlayground(
   })
   await once(server.listen({ host, port }), 'listening').catch((cause: Error) => {
     const remedy = 'choose another address with --listen'
-    throw new FlanneletteError('port-busy', `cannot listen on ${withPort(host, port)}: ${cause.message}`, { remedy, cause })
+    throw new FlanneletteError('port-busy', `cannot listen on ${withPort(host, port)}: ${cause.message}`, {
+      remedy,
+      cause,
+    })
   })
   const reachable = ['0.0.0.0', '::'].includes(host) ? '127.0.0.1' : host
-  return { url: `http://${withPort(reachable, (server.address() as AddressInfo).port)}/`, close: () => drainServer(server) }
+  return {
+    url: `http://${withPort(reachable, (server.address() as AddressInfo).port)}/`,
+    close: () => drainServer(server),
+  }
 }
 
 function hashOf(text: string): string {

@@ -81,7 +81,9 @@ async function startThirdNode(namespace: string, first: CleanMachine): Promise<(
   return stop
 }
 
-test('containers of two hosts see each other, also after reboots, until the hosts leave', { timeout: 900_000 }, async (context) => {
+test('containers of two hosts see each other, also after reboots, until the hosts leave', {
+  timeout: 900_000,
+}, async (context) => {
   const obstacle = packageObstacle(...Object.values(PODMAN_ROOTS))
   if (obstacle !== null) context.skip(obstacle)
   const release = temporaryDirectory()
@@ -110,11 +112,15 @@ test('containers of two hosts see each other, also after reboots, until the host
     const mtuBytes = Number(await host.run('. /run/flannel/subnet.env; echo $FLANNEL_MTU'))
     expect(await host.run('podman exec web cat /sys/class/net/eth0/mtu')).toBe(String(mtuBytes))
     expect(JSON.parse(await host.run('flannelette podman-network --json'))).toMatchObject({ changes: [], mtuBytes })
-    expect.soft(await host.attempt('flannelette doctor --peers --strict')).toMatchObject({ exitCode: 0, stdout: expect.stringContaining('nothing wrong found') })
+    expect
+      .soft(await host.attempt('flannelette doctor --peers --strict'))
+      .toMatchObject({ exitCode: 0, stdout: expect.stringContaining('nothing wrong found') })
   }
   // A published port answers a container of the same network, which needs Podman's masquerading.
   await first.run(`${RUN} -d --name port --hostname port -p 8080:80 ${IMAGE} httpd -f`)
-  await expect.poll(() => first.run('timeout 5 podman exec web wget -qO- http://192.0.2.1:8080/etc/hostname'), POLL).toBe('port')
+  await expect
+    .poll(() => first.run('timeout 5 podman exec web wget -qO- http://192.0.2.1:8080/etc/hostname'), POLL)
+    .toBe('port')
   await first.run('podman rm --force --time 0 port')
 
   for (const [index, host] of hosts.entries()) {
@@ -139,7 +145,9 @@ test('containers of two hosts see each other, also after reboots, until the host
     stderr: expect.stringContaining('containers use it: web'),
   })
   expect(await stateOf(second)).toEqual(busy)
-  await second.run('podman rm --force --time 0 web; ip netns add green; flannelette attach green; flannelette leave --yes')
+  await second.run(
+    'podman rm --force --time 0 web; ip netns add green; flannelette attach green; flannelette leave --yes',
+  )
   await first.run('podman rm --force --time 0 web; flannelette leave --yes --force --delete-store')
   expect(await Promise.all(hosts.map(stateOf))).toEqual(fresh)
   for (const host of hosts) expect(await host.run('podman network ls --quiet')).toBe('podman')

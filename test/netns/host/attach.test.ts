@@ -12,7 +12,10 @@ function hostWith(subnet: string, more = '') {
   const directory = temporaryDirectory()
   const file = join(directory, 'subnet.env')
   const lease = (own: string) =>
-    writeFileSync(file, `FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=${own}\nFLANNEL_MTU=1400\nFLANNEL_IPMASQ=true\n${more}`)
+    writeFileSync(
+      file,
+      `FLANNEL_NETWORK=10.244.0.0/16\nFLANNEL_SUBNET=${own}\nFLANNEL_MTU=1400\nFLANNEL_IPMASQ=true\n${more}`,
+    )
   lease(subnet)
   return {
     namespace,
@@ -20,7 +23,9 @@ function hostWith(subnet: string, more = '') {
     lease,
     run: (...args: string[]) =>
       attempt(['nsenter', `--net=/run/netns/${namespace}`, ...flannelette(...args, '--subnet-file', file)]),
-    isClean: () => !existsSync(join(directory, 'attached')) && linesOf(ip('-n', namespace, '-o', 'link')).every((line) => !/cni|veth/.test(line)),
+    isClean: () =>
+      !existsSync(join(directory, 'attached')) &&
+      linesOf(ip('-n', namespace, '-o', 'link')).every((line) => !/cni|veth/.test(line)),
   }
 }
 
@@ -80,7 +85,9 @@ test('a refusal says why, and changes nothing', async () => {
   const refusal = async (name: string) => (await host.run('attach', name)).stderr
   const names = ['flx-missing', '/etc/passwd', host.namespace, '/proc/self/ns/uts']
   expect(await Promise.all(names.map(refusal))).toEqual(
-    ['does not exist', 'is not a namespace', 'namespace of this host', 'not a network namespace'].map((words) => expect.stringContaining(words)),
+    ['does not exist', 'is not a namespace', 'namespace of this host', 'not a network namespace'].map((words) =>
+      expect.stringContaining(words),
+    ),
   )
   execIn(host.namespace, 'sh', '-ec', 'ip link add docker0 type bridge; ip address add 10.244.7.1/24 dev docker0')
   expect(await refusal(ownNamespace())).toContain('the bridge docker0 has 10.244.7.1/24')

@@ -3,14 +3,22 @@ import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { packageVersion } from '../../../src/base/version.ts'
-import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { table } from '../../../src/base/table.ts'
 import { mark, shown, terminalOf } from '../../../src/base/terminal.ts'
 import { formatBitrate } from '../../../src/base/text.ts'
-import { aliasLine, iperfText, labStatusText, pingMatrix, pingText, suggestions, uninstalledProgram } from '../../../src/cli/lab/output.ts'
+import { packageVersion } from '../../../src/base/version.ts'
+import {
+  aliasLine,
+  iperfText,
+  labStatusText,
+  pingMatrix,
+  pingText,
+  suggestions,
+  uninstalledProgram,
+} from '../../../src/cli/lab/output.ts'
 import type { LabReport } from '../../../src/lab/lab.ts'
 import { LAB_DEFAULTS, planLab } from '../../../src/lab/plan.ts'
+import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const PLAIN = { colour: false, unicode: true }
 const ASCII = { colour: false, unicode: false }

@@ -50,10 +50,16 @@ export class CleanMachine {
   }
 
   /** Boots in a network namespace, and ends with the test. Commands run in `shared`, which is /mnt inside. */
-  static async boot(namespace: string, shared: string, { root = CLEAN_ROOT, target = 'basic.target' } = {}): Promise<CleanMachine> {
+  static async boot(
+    namespace: string,
+    shared: string,
+    { root = CLEAN_ROOT, target = 'basic.target' } = {},
+  ): Promise<CleanMachine> {
     const argv = ['bash', '-ec', BOOT, 'boot', root, temporaryDirectory(), shared, target]
     // As a slave, the mount namespace gets the network namespaces that are created later.
-    const script = spawn('unshare', ['--mount', '--propagation=slave', '--cgroup', ...argv], { stdio: ['pipe', 'ignore', 'inherit'] })
+    const script = spawn('unshare', ['--mount', '--propagation=slave', '--cgroup', ...argv], {
+      stdio: ['pipe', 'ignore', 'inherit'],
+    })
     const ended = once(script, 'exit')
     const machine = new CleanMachine(script, target)
     onTestFinished(async () => {

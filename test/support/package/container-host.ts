@@ -41,7 +41,9 @@ export class Switch {
     const port = `port${number}`
     if (this.#ports.has(port)) this.#ip(`link delete ${port}`)
     this.#ports.add(port)
-    this.#ip(`link add ${port} master lan up type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${namespace}`)
+    this.#ip(
+      `link add ${port} master lan up type veth peer name eth0 address 02:00:00:00:00:0${number} netns ${namespace}`,
+    )
     const steps = [
       'echo 0 >/proc/sys/net/ipv4/ip_forward',
       `ip address add 192.0.2.${number}/24 dev eth0`,

@@ -43,7 +43,12 @@ export const INPUT_LIMITS = {
   // The optimiser of libpcap takes half a second for 128 ports, and minutes for as many as 4096 characters hold.
   filterTerms: { noun: 'a filter', most: 128, unit: 'terms', remedy: 'name ranges with `net` and `portrange`' },
   // The longest scenario that the playground can write has 3 million.
-  playgroundLink: { noun: 'a link of the playground', most: 4_000_000, unit: 'characters', remedy: 'ask for a new link' },
+  playgroundLink: {
+    noun: 'a link of the playground',
+    most: 4_000_000,
+    unit: 'characters',
+    remedy: 'ask for a new link',
+  },
   packetHeaders: { noun: 'a packet', most: 64, unit: 'headers', remedy: 'read the rest of it with Wireshark' },
 } as const satisfies Record<string, InputLimit>
 

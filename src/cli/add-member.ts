@@ -11,7 +11,9 @@ export function addMemberCommand(output: Writers, directory = STORE_DIRECTORY): 
     .argument('<address>', 'the address of the host that will run the member')
     .argument('<directory>', 'a new directory for its key, certificate and configuration')
     .outputForms()
-    .note('Run it as root on the first host. The member does not vote until you promote it. Two members survive no failure: add two.')
+    .note(
+      'Run it as root on the first host. The member does not vote until you promote it. Two members survive no failure: add two.',
+    )
     .example('flannelette add-member 192.0.2.11 second', 'add a second member')
     .example('flannelette add-member 192.0.2.12 third --json', 'add a third, and print its ID for a script')
     .exitCodes({ failed: 'etcd does not answer, or refuses the member', notPermitted: 'not run as root' })

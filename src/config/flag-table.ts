@@ -77,7 +77,12 @@ const IGNORED = { effect: 'none' } as const
 
 const STORE = [
   own.text('store', 'store', 'etcd', 'store of leases and network config: etcd, kubernetes, or file:DIR'),
-  own.text('host-name', 'text', '', 'name under which peers show this node, except in Kubernetes (default: the hostname)'),
+  own.text(
+    'host-name',
+    'text',
+    '',
+    'name under which peers show this node, except in Kubernetes (default: the hostname)',
+  ),
   flannel.text(
     'etcd-endpoints',
     'urls',

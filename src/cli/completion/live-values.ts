@@ -1,10 +1,10 @@
 // Values for completion that depend on this host, by the placeholder of the argument or flag. Nothing here writes.
 
 import { networkInterfaces } from 'node:os'
+import { isHostName } from '../../base/host-name.ts'
 import { currentLabHost, type LabState, labNames, readLabState } from '../../lab/lab-state.ts'
 import { selectDaemon } from '../../model/instances/registry.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
-import { isHostName } from '../../base/host-name.ts'
 import { nameOfNode } from '../../model/status/node-names.ts'
 import type { Completion, TypedFlags } from './candidates.ts'
 

@@ -78,7 +78,13 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
     pendingPeers: peers.pendingCount,
     keepaliveSeconds: watch.keepaliveMs / 1000,
     leftOut: peers.leftOut.map(({ lease, subnet, reason, detail }) => {
-      return { subnet, publicIp: identityInWords(lease.attributes), ...nameField(lease, store.hostNames), reason, detail }
+      return {
+        subnet,
+        publicIp: identityInWords(lease.attributes),
+        ...nameField(lease, store.hostNames),
+        reason,
+        detail,
+      }
     }),
     conflicts: peers.conflicts.map(describeConflict),
     unreadableLeases: unreadableLeases(report.lease?.unreadable ?? []),
@@ -95,9 +101,19 @@ export function statusOf(report: NodeReport, { clock, watch = new PeerWatch(), h
   return { ...status, ...conditionStatuses(all) }
 }
 
-function ownLeaseStatus({ lease, state, renewedWallMs, renewalDueInMs }: LeaseReport, store: StoreReport, clock: Clock) {
+function ownLeaseStatus(
+  { lease, state, renewedWallMs, renewalDueInMs }: LeaseReport,
+  store: StoreReport,
+  clock: Clock,
+) {
   const renewsAt = isoOrNull(toWallSecond(clock, renewalDueInMs))
-  return { ...leaseStatus(lease), ...nameField(lease, store.hostNames), state, renewedAt: isoOrNull(renewedWallMs), renewsAt }
+  return {
+    ...leaseStatus(lease),
+    ...nameField(lease, store.hostNames),
+    state,
+    renewedAt: isoOrNull(renewedWallMs),
+    renewsAt,
+  }
 }
 
 /** Faults, keepalives, a missing answer and the limit of a path change with time alone. */

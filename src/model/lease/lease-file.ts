@@ -1,11 +1,11 @@
 // A lease as the text of a file: flannel's value on the first line, expiry and revision on the second. The file store and
 // the state directory use this format.
 import { formatAddress, parseIpAddress } from '../../../dataplane/index.ts'
+import { isHostName } from '../../base/host-name.ts'
 import { parseJsonObject } from '../../base/json-object.ts'
 import { parseJson } from '../../config/json-document.ts'
 import { JsonFields } from '../../config/json-fields.ts'
 import { formatLeaseValue, makeLease, parseLeaseValue } from './flannel-json.ts'
-import { isHostName } from '../../base/host-name.ts'
 import { type Lease, type LeaseKey, MOST_NODE_ADDRESSES } from './lease.ts'
 
 /** The same instant as an expiry, on the boot clock, which operators cannot set. */

@@ -1,5 +1,5 @@
 // A status report as text, on one screen; details only for items that need attention.
-import { nameOfNode } from './node-names.ts'
+
 import { table } from '../../base/table.ts'
 import { mark, paint, shown, type Terminal } from '../../base/terminal.ts'
 import { formatBytes, formatSpan, pluralize, withEscapedStrings } from '../../base/text.ts'
@@ -7,6 +7,7 @@ import { paragraph } from '../../base/wrap.ts'
 import type { DaemonStatus, PeerStatus } from './daemon-status.ts'
 import { droppedPackets } from './drop-counts.ts'
 import { localStoreNote } from './local-store.ts'
+import { nameOfNode } from './node-names.ts'
 import { isSilent, type PeerState } from './peer-watch.ts'
 import { endOf, outageInWords, stateInWords } from './status-line.ts'
 import type { StatusReport } from './status-report.ts'

@@ -22,9 +22,7 @@ export const NETWORK_PREFIX = '/coreos.com/network'
 const RETRY_MS = 100
 
 /** Returns the options of a client of a store that `init` created. */
-export function clientOptions(
-  access: Pick<NodeAccess, 'endpoints' | 'caPem'> & Partial<NodeAccess>,
-): EtcdOptions {
+export function clientOptions(access: Pick<NodeAccess, 'endpoints' | 'caPem'> & Partial<NodeAccess>): EtcdOptions {
   const { endpoints, caPem, username = null, password = null } = access
   return { endpoints, prefix: NETWORK_PREFIX, keyFile: null, certFile: null, caFile: null, caPem, username, password }
 }
@@ -47,7 +45,11 @@ export async function withEtcd<T>(options: EtcdOptions, perform: (etcd: Etcd3) =
 }
 
 /** Repeats a call while its error is retryable, for `limitMs` at most. @throws the last error; `interrupted` */
-export async function retrying<T>(limitMs: number, signal: AbortSignal | undefined, call: () => Promise<T>): Promise<T> {
+export async function retrying<T>(
+  limitMs: number,
+  signal: AbortSignal | undefined,
+  call: () => Promise<T>,
+): Promise<T> {
   const clock = systemClock()
   const endMs = clock.bootMs() + limitMs
   for (;;) {

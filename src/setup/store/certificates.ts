@@ -55,7 +55,10 @@ export async function certifyMember(directory: string, target: string, names: re
   if (previous !== null && covers(previous, caPem, names)) return
   const key = hasFiles ? readOwnFile(memberKey, 'certificate') : newKey()
   // Nodes may use any name of the previous certificate.
-  const all = [...(previous === null ? [] : namesIn(previous)), ...names.filter((name) => !previous || !hasName(previous, name))]
+  const all = [
+    ...(previous === null ? [] : namesIn(previous)),
+    ...names.filter((name) => !previous || !hasName(previous, name)),
+  ]
   const alternatives = [...new Set(all)].map((name) => `${isIP(name) === 0 ? 'DNS' : 'IP'}:${name}`)
   const extensions = [...MEMBER_EXTENSIONS, `subjectAltName = ${alternatives.join(', ')}`]
   const certificate = await sign(directory, { key, subject: 'flannelette etcd', extensions, issuer: ['-cert', ca] })

@@ -57,7 +57,8 @@ export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { n
 export function joinEndpoint(address: string): string {
   const bare = address.replace(/^https:\/\/|\/$/g, '')
   const hasPort = isIP(bare) === 0 && /:\d+$/.test(bare)
-  const url = isIP(bare) === 0 ? `https://${bare}${hasPort ? '' : `:${DEFAULT_STORE_PORT}`}` : httpsUrl(bare, DEFAULT_STORE_PORT)
+  const url =
+    isIP(bare) === 0 ? `https://${bare}${hasPort ? '' : `:${DEFAULT_STORE_PORT}`}` : httpsUrl(bare, DEFAULT_STORE_PORT)
   try {
     // A token in the place of the address would be sent to the name server.
     if (!/,|^FLT1_/i.test(bare)) return parseEndpoints(url)[0]!
@@ -75,7 +76,9 @@ function refuseClockOffset(server: string, ownMs: number, serverMs: number): voi
   const minute = (ms: number) => `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`
   const times = `${minute(ownMs)} here, ${minute(serverMs)} there`
   const message = `the clock of this host is ${span} ${ownMs > serverMs ? 'ahead of' : 'behind'} that of ${server} (${times})`
-  throw new FlanneletteError('clock-offset', message, { remedy: 'set the wrong one, for example: timedatectl set-ntp true' })
+  throw new FlanneletteError('clock-offset', message, {
+    remedy: 'set the wrong one, for example: timedatectl set-ntp true',
+  })
 }
 
 /** Reads the answer of etcd, which has one status code for this and for other invalid arguments. */

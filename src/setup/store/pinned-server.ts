@@ -51,7 +51,11 @@ interface Target {
 
 /** Returns the certificates that the server sends, unverified. */
 async function readChain(target: Target, signal: AbortSignal): Promise<Buffer[]> {
-  const socket = connect({ ...target, servername: isIP(target.host) === 0 ? target.host : '', rejectUnauthorized: false })
+  const socket = connect({
+    ...target,
+    servername: isIP(target.host) === 0 ? target.host : '',
+    rejectUnauthorized: false,
+  })
   socket.on('error', () => {}) // an error after the handshake does not change the chain
   try {
     await once(socket, 'secureConnect', { signal })

@@ -161,7 +161,8 @@ function startEtcd(argv: readonly [string, ...string[]]) {
   })
   return {
     /** Returns `null` while etcd runs. */
-    failure: () => (hasEnded ? new FlanneletteError('host-command', `etcd ended at its start: ${lastEntry(log)}`) : null),
+    failure: () =>
+      hasEnded ? new FlanneletteError('host-command', `etcd ended at its start: ${lastEntry(log)}`) : null,
     /** etcd has flushed its write-ahead log before each answer, and SIGKILL also ends one that hangs. */
     stop: () => {
       child.kill('SIGKILL')

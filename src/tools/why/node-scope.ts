@@ -63,7 +63,9 @@ function vtepOfSender(stack: Stack, { family, source, destination }: ImaginedPac
 /** Returns the peer with this address of a pod or of its host. */
 function peerAt(stack: Stack, address: string): PeerView | undefined {
   const peers = stack.view?.peers ?? []
-  return peerHolding(stack, address) ?? peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(address))
+  return (
+    peerHolding(stack, address) ?? peers.find(({ publicIp, publicIpv6 }) => [publicIp, publicIpv6].includes(address))
+  )
 }
 
 /** ` (to the node db1)`; empty without a name. */

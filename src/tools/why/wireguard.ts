@@ -1,9 +1,10 @@
 // Both ends of a WireGuard tunnel, by the peers that the daemon has last read from its device: a packet goes to the peer
 // whose allowed IPs hold its destination, and is accepted from the peer whose allowed IPs hold its source.
-import { addressAndName } from '../../model/status/node-names.ts'
+
 import { wireguard } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { commandsOf } from '../../model/status/launch.ts'
+import { addressAndName } from '../../model/status/node-names.ts'
 import { isSilent } from '../../model/status/peer-watch.ts'
 import type { WireguardStatus } from '../../model/status/wireguard-status.ts'
 import {

@@ -31,7 +31,13 @@ async function threeHosts() {
     onTestFinished(() => void ip('link', 'delete', port))
     ip('-n', namespace, 'address', 'add', `${address}/24`, 'dev', 'eth0')
     ip('-n', namespace, 'link', 'set', 'eth0', 'up')
-    return { namespace, address, store: 'etcd', stateDirectory: `${files}/state${last}`, subnetFile: `${files}/env${last}` }
+    return {
+      namespace,
+      address,
+      store: 'etcd',
+      stateDirectory: `${files}/state${last}`,
+      subnetFile: `${files}/env${last}`,
+    }
   }) as [Host, Host]
   const store = await createOwnStore(FIRST)
   const ca = `${files}/ca.pem`
@@ -112,9 +118,15 @@ test('the store grows to three members, survives the first, and shrinks to one a
   await one.ready(0)
   const access = await verifyJoin(store)
   await member.stop('SIGKILL')
-  await expect.poll(() => verifyJoin({ ...store, address: new URL(endpoints[1]!).host }), { timeout: 30_000 }).toBeTruthy()
+  await expect
+    .poll(() => verifyJoin({ ...store, address: new URL(endpoints[1]!).host }), { timeout: 30_000 })
+    .toBeTruthy()
   const flags = [`--etcd-cafile=${store.ca}`, '--etcd-username=node', `--etcd-password=${access.password}`]
-  const two = startOnEtcd(third, access.endpoints.map((url) => ({ url })), flags)
+  const two = startOnEtcd(
+    third,
+    access.endpoints.map((url) => ({ url })),
+    flags,
+  )
   await Promise.all([one.ready(1), two.ready(1)])
   ping(second, two)
 
@@ -125,7 +137,8 @@ test('the store grows to three members, survives the first, and shrinks to one a
   await expect.poll(async () => (await store.provision()).access.endpoints.length, { timeout: 30_000 }).toBe(1)
   await prepareStore(store.plan)
   expect(readFileSync(config, 'utf8')).not.toContain('force-new-cluster')
-  const leaseCount = () => etcdctlAsRoot(directory, `get --prefix --keys-only ${PREFIX}/subnets/`).text.match(/-24/g)?.length
+  const leaseCount = () =>
+    etcdctlAsRoot(directory, `get --prefix --keys-only ${PREFIX}/subnets/`).text.match(/-24/g)?.length
   await expect.poll(leaseCount, { timeout: 60_000, interval: 500 }).toBe(2)
 })
 

@@ -86,19 +86,29 @@ test('join names what is wrong, and a replaced token leaves the nodes alone', as
   expect(await off(-600_000)).toBe('joined')
   expect(await refusalOf({ address: `127.0.0.1:${await freePort()}`, token })).toMatch(/: the port is closed; /)
   expect(await refusalOf({ address: `127.0.0.2:${plan.port}`, token })).toMatch(/not valid for 127.0.0.2.*127.0.0.1/)
-  const plain = createTcpServer((socket) => socket.on('error', () => {}).end('HTTP/1.1 400 Bad Request\r\n\r\n').resume())
+  const plain = createTcpServer((socket) =>
+    socket
+      .on('error', () => {})
+      .end('HTTP/1.1 400 Bad Request\r\n\r\n')
+      .resume(),
+  )
   expect(await refusalOf({ address: await listening(plain, await freePort()), token })).toMatch(/no TLS connection/)
   for (const host of ['localhost', '[::1]']) {
     expect(await refusalOf({ address: `${host}:${plan.port}`, token })).toMatch(/^joined$|the port is closed|no route/)
   }
   expect(revision()).toBe(before)
 
-  const store = openEtcdStore(clientOptions(access), { clock: systemClock(), log: new RecordingLog(), random: Math.random })
+  const store = openEtcdStore(clientOptions(access), {
+    clock: systemClock(),
+    log: new RecordingLog(),
+    random: Math.random,
+  })
   onTestFinished(() => store.close())
   const lease = await store.acquire(request(A))
   const printed: string[] = []
   const output = { out: (text: string) => printed.push(text), err: () => {} }
-  for (const words of [[], ['--replace', '-q']]) await tokenCommand(output, directory).parseAsync(words, { from: 'user' })
+  for (const words of [[], ['--replace', '-q']])
+    await tokenCommand(output, directory).parseAsync(words, { from: 'user' })
   expect(printed[0]).toBe(`flannelette join ${address} --token ${token}\n`)
   expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* but the token was replaced; /)
   expect(await verifyJoin({ address, token: printed[1]!.trim() })).toMatchObject(access)
@@ -131,7 +141,8 @@ test('a repetition keeps the token, and lost data do not become an open etcd', a
   member.start()
   const again = await provision()
   expect([again.address, again.token]).toEqual([`127.0.0.2:${plan.port}`, token])
-  for (const address of [again.address, `127.0.0.3:${plan.port}`]) expect(await refusalOf({ address, token })).toBe('joined')
+  for (const address of [again.address, `127.0.0.3:${plan.port}`])
+    expect(await refusalOf({ address, token })).toBe('joined')
   expect(etcdctlAsRoot(directory, 'member list').text).toContain(`https://127.0.0.2:${plan.port + 1}`)
 
   await member.stop()

@@ -2,9 +2,9 @@
 // transaction of its lease and has the same etcd lease. A role without rights on these keys costs the names and nothing else.
 import { parseIpAddress, type UnderlayAddress } from '../../../../dataplane/index.ts'
 import { FlanneletteError, inOneLine } from '../../../base/errors.ts'
+import { isHostName } from '../../../base/host-name.ts'
 import { type CheckResult, Reconciler } from '../../../base/reconciler.ts'
 import { keyUnder } from '../../../config/etcd-options.ts'
-import { isHostName } from '../../../base/host-name.ts'
 import { identityInWords, type Lease } from '../../../model/lease/lease.ts'
 import type { HostNames, LeaseNews, StoreOptions } from '../../../model/lease/lease-store.ts'
 import { type Change, type ChangeAnswer, type EtcdCalls, inBytes, type KeyRange, keysUnder } from './calls.ts'

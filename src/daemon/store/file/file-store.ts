@@ -163,7 +163,8 @@ export class FileStore implements LeaseStore {
     const options = { mode: 0o644, durable: true }
     for (const change of changes) {
       const path = `${this.#directory}/subnets/${change.key}`
-      if (change.type === 'put') writeFileAtomically(path, this.#files.format(change.lease, this.#options.hostName), options)
+      if (change.type === 'put')
+        writeFileAtomically(path, this.#files.format(change.lease, this.#options.hostName), options)
       else rmSync(path, { force: true })
     }
   }

@@ -1,12 +1,12 @@
 // `flannelette ping NODE`: checks the lease of a node, then every path to it, step by step. Each step has a verdict;
 // the first one that fails shows where the fault is.
 
-import { addressAndName } from '../../../model/status/node-names.ts'
 import { FAMILY_NAMES } from '../../../base/ip-family.ts'
 import { memoizeByObject } from '../../../base/memoize.ts'
 import { formatSpan, shellWord } from '../../../base/text.ts'
 import { messageOf, remedyOf } from '../../../model/status/conditions.ts'
 import { commandsOf } from '../../../model/status/launch.ts'
+import { addressAndName } from '../../../model/status/node-names.ts'
 import { vniNotice } from '../../../model/status/notices.ts'
 import type { NodeView } from '../node-view.ts'
 import { type Path, type PathOrigin, pathsTo, type StepKind } from '../path.ts'

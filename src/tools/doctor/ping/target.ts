@@ -50,7 +50,10 @@ export function findTarget(word: string, view: NodeView, names: NodeNames = new 
 
 function nearestOf(peers: readonly LeaseStatus[], address: number | bigint): string {
   const all = peers.flatMap((peer) => {
-    return leaseSubnets(peer).map((its) => ({ at: its.address, text: `${formatPrefix(its)} of ${addressAndName(peer)}` }))
+    return leaseSubnets(peer).map((its) => ({
+      at: its.address,
+      text: `${formatPrefix(its)} of ${addressAndName(peer)}`,
+    }))
   })
   const inOrder = all.filter(({ at }) => typeof at === typeof address).sort((a, b) => (a.at < b.at ? -1 : 1))
   const below = inOrder.findLast(({ at }) => at <= address)

@@ -73,7 +73,7 @@ export function memberOf({ hosts }: Network, text: string): Member | undefined {
 export function commandFor({ table, row }: Match): string | null {
   const device = shellWord(row.device)
   if (row.holder === 'cloud') return null
-  if (row.holder === 'engine') return 'flannelette status'
+  if (row.holder === 'engine') return 'flannelette status -o wide'
   if (row.holder === 'wireguard') return `wg show ${device} allowed-ips`
   if (table === 'routes') return familyOf(row.subnet) === 'ipv6' ? 'ip -6 route' : 'ip route'
   return table === 'fdb' ? `bridge fdb show dev ${device}` : `ip neigh show dev ${device}`

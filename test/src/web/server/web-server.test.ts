@@ -190,6 +190,11 @@ test('questions get an answer or a remedy, one at a time, and 64 may wait', asyn
   const { url, open, reader, refusals } = await serve()
   expect(await answerOf(`${url}tables?host=a`)).toBe('no such host; name another')
   expect(await answerOf(`${url}why?protocol=constructor`)).toContain('use icmp, tcp or udp')
+  expect(await answerOf(`${url}network?about=10.0.0.1,FD00:0::1`)).toEqual({ hosts: [] })
+  for (const about of ['host1', '::1,::2,::3,::4,::5']) {
+    expect(await answerOf(`${url}network?about=${about}`)).toContain('at most 4 addresses')
+  }
+  expect(reader.network.mock.calls).toEqual([[['10.0.0.1', 'fd00::1']]])
   reader.why.mockReturnValue(new Promise(() => {}))
   const question = request('GET /secret/why?from=a&to=b&protocol=tcp&sizeBytes=99')
   open(question)

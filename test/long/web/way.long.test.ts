@@ -1,0 +1,232 @@
+// The stops that the page shows for a ping, against what tcpdump captures on every device of a real lab, and against the
+// playground.
+import { describe, expect, test } from 'vitest'
+import type { IpFamily } from '../../../src/base/ip-family.ts'
+import { attempt } from '../../../src/host/command.ts'
+import { Lab } from '../../../src/lab/lab.ts'
+import type { Fault } from '../../../src/lab/lab-state.ts'
+import type { LabOptions } from '../../../src/lab/plan.ts'
+import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
+import { tripIn } from '../../../src/web/simulation/sample-trip.ts'
+import type { Setup } from '../../../src/web/simulation/scenario.ts'
+import type { RecentJourneys } from '../../../src/web/source.ts'
+import type { Network, Stack } from '../../../src/web/way/network.ts'
+import type { Stop, Trip } from '../../../src/web/way/stop.ts'
+import { tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
+import { Capture } from '../../support/lab/capture.ts'
+import { downAtEnd, labUnderTest, withLongWaits } from '../../support/lab/lab-under-test.ts'
+import { capturedHeaders } from '../../support/web/captured-headers.ts'
+import { nodeWithPage } from '../../support/web/node-page.ts'
+import { answerOf, servingCommand, watch } from '../../support/web/served-page.ts'
+
+/** Longer than all other traffic of a lab. */
+const SIZE_BYTES = 1001
+const SOON = { timeout: 30_000 }
+
+async function networkAt(url: string, ...about: string[]): Promise<Network> {
+  const network = await answerOf(`${url}network?about=${about}`)
+  expect(network).toHaveProperty('hosts')
+  return network as Network
+}
+
+/** Asks as the page does. */
+async function tripAt(url: string, from: string, to: string, sizeBytes = SIZE_BYTES): Promise<Trip> {
+  const answer = (await answerOf(`${url}why?from=${from}&to=${to}&protocol=icmp&sizeBytes=${sizeBytes}`)) as WhyAnswer
+  expect(answer).toHaveProperty('legs')
+  const { source, destination } = answer.legs[0]!.packet
+  return tripOfAnswer(await networkAt(url, source, destination), answer)
+}
+
+function stacksOf({ hosts, router }: Network): Stack[] {
+  return [...hosts, ...hosts.flatMap(({ pods }) => pods), ...(router === null ? [] : [router])]
+}
+
+/** Pings once, and returns the headers of the frames on each device, by `STACK DEVICE`. Of a router: those that leave. */
+async function capturePing(lab: Lab, network: Network, to: string, family: IpFamily) {
+  const points = stacksOf(network).flatMap(({ name, devices }) => devices.map((device) => ({ name, device })))
+  const captures = await Promise.all(
+    points.map(({ name, device }) => {
+      const isRouter = name === network.router?.name
+      const namespace = lab.namespace(isRouter ? 'switch' : name)
+      const filter = `greater ${SIZE_BYTES} and not tcp`
+      return Capture.start({ namespace, device: device.name, direction: isRouter ? 'out' : 'inout', filter })
+    }),
+  )
+  const sizeBytes = SIZE_BYTES - (family === 'ipv4' ? 28 : 48)
+  const { received } = await lab.ping('pod1.1', to, { family, sizeBytes })
+  return {
+    received,
+    async stop(expected: (point: string) => number) {
+      const entries = points.map(async ({ name, device }, index) => {
+        const point = `${name} ${device.name}`
+        const frames = await captures[index]!.stop(expected(point)).catch(() => captures[index]!.stop())
+        return [point, frames.map((frame) => capturedHeaders(frame, device.mac !== null))] as const
+      })
+      return new Map(await Promise.all(entries))
+    },
+  }
+}
+
+/** Returns the headers that the stops claim for each device. Only a source port of VXLAN may be unknown. */
+function claimsOf(stops: readonly Stop[]) {
+  const claims = new Map<string, object[][]>()
+  for (const { place, host, pod, device, headers } of stops.filter((stop) => stop.device !== null)) {
+    const point = `${place === 'pod' ? pod : host} ${device}`
+    const fields = headers.map(({ part, ...header }, index) =>
+      header.layer === 'udp' && header.sourcePort === null && headers[index + 1]?.layer === 'vxlan'
+        ? { ...header, sourcePort: expect.any(Number) }
+        : header,
+    )
+    claims.set(point, [...(claims.get(point) ?? []), fields])
+  }
+  return claims
+}
+
+/** Replaces what a lab draws by chance or numbers otherwise by the name of its owner. */
+function outline({ network, ways }: Trip): unknown {
+  const names = new Map<unknown, string>()
+  for (const { name, devices } of stacksOf(network)) {
+    for (const { role, mac, tunnel, addresses, name: device } of devices) {
+      if ((tunnel?.mac ?? mac) !== null) names.set(tunnel?.mac ?? mac, `MAC of ${name} ${device}`)
+      if (role === 'nic' && !name.startsWith('pod')) names.set(addresses[0]!.split('/')[0], `address of ${name} ${device}`)
+    }
+  }
+  const shown = ways.map(({ journey, stops, ...way }) => ({
+    ...way,
+    stops: stops.map(({ isObserved, trace, steps, ...stop }) => stop),
+  }))
+  const text = JSON.stringify(shown, (key, value) => (key === 'sourcePort' ? undefined : (names.get(value) ?? value)))
+  // The lab names a port after its pod.
+  return JSON.parse(text.replace(/veth(\d)/g, 'pod$1'))
+}
+
+interface Case {
+  readonly title: string
+  readonly lab: Partial<LabOptions>
+  readonly playground?: Setup
+  /** The receivers of pod1.1. Default: pod2.1. */
+  readonly to?: readonly string[]
+  readonly families?: readonly IpFamily[]
+  /** True if an engine records the ping to the first receiver. */
+  readonly isTraced?: true
+}
+
+const BOTH: IpFamily[] = ['ipv4', 'ipv6']
+const CHOOSING = { hosts: 3, kernel: ['host3'], routed: ['host3'], directRouting: true }
+const CASES: Case[] = [
+  {
+    title: 'vxlan with a kernel host',
+    lab: { kernel: ['host1'] },
+    playground: { hosts: 2, encapsulation: 'vxlan', kernel: ['host1'] },
+    isTraced: true,
+  },
+  {
+    title: 'vxlan in userspace',
+    lab: { pods: 2 },
+    playground: { hosts: 2, encapsulation: 'vxlan' },
+    to: ['pod2.1', 'pod1.2'],
+    isTraced: true,
+  },
+  { title: 'udp', lab: { backend: 'udp' }, playground: { hosts: 2, encapsulation: 'udp' }, isTraced: true },
+  { title: 'host-gw', lab: { backend: 'host-gw' }, playground: { hosts: 2, encapsulation: 'host-gw' } },
+  {
+    title: 'DirectRouting beside a router',
+    lab: CHOOSING,
+    playground: { ...CHOOSING, encapsulation: 'vxlan' },
+    to: ['pod3.1', 'pod2.1'],
+    isTraced: true,
+  },
+  { title: 'vxlan in dual stack', lab: { family: 'dual', kernel: ['host2'] }, families: BOTH, isTraced: true },
+  { title: 'IPv6 in vxlan over IPv4', lab: { ipv6: true, kernel: ['host1'] }, families: ['ipv6'], isTraced: true },
+  { title: 'host-gw with IPv6', lab: { backend: 'host-gw', family: 'ipv6' }, families: ['ipv6'] },
+  { title: 'ipip through a router', lab: { backend: 'ipip', routed: ['host2'] }, isTraced: true },
+  { title: 'wireguard', lab: { backend: 'wireguard', family: 'dual' }, families: BOTH },
+  { title: 'aws-vpc with two tables', lab: { backend: 'aws-vpc', routed: ['host2'] } },
+  { title: 'gce', lab: { backend: 'gce' } },
+]
+
+test.for(CASES)('$title: each stop has the headers that tcpdump captures there', async (one) => {
+  const { playground, to: receivers = ['pod2.1'], families = ['ipv4'] } = one
+  downAtEnd('way')
+  const lab = withLongWaits(await Lab.up({ name: 'way', hosts: 2, pods: 1, ...one.lab }))
+  const { url } = await servingCommand('lab', 'web', '--name', 'way')
+  for (const family of families) {
+    for (const to of receivers) {
+      const isTraced = one.isTraced === true && to === receivers[0]
+      const [source, destination] = ['pod1.1', to].map((name) => lab.endpoint(name, family).address) as [string, string]
+      // Before the first packet no ARP entry exists: the MACs must be right all the same.
+      const predicted = await tripAt(url, source, destination)
+      const feed = isTraced ? await watch<RecentJourneys>(`${url}journeys?filter=host ${destination}`) : null
+      if (feed !== null) await expect.poll(() => feed.values, SOON).not.toEqual([])
+      const claims = claimsOf(predicted.ways.flatMap(({ stops }) => stops))
+      const ping = await capturePing(lab, predicted.network, to, family)
+      const captured = await ping.stop((point) => claims.get(point)?.length ?? 0)
+      const seen = Object.fromEntries([...captured].filter(([, frames]) => frames.length > 0))
+      expect([ping.received, ...predicted.ways.map(({ end }) => end)]).toEqual([1, 'delivered', 'delivered'])
+      expect(Object.fromEntries(claims)).toEqual(seen)
+
+      const trip = await tripAt(url, source, destination)
+      const question = { from: 'pod1.1', to, protocol: 'icmp', sizeBytes: SIZE_BYTES } as const
+      if (playground !== undefined) expect(outline(tripIn(playground, question))).toEqual(outline(trip))
+
+      if (feed === null) continue
+      const journeys = () => feed.values.flatMap((value) => value.journeys)
+      await expect.poll(journeys, SOON).toHaveLength(2)
+      const ways = journeys().flatMap((journey) => tripOfJourney(trip.network, journey).ways)
+      const stops = ways.toSorted((a, b) => b.leg.localeCompare(a.leg)).flatMap((way) => way.stops)
+      expect(Object.fromEntries(claimsOf(stops))).toEqual(seen)
+      const recorded = journeys().flatMap(({ traces }) => traces.flatMap(({ steps }) => steps))
+      expect(stops.flatMap(({ steps }) => steps)).toHaveLength(recorded.length)
+      feed.close()
+    }
+  }
+})
+
+describe('a fault of a lab', () => {
+  const lab = labUnderTest({ name: 'wayfault', hosts: 3, pods: 1, kernel: ['host3'] })
+
+  test('ends the way where the packet dies', async () => {
+    const { url } = await servingCommand('lab', 'web', '--name', 'wayfault')
+    const death = async (to: string, sizeBytes?: number) => {
+      const { stops, end } = (await tripAt(url, 'pod1.1', to, sizeBytes)).ways.at(-1)!
+      const { host, place, decision } = stops.at(-1)!
+      return decision.kind === 'drop' ? `${host} ${place} ${decision.reason}` : end
+    }
+    expect(await death('pod2.1', 1451)).toBe('host1 pod mtu')
+    expect(await death('10.244.2.99')).toBe('host2 bridge no-neighbour')
+    expect(await death('192.0.2.1')).toBe('host1 route unroutable')
+    const faults: [Fault, to: string, string][] = [
+      [{ kind: 'firewall', host: 'host2' }, 'pod2.1', 'host2 nic firewall'],
+      [{ kind: 'cut', hosts: ['host1', 'host2'] }, 'pod2.1', 'switch underlay lost'],
+      [{ kind: 'mac', host: 'host3' }, 'pod3.1', 'host3 tunnel inner-destination-mac'],
+      [{ kind: 'lease-expired', host: 'host2' }, 'pod2.1', 'host1 engine no-route'],
+      [{ kind: 'crash', host: 'host2' }, 'pod2.1', 'host2 engine other'],
+    ]
+    for (const [fault, to, expected] of faults) {
+      await lab().fault(fault)
+      await expect.poll(() => death(to), SOON).toBe(expected)
+      await lab().heal()
+    }
+  })
+})
+
+test('a single node shows the stops that it has, and claims nothing behind them', async () => {
+  const { host, daemon, peer, url } = await nodeWithPage()
+  const places = ({ ways }: Trip) => ways.map(({ stops, end }) => [...stops.map(({ place }) => place), end].join(' '))
+  const outward = ['route tunnel engine arp fdb nic underlay out-of-sight']
+  expect(places(await tripAt(url, daemon.overlayAddress, peer.overlayAddress))).toEqual(outward)
+
+  const { values } = await watch<RecentJourneys>(`${url}journeys?filter=icmp`)
+  await expect.poll(() => values, SOON).toHaveLength(1)
+  await attempt(['ping', '-c1', peer.overlayAddress], { namespace: host.namespace })
+  const journeys = () => values.flatMap((value) => value.journeys)
+  await expect.poll(journeys, SOON).toHaveLength(2)
+  const network = await networkAt(url)
+  const [request, reply] = journeys().map((journey) => tripOfJourney(network, journey))
+  expect([places(request!), places(reply!)]).toEqual([outward, ['nic engine tunnel route delivered']])
+  expect(reply!.ways[0]!.stops[0]!.headers.slice(0, 2)).toMatchObject([
+    { layer: 'ethernet', source: null },
+    { source: '192.0.2.2', destination: '192.0.2.1', ttl: null },
+  ])
+  expect(network.hosts.map(({ isKnown }) => isKnown)).toEqual([true, false])
+})

@@ -57,7 +57,10 @@ export function liveSource(): ClusterSource {
     async tripOf(journey) {
       const packet = summarizePacket(journey.traces[0].inner)
       const hosts = journey.traces.slice(0, 2).map(({ node }) => node.underlayAddress)
-      return tripOfJourney(await askNetwork(packet === null ? hosts : [...hosts, packet.source, packet.destination]), journey)
+      return tripOfJourney(
+        await askNetwork(packet === null ? hosts : [...hosts, packet.source, packet.destination]),
+        journey,
+      )
     },
   }
 }

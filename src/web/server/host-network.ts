@@ -43,7 +43,9 @@ function routeRow(route: RouteInfo, family: '-4' | '-6'): RouteRow {
 }
 
 /** The links, the main routing table and the neighbours. @throws FlanneletteError `host-command` */
-export async function readKernelTables(where: InNamespace): Promise<Omit<Stack, 'name' | 'devices'> & { links: LinkInfo[] }> {
+export async function readKernelTables(
+  where: InNamespace,
+): Promise<Omit<Stack, 'name' | 'devices'> & { links: LinkInfo[] }> {
   const routesOf = async (family: '-4' | '-6') =>
     (await showJson<RouteInfo>('ip', [family, 'route', 'show'], where)).map((route) => routeRow(route, family))
   const [links, neighbours, routes] = await Promise.all([
@@ -66,7 +68,13 @@ function tunnelOf({ ifname, address, linkinfo }: LinkInfo, status: DaemonStatus 
   const { node, lease, wireguard } = status
   const own = [node, node.ipv6Device].find((one) => one?.device === ifname)
   if (own == null) return undefined
-  const plain = { isUserspace: linkinfo?.info_kind === 'tun', local: own.underlayAddress, port: own.port ?? node.port, vni: 0, mac: null }
+  const plain = {
+    isUserspace: linkinfo?.info_kind === 'tun',
+    local: own.underlayAddress,
+    port: own.port ?? node.port,
+    vni: 0,
+    mac: null,
+  }
   if (wireguard !== undefined) {
     const port = wireguard.devices.find(({ device }) => device === ifname)?.port ?? plain.port
     return { ...plain, encapsulation: 'wireguard', port }
@@ -75,7 +83,8 @@ function tunnelOf({ ifname, address, linkinfo }: LinkInfo, status: DaemonStatus 
     const { id, port } = linkinfo.info_data ?? {}
     return { ...plain, encapsulation: 'vxlan', port: Number(port), vni: Number(id), mac: address ?? null }
   }
-  if (lease?.backendType === 'vxlan' || node.vni > 0) return { ...plain, encapsulation: 'vxlan', vni: node.vni, mac: own.mac }
+  if (lease?.backendType === 'vxlan' || node.vni > 0)
+    return { ...plain, encapsulation: 'vxlan', vni: node.vni, mac: own.mac }
   return { ...plain, encapsulation: plain.port === 0 ? 'ipip' : 'udp' }
 }
 
@@ -128,7 +137,11 @@ async function tunnelRows({ name: device, tunnel }: Device, sources: HostSources
   }
   if (tunnel.encapsulation !== 'vxlan') return {}
   const entries = await showJson<FdbInfo>('bridge', ['fdb', 'show', 'dev', device], where)
-  return { fdb: entries.flatMap(({ mac, dst }): FdbRow[] => (dst ? [{ holder: 'kernel', device, mac, destination: dst }] : [])) }
+  return {
+    fdb: entries.flatMap(({ mac, dst }): FdbRow[] =>
+      dst ? [{ holder: 'kernel', device, mac, destination: dst }] : [],
+    ),
+  }
 }
 
 /** A peer on two devices has one family on each. */
@@ -138,7 +151,9 @@ function allowedIps({ node, peers }: DaemonStatus, device: string): RouteRow[] {
     const deviceFor = (subnet: string) => (subnet === peer.ipv6Subnet && node?.ipv6Device?.device) || node?.device
     const subnets = distinct(peer.subnet, peer.ipv6Subnet).filter((subnet) => deviceFor(subnet) === device)
     if (endpoint === null) return []
-    return subnets.map((subnet): RouteRow => ({ holder: 'wireguard', device, subnet, via: endpoint.address, port: endpoint.port }))
+    return subnets.map(
+      (subnet): RouteRow => ({ holder: 'wireguard', device, subnet, via: endpoint.address, port: endpoint.port }),
+    )
   })
 }
 

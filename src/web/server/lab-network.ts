@@ -24,7 +24,9 @@ export async function readLabNetwork(lab: Lab, about: readonly string[]): Promis
       subnets: distinct(host.subnet, host.ipv6Subnet),
       link: options.direct ? 'link' : SWITCHES[options.routed.includes(host.name) ? 1 : 0]!,
     }
-    const isMeant = about.some((one) => identity.addresses.includes(one) || identity.subnets.some((own) => isInSubnet(own, one)))
+    const isMeant = about.some(
+      (one) => identity.addresses.includes(one) || identity.subnets.some((own) => isInSubnet(own, one)),
+    )
     return index < MAX_HOSTS || isMeant ? readLabHost(lab, host, identity, about) : unreadHost(identity)
   }
   const [router, known] = await Promise.all([
@@ -34,7 +36,12 @@ export async function readLabNetwork(lab: Lab, about: readonly string[]): Promis
   return { backend: options.backend, isWhole: true, hosts: known, router }
 }
 
-async function readLabHost(lab: Lab, host: HostReport, identity: HostIdentity, about: readonly string[]): Promise<NetworkHost> {
+async function readLabHost(
+  lab: Lab,
+  host: HostReport,
+  identity: HostIdentity,
+  about: readonly string[],
+): Promise<NetworkHost> {
   const { name, namespace } = host
   const isListed = ({ number, address, ipv6Address }: LabPod) =>
     number <= MAX_PODS || about.some((one) => one === address || one === ipv6Address)

@@ -65,7 +65,8 @@ function nodeReader({ run, status }: PageSources): ClusterReader {
     },
     async tables(host) {
       const now = status()
-      if (host !== nameOf(now) && host !== now.lease?.publicIp) throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
+      if (host !== nameOf(now) && host !== now.lease?.publicIp)
+        throw usageError('a node cannot read the tables of a peer', `choose ${nameOf(now)}`)
       return readTables(apiSocket, now)
     },
     network: (about) => readNodeNetwork(status(), apiSocket, about),
@@ -107,7 +108,9 @@ async function readNodeNetwork(status: DaemonStatus, apiSocket: string, about: r
   const name = namesIn(status)
   const peers = status.peers
     .map((peer) => identityOf(name(peer), peer))
-    .filter(({ subnets }, index) => index < MOST_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))))
+    .filter(
+      ({ subnets }, index) => index < MOST_PEERS || subnets.some((own) => about.some((one) => isInSubnet(own, one))),
+    )
   const sources = { status, apiSocket, where: {}, underlayInterface: status.node?.underlayInterface ?? '', ports: [] }
   const own = await readHost(identityOf(nameOf(status), status.lease), sources)
   return {

@@ -1,24 +1,12 @@
 // The configuration of a simulated cluster: hosts, pods, leases and links. Plain data, so that it can be cloned.
-import {
-  formatMac,
-  type Ipv4Prefix,
-  parseIpv4,
-  parseMac,
-  parsePrefix,
-} from '../../../dataplane/index.ts'
+import { formatMac, type Ipv4Prefix, parseIpv4, parseMac, parsePrefix } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
 import { chooseMtu } from '../../config/mtu.ts'
 import { makeLease, vxlanData } from '../../model/lease/flannel-json.ts'
 import type { Lease } from '../../model/lease/lease.ts'
 import { type Draw, drawsOf } from './random.ts'
-import {
-  HEALTHY_LINK,
-  type HostSettings,
-  type LeaseFields,
-  type LinkSettings,
-  type Scenario,
-} from './scenario.ts'
+import { HEALTHY_LINK, type HostSettings, type LeaseFields, type LinkSettings, type Scenario } from './scenario.ts'
 
 /** Addresses are unsigned 32-bit numbers. */
 export interface HostState {
@@ -128,7 +116,8 @@ export function editedLease(host: HostState, fields: Partial<LeaseFields>, revis
   const publicIp = parseIpv4(fields.publicIp ?? '') ?? host.lease?.attributes.publicIp ?? host.underlayAddress
   const mac = parseMac(fields.mac ?? '') ?? stored?.vtepMac ?? parseMac(host.settings.mac)!
   const vxlan = { backendType: 'vxlan', backendData: vxlanData(host.settings.vni, mac) }
-  const backend = host.encapsulation === 'vxlan' ? vxlan : { backendType: host.encapsulation === 'udp' ? '' : 'host-gw' }
+  const backend =
+    host.encapsulation === 'vxlan' ? vxlan : { backendType: host.encapsulation === 'udp' ? '' : 'host-gw' }
   return makeLease([subnet], { publicIp, publicIpv6: null, ...backend }, null, revision)
 }
 

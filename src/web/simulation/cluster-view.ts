@@ -10,7 +10,10 @@ import { type ClusterState, type HostState, trueLease } from './cluster-state.ts
 import { HEALTHY_LINK } from './scenario.ts'
 import { type SimulatedHost, sourceCheckOf } from './simulated-host.ts'
 
-export function simulatedSnapshot({ state, selection, traffic, unreachable }: SimulatedHost, texts: Texts): HostSnapshot {
+export function simulatedSnapshot(
+  { state, selection, traffic, unreachable }: SimulatedHost,
+  texts: Texts,
+): HostSnapshot {
   const { conditions } = texts.simulation
   const { mac, vni, port, mtuBytes } = state.settings
   const vtep = state.encapsulation === 'vxlan' ? { MAC: mac, VNI: `${vni}` } : {}
@@ -24,8 +27,8 @@ export function simulatedSnapshot({ state, selection, traffic, unreachable }: Si
       ...(state.lease === null ? [conditions.noLease] : []),
       ...selection.leftOut.map(({ subnet, detail }) => conditions.leftOut(subnet, detail)),
       ...selection.conflicts.map(describeConflict),
-      ...unreachable.map(
-        ({ prefix, vtep }) => conditions.offLink(formatPrefix(prefix), formatAddress(vtep.underlayAddress)),
+      ...unreachable.map(({ prefix, vtep }) =>
+        conditions.offLink(formatPrefix(prefix), formatAddress(vtep.underlayAddress)),
       ),
     ],
     addresses: [formatIpv4(state.underlayAddress)],
@@ -72,10 +75,14 @@ export function simulatedFaults(state: ClusterState, texts: Texts): ActiveFault[
   return [
     ...[...shared].map((fault) => ({ hosts: [], text: labelled(texts.simulation.faults.allLinks, fault) })),
     ...links.flatMap(({ hosts, faults }) =>
-      faults.filter((fault) => !shared.has(fault)).map((fault) => ({ hosts, text: labelled(hosts.join(' → '), fault) })),
+      faults
+        .filter((fault) => !shared.has(fault))
+        .map((fault) => ({ hosts, text: labelled(hosts.join(' → '), fault) })),
     ),
     ...state.flatMap((host) => hostFaults(host, texts).map((text) => ({ hosts: [host.name], text }))),
-    ...(state[0]!.dataplane === 'routes' ? [] : [...mismatches(state, 'vni', texts), ...mismatches(state, 'port', texts)]),
+    ...(state[0]!.dataplane === 'routes'
+      ? []
+      : [...mismatches(state, 'vni', texts), ...mismatches(state, 'port', texts)]),
   ]
 }
 
@@ -92,7 +99,8 @@ function mismatches(state: ClusterState, setting: 'vni' | 'port', texts: Texts):
 function hostFaults(host: HostState, texts: Texts): string[] {
   const { faults, actions } = texts.simulation
   const { name, members } = host
-  const fieldsOf = (lease: HostState['lease']) => storedLease({ name, lease }).flatMap((row) => settingTexts(row, texts))
+  const fieldsOf = (lease: HostState['lease']) =>
+    storedLease({ name, lease }).flatMap((row) => settingTexts(row, texts))
   const right = new Set(fieldsOf(trueLease(host, 0)))
   const wrong = fieldsOf(host.lease).filter((field) => !right.has(field))
   return [

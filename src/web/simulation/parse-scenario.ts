@@ -114,10 +114,15 @@ function parseSetup(value: Setup): Setup {
   const isExercise = value.exercise !== undefined
   const encapsulation = oneOf(isExercise ? ['vxlan'] : ['vxlan', 'udp', 'host-gw'])
   const list = hostList(value.hosts)
-  const options = isExercise ? { exercise: oneOf(SIMULATED_EXERCISES) } : { kernel: list, routed: list, directRouting: BOOLEAN }
+  const options = isExercise
+    ? { exercise: oneOf(SIMULATED_EXERCISES) }
+    : { kernel: list, routed: list, directRouting: BOOLEAN }
   const setup = checked<Setup>('the setup', value, [{ hosts, encapsulation }, options])
   if (setup.encapsulation !== 'vxlan' && (setup.directRouting || setup.kernel?.length)) {
-    throw usageError(`${setup.encapsulation} has neither kernel hosts nor DirectRouting`, 'choose vxlan, or leave them out')
+    throw usageError(
+      `${setup.encapsulation} has neither kernel hosts nor DirectRouting`,
+      'choose vxlan, or leave them out',
+    )
   }
   return structuredClone(setup)
 }

@@ -264,7 +264,11 @@ export class SimulatedCluster {
     const isRequest = transit.leg === 'request'
     if (member === undefined) {
       const address = formatIpv4(destination)
-      transit.stackDiscard = { where: host.name, step: 'neighbour', explain: (words) => words.noPod(host.name, address) }
+      transit.stackDiscard = {
+        where: host.name,
+        step: 'neighbour',
+        explain: (words) => words.noPod(host.name, address),
+      }
     } else if (message === 'damaged') {
       transit.stackDiscard = { where: member.name, step: 'checksum', explain: (words) => words.damaged(member.name) }
     } else if (!isRequest && member !== session.client) {

@@ -86,7 +86,8 @@ export class SimulatedHost implements UnderlaySocket {
     const entries = dataplane === 'kernel' ? this.#allEntries.filter((entry) => !this.#isDirect(entry)) : []
     // The kernel's tables hold one row for each MAC and each gateway.
     const collide = (a: ForwardingEntry, b: ForwardingEntry) =>
-      a.prefix.address === b.prefix.address || (a.vtep.mac === b.vtep.mac && a.vtep.underlayAddress !== b.vtep.underlayAddress)
+      a.prefix.address === b.prefix.address ||
+      (a.vtep.mac === b.vtep.mac && a.vtep.underlayAddress !== b.vtep.underlayAddress)
     return entries.filter((entry, index) => !entries.slice(0, index).some((earlier) => collide(earlier, entry)))
   }
 

@@ -1,5 +1,12 @@
 // The devices and tables of simulated hosts, as a lab has them once ARP has been answered.
-import { type ForwardingEntry, formatAddress, formatIpv4, formatMac, formatPrefix, prefixAround } from '../../../dataplane/index.ts'
+import {
+  type ForwardingEntry,
+  formatAddress,
+  formatIpv4,
+  formatMac,
+  formatPrefix,
+  prefixAround,
+} from '../../../dataplane/index.ts'
 import type { TracedNode } from '../../tools/trace/packet-trace.ts'
 import { engineRows } from '../cluster.ts'
 import type { Device, NeighbourRow, NetworkHost, Pod, RouteRow, Router } from '../way/network.ts'
@@ -85,14 +92,31 @@ export function networkHostOf(host: HostState, node: TracedNode, { tunnelled, di
     devices: [
       nicWith(NIC, underlayAddress, HEALTHY_LINK.mtuBytes),
       ...(dataplane === 'routes' ? [] : [tunnelDevice(host, node)]),
-      { name: BRIDGE, role: 'bridge', mac: macOf('bridge', bridge.address), mtuBytes, addresses: [formatPrefix(bridge)] },
-      ...pods.map((pod): Device => ({ name: portOf(pod), role: 'veth', mac: macOf('veth', pod.address), mtuBytes, addresses: [] })),
+      {
+        name: BRIDGE,
+        role: 'bridge',
+        mac: macOf('bridge', bridge.address),
+        mtuBytes,
+        addresses: [formatPrefix(bridge)],
+      },
+      ...pods.map(
+        (pod): Device => ({
+          name: portOf(pod),
+          role: 'veth',
+          mac: macOf('veth', pod.address),
+          mtuBytes,
+          addresses: [],
+        }),
+      ),
     ],
     routes: [
       ...(router === null ? [] : [routeRow('0.0.0.0/0', router, NIC)]),
       ...(dataplane === 'userspace' ? [routeRow(formatPrefix(POD_NETWORK), null, node.device)] : []),
       routeRow(formatPrefix(subnet), null, BRIDGE),
-      ...direct.map(({ prefix, vtep }) => ({ ...routeRow(formatPrefix(prefix), null, NIC), via: formatAddress(vtep.underlayAddress) })),
+      ...direct.map(({ prefix, vtep }) => ({
+        ...routeRow(formatPrefix(prefix), null, NIC),
+        via: formatAddress(vtep.underlayAddress),
+      })),
       ...rows.routes.map((row) => ({ ...row, ...inTunnel })),
       routeRow(formatPrefix(link.prefix), null, NIC),
     ],

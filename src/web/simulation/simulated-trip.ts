@@ -72,5 +72,7 @@ function wayOutsideOverlay(network: Network, state: ClusterState, send: Send, { 
   const source = formatIpv4(member.name === host.name ? host.underlayAddress : member.source)
   const headers = imaginedHeaders({ ...send, source, destination: formatIpv4(destinationAddress(state, send.to)) })
   const way = wayOfPacket(network, { leg: 'request', sender: member.name, headers, journey: null })
-  return completed === 0 && way.end === 'delivered' ? stoppedBy(way, { where: 'link', step: 'underlay', text: '' }) : way
+  return completed === 0 && way.end === 'delivered'
+    ? stoppedBy(way, { where: 'link', step: 'underlay', text: '' })
+    : way
 }

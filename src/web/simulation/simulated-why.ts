@@ -11,7 +11,12 @@ import type { LinkSettings, Send } from './scenario.ts'
 import { isStopped, type SimulatedCluster, type Transit } from './simulated-cluster.ts'
 
 /** Changes nothing in `cluster`; the copy takes `memories`. */
-export function simulatedWhy(cluster: SimulatedCluster, memories: readonly PacketMemory[], send: Send, texts: Texts): WhyAnswer {
+export function simulatedWhy(
+  cluster: SimulatedCluster,
+  memories: readonly PacketMemory[],
+  send: Send,
+  texts: Texts,
+): WhyAnswer {
   const copy = cluster.copy(memories)
   // Chance would make the answer a sample; it is reported from the settings of the link instead.
   copy.change({
@@ -74,9 +79,11 @@ function courseOf(cluster: SimulatedCluster, transit: Transit, texts: Texts): Co
   const destination = formatIpv4(transit.message.destination)
   const isSent = discard?.step !== 'size' || underlayDiscard !== undefined
   if (isSent && sender !== name) course.at(sender, 'send').pass(why.leavesPod(name))
-  if (isSent && (discard?.step !== 'route' || discard.where !== name)) course.at(name, 'route').pass(routeText(transit, texts))
+  if (isSent && (discard?.step !== 'route' || discard.where !== name))
+    course.at(name, 'route').pass(routeText(transit, texts))
   if (sent !== undefined) recordTrace(course, from, sent, texts)
-  if (sent?.frames[0] !== undefined) course.frame = { bytes: sent.frames[0].bytes, encapsulation: sent.node.encapsulation }
+  if (sent?.frames[0] !== undefined)
+    course.frame = { bytes: sent.frames[0].bytes, encapsulation: sent.node.encapsulation }
   if (to !== undefined && underlayDiscard === undefined) {
     recordLink(course, `${name} → ${to.name}`, links.get(to.name)!, texts)
     if (arrived !== undefined) recordTrace(course, to, arrived, texts)

@@ -18,7 +18,12 @@ const DELAY_US = 100
 const MOST_REORDER_US = 2000
 
 /** Returns what stops every such packet on its way to an address of the underlay; `null` if only chance does. */
-export function packetObstacle(from: HostState, to: HostState | undefined, address: number, bytes: number): Discard | null {
+export function packetObstacle(
+  from: HostState,
+  to: HostState | undefined,
+  address: number,
+  bytes: number,
+): Discard | null {
   if (to === undefined) {
     return { where: 'link', step: 'neighbour', explain: (words) => words.noHost(formatIpv4(address)) }
   }
@@ -35,7 +40,8 @@ export function underlayObstacle(from: HostState, to: HostState | undefined, dat
   const { isBlocked } = from.links.get(to.name)!
   const { port } = datagram
   const listening = to.settings.port
-  if (isBlocked) return { where: 'link', step: 'firewall', explain: (words) => words.firewall(port, from.name, to.name) }
+  if (isBlocked)
+    return { where: 'link', step: 'firewall', explain: (words) => words.firewall(port, from.name, to.name) }
   if (port === listening) return null
   return { where: to.name, step: 'socket', explain: (words) => words.otherPort(port, to.name, listening) }
 }

@@ -128,7 +128,10 @@ export function encapsulated(
     }
     case 'wireguard': {
       const bytes = lengthOf(packet)
-      const padded = Math.min(Math.ceil(bytes / WIREGUARD_BLOCK_BYTES) * WIREGUARD_BLOCK_BYTES, Math.max(mtuBytes, bytes))
+      const padded = Math.min(
+        Math.ceil(bytes / WIREGUARD_BLOCK_BYTES) * WIREGUARD_BLOCK_BYTES,
+        Math.max(mtuBytes, bytes),
+      )
       return [
         ...datagram,
         { layer: 'wireguard', part, bytes: WIREGUARD_BLOCK_BYTES },

@@ -37,7 +37,8 @@ export function stoppedBy(way: Way, obstacle: Obstacle, earlier: readonly Pick<F
     ...stop,
     // A packet that dies on its way out does not reach the capture point, and an engine has not changed it.
     device: stop.side === 'out' ? null : stop.device,
-    headers: stop.place === 'engine' ? (before.at(-1) ?? stop).headers.filter(({ part }) => part !== 'link') : stop.headers,
+    headers:
+      stop.place === 'engine' ? (before.at(-1) ?? stop).headers.filter(({ part }) => part !== 'link') : stop.headers,
     decision: { kind: 'drop', reason: deathOf(obstacle, stop), detail: text, ...(translations && { translations }) },
   }
   return { ...way, stops: [...before, dead], end: 'dropped' }
@@ -47,7 +48,8 @@ function stopOf({ stops }: Way, { where, step }: Obstacle, isPastTunnel: boolean
   const first = (among: readonly Stop[], ...places: Place[]) =>
     places.map((place) => among.find((stop) => stop.place === place)).find(Boolean)
   if (where === 'link') return first(stops, 'underlay')
-  if (where === 'switch' || where === 'cloud') return first(stops, step === 'bridge' ? 'underlay' : 'router', 'underlay')
+  if (where === 'switch' || where === 'cloud')
+    return first(stops, step === 'bridge' ? 'underlay' : 'router', 'underlay')
   const own = stops.filter(({ host, pod, place }) => (place === 'pod' ? pod : host) === where)
   if (RECEIVER_STEPS.includes(step)) return own.at(-1)
   if (own[0]?.place === 'pod') return own[0]

@@ -110,7 +110,10 @@ export function tripOfJourney(network: Network, journey: Journey): Trip {
     const trail = new Trail(network, headersIn(trace), traces.slice(traces.indexOf(trace)))
     const tunnel = endOf(network, trace)
     const isOutbound = trace.direction === 'outbound'
-    return { trail, end: isOutbound ? intoTunnel(trail, tunnel, trail.destination) : fromReceiver(trail, tunnel, trace) }
+    return {
+      trail,
+      end: isOutbound ? intoTunnel(trail, tunnel, trail.destination) : fromReceiver(trail, tunnel, trace),
+    }
   }
   const whole = sender && send(new Trail(network, withTtlChanged(recorded, hops), traces), sender)
   const walked = whole === undefined || whole.trail.unusedTraces.has(first) ? fromEngine(first) : whole

@@ -189,7 +189,8 @@ export function listeningEnd({ routed }: Trail, host: NetworkHost): TunnelEnd | 
   const [ip, next] = routed
   const port = next?.layer === 'udp' && next.part === 'tunnel' ? next.destinationPort : 0
   return tunnelEnds(host).find(
-    ({ tunnel }) => tunnel.port === port && (tunnel.encapsulation === 'wireguard' || familyOf(tunnel.local) === ip?.layer),
+    ({ tunnel }) =>
+      tunnel.port === port && (tunnel.encapsulation === 'wireguard' || familyOf(tunnel.local) === ip?.layer),
   )
 }
 

@@ -3,7 +3,15 @@
 // not in the tables: obstacle.ts adds what `why` or the simulation knows of them.
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { ethernetHeader, ipOf } from './headers.ts'
-import { deviceNamed, deviceWithRole, hasAddress, isInSubnet, kernelRoute, longestMatch, neighbourRow } from './lookup.ts'
+import {
+  deviceNamed,
+  deviceWithRole,
+  hasAddress,
+  isInSubnet,
+  kernelRoute,
+  longestMatch,
+  neighbourRow,
+} from './lookup.ts'
 import type { Device, NetworkHost, Pod, RouteRow, Router, Stack } from './network.ts'
 import type { Decision, Match, WayEnd } from './stop.ts'
 import type { Spot, Trail } from './trail.ts'
@@ -19,7 +27,13 @@ function neighbourMatch(stack: Stack, device: Device, address: string): Match | 
 }
 
 /** Writes the Ethernet header for the next hop. Without an ARP entry the kernel asks, and gets `answer`. */
-function frameFor(trail: Trail, stack: Stack, device: Device, nextHop: string, answer: string | null | undefined): void {
+function frameFor(
+  trail: Trail,
+  stack: Stack,
+  device: Device,
+  nextHop: string,
+  answer: string | null | undefined,
+): void {
   const mac = neighbourRow(stack, device.name, nextHop)?.mac ?? answer ?? null
   trail.link = device.mac === null ? null : ethernetHeader('link', device.mac, mac)
 }
@@ -78,7 +92,7 @@ function downToBridge(trail: Trail, host: NetworkHost, bridge: Device, nextHop: 
   const spot = { place: 'bridge', host: host.name } as const
   trail.side = 'in'
   if (pod === undefined && trail.network.isWhole) return trail.drop(spot, 'no-neighbour')
-  frameFor(trail, host, bridge, nextHop, pod?.devices[0]!.mac)
+  frameFor(trail, host, bridge, nextHop, pod?.devices[0]?.mac)
   trail.pass(
     { ...spot, device: bridge.name, match: neighbourMatch(host, bridge, nextHop) },
     { kind: 'bridge-down', bridge: bridge.name, destination },
@@ -120,7 +134,9 @@ function routeDecision({ network, destination }: Trail, row: RouteRow, device: D
   if (device?.role === 'bridge') return { kind: 'route-local', ...shared }
   if (device?.tunnel !== undefined) {
     const findsPeer = device.tunnel.isUserspace || device.tunnel.encapsulation === 'wireguard'
-    return findsPeer ? { kind: 'route-network', ...shared } : { kind: 'route-tunnel', ...shared, via: via ?? destination }
+    return findsPeer
+      ? { kind: 'route-network', ...shared }
+      : { kind: 'route-tunnel', ...shared, via: via ?? destination }
   }
   const isOfLease = network.hosts.some((peer) => peer.subnets.includes(subnet) || peer.addresses.includes(via ?? ''))
   return via !== null && isOfLease ? { kind: 'route-direct', ...shared, via } : { kind: 'route-underlay', ...shared }

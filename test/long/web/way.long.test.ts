@@ -88,7 +88,8 @@ function outline({ network, ways }: Trip): unknown {
   for (const { name, devices } of stacksOf(network)) {
     for (const { role, mac, tunnel, addresses, name: device } of devices) {
       if ((tunnel?.mac ?? mac) !== null) names.set(tunnel?.mac ?? mac, `MAC of ${name} ${device}`)
-      if (role === 'nic' && !name.startsWith('pod')) names.set(addresses[0]!.split('/')[0], `address of ${name} ${device}`)
+      if (role === 'nic' && !name.startsWith('pod'))
+        names.set(addresses[0]!.split('/')[0], `address of ${name} ${device}`)
     }
   }
   const shown = ways.map(({ journey, stops, ...way }) => ({

@@ -1,10 +1,10 @@
 // The stops of simulated packets. test/long/web/way.long.test.ts compares them with a lab and with tcpdump.
 import { describe, expect, it } from 'vitest'
+import { withFewerRows } from '../../../../src/web/server/host-network.ts'
 import { drawsOf } from '../../../../src/web/simulation/random.ts'
 import { tripIn } from '../../../../src/web/simulation/sample-trip.ts'
 import type { Action, Send, Setup } from '../../../../src/web/simulation/scenario.ts'
 import { Simulation } from '../../../../src/web/simulation/simulation.ts'
-import { withFewerRows } from '../../../../src/web/server/host-network.ts'
 import { figuresOf } from '../../../../src/web/way/figures.ts'
 import { ipOf, recordedHeaders } from '../../../../src/web/way/headers.ts'
 import type { Trip, Way } from '../../../../src/web/way/stop.ts'
@@ -113,7 +113,9 @@ it('with a router, host-gw has a route only to peers on its link, and says so', 
 
 it('a trace of daemons shows nothing of a kernel host', () => {
   tripAfter({ ...VXLAN, kernel: ['host1'] }, PING)
-  const seen = simulation.journeys().journeys.map(({ traces, verdict }) => `${traces.map(({ node }) => node.name)} ${verdict}`)
+  const seen = simulation
+    .journeys()
+    .journeys.map(({ traces, verdict }) => `${traces.map(({ node }) => node.name)} ${verdict}`)
   expect(seen).toEqual(['host2 delivered', 'host2 sent'])
 })
 
@@ -128,7 +130,9 @@ describe('a recorded packet', () => {
     const journey = tripAfter(UDP, PING).ways[0]!.journey!
     simulation.apply({ kind: 'configure', host, port: 4789 })
     const way = tripOfJourney(simulation.network(), journey).ways[0]!
-    expect(course(way)).toBe('pod:64 veth bridge route:63 tunnel engine:64 nic:null engine:61 tunnel route:60 bridge veth pod')
+    expect(course(way)).toBe(
+      'pod:64 veth bridge route:63 tunnel engine:64 nic:null engine:61 tunnel route:60 bridge veth pod',
+    )
     tripAfter({ ...VXLAN, directRouting: true }, PING)
     const direct = simulation.network()
     const tunnelled = tripAfter(VXLAN, PING).ways[0]!.journey!

@@ -177,7 +177,9 @@ export class HostSetup {
     if (hasNewOptions && (await services.isRunning(NODE_SERVICE))) await this.#restartNode()
     const { words, variables } = options.start
     const argv = [process.execPath, mainProgram(), 'run', ...words]
-    await this.start({ name: NODE_SERVICE, argv, variables, user: null }, () => nodeUnit(process.execPath, mainProgram()))
+    await this.start({ name: NODE_SERVICE, argv, variables, user: null }, () =>
+      nodeUnit(process.execPath, mainProgram()),
+    )
     const status = await this.#awaitReady(stateDirectory)
     return { status, foreground: services instanceof Foreground && services.hasChildren ? services : null }
   }
@@ -217,7 +219,8 @@ export class HostSetup {
     const watch = async (): Promise<never> => {
       for (const end = performance.now() + timeoutMs; ; await pause(POLL_MS, undefined, { signal: ending })) {
         for (const started of this.#started) {
-          if (await this.services.hasFailed(started)) throw await serviceFailure(started, this.services, this.#request.report)
+          if (await this.services.hasFailed(started))
+            throw await serviceFailure(started, this.services, this.#request.report)
         }
         if (performance.now() < end) continue
         const message = `${this.services.label(name)} is not ready after ${formatSpan(timeoutMs)}: ${state()}`
@@ -229,7 +232,11 @@ export class HostSetup {
 }
 
 /** Prints the end of the service's log, and resolves with the error. */
-export async function serviceFailure(name: string, services: ServiceManager, report: Report): Promise<FlanneletteError> {
+export async function serviceFailure(
+  name: string,
+  services: ServiceManager,
+  report: Report,
+): Promise<FlanneletteError> {
   for (const line of await services.lastLines(name)) report.note(`${name}: ${maskSecrets(line)}`)
   return setupError(`${services.label(name)} has failed`, 'its log above says why')
 }

@@ -146,7 +146,8 @@ function refuseOtherConfig(rawConfig: string, { network, backend }: InitRequest,
   const { ipv4, backendType } = parseNetworkConfig(rawConfig)
   const stored = ipv4 === null ? 'no IPv4' : formatPrefix(ipv4.network)
   const differs = (flag: string, given: string | undefined, has: string) => {
-    if (given !== undefined && given !== has) throw setupError(`the network exists with ${has}, not ${flag} ${given}`, remedy)
+    if (given !== undefined && given !== has)
+      throw setupError(`the network exists with ${has}, not ${flag} ${given}`, remedy)
   }
   differs('--network', network, stored)
   differs('--backend', backend, backendType)

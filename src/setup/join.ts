@@ -8,7 +8,10 @@ import { verifyJoin } from './store/join.ts'
 import { preferInterfaceTo } from './underlay.ts'
 
 /** @param server `null` starts the node of a host that has joined, for which the store need not answer */
-export function joinNetwork(request: SetupRequest, server: { address: string; token: string } | null): Promise<ReadyNode> {
+export function joinNetwork(
+  request: SetupRequest,
+  server: { address: string; token: string } | null,
+): Promise<ReadyNode> {
   return exclusively(async () => {
     const setup = new HostSetup('joined', request)
     if (server === null && !setup.isRepeated) {

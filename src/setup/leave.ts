@@ -31,7 +31,8 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     if (record === null && !deletesStore) return 'nothing-to-do'
     // Options that cannot be read end the command here, before its first change.
     const options = record?.has('node') ? new NodeOptions(request.readUnitStart).run : null
-    if (options !== null && record?.kind.role === 'first' && !request.isForced) refuseWhileUsed(await otherNodes(options))
+    if (options !== null && record?.kind.role === 'first' && !request.isForced)
+      refuseWhileUsed(await otherNodes(options))
     if (options !== null) await refuseContainersInUse(options.stateDirectory)
     const parts = [
       ...(record === null ? [] : ['cut the containers of this host off the network']),

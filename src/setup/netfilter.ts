@@ -36,7 +36,9 @@ export async function readBuiltIns(): Promise<string[] | null> {
 export function emptyBuiltIns(objects: readonly NftObject[], before: readonly string[]): string[] {
   const isNew = (object: NftObject) => nameOf(object).some((name) => OF_IPTABLES.test(name) && !before.includes(name))
   const withRules = new Set(objects.flatMap(({ rule }) => (rule ? `${rule.family} ${rule.table} ${rule.chain}` : [])))
-  const chains = objects.filter((one) => one.chain?.policy === 'accept' && isNew(one) && !withRules.has(nameOf(one)[0]!))
+  const chains = objects.filter(
+    (one) => one.chain?.policy === 'accept' && isNew(one) && !withRules.has(nameOf(one)[0]!),
+  )
   const staying = objects.filter((one) => !chains.includes(one)).flatMap((one) => Object.values(one))
   const inUse = new Set(staying.map(({ family, table }) => `${family} ${table}`))
   const tables = objects.filter((one) => one.table !== undefined && isNew(one) && !inUse.has(nameOf(one)[0]!))

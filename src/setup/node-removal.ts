@@ -56,7 +56,12 @@ export async function removeNode(options: RunOptions, netfilter: readonly string
   const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
   if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
   await releaseLease(options, report)
-  const cleanup = { stateDirectory, subnetFile, state: true, ...(dockerOptsFile === undefined ? {} : { dockerOptsFile }) }
+  const cleanup = {
+    stateDirectory,
+    subnetFile,
+    state: true,
+    ...(dockerOptsFile === undefined ? {} : { dockerOptsFile }),
+  }
   const plan = await planCleanup(cleanup)
   if (plan.steps.length > 0) await runCleanup(cleanup, plan)
   if (plan.steps.some(({ kind }) => kind !== 'directory')) report.changed('removed devices, routes, rules and state')

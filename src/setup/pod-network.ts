@@ -42,7 +42,11 @@ export async function readUsedPrefixes(): Promise<UsedPrefix[]> {
   return usedPrefixes(links, routes, resolvers.join('\n'))
 }
 
-export function usedPrefixes(links: readonly LinkInfo[], routes: readonly RouteInfo[], resolvers: string): UsedPrefix[] {
+export function usedPrefixes(
+  links: readonly LinkInfo[],
+  routes: readonly RouteInfo[],
+  resolvers: string,
+): UsedPrefix[] {
   const used = (text: string, user: string): UsedPrefix[] => {
     const prefix = parseDestination(text)
     return prefix === null || prefix.length < MIN_ROUTE_LENGTH ? [] : [{ prefix, user }]

@@ -34,7 +34,10 @@ export async function refuseOtherNode(options: RunOptions, services: ServiceMana
   }
   const daemon = await instanceOf(stateDirectory)
   if (daemon !== undefined) {
-    throw setupError(`a daemon runs on this host (pid ${daemon.pid})`, `if that node is to end, stop it and ${removeIt}`)
+    throw setupError(
+      `a daemon runs on this host (pid ${daemon.pid})`,
+      `if that node is to end, stop it and ${removeIt}`,
+    )
   }
   const { steps } = await planCleanup({ stateDirectory, subnetFile, state: true })
   if (steps.some(({ kind }) => kind !== 'directory')) throw setupError('this host has been a node before', removeIt)
@@ -45,7 +48,9 @@ export async function refuseOtherNode(options: RunOptions, services: ServiceMana
 
 function isFlanneld(pid: string): boolean {
   try {
-    return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld') && sharesNetwork(+pid)
+    return (
+      /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/comm`, 'latin1').startsWith('flanneld') && sharesNetwork(+pid)
+    )
   } catch {
     return false // the process has ended
   }

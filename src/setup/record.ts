@@ -98,7 +98,8 @@ export class SetupRecord {
   /** Ends a command that has succeeded. Of several changes of one target the first has the state to restore. */
   commit(): void {
     if (!this.hasNewChanges) return
-    const firstOf = ({ kind, target }: Change) => this.#changes.find((one) => one.kind === kind && one.target === target)
+    const firstOf = ({ kind, target }: Change) =>
+      this.#changes.find((one) => one.kind === kind && one.target === target)
     this.#store(this.#changes.filter((change) => firstOf(change) === change))
     this.#earlier = this.#changes.length
   }

@@ -29,7 +29,8 @@ export async function preferOnlyInterface(options: NodeOptions): Promise<void> {
 export async function preferInterfaceTo(endpoint: string, options: NodeOptions): Promise<void> {
   if (options.namesUnderlay) return
   const server = await lookup(new URL(endpoint).hostname, 4).catch(() => null)
-  const routes = server === null ? [] : await showJson<RouteInfo>('ip', ['route', 'get', server.address]).catch(() => [])
+  const routes =
+    server === null ? [] : await showJson<RouteInfo>('ip', ['route', 'get', server.address]).catch(() => [])
   // A member of the store reaches it by loopback.
   if (server === null || routes.every(({ type }) => type === 'local')) await preferOnlyInterface(options)
   else options.set({ 'iface-can-reach': server.address })

@@ -36,7 +36,11 @@ export function initCommand(writers: Writers): CliCommand {
     .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
     .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
     .addOption(new Option('--backend <type>', 'how packets reach other hosts (default: vxlan)').choices(BACKENDS))
-    .option('--store-port <port>', `TCP port of the new etcd, which also uses the next (default: ${DEFAULT_STORE_PORT})`, parsePort)
+    .option(
+      '--store-port <port>',
+      `TCP port of the new etcd, which also uses the next (default: ${DEFAULT_STORE_PORT})`,
+      parsePort,
+    )
   addRunFlags(addNewNodeFlags(command, 'that of the default route'), ETCD_FLAGS)
   // The default of `run` would read as if `init` used an etcd on port 2379.
   command.options.find(({ long }) => long === '--etcd-endpoints')?.default(undefined)
@@ -47,7 +51,8 @@ export function initCommand(writers: Writers): CliCommand {
     process.title = 'flannelette init'
     const request = { ...setupRequestOf(flags, writers), network, backend, storePort }
     const node = await (etcd === null ? initWithOwnStore(request) : initWithEtcd(request, etcd))
-    const line = node.join === null ? initLine(etcd ?? {}) : `flannelette join ${node.join.address} --token ${node.join.token}`
+    const line =
+      node.join === null ? initLine(etcd ?? {}) : `flannelette join ${node.join.address} --token ${node.join.token}`
     const data = { join: { ...node.join, command: line } }
     await finishSetup(node, request, writers, { command: 'init', form, data, text: invitation(node, line) })
   })
@@ -64,7 +69,9 @@ function etcdFlagsOf(command: CliCommand, { storePort }: Flags): NodeFlags | nul
   if (storePort !== undefined) throw usageError('--store-port has no effect with --etcd-endpoints', 'leave it out')
   const values = new FlagValues(given, process.env)
   const set = values.settings.filter(({ flag, origin }) => ETCD_FLAGS.includes(flag.name) && origin !== 'default')
-  return Object.fromEntries(set.map(({ flag }) => [flag.name, values.text(flag.name)]).filter(([, text]) => text !== ''))
+  return Object.fromEntries(
+    set.map(({ flag }) => [flag.name, values.text(flag.name)]).filter(([, text]) => text !== ''),
+  )
 }
 
 /** The operator fills in the password. */

@@ -68,7 +68,8 @@ export async function finishSetup(node: ReadyNode, { report, signal }: Request, 
   const { changes, warnings } = report
   const result = { ...summaryOf(node), changes, warnings, ...data }
   const state = `is ready: it has ${result.subnet} of ${result.network} (${result.backend}), at ${result.publicIp}.`
-  const sentence = changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node exists already and ${state}`
+  const sentence =
+    changes.length > 0 ? `This node ${state}` : `Nothing was changed. This node exists already and ${state}`
   out(resultText(form, result, paragraph(sentence, terminalOf(process.stdout)) + text))
   if (node.foreground === null) return
   surviveLostOutput()

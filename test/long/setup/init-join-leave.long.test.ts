@@ -14,7 +14,8 @@ const AS_IT_WAS = 'this host is as it was'
 /** 192.0.2.1 and 192.0.2.2, without a default route. */
 async function twoHosts(): Promise<[PrivateHost, PrivateHost]> {
   const [first, second] = joinedNamespaces()
-  for (const name of [first, second]) await expect.poll(() => ip('-n', name, 'link', 'show', 'eth0')).toContain('state UP')
+  for (const name of [first, second])
+    await expect.poll(() => ip('-n', name, 'link', 'show', 'eth0')).toContain('state UP')
   return [await PrivateHost.inNamespace(first), await PrivateHost.inNamespace(second)]
 }
 
@@ -64,7 +65,10 @@ test('two commands make a network, can be repeated, and leave restores both host
   expect(join.output.stderr + init.output.stderr).not.toMatch(new RegExp(`FLT1|${password}`))
 
   const setupFiles = 'find /etc /var/lib/flannelette-etcd -name data -prune -o -type f -exec md5sum {} + || true'
-  for (const [host, again] of [[first, 'init'], [second, line]] as const) {
+  for (const [host, again] of [
+    [first, 'init'],
+    [second, line],
+  ] as const) {
     const files = await host.sh(setupFiles)
     const { exitCode, stdout } = await host.command(again)
     expect({ exitCode, stdout }).toEqual({ exitCode: 0, stdout: expect.stringContaining('Nothing was changed') })

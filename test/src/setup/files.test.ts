@@ -12,16 +12,19 @@ function place() {
   return { path: `${directory}/options`, record, undo }
 }
 
-test.each(['', 'A=1\n', 'A=1', 'A=1\n\n', '# f\xfcr uns\r\n'])('the file %j gets its bytes and its mode back', async (text) => {
-  const { path, record, undo } = place()
-  writeFileSync(path, text, { encoding: 'latin1', mode: 0o640 })
-  expect([putBlock(record, path, 'B=1\n'), putBlock(record, path, 'B=1\n')]).toEqual([true, false])
-  putBlock(record, path, 'B=ü\n')
-  expect(readAroundBlock(path).block).toBe('B=ü\n')
-  expect(statSync(path).mode & 0o777).toBe(0o600)
-  await undo()
-  expect([readFileSync(path, 'latin1'), statSync(path).mode & 0o777]).toEqual([text, 0o640])
-})
+test.each(['', 'A=1\n', 'A=1', 'A=1\n\n', '# f\xfcr uns\r\n'])(
+  'the file %j gets its bytes and its mode back',
+  async (text) => {
+    const { path, record, undo } = place()
+    writeFileSync(path, text, { encoding: 'latin1', mode: 0o640 })
+    expect([putBlock(record, path, 'B=1\n'), putBlock(record, path, 'B=1\n')]).toEqual([true, false])
+    putBlock(record, path, 'B=ü\n')
+    expect(readAroundBlock(path).block).toBe('B=ü\n')
+    expect(statSync(path).mode & 0o777).toBe(0o600)
+    await undo()
+    expect([readFileSync(path, 'latin1'), statSync(path).mode & 0o777]).toEqual([text, 0o640])
+  },
+)
 
 test.each([
   [null, '', null],
@@ -41,7 +44,10 @@ test('a link stays a link', () => {
   writeFileSync(`${path}.real`, 'A=1\n')
   symlinkSync(`${path}.real`, path)
   putBlock(record, path, 'B=2\n')
-  expect([lstatSync(path).isSymbolicLink(), readAroundBlock(path)]).toEqual([true, { outside: 'A=1\n', block: 'B=2\n' }])
+  expect([lstatSync(path).isSymbolicLink(), readAroundBlock(path)]).toEqual([
+    true,
+    { outside: 'A=1\n', block: 'B=2\n' },
+  ])
 })
 
 test('a block without its last line is refused, so that no line of the operator goes with it', () => {

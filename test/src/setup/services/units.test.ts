@@ -11,5 +11,7 @@ test('the unit names this Node and this program, and its sandbox shows them', ()
   const unit = nodeUnit('/tmp/node', `${directory}/dist/src/main.js`)
   const command = '/tmp/node "[^"]*/100%% \\$\\$mine/dist/src/main.js" run'
   expect(unit.match(new RegExp(`^Exec(Start|Reload)=${command} `, 'gm'))).toHaveLength(2)
-  expect(unit).toMatch(/^CapabilityBoundingSet=CAP_DAC_READ_SEARCH CAP_NET_ADMIN.*^ProtectHome=read-only\nPrivateTmp=no$/ms)
+  expect(unit).toMatch(
+    /^CapabilityBoundingSet=CAP_DAC_READ_SEARCH CAP_NET_ADMIN.*^ProtectHome=read-only\nPrivateTmp=no$/ms,
+  )
 })

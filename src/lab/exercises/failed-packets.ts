@@ -44,7 +44,10 @@ async function openTraces(lab: string, signal: AbortSignal) {
  * Returns the first ping and the first TCP segment of each direction that were dropped, lost or damaged. If there is none,
  * the fault lies on a host that is not traced: then it returns the last that is seen of the failed pairs of pods.
  */
-export function failedPackets({ journeys, names }: Recording, failed: readonly { from: string; to: string }[]): Journey[] {
+export function failedPackets(
+  { journeys, names }: Recording,
+  failed: readonly { from: string; to: string }[],
+): Journey[] {
   const probes = journeys.flatMap((journey) => {
     const { source = '', destination = '', protocol = '' } = summarizePacket(journey.traces[0].inner) ?? {}
     const isOfFailedPair = failed.some(({ from, to }) => from === names.get(source) && to === names.get(destination))

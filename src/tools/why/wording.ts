@@ -16,7 +16,8 @@ export const WHY_WORDS = {
   askOthers: 'ask the other node too, and test the underlay with flannelette ping NODE',
   replyUnchecked: 'the path of the reply was not checked',
   earlierStep: 'an earlier step may also stop it:',
-  oneEndpoint: (followed: string, others: string) => `only the endpoint ${followed} was followed; ask also for ${others}`,
+  oneEndpoint: (followed: string, others: string) =>
+    `only the endpoint ${followed} was followed; ask also for ${others}`,
 }
 
 type WhyWords = typeof WHY_WORDS

@@ -19,7 +19,11 @@ import { WhyView } from './why.tsx'
 
 interface ViewEntry {
   readonly id: keyof Texts['frame']['views']
-  readonly View: (props: { source: ClusterSource; cluster: ClusterSnapshot; samples: readonly Sample[] }) => ComponentChildren
+  readonly View: (props: {
+    source: ClusterSource
+    cluster: ClusterSnapshot
+    samples: readonly Sample[]
+  }) => ComponentChildren
   /** True for a view that the sidebar does not act on, and that takes its room. */
   readonly isWide?: boolean
   /** True if the view shows a heading of its own, so that the question is left to screen readers. */

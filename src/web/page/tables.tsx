@@ -67,7 +67,8 @@ function Leases(props: { cluster: ClusterSnapshot; marked: string | undefined; h
     ...(props.hasVteps && { [texts.endpointMac]: ({ mac }: LeaseRow) => mac || texts.noMac }),
     [terms.publicAddress]: ({ publicIp }) => publicIp,
     ...(leases.some(({ expires }) => expires !== null) && {
-      [texts.expiresIn]: ({ expires }: LeaseRow) => (expires === null ? texts.noExpiry : formatSpan(Date.parse(expires) - timeMs)),
+      [texts.expiresIn]: ({ expires }: LeaseRow) =>
+        expires === null ? texts.noExpiry : formatSpan(Date.parse(expires) - timeMs),
     }),
   }
   return (
@@ -93,7 +94,8 @@ function Lookups(props: { tables: HostTables; subnet: string | undefined; hasVte
   const neighbour = neighbours.findIndex((row) => row.address === via)
   const mac = neighbours[neighbour]?.mac
   const entry = fdb.findIndex((row) => row.mac === mac)
-  const missing = (key: string | undefined, index: number) => key && index < 0 && <p class="bad">✗ {texts.noRow(key)}</p>
+  const missing = (key: string | undefined, index: number) =>
+    key && index < 0 && <p class="bad">✗ {texts.noRow(key)}</p>
   return (
     <div class="tables-lookups">
       <Card title={texts.whichHop} about={tables.origin !== 'cloud' && <code>{command}</code>}>

@@ -82,7 +82,9 @@ function Vtep({ host }: { host: HostSnapshot }) {
   return (
     <div class="topology-vtep">
       <div class="topology-title">
-        <b>{host.dataplane === 'cloud' ? topology.cloudRoutes : `${wordFor(topology.dataplanes, host.dataplane)} VTEP`}</b>
+        <b>
+          {host.dataplane === 'cloud' ? topology.cloudRoutes : `${wordFor(topology.dataplanes, host.dataplane)} VTEP`}
+        </b>
         {host.dataplane !== '' && (
           <button
             type="button"

@@ -78,7 +78,10 @@ function Charts({ samples, hosts, isRate }: { samples: readonly Sample[]; hosts:
           title={isRate ? texts.packetRate : texts.count}
           unit={packets}
           seconds={seconds}
-          series={[line(texts.sent, (totals) => totals.sentPackets), line(texts.received, (totals) => totals.receivedPackets)]}
+          series={[
+            line(texts.sent, (totals) => totals.sentPackets),
+            line(texts.received, (totals) => totals.receivedPackets),
+          ]}
         />
       </div>
       <div class="columns">

@@ -101,8 +101,11 @@ export function LeasePanel({ session }: { session: Session }) {
           fields={leaseFields(texts, session.simulation.scenario.setup)}
           values={disclosed(session, lease ?? {})}
           submit={terms.apply}
-        needsEdit
-          buttons={{ [playground.lease.expire]: () => session.apply({ kind: 'expire-lease', host }), [playground.lease.renew]: renew }}
+          needsEdit
+          buttons={{
+            [playground.lease.expire]: () => session.apply({ kind: 'expire-lease', host }),
+            [playground.lease.renew]: renew,
+          }}
           onSubmit={(edits) => session.apply({ kind: 'edit-lease', host, ...edits })}
         />
       )}
@@ -150,7 +153,7 @@ export function UnderlayPanel({ session }: { session: Session }) {
           fields={linkFields(texts)}
           values={disclosed(session, commonSettings(session, from, to))}
           submit={terms.apply}
-        needsEdit
+          needsEdit
           buttons={isExercise(session) ? {} : { [playground.underlay.heal]: () => change(HEALTHY_LINK) }}
           onSubmit={change}
         />

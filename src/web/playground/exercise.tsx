@@ -5,7 +5,12 @@ import { Problem } from '../page/elements.tsx'
 import { setHash, useHash } from '../page/hooks.ts'
 import { useTexts } from '../page/language.tsx'
 import { actionText } from '../simulation/action-text.ts'
-import { exerciseScenario, exerciseSolution, SIMULATED_EXERCISES, type SimulatedExercise } from '../simulation/exercises.ts'
+import {
+  exerciseScenario,
+  exerciseSolution,
+  SIMULATED_EXERCISES,
+  type SimulatedExercise,
+} from '../simulation/exercises.ts'
 import type { Action, Send } from '../simulation/scenario.ts'
 import type { Simulation } from '../simulation/simulation.ts'
 import { Panel, useAttempt } from './form.tsx'

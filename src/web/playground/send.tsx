@@ -47,13 +47,21 @@ export function SendForm({ session }: { session: Session }) {
     <section aria-label={playground.send.title}>
       <h2>{playground.send.title}</h2>
       <Form<Send>
-        fields={{ ...(isTyped && { to: { label: playground.send.destination, fillsRow: true } }), ...packetFields(texts) }}
+        fields={{
+          ...(isTyped && { to: { label: playground.send.destination, fillsRow: true } }),
+          ...packetFields(texts),
+        }}
         values={{ count: 1, mayFragment: false, ...last }}
         submit={playground.send.submit}
         onSubmit={send}
       >
         <Choice label={terms.from} value={from} options={optionsOf(members)} onChange={setFrom} />
-        <Choice label={terms.to} value={to} options={[...optionsOf(members), [TYPED_ADDRESS, terms.anAddress]]} onChange={setTo} />
+        <Choice
+          label={terms.to}
+          value={to}
+          options={[...optionsOf(members), [TYPED_ADDRESS, terms.anAddress]]}
+          onChange={setTo}
+        />
       </Form>
     </section>
   )

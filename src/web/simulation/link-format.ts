@@ -52,5 +52,8 @@ function isRecord(value: unknown): value is Record<string, unknown> {
 /** Leaves anything else to `parseScenario`. */
 function withExerciseName(scenario: unknown): unknown {
   if (!isRecord(scenario) || !isRecord(scenario.setup) || typeof scenario.setup.exercise !== 'number') return scenario
-  return { ...scenario, setup: { ...scenario.setup, exercise: SIMULATED_EXERCISES[scenario.setup.exercise - 1] ?? null } }
+  return {
+    ...scenario,
+    setup: { ...scenario.setup, exercise: SIMULATED_EXERCISES[scenario.setup.exercise - 1] ?? null },
+  }
 }

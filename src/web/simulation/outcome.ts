@@ -34,7 +34,8 @@ function firstFailure(transits: readonly Transit[], names: AddressNames, texts: 
     const leg = texts.why.words.legs[transit.leg]
     // A kernel's VTEP is judged by the engine that stands for it.
     const [sent, ...arrivals] = traces
-    const journeys = sent === undefined ? [] : [journeyOf([sent, ...arrivals.slice(0, 1)], true), ...journeysOf(transit)]
+    const journeys =
+      sent === undefined ? [] : [journeyOf([sent, ...arrivals.slice(0, 1)], true), ...journeysOf(transit)]
     const failed = journeys.find(hasFailed)
     if (failed !== undefined) return [outcomes.failure(leg, journeyVerdictText(failed, names, texts.engine.trace))]
     if (underlayDiscard !== undefined) return [texts.terms.labelled(leg, underlayDiscard.explain(discards).text)]

@@ -90,7 +90,14 @@ test.concurrent.for(EXERCISE_NAMES)('%s is solved by the commands that solve sho
     await expect.poll(async () => (await Lab.open(lab).exec(where, command, LIMIT)).stdout, POLL).toMatch(evidence)
 
     for (const line of (await exercise(lab, 'solve')).commands) await run(['sh', '-c', line], LIMIT)
-    const solved = { passed: true, exitCode: 0, seed, solutionShown: true, pairs: Array(6).fill(EVERYTHING), packets: [] }
+    const solved = {
+      passed: true,
+      exitCode: 0,
+      seed,
+      solutionShown: true,
+      pairs: Array(6).fill(EVERYTHING),
+      packets: [],
+    }
     await expect.poll(() => exercise(lab, 'check'), POLL).toMatchObject(solved)
   }
   expect(addresses.size).toBe(2)

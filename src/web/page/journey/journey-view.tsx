@@ -60,7 +60,8 @@ export function JourneyView({ source, cluster }: { source: ClusterSource; cluste
         </div>
         <Problem text={problem} />
         <p class="visually-hidden" aria-live="polite">
-          {newest && terms.labelled(journeyTitle(newest, names, engine.trace), journeyVerdictText(newest, names, engine.trace))}
+          {newest &&
+            terms.labelled(journeyTitle(newest, names, engine.trace), journeyVerdictText(newest, names, engine.trace))}
         </p>
         {shown && <PacketList journeys={journeys} names={names} shown={shown} onChoose={setChosen} />}
       </section>

@@ -54,7 +54,11 @@ export function PacketBytes({ stage }: { stage: Stage }) {
             ))}
             <span class="dim">
               {header.length > SHOWN_BYTES_PER_HEADER && '… '}
-              {header.layer === 'payload' ? engine.trace.bytes(header.length) : <Reported text={headerSummary(header)} />}
+              {header.layer === 'payload' ? (
+                engine.trace.bytes(header.length)
+              ) : (
+                <Reported text={headerSummary(header)} />
+              )}
             </span>
           </div>
         </div>

@@ -2,7 +2,13 @@
 
 import { Fragment } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { type Direction, formatAddress, formatMac, formatPrefix, type RecordedStep } from '../../../../dataplane/index.ts'
+import {
+  type Direction,
+  formatAddress,
+  formatMac,
+  formatPrefix,
+  type RecordedStep,
+} from '../../../../dataplane/index.ts'
 import { withPort } from '../../../base/text.ts'
 import { hasFailed, type Journey } from '../../../tools/trace/journey/journey.ts'
 import { type AddressNames, type PacketTrace, tunnelTowards } from '../../../tools/trace/packet-trace.ts'

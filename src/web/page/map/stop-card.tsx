@@ -128,7 +128,8 @@ function Terminal({ network, stop }: { network: Network; stop: Stop }) {
       )}
       {stop.match?.row.holder === 'engine' && network.backend === 'vxlan' && (
         <div class="map-comment">
-          # {map.onKernel} <code>{commandFor({ ...stop.match, row: { ...stop.match.row, holder: 'kernel' } } as Match)}</code>
+          # {map.onKernel}{' '}
+          <code>{commandFor({ ...stop.match, row: { ...stop.match.row, holder: 'kernel' } } as Match)}</code>
         </div>
       )}
       {rows.length > 0 && (

@@ -44,7 +44,8 @@ const decisions: Sentences = {
   'ipip-in': ({ device }) => `\`${device}\` removes the outer IP header.`,
   'wireguard-out': ({ subnet, peer }) =>
     `\`${subnet}\` is among the allowed IPs of the peer \`${peer}\`, so WireGuard encrypts the packet with that peer’s key.`,
-  'wireguard-in': ({ peer }) => `WireGuard decrypts the packet, and checks that \`${peer}\` may use its source address.`,
+  'wireguard-in': ({ peer }) =>
+    `WireGuard decrypts the packet, and checks that \`${peer}\` may use its source address.`,
   'engine-lookup': ({ destination, subnet }) =>
     `The engine looks for the lease that covers \`${destination}\`: that of \`${subnet}\`, whose host has the next tunnel endpoint (VTEP).`,
   'engine-wrap': ({ subnet, peer }) =>
@@ -168,7 +169,11 @@ export const map = {
     about: 'Ping a pod on another host. Packets that pass a userspace engine appear here; choose one.',
   },
   backends: {
-    switches: { hasRouter: 'Router between the hosts', directRouting: 'DirectRouting', isUserspace: 'vxlan in userspace' },
+    switches: {
+      hasRouter: 'Router between the hosts',
+      directRouting: 'DirectRouting',
+      isUserspace: 'vxlan in userspace',
+    },
     onWire: 'on the underlay',
     overhead: 'overhead',
     mtu: 'MTU of the pods',
@@ -180,7 +185,8 @@ export const map = {
       direct:
         '`DirectRouting` finds the other host on the same link, and routes as host-gw does. The MTU stays that of the tunnel.',
       fallback: '`DirectRouting` finds a router on the way to the other host, and chooses the tunnel.',
-      hostGw: 'No tunnel: each host is the gateway to its pods. The frame goes to its MAC, so both must be on one link.',
+      hostGw:
+        'No tunnel: each host is the gateway to its pods. The frame goes to its MAC, so both must be on one link.',
       noLink:
         'The kernel refuses a route whose next hop is not on its link. The packet takes the default route, to a router that knows no pod subnet.',
     },

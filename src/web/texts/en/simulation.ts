@@ -23,7 +23,8 @@ export const simulation = {
     renews: (host: string) => `${host} renews its lease`,
     sendsFrom: (pod: string, address: string) => `${pod} sends from ${address}`,
     handshake: 'handshake',
-    send: (packets: string, size: string, mayFragment: boolean) => `${packets}, ${size}${mayFragment ? ', DF clear' : ''}`,
+    send: (packets: string, size: string, mayFragment: boolean) =>
+      `${packets}, ${size}${mayFragment ? ', DF clear' : ''}`,
   },
   outcomes: {
     answered: 'answered',
@@ -83,7 +84,8 @@ export const simulation = {
     behindBridge: (address: string) => `${address} is behind the bridge cni0`,
     networkRoute: (network: string, device: string) =>
       `the route for the whole pod network, ${network}, leads into ${device}`,
-    subnetRoute: (subnet: string, via: string, device: string) => `the route for ${subnet} leads to ${via} on ${device}`,
+    subnetRoute: (subnet: string, via: string, device: string) =>
+      `the route for ${subnet} leads to ${via} on ${device}`,
     vtepBehind: (address: string) => `the VTEP of the next hop is behind ${address}`,
     accepts: (device: string) => `${device} accepts the VNI and the VTEP MAC`,
     carries: (link: string) => `${link} carries the datagram`,

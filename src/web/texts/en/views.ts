@@ -30,7 +30,8 @@ export const journey = {
   filterExample: 'Filter as in tcpdump: icmp',
   noPackets: 'No packets yet',
   noMatch: (filter: string) => `No packet matches “${filter}” yet`,
-  sendOne: 'Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.',
+  sendOne:
+    'Send one from a pod to a pod on another host. Each step that a userspace dataplane takes with it appears here.',
   recent: 'Recent packets, the newest first',
   steps: 'Steps',
   thisStep: 'This step',

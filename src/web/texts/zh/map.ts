@@ -70,7 +70,8 @@ export const map: Translation<typeof english> = {
       `\`${destination}\` 属于本机的子网 \`${subnet}\`，所以路由指向 \`${device}\`。`,
     'arp-vtep': ({ address, mac }) =>
       `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`，这条信息来自对端宿主机的租约。`,
-    'arp-link': ({ address }) => `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址仍然是 Pod 的。`,
+    'arp-link': ({ address }) =>
+      `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址仍然是 Pod 的。`,
     fdb: ({ mac, peer }) =>
       `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
     'vxlan-out': ({ device }) => `内核的 VXLAN 设备 \`${device}\` 收下这个从 VTEP 发往 VTEP 的帧。`,
@@ -91,7 +92,8 @@ export const map: Translation<typeof english> = {
     'nic-in-tunnel': ({ device }) => `\`${device}\` 收到发给宿主机自己的数据包，其端口或协议正是隧道所用的。`,
     'nic-in-plain': ({ device }) => `帧的目的 MAC 是本机的，所以 \`${device}\` 收下它；没有隧道头部需要去掉。`,
     underlay: ({ nextHop }) => `底层网络是宿主机之间的真实网络，它只看最外层的 MAC 地址，把帧送到 \`${nextHop}\`。`,
-    router: ({ address }) => `路由器只读最外层的 IP 头部，目的地址是 \`${address}\`；它把这一层的 TTL 减一，并改写 MAC 地址。`,
+    router: ({ address }) =>
+      `路由器只读最外层的 IP 头部，目的地址是 \`${address}\`；它把这一层的 TTL 减一，并改写 MAC 地址。`,
     cloud: ({ subnet, peer }) => `云路由器里有一条守护进程写入的路由：发往 \`${subnet}\` 的数据包交给 \`${peer}\`。`,
     deliver: ({ destination }) => `数据包到达 \`${destination}\`，不带任何隧道头部。`,
   },

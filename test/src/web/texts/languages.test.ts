@@ -46,7 +46,10 @@ it('tells outcomes, faults, steps and the answers of why in Chinese, whatever ha
       told.push(simulation.apply(action).text, ...simulation.snapshot().faults.map(({ text }) => text))
       if (action.kind !== 'send') continue
       const answer = simulation.why(action)
-      const stages = simulation.journeys().journeys.slice(-2).flatMap((journey) => stagesOf(journey, texts.engine.trace))
+      const stages = simulation
+        .journeys()
+        .journeys.slice(-2)
+        .flatMap((journey) => stagesOf(journey, texts.engine.trace))
       told.push(...conclusionOf(answer, texts.why.words), ...stages.map(({ row }) => row.text))
       told.push(...answer.legs.flatMap(({ decisions }) => decisions.map(({ text }) => text)))
     }

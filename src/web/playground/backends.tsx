@@ -32,7 +32,13 @@ function setupOf(encapsulation: Backend, { hasRouter, directRouting, isUserspace
 }
 
 /** The props are the first positions of the switches. */
-export function Backends({ hasRouter = false, directRouting = false }: { hasRouter?: boolean; directRouting?: boolean }) {
+export function Backends({
+  hasRouter = false,
+  directRouting = false,
+}: {
+  hasRouter?: boolean
+  directRouting?: boolean
+}) {
   const { backends, controls } = useTexts().map
   const [switches, setSwitches] = useState<Switches>({ hasRouter, directRouting, isUserspace: false })
   const trips = useMemo(() => BACKENDS.map((backend) => tripIn(setupOf(backend, switches), FIRST_PING)), [switches])
@@ -86,29 +92,23 @@ function BackendCard(props: { backend: Backend; trip: Trip; position: number; sw
       <h3>
         {backend} <span class={end === 'dropped' ? 'bad' : 'good'}>{ends[end]}</span>
       </h3>
+      <dl>
+        <Figure label={backends.overhead} value={figures && `${figures.overheadBytes} B`} />
+        <Figure label={backends.mtu} value={figures?.mtuBytes} />
+        <Figure label={backends.crossings} value={figures?.crossings} />
+      </dl>
       <div>
         <Drawing network={trip.network} way={way} index={index} />
         <p class="dim">
           {index + 1}/{stops.length} {titleOf(stops[index]!)}
         </p>
-      </div>
-      <div>
-        {figures && (
-          <>
-            <p class="map-changes">
-              {compareHeaders(figures.headers).present.map((shown) => (
-                <span key={shown.key} data-tone={shown.tone}>
-                  {nameOf(shown)} {shown.header.bytes}
-                </span>
-              ))}
-            </p>
-            <dl>
-              <Figure label={backends.overhead} value={`${figures.overheadBytes} B`} />
-              <Figure label={backends.mtu} value={figures.mtuBytes} />
-              <Figure label={backends.crossings} value={figures.crossings} />
-            </dl>
-          </>
-        )}
+        <p class="map-changes">
+          {compareHeaders(stops[index]!.headers).present.map((shown) => (
+            <span key={shown.key} data-tone={shown.tone}>
+              {nameOf(shown)} {shown.header.bytes}
+            </span>
+          ))}
+        </p>
         <p>
           <Prose text={notes[backend]} />
         </p>
@@ -122,11 +122,11 @@ function BackendCard(props: { backend: Backend; trip: Trip; position: number; sw
   )
 }
 
-function Figure({ label, value }: { label: string; value: string | number }) {
+function Figure({ label, value }: { label: string; value: string | number | null | undefined }) {
   return (
     <div>
       <dt>{label}</dt>
-      <dd>{value}</dd>
+      <dd>{value ?? '–'}</dd>
     </div>
   )
 }

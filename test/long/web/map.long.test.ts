@@ -43,7 +43,9 @@ test('the first view shows a ping stop by stop, with its headers, rows and comma
     'Eth IP UDP VXLAN Eth IP ICMP',
     'Eth IP ICMP',
   ])
-  const ttls = stops.flatMap(({ title, marks }) => marks.filter((mark) => mark.includes('→')).map((mark) => [title, mark]))
+  const ttls = stops.flatMap(({ title, marks }) =>
+    marks.filter((mark) => mark.includes('→')).map((mark) => [title, mark]),
+  )
   expect(ttls).toEqual([
     ['host1 · routing table', '64→63'],
     ['host2 · routing table', '63→62'],
@@ -182,7 +184,11 @@ describe('over a lab', () => {
   test('a recorded packet can be chosen, and has observed stops', async () => {
     const page = await openLab()
     const recorded = page.getByRole('radio', { name: /echo request.*delivered/ })
-    await poll(() => lab().ping('pod2.1', 'pod1.1').then(() => recorded.count())).toBeGreaterThan(0)
+    await poll(() =>
+      lab()
+        .ping('pod2.1', 'pod1.1')
+        .then(() => recorded.count()),
+    ).toBeGreaterThan(0)
     await recorded.first().click()
     await expectStop(page).toContain('host2 · pod2.1')
     const stops = await atEachStop(page, () => shown(page))

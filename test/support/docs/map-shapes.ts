@@ -54,7 +54,9 @@ export function mapShapes(): MapShapes {
   }
   const drawn = [...document.querySelectorAll('.map-drawing svg :not(g, .map-packet *)')]
   const trail = document.querySelector<SVGElement>('.map-trail')!
-  const shapes = drawn.flatMap((element, layer): [number, string][] => (element === trail ? [] : [[layer, copy(element)]]))
+  const shapes = drawn.flatMap((element, layer): [number, string][] =>
+    element === trail ? [] : [[layer, copy(element)]],
+  )
   const packet = [...document.querySelectorAll<SVGElement>('.map-block:not([data-change=gone])')].map((block) => {
     const x = new DOMMatrix(block.style.transform).e
     return `<g transform="translate(${x})">${[...block.children].map(copy).join('')}</g>`
@@ -67,7 +69,11 @@ export function mapShapes(): MapShapes {
       const box = { x: round(x - origin.x), y: round(y - origin.y), width: round(width), height: round(height) }
       const fill = colour(style.backgroundColor)
       const ring = /^rgb\(.*?\)/.exec(style.boxShadow)?.[0]
-      const paint = { rx: Number.parseFloat(style.borderTopLeftRadius), fill, ...(ring && { stroke: colour(ring), 'stroke-width': 2 }) }
+      const paint = {
+        rx: Number.parseFloat(style.borderTopLeftRadius),
+        fill,
+        ...(ring && { stroke: colour(ring), 'stroke-width': 2 }),
+      }
       if (fill !== 'none' || ring) shapes.push([layer, tag('rect', { ...box, ...paint })])
       for (const child of node.childNodes) flatten(child, layer + 1)
       return

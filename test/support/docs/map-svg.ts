@@ -51,11 +51,19 @@ export function movingMap(stops: readonly MapShapes[], title: string, still: num
     'svg{font-family:"DejaVu Sans",Verdana,sans-serif}.mono{font-family:"DejaVu Sans Mono",Menlo,Consolas,monospace}',
     `.a{animation:${stops.length * STOP_SECONDS}s step-end infinite}.m{animation-timing-function:linear}`,
     `@media (prefers-reduced-motion:reduce){.a{animation-delay:-${(still + 0.5) * STOP_SECONDS}s;animation-play-state:paused}}`,
-    keyframes('packet', moments.map(({ time, at: [x, y] }) => `${percent(time)}{transform:translate(${x}px,${y}px)}`)),
-    keyframes('trail', moments.map(({ time, distance }) => `${percent(time)}{stroke-dasharray:${distance.toFixed(1)} 9999}`)),
+    keyframes(
+      'packet',
+      moments.map(({ time, at: [x, y] }) => `${percent(time)}{transform:translate(${x}px,${y}px)}`),
+    ),
+    keyframes(
+      'trail',
+      moments.map(({ time, distance }) => `${percent(time)}{stroke-dasharray:${distance.toFixed(1)} 9999}`),
+    ),
     ...patterns.map((pattern, index) => keyframes(`s${index}`, visibility(pattern))),
   ]
-  const [outerWidth, outerHeight] = [width, Math.max(...stops.map(({ height }) => height))].map((side) => Math.ceil(side + 2 * PADDING))
+  const [outerWidth, outerHeight] = [width, Math.max(...stops.map(({ height }) => height))].map((side) =>
+    Math.ceil(side + 2 * PADDING),
+  )
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${outerWidth}" height="${outerHeight}" viewBox="${-PADDING} ${-PADDING} ${outerWidth} ${outerHeight}" role="img">`,
     `<title>${title}</title>`,

@@ -10,7 +10,9 @@ export async function atEachStop<T>(page: Page, read: () => Promise<T>): Promise
   const found: T[] = []
   for (let index = 0; index < count; index++) {
     await stopSlider(page).fill(`${index}`)
-    await stopCard(page).getByText(`${index + 1}/${count}`, { exact: true }).waitFor()
+    await stopCard(page)
+      .getByText(`${index + 1}/${count}`, { exact: true })
+      .waitFor()
     found.push(await read())
   }
   return found

@@ -104,7 +104,12 @@ function Underlay({ layout: { links, router, store, others }, lighting }: { layo
         return (
           <g key={name} class="map-link" data-state={lighting(link).state}>
             <rect {...rect} rx={rect.height / 2} />
-            <Label x={rect.x + 11} y={rect.y + 15} room={72} text={links.length > 1 ? parts.link(at + 1) : parts.underlay} />
+            <Label
+              x={rect.x + 11}
+              y={rect.y + 15}
+              room={72}
+              text={links.length > 1 ? parts.link(at + 1) : parts.underlay}
+            />
           </g>
         )
       })}
@@ -117,12 +122,7 @@ function Foot({ layout, network, lighting }: { layout: Layout; network: Network;
   const { names, box } = layout.others
   return (
     <>
-      <Box
-        rect={layout.store}
-        kind="store"
-        title={parts.store}
-        detail={parts.storeExample}
-      />
+      <Box rect={layout.store} kind="store" title={parts.store} detail={parts.storeExample} />
       {layout.router && (
         <Box
           rect={layout.router}

@@ -50,7 +50,9 @@ function Fields({ shown, owners }: { shown: ShownHeader; owners: ReadonlyMap<str
   const Value = hasNewMacs(shown) ? 'mark' : 'span'
   const end = (label: string, value: string | number | null) => (
     <div>
-      <small>{label} {owners.get(`${value}`)}</small>
+      <small>
+        {label} {owners.get(`${value}`)}
+      </small>
       <Value class="mono">{value ?? packet.unknown}</Value>
     </div>
   )

@@ -1,7 +1,17 @@
 // One host in the picture, and the shapes of which the picture is made.
 import type { Place } from '../../way/stop.ts'
 import { useTexts } from '../language.tsx'
-import { addressOf, bottomOf, type Column, centreOf, LEVELS, type Layout, type Level, MARGIN, type Rect } from './layout.ts'
+import {
+  addressOf,
+  bottomOf,
+  type Column,
+  centreOf,
+  type Layout,
+  LEVELS,
+  type Level,
+  MARGIN,
+  type Rect,
+} from './layout.ts'
 import type { Point } from './track.ts'
 
 interface Light {
@@ -36,11 +46,22 @@ export function HostFrame({ column: { host, frame, pods, boxes }, layout }: { co
       {subnetRoom > 70 && (
         <Label x={frame.x + frame.width - MARGIN} y={21} room={subnetRoom} text={host.subnets[0] ?? ''} anchor="end" />
       )}
-      {!host.isKnown && <Label x={x} y={bottomOf(frame) / 2} room={frame.width - 8} text={parts.unknown} anchor="middle" />}
+      {!host.isKnown && (
+        <Label x={x} y={bottomOf(frame) / 2} room={frame.width - 8} text={parts.unknown} anchor="middle" />
+      )}
       {engine && (
         <>
-          <rect class="map-userspace" x={frame.x + 1} y={engine.y - 16} width={frame.width - 2} height={engine.height + 24} />
-          <path class="map-border" d={`M${frame.x} ${engine.y - 16}h${frame.width}m0 ${engine.height + 24}H${frame.x}`} />
+          <rect
+            class="map-userspace"
+            x={frame.x + 1}
+            y={engine.y - 16}
+            width={frame.width - 2}
+            height={engine.height + 24}
+          />
+          <path
+            class="map-border"
+            d={`M${frame.x} ${engine.y - 16}h${frame.width}m0 ${engine.height + 24}H${frame.x}`}
+          />
           <Label x={engine.x} y={engine.y - 20} room={70} text={parts.kernel} />
           <Label x={engine.x} y={engine.y - 4} room={70} text={parts.userspace} />
         </>
@@ -70,11 +91,21 @@ export function HostParts({ column, lighting }: { column: Column; lighting: Ligh
   const { bridge, tunnel, nic } = column.devices
   const { encapsulation, isUserspace } = tunnel?.tunnel ?? {}
   const hasVtep = encapsulation === 'vxlan'
-  const tunnelKind = isUserspace ? 'TUN' : encapsulation && { vxlan: 'VXLAN', udp: 'UDP', ipip: 'IPIP', wireguard: 'WireGuard' }[encapsulation]
+  const tunnelKind = isUserspace
+    ? 'TUN'
+    : encapsulation && { vxlan: 'VXLAN', udp: 'UDP', ipip: 'IPIP', wireguard: 'WireGuard' }[encapsulation]
   const contents: Record<Level, readonly [title: string, detail: string, tables: readonly Table[]]> = {
     bridge: [bridge?.name ?? 'cni0', `${parts.bridge} ${addressOf(bridge)}`, []],
-    route: [parts.routes, parts.routeCount(column.host.routes.filter(({ holder }) => holder === 'kernel').length), ['arp']],
-    tunnel: [tunnel?.name ?? '', tunnel ? `${tunnelKind} · MTU ${tunnel.mtuBytes}` : '', hasVtep && !isUserspace ? ['fdb'] : []],
+    route: [
+      parts.routes,
+      parts.routeCount(column.host.routes.filter(({ holder }) => holder === 'kernel').length),
+      ['arp'],
+    ],
+    tunnel: [
+      tunnel?.name ?? '',
+      tunnel ? `${tunnelKind} · MTU ${tunnel.mtuBytes}` : '',
+      hasVtep && !isUserspace ? ['fdb'] : [],
+    ],
     engine: [parts.engine, encapsulation === 'wireguard' ? 'WireGuard' : 'flannelette', hasVtep ? ['arp', 'fdb'] : []],
     nic: [nic?.name ?? 'eth0', addressOf(nic), []],
   }
@@ -83,14 +114,29 @@ export function HostParts({ column, lighting }: { column: Column; lighting: Ligh
       {column.pods.map(({ name, address, box, veth }) => (
         <g key={name}>
           <Box rect={veth} kind="veth" title="" detail="" {...lighting(veth)} />
-          <Label x={centreOf(veth) + 6} y={veth.y + 13} room={30} text="veth" />
+          {[veth.y, bottomOf(veth)].map((y) => (
+            <circle key={y} class="map-plug" cx={centreOf(veth)} cy={y} r="4.5" />
+          ))}
+          <Label x={centreOf(veth) + 7} y={veth.y + 14} room={30} text="veth" />
           <Box rect={box} kind="pod" title={name} detail={address} {...lighting(box)} />
         </g>
       ))}
       {LEVELS.map((level) => {
         const rect = column.boxes[level]
         const [title, detail, tables] = contents[level]
-        return rect && <Box key={level} rect={rect} kind={level} title={title} detail={detail} tables={tables} {...lighting(rect)} />
+        return (
+          rect && (
+            <Box
+              key={level}
+              rect={rect}
+              kind={level}
+              title={title}
+              detail={detail}
+              tables={tables}
+              {...lighting(rect)}
+            />
+          )
+        )
       })}
     </g>
   )

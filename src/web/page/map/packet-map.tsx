@@ -44,7 +44,11 @@ export function PacketMap(props: PacketMapProps) {
           <div class="map-side">
             {way && (
               <>
-                <PlayerControls player={player} position={titleOf(way.stops[index]!)} hasArrows={!(isOpen && way.journey)} />
+                <PlayerControls
+                  player={player}
+                  position={titleOf(way.stops[index]!)}
+                  hasArrows={!(isOpen && way.journey)}
+                />
                 <StopCard network={network} way={way} index={index} />
               </>
             )}
@@ -72,7 +76,11 @@ function Inside({ network, way: { journey, stops }, index }: { network: Network;
   if (journey === null) return <p>{inside.none}</p>
   const { steps } = stops[index]!
   const telling = steps.find(({ step }) => step.kind === 'encap' || step.kind === 'decap' || step.kind === 'drop')
-  const nearest = stops.slice(0, index).flatMap((stop) => stop.steps).at(-1) ?? journey.traces[0].steps[0]
+  const nearest =
+    stops
+      .slice(0, index)
+      .flatMap((stop) => stop.steps)
+      .at(-1) ?? journey.traces[0].steps[0]
   return (
     <>
       {steps.length === 0 && <p class="dim">{inside.nearest}</p>}

@@ -134,7 +134,7 @@ export const map = {
   /** `counter` is the name under which an engine counts the drop, or empty. */
   dropped: (cause: string, counter: string) => `Dropped here${counter && ` as \`${counter}\``}: ${cause}.`,
   outOfSight: 'What follows cannot be seen from here.',
-  observed: 'Observed: the engine recorded the packet here.',
+  observed: 'Observed: recorded by the engine.',
   derived: 'Derived from the tables, not observed.',
   packet: {
     label: 'The packet at this stop',
@@ -177,7 +177,7 @@ export const map = {
     onWire: 'on the underlay',
     overhead: 'overhead',
     mtu: 'MTU of the pods',
-    crossings: 'crossings between kernel and userspace',
+    crossings: 'kernel ⇄ userspace crossings',
     notes: {
       udp: 'A program wraps each packet in UDP. That works across routers, but the packet is copied to userspace and back on both hosts.',
       vxlan:

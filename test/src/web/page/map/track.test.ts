@@ -15,34 +15,45 @@ const SETUPS: Record<string, Setup> = {
 }
 
 const ping = (setup: Setup, to = 'pod7.2') => tripIn(setup, { from: 'pod1.1', to, protocol: 'icmp', sizeBytes: 84 })
-const overlap = (a: Rect, b: Rect) => a.x < b.x + b.width && b.x < a.x + a.width && a.y < bottomOf(b) && b.y < bottomOf(a)
+const overlap = (a: Rect, b: Rect) =>
+  a.x < b.x + b.width && b.x < a.x + a.width && a.y < bottomOf(b) && b.y < bottomOf(a)
 const holds = (box: Rect, [x, y]: readonly [number, number]) => overlap(box, { x, y, width: 0, height: 0 })
 
 describe.each(Object.entries(SETUPS))('%s', (_, setup) => {
-  test.each([MIN_WIDTH, 560, 1500])('at the width %d, parts lie apart, and the packet rests in that of its stop', (width) => {
-    for (const { network, ways } of ['pod7.2', 'pod1.2', '10.244.99.7'].map((to) => ping(setup, to))) {
-      for (const { stops } of ways) {
-        const layout = layoutOf(network, stops, width)
-        const { columns, links, router, store, others } = layout
-        const inHosts = columns.flatMap(({ pods, boxes }) => [...pods.flatMap(({ box, veth }) => [box, veth]), ...Object.values(boxes)])
-        const parts = [...inHosts, ...links, store, others.box, ...(router ? [router] : [])]
-        for (const part of parts) {
-          expect(parts.filter((other) => overlap(part, other))).toEqual([part])
-          expect(part.x >= 0 && part.x + part.width <= width && bottomOf(part) <= layout.height).toBe(true)
-        }
-        expect([...columns.map(({ host }) => host.name), ...others.names].sort()).toEqual(network.hosts.map(({ name }) => name))
-        for (const [index, { box, points }] of trackOf(layout, stops).entries()) {
-          const { host, side } = stops[index]!
-          const frame = columns.find((column) => column.host.name === host)?.frame
-          expect(parts).toContain(box)
-          expect(holds(box, points.at(-1)!)).toBe(true)
-          if (side !== 'between') expect(overlap(frame!, box)).toBe(true)
-          // Wires are level or upright.
-          expect(points.filter(([x, y], at) => at > 0 && x !== points[at - 1]![0] && y !== points[at - 1]![1])).toEqual([])
+  test.each([MIN_WIDTH, 560, 1500])(
+    'at the width %d, parts lie apart, and the packet rests in that of its stop',
+    (width) => {
+      for (const { network, ways } of ['pod7.2', 'pod1.2', '10.244.99.7'].map((to) => ping(setup, to))) {
+        for (const { stops } of ways) {
+          const layout = layoutOf(network, stops, width)
+          const { columns, links, router, store, others } = layout
+          const inHosts = columns.flatMap(({ pods, boxes }) => [
+            ...pods.flatMap(({ box, veth }) => [box, veth]),
+            ...Object.values(boxes),
+          ])
+          const parts = [...inHosts, ...links, store, others.box, ...(router ? [router] : [])]
+          for (const part of parts) {
+            expect(parts.filter((other) => overlap(part, other))).toEqual([part])
+            expect(part.x >= 0 && part.x + part.width <= width && bottomOf(part) <= layout.height).toBe(true)
+          }
+          expect([...columns.map(({ host }) => host.name), ...others.names].sort()).toEqual(
+            network.hosts.map(({ name }) => name),
+          )
+          for (const [index, { box, points }] of trackOf(layout, stops).entries()) {
+            const { host, side } = stops[index]!
+            const frame = columns.find((column) => column.host.name === host)?.frame
+            expect(parts).toContain(box)
+            expect(holds(box, points.at(-1)!)).toBe(true)
+            if (side !== 'between') expect(overlap(frame!, box)).toBe(true)
+            // Wires are level or upright.
+            expect(
+              points.filter(([x, y], at) => at > 0 && x !== points[at - 1]![0] && y !== points[at - 1]![1]),
+            ).toEqual([])
+          }
         }
       }
-    }
-  })
+    },
+  )
 })
 
 test('a host has the rows of its dataplane, and a reply finds the hosts where the request left them', () => {

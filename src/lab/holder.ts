@@ -152,7 +152,13 @@ function writePrivateFiles(pid: number, directory: string): void {
   const root = `/proc/${pid}/root`
   const script = (path: string, ...lines: string[]) =>
     writeFileAtomically(root + path, ['#!/bin/sh', ...lines, ''].join('\n'), { mode: 0o755, durable: false })
-  script(HOLDER_FILES.start, 'cd "$1" 2>/dev/null', 'shift', `export PATH="${WRAPPERS}:$PATH:${SBIN_PATH}"`, 'exec "$@"')
+  script(
+    HOLDER_FILES.start,
+    'cd "$1" 2>/dev/null',
+    'shift',
+    `export PATH="${WRAPPERS}:$PATH:${SBIN_PATH}"`,
+    'exec "$@"',
+  )
   script(
     `${WRAPPERS}/tcpdump`,
     `export PATH=${shellWord(namespacePath())}`,

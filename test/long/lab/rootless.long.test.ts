@@ -73,7 +73,9 @@ test('separate commands use the lab, and down ends all that runs in it', async (
   await says('lab up --hosts 2 --pods 1')
   expect(await says('lab status')).toMatch(/host2 +userspace .*ready/)
   expect(await says('lab logs host1')).toContain('ready')
-  expect(await says('lab exec pod1.1 -- sh -c', 'uname -n; pwd; ip route')).toContain(`pod1.1\n${tmp}\ndefault via 10.244.1.1`)
+  expect(await says('lab exec pod1.1 -- sh -c', 'uname -n; pwd; ip route')).toContain(
+    `pod1.1\n${tmp}\ndefault via 10.244.1.1`,
+  )
   expect((await tries('lab exec host1 -- sh -c', 'exit 7')).exitCode).toBe(7)
   expect((await tries('why pod1.1 pod2.1')).exitCode).toBe(0)
 

@@ -137,11 +137,11 @@ async function measure(flags: Flags, output: Writers): Promise<number> {
   const plan = planBench(flags)
   const problem = save === false ? null : writingProblem(`${save}.json`)
   if (problem !== null) throw usageError(`cannot write ${save}.json: ${problem}`, 'name another path with --save')
-  requirePrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
   if (flags.between === undefined && !isRoot()) {
     const message = 'a benchmark needs root: in a user namespace the socket buffers are too small for true figures'
     throw new FlanneletteError('not-permitted', message, { remedy: 'run it as root' })
   }
+  requirePrograms(flags.peer?.flatMap(({ name, program }) => [program, 'ping', ...OTHER_OVERLAYS[name].needs]))
   const command = ['flannelette', ...process.argv.slice(2)].map(shellWord).join(' ')
   const { clear, ...lines } = progressLines(output)
   const result = await runBench(plan, { rounds, seconds, command, signal: interruption(), ...lines }).finally(clear)

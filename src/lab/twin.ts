@@ -10,6 +10,7 @@ import { vxlanObstacle } from '../host/vxlan-support.ts'
 import { Lab } from './lab.ts'
 import type { UpContext } from './lifecycle.ts'
 import { UNDERLAY_INTERFACE } from './plan.ts'
+import { explainRefusedRule } from './user-obstacles.ts'
 
 /** Outer IP packets of one family. */
 export interface TwinFrames {
@@ -28,7 +29,9 @@ export async function captureTwins(name: string, family: IpFamily, context: UpCo
   try {
     // The pod's kernel would give each datagram another identification, and each socket another flow label.
     const chain = 'chain out { type filter hook output priority 0; ip id set 1; ip6 flowlabel set 1; }'
-    await loadRuleset(replaceTable('inet', 'twin', chain), { namespace: lab.namespace('pod1.1') })
+    await loadRuleset(replaceTable('inet', 'twin', chain), { namespace: lab.namespace('pod1.1') }).catch(
+      explainRefusedRule,
+    )
     const userspace = await captureFrame(lab, family, context.signal)
     context.progress?.('restarting host1 with the kernel dataplane')
     await lab.setDataplane('host1', 'kernel')

@@ -2,6 +2,7 @@
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { FlanneletteError } from '../base/errors.ts'
 import { firstLine } from '../host/command.ts'
+import { userDirectory } from '../host/user-namespace.ts'
 
 const TUN = '/dev/net/tun'
 /** A lab needs a few namespaces of each of these kinds for each host; namespaces(7), "The /proc/sys/user directory". */
@@ -63,6 +64,19 @@ export function requireTun(path = TUN): void {
     const remedy = `ask the administrator: modprobe tun, or start the container with --device ${TUN}`
     throw new FlanneletteError('tun-unavailable', `${path} cannot be opened (${code})`, { remedy })
   }
+}
+
+/** Throws an error of nft again, with its cause if the kernel has refused a rule because of the user namespace. */
+export function explainRefusedRule(error: FlanneletteError): never {
+  if (error.code !== 'not-permitted' || userDirectory() === null) throw error
+  throw new FlanneletteError(
+    'not-permitted',
+    'this kernel allows no rule that rewrites packets in a lab without root',
+    {
+      remedy: 'use a lab of root',
+      cause: error,
+    },
+  )
 }
 
 function refusal(cause: string, change: string): FlanneletteError {

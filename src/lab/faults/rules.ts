@@ -3,6 +3,7 @@ import { run } from '../../host/command.ts'
 import { loadRuleset, replaceTable } from '../../host/firewall/nftables.ts'
 import type { LabHost, LabState } from '../lab-state.ts'
 import { UNDERLAY_INTERFACE } from '../plan.ts'
+import { explainRefusedRule } from '../user-obstacles.ts'
 
 /** Packets that a fault has affected at one place. */
 export interface FaultCount {
@@ -64,7 +65,7 @@ async function loadTables(table: string, chains: readonly FaultChain[]): Promise
     const body = members.map(({ hook, rules }, index) =>
       [`chain chain${index} {`, `type filter hook ${hook};`, ...rules, '}'].join('\n'),
     )
-    await loadRuleset(replaceTable(family, table, body.join('\n')), { namespace })
+    await loadRuleset(replaceTable(family, table, body.join('\n')), { namespace }).catch(explainRefusedRule)
   }
 }
 

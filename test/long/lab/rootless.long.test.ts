@@ -96,6 +96,8 @@ test('separate commands use the lab, and down ends all that runs in it', async (
 
   await says('lab fault cut host2')
   expect((await tries('lab ping pod1.1 pod2.1')).stdout).toMatch(/0 of 1 answered.*lost by fault/s)
+  const spoof = await tries('lab fault spoof host1')
+  expect(`${spoof.exitCode} ${spoof.stderr}`).toMatch(/^0 expect: |^5 .*allows no rule that rewrites packets/)
   await says('lab fault crash host1')
   await says('lab heal')
   await says('lab fault delay 30ms')

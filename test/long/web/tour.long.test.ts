@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { CHAPTERS } from '../../../src/web/playground/tour/lease-story.ts'
 import { CHOICES, planTour } from '../../../src/web/playground/tour/tour-stops.ts'
+import { LANGUAGES } from '../../../src/web/texts/languages.ts'
 import { browserUnderTest, expectAccessible, PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 
@@ -23,8 +23,7 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
   afterAll(() => tab.close())
 
   const element = (selector: string) => `document.querySelector(${JSON.stringify(selector)})`
-  const expectText = (selector: string) =>
-    expect.poll(() => tab.evaluate(`${element(selector)}?.textContent ?? ''`))
+  const expectText = (selector: string) => expect.poll(() => tab.evaluate(`${element(selector)}?.textContent ?? ''`))
   const boxOf = async (selector: string) => (await tab.evaluate(`${element(selector)}.getBoundingClientRect()`)) as Box
   /** Does not scroll: a control that the student cannot see is missed. */
   const click = async (selector: string) => {

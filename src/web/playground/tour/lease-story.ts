@@ -1,6 +1,12 @@
 // The life of a lease in scenes. The store's allocation, the formats, the selection of peers and the engines are the
 // daemon's; only the order of events is written here.
-import { ENGINE_MEMORY_BYTES, formatIpv4, formatPrefix, type Ipv4Prefix, PacketMemory } from '../../../../dataplane/index.ts'
+import {
+  ENGINE_MEMORY_BYTES,
+  formatIpv4,
+  formatPrefix,
+  type Ipv4Prefix,
+  PacketMemory,
+} from '../../../../dataplane/index.ts'
 import { chooseMtu } from '../../../config/mtu.ts'
 import type { NetworkConfig } from '../../../config/network-config.ts'
 import { IPV4_RULES, subnetRange } from '../../../config/subnet-range.ts'
@@ -30,7 +36,7 @@ export interface Scene {
   readonly pings: readonly { readonly from: string; readonly to: string; readonly isAnswered: boolean }[]
 }
 
-export interface SceneLease extends LeaseRow {
+interface SceneLease extends LeaseRow {
   readonly key: string
   readonly value: string
   readonly hoursLeft: number
@@ -46,7 +52,7 @@ export interface SceneHost {
   readonly rows: ReturnType<typeof engineRows>
 }
 
-export type LeaseStory = Readonly<Record<Chapter, Scene>>
+type LeaseStory = Readonly<Record<Chapter, Scene>>
 
 /** The defaults of `--etcd-prefix` and `--subnet-lease-renew-margin`. */
 export const STORE_PREFIX = '/coreos.com/network'

@@ -82,6 +82,12 @@ function valuesOf(trip: Trip): TourValues {
     mac,
     linkMtuBytes: trip.network.hosts[0]!.devices.find(({ role }) => role === 'nic')!.mtuBytes,
     podMtuBytes: mtuBytes,
-    bytes: { ipv4: added('ipv4'), udp: added('udp'), vxlan: added('vxlan'), ethernet: added('ethernet'), all: overheadBytes },
+    bytes: {
+      ipv4: added('ipv4'),
+      udp: added('udp'),
+      vxlan: added('vxlan'),
+      ethernet: added('ethernet'),
+      all: overheadBytes,
+    },
   }
 }

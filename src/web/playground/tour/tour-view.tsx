@@ -65,7 +65,13 @@ function Picture({ scene, isAsking }: { scene: TourScene; isAsking: boolean }) {
 /** The drawing alone: the sentences and rows of the map would give the answer away. */
 function SilentMap({ trip, from, until }: PacketScene) {
   const way = trip.ways[0]!
-  const { index } = usePlayer(way, { count: way.stops.length, startAt: from, pauseAt: until, autoplay: true, stopMs: 0 })
+  const { index } = usePlayer(way, {
+    count: way.stops.length,
+    startAt: from,
+    pauseAt: until,
+    autoplay: true,
+    stopMs: 0,
+  })
   return (
     <div class="map guide-silent">
       <Drawing network={trip.network} way={way} index={index} />

@@ -1,7 +1,7 @@
 // What the tour says is what its pictures show: the right choice of each stop against the packet of that stop.
 import { expect, test } from 'vitest'
-import { en } from '../../../../../src/web/texts/en/index.ts'
 import { type PacketScene, planTour, type TourStop } from '../../../../../src/web/playground/tour/tour-stops.ts'
+import { en } from '../../../../../src/web/texts/en/index.ts'
 
 const { stops, values } = planTour()
 

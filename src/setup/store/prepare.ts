@@ -93,7 +93,9 @@ export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
 
 /** New data would cut off the nodes of the old, and a new CA the other members. */
 function refuseIncomplete(directory: string, hasRecord: boolean): void {
-  const { data, record } = storePaths(directory)
+  const { record } = storePaths(directory)
+  // A member that finds no data creates the empty directory before it ends.
+  const data = `${storePaths(directory).data}/member/wal`
   if (hasRecord === existsSync(data)) return
   const [present, absent] = hasRecord ? [record, data] : [data, record]
   const remedy = hasRecord

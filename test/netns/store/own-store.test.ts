@@ -149,7 +149,7 @@ test('a repetition keeps the token, and lost data do not become an open etcd', a
   rmSync(storePaths(directory).data, { recursive: true })
   member.start()
   expect(await member.exitCode()).toBe(1)
-  await expect(prepareStore(plan)).rejects.toThrow(/store.json exists without .*data$/)
+  await expect(prepareStore(plan)).rejects.toThrow(/store.json exists without .*data.member.wal$/)
 })
 
 test('a first start that fails quotes etcd, and leaves no store', async () => {

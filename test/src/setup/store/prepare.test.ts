@@ -20,9 +20,9 @@ test('one command installs all that is missing', () => {
 
 test('the data of a further member are not replaced', async () => {
   const directory = temporaryDirectory()
-  mkdirSync(storePaths(directory).data, { recursive: true })
+  mkdirSync(`${storePaths(directory).data}/member/wal`, { recursive: true })
   const plan = { directory, etcd: 'false', addresses: ['192.0.2.1'], port: 1 }
-  await expect(prepareStore(plan)).rejects.toThrow(/data exists without .*store.json$/)
+  await expect(prepareStore(plan)).rejects.toThrow(/wal exists without .*store.json$/)
 })
 
 test.each([

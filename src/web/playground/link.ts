@@ -40,7 +40,10 @@ function readLink(session: Session): void {
   if (text === null || (text === encode(session) && session.linkProblem === undefined)) return
   try {
     const content = decodeLink(text)
-    if (typeof content === 'string') return session.refuseLink(({ playground }) => playground.link[content])
+    if (typeof content === 'string') {
+      session.refuseLink(({ playground }) => playground.link[content])
+      return
+    }
     const { scenario, position } = content
     const large = scenario.actions.findIndex(isLargeAction)
     session.load(scenario, large < 0 ? position : Math.min(position, large))

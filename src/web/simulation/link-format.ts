@@ -17,7 +17,7 @@ export type LinkRefusal = 'tooLong' | 'damaged' | 'otherVersion' | 'badPosition'
 
 /** A valid scenario holds only ASCII, which `btoa` accepts. */
 export function encodeLink({ scenario, position }: LinkContent): string {
-  const number = SIMULATED_EXERCISES.findIndex((name) => name === scenario.setup.exercise) + 1
+  const number = (SIMULATED_EXERCISES as readonly unknown[]).indexOf(scenario.setup.exercise) + 1
   const setup = number === 0 ? scenario.setup : { ...scenario.setup, exercise: number }
   return btoa(JSON.stringify({ version: LINK_VERSION, scenario: { ...scenario, setup }, position }))
     .replaceAll('+', '-')

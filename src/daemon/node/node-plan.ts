@@ -10,7 +10,7 @@ import type { NetworkConfig } from '../../config/network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
 import type { NetworkResources } from '../../model/instances/registry.ts'
 import { type Lease, networkOf, type PodNetworks, tunnelFor } from '../../model/lease/lease.ts'
-import type { NodeSubnets } from '../../model/state/subnet-file.ts'
+import type { NodeSubnets } from '../../model/state/subnet-file-text.ts'
 import type { DataplaneName } from '../../model/status/daemon-status.ts'
 import {
   type LocalNetwork,

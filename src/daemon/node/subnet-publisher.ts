@@ -4,7 +4,7 @@
 import { inOneLine } from '../../base/errors.ts'
 import { type CheckResult, Reconciler } from '../../base/reconciler.ts'
 import { type FileFault, findFileFaults, publishSubnet } from '../../model/state/published-subnet.ts'
-import type { SubnetFile } from '../../model/state/subnet-file.ts'
+import type { SubnetFile } from '../../model/state/subnet-file-text.ts'
 import { type Condition, condition } from '../../model/status/conditions.ts'
 import type { LocalNode } from '../backend/node.ts'
 import type { AgentOptions } from './agent-options.ts'

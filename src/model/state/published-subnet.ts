@@ -5,14 +5,8 @@ import { statSync } from 'node:fs'
 import { holdsAlready, writeFileAtomically, writingProblem } from '../../base/atomic-file.ts'
 import { fileProblem, kindAt, readOwnFile, removeOwnFile } from '../../base/own-file.ts'
 import { dockerOptions } from './docker-options.ts'
-import {
-  formatSubnetFile,
-  type KnownSubnets,
-  removeStaleSubnetFile,
-  type SubnetFile,
-  unwritable,
-  writeSubnetFile,
-} from './subnet-file.ts'
+import { type KnownSubnets, removeStaleSubnetFile, unwritable, writeSubnetFile } from './subnet-file.ts'
+import { formatSubnetFile, type SubnetFile } from './subnet-file-text.ts'
 
 export interface PublishedFiles {
   readonly subnetFile: string

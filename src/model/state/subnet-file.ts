@@ -3,8 +3,6 @@
 
 import { rmSync, statSync } from 'node:fs'
 import {
-  formatAddress,
-  formatPrefix,
   type Ipv4Prefix,
   type Ipv6Prefix,
   type Prefix,
@@ -16,24 +14,16 @@ import { holdsAlready, writeFileAtomically } from '../../base/atomic-file.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { InputTooLargeError, refusePastLimit } from '../../base/input-limits.ts'
 import { fileProblem, readOwnFile } from '../../base/own-file.ts'
-
-/** The subnets of a node. */
-export interface NodeSubnets {
-  /** Both `null` where IPv4 is off. */
-  readonly network: Ipv4Prefix | null
-  readonly subnet: Ipv4Prefix | null
-  /** Both `null` where IPv6 is off. */
-  readonly ipv6Network: Ipv6Prefix | null
-  readonly ipv6Subnet: Ipv6Prefix | null
-}
+import {
+  formatSubnetFile,
+  type NodeSubnets,
+  type SubnetFile,
+  SUBNET_FIELDS,
+  SUBNET_VARIABLES,
+} from './subnet-file-text.ts'
 
 /** Known values of a node: an absent entry is not known yet, and `null` is known not to exist. */
 export type KnownSubnets = Partial<NodeSubnets>
-
-export interface SubnetFile extends NodeSubnets {
-  readonly mtuBytes: number
-  readonly ipMasq: boolean
-}
 
 /** What a file says. Entries that are not prefixes are skipped. */
 export interface ReadSubnets {
@@ -43,30 +33,6 @@ export interface ReadSubnets {
   readonly subnet: Ipv4Prefix | null
   readonly ipv6Network: readonly Ipv6Prefix[]
   readonly ipv6Subnet: Ipv6Prefix | null
-}
-
-/** In the order of their lines. */
-const VARIABLES = {
-  network: 'FLANNEL_NETWORK',
-  subnet: 'FLANNEL_SUBNET',
-  ipv6Network: 'FLANNEL_IPV6_NETWORK',
-  ipv6Subnet: 'FLANNEL_IPV6_SUBNET',
-} as const
-const NAMES = Object.keys(VARIABLES) as (keyof NodeSubnets)[]
-
-/** The file's text. `FLANNEL_SUBNET` and `FLANNEL_IPV6_SUBNET` are first host addresses: the bridge's own. */
-export function formatSubnetFile(file: SubnetFile): string {
-  const lines = NAMES.flatMap((name) => {
-    const prefix = file[name]
-    if (prefix === null) return []
-    const isSubnet = name === 'subnet' || name === 'ipv6Subnet'
-    return [`${VARIABLES[name]}=${isSubnet ? formatFirstHost(prefix) : formatPrefix(prefix)}`]
-  })
-  return [...lines, `FLANNEL_MTU=${file.mtuBytes}`, `FLANNEL_IPMASQ=${file.ipMasq}`, ''].join('\n')
-}
-
-function formatFirstHost({ address, length }: Prefix): string {
-  return `${formatAddress(typeof address === 'number' ? address + 1 : address + 1n)}/${length}`
 }
 
 /**
@@ -111,10 +77,10 @@ export function parseSubnetFile(text: string): ReadSubnets {
     if (!(error instanceof InputTooLargeError)) throw error
   }
   return {
-    network: prefixesIn(values.get(VARIABLES.network), parsePrefix),
-    subnet: onlyPrefix(values.get(VARIABLES.subnet), parsePrefix),
-    ipv6Network: prefixesIn(values.get(VARIABLES.ipv6Network), parseIpv6Prefix),
-    ipv6Subnet: onlyPrefix(values.get(VARIABLES.ipv6Subnet), parseIpv6Prefix),
+    network: prefixesIn(values.get(SUBNET_VARIABLES.network), parsePrefix),
+    subnet: onlyPrefix(values.get(SUBNET_VARIABLES.subnet), parsePrefix),
+    ipv6Network: prefixesIn(values.get(SUBNET_VARIABLES.ipv6Network), parseIpv6Prefix),
+    ipv6Subnet: onlyPrefix(values.get(SUBNET_VARIABLES.ipv6Subnet), parseIpv6Prefix),
   }
 }
 
@@ -125,7 +91,7 @@ export function parseSubnetFile(text: string): ReadSubnets {
 export function removeStaleSubnetFile(path: string, known: KnownSubnets): boolean {
   const remembered = readSubnetFile(path)
   if (remembered === null) return false
-  if (NAMES.every((name) => agrees([remembered[name] ?? []].flat(), known[name]))) return false
+  if (SUBNET_FIELDS.every((name) => agrees([remembered[name] ?? []].flat(), known[name]))) return false
   rmSync(path, { force: true })
   return true
 }

@@ -103,7 +103,7 @@ function Underlay({ layout: { links, router, store, others }, lighting }: { layo
         const { name, ...rect } = link
         return (
           <g key={name} class="map-link" data-state={lighting(link).state}>
-            <rect {...rect} rx={rect.height / 2} />
+            <rect class="map-face" {...rect} rx={rect.height / 2} />
             <Label
               x={rect.x + 11}
               y={rect.y + 15}

@@ -157,14 +157,14 @@ export function Box({ rect, kind, title, detail, tables = [], state, place, onCl
   return (
     // biome-ignore lint/a11y/noStaticElementInteractions: a shortcut for the pointer; the slider reaches the same stops
     <g class="map-box" data-kind={kind} data-state={state} onClick={onClick}>
-      <rect {...rect} rx="7" />
+      <rect class="map-face" {...rect} rx="7" />
       <Label kind="map-title" {...at} y={rect.y + 15.5} room={room - tables.length * TABLE_WIDTH} text={title} />
       <Label {...at} y={rect.y + 32} room={room} text={detail} />
       {tables.map((table, index) => {
         const x = rect.x + rect.width - 2 - (tables.length - index) * TABLE_WIDTH
         return (
           <g key={table} class="map-table" data-lit={place === table}>
-            <rect x={x} y={rect.y + 4} width={TABLE_WIDTH - 2} height="14" rx="4" />
+            <rect class="map-face" x={x} y={rect.y + 4} width={TABLE_WIDTH - 2} height="14" rx="4" />
             <text x={x + TABLE_WIDTH / 2 - 1} y={rect.y + 14.5}>
               {table.toUpperCase()}
             </text>

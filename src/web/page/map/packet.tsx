@@ -69,7 +69,7 @@ function Block({ shown, x, isGone }: { shown: ShownHeader; x: number; isGone: bo
   const change = isGone ? 'gone' : shown.isAdded ? 'added' : isChanged ? 'changed' : undefined
   return (
     <g class="map-block" data-tone={shown.tone} data-change={change} style={{ transform: `translateX(${x}px)` }}>
-      <rect y={-HEIGHT / 2} width={width} height={HEIGHT} rx="3" />
+      <rect class="map-face" y={-HEIGHT / 2} width={width} height={HEIGHT} rx="3" />
       <text x={width / 2} y="3.5">
         {label}
       </text>

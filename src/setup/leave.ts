@@ -40,7 +40,8 @@ export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
     ]
     if (!(await request.agrees(`This will ${parts.join(', and ')}. Go on?`))) return 'declined'
     for (const line of options === null ? [] : await removeContainerNetworks(options)) request.report.changed(line)
-    const context = { ...request, services: record?.kind.manager === 'systemd' ? new Systemd() : new Foreground() }
+    const services = record?.kind.manager === 'systemd' ? new Systemd() : new Foreground()
+    const context = { ...request, deletesStore, services }
     await record?.undo('all', async (change) => (change.kind === 'store' ? undefined : undoChange(change, context)))
     if (deletesStore) await undoChange({ kind: 'store', target: STORE_DIRECTORY }, context)
     else if (hasStore(STORE_DIRECTORY)) {

@@ -49,13 +49,21 @@ export async function otherNodes(options: RunOptions): Promise<string[]> {
   return leases.filter((lease) => own === undefined || !sameHolder(lease, own)).map(holderOf)
 }
 
-/** @param netfilter the result of `readBuiltIns` before the first start */
-export async function removeNode(options: RunOptions, netfilter: readonly string[] | null, report: Report) {
+interface NodeRemoval {
+  /** The result of `readBuiltIns` before the first start. */
+  readonly netfilter: readonly string[] | null
+  readonly deletesStore: boolean
+}
+
+export async function removeNode(options: RunOptions, { netfilter, deletesStore }: NodeRemoval, report: Report) {
   const { stateDirectory, subnetFile, dockerOptsFile } = options
   // In the foreground a takeover leaves a daemon that is no child of `init` or `join`.
   const successor = identify((await instanceOf(stateDirectory))?.pid ?? 0)
   if (successor !== null && sharesNetwork(successor.pid)) await endProcesses([successor], STOP_LIMIT_MS)
-  await releaseLease(options, report)
+  // A host must be able to leave a network whose store is gone for ever.
+  await releaseLease(options, report.changed).catch((error: Error) => {
+    if (!deletesStore) report.warn(`the lease stays until it expires, within 24 hours: ${error.message}`)
+  })
   const cleanup = {
     stateDirectory,
     subnetFile,
@@ -72,17 +80,13 @@ export async function removeNode(options: RunOptions, netfilter: readonly string
   for (const end = performance.now() + SOCKET_LIMIT_MS; existsSync(socket) && performance.now() < end; ) await pause(20)
 }
 
-/** A host must be able to leave a network whose store is gone for ever, so a failure is a warning. */
-async function releaseLease(options: RunOptions, report: Report): Promise<void> {
+async function releaseLease(options: RunOptions, changed: Report['changed']): Promise<void> {
   const own = new StateDirectory(options.stateDirectory, silentLog).readLease()?.lease
   if (own === undefined) return
-  const release = async (store: LeaseStore) => {
+  await withStore(options, async (store) => {
     const stored = await store.read(own)
     if (stored === null || !sameHolder(stored, own)) return
     await store.release(stored)
-    report.changed(`released the lease of ${subnetsInWords(own)}`)
-  }
-  await withStore(options, release).catch((error: Error) => {
-    report.warn(`the lease of ${subnetsInWords(own)} stays until it expires, within 24 hours: ${error.message}`)
+    changed(`released the lease of ${subnetsInWords(own)}`)
   })
 }

@@ -16,9 +16,12 @@ interface UndoContext {
   readonly services: ServiceManager
   readonly report: Report
   readonly readUnitStart: ReadUnitStart
+  /** True if the store goes too, with the lease in it. Default: false. */
+  readonly deletesStore?: boolean
 }
 
-export async function undoChange(change: Change, { services, report, readUnitStart }: UndoContext): Promise<void> {
+export async function undoChange(change: Change, context: UndoContext): Promise<void> {
+  const { services, report, readUnitStart, deletesStore = false } = context
   const { target } = change
   switch (change.kind) {
     case 'started': {
@@ -31,7 +34,7 @@ export async function undoChange(change: Change, { services, report, readUnitSta
       await new Systemd().disable(target)
       return report.changed(`disabled ${services.label(target)}`)
     case 'node':
-      return removeNode(new NodeOptions(readUnitStart).run, change.netfilter, report)
+      return removeNode(new NodeOptions(readUnitStart).run, { netfilter: change.netfilter, deletesStore }, report)
     case 'setting':
       await restoreSettings(change)
       return report.changed(`restored ${target}`)

@@ -35,7 +35,7 @@ export function initCommand(writers: Writers): CliCommand {
     .example('flannelette init --backend wireguard --iface eth1', 'encrypt the traffic between the hosts')
     .example('flannelette init --etcd-endpoints http://192.0.2.10:2379', 'use your etcd; the same on every host')
     .option('--network <cidr>', 'IPv4 pod network (default: a /16 that overlaps nothing on this host)', parseNetwork)
-    .addOption(new Option('--backend <type>', 'how packets reach other hosts (default: vxlan)').choices(BACKENDS))
+    .addOption(new Option('--backend <type>', 'backend, by default vxlan; wireguard encrypts').choices(BACKENDS))
     .option(
       '--store-port <port>',
       `TCP port of the new etcd, which also uses the next (default: ${DEFAULT_STORE_PORT})`,

@@ -59,7 +59,10 @@ export function writePrivateFile(path: string, content: string): void {
 }
 
 export function writeStoreRecord(directory: string, record: StoreRecord): void {
-  writePrivateFile(storePaths(directory).record, jsonText({ version: RECORD_VERSION, ...record }))
+  // A fixed order of the keys: a repeated `init` must write the same bytes.
+  const { address, port, rootPassword, joinPassword } = record
+  const text = jsonText({ version: RECORD_VERSION, address, port, rootPassword, joinPassword })
+  writePrivateFile(storePaths(directory).record, text)
 }
 
 /** @throws FlanneletteError `usage` without a store, `not-permitted`, `store-unreadable` */

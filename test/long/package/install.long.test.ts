@@ -124,6 +124,27 @@ test('the demo runs from the .deb, on a machine without Node and iperf3', async 
   expect(await machine.run('flannelette lab demo --once')).toMatch(/iperf3 is missing.*delivered on host3/s)
 })
 
+test('without a packaged unit init writes one, also for a program in a home directory', async (context) => {
+  if (obstacle() !== null) context.skip(obstacle()!)
+  const { machine } = await machineInNetwork()
+  await machine.run('mkdir -m 700 /home/user; chown 1000 /home/user; tar -xf flannelette-*.tar.gz -C /home/user')
+  const flannelette = '/home/*/flannelette-*/bin/flannelette'
+  const init = `${flannelette} init --etcd-endpoints http://192.0.2.10:2379`
+  const fresh = await machine.inventory()
+
+  await machine.run('echo FLANNELETTE_DOCKER_OPTS_FILE=/proc/options >/etc/default/flannelette')
+  expect(await machine.attempt(init)).toMatchObject({
+    exitCode: 1,
+    stderr: expect.stringMatching(/\/proc\/options.*this host is as it was.*flannelette.service has failed/s),
+  })
+  await machine.run('rm /etc/default/flannelette')
+
+  expect(await machine.run(init)).toContain('This node is ready')
+  expect(await machine.run(`${init} --iface eth0 2>&1`)).toContain('restarted flannelette.service')
+  await machine.run(`systemctl is-enabled flannelette; systemctl reload flannelette; ${flannelette} leave --yes`)
+  expect(await machine.inventory()).toEqual([...fresh, '/run/xtables.lock f 600 0:0'].sort())
+})
+
 test('systemd replaces a daemon that is killed or stopped, and the node forwards again', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
   const { machine, peer } = await machineInNetwork()

@@ -155,7 +155,7 @@ test('a refusal, a failure and Ctrl-C leave the host as it was', async () => {
   await expect.poll(() => host.state()).toBe(before)
 })
 
-test('init refuses a host with flanneld, a busy port, a closed firewall, or several interfaces', async () => {
+test('init refuses a host with flanneld, a busy port, or several interfaces', async () => {
   const [host] = await twoHosts()
   const beside = async (program: string, message: RegExp, isUp: string) => {
     const pid = await host.sh(`${program} >/dev/null 2>&1 & echo $!`)
@@ -171,10 +171,10 @@ test('init refuses a host with flanneld, a busy port, a closed firewall, or seve
   await beside('/run/flanneld 100', /flanneld runs on this host/, 'ps -eo args | grep "^/run/flanneld" || true')
   await beside(`${process.execPath} -e "net.createServer().listen(2479)"`, /TCP port 2479.*--store-port/, 'ss -Hltn')
 
-  await host.sh(`nft 'add table ip wall; add chain ip wall in { type filter hook input priority 0; }
-    add rule ip wall in udp dport 8472 drop'`)
-  await expectRefusal(host, 'init', /--ignore-check firewall-port/)
-  await host.sh(`nft flush ruleset; ip link add lan type veth peer name lan-peer; ip link set lan up
+  const holdUdp = `${process.execPath} -e "dgram.createSocket('udp4').bind(8472)"`
+  await beside(holdUdp, /--ignore-check port-owner.*8472/s, 'ss -Hlun')
+
+  await host.sh(`ip link add lan type veth peer name lan-peer; ip link set lan up
     ip link set lan-peer up; ip address add 198.51.100.2/24 dev lan`)
   await expect.poll(() => host.sh('ip -brief link')).not.toMatch(/DOWN/)
   await expectRefusal(host, 'init', /choose one with --iface: eth0 .*lan/)

@@ -26,7 +26,7 @@ PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.
 CACHE=/var/cache/flannelette-test
 # What docs/containers.md installs, and the program of its image.
-CONTAINER_HOST_PACKAGES='podman netavark aardvark-dns iptables nftables etcd-server containernetworking-plugins busybox-static'
+CONTAINER_HOST_PACKAGES='podman netavark aardvark-dns iptables nftables etcd-server openssl containernetworking-plugins busybox-static'
 KUBERNETES='kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm'
 NODE_VERSIONS='20 22 24 26'
 # Referees for the clients of AWS and GCE: test/support/cloud-referees/python.ts.

@@ -51,7 +51,7 @@ async function stateOf(host: CleanMachine): Promise<string[]> {
     find /etc -type f -exec md5sum {} +; find /etc ! -type f; find /run /var/lib -xdev -path '*flannel*'
     systemctl list-units --no-legend 'flannel*'; pgrep -x node || true
     ip -brief link; ip -4 route show table all; ip rule; cat /proc/sys/net/ipv4/ip_forward
-    nft list ruleset 2>&1 | grep -iE 'flannel|10\\.244' || true`)
+    nft list ruleset 2>&1 | sed 's/counter packets [0-9]* bytes [0-9]*//' | grep -iE 'flannel|10\\.244' || true`)
   return linesOf(text)
     .filter((line) => !/\/etc\/(containers|cni)\b/.test(line))
     .map((line) => line.replace(/^eth0@\S+/, 'eth0'))
@@ -127,7 +127,7 @@ test('containers of two hosts see each other, also after reboots, until the host
     // httpd ignores SIGTERM as process 1, and the shutdown would wait for it.
     await host.run('podman stop --time 0 web')
     await host.reboot(() => lan.connect(index + 1))
-    await host.run('systemctl is-active flannelette podman-restart')
+    await host.run('systemctl is-active flannelette; systemctl is-active podman-restart')
     await expectTrueAddresses(first, second)
   }
 
@@ -144,7 +144,7 @@ test('containers of two hosts see each other, also after reboots, until the host
     exitCode: 1,
     stderr: expect.stringContaining('containers use it: web'),
   })
-  expect(await stateOf(second)).toEqual(busy)
+  expect.soft(await stateOf(second)).toEqual(busy)
   await second.run(
     'podman rm --force --time 0 web; ip netns add green; flannelette attach green; flannelette leave --yes',
   )

@@ -56,7 +56,7 @@ export class Switch {
 
   /** Boots a host to its default target. Commands run in `shared`. */
   async boot(number: number, root: string, shared: string): Promise<CleanMachine> {
-    const machine = await CleanMachine.boot(this.connect(number), shared, { root, target: 'multi-user.target' })
+    const machine = await CleanMachine.boot(this.connect(number), shared, { root, target: 'default.target' })
     await machine.run(`echo host${number} >/etc/hostname; hostname host${number}\n${PREPARE}`)
     return machine
   }

@@ -109,7 +109,8 @@ test('separate commands use the lab, and down ends all that runs in it', async (
 
 test('root and two users each have a lab of one name, and a lab outlives the other one of its user', async () => {
   const tmp = sharedTmp()
-  const [ada, grace] = [user({ tmp }), user({ tmp, uid: NOBODY - 1 })]
+  const ada = user({ tmp })
+  const grace = user({ tmp, uid: NOBODY - 1 })
   downAtEnd('second')
   const ofRoot = await Lab.up({ name: 'second', hosts: 1, pods: 1 })
   expect((await ada.json('lab status --name second')).hosts).toHaveLength(1)

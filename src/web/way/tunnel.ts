@@ -50,7 +50,7 @@ function wrap(trail: Trail, end: TunnelEnd, fields: Partial<Envelope> & Pick<Env
   // One WireGuard device may send over both families.
   const nic = deviceWithRole(host, 'nic')
   const source = [local, ...(nic ? addressesOf(nic) : [])].find((one) => familyOf(one) === familyOf(fields.destination))
-  // VXLAN chooses its source port by a hash of the flow, so only a trace tells it.
+  // A VTEP or an engine chooses its source port by a hash of the flow, so only a trace tells it.
   const arrival = [...trail.unusedTraces].find(({ direction }) => direction === 'inbound')
   const envelope = {
     source: source ?? local,
@@ -60,7 +60,7 @@ function wrap(trail: Trail, end: TunnelEnd, fields: Partial<Envelope> & Pick<Env
     sourceMac: mac,
     destinationMac: null,
     ...fields,
-    sourcePort: fields.sourcePort || arrival?.peer?.port || (encapsulation === 'vxlan' ? null : port),
+    sourcePort: fields.sourcePort || arrival?.peer?.port || (encapsulation === 'wireguard' ? port : null),
   }
   trail.link = null
   trail.tunnelled = encapsulated(trail.packet, encapsulation, envelope, device.mtuBytes)

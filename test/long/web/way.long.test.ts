@@ -67,15 +67,13 @@ async function capturePing(lab: Lab, network: Network, to: string, family: IpFam
   }
 }
 
-/** Returns the headers that the stops claim for each device. Only a source port of VXLAN may be unknown. */
+/** Returns the headers that the stops claim for each device. Only a source port may be unknown. */
 function claimsOf(stops: readonly Stop[]) {
   const claims = new Map<string, object[][]>()
   for (const { place, host, pod, device, headers } of stops.filter((stop) => stop.device !== null)) {
     const point = `${place === 'pod' ? pod : host} ${device}`
-    const fields = headers.map(({ part, ...header }, index) =>
-      header.layer === 'udp' && header.sourcePort === null && headers[index + 1]?.layer === 'vxlan'
-        ? { ...header, sourcePort: expect.any(Number) }
-        : header,
+    const fields = headers.map(({ part, ...header }) =>
+      header.layer === 'udp' && header.sourcePort === null ? { ...header, sourcePort: expect.any(Number) } : header,
     )
     claims.set(point, [...(claims.get(point) ?? []), fields])
   }
@@ -86,7 +84,8 @@ function claimsOf(stops: readonly Stop[]) {
 function outline({ network, ways }: Trip): unknown {
   const names = new Map<unknown, string>()
   for (const { name, devices } of stacksOf(network)) {
-    for (const { role, mac, tunnel, addresses, name: device } of devices) {
+    // A bridge takes the MAC of one of its ports, which is in no frame.
+    for (const { role, mac, tunnel, addresses, name: device } of devices.filter((one) => one.role !== 'veth')) {
       if ((tunnel?.mac ?? mac) !== null) names.set(tunnel?.mac ?? mac, `MAC of ${name} ${device}`)
       if (role === 'nic' && !name.startsWith('pod'))
         names.set(addresses[0]!.split('/')[0], `address of ${name} ${device}`)

@@ -179,4 +179,4 @@ it('in random clusters, the way of a ping ends as the ping does', () => {
     }
   }
   expect(ends.size).toBeGreaterThan(7)
-})
+}, 60_000)

@@ -41,8 +41,8 @@ async function openTraces(lab: string, signal: AbortSignal) {
 }
 
 /**
- * Returns the first ping and the first TCP segment of each direction that were dropped, lost or damaged. If there is none,
- * the fault lies on a host that is not traced: then it returns the last that is seen of the failed pairs of pods.
+ * Returns the smallest ping and TCP segment of each direction that were dropped, lost or damaged. If there is none, the
+ * fault lies on a host that is not traced: then it returns the last that is seen of the failed pairs of pods.
  */
 export function failedPackets(
   { journeys, names }: Recording,
@@ -56,6 +56,9 @@ export function failedPackets(
   })
   const harmed = probes.filter(({ journey }) => hasFailed(journey) || isDamaged(journey))
   const shown = harmed.length > 0 ? harmed : probes.filter(({ isOfFailedPair }) => isOfFailedPair)
-  const firsts = new Map(shown.toReversed().map(({ key, journey }) => [key, journey]))
-  return [...firsts.keys()].sort().map((key) => firsts.get(key)!)
+  // A large ping in place of a small one would suggest that size matters.
+  const bytesOf = ({ traces }: Journey) => traces[0].inner?.length ?? 0
+  const bySize = shown.toSorted((a, b) => bytesOf(a.journey) - bytesOf(b.journey))
+  const smallest = new Map(bySize.toReversed().map(({ key, journey }) => [key, journey]))
+  return [...smallest.keys()].sort().map((key) => smallest.get(key)!)
 }

@@ -27,6 +27,8 @@ export interface HostState {
   readonly members: readonly [own: MemberState, first: MemberState, second: MemberState]
   /** The underlay towards each other host, by its name. */
   readonly links: Map<string, LinkSettings>
+  /** In an exercise the tunnel device is shown as `flannel.N`: its real name has the VNI. */
+  readonly hidesVni: boolean
   settings: HostSettings
   /** As the store holds it; `null` after its expiry. */
   lease: Lease | null
@@ -92,6 +94,7 @@ export function initialState({ setup, seed }: Pick<Scenario, 'setup' | 'seed'>):
       // Without a tunnel device, the host has only the address of its bridge.
       members: [member(name, dataplane === 'routes' ? 1 : 0), member(`pod${number}.1`, 2), member(`pod${number}.2`, 3)],
       links: new Map(numbers.filter((peer) => peer !== number).map((peer) => [`host${peer}`, HEALTHY_LINK])),
+      hidesVni: setup.exercise !== undefined,
       settings: { mtuBytes, vni: 1, port: PORTS[encapsulation], sourceCheck: 'strict', mac: drawMac(draw, number) },
       lease: null,
     }

@@ -224,10 +224,11 @@ export function sourceCheckOf({ dataplane, settings }: HostState): SourceCheckMo
 }
 
 /** Means nothing with host-gw, where no engine starts. */
-function nodeOf({ name, encapsulation, underlayAddress, settings: { vni, mac, port } }: HostState): TracedNode {
+function nodeOf({ name, encapsulation, underlayAddress, hidesVni, settings }: HostState): TracedNode {
+  const { vni, mac, port } = settings
   const tunnel =
     encapsulation === 'vxlan'
-      ? { encapsulation, device: `flannel.${vni}`, vni, mac }
+      ? { encapsulation, device: `flannel.${hidesVni ? 'N' : vni}`, vni, mac }
       : { encapsulation: 'udp' as const, device: 'flannel0', vni: 0, mac: formatMac(0) }
   const underlay = { underlayAddress: formatIpv4(underlayAddress), underlayInterface: 'eth0', port }
   return { name, ...tunnel, ...underlay, ipv6Tunnel: null }

@@ -32,7 +32,7 @@ const SYMPTOMS: Record<ExerciseName, [typeof NOTHING, 'host' | 'peer' | 'peerPod
 
 /** What a failed check says of the packets. */
 const PACKETS: Record<ExerciseName, RegExp> = {
-  port: /echo reply.*\n.*lost between/,
+  port: /ICMP echo.* 84 bytes.*\n.*lost between/,
   lease: /dropped on host\d: no-route/,
   vni: /dropped on host\d: vni-unknown/,
   mac: /dropped on host\d: inner-destination-mac/,

@@ -34,7 +34,7 @@ export const journey: Translation<typeof english.journey> = {
   steps: '处理步骤',
   thisStep: '当前步骤',
   step: '步骤',
-  position: (index, count) => `第 ${index} 步，共 ${count} 步`,
+  position: (index, count) => `${index}/${count}`,
   absences: {
     sender: '没有看到步骤：这台宿主机未被跟踪，或者这是重复的数据报',
     receiver: '没有看到步骤：这台宿主机未被跟踪，或者数据包还在途中',

@@ -28,6 +28,11 @@ it('does not accept a disabled source check for a spoofed source', () => {
   expect(simulation.check().passed).toBe(false)
 })
 
+it('does not name the hidden VNI in a device', () => {
+  const { hosts } = new Simulation(exerciseScenario('vni', 1)).network()
+  expect(new Set(JSON.stringify(hosts).match(/flannel\.\w+/g))).toEqual(new Set(['flannel.N']))
+})
+
 it('does not list the hidden VNI when the learner changes another one', () => {
   const simulation = new Simulation(exerciseScenario('vni', 1))
   for (const host of ['host1', 'host2']) {

@@ -4,7 +4,7 @@ import { hasFailed, isDamaged, type Journey } from '../../../tools/trace/journey
 import { isoMicroseconds } from '../../../tools/trace/journey/json-lines.ts'
 import type { AddressNames } from '../../../tools/trace/packet-trace.ts'
 import { journeyTitle, journeyVerdictText } from '../../../tools/trace/view/journey-text.ts'
-import { useTexts } from '../language.tsx'
+import { Reported, useTexts } from '../language.tsx'
 
 interface ListProps {
   readonly names: AddressNames
@@ -47,7 +47,9 @@ function PacketRow({ journey, names, shown, onChoose }: ListProps & { journey: J
     <label>
       <input type="radio" name="packet" checked={journey === shown} onClick={() => onChoose(journey)} />
       <time class="dim">{time.slice(11, 23)}Z</time>
-      <span>{title}</span>
+      <span>
+        <Reported text={title} />
+      </span>
       <EndMark journey={journey} names={names} />
     </label>
   )

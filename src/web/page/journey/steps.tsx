@@ -19,7 +19,7 @@ import { stepTitle } from '../../../tools/trace/view/step-text.ts'
 import type { Texts } from '../../texts/languages.ts'
 import { wordFor } from '../../texts/translation.ts'
 import { useKeys } from '../hooks.ts'
-import { useTexts } from '../language.tsx'
+import { Reported, useTexts } from '../language.tsx'
 import { PacketBytes } from './packet-bytes.tsx'
 import { EndMark, journeyKey } from './packet-list.tsx'
 
@@ -59,7 +59,9 @@ export function Steps({ journey, names, startAt, onStep }: JourneyProps & StepsO
   return (
     <section class="journey-steps" aria-label={texts.journey.steps}>
       <div class="journey-title">
-        <h3>{journeyTitle(journey, names, engine.trace)}</h3>
+        <h3>
+          <Reported text={journeyTitle(journey, names, engine.trace)} />
+        </h3>
         <EndMark journey={journey} names={names} />
       </div>
       <Lanes journey={journey} names={names} {...position} />

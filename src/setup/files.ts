@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 import { writeFileAtomically } from '../base/atomic-file.ts'
 import { missingDirectories } from '../base/directories.ts'
 import { readOwnBytes, removeOwnFile } from '../base/own-file.ts'
-import { type Change, type SetupRecord, setupError } from './record.ts'
+import { type HostChange, type SetupRecord, setupError } from './record.ts'
 
 const BEGIN = '# BEGIN flannelette: written by `init` or `join`, removed by `leave`'
 const END = '# END flannelette'
@@ -30,7 +30,7 @@ export function putFile(record: SetupRecord, target: string, text: string, mode 
   return true
 }
 
-export function restoreFile({ target, previous }: Change & { kind: 'file' }): void {
+export function restoreFile({ target, previous }: HostChange & { kind: 'file' }): void {
   if (previous === null) removeOwnFile(target)
   else replaceFile(target, previous.text, previous.mode)
 }
@@ -55,7 +55,7 @@ export function putBlock(record: SetupRecord, path: string, lines: string): bool
 }
 
 /** What the operator has written outside the block in the meantime stays. */
-export function restoreBlock({ target, previous, mode }: Change & { kind: 'block' }): void {
+export function restoreBlock({ target, previous, mode }: HostChange & { kind: 'block' }): void {
   const file = readWithMode(target)
   if (file === null) return
   const text = withBlock(file.text, previous, target)

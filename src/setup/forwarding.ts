@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { writeSetting } from '../host/sysctl.ts'
 import { putFile } from './files.ts'
-import type { Change, SetupRecord } from './record.ts'
+import type { HostChange, SetupRecord } from './record.ts'
 
 /** Of the files that set a value the last in the order of names counts, and Debian's 99-sysctl.conf may set 0. */
 const BOOT_FILE = '/etc/sysctl.d/99-zz-flannelette.conf'
@@ -32,14 +32,14 @@ export async function enableForwarding(record: SetupRecord, changed: (what: stri
 }
 
 /** Returns the settings of doctor as they will be after `enableForwarding`. */
-export function withForwarding(settings: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
+export function onceForwarding(settings: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   if (settings.get(SWITCH) !== '0') return settings
   const isSwitched = (path: string) => path === SWITCH || /^net\/ipv4\/conf\/.*\/forwarding$/.test(path)
   return new Map([...settings].map(([path, value]) => [path, isSwitched(path) ? '1' : value]))
 }
 
 /** Leaves out devices that are gone. */
-export async function restoreSettings({ previous }: Change & { kind: 'setting' }): Promise<void> {
+export async function restoreSettings({ previous }: HostChange & { kind: 'setting' }): Promise<void> {
   for (const [path, value] of Object.entries(previous)) {
     if (existsSync(`/proc/sys/${path}`) && readSetting(path) !== value) await writeSetting(path, value)
   }

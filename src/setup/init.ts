@@ -23,7 +23,7 @@ import { provisionStore } from './store/provision.ts'
 import { preferOnlyInterface, readInterfaces } from './underlay.ts'
 
 /** What is not given is chosen for a new network, and taken as it is from an existing one. */
-export interface InitRequest extends SetupRequest {
+interface InitRequest extends SetupRequest {
   /** An IPv4 prefix in its usual form. */
   readonly network: string | undefined
   readonly backend: string | undefined

@@ -22,7 +22,7 @@ interface LeaveRequest {
   readonly readUnitStart: ReadUnitStart
 }
 
-export type LeaveOutcome = 'left' | 'declined' | 'nothing-to-do'
+type LeaveOutcome = 'left' | 'declined' | 'nothing-to-do'
 
 export function leaveNetwork(request: LeaveRequest): Promise<LeaveOutcome> {
   return exclusively(async () => {

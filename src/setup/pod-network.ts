@@ -6,7 +6,7 @@ import { type LinkInfo, type RouteInfo, showJson } from '../host/ip.ts'
 import { parseDestination } from '../host/routes/network-overlap.ts'
 import { setupError } from './record.ts'
 
-export interface UsedPrefix {
+interface UsedPrefix {
   readonly prefix: Prefix
   /** Such as `the route 10.8.0.0/16 dev tun0`. */
   readonly user: string

@@ -14,7 +14,7 @@ import { sharesNetwork } from '../host/process.ts'
 import { instanceOf } from '../model/instances/registry.ts'
 import { examine } from '../tools/doctor/checks/all.ts'
 import { gatherFacts } from '../tools/doctor/gather.ts'
-import { withForwarding } from './forwarding.ts'
+import { onceForwarding } from './forwarding.ts'
 import { findOverlap, readUsedPrefixes } from './pod-network.ts'
 import { setupError } from './record.ts'
 import { NODE_SERVICE, type ServiceManager } from './services/service.ts'
@@ -93,7 +93,7 @@ export async function checkHost({ options, rawConfig, ignored, warn }: HostCheck
     preflight: true,
     readNextStart: async () => start,
   })
-  const findings = examine({ ...facts, settings: withForwarding(facts.settings) }, { preflight: true })
+  const findings = examine({ ...facts, settings: onceForwarding(facts.settings) }, { preflight: true })
   const fatal = findings.find(({ severity, check }) => severity === 'error' && !ignored.includes(check))
   for (const finding of findings) {
     const isProblem = finding.severity === 'error' || finding.severity === 'warning'

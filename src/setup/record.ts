@@ -10,14 +10,14 @@ import { kindAt, readOwnFile, removeOwnFile } from '../base/own-file.ts'
 import { jsonText, sanitize } from '../base/text.ts'
 
 export const SETUP_DIRECTORY = '/etc/flannelette'
-export const RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
+const RECORD_FILE = `${SETUP_DIRECTORY}/setup.json`
 const LOCK_FILE = '/run/flannelette-setup.lock'
 
 /** See docs/formats.md. */
 const RECORD_VERSION = 1
 
 /** `target` is a path, the name of a service, or a setting. */
-export type Change = { readonly target: string } & (
+export type HostChange = { readonly target: string } & (
   | { readonly kind: 'directory' | 'store' | 'enabled' | 'started' }
   /** `previous` has the bytes as Latin-1; `null` if there was no file. */
   | { readonly kind: 'file'; readonly previous: { readonly text: string; readonly mode: number } | null }
@@ -30,7 +30,7 @@ export type Change = { readonly target: string } & (
 )
 
 /** The fields that each kind has besides its target. */
-const FIELDS: Readonly<Record<Change['kind'], readonly string[]>> = {
+const FIELDS: Readonly<Record<HostChange['kind'], readonly string[]>> = {
   directory: [],
   store: [],
   enabled: [],
@@ -52,12 +52,12 @@ export interface SetupKind {
 export class SetupRecord {
   readonly kind: SetupKind
   readonly #path: string
-  #changes: Change[]
+  #changes: HostChange[]
   /** The number of changes that earlier commands have made. */
   #earlier: number
 
   /** Writes nothing before the first change. */
-  constructor(kind: SetupKind, path = RECORD_FILE, changes: readonly Change[] = []) {
+  constructor(kind: SetupKind, path = RECORD_FILE, changes: readonly HostChange[] = []) {
     this.kind = kind
     this.#path = path
     this.#changes = [...changes]
@@ -86,26 +86,26 @@ export class SetupRecord {
     return this.#changes.length > this.#earlier
   }
 
-  has(kind: Change['kind']): boolean {
+  has(kind: HostChange['kind']): boolean {
     return this.#changes.some((change) => change.kind === kind)
   }
 
   /** Call it before the change is made. */
-  add(change: Change): void {
+  add(change: HostChange): void {
     this.#store([...this.#changes, change])
   }
 
   /** Ends a command that has succeeded. Of several changes of one target the first has the state to restore. */
   commit(): void {
     if (!this.hasNewChanges) return
-    const firstOf = ({ kind, target }: Change) =>
+    const firstOf = ({ kind, target }: HostChange) =>
       this.#changes.find((one) => one.kind === kind && one.target === target)
     this.#store(this.#changes.filter((change) => firstOf(change) === change))
     this.#earlier = this.#changes.length
   }
 
   /** Undoes changes, the last one first. If `undo` fails, that change and those before it stay in the record. */
-  async undo(which: 'new' | 'all', undo: (change: Change) => Promise<void>): Promise<void> {
+  async undo(which: 'new' | 'all', undo: (change: HostChange) => Promise<void>): Promise<void> {
     while (this.#changes.length > (which === 'new' ? this.#earlier : 0)) {
       await undo(this.#changes.at(-1)!)
       this.#changes.pop()
@@ -118,7 +118,7 @@ export class SetupRecord {
     }
   }
 
-  #store(changes: Change[]): void {
+  #store(changes: HostChange[]): void {
     if (changes.length > 0) {
       const text = jsonText({ version: RECORD_VERSION, ...this.kind, changes })
       writeFileAtomically(this.#path, text, { mode: 0o600, durable: true })
@@ -130,7 +130,7 @@ export class SetupRecord {
   }
 }
 
-function isChange(value: unknown): value is Change {
+function isChange(value: unknown): value is HostChange {
   if (!isJsonObject(value) || typeof value.target !== 'string') return false
   return Object.entries(FIELDS).some(([kind, fields]) => kind === value.kind && fields.every((name) => name in value))
 }

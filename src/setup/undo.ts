@@ -6,7 +6,7 @@ import { restoreBlock, restoreFile } from './files.ts'
 import { restoreSettings } from './forwarding.ts'
 import { NodeOptions, type ReadUnitStart } from './node-options.ts'
 import { removeNode } from './node-removal.ts'
-import type { Change } from './record.ts'
+import type { HostChange } from './record.ts'
 import type { Report } from './report.ts'
 import type { ServiceManager } from './services/service.ts'
 import { Systemd } from './services/systemd.ts'
@@ -20,7 +20,7 @@ interface UndoContext {
   readonly deletesStore?: boolean
 }
 
-export async function undoChange(change: Change, context: UndoContext): Promise<void> {
+export async function undoChange(change: HostChange, context: UndoContext): Promise<void> {
   const { services, report, readUnitStart, deletesStore = false } = context
   const { target } = change
   switch (change.kind) {

@@ -127,7 +127,7 @@ test('the demo runs from the .deb, on a machine without Node and iperf3', async 
 test('without a packaged unit init writes one, also for a program in a home directory', async (context) => {
   if (obstacle() !== null) context.skip(obstacle()!)
   const { machine } = await machineInNetwork()
-  await machine.run('mkdir -m 700 /home/user; chown 1000 /home/user; tar -xf flannelette-*.tar.gz -C /home/user')
+  await machine.run('home=$(mktemp -dp /home); tar -xf flannelette-*.tar.gz -C $home; chown 1000 $home')
   const flannelette = '/home/*/flannelette-*/bin/flannelette'
   const init = `${flannelette} init --etcd-endpoints http://192.0.2.10:2379`
   const fresh = await machine.inventory()

@@ -2,21 +2,21 @@
 import { existsSync, statSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
-import { type Change, SetupRecord } from '../../../src/setup/record.ts'
+import { type HostChange, SetupRecord } from '../../../src/setup/record.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 
 const KIND = { role: 'joined', manager: 'systemd' } as const
-const file = (target: string, text: string): Change => ({ kind: 'file', target, previous: { text, mode: 0o644 } })
+const file = (target: string, text: string): HostChange => ({ kind: 'file', target, previous: { text, mode: 0o644 } })
 
-function stored(...changes: Change[]): string {
+function stored(...changes: HostChange[]): string {
   const path = `${temporaryDirectory()}/etc/setup.json`
   const record = new SetupRecord(KIND, path)
   for (const change of changes) record.add(change)
   return path
 }
 
-async function undone(record: SetupRecord, which: 'new' | 'all'): Promise<Change[]> {
-  const changes: Change[] = []
+async function undone(record: SetupRecord, which: 'new' | 'all'): Promise<HostChange[]> {
+  const changes: HostChange[] = []
   await record.undo(which, async (change) => void changes.push(change))
   return changes
 }
@@ -48,7 +48,7 @@ test('after a repeated command the record has the first state of each target', a
 
 test('a change that cannot be undone stays, with those before it', async () => {
   const path = stored(file('a', '1'), file('b', '2'), file('c', '3'))
-  const failAtB = async ({ target }: Change) => (target === 'b' ? Promise.reject(new Error('busy')) : undefined)
+  const failAtB = async ({ target }: HostChange) => (target === 'b' ? Promise.reject(new Error('busy')) : undefined)
   await expect(SetupRecord.read(path)!.undo('all', failAtB)).rejects.toThrow('busy')
   expect(await undone(SetupRecord.read(path)!, 'all')).toEqual([file('b', '2'), file('a', '1')])
 })

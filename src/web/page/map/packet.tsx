@@ -53,8 +53,8 @@ export function Packet({ stops, track, index }: { stops: readonly Stop[]; track:
     <g ref={group} class="map-packet" style={{ transform: translation(track[index]!.points.at(-1)!) }}>
       {[...removed.map((one) => block(one, earlier!, true)), ...present.map((one) => block(one, headers, false))]}
       {decision.kind === 'drop' && (
-        <g class="map-cross" transform={`translate(${Math.min(widthOf(headers) / 2 + 6, 78)} -9)`}>
-          <circle r="10" />
+        <g class="map-cross" transform={`translate(${Math.min(widthOf(headers) / 2 + 11, 78)})`}>
+          <circle r="9.5" />
           <path d="M-4-4l8 8m0-8l-8 8" />
         </g>
       )}

@@ -1,7 +1,7 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
 import { commandFor } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
-import { type Decision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
+import { type Death, type Decision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
 import { useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
@@ -10,12 +10,11 @@ import { useHeaderName } from './headers.tsx'
 /** Rows of a table that are shown around the lit one. */
 const MAX_ROWS = 5
 
-/** The table that has no row for a packet that dies at a place. */
-const TABLES: Partial<Record<Stop['place'], Match['table']>> = {
-  route: 'routes',
-  router: 'routes',
-  arp: 'neighbours',
-  fdb: 'fdb',
+/** The table that has no row for a packet, by the cause of its drop. */
+const MISSES: Partial<Record<Death, Match['table']>> = {
+  'no-route': 'routes',
+  unroutable: 'routes',
+  'no-fdb-entry': 'fdb',
 }
 
 export function StopCard({ network, way, index }: { network: Network; way: Way; index: number }) {
@@ -112,24 +111,26 @@ function Changes({ stop, before }: { stop: Stop; before: Stop | undefined }) {
   )
 }
 
-/** The command, and below it the table as `ip` and `bridge` print it. */
+/** The command, and below it the table in the form of `ip` and `bridge`. */
 function Terminal({ network, stop }: { network: Network; stop: Stop }) {
   const { map } = useTexts()
-  const rows = rowsOf(network, stop)
+  const matches = tableAt(network, stop)
+  const sample = stop.match ?? matches[0]
+  const command = sample ? commandFor(sample) : stop.command
+  const rows = [...new Set(matches.map(({ row }) => rowText(row)))]
   const lit = stop.match && rowText(stop.match.row)
   const first = Math.max(0, Math.min(rows.indexOf(lit ?? '') - 2, rows.length - MAX_ROWS))
-  if (stop.command === null && rows.length === 0) return null
+  if (command === null && rows.length === 0) return null
   return (
     <div class="map-terminal">
-      {stop.command !== null && (
+      {command !== null && (
         <div>
-          <span class="map-prompt">{stop.place === 'pod' ? stop.pod : stop.host}#</span> <code>{stop.command}</code>
+          <span class="map-prompt">{stop.place === 'pod' ? stop.pod : stop.host}#</span> <code>{command}</code>
         </div>
       )}
-      {stop.match?.row.holder === 'engine' && network.backend === 'vxlan' && (
+      {sample?.row.holder === 'engine' && network.backend === 'vxlan' && (
         <div class="map-comment">
-          # {map.onKernel}{' '}
-          <code>{commandFor({ ...stop.match, row: { ...stop.match.row, holder: 'kernel' } } as Match)}</code>
+          # {map.onKernel} <code>{commandFor({ ...sample, row: { ...sample.row, holder: 'kernel' } } as Match)}</code>
         </div>
       )}
       {rows.length > 0 && (
@@ -141,16 +142,16 @@ function Terminal({ network, stop }: { network: Network; stop: Stop }) {
             </li>
           ))}
           {first + MAX_ROWS < rows.length && <li>…</li>}
+          {lit === null && <li class="map-miss">✗ {map.noRow}</li>}
         </ul>
       )}
     </div>
   )
 }
 
-/** Returns the table that decides at a stop; empty if none does. */
-function rowsOf({ hosts, router }: Network, { match, place, host, pod, space, decision }: Stop): string[] {
-  const isMiss = decision.kind === 'drop' && (place !== 'engine' || decision.reason === 'no-route')
-  const table = match?.table ?? (isMiss ? TABLES[place === 'engine' ? 'route' : place] : undefined)
+/** Returns the rows of the table that decides at a stop; empty if none does. */
+function tableAt({ hosts, router }: Network, { match, place, host, pod, space, decision }: Stop): Match[] {
+  const table = match?.table ?? (decision.kind === 'drop' ? MISSES[decision.reason] : undefined)
   if (table === undefined) return []
   const owner = hosts.find(({ name }) => name === host)
   const stack = place === 'pod' ? owner?.pods.find(({ name }) => name === pod) : (owner ?? router)
@@ -159,7 +160,7 @@ function rowsOf({ hosts, router }: Network, { match, place, host, pod, space, de
     match === null
       ? (holder === 'engine') === (space === 'userspace')
       : holder === match.row.holder && (table === 'routes' || device === match.row.device)
-  return [...new Set([...rows.filter(isListed), ...(match ? [match.row] : [])].map(rowText))]
+  return [...rows.filter(isListed).map((row) => ({ table, row }) as Match), ...(match ? [match] : [])]
 }
 
 function rowText(row: Match['row']): string {

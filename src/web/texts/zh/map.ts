@@ -45,6 +45,7 @@ export const map: Translation<typeof english> = {
   },
   stopLabel: '当前位置',
   onKernel: '内核态 VTEP 上用：',
+  noRow: '没有匹配的表项',
   rowsLabel: '表项',
   decisions: {
     'pod-gateway': ({ destination, gateway }) =>

@@ -129,7 +129,7 @@ test('a router stops host-gw, and makes DirectRouting choose the tunnel', async 
       }),
     )
   await poll(summary).toEqual(['28 B, 1472, 4', '50 B, 1450, 0', '0 B, 1500, 0'])
-  await page.getByLabel('DirectRouting').check()
+  await page.getByLabel('DirectRouting', { exact: true }).check()
   await poll(summary).toEqual(['28 B, 1472, 4', '0 B, 1450, 0', '0 B, 1500, 0'])
   await page.getByLabel('Router between the hosts').check()
   await page.getByLabel('vxlan in userspace').check()

@@ -1,7 +1,7 @@
 // Reads and drives the map as a user does.
 import type { Locator, Page } from 'playwright-core'
 
-export const stopCard = (page: Page): Locator => page.getByRole('region', { name: 'This stop' })
+export const stopCard = (page: Page): Locator => page.getByRole('region', { name: 'This stop', exact: true })
 export const stopSlider = (page: Page): Locator => page.getByRole('slider', { name: 'Stop', exact: true })
 
 /** Shows each stop in turn, and returns what `read` finds there. */

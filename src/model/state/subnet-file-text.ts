@@ -1,4 +1,4 @@
-// The text of subnet.env, byte for byte as flannel writes it. Needs no module of Node, because the playground shows it too.
+// The text of subnet.env, byte for byte as flannel writes it. The playground shows it, so this needs no Node.
 import { formatAddress, formatPrefix, type Ipv4Prefix, type Ipv6Prefix, type Prefix } from '../../../dataplane/index.ts'
 
 /** The subnets of a node. */

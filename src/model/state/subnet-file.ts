@@ -17,9 +17,9 @@ import { fileProblem, readOwnFile } from '../../base/own-file.ts'
 import {
   formatSubnetFile,
   type NodeSubnets,
-  type SubnetFile,
   SUBNET_FIELDS,
   SUBNET_VARIABLES,
+  type SubnetFile,
 } from './subnet-file-text.ts'
 
 /** Known values of a node: an absent entry is not known yet, and `null` is known not to exist. */

@@ -24,7 +24,8 @@ function Playground({ session }: { session: Session }) {
 
 function ownViews(session: Session) {
   const onExercise = () => {
-    setHash({ view: 'map' })
+    // A link to the exercise must not open the tour at its end.
+    setHash({ view: 'map', stop: '1' })
     startExercise(session, 1)
   }
   return [

@@ -1,7 +1,10 @@
 // Plays the tour and the lease story as a student does. With SCREENSHOTS=FOLDER it saves a picture of every page there.
+import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { CHAPTERS } from '../../../src/web/playground/tour/lease-story.ts'
 import { CHOICES, planTour } from '../../../src/web/playground/tour/tour-stops.ts'
 import { LANGUAGES } from '../../../src/web/texts/languages.ts'
@@ -35,6 +38,12 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
     await tab.resize(size)
     await tab.goto(`${PLAYGROUND_URL}#${hash}`)
   }
+  const expectPictureFirst = async ({ width, height }: typeof PHONE) => {
+    const { y } = await boxOf('.guide-picture')
+    expect(y).toBeGreaterThanOrEqual(0)
+    expect(y).toBeLessThan(height / 4)
+    if (width === PHONE.width) expect((await boxOf('.guide-words')).y).toBeGreaterThan(height / 2)
+  }
   const inspect = async (name: string) => {
     const folder = process.env.SCREENSHOTS
     if (folder !== undefined) {
@@ -56,13 +65,12 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
       const { title, question, answer } = tour.stops(values)[stop.name]
       await expectText('#guide-title').toBe(title)
       await expectText('.guide-choices legend').toContain(question)
-      if (size.width === PHONE.width) {
-        expect((await boxOf('.guide-words')).y - (await boxOf('.guide-picture')).y).toBeGreaterThan(250)
-      }
+      await expectPictureFirst(size)
       await inspect(name(`${index + 1}a`))
       await click('.guide-choices button')
       await expectText('.guide-answer').toContain(answer.replaceAll('`', ''))
       await expectText('.guide-answer strong').toContain(stop.right === CHOICES[0] ? '✓' : '✗')
+      await expectPictureFirst(size)
       await inspect(name(`${index + 1}b`))
       await click('.guide-next')
     }
@@ -85,6 +93,18 @@ describe.each(Object.entries(BROWSERS))('%s', (browser, launch) => {
       )
       await click('.guide-next')
     }
+  })
+
+  // Last, because the tab keeps its lists.
+  test('a request and a console error would have been noticed', async () => {
+    const server = createServer((_, response) => response.end('a page')).listen(0, '127.0.0.1')
+    onTestFinished(() => server.close().closeAllConnections())
+    await once(server, 'listening')
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
+    await tab.goto(url)
+    await tab.evaluate(`console.error('planted')`)
+    await expect.poll(() => tab.requests).toContain(url)
+    await expect.poll(() => tab.complaints).toContain('planted')
   })
 })
 

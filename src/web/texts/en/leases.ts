@@ -19,11 +19,11 @@ export const leases = {
     },
     lease: {
       title: 'Take a subnet',
-      text: `host3 draws one of the free subnets at random: \`${subnet}\`. It writes its lease, but the store accepts that only if no other host has taken the subnet meanwhile.`,
+      text: `host3 draws a free subnet at random: \`${subnet}\`. It writes its lease, but the store accepts that only if no other host has taken the subnet meanwhile.`,
     },
     file: {
       title: 'Write subnet.env',
-      text: 'host3 reads the other leases and fills its tables. Then it writes `subnet.env`. From this file the CNI plugin, which connects new pods, takes their subnet and MTU. No other host has a row for these pods yet.',
+      text: 'host3 reads the other leases and fills its tables. Then it writes `subnet.env`. From this file the CNI plugin, which connects new pods, takes their subnet and MTU. The next page shows what the other hosts do meanwhile.',
     },
     watch: {
       title: 'The watches fire',
@@ -39,7 +39,7 @@ export const leases = {
     },
     expire: {
       title: 'Expire',
-      text: `The store is back, but host3 was switched off. ${lifeHours} hours after its last renewal the store deletes its lease. The watches fire, the three rows go, and the subnet is free again. In Kubernetes a lease is part of the Node, and lasts as long as that.`,
+      text: 'The store is back, but host3 was switched off and renews no more. Its lease runs out, and the store deletes it. The watches fire, the three rows go, and the subnet is free again. In Kubernetes a lease is part of the Node, and lasts as long as that.',
     },
   }),
   picture: {

@@ -33,29 +33,29 @@ export const tour = {
     },
     arp: {
       title: 'The ARP table',
-      setting: `Each host has a subnet for its pods, and one end of the tunnel: the device \`flannel.1\`. On host1, the route to \`${subnet}\` has the next hop \`${nextHop}\`. A frame needs a MAC address.`,
+      setting: `Each host has a subnet for its pods, and one end of the tunnel, or VTEP: the device \`flannel.1\`. On host1, the route to \`${subnet}\` has the next hop \`${nextHop}\`. A frame needs a MAC address.`,
       question: 'Whose MAC does the ARP table give for this next hop?',
       choices: { a: 'That of pod2.1', b: 'That of flannel.1 on host2', c: 'That of eth0 on host2' },
-      answer: `ARP maps the next hop to the MAC of the other end of the tunnel, also called VTEP: \`${nextHop}\` → \`${mac}\`. This MAC goes into the inner Ethernet header. No ARP request was sent: flannel wrote the row in advance.`,
+      answer: `ARP maps the next hop to the MAC of the other end of the tunnel: \`${nextHop}\` → \`${mac}\`. This MAC goes into the inner Ethernet header. No ARP request was sent: flannel wrote the row in advance.`,
     },
     fdb: {
       title: 'The FDB',
       setting:
         'The frame now has the MAC of `flannel.1` on host2. In a switch, the forwarding database (FDB) maps a MAC to a port. The tunnel has an FDB too.',
       question: 'To what does it map this MAC?',
-      choices: { a: 'To the IP address of host2', b: 'To the IP address of pod2.1', c: 'To a cable' },
+      choices: { a: 'To the IP address of host2', b: 'To the IP address of pod2.1', c: 'To the MAC of eth0 on host2' },
       answer: `The FDB maps the MAC of a tunnel end to the underlay address of its host: \`${mac}\` → \`${host}\`. That becomes the outer destination. So three rows lead to a host: route (subnet → next hop), ARP (next hop → MAC), FDB (MAC → host).`,
     },
     mtu: {
       title: 'The MTU',
-      setting: `The MTU of a link is the length of the largest IP packet that it carries. The underlay has an MTU of ${linkMtuBytes} bytes. pod1.1 now sends the largest packet that it can.`,
-      question: 'What is the MTU of a pod?',
+      setting: `The MTU of a link is the length of the largest IP packet that it carries. Pods have the same MTU as \`flannel.1\`: ${podMtuBytes} bytes. pod1.1 now sends a packet of that length.`,
+      question: 'How long is the IP packet on the underlay?',
       choices: {
-        a: `${linkMtuBytes} bytes`,
-        b: `${linkMtuBytes - bytes.ipv4} bytes`,
-        c: `${podMtuBytes} bytes`,
+        a: `${podMtuBytes} bytes`,
+        b: `${podMtuBytes + bytes.ipv4} bytes`,
+        c: `${podMtuBytes + bytes.all} bytes`,
       },
-      answer: `The tunnel adds ${bytes.all} bytes: ${bytes.ipv4} for the outer IP header, ${bytes.udp} for UDP, ${bytes.vxlan} for VXLAN and ${bytes.ethernet} for the inner Ethernet header. All of it must fit into ${linkMtuBytes}. So a pod gets the MTU ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}.`,
+      answer: `The tunnel adds ${bytes.all} bytes: ${bytes.ipv4} for the outer IP header, ${bytes.udp} for UDP, ${bytes.vxlan} for VXLAN and ${bytes.ethernet} for the inner Ethernet header. The underlay has an MTU of ${linkMtuBytes}, not counting its own Ethernet header. That is why pods get ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}.`,
     },
     hostGw: {
       title: 'Without a tunnel',
@@ -76,7 +76,7 @@ export const tour = {
     },
     outage: {
       title: 'etcd is down',
-      setting: 'The hosts got all their rows from etcd. Now no host can reach it.',
+      setting: 'The hosts made these rows from the leases in etcd. Now no host can reach it.',
       question: 'Which running pods can still talk to each other?',
       choices: { a: 'All', b: 'Only those on one host', c: 'None' },
       answer:

@@ -18,7 +18,7 @@ export const leases: Translation<typeof english> = {
     },
     file: {
       title: '写 subnet.env',
-      text: 'host3 读取其他租约，填好自己的表项，然后写出 `subnet.env`。负责为新 Pod 接入网络的 CNI 插件从这个文件读取子网和 MTU。此时其他宿主机还没有通往这些 Pod 的表项。',
+      text: 'host3 读取其他租约，填好自己的表项，然后写出 `subnet.env`。负责为新 Pod 接入网络的 CNI 插件从这个文件读取子网和 MTU。下一页是其他宿主机在这期间做的事。',
     },
     watch: {
       title: '监听被触发',
@@ -34,7 +34,7 @@ export const leases: Translation<typeof english> = {
     },
     expire: {
       title: '过期',
-      text: `存储恢复了，但 host3 已经关机。距它上次续约满 ${lifeHours} 小时，存储删除它的租约。监听被触发，三条表项随之删除，子网重新空闲。在 Kubernetes 中，租约是 Node 对象的一部分，Node 在，租约就在。`,
+      text: '存储恢复了，但 host3 已经关机，不再续约。它的租约到期后被存储删除。监听被触发，三条表项随之删除，子网重新空闲。在 Kubernetes 中，租约是 Node 对象的一部分，Node 在，租约就在。',
     },
   }),
   picture: {

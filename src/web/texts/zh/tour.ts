@@ -20,29 +20,29 @@ export const tour: Translation<typeof english> = {
     },
     arp: {
       title: 'ARP 表',
-      setting: `每台宿主机都有一个供 Pod 使用的子网，还有隧道的一端：\`flannel.1\` 设备。在 host1 上，通往 \`${subnet}\` 的路由，下一跳是 \`${nextHop}\`。要发出一帧，还需要 MAC 地址。`,
+      setting: `每台宿主机都有一个供 Pod 使用的子网，还有隧道的一端（VTEP）：\`flannel.1\` 设备。在 host1 上，通往 \`${subnet}\` 的路由，下一跳是 \`${nextHop}\`。要发出一帧，还需要 MAC 地址。`,
       question: 'ARP 表为这个下一跳给出谁的 MAC 地址？',
       choices: { a: 'pod2.1 的', b: 'host2 上 flannel.1 的', c: 'host2 上 eth0 的' },
-      answer: `ARP 表把下一跳映射到隧道对端设备（也叫 VTEP）的 MAC 地址：\`${nextHop}\` → \`${mac}\`。这个地址写进内层以太网头部。这里没有发出 ARP 请求：表项是 flannel 事先写好的。`,
+      answer: `ARP 表把下一跳映射到隧道对端 VTEP 的 MAC 地址：\`${nextHop}\` → \`${mac}\`。这个地址写进内层以太网头部。这里没有发出 ARP 请求：表项是 flannel 事先写好的。`,
     },
     fdb: {
       title: 'FDB 表',
       setting:
         '现在，这一帧的目的地址是 host2 上 `flannel.1` 的 MAC 地址。在交换机里，转发数据库（FDB）把 MAC 地址映射到端口。隧道也有一张 FDB 表。',
       question: '它把这个 MAC 地址映射到什么？',
-      choices: { a: 'host2 的 IP 地址', b: 'pod2.1 的 IP 地址', c: '一根网线' },
+      choices: { a: 'host2 的 IP 地址', b: 'pod2.1 的 IP 地址', c: 'host2 上 eth0 的 MAC 地址' },
       answer: `FDB 表把 VTEP 的 MAC 地址映射到它所在宿主机的底层网络地址：\`${mac}\` → \`${host}\`。这就是外层的目的地址。所以通往一台宿主机要三条表项：路由（子网 → 下一跳）、ARP（下一跳 → MAC）、FDB（MAC → 宿主机）。`,
     },
     mtu: {
       title: 'MTU',
-      setting: `MTU 是一条链路能传送的最大 IP 包的长度。底层网络的 MTU 是 ${linkMtuBytes} 字节。现在 pod1.1 发出它能发的最大的数据包。`,
-      question: 'Pod 的 MTU 是多少？',
+      setting: `MTU 是一条链路能传送的最大 IP 包的长度。Pod 的 MTU 和 \`flannel.1\` 的一样，是 ${podMtuBytes} 字节。现在 pod1.1 发出一个正好这么长的数据包。`,
+      question: '底层网络上的 IP 包有多长？',
       choices: {
-        a: `${linkMtuBytes} 字节`,
-        b: `${linkMtuBytes - bytes.ipv4} 字节`,
-        c: `${podMtuBytes} 字节`,
+        a: `${podMtuBytes} 字节`,
+        b: `${podMtuBytes + bytes.ipv4} 字节`,
+        c: `${podMtuBytes + bytes.all} 字节`,
       },
-      answer: `隧道增加 ${bytes.all} 字节：外层 IP 头部 ${bytes.ipv4}，UDP ${bytes.udp}，VXLAN ${bytes.vxlan}，内层以太网头部 ${bytes.ethernet}。加上这些也不能超过 ${linkMtuBytes}。所以 Pod 的 MTU 是 ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}。`,
+      answer: `隧道增加 ${bytes.all} 字节：外层 IP 头部 ${bytes.ipv4}，UDP ${bytes.udp}，VXLAN ${bytes.vxlan}，内层以太网头部 ${bytes.ethernet}。底层网络的 MTU 是 ${linkMtuBytes}（不含它自己的以太网头部）。所以 Pod 的 MTU 是 ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}。`,
     },
     hostGw: {
       title: '不用隧道',
@@ -63,7 +63,7 @@ export const tour: Translation<typeof english> = {
     },
     outage: {
       title: 'etcd 宕机',
-      setting: '宿主机的这些表项都来自 etcd。现在所有宿主机都连不上它了。',
+      setting: '宿主机的这些表项都是根据 etcd 中的租约生成的。现在所有宿主机都连不上它了。',
       question: '正在运行的 Pod 中，哪些还能互相通信？',
       choices: { a: '全部', b: '只有同一台宿主机上的', c: '都不能' },
       answer:

@@ -4,7 +4,12 @@ import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, 
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { parseIpv6Prefix, parsePrefix } from '../../../../dataplane/wire/prefix.ts'
-import { type KnownSubnets, readSubnetFile, removeStaleSubnetFile, writeSubnetFile } from '../../../../src/model/state/subnet-file.ts'
+import {
+  type KnownSubnets,
+  readSubnetFile,
+  removeStaleSubnetFile,
+  writeSubnetFile,
+} from '../../../../src/model/state/subnet-file.ts'
 import { formatSubnetFile, type SubnetFile } from '../../../../src/model/state/subnet-file-text.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 

@@ -42,7 +42,8 @@ test('ARP gives the MAC of the other VTEP, and the FDB its host', () => {
 test('the largest packet of a pod fills the underlay exactly', () => {
   const { choice, shown, way } = stopNamed('mtu')
   const length = shown.headers.reduce((sum, { part, bytes }) => sum + (part === 'link' ? 0 : bytes), 0)
-  expect([choice, length, values.linkMtuBytes, way.end]).toEqual(['1450 bytes', 1500, 1500, 'delivered'])
+  expect([choice, length, way.end]).toEqual(['1500 bytes', 1500, 'delivered'])
+  expect([values.podMtuBytes, values.linkMtuBytes]).toEqual([1450, 1500])
   expect(values.bytes).toEqual({ ipv4: 20, udp: 8, vxlan: 8, ethernet: 14, all: 50 })
 })
 

@@ -53,6 +53,12 @@ leave_network() {
     echo 'flannelette: the changes that /etc/flannelette/setup.json lists stay on this host' >&2
 }
 
+# A node that was not set up by init or join may have this network too.
+remove_podman_network() {
+  [ ! -f /var/lib/flannelette/podman.nft ] || "$prefix/bin/flannelette" podman-network --remove ||
+    echo 'flannelette: the Podman network and flannelette-podman.service stay on this host' >&2
+}
+
 clean_host() {
   # Without state no daemon has run from this root. In a chroot, devices and rules belong to the host outside.
   [ -d /var/lib/flannelette ] || return 0
@@ -71,6 +77,7 @@ case $1 in
     ;;
   removing)
     leave_network
+    remove_podman_network
     stop_service
     clean_host
     rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true

@@ -1,5 +1,4 @@
 // `flannelette attach` and `detach`: connect a network namespace to the pod network, and disconnect it.
-import { FlanneletteError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
 import { AttachedNamespaces, type Connection } from '../../cni/containers/namespaces.ts'
 import { USUAL_INTERFACE } from '../../cni/saved-configs.ts'
@@ -7,6 +6,7 @@ import { DEFAULT_SUBNET_FILE } from '../../config/flag-table.ts'
 import { nodeFile } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { requireRootFor } from './require-root.ts'
 
 export function attachCommand({ out, err }: Writers): CliCommand {
   return namespaceCommand('attach')
@@ -53,10 +53,7 @@ function namespaceCommand(name: string): CliCommand {
 
 /** @throws FlanneletteError `not-permitted` */
 function namespacesOf(command: CliCommand): AttachedNamespaces {
-  if (process.getuid!() !== 0)
-    throw new FlanneletteError('not-permitted', `${command.name()} changes the devices of this host`, {
-      remedy: 'run it as root',
-    })
+  requireRootFor(command)
   return new AttachedNamespaces(nodeFile(command, 'subnetFile', ({ subnetFile }) => subnetFile))
 }
 

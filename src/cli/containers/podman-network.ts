@@ -6,6 +6,7 @@ import { DEFAULT_STATE_DIRECTORY, DEFAULT_SUBNET_FILE } from '../../config/flag-
 import { nodeFile } from '../option-values.ts'
 import { CliCommand } from '../usage/command.ts'
 import { type OutputForm, resultText, type Writers } from '../usage/result.ts'
+import { requireRootFor } from './require-root.ts'
 
 interface Flags {
   readonly output: OutputForm
@@ -31,6 +32,7 @@ export function podmanNetworkCommand({ out, err }: Writers): CliCommand {
       notPermitted: 'not permitted',
     })
     .action(async ({ output, remove }: Flags, command: CliCommand) => {
+      requireRootFor(command)
       const subnetFile = resolve(nodeFile(command, 'subnetFile', (host) => host.subnetFile))
       const stateDirectory = resolve(nodeFile(command, 'stateDir', (host) => host.stateDirectory))
       if (remove) {

@@ -51,7 +51,7 @@ export class AttachedNamespaces {
 
   constructor(subnetFile: string) {
     this.#subnetFile = subnetFile
-    this.#directory = join(dirname(resolve(subnetFile)), 'attached')
+    this.#directory = join(dirname(resolve(subnetFile)), 'flannelette-netns')
     this.#saved = new SavedConfigs(join(this.#directory, 'configs'))
   }
 
@@ -148,7 +148,7 @@ export class AttachedNamespaces {
     }
   }
 
-  /** Deletes the veth pair from the side of the host, because the path may lead to another namespace by now. */
+  /** Deletes the veth pair from the side of the host, because the path may have become that of another namespace. */
   async #remove(attachment: Attachment, lock: readonly number[]): Promise<void> {
     const config = this.#read(attachment)
     const port = config?.connection?.hostInterface
@@ -163,13 +163,9 @@ export class AttachedNamespaces {
   /** The delegate would replace the address of the bridge, which is the gateway of its namespaces. */
   async #refuseBridgeOfOthers(): Promise<void> {
     if (this.#saved.list().length > 0 || ((await portsOfBridge()) ?? []).length === 0) return
-    throw new FlanneletteError(
-      'device-foreign',
-      `the bridge ${BRIDGE} has namespaces that ${this.#directory} does not list`,
-      {
-        remedy: 'detach them first, with the --subnet-file that attached them',
-      },
-    )
+    const message = `the bridge ${BRIDGE} has namespaces that ${this.#directory} does not list`
+    const remedy = 'detach them first, with the --subnet-file that attached them'
+    throw new FlanneletteError('device-foreign', message, { remedy })
   }
 
   async #removeIfUnused(): Promise<void> {

@@ -24,7 +24,7 @@ interface InspectedNetwork {
   readonly labels?: Readonly<Record<string, string>>
 }
 
-export interface PodmanSetup {
+interface PodmanSetup {
   readonly share: SubnetEnv
   readonly changes: readonly string[]
   /** False if the operator must repeat the command after a boot. */
@@ -41,7 +41,7 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   const share = readShare(host.subnetFile, 'upper')
   for (const program of ['podman', 'nft']) if (!isInstalled(program)) throw new MissingProgramError(program)
   const rules = podmanRules(share)
-  // Fails without root, where Podman would answer for the networks of the user.
+  // A kernel without NAT in nftables ends the command before its first change.
   await run(['nft', '--check', '-f', '-'], { input: rules })
   const present = await inspectNetwork()
   if (present !== null && !isOwn(present)) {

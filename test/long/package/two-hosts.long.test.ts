@@ -45,7 +45,7 @@ async function expectTrueAddresses(first: CleanMachine, second: CleanMachine): P
   }
 }
 
-/** What `leave` must restore. Podman keeps empty chains and its lock files after its last container. */
+/** What `leave` must restore. Podman keeps its own chains and directories after its last container. */
 async function stateOf(host: CleanMachine): Promise<string[]> {
   const text = await host.run(`
     find /etc -type f -exec md5sum {} +; find /etc ! -type f; find /run /var/lib -xdev -path '*flannel*'
@@ -144,7 +144,7 @@ test('containers of two hosts see each other, also after reboots, until the host
     exitCode: 1,
     stderr: expect.stringContaining('containers use it: web'),
   })
-  expect.soft(await stateOf(second)).toEqual(busy)
+  expect(await stateOf(second)).toEqual(busy)
   await second.run(
     'podman rm --force --time 0 web; ip netns add green; flannelette attach green; flannelette leave --yes',
   )

@@ -24,7 +24,7 @@ function hostWith(subnet: string, more = '') {
     run: (...args: string[]) =>
       attempt(['nsenter', `--net=/run/netns/${namespace}`, ...flannelette(...args, '--subnet-file', file)]),
     isClean: () =>
-      !existsSync(join(directory, 'attached')) &&
+      !existsSync(join(directory, 'flannelette-netns')) &&
       linesOf(ip('-n', namespace, '-o', 'link')).every((line) => !/cni|veth/.test(line)),
   }
 }

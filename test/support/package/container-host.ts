@@ -8,7 +8,10 @@ export const PODMAN_ROOTS = {
   13: '/var/cache/flannelette-test/trixie-podman',
 } as const
 
-/** What Podman needs inside another container, and BusyBox under the name that it has in a registry. */
+/**
+ * What Podman needs inside another container, and BusyBox under the name that it has in a registry. Podman 4 chooses its
+ * network backend in its first command, and takes CNI if it has an image then.
+ */
 const PREPARE = `
 cat >/etc/containers/containers.conf <<END
 [containers]

@@ -114,7 +114,7 @@ function BackendCard(props: { backend: Backend; trip: Trip; position: number; sw
         </p>
         {end === 'dropped' && (
           <p class="problem">
-            <Sentence decision={stops.at(-1)!.decision} />
+            <Sentence stop={stops.at(-1)!} />
           </p>
         )}
       </div>

@@ -2,6 +2,7 @@
 import './map.css'
 import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
+import type { Journey } from '../../../tools/trace/journey/journey.ts'
 import type { Network } from '../../way/network.ts'
 import type { Way } from '../../way/stop.ts'
 import { Steps } from '../journey/steps.tsx'
@@ -56,24 +57,28 @@ export function PacketMap(props: PacketMapProps) {
           </div>
         )}
       </div>
-      {way && (
-        <>
-          <Headers network={network} headers={way.stops[index]!.headers} earlier={way.stops[index - 1]?.headers} />
-          <details class="map-inside" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
-            <summary>{map.inside.title}</summary>
-            {isOpen && <Inside network={network} way={way} index={index} />}
-          </details>
-        </>
+      {way && <Headers network={network} headers={way.stops[index]!.headers} earlier={way.stops[index - 1]?.headers} />}
+      {way?.journey && (
+        <details class="map-inside" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+          <summary>{map.inside.title}</summary>
+          {isOpen && <Inside network={network} journey={way.journey} stops={way.stops} index={index} />}
+        </details>
       )}
     </div>
   )
 }
 
+interface InsideProps {
+  readonly network: Network
+  readonly journey: Journey
+  readonly stops: Way['stops']
+  readonly index: number
+}
+
 /** A stop outside an engine opens at the step that is nearest to it. */
-function Inside({ network, way: { journey, stops }, index }: { network: Network; way: Way; index: number }) {
+function Inside({ network, journey, stops, index }: InsideProps) {
   const { inside } = useTexts().map
   const names = useMemo(() => namesIn(network), [network])
-  if (journey === null) return <p>{inside.none}</p>
   const { steps } = stops[index]!
   const telling = steps.find(({ step }) => step.kind === 'encap' || step.kind === 'decap' || step.kind === 'drop')
   const nearest =

@@ -32,7 +32,7 @@ export function StopCard({ network, way, index }: { network: Network; way: Way; 
           {titleOf(stop)}
         </h3>
         <p class="map-sentence">
-          <Sentence decision={stop.decision} />
+          <Sentence stop={stop} />
           {way.end === 'out-of-sight' && index === way.stops.length - 1 && ` ${map.outOfSight}`}
         </p>
         <Changes stop={stop} before={way.stops[index - 1]} />
@@ -55,7 +55,7 @@ export function useStopTitle(): (stop: Stop) => string {
   }
 }
 
-export function Sentence({ decision }: { decision: Decision }) {
+export function Sentence({ stop: { decision, space } }: { stop: Stop }) {
   const { map, engine } = useTexts()
   const language = useLanguage()
   const isWhyOff = useIsWhyOff()
@@ -64,10 +64,12 @@ export function Sentence({ decision }: { decision: Decision }) {
     return <Prose text={sentenceOf(decision)} />
   }
   const { reason, detail } = isWhyOff && isOnPath(decision) ? ({ reason: 'other', detail: '' } as const) : decision
+  // The kernel drops for some of the same causes as the engine, but does not count them by name.
+  const counter = space === 'userspace' && !isOnPath(decision) ? reason : ''
   const causes = { ...engine.trace.dropReasons, ...map.deaths }
   return (
     <>
-      <Prose text={map.dropped(causes[reason], isOnPath(decision) ? '' : reason)} />{' '}
+      <Prose text={map.dropped(causes[reason], counter)} />{' '}
       {detail !== '' && !isWhyOff && (
         <small class="map-detail-text">
           <Reported text={decision.translations?.[language] ?? detail} />

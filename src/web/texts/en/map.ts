@@ -21,7 +21,7 @@ const decisions: Sentences = {
   'route-tunnel': ({ subnet, via, device }) =>
     `The route for \`${subnet}\` leads into \`${device}\`, with the next hop \`${via}\`: the other host’s tunnel endpoint (VTEP).`,
   'route-network': ({ destination, subnet, device }) =>
-    `\`${destination}\` is on another host, and the route for \`${subnet}\` leads into the tunnel device \`${device}\`.`,
+    `\`${destination}\` is not on this host, and the route for \`${subnet}\` leads into the tunnel device \`${device}\`.`,
   'route-direct': ({ subnet, via }) =>
     `The route for \`${subnet}\` names the other host, \`${via}\`, as the next hop: it is on the same link, so no tunnel is needed.`,
   'route-underlay': ({ destination, device }) =>
@@ -31,7 +31,7 @@ const decisions: Sentences = {
   'arp-vtep': ({ address, mac }) =>
     `The ARP table maps IP to MAC: the next hop \`${address}\` is the VTEP \`${mac}\`, as the other host’s lease says.`,
   'arp-link': ({ address }) =>
-    `ARP gives the MAC of the next hop \`${address}\`; the frame goes to that MAC, while the IP addresses stay the pods’.`,
+    `ARP gives the MAC of the next hop \`${address}\`; the frame goes to that MAC, while the IP addresses stay as they are.`,
   fdb: ({ mac, peer }) =>
     `The FDB maps MAC to host: the VTEP \`${mac}\` is at \`${peer}\`, so the frame is wrapped in VXLAN, UDP and IP for that address.`,
   'vxlan-out': ({ device }) => `The kernel’s VXLAN device \`${device}\` takes the frame, which goes from VTEP to VTEP.`,
@@ -153,7 +153,6 @@ export const map = {
   },
   inside: {
     title: 'Steps and bytes in the engine',
-    none: 'No engine recorded this packet, so there are no steps and bytes.',
     nearest: 'This stop has no step of the engine; the nearest one is shown.',
   },
   legs: { request: 'Request', reply: 'Reply' },
@@ -167,7 +166,7 @@ export const map = {
   },
   recorded: {
     title: 'A real packet',
-    about: 'Ping a pod on another host. Packets that pass a userspace engine appear here; choose one.',
+    about: 'Ping a pod on another host. Packets that pass a userspace engine appear here, with their bytes.',
   },
   backends: {
     switches: {

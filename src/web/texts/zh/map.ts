@@ -62,7 +62,7 @@ export const map: Translation<typeof english> = {
     'route-tunnel': ({ subnet, via, device }) =>
       `\`${subnet}\` 的路由指向 \`${device}\`，下一跳是 \`${via}\`，即对端宿主机的隧道端点（VTEP）。`,
     'route-network': ({ destination, subnet, device }) =>
-      `\`${destination}\` 在另一台宿主机上，\`${subnet}\` 的路由指向隧道设备 \`${device}\`。`,
+      `\`${destination}\` 不在本机，\`${subnet}\` 的路由指向隧道设备 \`${device}\`。`,
     'route-direct': ({ subnet, via }) =>
       `\`${subnet}\` 的路由把对端宿主机 \`${via}\` 作为下一跳：两者二层互通，不需要隧道。`,
     'route-underlay': ({ destination, device }) =>
@@ -72,7 +72,7 @@ export const map: Translation<typeof english> = {
     'arp-vtep': ({ address, mac }) =>
       `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`，这条信息来自对端宿主机的租约。`,
     'arp-link': ({ address }) =>
-      `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址仍然是 Pod 的。`,
+      `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址保持不变。`,
     fdb: ({ mac, peer }) =>
       `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
     'vxlan-out': ({ device }) => `内核的 VXLAN 设备 \`${device}\` 收下这个从 VTEP 发往 VTEP 的帧。`,
@@ -131,7 +131,6 @@ export const map: Translation<typeof english> = {
   },
   inside: {
     title: '转发引擎内的处理步骤和字节内容',
-    none: '没有转发引擎记录过这个数据包，所以没有步骤和字节可看。',
     nearest: '这一站没有转发引擎的步骤，下面显示最近的一步。',
   },
   legs: { request: '请求', reply: '应答' },
@@ -145,7 +144,7 @@ export const map: Translation<typeof english> = {
   },
   recorded: {
     title: '真实的数据包',
-    about: 'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，选一个即可。',
+    about: 'ping 另一台宿主机上的 Pod。经过用户态转发引擎的数据包会出现在这里，可以查看其字节内容。',
   },
   backends: {
     switches: { hasRouter: '宿主机之间有路由器', directRouting: 'DirectRouting', isUserspace: '用户态 vxlan' },

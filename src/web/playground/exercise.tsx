@@ -90,6 +90,12 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
     session.apply(probe)
     if (view !== 'journey') setHash({ view: 'map' })
   }
+  // On a phone the view stands above the card.
+  const reveal = (probe: Send) => {
+    show(probe)
+    const panel = document.getElementById('view')!
+    if (panel.getBoundingClientRect().top < 0) panel.scrollIntoView()
+  }
   const check = (repairs: readonly Action[]) => {
     const result = simulation.check()
     setChecked({ changes: changesOf(simulation), result, repairs })
@@ -99,7 +105,8 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
   const solve = () => {
     const repairs = exerciseSolution(simulation.scenario)
     // The solution repairs the fault of the exercise, not the changes of the learner.
-    const firstChange = simulation.scenario.actions.findIndex(({ kind }) => kind !== 'send')
+    const done = simulation.scenario.actions.slice(0, simulation.position)
+    const firstChange = done.findIndex(({ kind }) => kind !== 'send')
     if (firstChange >= 0) session.seek(firstChange)
     for (const repair of repairs) session.apply(repair)
     check(repairs)
@@ -125,7 +132,7 @@ function Progress({ session, name, predicted }: { session: Session; name: Simula
       </div>
       <Problem text={problem} />
       <div aria-live="polite">
-        {current && <Verdict result={current.result} onShow={(probe) => attempt(() => show(probe))} />}
+        {current && <Verdict result={current.result} onShow={(probe) => attempt(() => reveal(probe))} />}
         {current?.repairs.map((repair, index) => (
           <p key={index}>
             <strong>{exercise.repair}</strong> {actionText(repair, texts)}

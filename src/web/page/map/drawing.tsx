@@ -7,7 +7,7 @@ import { useTexts } from '../language.tsx'
 import { Box, HostFrame, HostParts, Label, type Lighting, Wire } from './host-column.tsx'
 import { bottomOf, centreOf, type Layout, layoutOf, MIN_WIDTH, type Rect } from './layout.ts'
 import { Packet } from './packet.tsx'
-import { distancesAlong, type Hop, routerWire, trackOf } from './track.ts'
+import { distancesAlong, routerWire, type Stretch, trackOf } from './track.ts'
 
 /** The normal text size, pixels. The picture grows with the text. */
 const NORMAL_TEXT_PX = 15
@@ -29,7 +29,7 @@ export function Drawing({ network, way, index, onChoose }: DrawingProps) {
   const track = useMemo(() => trackOf(layout, stops), [layout, stops])
   const stop = stops[index]
   const lighting: Lighting = (box) => {
-    const visits = track.flatMap((hop, at) => (hop.box === box ? at : []))
+    const visits = track.flatMap((stretch, at) => (stretch.box === box ? at : []))
     if (stop === undefined || visits.length === 0) return {}
     const next = visits.find((at) => at > index) ?? visits[0]!
     const onClick = onChoose && (() => onChoose(next))
@@ -75,9 +75,9 @@ function useWidth() {
   return { frame, ruler, width }
 }
 
-function Trail({ track, index }: { track: readonly Hop[]; index: number }) {
-  const pointsOf = (hops: readonly Hop[]) => hops.flatMap(({ points }) => points)
-  const lengthOf = (hops: readonly Hop[]) => distancesAlong(pointsOf(hops)).at(-1)!
+function Trail({ track, index }: { track: readonly Stretch[]; index: number }) {
+  const pointsOf = (stretches: readonly Stretch[]) => stretches.flatMap(({ points }) => points)
+  const lengthOf = (stretches: readonly Stretch[]) => distancesAlong(pointsOf(stretches)).at(-1)!
   const strokeDasharray = `${lengthOf(track.slice(0, index + 1))} ${lengthOf(track) + 1}`
   return <polyline class="map-trail" points={pointsOf(track).join(' ')} style={{ strokeDasharray }} />
 }

@@ -2,15 +2,15 @@
 import type { Place } from '../../way/stop.ts'
 import { useTexts } from '../language.tsx'
 import {
-  addressOf,
   bottomOf,
-  type Column,
   centreOf,
+  type HostArea,
   type Layout,
   LEVELS,
   type Level,
   MARGIN,
   type Rect,
+  shownAddress,
 } from './layout.ts'
 import type { Point } from './track.ts'
 
@@ -31,7 +31,7 @@ const LETTER_WIDTHS = { 'map-name': 9.4, 'map-title': 7.9, 'map-detail': 6.3 }
 const TABLE_WIDTH = 30
 
 /** What lies below the trail: the frame, the band of userspace, and the wires. */
-export function HostFrame({ column: { host, frame, pods, boxes }, layout }: { column: Column; layout: Layout }) {
+export function HostFrame({ column: { host, frame, pods, boxes }, layout }: { column: HostArea; layout: Layout }) {
   const { parts } = useTexts().map
   const x = centreOf(frame)
   const link = layout.links.find(({ name }) => name === host.link)!
@@ -86,7 +86,7 @@ export function HostFrame({ column: { host, frame, pods, boxes }, layout }: { co
 }
 
 /** What lies above the trail: pods and devices. */
-export function HostParts({ column, lighting }: { column: Column; lighting: Lighting }) {
+export function HostParts({ column, lighting }: { column: HostArea; lighting: Lighting }) {
   const { parts } = useTexts().map
   const { bridge, tunnel, nic } = column.devices
   const { encapsulation, isUserspace } = tunnel?.tunnel ?? {}
@@ -95,7 +95,7 @@ export function HostParts({ column, lighting }: { column: Column; lighting: Ligh
     ? 'TUN'
     : encapsulation && { vxlan: 'VXLAN', udp: 'UDP', ipip: 'IPIP', wireguard: 'WireGuard' }[encapsulation]
   const contents: Record<Level, readonly [title: string, detail: string, tables: readonly Table[]]> = {
-    bridge: [bridge?.name ?? 'cni0', `${parts.bridge} ${addressOf(bridge)}`, []],
+    bridge: [bridge?.name ?? 'cni0', `${parts.bridge} ${shownAddress(bridge)}`, []],
     route: [
       parts.routes,
       parts.routeCount(column.host.routes.filter(({ holder }) => holder === 'kernel').length),
@@ -107,7 +107,7 @@ export function HostParts({ column, lighting }: { column: Column; lighting: Ligh
       hasVtep && !isUserspace ? ['fdb'] : [],
     ],
     engine: [parts.engine, encapsulation === 'wireguard' ? 'WireGuard' : 'flannelette', hasVtep ? ['arp', 'fdb'] : []],
-    nic: [nic?.name ?? 'eth0', addressOf(nic), []],
+    nic: [nic?.name ?? 'eth0', shownAddress(nic), []],
   }
   return (
     <g>

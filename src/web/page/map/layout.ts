@@ -15,14 +15,14 @@ export interface Rect {
 export const LEVELS = ['bridge', 'route', 'tunnel', 'engine', 'nic'] as const
 export type Level = (typeof LEVELS)[number]
 
-export interface PodSlot {
+interface PodSlot {
   readonly name: string
   readonly address: string
   readonly box: Rect
   readonly veth: Rect
 }
 
-export interface Column {
+export interface HostArea {
   readonly host: NetworkHost
   readonly frame: Rect
   readonly pods: readonly PodSlot[]
@@ -34,7 +34,7 @@ export interface Column {
 export interface Layout {
   readonly width: number
   readonly height: number
-  readonly columns: readonly Column[]
+  readonly columns: readonly HostArea[]
   /** The links of the underlay that have a column. */
   readonly links: readonly (Rect & { readonly name: string })[]
   readonly router: Rect | null
@@ -45,7 +45,7 @@ export interface Layout {
 
 /** Two hosts fit. A narrower picture is scaled down. */
 export const MIN_WIDTH = 364
-export const BOX_HEIGHT = 40
+const BOX_HEIGHT = 40
 /** Between a host's frame and its boxes. */
 export const MARGIN = 9
 const MIN_COLUMN = 176
@@ -81,7 +81,7 @@ export function layoutOf(network: Network, stops: readonly Stop[], width: number
   }
   const share = (width - 2 + COLUMN_GAP) / Math.max(1, hosts.length)
   const columnWidth = Math.floor(Math.min(MAX_COLUMN, share - COLUMN_GAP))
-  const columns = contents.map(({ host, pods, levels, devices }, index): Column => {
+  const columns = contents.map(({ host, pods, levels, devices }, index): HostArea => {
     const x = Math.round(1 + index * share + (share - COLUMN_GAP - columnWidth) / 2)
     const inner = { x: x + MARGIN, width: columnWidth - 2 * MARGIN, height: BOX_HEIGHT }
     const podWidth = (inner.width + 4) / Math.max(1, pods.length)
@@ -146,12 +146,12 @@ function contentOf(host: NetworkHost, allStops: readonly Stop[]) {
   const names = [...new Set([...host.pods.map(({ name }) => name), ...visited])]
   const pods = preferred(names, MAX_PODS, visited).map((name) => ({
     name,
-    address: addressOf(host.pods.find((pod) => pod.name === name)?.devices[0]),
+    address: shownAddress(host.pods.find((pod) => pod.name === name)?.devices[0]),
   }))
   return { host, devices, levels, pods }
 }
 
 /** Returns the first address of a device without its prefix length; empty if there is none. */
-export function addressOf(device: Device | undefined): string {
+export function shownAddress(device: Device | undefined): string {
   return (device && addressesOf(device)[0]) ?? ''
 }

@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Header, Stop } from '../../way/stop.ts'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { isMotionWanted } from './player.tsx'
-import { distancesAlong, type Hop, type Point } from './track.ts'
+import { distancesAlong, type Point, type Stretch } from './track.ts'
 
 /** Equals `--move` in drawing.css. */
 const MOVE_MS = 550
@@ -25,7 +25,7 @@ const BLOCKS: Readonly<Record<Header['layer'], readonly [label: string, width: n
 const translation = ([x, y]: Point) => `translate(${x}px, ${y}px)`
 const widthOf = (headers: readonly Header[]) => headers.reduce((sum, { layer }) => sum + BLOCKS[layer][1], 0)
 
-export function Packet({ stops, track, index }: { stops: readonly Stop[]; track: readonly Hop[]; index: number }) {
+export function Packet({ stops, track, index }: { stops: readonly Stop[]; track: readonly Stretch[]; index: number }) {
   const group = useRef<SVGGElement>(null)
   const shown = useRef(index)
   useLayoutEffect(() => {

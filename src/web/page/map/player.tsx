@@ -3,7 +3,7 @@ import { useLayoutEffect, useState } from 'preact/hooks'
 import { useKeys } from '../hooks.ts'
 import { useTexts } from '../language.tsx'
 
-export interface Player {
+interface Player {
   readonly index: number
   readonly count: number
   readonly isPlaying: boolean

@@ -1,10 +1,10 @@
 // The line that a packet follows on the map: where it rests at each stop, and the corners between two stops.
 import type { Stop } from '../../way/stop.ts'
-import { bottomOf, type Column, centreOf, type Layout, levelOf, MARGIN, type Rect } from './layout.ts'
+import { bottomOf, centreOf, type HostArea, type Layout, levelOf, MARGIN, type Rect } from './layout.ts'
 
 export type Point = readonly [x: number, y: number]
 
-export interface Hop {
+export interface Stretch {
   /** From the stop before; the packet rests at the last one. */
   readonly points: readonly Point[]
   /** The part of the map that the stop lights. */
@@ -14,14 +14,14 @@ export interface Hop {
 interface Rest {
   readonly at: Point
   readonly box: Rect
-  readonly column?: Column
+  readonly column?: HostArea
 }
 
 /** The packet covers the second line of a box, and leaves its name readable. */
 const SECOND_LINE = 29
 
-/** Returns one hop for each stop. */
-export function trackOf(layout: Layout, stops: readonly Stop[]): Hop[] {
+/** Returns one stretch for each stop. */
+export function trackOf(layout: Layout, stops: readonly Stop[]): Stretch[] {
   const rests = stops.map((stop, index) => restOf(layout, stop, stops[index - 1], stops[index + 1]))
   return rests.map((rest, index) => {
     const before = rests[index - 1]

@@ -4,7 +4,7 @@ export const frame = {
   views: {
     map: { title: 'Map', question: 'Which way does a packet take?' },
     tour: { title: 'Tour', question: 'How does an overlay network work?' },
-    backends: { title: 'Backends', question: 'The same ping over udp, vxlan and host-gw' },
+    backends: { title: 'Backends', question: 'How do the backends differ?' },
     leases: { title: 'Leases', question: 'How do hosts learn of each other?' },
     journey: { title: 'Journey', question: 'What happens to a packet, step by step?' },
     why: { title: 'Why', question: 'Would a packet arrive, and if not, why?' },

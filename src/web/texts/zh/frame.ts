@@ -6,7 +6,7 @@ export const frame: Translation<typeof english> = {
   views: {
     map: { title: '全景图', question: '一个数据包走的是哪条路？' },
     tour: { title: '导览', question: 'Overlay 网络是怎样工作的？' },
-    backends: { title: '后端对比', question: '同一个 ping，分别经过 udp、vxlan 和 host-gw' },
+    backends: { title: '后端对比', question: '同一个 ping，三种后端有什么不同？' },
     leases: { title: '租约', question: '宿主机是怎样互相发现的？' },
     journey: { title: '逐步解析', question: '一个数据包依次经历了什么？' },
     why: { title: '诊断', question: '数据包能到达吗？如果不能，原因是什么？' },

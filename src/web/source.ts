@@ -21,10 +21,10 @@ export interface ClusterSource {
   why(question: WhyQuestion): Promise<WhyAnswer>
   /** The devices and tables of all hosts, as they are now. */
   network(): Promise<Network>
-  /** The way of an imagined packet and of its reply. Needs no engine on the path, and sends nothing. */
-  trip(question: WhyQuestion): Promise<Trip>
-  /** The way of a packet that engines have recorded. */
-  tripOf(journey: Journey): Promise<Trip>
+  /** Without `lastTrip`: the way of an imagined packet and of its reply. Needs no engine on the path, and sends nothing. */
+  trip?(question: WhyQuestion): Promise<Trip>
+  /** Without `lastTrip`: the way of a packet that engines have recorded. */
+  tripOf?(journey: Journey): Promise<Trip>
 }
 
 export interface Watcher<T> {

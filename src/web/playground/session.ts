@@ -1,7 +1,6 @@
 // The state of the playground: one simulation, which the controls change and the views watch.
 
 import { BASIC_SYNTAX, compileBasicExpression, runBasicProgram } from '../../tools/trace/filter/basic-expression.ts'
-import type { Journey } from '../../tools/trace/journey/journey.ts'
 import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import type { ClusterSnapshot, WhyQuestion } from '../cluster.ts'
 import { type Action, DEFAULT_SCENARIO, type Scenario, type Send } from '../simulation/scenario.ts'
@@ -106,14 +105,6 @@ export class Session implements ClusterSource {
 
   async network() {
     return this.simulation.network()
-  }
-
-  async trip(question: WhyQuestion) {
-    return this.simulation.trip(question)
-  }
-
-  async tripOf(journey: Journey) {
-    return this.simulation.tripOf(journey)
   }
 
   #watch(listener: () => void): () => void {

@@ -6,7 +6,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { endpointOf, sessionOn } from '../../tools/doctor/wireguard-session.ts'
 import { engineRows } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
-import type { Device, FdbRow, NeighbourRow, NetworkHost, RouteRow, Stack, Tunnel } from '../way/network.ts'
+import type { Device, FdbRow, NeighbourRow, NetworkHost, RouteRow, NetworkStack, DeviceTunnel } from '../way/network.ts'
 import { distinct } from './host-rows.ts'
 
 type Rows = Pick<NetworkHost, 'routes' | 'neighbours' | 'fdb'>
@@ -45,7 +45,7 @@ function routeRow(route: RouteInfo, family: '-4' | '-6'): RouteRow {
 /** The links, the main routing table and the neighbours. @throws FlanneletteError `host-command` */
 export async function readKernelTables(
   where: InNamespace,
-): Promise<Omit<Stack, 'name' | 'devices'> & { links: LinkInfo[] }> {
+): Promise<Omit<NetworkStack, 'name' | 'devices'> & { links: LinkInfo[] }> {
   const routesOf = async (family: '-4' | '-6') =>
     (await showJson<RouteInfo>('ip', [family, 'route', 'show'], where)).map((route) => routeRow(route, family))
   const [links, neighbours, routes] = await Promise.all([
@@ -63,7 +63,7 @@ export async function readKernelTables(
 }
 
 /** Returns `undefined` for a link that is no tunnel of the daemon. The kernel's VTEP is asked itself. */
-function tunnelOf({ ifname, address, linkinfo }: LinkInfo, status: DaemonStatus | null): Tunnel | undefined {
+function tunnelOf({ ifname, address, linkinfo }: LinkInfo, status: DaemonStatus | null): DeviceTunnel | undefined {
   if (status?.node == null || !['userspace', 'kernel', 'wireguard'].includes(status.dataplane)) return undefined
   const { node, lease, wireguard } = status
   const own = [node, node.ipv6Device].find((one) => one?.device === ifname)
@@ -88,7 +88,7 @@ function tunnelOf({ ifname, address, linkinfo }: LinkInfo, status: DaemonStatus 
   return { ...plain, encapsulation: plain.port === 0 ? 'ipip' : 'udp' }
 }
 
-export interface HostSources {
+interface HostSources {
   /** The last one, also of a daemon that has ended. */
   readonly status: DaemonStatus | null
   readonly apiSocket: string

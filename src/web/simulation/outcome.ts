@@ -8,13 +8,13 @@ import type { Send } from './scenario.ts'
 import type { SendReport, Transit } from './simulated-cluster.ts'
 import { journeysOf } from './simulated-trip.ts'
 
-export interface Outcome {
+export interface ActionOutcome {
   /** The action, and for traffic what its sender and a trace would show. */
   readonly text: string
   readonly succeeded: boolean
 }
 
-export function outcomeOfSend(send: Send, report: SendReport, names: AddressNames, texts: Texts): Outcome {
+export function outcomeOfSend(send: Send, report: SendReport, names: AddressNames, texts: Texts): ActionOutcome {
   const { transits, completed } = report
   const { outcomes } = texts.simulation
   const { count = 1 } = send

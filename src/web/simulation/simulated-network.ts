@@ -71,7 +71,7 @@ function tunnelDevice({ dataplane, subnet, settings }: HostState, node: TracedNo
 }
 
 /** The peers' subnets, by the way that the host has to them. */
-export interface PeerEntries {
+interface PeerEntries {
   readonly tunnelled: readonly ForwardingEntry[]
   readonly direct: readonly ForwardingEntry[]
 }

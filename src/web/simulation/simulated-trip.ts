@@ -5,7 +5,7 @@ import { type Journey, journeyOf } from '../../tools/trace/journey/journey.ts'
 import { LANGUAGES } from '../texts/languages.ts'
 import { imaginedHeaders, recordedHeaders, withTtlChanged } from '../way/headers.ts'
 import type { Network } from '../way/network.ts'
-import { type Obstacle, stoppedBy } from '../way/obstacle.ts'
+import { type WayObstacle, stoppedBy } from '../way/obstacle.ts'
 import type { Trip, Way } from '../way/stop.ts'
 import { wayOfPacket } from '../way/trip.ts'
 import { type ClusterState, destinationAddress, findMember } from './cluster-state.ts'
@@ -27,7 +27,7 @@ export const journeysOf = memoizeByObject(({ from, to, traces: [sent, ...all] }:
 })
 
 /** Of a duplicated packet, follows the first copy. */
-export function wayOfTransit(network: Network, transit: Transit): Way {
+function wayOfTransit(network: Network, transit: Transit): Way {
   const { leg, sender, from, packet } = transit
   // The packet was made as it is behind the route of its host.
   const hops = sender === from.name ? 0 : 1
@@ -38,7 +38,7 @@ export function wayOfTransit(network: Network, transit: Transit): Way {
   return obstacle === undefined ? way : stoppedBy(way, obstacle)
 }
 
-function obstacleOf({ traces, underlayDiscard, stackDiscard, receiver }: Transit): Obstacle | undefined {
+function obstacleOf({ traces, underlayDiscard, stackDiscard, receiver }: Transit): WayObstacle | undefined {
   if (receiver !== undefined) return undefined
   const refusal = traces.slice(0, 2).find(({ reason }) => reason !== null)
   const discard = underlayDiscard ?? stackDiscard
@@ -47,7 +47,7 @@ function obstacleOf({ traces, underlayDiscard, stackDiscard, receiver }: Transit
 }
 
 /** A trip outlasts a change of the page's language. */
-function inAllLanguages({ where, step, explain }: Discard): Obstacle {
+function inAllLanguages({ where, step, explain }: Discard): WayObstacle {
   const all = Object.entries(LANGUAGES).map(([code, { texts }]) => [code, explain(texts.simulation.discards).text])
   const translations: Record<string, string> = Object.fromEntries(all)
   return { where, step, text: translations.en!, translations }

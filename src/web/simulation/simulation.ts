@@ -9,12 +9,11 @@ import { LANGUAGES, type Texts } from '../texts/languages.ts'
 import { type Sample, withSample } from '../traffic-rates.ts'
 import type { Network } from '../way/network.ts'
 import type { Trip } from '../way/stop.ts'
-import { tripOfJourney } from '../way/trip.ts'
 import { actionText } from './action-text.ts'
 import { findMember, initialState } from './cluster-state.ts'
 import { simulatedFaults, simulatedNames, simulatedSnapshot, simulatedTables, storedLease } from './cluster-view.ts'
 import { exerciseFault, exerciseProbes } from './exercises.ts'
-import { type Outcome, outcomeOfSend } from './outcome.ts'
+import { type ActionOutcome, outcomeOfSend } from './outcome.ts'
 import { parseAction, parseScenario } from './parse-scenario.ts'
 import { drawsOf } from './random.ts'
 import {
@@ -25,8 +24,8 @@ import {
   type Scenario,
   type Send,
 } from './scenario.ts'
-import { SimulatedCluster, type Transit } from './simulated-cluster.ts'
-import { journeysOf, tripOfSend, wayOfTransit } from './simulated-trip.ts'
+import { SimulatedCluster } from './simulated-cluster.ts'
+import { journeysOf, tripOfSend } from './simulated-trip.ts'
 import { simulatedWhy } from './simulated-why.ts'
 import { addWork } from './work.ts'
 
@@ -36,7 +35,7 @@ interface Run {
   position: number
   work: number
   /** Tells the outcome of the last action in a language. */
-  outcome: ((texts: Texts) => Outcome) | null
+  outcome: ((texts: Texts) => ActionOutcome) | null
   /** Makes the trip of the last traffic: a replay needs only the last one. */
   lastTrip: (() => Trip) | null
   samples: readonly Sample[]
@@ -55,8 +54,6 @@ export class Simulation {
   /** The language of outcomes, snapshots and answers. */
   texts: Texts = LANGUAGES.en.texts
   readonly #memories = { cluster: [] as PacketMemory[], copy: [] as PacketMemory[] }
-  /** The packet behind each journey, and the tables that it met. */
-  readonly #origins = new WeakMap<Journey, { readonly network: Network; readonly transit: Transit }>()
   #scenario: Scenario
   #run: Run
 
@@ -78,7 +75,7 @@ export class Simulation {
   }
 
   /** Of the last action that has run. */
-  get outcome(): Outcome | null {
+  get outcome(): ActionOutcome | null {
     return this.#run.outcome?.(this.texts) ?? null
   }
 
@@ -107,7 +104,7 @@ export class Simulation {
   }
 
   /** Runs an action, which replaces those ahead of the position. */
-  apply(action: Action): Outcome {
+  apply(action: Action): ActionOutcome {
     const parsed = parseAction(action, this.#run.cluster.state, 'the action')
     const actions = this.#scenario.actions.slice(0, this.position).concat(parsed)
     this.#perform(parsed)
@@ -142,29 +139,6 @@ export class Simulation {
     return this.#run.cluster.network
   }
 
-  /** Changes nothing. A link that may pass the packet passes it. */
-  trip(question: WhyQuestion): Trip {
-    const send = this.#sendFor(question)
-    const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
-    const certain = (percent: number) => (percent === 100 ? percent : 0)
-    for (const { links } of copy.state) {
-      for (const [peer, link] of links) {
-        const chances = { lossPercent: certain(link.lossPercent), corruptPercent: certain(link.corruptPercent) }
-        links.set(peer, { ...link, ...chances, duplicatePercent: 0, reorderPercent: 0 })
-      }
-    }
-    return tripOfSend(copy.network, copy.state, send, copy.send(send))
-  }
-
-  /** Shows a listed journey in the tables of its time. */
-  tripOf(journey: Journey): Trip {
-    const origin = this.#origins.get(journey)
-    if (origin === undefined) return tripOfJourney(this.network(), journey)
-    const { network, transit } = origin
-    const isDuplicate = journey !== journeysOf(transit)[0]
-    return isDuplicate ? tripOfJourney(network, journey) : { network, ways: [wayOfTransit(network, transit)] }
-  }
-
   /** Returns the last 200 journeys, the oldest first, and the number of earlier ones. */
   journeys(): Run['recent'] {
     return this.#run.recent
@@ -187,8 +161,11 @@ export class Simulation {
   }
 
   /** Changes nothing. */
-  why(question: WhyQuestion): WhyAnswer {
-    return simulatedWhy(this.#run.cluster, this.#memoriesFor('copy'), this.#sendFor(question), this.texts)
+  why({ from, to, protocol, sizeBytes }: WhyQuestion): WhyAnswer {
+    const { cluster } = this.#run
+    const send = { kind: 'send', from: findMember(cluster.state, from).member.name, to, protocol, sizeBytes } as const
+    parseAction(send, cluster.state, 'the question')
+    return simulatedWhy(cluster, this.#memoriesFor('copy'), send, this.texts)
   }
 
   /** Sends traffic between all hosts of a copy of the cluster. */
@@ -196,13 +173,6 @@ export class Simulation {
     const copy = this.#run.cluster.copy(this.#memoriesFor('copy'))
     const probes = exerciseProbes(copy.state).map((send) => ({ send, passed: copy.send(send).completed > 0 }))
     return { passed: probes.every(({ passed }) => passed), probes }
-  }
-
-  #sendFor({ from, to, protocol, sizeBytes }: WhyQuestion): Send {
-    const { state } = this.#run.cluster
-    const send = { kind: 'send', from: findMember(state, from).member.name, to, protocol, sizeBytes } as const
-    parseAction(send, state, 'the question')
-    return send
   }
 
   #memoriesFor(user: 'cluster' | 'copy'): PacketMemory[] {
@@ -228,9 +198,6 @@ export class Simulation {
       const { network, state } = run.cluster
       const report = run.cluster.send(action)
       run.lastTrip = () => tripOfSend(network, state, action, report)
-      for (const transit of report.transits) {
-        for (const journey of journeysOf(transit)) this.#origins.set(journey, { network, transit })
-      }
       const all = run.recent.journeys.concat(report.transits.flatMap(journeysOf).sort(byStart))
       const journeys = all.slice(-MOST_JOURNEYS)
       run.recent = { journeys, omitted: run.recent.omitted + all.length - journeys.length }

@@ -1,9 +1,9 @@
 // What a backend costs, for the comparison of backends: read off the way of a packet, so it agrees with the picture.
-import type { Header, Trip } from './stop.ts'
+import type { StopHeader, Trip } from './stop.ts'
 
 export interface Figures {
   /** Of the request, as it leaves the sending host. */
-  readonly headers: readonly Header[]
+  readonly headers: readonly StopHeader[]
   /** Bytes that the tunnel adds. */
   readonly overheadBytes: number
   /** Of the sending pod. */

@@ -4,10 +4,10 @@ import { familyOf } from '../../base/ip-family.ts'
 import { firstValue, summarizePacket } from '../../tools/trace/packet-summary.ts'
 import type { CapturedBytes } from '../../tools/trace/packet-trace.ts'
 import { headerBytesOf, type ImaginedPacket, IP_HEADER_BYTES } from '../../tools/why/course.ts'
-import type { Tunnel } from './network.ts'
-import type { Header } from './stop.ts'
+import type { DeviceTunnel } from './network.ts'
+import type { StopHeader } from './stop.ts'
 
-export type IpHeader = Extract<Header, { layer: 'ipv4' | 'ipv6' }>
+type IpHeader = Extract<StopHeader, { layer: 'ipv4' | 'ipv6' }>
 
 /** The default of Linux, which a tunnel also gives to its outer header. */
 export const FIRST_TTL = 64
@@ -17,46 +17,46 @@ const WORD_BYTES = 4
 /** WireGuard's header and its tag are equally long, and it pads a packet to a multiple of as much. */
 const WIREGUARD_BLOCK_BYTES = wireguard.DATA_OVERHEAD_BYTES / 2
 
-export function ethernetHeader(part: Header['part'], source: string | null, destination: string | null): Header {
+export function ethernetHeader(part: StopHeader['part'], source: string | null, destination: string | null): StopHeader {
   return { layer: 'ethernet', part, bytes: ETHERNET_BYTES, source, destination }
 }
 
-function ipHeader(part: Header['part'], source: string, destination: string, ttl: number | null): IpHeader {
+function ipHeader(part: StopHeader['part'], source: string, destination: string, ttl: number | null): IpHeader {
   const layer = familyOf(source)
   return { layer, part, bytes: IP_HEADER_BYTES[layer], source, destination, ttl }
 }
 
 /** Returns the outermost IP header. */
-export function ipOf(headers: readonly Header[]): IpHeader | undefined {
+export function ipOf(headers: readonly StopHeader[]): IpHeader | undefined {
   return headers.find((header): header is IpHeader => header.layer === 'ipv4' || header.layer === 'ipv6')
 }
 
 /** Adds `change` to the TTL of the outermost IP header. */
-export function withTtlChanged(headers: readonly Header[], change: number): Header[] {
+export function withTtlChanged(headers: readonly StopHeader[], change: number): StopHeader[] {
   const ip = ipOf(headers)
   return headers.map((header) => (header === ip && ip.ttl !== null ? { ...ip, ttl: ip.ttl + change } : header))
 }
 
-function lengthOf(headers: readonly Header[]): number {
+function lengthOf(headers: readonly StopHeader[]): number {
   return headers.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-function withData(headers: readonly Header[], totalBytes: number): Header[] {
+function withData(headers: readonly StopHeader[], totalBytes: number): StopHeader[] {
   const bytes = totalBytes - lengthOf(headers)
   return bytes > 0 ? [...headers, { layer: 'data', part: 'packet', bytes }] : [...headers]
 }
 
-export type DescribedPacket = Pick<
+type DescribedPacket = Pick<
   ImaginedPacket,
   'source' | 'destination' | 'protocol' | 'sourcePort' | 'destinationPort' | 'sizeBytes'
 >
 
 /** Returns the packet as its sender writes it. */
-export function imaginedHeaders(packet: DescribedPacket): Header[] {
+export function imaginedHeaders(packet: DescribedPacket): StopHeader[] {
   const { protocol, sourcePort = null, destinationPort = null } = packet
   const ip = ipHeader('packet', packet.source, packet.destination, FIRST_TTL)
   const shared = { part: 'packet', bytes: headerBytesOf({ family: ip.layer, protocol }) - ip.bytes } as const
-  const transport: Header =
+  const transport: StopHeader =
     protocol === 'tcp' || protocol === 'udp'
       ? { ...shared, layer: protocol, sourcePort, destinationPort }
       : { ...shared, layer: 'icmp' }
@@ -64,7 +64,7 @@ export function imaginedHeaders(packet: DescribedPacket): Header[] {
 }
 
 /** Accepts any bytes: what is no IP packet counts as data. Options and extensions count as part of the IP header. */
-export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> | null): Header[] {
+export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> | null): StopHeader[] {
   const summary = summarizePacket(packet)
   if (packet === null || summary === null) return withData([], packet?.length ?? 0)
   const { source, destination, protocol, sourcePort, destinationPort } = summary
@@ -75,7 +75,7 @@ export function recordedHeaders(packet: Pick<CapturedBytes, 'bytes' | 'length'> 
   const transportAt = notes.find(({ layer }) => layer === protocol)!.at
   if (transportAt === 0) return withData([ip], packet.length)
   const ports = { part: 'packet', sourcePort, destinationPort } as const
-  const transport: Header =
+  const transport: StopHeader =
     protocol === 'TCP'
       ? { ...ports, layer: 'tcp', bytes: WORD_BYTES * Number(firstValue(notes, protocol, 'headerWords')) }
       : protocol === 'UDP'
@@ -108,22 +108,22 @@ export function recordedVxlan({ bytes }: CapturedBytes): Pick<Envelope, 'vni' | 
 
 /** Returns the packet as the underlay carries it. `mtuBytes` is that of the tunnel device. */
 export function encapsulated(
-  packet: readonly Header[],
-  encapsulation: Tunnel['encapsulation'],
+  packet: readonly StopHeader[],
+  encapsulation: DeviceTunnel['encapsulation'],
   envelope: Envelope,
   mtuBytes: number,
-): Header[] {
+): StopHeader[] {
   const { sourcePort, destinationPort, vni } = envelope
   const part = 'tunnel'
   const ip = ipHeader(part, envelope.source, envelope.destination, envelope.ttl)
-  const datagram: Header[] = [ip, { layer: 'udp', part, bytes: udp.HEADER_LEN, sourcePort, destinationPort }]
+  const datagram: StopHeader[] = [ip, { layer: 'udp', part, bytes: udp.HEADER_LEN, sourcePort, destinationPort }]
   switch (encapsulation) {
     case 'ipip':
       return [ip, ...packet]
     case 'udp':
       return [...datagram, ...packet]
     case 'vxlan': {
-      const vxlan: Header = { layer: 'vxlan', part, bytes: TUNNEL_HEADERS.vxlan.headerBytes - ETHERNET_BYTES, vni }
+      const vxlan: StopHeader = { layer: 'vxlan', part, bytes: TUNNEL_HEADERS.vxlan.headerBytes - ETHERNET_BYTES, vni }
       return [...datagram, vxlan, ethernetHeader(part, envelope.sourceMac, envelope.destinationMac), ...packet]
     }
     case 'wireguard': {

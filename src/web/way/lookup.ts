@@ -2,7 +2,7 @@
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellWord } from '../../base/text.ts'
-import type { Device, NeighbourRow, Network, NetworkHost, Pod, RouteRow, Stack } from './network.ts'
+import type { Device, NeighbourRow, Network, NetworkHost, Pod, RouteRow, NetworkStack } from './network.ts'
 import type { Match } from './stop.ts'
 
 /** Returns -1 unless the subnet holds the address. */
@@ -24,22 +24,22 @@ export function longestMatch(routes: readonly RouteRow[], address: string): Rout
   return most < 0 ? undefined : routes[bits.indexOf(most)]
 }
 
-export function kernelRoute({ routes }: Stack, address: string): RouteRow | undefined {
+export function kernelRoute({ routes }: NetworkStack, address: string): RouteRow | undefined {
   return longestMatch(
     routes.filter(({ holder }) => holder === 'kernel'),
     address,
   )
 }
 
-export function neighbourRow({ neighbours }: Stack, device: string, address: string): NeighbourRow | undefined {
+export function neighbourRow({ neighbours }: NetworkStack, device: string, address: string): NeighbourRow | undefined {
   return neighbours.find((row) => row.device === device && row.address === address)
 }
 
-export function deviceNamed({ devices }: Stack, name: string): Device | undefined {
+export function deviceNamed({ devices }: NetworkStack, name: string): Device | undefined {
   return devices.find((device) => device.name === name)
 }
 
-export function deviceWithRole({ devices }: Stack, role: Device['role']): Device | undefined {
+export function deviceWithRole({ devices }: NetworkStack, role: Device['role']): Device | undefined {
   return devices.find((device) => device.role === role)
 }
 
@@ -48,19 +48,19 @@ export function addressesOf({ addresses }: Device): string[] {
   return addresses.map((address) => address.split('/')[0]!)
 }
 
-export function hasAddress({ devices }: Stack, address: string): boolean {
+export function hasAddress({ devices }: NetworkStack, address: string): boolean {
   return devices.some((device) => addressesOf(device).includes(address))
 }
 
-export interface Member {
+export interface NetworkMember {
   readonly host: NetworkHost
   /** Absent for the host itself. */
   readonly pod?: Pod
 }
 
 /** Finds a pod or a host by its name or one of its addresses. */
-export function memberOf({ hosts }: Network, text: string): Member | undefined {
-  const isMeant = (stack: Stack) => stack.name === text || hasAddress(stack, text)
+export function memberIn({ hosts }: Network, text: string): NetworkMember | undefined {
+  const isMeant = (stack: NetworkStack) => stack.name === text || hasAddress(stack, text)
   for (const host of hosts) {
     if (isMeant(host) || host.addresses.includes(text)) return { host }
     const pod = host.pods.find(isMeant)

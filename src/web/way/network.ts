@@ -12,14 +12,14 @@ export interface Network {
 }
 
 /** A network namespace. */
-export interface Stack {
+export interface NetworkStack {
   readonly name: string
   readonly devices: readonly Device[]
   readonly routes: readonly RouteRow[]
   readonly neighbours: readonly NeighbourRow[]
 }
 
-export interface NetworkHost extends Stack {
+export interface NetworkHost extends NetworkStack {
   /** False for a peer of a single node, and for a host of a large lab that was not read: it has no devices or tables. */
   readonly isKnown: boolean
   /** The addresses by which its peers know it. */
@@ -33,12 +33,12 @@ export interface NetworkHost extends Stack {
 }
 
 /** Has one device. */
-export interface Pod extends Stack {
+export interface Pod extends NetworkStack {
   /** The end of its veth pair on the host. */
   readonly port: string
 }
 
-export interface Router extends Stack {
+export interface Router extends NetworkStack {
   /** True for the router of a cloud, whose routes the daemons write. */
   readonly isCloud: boolean
 }
@@ -52,10 +52,10 @@ export interface Device {
   readonly mtuBytes: number
   /** With prefix lengths: `10.244.1.1/24`. */
   readonly addresses: readonly string[]
-  readonly tunnel?: Tunnel
+  readonly tunnel?: DeviceTunnel
 }
 
-export interface Tunnel {
+export interface DeviceTunnel {
   readonly encapsulation: TunnelName | 'wireguard'
   /** True if the device is a TUN, behind which a program encapsulates. */
   readonly isUserspace: boolean

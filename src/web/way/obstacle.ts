@@ -1,9 +1,9 @@
 // Ends a way where `why` or the simulation stops the packet: they know of firewalls, MTUs and faults, which no table shows.
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import type { Decision as Finding } from '../../tools/why/course.ts'
-import type { Death, Decisions, Place, Stop, Way } from './stop.ts'
+import type { Death, Decisions, StopPlace, Stop, Way } from './stop.ts'
 
-export type Obstacle = Pick<Finding, 'where' | 'step' | 'text' | 'reason'> & Pick<Decisions['drop'], 'translations'>
+export type WayObstacle = Pick<Finding, 'where' | 'step' | 'text' | 'reason'> & Pick<Decisions['drop'], 'translations'>
 
 const DEATH_BY_STEP: Readonly<Record<string, Death>> = {
   size: 'mtu',
@@ -21,17 +21,41 @@ const RECEIVER_STEPS = ['socket', 'checksum', 'deliver']
 /** Behind one of these steps the packet has entered or left the tunnel of that host. */
 const TUNNEL_STEPS = ['encap', 'fdb', 'decap']
 
-/**
- * Returns the way up to the obstacle.
- * @param earlier the steps that the packet has passed before it
- */
-export function stoppedBy(way: Way, obstacle: Obstacle, earlier: readonly Pick<Finding, 'where' | 'step'>[] = []): Way {
-  const { where, step, text, translations } = obstacle
+/** Corrects a way by the decisions of `why` about the same packet. */
+export function withFindings(way: Way, findings: readonly Finding[]): Way {
+  // A finding that ends the course as `unknown` is one behind which `why` cannot follow.
+  const at = findings.findIndex(
+    ({ step, result }, index) =>
+      result === 'stopped' || step === 'nat' || (result === 'unknown' && index === findings.length - 1),
+  )
+  const finding = findings[at]
+  const earlier = findings.slice(0, at)
+  if (finding?.result === 'stopped') return stoppedBy(way, finding, earlier)
+  if (finding !== undefined) return outOfSightFrom(way, stopAt(way, finding, earlier))
+  // The kernel has found a way that the main table does not show.
+  return way.end === 'dropped' ? outOfSightFrom(way, way.stops.at(-1)!) : way
+}
+
+function outOfSightFrom(way: Way, stop: Stop): Way {
+  const count = way.stops.indexOf(stop)
+  if (count === 0 && stop.decision.kind === 'drop') return way
+  return { ...way, stops: way.stops.slice(0, Math.max(1, count)), end: 'out-of-sight' }
+}
+
+/** `earlier`: what the packet has passed before the obstacle. */
+function stopAt(way: Way, obstacle: WayObstacle, earlier: readonly Finding[]): Stop {
+  const { where, step } = obstacle
   const isPastTunnel = earlier.some((one) => one.where === where && TUNNEL_STEPS.includes(one.step))
   const last = way.stops.at(-1)!
   const hasLeft = last.host !== where && way.stops.some(({ host }) => host === where)
   const isFound = way.end === 'dropped' && TABLE_STEPS.includes(step) && !hasLeft
-  const stop = (isFound ? undefined : stopOf(way, obstacle, isPastTunnel)) ?? last
+  return (isFound ? undefined : stopOf(way, obstacle, isPastTunnel)) ?? last
+}
+
+/** Returns the way up to the obstacle. */
+export function stoppedBy(way: Way, obstacle: WayObstacle, earlier: readonly Finding[] = []): Way {
+  const { text, translations } = obstacle
+  const stop = stopAt(way, obstacle, earlier)
   const before = way.stops.slice(0, way.stops.indexOf(stop))
   const dead: Stop = {
     ...stop,
@@ -44,8 +68,8 @@ export function stoppedBy(way: Way, obstacle: Obstacle, earlier: readonly Pick<F
   return { ...way, stops: [...before, dead], end: 'dropped' }
 }
 
-function stopOf({ stops }: Way, { where, step }: Obstacle, isPastTunnel: boolean): Stop | undefined {
-  const first = (among: readonly Stop[], ...places: Place[]) =>
+function stopOf({ stops }: Way, { where, step }: WayObstacle, isPastTunnel: boolean): Stop | undefined {
+  const first = (among: readonly Stop[], ...places: StopPlace[]) =>
     places.map((place) => among.find((stop) => stop.place === place)).find(Boolean)
   if (where === 'link') return first(stops, 'underlay')
   if (where === 'switch' || where === 'cloud')
@@ -62,7 +86,7 @@ function stopOf({ stops }: Way, { where, step }: Obstacle, isPastTunnel: boolean
   return first(own, isOuter ? 'nic' : 'route')
 }
 
-function deathOf({ step, reason }: Obstacle, { place, decision }: Stop): Death {
+function deathOf({ step, reason }: WayObstacle, { place, decision }: Stop): Death {
   if (step === 'daemon') return 'other'
   if (step === 'socket') return place === 'pod' || place === 'route' ? 'unasked' : 'port-closed'
   const own = decision.kind === 'drop' ? decision.reason : 'other'

@@ -27,7 +27,7 @@ export interface Way {
 export type WayEnd = 'delivered' | 'dropped' | 'out-of-sight'
 
 /** The part of the map. `tunnel`: flannel.1, flannel0 and the like. `nic`: eth0 of a host. */
-export type Place =
+export type StopPlace =
   | 'pod'
   | 'veth'
   | 'bridge'
@@ -41,7 +41,7 @@ export type Place =
   | 'router'
 
 export interface Stop {
-  readonly place: Place
+  readonly place: StopPlace
   /** The name of a host; of the link at `underlay`; of the router at `router`. */
   readonly host: string
   /** Set at `pod` and `veth`. */
@@ -52,8 +52,8 @@ export interface Stop {
   readonly side: 'out' | 'between' | 'in'
   readonly space: 'kernel' | 'userspace' | 'wire'
   /** The outermost first; their bytes add up to the length. At a table or in an engine: after its decision. */
-  readonly headers: readonly Header[]
-  readonly decision: Decision
+  readonly headers: readonly StopHeader[]
+  readonly decision: StopDecision
   /** The row that matched: the very object in the tables of the pod, the host or the router. */
   readonly match: Match | null
   /** Shows the row or the headers on a real host; at `pod` inside the pod. `null` if no command does. */
@@ -71,7 +71,7 @@ export type Match =
   | { readonly table: 'fdb'; readonly row: FdbRow }
 
 /** A field is `null` where neither a table nor an engine tells it. */
-export type Header = {
+export type StopHeader = {
   readonly bytes: number
   /** `link`: lasts for one hop. `tunnel`: added by the encapsulation. `packet`: what the pod sent. */
   readonly part: 'link' | 'tunnel' | 'packet'
@@ -157,7 +157,7 @@ export interface Decisions {
   drop: { reason: Death; detail: string; translations?: Readonly<Record<string, string>> }
 }
 
-export type Decision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]
+export type StopDecision = { [K in keyof Decisions]: { readonly kind: K } & Readonly<Decisions[K]> }[keyof Decisions]
 
 /** Causes of death outside an engine. */
 export const PATH_DEATHS = [
@@ -168,6 +168,8 @@ export const PATH_DEATHS = [
   'no-fdb-entry',
   /** No WireGuard peer has the destination among its allowed IPs. */
   'no-peer',
+  /** The TTL runs out in a kernel, as it does in a routing loop. */
+  'ttl',
   /** Longer than the MTU of a device or a link. */
   'mtu',
   'firewall',

@@ -5,11 +5,11 @@ import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { ipOf, withTtlChanged } from './headers.ts'
 import { commandFor } from './lookup.ts'
 import type { Network, NetworkHost } from './network.ts'
-import type { Death, Decision, Header, Match, Place, Stop } from './stop.ts'
+import type { Death, StopDecision, StopHeader, Match, StopPlace, Stop } from './stop.ts'
 
 /** Where a stop is, and what is known there. Without `device`, tcpdump cannot see the packet at this point. */
 export interface Spot {
-  readonly place: Place
+  readonly place: StopPlace
   readonly host: string
   readonly pod?: string
   readonly device?: string
@@ -25,15 +25,15 @@ export class Trail {
   readonly stops: Stop[] = []
   side: Stop['side'] = 'out'
   /** The pod's packet. */
-  packet: readonly Header[]
+  packet: readonly StopHeader[]
   /** The packet inside its tunnel; `null` outside. */
-  tunnelled: readonly Header[] | null = null
+  tunnelled: readonly StopHeader[] | null = null
   /** The Ethernet header in front; `null` between two devices. */
-  link: Header | null = null
+  link: StopHeader | null = null
   /** What engines have recorded of the packet, and no stop shows yet. */
   readonly unusedTraces: Set<PacketTrace>
 
-  constructor(network: Network, packet: readonly Header[], traces: readonly PacketTrace[]) {
+  constructor(network: Network, packet: readonly StopHeader[], traces: readonly PacketTrace[]) {
     this.network = network
     this.packet = packet
     this.unusedTraces = new Set(traces)
@@ -45,7 +45,7 @@ export class Trail {
   }
 
   /** The headers from the outermost IP header on. */
-  get routed(): readonly Header[] {
+  get routed(): readonly StopHeader[] {
     return this.tunnelled ?? this.packet
   }
 
@@ -64,7 +64,7 @@ export class Trail {
     return trace
   }
 
-  pass(spot: Spot, decision: Decision): void {
+  pass(spot: Spot, decision: StopDecision): void {
     const { place, host, pod = null, device = null, match = null, trace = null, steps = [] } = spot
     const space = spaceOf(spot)
     const capture = device === null ? null : `tcpdump -eni ${shellWord(device)}`
@@ -95,7 +95,7 @@ export class Trail {
     return 'delivered'
   }
 
-  #commandWithoutRow(place: Place, space: Stop['space']): string | null {
+  #commandWithoutRow(place: StopPlace, space: Stop['space']): string | null {
     if (place === 'route') return ipOf(this.routed)?.layer === 'ipv6' ? 'ip -6 route' : 'ip route'
     if (space === 'userspace') return this.network.backend === 'wireguard' ? 'wg show' : 'flannelette trace'
     return place === 'arp' ? 'ip neigh' : place === 'fdb' ? 'bridge fdb' : null

@@ -1,25 +1,27 @@
 // The ways of packets through a network: of one that a member sends, of an answer of `why`, and of a recorded journey.
+import { formatAddress } from '../../../dataplane/index.ts'
 import { usageError } from '../../base/errors.ts'
 import type { Journey } from '../../tools/trace/journey/journey.ts'
 import { summarizePacket } from '../../tools/trace/packet-summary.ts'
 import { behindTunnelHeader, type PacketTrace, tunnelTowards } from '../../tools/trace/packet-trace.ts'
-import type { WhyAnswer, WhyLeg } from '../../tools/why/walk.ts'
+import type { Decision as Finding } from '../../tools/why/course.ts'
+import type { WhyAnswer } from '../../tools/why/walk.ts'
 import { imaginedHeaders, ipOf, recordedHeaders, withTtlChanged } from './headers.ts'
-import { isInSubnet, type Member, memberOf } from './lookup.ts'
+import { isInSubnet, type NetworkMember, memberIn } from './lookup.ts'
 import type { Network } from './network.ts'
-import { stoppedBy } from './obstacle.ts'
-import type { Header, Trip, Way, WayEnd } from './stop.ts'
+import { stoppedBy, withFindings } from './obstacle.ts'
+import type { StopHeader, Trip, Way, WayEnd } from './stop.ts'
 import { Trail } from './trail.ts'
 import { type TunnelEnd, tunnelEnds } from './tunnel.ts'
 import { fromPod, fromReceiver, fromUnknownPod, intoTunnel, route } from './walk.ts'
 
 /** A pod or a host; on a single node also a pod of which only the address is known. */
-interface Sender extends Member {
+interface Sender extends NetworkMember {
   readonly isUnknownPod?: boolean
 }
 
 function senderOf(network: Network, source: string): Sender | undefined {
-  const member = memberOf(network, source)
+  const member = memberIn(network, source)
   if (member !== undefined) return member.host.isKnown ? member : undefined
   const host = network.hosts.find(({ isKnown, subnets }) => isKnown && subnets.some((own) => isInSubnet(own, source)))
   return host && { host, isUnknownPod: true }
@@ -39,50 +41,41 @@ function send(trail: Trail, { host, pod, isUnknownPod }: Sender): Walked {
 function wayOf({ trail: { network, stops, packet }, end }: Walked, leg: Way['leg'], journey: Journey | null): Way {
   const { source = '', destination = '' } = ipOf(packet) ?? {}
   const nameOf = (address: string) => {
-    const member = memberOf(network, address)
+    const member = memberIn(network, address)
     return (member?.pod ?? member?.host)?.name ?? address
   }
   return { leg, from: stops[0]!.pod ?? nameOf(source), to: nameOf(destination), stops, end, journey }
 }
 
-export interface SentPacket {
+interface SentPacket {
   readonly leg: Way['leg']
   /** The name of a pod or a host of the network. */
   readonly sender: string
   /** As the sender writes it. */
-  readonly headers: readonly Header[]
+  readonly headers: readonly StopHeader[]
   readonly journey: Journey | null
 }
 
 export function wayOfPacket(network: Network, { leg, sender, headers, journey }: SentPacket): Way {
   const trail = new Trail(network, headers, journey?.traces.slice(0, 2) ?? [])
-  return wayOf(send(trail, memberOf(network, sender)!), leg, journey)
+  return wayOf(send(trail, memberIn(network, sender)!), leg, journey)
 }
 
 /** Returns the ways of the packets that `why` has imagined. @throws FlanneletteError `usage` if the sender is not known */
 export function tripOfAnswer(network: Network, { legs }: WhyAnswer): Trip {
+  // On a single node, `why` has no name for the node.
+  const placed = (finding: Finding) => (network.isWhole ? finding : { ...finding, where: network.hosts[0]!.name })
   const ways: Way[] = []
   for (const leg of legs) {
     const sender = senderOf(network, leg.packet.source)
     if (sender === undefined) break
     const walked = send(new Trail(network, imaginedHeaders(leg.packet), []), sender)
-    const way = withFindings(wayOf(walked, leg.name, null), leg)
+    const way = withFindings(wayOf(walked, leg.name, null), leg.decisions.map(placed))
     ways.push(way)
     if (way.end !== 'delivered') break
   }
   if (ways.length > 0) return { network, ways }
   throw usageError(`the tables of ${legs[0]!.packet.source} cannot be read here`, 'send from an address of this node')
-}
-
-function withFindings(way: Way, { decisions }: WhyLeg): Way {
-  const at = decisions.findIndex(({ step, result }) => result === 'stopped' || step === 'nat')
-  const finding = decisions[at]
-  if (finding === undefined) return way
-  if (finding.result === 'stopped') return stoppedBy(way, finding, decisions.slice(0, at))
-  // The tables do not tell the addresses behind NAT.
-  const translated = way.stops.findIndex(({ place, host }) => place === 'route' && host === finding.where)
-  const known = way.stops.slice(0, Math.max(1, translated))
-  return { ...way, stops: known, end: 'out-of-sight' }
 }
 
 function endOf({ hosts }: Network, { node, peer }: PacketTrace): TunnelEnd {
@@ -102,8 +95,11 @@ export function tripOfJourney(network: Network, journey: Journey): Trip {
   const [first, second] = journey.traces
   const traces = journey.traces.slice(0, 2)
   const recorded = headersIn(first)
-  const sender = senderOf(network, ipOf(recorded)?.source ?? '')
   const isSent = first.direction === 'outbound'
+  // The source address may be forged: it counts only if its host has sent the packet.
+  const origin = isSent ? first.node.name : first.peer && formatAddress(first.peer.address)
+  const claimed = senderOf(network, ipOf(recorded)?.source ?? '')
+  const sender = claimed?.host === memberIn(network, origin ?? '')?.host ? claimed : undefined
   // The sender's host has lowered the TTL of a pod's packet, and so has its engine if the tunnel counts as a hop.
   const hops = Number(sender?.pod !== undefined || sender?.isUnknownPod === true) + Number(!isSent && countsHop(first))
   const fromEngine = (trace: PacketTrace): Walked => {
@@ -132,7 +128,7 @@ function countsHop({ node }: PacketTrace): boolean {
 }
 
 /** Returns the packet as an engine has got it. */
-function headersIn({ node, inner, frames }: PacketTrace): Header[] {
+function headersIn({ node, inner, frames }: PacketTrace): StopHeader[] {
   const length = frames.length > 1 ? behindTunnelHeader(node, frames[0])?.length : undefined
   return recordedHeaders(inner && { ...inner, length: length ?? inner.length })
 }

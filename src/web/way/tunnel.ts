@@ -4,15 +4,15 @@ import { familyOf } from '../../base/ip-family.ts'
 import { type PacketTrace, stepsOfKind } from '../../tools/trace/packet-trace.ts'
 import { type Envelope, encapsulated, ethernetHeader, FIRST_TTL, ipOf, recordedVxlan } from './headers.ts'
 import { addressesOf, deviceWithRole, longestMatch, neighbourRow } from './lookup.ts'
-import type { Device, FdbRow, NeighbourRow, NetworkHost, RouteRow, Tunnel } from './network.ts'
-import type { Decision, Match, WayEnd } from './stop.ts'
+import type { Device, FdbRow, NeighbourRow, NetworkHost, RouteRow, DeviceTunnel } from './network.ts'
+import type { StopDecision, Match, WayEnd } from './stop.ts'
 import type { Spot, Trail } from './trail.ts'
 
 /** A tunnel device of a host. */
 export interface TunnelEnd {
   readonly host: NetworkHost
   readonly device: Device
-  readonly tunnel: Tunnel
+  readonly tunnel: DeviceTunnel
 }
 
 export function tunnelEnds(host: NetworkHost): TunnelEnd[] {
@@ -33,7 +33,7 @@ function routeMatch(row: RouteRow | undefined): Match | undefined {
 }
 
 /** Encapsulates the packet, and returns `null` if it goes on. `nextHop`: the gateway of its route, else its destination. */
-export function enterTunnel(trail: Trail, end: TunnelEnd, nextHop: string): WayEnd | null {
+export function encapsulateAt(trail: Trail, end: TunnelEnd, nextHop: string): WayEnd | null {
   const { encapsulation, isUserspace } = end.tunnel
   trail.side = 'out'
   if (encapsulation === 'wireguard') return encrypt(trail, end)
@@ -208,7 +208,7 @@ export function asReceived(trail: Trail, { device, tunnel }: TunnelEnd, { peer, 
 }
 
 /** Removes the tunnel's headers, and returns `null` if the packet goes on. */
-export function leaveTunnel(trail: Trail, end: TunnelEnd): WayEnd | null {
+export function decapsulateAt(trail: Trail, end: TunnelEnd): WayEnd | null {
   const { host, device, tunnel } = end
   const { encapsulation, isUserspace } = tunnel
   const decision = decisionOnArrival(end, ipOf(trail.routed)!.source)
@@ -231,14 +231,14 @@ export function leaveTunnel(trail: Trail, end: TunnelEnd): WayEnd | null {
   return null
 }
 
-function decisionOnArrival({ device: { name: device }, tunnel }: TunnelEnd, peer: string): Decision {
+function decisionOnArrival({ device: { name: device }, tunnel }: TunnelEnd, peer: string): StopDecision {
   if (tunnel.encapsulation === 'wireguard') return { kind: 'wireguard-in', peer }
   if (tunnel.isUserspace) return { kind: 'engine-unwrap', peer }
   return tunnel.encapsulation === 'vxlan' ? { kind: 'vxlan-in', device, vni: tunnel.vni } : { kind: 'ipip-in', device }
 }
 
 /** The checks that the kernel's VTEP and the engine share. */
-function refusalOf({ routed }: Trail, { vni, mac }: Tunnel): 'vni-unknown' | 'inner-destination-mac' | null {
+function refusalOf({ routed }: Trail, { vni, mac }: DeviceTunnel): 'vni-unknown' | 'inner-destination-mac' | null {
   if (routed.some((header) => header.layer === 'vxlan' && header.vni !== vni)) return 'vni-unknown'
   const isForOther = routed.some((header) => header.layer === 'ethernet' && header.destination !== mac)
   return isForOther ? 'inner-destination-mac' : null

@@ -12,16 +12,16 @@ import {
   longestMatch,
   neighbourRow,
 } from './lookup.ts'
-import type { Device, NetworkHost, Pod, RouteRow, Router, Stack } from './network.ts'
-import type { Decision, Match, WayEnd } from './stop.ts'
+import type { Device, NetworkHost, Pod, RouteRow, Router, NetworkStack } from './network.ts'
+import type { StopDecision, Match, WayEnd } from './stop.ts'
 import type { Spot, Trail } from './trail.ts'
-import { asReceived, enterTunnel, leaveTunnel, listeningEnd, type TunnelEnd } from './tunnel.ts'
+import { asReceived, encapsulateAt, decapsulateAt, listeningEnd, type TunnelEnd } from './tunnel.ts'
 
 function podSpot(host: NetworkHost, { name, devices }: Pod): Spot {
   return { place: 'pod', host: host.name, pod: name, device: devices[0]!.name }
 }
 
-function neighbourMatch(stack: Stack, device: Device, address: string): Match | undefined {
+function neighbourMatch(stack: NetworkStack, device: Device, address: string): Match | undefined {
   const row = neighbourRow(stack, device.name, address)
   return row && { table: 'neighbours', row }
 }
@@ -29,7 +29,7 @@ function neighbourMatch(stack: Stack, device: Device, address: string): Match | 
 /** Writes the Ethernet header for the next hop. Without an ARP entry the kernel asks, and gets `answer`. */
 function frameFor(
   trail: Trail,
-  stack: Stack,
+  stack: NetworkStack,
   device: Device,
   nextHop: string,
   answer: string | null | undefined,
@@ -119,7 +119,7 @@ export function route(trail: Trail, host: NetworkHost, isOwn = false): WayEnd {
   if (row === undefined || row.type !== undefined) return trail.drop(spot, 'unroutable')
   // A packet that returns is in a loop, which its TTL ends.
   const hasReturned = trail.stops.some((stop) => stop.place === 'route' && stop.host === host.name)
-  if (hasReturned || (!isOwn && !trail.countHop())) return trail.drop(spot, 'ttl-expired')
+  if (hasReturned || (!isOwn && !trail.countHop())) return trail.drop(spot, 'ttl')
   const device = deviceNamed(host, row.device)
   const nextHop = row.via ?? destination
   trail.pass(spot, routeDecision(trail, row, device))
@@ -128,7 +128,7 @@ export function route(trail: Trail, host: NetworkHost, isOwn = false): WayEnd {
   return device?.role === 'nic' ? toUnderlay(trail, host, device, nextHop) : 'out-of-sight'
 }
 
-function routeDecision({ network, destination }: Trail, row: RouteRow, device: Device | undefined): Decision {
+function routeDecision({ network, destination }: Trail, row: RouteRow, device: Device | undefined): StopDecision {
   const { subnet, via } = row
   const shared = { destination, subnet, device: row.device }
   if (device?.role === 'bridge') return { kind: 'route-local', ...shared }
@@ -139,12 +139,13 @@ function routeDecision({ network, destination }: Trail, row: RouteRow, device: D
       : { kind: 'route-tunnel', ...shared, via: via ?? destination }
   }
   const isOfLease = network.hosts.some((peer) => peer.subnets.includes(subnet) || peer.addresses.includes(via ?? ''))
-  return via !== null && isOfLease ? { kind: 'route-direct', ...shared, via } : { kind: 'route-underlay', ...shared }
+  const isDefault = subnet.endsWith('/0')
+  return via !== null && isOfLease && !isDefault ? { kind: 'route-direct', ...shared, via } : { kind: 'route-underlay', ...shared }
 }
 
 export function intoTunnel(trail: Trail, end: TunnelEnd, nextHop: string): WayEnd {
   const { host } = end
-  const early = enterTunnel(trail, end, nextHop)
+  const early = encapsulateAt(trail, end, nextHop)
   if (early !== null) return early
   const { destination } = ipOf(trail.routed)!
   const row = kernelRoute(host, destination)
@@ -200,7 +201,7 @@ function throughRouter(trail: Trail, router: Router, link: string): WayEnd {
   const nextHop = row.via ?? destination
   const next = neighbourOn(trail, device.name, nextHop)
   if (next === undefined) return trail.drop(spot, 'no-neighbour')
-  if (!trail.countHop()) return trail.drop(spot, 'ttl-expired')
+  if (!trail.countHop()) return trail.drop(spot, 'ttl')
   frameFor(trail, router, device, nextHop, next.mac)
   const shared = { address: destination, subnet: row.subnet }
   trail.pass(
@@ -236,5 +237,5 @@ function outOfTunnel(trail: Trail, end: TunnelEnd, nic: Device | undefined): Way
   const { host } = end
   if (nic) trail.pass({ place: 'nic', host: host.name, device: nic.name }, { kind: 'nic-in-tunnel', device: nic.name })
   trail.link = null
-  return leaveTunnel(trail, end) ?? route(trail, host)
+  return decapsulateAt(trail, end) ?? route(trail, host)
 }

@@ -10,7 +10,7 @@ import type { WhyAnswer } from '../../../src/tools/why/walk.ts'
 import { tripIn } from '../../../src/web/simulation/sample-trip.ts'
 import type { Setup } from '../../../src/web/simulation/scenario.ts'
 import type { RecentJourneys } from '../../../src/web/source.ts'
-import type { Network, Stack } from '../../../src/web/way/network.ts'
+import type { Network, NetworkStack } from '../../../src/web/way/network.ts'
 import type { Stop, Trip } from '../../../src/web/way/stop.ts'
 import { tripOfAnswer, tripOfJourney } from '../../../src/web/way/trip.ts'
 import { Capture } from '../../support/lab/capture.ts'
@@ -37,7 +37,7 @@ async function tripAt(url: string, from: string, to: string, sizeBytes = SIZE_BY
   return tripOfAnswer(await networkAt(url, source, destination), answer)
 }
 
-function stacksOf({ hosts, router }: Network): Stack[] {
+function stacksOf({ hosts, router }: Network): NetworkStack[] {
   return [...hosts, ...hosts.flatMap(({ pods }) => pods), ...(router === null ? [] : [router])]
 }
 

@@ -1,18 +1,18 @@
 // What a stop did to the headers of a packet. Headers are added and removed in front, so they are compared from the end.
-import type { Header } from '../../way/stop.ts'
+import type { StopHeader } from '../../way/stop.ts'
 
 export interface ShownHeader {
-  readonly header: Header
+  readonly header: StopHeader
   /** Stays the same from stop to stop. */
   readonly key: string
   /** `outer`: by which the underlay carries the tunnel's datagram. */
-  readonly tone: Header['part'] | 'outer'
+  readonly tone: StopHeader['part'] | 'outer'
   readonly isAdded: boolean
   /** The same header one stop earlier. */
-  readonly before: Header | undefined
+  readonly before: StopHeader | undefined
 }
 
-export const LAYER_NAMES: Readonly<Record<Exclude<Header['layer'], 'data' | 'encrypted'>, string>> = {
+export const LAYER_NAMES: Readonly<Record<Exclude<StopHeader['layer'], 'data' | 'encrypted'>, string>> = {
   ethernet: 'Ethernet',
   ipv4: 'IP',
   ipv6: 'IPv6',
@@ -24,11 +24,11 @@ export const LAYER_NAMES: Readonly<Record<Exclude<Header['layer'], 'data' | 'enc
 }
 
 /** Without `earlier`, nothing counts as added or removed. */
-export function compareHeaders(headers: readonly Header[], earlier: readonly Header[] = headers) {
+export function compareHeaders(headers: readonly StopHeader[], earlier: readonly StopHeader[] = headers) {
   return { present: against(headers, earlier), removed: against(earlier, headers).filter(({ isAdded }) => isAdded) }
 }
 
-function against(headers: readonly Header[], others: readonly Header[]): ShownHeader[] {
+function against(headers: readonly StopHeader[], others: readonly StopHeader[]): ShownHeader[] {
   return headers.map((header, index) => {
     const depth = headers.length - index
     const twin = others[others.length - depth]

@@ -1,14 +1,14 @@
 // The headers of the packet at a stop, with their addresses. What the stop added or changed stands out.
 import { useMemo } from 'preact/hooks'
 import type { Network } from '../../way/network.ts'
-import type { Header } from '../../way/stop.ts'
+import type { StopHeader } from '../../way/stop.ts'
 import { useTexts } from '../language.tsx'
 import { compareHeaders, hasNewMacs, LAYER_NAMES, type ShownHeader, ttlChange } from './header-changes.ts'
 
 interface HeadersProps {
   readonly network: Network
-  readonly headers: readonly Header[]
-  readonly earlier: readonly Header[] | undefined
+  readonly headers: readonly StopHeader[]
+  readonly earlier: readonly StopHeader[] | undefined
 }
 
 export function Headers({ network, headers, earlier }: HeadersProps) {

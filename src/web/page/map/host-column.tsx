@@ -1,5 +1,5 @@
 // One host in the picture, and the shapes of which the picture is made.
-import type { Place } from '../../way/stop.ts'
+import type { StopPlace } from '../../way/stop.ts'
 import { useTexts } from '../language.tsx'
 import {
   bottomOf,
@@ -18,7 +18,7 @@ interface Light {
   /** Absent for a part that is not on the packet's way. */
   readonly state?: 'ahead' | 'here' | 'dropped' | 'passed'
   /** Of the stop, if the packet is here. */
-  readonly place?: Place
+  readonly place?: StopPlace
   readonly onClick?: (() => void) | undefined
 }
 

@@ -48,8 +48,8 @@ function LiveMap({ source, cluster }: ViewProps) {
   // Another question ends the choice of a recorded packet.
   const journey = choice?.asked === asked ? choice.journey : null
   const ask = async () => {
-    if (journey !== null) return source.tripOf(journey)
-    return question.from === '' || question.to === '' ? null : source.trip(question)
+    if (journey !== null) return source.tripOf!(journey)
+    return question.from === '' || question.to === '' ? null : source.trip!(question)
   }
   const { value, problem, isLoading } = useAnswer(
     ask,

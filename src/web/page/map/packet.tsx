@@ -1,6 +1,6 @@
 // The packet on the map: one coloured block for each header. It moves along its track, and then gains or loses blocks.
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import type { Header, Stop } from '../../way/stop.ts'
+import type { StopHeader, Stop } from '../../way/stop.ts'
 import { compareHeaders, hasNewMacs, type ShownHeader, ttlChange } from './header-changes.ts'
 import { isMotionWanted } from './player.tsx'
 import { distancesAlong, type Point, type Stretch } from './track.ts'
@@ -9,7 +9,7 @@ import { distancesAlong, type Point, type Stretch } from './track.ts'
 const MOVE_MS = 550
 const HEIGHT = 17
 
-const BLOCKS: Readonly<Record<Header['layer'], readonly [label: string, width: number]>> = {
+const BLOCKS: Readonly<Record<StopHeader['layer'], readonly [label: string, width: number]>> = {
   ethernet: ['Eth', 22],
   ipv4: ['IP', 15],
   ipv6: ['IP', 15],
@@ -23,7 +23,7 @@ const BLOCKS: Readonly<Record<Header['layer'], readonly [label: string, width: n
 }
 
 const translation = ([x, y]: Point) => `translate(${x}px, ${y}px)`
-const widthOf = (headers: readonly Header[]) => headers.reduce((sum, { layer }) => sum + BLOCKS[layer][1], 0)
+const widthOf = (headers: readonly StopHeader[]) => headers.reduce((sum, { layer }) => sum + BLOCKS[layer][1], 0)
 
 export function Packet({ stops, track, index }: { stops: readonly Stop[]; track: readonly Stretch[]; index: number }) {
   const group = useRef<SVGGElement>(null)
@@ -45,7 +45,7 @@ export function Packet({ stops, track, index }: { stops: readonly Stop[]; track:
   const { headers, decision } = stops[index]!
   const earlier = stops[index - 1]?.headers
   const { present, removed } = compareHeaders(headers, earlier)
-  const block = (shownHeader: ShownHeader, among: readonly Header[], isGone: boolean) => {
+  const block = (shownHeader: ShownHeader, among: readonly StopHeader[], isGone: boolean) => {
     const x = widthOf(among.slice(0, among.indexOf(shownHeader.header))) - widthOf(among) / 2
     return <Block key={shownHeader.key} shown={shownHeader} x={x} isGone={isGone} />
   }

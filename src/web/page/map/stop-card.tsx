@@ -1,7 +1,7 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
 import { commandFor } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
-import { type Death, type Decision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
+import { type Death, type StopDecision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
 import { useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'
@@ -60,7 +60,7 @@ export function Sentence({ stop: { decision, space } }: { stop: Stop }) {
   const language = useLanguage()
   const isWhyOff = useIsWhyOff()
   if (decision.kind !== 'drop') {
-    const sentenceOf = map.decisions[decision.kind] as (values: Decision) => string
+    const sentenceOf = map.decisions[decision.kind] as (values: StopDecision) => string
     return <Prose text={sentenceOf(decision)} />
   }
   const { reason, detail } = isWhyOff && isOnPath(decision) ? ({ reason: 'other', detail: '' } as const) : decision
@@ -80,7 +80,7 @@ export function Sentence({ stop: { decision, space } }: { stop: Stop }) {
 }
 
 /** True for a drop outside an engine, whose cause only Why tells. */
-function isOnPath(decision: Decision): boolean {
+function isOnPath(decision: StopDecision): boolean {
   return decision.kind === 'drop' && PATH_DEATHS.some((death) => death === decision.reason)
 }
 

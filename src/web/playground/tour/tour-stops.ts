@@ -4,7 +4,7 @@ import { tripIn } from '../../simulation/sample-trip.ts'
 import type { Setup } from '../../simulation/scenario.ts'
 import type { TourValues } from '../../texts/en/tour.ts'
 import { figuresOf } from '../../way/figures.ts'
-import type { Decision, Place, Trip } from '../../way/stop.ts'
+import type { StopDecision, StopPlace, Trip } from '../../way/stop.ts'
 import type { Chapter } from './lease-story.ts'
 
 export const CHOICES = ['a', 'b', 'c'] as const
@@ -57,19 +57,19 @@ export const planTour = memoizeLast((): { stops: readonly TourStop[]; values: To
 })
 
 /** Without `until`, the packet travels to the end of its way. */
-function travel(trip: Trip, from: Place, until?: Place): PacketScene {
+function travel(trip: Trip, from: StopPlace, until?: StopPlace): PacketScene {
   const places = trip.ways[0]!.stops.map(({ place }) => place)
   return { trip, from: places.indexOf(from), until: until === undefined ? places.length - 1 : places.indexOf(until) }
 }
 
-function rest(trip: Trip, place: Place): PacketScene {
+function rest(trip: Trip, place: StopPlace): PacketScene {
   return travel(trip, place, place)
 }
 
 function valuesOf(trip: Trip): TourValues {
   const decisions = trip.ways[0]!.stops.map(({ decision }) => decision)
-  const decided = <Kind extends Decision['kind']>(kind: Kind) =>
-    decisions.find((decision): decision is Extract<Decision, { kind: Kind }> => decision.kind === kind)!
+  const decided = <Kind extends StopDecision['kind']>(kind: Kind) =>
+    decisions.find((decision): decision is Extract<StopDecision, { kind: Kind }> => decision.kind === kind)!
   const { headers, overheadBytes, mtuBytes } = figuresOf(trip)!
   const added = (name: string) => headers.find(({ part, layer }) => part === 'tunnel' && layer === name)!.bytes
   const { address, mac } = decided('arp-vtep')

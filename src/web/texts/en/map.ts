@@ -1,6 +1,6 @@
 // The texts of the map: its parts, one sentence for each stop, and the comparison of backends.
 import { pluralize } from '../../../base/text.ts'
-import type { Decisions, PATH_DEATHS, Place } from '../../way/stop.ts'
+import type { Decisions, PATH_DEATHS, StopPlace } from '../../way/stop.ts'
 
 type Sentences = { readonly [Kind in Exclude<keyof Decisions, 'drop'>]: (values: Decisions[Kind]) => string }
 
@@ -71,6 +71,7 @@ const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
   'no-neighbour': 'ARP finds no MAC for the next hop',
   'no-fdb-entry': 'the FDB does not say on which host this MAC is',
   'no-peer': 'no WireGuard peer has the destination among its allowed IPs',
+  ttl: 'the TTL has run out',
   mtu: 'the packet is longer than the MTU',
   firewall: 'a firewall refuses the packet',
   lost: 'the underlay loses the packet',
@@ -80,7 +81,7 @@ const deaths: Readonly<Record<(typeof PATH_DEATHS)[number], string>> = {
   other: 'the packet gets no further',
 }
 
-const places: Readonly<Record<Place, string>> = {
+const places: Readonly<Record<StopPlace, string>> = {
   pod: 'pod',
   veth: 'veth pair',
   bridge: 'bridge',

@@ -103,6 +103,7 @@ export const map: Translation<typeof english> = {
     'no-neighbour': 'ARP 找不到下一跳的 MAC 地址',
     'no-fdb-entry': 'FDB 表里没有这个 MAC 所在的宿主机',
     'no-peer': '没有哪个 WireGuard 对端的 AllowedIPs 包含目的地址',
+    ttl: 'TTL 已耗尽',
     mtu: '数据包超过了 MTU',
     firewall: '防火墙拦截了数据包',
     lost: '数据包在底层网络中丢失',

@@ -135,6 +135,9 @@ function Terminal({ network, stop }: { network: Network; stop: Stop }) {
           # {map.onKernel} <code>{commandFor({ ...sample, row: { ...sample.row, holder: 'kernel' } } as Match)}</code>
         </div>
       )}
+      {sample?.row.holder === 'engine' && network.backend !== 'vxlan' && (
+        <div class="map-comment"># {map.asRoutes}</div>
+      )}
       {rows.length > 0 && (
         <ul aria-label={map.rowsLabel}>
           {first > 0 && <li>…</li>}
@@ -158,10 +161,12 @@ function tableAt({ hosts, router }: Network, { match, place, host, pod, space, d
   const owner = hosts.find(({ name }) => name === host)
   const stack = place === 'pod' ? owner?.pods.find(({ name }) => name === pod) : (owner ?? router)
   const rows: readonly Match['row'][] = (table === 'fdb' ? owner?.fdb : stack?.[table]) ?? []
-  const isListed = ({ holder, device }: Match['row']) =>
+  // A cloud may have a routing table for each link, and a host has an ARP table and an FDB for each device.
+  const scopeOf = (row: Match['row']) => ('subnet' in row ? row.fromLink : row.device)
+  const isListed = (row: Match['row']) =>
     match === null
-      ? (holder === 'engine') === (space === 'userspace')
-      : holder === match.row.holder && (table === 'routes' || device === match.row.device)
+      ? (row.holder === 'engine') === (space === 'userspace')
+      : row.holder === match.row.holder && scopeOf(row) === scopeOf(match.row)
   return [...rows.filter(isListed).map((row) => ({ table, row }) as Match), ...(match ? [match] : [])]
 }
 

@@ -129,6 +129,7 @@ export const map = {
   stopLabel: 'This stop',
   /** In front of the command that lists the same rows where the VTEP is a device of the kernel. */
   onKernel: 'with a kernel VTEP:',
+  asRoutes: 'its peers, written as routes:',
   noRow: 'no row matches',
   rowsLabel: 'Rows of the table',
   decisions,

@@ -45,6 +45,7 @@ export const map: Translation<typeof english> = {
   },
   stopLabel: '当前位置',
   onKernel: '内核态 VTEP 上用：',
+  asRoutes: '把其中的对端写成路由：',
   noRow: '没有匹配的表项',
   rowsLabel: '表项',
   decisions: {

@@ -308,6 +308,7 @@ test('a store below /proc fails instead of hanging', async () => {
 
 test("the name of a host stands beside flannel's value, and a malformed one costs no lease", async () => {
   const directory = temporaryDirectory()
+  writeFileSync(`${directory}/config`, CONFIG)
   const open = (hostName: string) =>
     new FileStore(directory, { clock: new VirtualClock(), log: silentLog, random: seededRandom(1), hostName })
   await open('db1').acquire(request('192.0.2.1', '10.244.1.0/24'))

@@ -15,8 +15,8 @@ export interface EtcdOptions {
   readonly keyFile: string | null
   readonly certFile: string | null
   readonly caFile: string | null
-  /** The CA itself, in place of `caFile`: `join` has it before it may write a file. */
-  readonly caPem?: string
+  /** The texts in place of the three files: `join` has them before it may write a file. */
+  readonly pem?: { readonly ca: string; readonly cert: string; readonly key: string }
   readonly username: string | null
   /** Never part of a message. */
   readonly password: string | null

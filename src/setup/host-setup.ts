@@ -10,7 +10,7 @@ import { REGISTRY_DIRECTORY } from '../model/instances/registry.ts'
 import { findStatus } from '../model/instances/status-source.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { isForwarding, statusLine } from '../model/status/status-line.ts'
-import { putFile, recordDirectories } from './files.ts'
+import { putFile, recordDirectories, SECRET_MODE } from './files.ts'
 import { enableForwarding } from './forwarding.ts'
 import { readBuiltIns } from './netfilter.ts'
 import { type NodeFlags, NodeOptions, type ReadUnitStart } from './node-options.ts'
@@ -25,6 +25,8 @@ import type { NodeAccess } from './store/access.ts'
 import { undoChange } from './undo.ts'
 
 export const CA_FILE = `${SETUP_DIRECTORY}/ca.pem`
+const CERTIFICATE_FILE = `${SETUP_DIRECTORY}/client.pem`
+const KEY_FILE = `${SETUP_DIRECTORY}/client.key`
 
 const POLL_MS = 200
 
@@ -126,14 +128,18 @@ export class HostSetup {
   }
 
   /** Makes the store of `init` that of the node. */
-  useStore({ endpoints, caPem, username, password }: NodeAccess): void {
+  useStore({ endpoints, caPem, certPem, keyPem, username, password }: NodeAccess): void {
     this.options.set({
       'etcd-endpoints': endpoints.join(','),
       'etcd-cafile': CA_FILE,
+      'etcd-certfile': CERTIFICATE_FILE,
+      'etcd-keyfile': KEY_FILE,
       'etcd-username': username,
       'etcd-password': password,
     })
     this.putFile(CA_FILE, caPem)
+    this.putFile(CERTIFICATE_FILE, certPem)
+    this.putFile(KEY_FILE, keyPem, SECRET_MODE)
   }
 
   /** Starts a service unless it runs. With systemd it also starts at each boot; `unit` is called if systemd has none. */

@@ -7,9 +7,10 @@ import { type EtcdOptions, keyUnder, parseEndpoints } from '../../config/etcd-op
 import { inBytes } from '../../daemon/store/etcd/calls.ts'
 import { EtcdConnection } from '../../daemon/store/etcd/connection.ts'
 import { failureOf, storeError } from '../../daemon/store/etcd/failure.ts'
+import type { ClientIdentity } from './client-identity.ts'
 
 /** The values of a node's `--etcd-*` flags. The prefix is the default. */
-export interface NodeAccess {
+export interface NodeAccess extends ClientIdentity {
   readonly endpoints: readonly string[]
   readonly caPem: string
   readonly username: string
@@ -22,9 +23,10 @@ export const NETWORK_PREFIX = '/coreos.com/network'
 const RETRY_MS = 100
 
 /** Returns the options of a client of a store that `init` created. */
-export function clientOptions(access: Pick<NodeAccess, 'endpoints' | 'caPem'> & Partial<NodeAccess>): EtcdOptions {
-  const { endpoints, caPem, username = null, password = null } = access
-  return { endpoints, prefix: NETWORK_PREFIX, keyFile: null, certFile: null, caFile: null, caPem, username, password }
+export function clientOptions(access: Omit<NodeAccess, 'username' | 'password'> & Partial<NodeAccess>): EtcdOptions {
+  const { endpoints, caPem, certPem, keyPem, username = null, password = null } = access
+  const pem = { ca: caPem, cert: certPem, key: keyPem }
+  return { endpoints, prefix: NETWORK_PREFIX, keyFile: null, certFile: null, caFile: null, pem, username, password }
 }
 
 /**

@@ -4,6 +4,7 @@ import type { Etcd3, IMember } from 'etcd3'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { retrying } from './access.ts'
 import { certifyMember } from './certificates.ts'
+import { clientIdentity } from './client-identity.ts'
 import { readStoreRecord, storePaths, writePrivateFile } from './layout.ts'
 import { memberConfig, peerUrl } from './member-config.ts'
 import { asRoot, rootOptions } from './provision.ts'
@@ -26,12 +27,14 @@ const SETTLE_MS = 15_000
  * @throws FlanneletteError `usage`, `store-unreadable`, `store-refused`, `host-command`
  */
 export async function addMember({ directory, home, address, target }: NewMember): Promise<string> {
-  const member = { directory: home, address, port: readStoreRecord(directory).port }
+  const { port, clientSeed } = readStoreRecord(directory)
+  const member = { directory: home, address, port }
   const url = peerUrl(member)
   createTarget(target)
   try {
     mkdirSync(storePaths(target).member, { mode: 0o700 })
     await certifyMember(directory, target, [address, '127.0.0.1', '::1', 'localhost'])
+    writePrivateFile(storePaths(target).clientCertificate, clientIdentity(clientSeed).certPem)
     const root = rootOptions(directory)
     const members = await retrying(SETTLE_MS, undefined, () => asRoot(root, (etcd) => addLearner(etcd, url)))
     const added = members.find(({ peerURLs }) => peerURLs.includes(url))!

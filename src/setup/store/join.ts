@@ -7,6 +7,7 @@ import { formatSpan, sanitize } from '../../base/text.ts'
 import { keyUnder, parseEndpoints } from '../../config/etcd-options.ts'
 import { clientOptions, NETWORK_PREFIX, type NodeAccess, otherEndpoints, withEtcd } from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
+import { clientIdentity } from './client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl } from './layout.ts'
 import { contactPinned } from './pinned-server.ts'
 import { parseToken } from './token.ts'
@@ -29,10 +30,11 @@ const MAX_CLOCK_OFFSET_MS = 15 * 60_000
 export async function verifyJoin(request: JoinRequest): Promise<NodeAccess & { networkConfig: string }> {
   const endpoint = joinEndpoint(request.address)
   const server = new URL(endpoint).host
-  const { pin, secret } = parseToken(request.token)
-  const { caPem, wallMs } = await contactPinned(endpoint, pin, request.signal)
+  const { pin, seed, secret } = parseToken(request.token)
+  const identity = clientIdentity(seed)
+  const { caPem, wallMs } = await contactPinned(endpoint, pin, identity, request.signal)
   if (wallMs !== null) refuseClockOffset(server, (request.clock ?? systemClock()).wallMs(), wallMs)
-  const trust = { endpoints: [endpoint], caPem }
+  const trust = { endpoints: [endpoint], caPem, ...identity }
   const password = await withEtcd(
     clientOptions({ ...trust, username: STORE_USERS.join, password: secret }),
     readNodePassword,

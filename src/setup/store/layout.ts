@@ -18,6 +18,8 @@ export interface StoreRecord {
   readonly address: string
   /** The port for clients. */
   readonly port: number
+  /** The seed of the client certificate. */
+  readonly clientSeed: string
   readonly rootPassword: string
   /** The password of the user `join`, and the secret of the token. */
   readonly joinPassword: string
@@ -38,10 +40,12 @@ export function storePaths(directory: string) {
     record: `${directory}/store.json`,
     caKey: `${directory}/ca.key`,
     ca: `${directory}/ca.pem`,
+    clientKey: `${directory}/client.key`,
     etcdctlVariables: `${directory}/etcdctl.env`,
     member,
     config: `${member}/etcd.yaml`,
     memberCa: `${member}/ca.pem`,
+    clientCertificate: `${member}/client.pem`,
     memberChain: `${member}/server.pem`,
     memberKey: `${member}/server.key`,
     data: `${member}/data`,
@@ -60,22 +64,22 @@ export function writePrivateFile(path: string, content: string): void {
 
 export function writeStoreRecord(directory: string, record: StoreRecord): void {
   // A fixed order of the keys: a repeated `init` must write the same bytes.
-  const { address, port, rootPassword, joinPassword } = record
-  const text = jsonText({ version: RECORD_VERSION, address, port, rootPassword, joinPassword })
+  const { address, port, clientSeed, rootPassword, joinPassword } = record
+  const text = jsonText({ version: RECORD_VERSION, address, port, clientSeed, rootPassword, joinPassword })
   writePrivateFile(storePaths(directory).record, text)
 }
 
 /** @throws FlanneletteError `usage` without a store, `not-permitted`, `store-unreadable` */
 export function readStoreRecord(directory: string): StoreRecord {
   const path = storePaths(directory).record
-  const { version, address, port, rootPassword, joinPassword } = parseJsonObject(recordText(path)) ?? {}
+  const { version, address, port, clientSeed, rootPassword, joinPassword } = parseJsonObject(recordText(path)) ?? {}
   if (typeof version === 'number' && version > RECORD_VERSION) {
     const message = `${path} has version ${version}, and this flannelette reads version ${RECORD_VERSION}`
     throw new FlanneletteError('store-unreadable', message, { remedy: 'install the newer flannelette again' })
   }
   const hasPasswords = typeof rootPassword === 'string' && typeof joinPassword === 'string'
-  if (hasPasswords && typeof address === 'string' && typeof port === 'number') {
-    return { address, port, rootPassword, joinPassword }
+  if (hasPasswords && typeof clientSeed === 'string' && typeof address === 'string' && typeof port === 'number') {
+    return { address, port, clientSeed, rootPassword, joinPassword }
   }
   throw new FlanneletteError('store-unreadable', `${path} is damaged`, { remedy: 'restore it from a backup' })
 }

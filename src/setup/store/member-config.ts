@@ -39,23 +39,21 @@ export function memberConfig(member: Member): string {
 
 /**
  * Returns the file of the first start, which creates the cluster in `dataDirectory`. Authentication is still off, so etcd
- * listens on loopback and accepts only a client with a certificate of the CA.
+ * listens on loopback only. No other process has the client certificate yet.
  */
 export function firstStartConfig(member: Member, dataDirectory: string, clusterToken: string): string {
-  const usual = settings(member, '127.0.0.1')
   return yamlText({
-    ...usual,
+    ...settings(member, '127.0.0.1'),
     'data-dir': dataDirectory,
     'initial-cluster-state': 'new',
     'initial-cluster-token': clusterToken,
-    'client-transport-security': usual['peer-transport-security'],
   })
 }
 
 function settings(member: Member, listenAddress: string) {
   const { directory, address, port, others = [] } = member
   const paths = storePaths(directory)
-  const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey }
+  const identity = { 'cert-file': paths.memberChain, 'key-file': paths.memberKey, 'client-cert-auth': true }
   return {
     name: address,
     'data-dir': paths.data,
@@ -67,10 +65,10 @@ function settings(member: Member, listenAddress: string) {
     'initial-cluster': [`${address}=${peerUrl(member)}`, ...others].join(','),
     // With `new`, a member that has lost its data would create an empty cluster without authentication.
     'initial-cluster-state': 'existing',
-    'client-transport-security': identity,
-    'peer-transport-security': { ...identity, 'client-cert-auth': true, 'trusted-ca-file': paths.memberCa },
+    'client-transport-security': { ...identity, 'trusted-ca-file': paths.clientCertificate },
+    'peer-transport-security': { ...identity, 'trusted-ca-file': paths.memberCa },
     'enable-grpc-gateway': false,
-    // Passwords are 128 random bits. A slow hash adds nothing, and lets any client load the host.
+    // Passwords are 128 random bits. A slow hash adds nothing, and delays each login on a small host.
     'bcrypt-cost': 4,
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': '1h',

@@ -1,4 +1,5 @@
-// The first contact of `join` with a server. No secret is sent here.
+// The first contact of `join` with a server. No secret is sent here: the client certificate is public, and its
+// signature holds for one handshake only.
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
@@ -9,6 +10,7 @@ import { FlanneletteError } from '../../base/errors.ts'
 import { sanitize } from '../../base/text.ts'
 import { tlsTrust } from '../../daemon/store/tls-trust.ts'
 import { refuseInterrupted } from './access.ts'
+import type { ClientIdentity } from './client-identity.ts'
 import { pinOf } from './token.ts'
 
 export interface PinnedServer {
@@ -28,13 +30,20 @@ const CHECK_ADDRESS = 'check the address; `flannelette token` on the first host 
  * Takes the CA with that pin from the server's chain. Anyone can send that CA, so a second connection verifies the server with it.
  * @throws FlanneletteError `store-unreadable`, `store-refused`, `interrupted`
  */
-export async function contactPinned(endpoint: string, pin: string, signal?: AbortSignal): Promise<PinnedServer> {
+export async function contactPinned(
+  endpoint: string,
+  pin: string,
+  { certPem: cert, keyPem: key }: ClientIdentity,
+  signal?: AbortSignal,
+): Promise<PinnedServer> {
   const url = new URL(endpoint)
-  const target = { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(url.port || 443) }
+  const target = { host: url.hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(url.port || 443), cert, key }
   const timeout = AbortSignal.timeout(CONTACT_MS)
   const limit = signal === undefined ? timeout : AbortSignal.any([signal, timeout])
   const failed = (cause: unknown): never => {
     refuseInterrupted(signal)
+    // In TLS 1.2 this alert ends the handshake before the chain can be read. The store with that CA would not send it.
+    if (/alert (bad certificate|unknown ca)/.test(String(cause))) throw otherCa(url.host)
     throw contactError(url.host, target.port, timeout.aborted ? 'ETIMEDOUT' : codeOf(cause), cause)
   }
   const chain = await readChain(target, limit).catch(failed)
@@ -47,6 +56,8 @@ export async function contactPinned(endpoint: string, pin: string, signal?: Abor
 interface Target {
   readonly host: string
   readonly port: number
+  readonly cert: string
+  readonly key: string
 }
 
 /** Returns the certificates that the server sends, unverified. */

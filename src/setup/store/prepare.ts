@@ -12,6 +12,7 @@ import { endingWithParent, isInstalled, MissingProgramError } from '../../host/c
 import { clientOptions, retrying, withEtcd } from './access.ts'
 import { createAccounts, STORE_USERS } from './accounts.ts'
 import { certifyMember, createCa, isCertifiable } from './certificates.ts'
+import { clientIdentity } from './client-identity.ts'
 import {
   hasStore,
   httpsUrl,
@@ -74,7 +75,7 @@ export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
   const existing = hasStore(directory) ? readStoreRecord(directory) : null
   refuseIncomplete(directory, existing !== null)
   const record: StoreRecord = {
-    ...(existing ?? { port: plan.port, rootPassword: newPassword(), joinPassword: newPassword() }),
+    ...(existing ?? { port: plan.port, clientSeed: newPassword(), rootPassword: newPassword(), joinPassword: newPassword() }),
     address: addresses[0]!,
   }
   makeDirectory(directory)
@@ -83,6 +84,9 @@ export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
   if (existing === null) await createCa(directory)
   const ownNames = ['127.0.0.1', '::1', 'localhost', hostname()].filter(isCertifiable)
   await certifyMember(directory, directory, [...addresses, ...ownNames])
+  const { certPem, keyPem } = clientIdentity(record.clientSeed)
+  writePrivateFile(paths.clientCertificate, certPem)
+  writePrivateFile(paths.clientKey, keyPem)
   writePrivateFile(paths.config, memberConfig({ directory, ...record }))
   writePrivateFile(paths.etcdctlVariables, etcdctlVariables(directory, record))
   if (existing === null) await createData(plan, record)
@@ -109,6 +113,8 @@ function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord
     ETCDCTL_API: '3',
     ETCDCTL_ENDPOINTS: httpsUrl('127.0.0.1', port),
     ETCDCTL_CACERT: storePaths(directory).ca,
+    ETCDCTL_CERT: storePaths(directory).clientCertificate,
+    ETCDCTL_KEY: storePaths(directory).clientKey,
     ETCDCTL_USER: `${STORE_USERS.root}:${rootPassword}`,
   }
   return Object.entries(variables)
@@ -120,11 +126,11 @@ function etcdctlVariables(directory: string, { port, rootPassword }: StoreRecord
 async function createData({ directory, etcd, signal }: StorePlan, record: StoreRecord): Promise<void> {
   const paths = storePaths(directory)
   const work = `${paths.member}/first-start`
-  const options = {
-    ...clientOptions({ endpoints: [httpsUrl('127.0.0.1', record.port)], caPem: readOwnFile(paths.ca, 'certificate') }),
-    certFile: paths.memberChain,
-    keyFile: paths.memberKey,
-  }
+  const options = clientOptions({
+    endpoints: [httpsUrl('127.0.0.1', record.port)],
+    caPem: readOwnFile(paths.ca, 'certificate'),
+    ...clientIdentity(record.clientSeed),
+  })
   rmSync(work, { recursive: true, force: true })
   writePrivateFile(`${work}/etcd.yaml`, firstStartConfig({ directory, ...record }, `${work}/data`, newPassword()))
   const server = startEtcd(etcdArguments(etcd, `${work}/etcd.yaml`))

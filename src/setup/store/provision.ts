@@ -7,6 +7,7 @@ import { withPort } from '../../base/text.ts'
 import type { EtcdOptions } from '../../config/etcd-options.ts'
 import { clientOptions, type NodeAccess, otherEndpoints, putConfigIfAbsent, retrying, withEtcd } from './access.ts'
 import { readNodePassword, STORE_USERS } from './accounts.ts'
+import { clientIdentity } from './client-identity.ts'
 import { DEFAULT_STORE_PORT, httpsUrl, readStoreRecord, storePaths, writeStoreRecord } from './layout.ts'
 import { peerUrl } from './member-config.ts'
 import { ETCD_START_MS } from './prepare.ts'
@@ -34,7 +35,7 @@ export async function provisionStore(request: {
       password: await readNodePassword(etcd),
       username: STORE_USERS.node,
       endpoints: [...root.endpoints, ...(await otherEndpoints(etcd))],
-      caPem: readCa(directory),
+      ...tlsTexts(directory),
     })),
   )
   await asRoot(root, (etcd) => updatePeerUrl(etcd, peerUrl(readStoreRecord(directory))))
@@ -50,10 +51,10 @@ async function updatePeerUrl({ cluster }: Etcd3, url: string): Promise<void> {
 
 /** Needs no running etcd. @throws FlanneletteError `usage` without a store, `not-permitted` */
 export function readJoinLine(directory: string): JoinLine {
-  const { address, port, joinPassword } = readStoreRecord(directory)
+  const { address, port, clientSeed, joinPassword } = readStoreRecord(directory)
   return {
     address: port === DEFAULT_STORE_PORT ? address : withPort(address, port),
-    token: formatToken({ pin: pinOf(readCa(directory)), secret: joinPassword }),
+    token: formatToken({ pin: pinOf(readCa(directory)), seed: clientSeed, secret: joinPassword }),
   }
 }
 
@@ -77,7 +78,7 @@ export async function replaceToken(directory: string): Promise<void> {
 export function rootOptions(directory: string): EtcdOptions {
   const { port, rootPassword } = readStoreRecord(directory)
   const endpoints = [httpsUrl('127.0.0.1', port)]
-  return clientOptions({ endpoints, caPem: readCa(directory), username: STORE_USERS.root, password: rootPassword })
+  return clientOptions({ endpoints, ...tlsTexts(directory), username: STORE_USERS.root, password: rootPassword })
 }
 
 /** As `withEtcd`, for commands that have no `--etcd-*` flags to which a remedy could point. */
@@ -89,6 +90,10 @@ export const asRoot: typeof withEtcd = (root, perform) =>
       : 'store.json and the data of etcd must come from the same backup'
     throw new FlanneletteError(cause.code, cause.message, { remedy, retryable: cause.retryable, cause: cause.cause })
   })
+
+function tlsTexts(directory: string): Pick<NodeAccess, 'caPem' | 'certPem' | 'keyPem'> {
+  return { caPem: readCa(directory), ...clientIdentity(readStoreRecord(directory).clientSeed) }
+}
 
 function readCa(directory: string): string {
   return readOwnFile(storePaths(directory).ca, 'certificate')

@@ -1,5 +1,6 @@
-// The token of `join`: `FLT1_PIN_SECRET_CHECK`, in hexadecimal digits. PIN is the SHA-256 fingerprint of the CA's certificate,
-// and SECRET the password of etcd's user `join`. CHECK tells a token that was copied wrongly from one that was replaced.
+// The token of `join`: `FLT1_PIN_SEED_SECRET_CHECK`, in hexadecimal digits. PIN is the SHA-256 fingerprint of the CA's
+// certificate, SEED gives the client certificate, and SECRET is the password of etcd's user `join`. CHECK tells a token that was
+// copied wrongly from one that was replaced.
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { FlanneletteError, usageError } from '../../base/errors.ts'
 import { readStandardInput, readTextFile } from '../../base/text-input.ts'
@@ -7,10 +8,11 @@ import type { Environment } from '../../config/flag-values.ts'
 
 export interface JoinToken {
   readonly pin: string
+  readonly seed: string
   readonly secret: string
 }
 
-const TOKEN = /^(FLT1_([0-9a-f]{64})_([0-9a-f]{32}))_([0-9a-f]{8})$/
+const TOKEN = /^(FLT1_([0-9a-f]{64})_([0-9a-f]{32})_([0-9a-f]{32}))_([0-9a-f]{8})$/
 const PRINT_AGAIN = 'copy it again from `flannelette token` on the first host'
 
 /** Returns 128 random bits as hexadecimal digits, which need no quotes in a shell or in a unit's variables. */
@@ -23,15 +25,15 @@ export function pinOf(certificate: string | Buffer): string {
   return sha256(new X509Certificate(certificate).raw)
 }
 
-export function formatToken({ pin, secret }: JoinToken): string {
-  const body = `FLT1_${pin}_${secret}`
+export function formatToken({ pin, seed, secret }: JoinToken): string {
+  const body = `FLT1_${pin}_${seed}_${secret}`
   return `${body}_${checkOf(body)}`
 }
 
 /** @throws FlanneletteError `usage`, without any part of the text */
 export function parseToken(text: string): JoinToken {
-  const [, body, pin = '', secret = '', check] = TOKEN.exec(text) ?? []
-  if (body !== undefined && checkOf(body) === check) return { pin, secret }
+  const [, body, pin = '', seed = '', secret = '', check] = TOKEN.exec(text) ?? []
+  if (body !== undefined && checkOf(body) === check) return { pin, seed, secret }
   if (text.startsWith('FLT1_')) throw usageError('the token is incomplete, or has a wrong character', PRINT_AGAIN)
   throw usageError('the token is not one of this flannelette: it does not begin with FLT1_', PRINT_AGAIN)
 }

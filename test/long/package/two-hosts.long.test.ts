@@ -61,11 +61,15 @@ async function stateOf(host: CleanMachine): Promise<string[]> {
 /** Starts a daemon with flags that flanneld has too, and resolves with a function that stops it. */
 async function startThirdNode(namespace: string, first: CleanMachine): Promise<() => Promise<unknown>> {
   const directory = temporaryDirectory()
-  writeFileSync(join(directory, 'ca.pem'), `${await first.run('cat /etc/flannelette/ca.pem')}\n`)
+  for (const name of ['ca.pem', 'client.pem', 'client.key']) {
+    writeFileSync(join(directory, name), `${await first.run(`cat /etc/flannelette/${name}`)}\n`)
+  }
   const variable = (name: string) => first.run(`. /etc/default/flannelette; echo "$FLANNELETTE_${name}"`)
   const flags = [
     '-etcd-endpoints=https://192.0.2.1:2479',
     `-etcd-cafile=${directory}/ca.pem`,
+    `-etcd-certfile=${directory}/client.pem`,
+    `-etcd-keyfile=${directory}/client.key`,
     `-etcd-username=${await variable('ETCD_USERNAME')}`,
     `-subnet-file=${directory}/subnet.env`,
   ]

@@ -1,5 +1,5 @@
 // The steps of docs/store.md with real members and daemons. The test's own namespace is the first host.
-import { appendFileSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { isInstalled } from '../../../src/host/command.ts'
@@ -9,7 +9,7 @@ import { verifyJoin } from '../../../src/setup/store/join.ts'
 import { storePaths } from '../../../src/setup/store/layout.ts'
 import { prepareStore } from '../../../src/setup/store/prepare.ts'
 import { PREFIX, startOnEtcd, stateOf } from '../../support/etcd/etcd-network.ts'
-import { createOwnStore, etcdctlAsRoot, MemberProcess, shellLine } from '../../support/etcd/own-store.ts'
+import { createOwnStore, etcdctlAsRoot, MemberProcess, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
 import { execIn, ip, ownNamespace } from '../../support/host/own-namespace.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
 import { flannelette, type Host, RunningDaemon } from '../../support/lab/daemon-under-test.ts'
@@ -40,10 +40,13 @@ async function threeHosts() {
     }
   }) as [Host, Host]
   const store = await createOwnStore(FIRST)
-  const ca = `${files}/ca.pem`
-  shellLine(`cp ${store.ca} ${ca}`)
+  const { caPem, certPem, keyPem } = store.access
+  const tlsFlags = Object.entries({ cafile: caPem, certfile: certPem, keyfile: keyPem }).map(([name, text]) => {
+    writeFileSync(`${files}/${name}`, text)
+    return `--etcd-${name}=${files}/${name}`
+  })
   const flagsOf = ({ username, password }: NodeAccess) => [
-    `--etcd-cafile=${ca}`,
+    ...tlsFlags,
     `--etcd-username=${username}`,
     `--etcd-password=${password}`,
   ]
@@ -94,7 +97,7 @@ test('nodes forward while the first host is lost, and continue with its backup',
 })
 
 test('the store grows to three members, survives the first, and shrinks to one after the loss of two', async () => {
-  const { files, second, third, store, join } = await threeHosts()
+  const { files, second, third, store, join, flagsOf } = await threeHosts()
   const { directory, member } = store
   const others: MemberProcess[] = []
   for (const { address, namespace } of [second, third]) {
@@ -111,8 +114,8 @@ test('the store grows to three members, survives the first, and shrinks to one a
   }
   const { endpoints } = (await store.provision()).access
   expect(endpoints.map((url) => new URL(url).hostname)).toEqual(['127.0.0.1', second.address, third.address])
-  const stranger = shellLine(`etcdctl --endpoints ${endpoints[1]} --cacert ${store.ca} get probe`)
-  expect(stranger.text).toContain('user name is empty')
+  const stranger = shellLine(`etcdctl --endpoints ${endpoints[1]} ${tlsFlagsOf(directory)} get probe`)
+  expect(stranger.text).toContain('permission denied')
 
   const one = await join(second, 'db1')
   await one.ready(0)
@@ -121,7 +124,7 @@ test('the store grows to three members, survives the first, and shrinks to one a
   await expect
     .poll(() => verifyJoin({ ...store, address: new URL(endpoints[1]!).host }), { timeout: 30_000 })
     .toBeTruthy()
-  const flags = [`--etcd-cafile=${store.ca}`, '--etcd-username=node', `--etcd-password=${access.password}`]
+  const flags = flagsOf(access)
   const two = startOnEtcd(
     third,
     access.endpoints.map((url) => ({ url })),
@@ -150,6 +153,7 @@ test('flanneld joins with the user of the nodes', async (context) => {
   const access = await verifyJoin(store)
   const flags = [`--etcd-endpoints=${access.endpoints[0]}`, ...flagsOf(access), `--subnet-file=${third.subnetFile}`]
   const flanneld = new RunningDaemon(third, ['flanneld', '--iface=eth0', '--iptables-forward-rules=false', ...flags])
+  await expect.poll(() => flanneld.output, { timeout: 20_000 }).toContain('Running backend')
   await daemon.ready(1)
   ping(third, daemon)
   expect(daemon.status!.peers[0]!.hostName).toBeUndefined()

@@ -1,6 +1,7 @@
 // The store of `init` with a real etcd: who may do what, the token, and each refusal of `join`.
 import { once } from 'node:events'
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { get, type RequestOptions } from 'node:https'
 import { createServer as createTcpServer, type Server } from 'node:net'
 import { createServer } from 'node:tls'
 import { expect, onTestFinished, test } from 'vitest'
@@ -10,13 +11,14 @@ import { tokenCommand } from '../../../src/cli/token.ts'
 import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
 import { clientOptions, putConfigIfAbsent } from '../../../src/setup/store/access.ts'
 import { certifyMember, createCa } from '../../../src/setup/store/certificates.ts'
+import { clientIdentity } from '../../../src/setup/store/client-identity.ts'
 import { type JoinRequest, verifyJoin } from '../../../src/setup/store/join.ts'
 import { readStoreRecord, storePaths } from '../../../src/setup/store/layout.ts'
 import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
 import { formatToken, parseToken, pinOf } from '../../../src/setup/store/token.ts'
 import { CONFIG, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { freePort } from '../../support/etcd/etcd-server.ts'
-import { createOwnStore, etcdctlAsRoot, freePortPair, shellLine } from '../../support/etcd/own-store.ts'
+import { createOwnStore, etcdctlAsRoot, freePortPair, shellLine, tlsFlagsOf } from '../../support/etcd/own-store.ts'
 import { A, B, collectNews, request, subnetsOf } from '../../support/etcd/store-harness.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { temporaryDirectory } from '../../support/host/temporary-directory.ts'
@@ -36,8 +38,8 @@ async function listening(server: Server, port: number): Promise<string> {
   return `127.0.0.1:${port}`
 }
 
-test('a node reads the config and writes leases, the token only admits, and a stranger gets no key', async () => {
-  const { directory, ca, access, address, token, member, provision } = await createOwnStore()
+test('a node reads the config and writes leases, the token only admits, and a stranger gets no answer', async () => {
+  const { directory, ca, access, address, token, member, plan, provision } = await createOwnStore()
   expect(await verifyJoin({ address, token })).toEqual({ ...access, networkConfig: CONFIG })
   const { secret } = parseToken(token)
   const lease = `${PREFIX}/subnets/10.244.9.0-24`
@@ -53,13 +55,22 @@ test('a node reads the config and writes leases, the token only admits, and a st
   ]
   const allowedFor = (user: string) =>
     calls.filter((call) => {
-      const { code, text } = shellLine(`etcdctl --endpoints ${access.endpoints[0]} --cacert ${ca} ${user} ${call}`)
-      if (code !== 0) expect(text).toMatch(/permission denied|user name is empty/)
+      const { code, text } = shellLine(`etcdctl --endpoints ${access.endpoints[0]} ${tlsFlagsOf(directory)} ${user} ${call}`)
+      if (code !== 0) expect(text).toMatch(/permission denied|user name not found/)
       return code === 0
     })
   expect(allowedFor(`--user node:${access.password}`)).toEqual(calls.slice(0, 4))
   expect(allowedFor(`--user join:${secret}`)).toEqual(['get /flannelette/node-password'])
   expect(allowedFor('')).toEqual([])
+  // etcd asks for no login before this call, nor on the port of the members.
+  const trust = { host: '127.0.0.1', ca: readFileSync(ca), path: '/version', agent: false }
+  const version = (more: RequestOptions) => once(get({ ...trust, ...more }), 'response').then(([answer]) => answer.resume().statusCode)
+  const client = { cert: access.certPem, key: access.keyPem }
+  const other = clientIdentity('other')
+  expect(await version({ port: plan.port, ...client })).toBe(200)
+  for (const refused of [{}, { cert: other.certPem, key: other.keyPem }, { port: plan.port + 1, ...client }]) {
+    await expect(version({ port: plan.port, ...refused })).rejects.toThrow(/alert|ECONNRESET|EPIPE|hang up/)
+  }
 
   // The config in force stays, also for a user who cannot write it.
   expect((await provision('{}')).networkConfig).toBe(CONFIG)
@@ -81,6 +92,8 @@ test('join names what is wrong, and a replaced token leaves the nodes alone', as
   const revision = () => /"revision":(\d+)/.exec(etcdctlAsRoot(directory, 'get x -w json').text)![1]
   const before = revision()
   const off = (ms: number) => refusalOf({ address, token, clock: { wallMs: () => Date.now() + ms } })
+  const ofOtherStore = formatToken({ pin: '1'.repeat(64), seed: '2'.repeat(32), secret: '3'.repeat(32) })
+  expect(await refusalOf({ address, token: ofOtherStore })).toMatch(/does not have the CA that the token pins/)
   expect(await off(DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d ahead of that of 127/)
   expect(await off(-DAY_MS)).toMatch(/^clock-offset: the clock of this host is 1d behind that of 127/)
   expect(await off(-600_000)).toBe('joined')
@@ -121,7 +134,7 @@ test('a server of another CA gets no byte, also if it sends the pinned CA along'
   for (const directory of [pinned, other]) await createCa(directory)
   await certifyMember(other, other, ['127.0.0.1'])
   const read = (path: string) => readFileSync(path, 'utf8')
-  const token = formatToken({ pin: pinOf(read(storePaths(pinned).ca)), secret: 'a'.repeat(32) })
+  const token = formatToken({ pin: pinOf(read(storePaths(pinned).ca)), seed: 'b'.repeat(32), secret: 'a'.repeat(32) })
   const { memberKey, memberChain } = storePaths(other)
   const received: Buffer[] = []
   for (const cert of [read(memberChain), read(memberChain) + read(storePaths(pinned).ca)]) {

@@ -67,6 +67,12 @@ export function shellLine(line: string): { code: number | null; text: string } {
   return { code: status, text: stdout + stderr }
 }
 
+/** Returns the flags with which etcdctl passes the TLS of a store. */
+export function tlsFlagsOf(directory: string): string {
+  const { ca, clientCertificate, clientKey } = storePaths(directory)
+  return `--cacert ${ca} --cert ${clientCertificate} --key ${clientKey}`
+}
+
 /** Runs etcdctl as the manual says for the first host. */
 export function etcdctlAsRoot(directory: string, words: string) {
   return shellLine(`. ${storePaths(directory).etcdctlVariables} && etcdctl ${words}`)

@@ -19,8 +19,9 @@ export interface TlsMaterial {
  * error inside TLS would contain neither flag nor file.
  * @throws FlanneletteError `usage` when a given file cannot be read, or key and certificate are not a pair; `input-too-large`
  */
-export function readTlsMaterial({ keyFile, certFile, caFile, caPem }: EtcdOptions): TlsMaterial {
-  const ca = caFile === null ? (caPem ?? null) : readCertificates(caFile, '--etcd-cafile')
+export function readTlsMaterial({ keyFile, certFile, caFile, pem }: EtcdOptions): TlsMaterial {
+  if (pem !== undefined) return pem
+  const ca = caFile === null ? null : readCertificates(caFile, '--etcd-cafile')
   if (keyFile === null || certFile === null) return { ca }
   const key = readPem(keyFile, '--etcd-keyfile')
   const cert = readCertificates(certFile, '--etcd-certfile')

@@ -6,7 +6,7 @@ import { maskSecrets } from '../../../../src/base/secrets.ts'
 import { formatToken, parseToken, readToken } from '../../../../src/setup/store/token.ts'
 import { temporaryDirectory } from '../../../support/host/temporary-directory.ts'
 
-const PARTS = { pin: '12'.repeat(32), secret: 'ab'.repeat(16) }
+const PARTS = { pin: '12'.repeat(32), seed: 'cd'.repeat(16), secret: 'ab'.repeat(16) }
 const TOKEN = formatToken(PARTS)
 
 function refusal(call: () => unknown): string {
@@ -18,7 +18,7 @@ function refusal(call: () => unknown): string {
 }
 
 test('a token keeps its form', () => {
-  expect(TOKEN).toMatch(new RegExp(`^FLT1_${PARTS.pin}_${PARTS.secret}_[0-9a-f]{8}$`))
+  expect(TOKEN).toMatch(new RegExp(`^FLT1_${PARTS.pin}_${PARTS.seed}_${PARTS.secret}_[0-9a-f]{8}$`))
   expect(parseToken(TOKEN)).toEqual(PARTS)
 })
 

@@ -18,16 +18,21 @@ const BLOCKS: Record<string, readonly (readonly [words: string, exitCode: number
     ['lab exec host3 -- ip neigh show dev flannel.1', 0, '10.244.2.0 lladdr'],
     ['lab exec host3 -- bridge fdb show dev flannel.1', 0, 'dst 192.168.56.12'],
   ],
+  mtu: [
+    ['lab fault mtu 1300 host2', 0, ''],
+    [ping('-q -s 1222 '), 0, ' 1 received'],
+    [ping('-q -W 2 -s 1223 '), 1, ' 0 received'],
+  ],
+  away: [
+    ['lab heal', 0, ''],
+    ['lab fault store-away', 0, 'store away'],
+    [ping('-q '), 0, ' 1 received'],
+    ['lab heal', 0, ''],
+  ],
   lease: [
     ['lab fault lease-expired host2', 0, 'host2'],
     [ping(), 1, 'Net Unreachable'],
     ['trace --last-drops -o line icmp', 0, 'no-route'],
-  ],
-  mtu: [
-    ['lab heal', 0, ''],
-    ['lab fault mtu 1300 host2', 0, ''],
-    [ping('-q -s 1222 '), 0, ' 1 received'],
-    [ping('-q -W 2 -s 1223 '), 1, ' 0 received'],
   ],
 }
 

@@ -12,7 +12,17 @@ export interface ClientIdentity {
 }
 
 /** Tags of DER (X.690). */
-const TAG = { integer: 2, bits: 3, octets: 4, oid: 6, utf8: 12, utc: 23, generalized: 24, sequence: 48, set: 49 } as const
+const TAG = {
+  integer: 2,
+  bits: 3,
+  octets: 4,
+  oid: 6,
+  utf8: 12,
+  utc: 23,
+  generalized: 24,
+  sequence: 48,
+  set: 49,
+} as const
 
 /** 1.3.101.112 (RFC 8410) and 2.5.4.3. */
 const ED25519 = der('sequence', der('oid', Buffer.of(43, 101, 112)))

@@ -75,7 +75,12 @@ export async function prepareStore(plan: StorePlan): Promise<PreparedStore> {
   const existing = hasStore(directory) ? readStoreRecord(directory) : null
   refuseIncomplete(directory, existing !== null)
   const record: StoreRecord = {
-    ...(existing ?? { port: plan.port, clientSeed: newPassword(), rootPassword: newPassword(), joinPassword: newPassword() }),
+    ...(existing ?? {
+      port: plan.port,
+      clientSeed: newPassword(),
+      rootPassword: newPassword(),
+      joinPassword: newPassword(),
+    }),
     address: addresses[0]!,
   }
   makeDirectory(directory)

@@ -6,7 +6,7 @@ import type { DaemonStatus } from '../../model/status/daemon-status.ts'
 import { endpointOf, sessionOn } from '../../tools/doctor/wireguard-session.ts'
 import { engineRows } from '../cluster.ts'
 import { isInSubnet } from '../way/lookup.ts'
-import type { Device, FdbRow, NeighbourRow, NetworkHost, RouteRow, NetworkStack, DeviceTunnel } from '../way/network.ts'
+import type { Device, DeviceTunnel, FdbRow, NeighbourRow, NetworkHost, NetworkStack, RouteRow } from '../way/network.ts'
 import { distinct } from './host-rows.ts'
 
 type Rows = Pick<NetworkHost, 'routes' | 'neighbours' | 'fdb'>

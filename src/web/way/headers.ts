@@ -17,7 +17,11 @@ const WORD_BYTES = 4
 /** WireGuard's header and its tag are equally long, and it pads a packet to a multiple of as much. */
 const WIREGUARD_BLOCK_BYTES = wireguard.DATA_OVERHEAD_BYTES / 2
 
-export function ethernetHeader(part: StopHeader['part'], source: string | null, destination: string | null): StopHeader {
+export function ethernetHeader(
+  part: StopHeader['part'],
+  source: string | null,
+  destination: string | null,
+): StopHeader {
   return { layer: 'ethernet', part, bytes: ETHERNET_BYTES, source, destination }
 }
 

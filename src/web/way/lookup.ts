@@ -2,7 +2,7 @@
 import { containsAddress, parseIpAddress, parseIpPrefix } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import { shellWord } from '../../base/text.ts'
-import type { Device, NeighbourRow, Network, NetworkHost, Pod, RouteRow, NetworkStack } from './network.ts'
+import type { Device, NeighbourRow, Network, NetworkHost, NetworkStack, Pod, RouteRow } from './network.ts'
 import type { Match } from './stop.ts'
 
 /** Returns -1 unless the subnet holds the address. */

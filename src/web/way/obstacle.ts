@@ -1,7 +1,7 @@
 // Ends a way where `why` or the simulation stops the packet: they know of firewalls, MTUs and faults, which no table shows.
 import { DROP_REASON_NAMES } from '../../../dataplane/index.ts'
 import type { Decision as Finding } from '../../tools/why/course.ts'
-import type { Death, Decisions, StopPlace, Stop, Way } from './stop.ts'
+import type { Death, Decisions, Stop, StopPlace, Way } from './stop.ts'
 
 export type WayObstacle = Pick<Finding, 'where' | 'step' | 'text' | 'reason'> & Pick<Decisions['drop'], 'translations'>
 

@@ -5,7 +5,7 @@ import type { PacketTrace } from '../../tools/trace/packet-trace.ts'
 import { ipOf, withTtlChanged } from './headers.ts'
 import { commandFor } from './lookup.ts'
 import type { Network, NetworkHost } from './network.ts'
-import type { Death, StopDecision, StopHeader, Match, StopPlace, Stop } from './stop.ts'
+import type { Death, Match, Stop, StopDecision, StopHeader, StopPlace } from './stop.ts'
 
 /** Where a stop is, and what is known there. Without `device`, tcpdump cannot see the packet at this point. */
 export interface Spot {

@@ -7,7 +7,7 @@ import { behindTunnelHeader, type PacketTrace, tunnelTowards } from '../../tools
 import type { Decision as Finding } from '../../tools/why/course.ts'
 import type { WhyAnswer } from '../../tools/why/walk.ts'
 import { imaginedHeaders, ipOf, recordedHeaders, withTtlChanged } from './headers.ts'
-import { isInSubnet, type NetworkMember, memberIn } from './lookup.ts'
+import { isInSubnet, memberIn, type NetworkMember } from './lookup.ts'
 import type { Network } from './network.ts'
 import { stoppedBy, withFindings } from './obstacle.ts'
 import type { StopHeader, Trip, Way, WayEnd } from './stop.ts'

@@ -4,8 +4,8 @@ import { familyOf } from '../../base/ip-family.ts'
 import { type PacketTrace, stepsOfKind } from '../../tools/trace/packet-trace.ts'
 import { type Envelope, encapsulated, ethernetHeader, FIRST_TTL, ipOf, recordedVxlan } from './headers.ts'
 import { addressesOf, deviceWithRole, longestMatch, neighbourRow } from './lookup.ts'
-import type { Device, FdbRow, NeighbourRow, NetworkHost, RouteRow, DeviceTunnel } from './network.ts'
-import type { StopDecision, Match, WayEnd } from './stop.ts'
+import type { Device, DeviceTunnel, FdbRow, NeighbourRow, NetworkHost, RouteRow } from './network.ts'
+import type { Match, StopDecision, WayEnd } from './stop.ts'
 import type { Spot, Trail } from './trail.ts'
 
 /** A tunnel device of a host. */

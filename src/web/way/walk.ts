@@ -12,10 +12,10 @@ import {
   longestMatch,
   neighbourRow,
 } from './lookup.ts'
-import type { Device, NetworkHost, Pod, RouteRow, Router, NetworkStack } from './network.ts'
-import type { StopDecision, Match, WayEnd } from './stop.ts'
+import type { Device, NetworkHost, NetworkStack, Pod, RouteRow, Router } from './network.ts'
+import type { Match, StopDecision, WayEnd } from './stop.ts'
 import type { Spot, Trail } from './trail.ts'
-import { asReceived, encapsulateAt, decapsulateAt, listeningEnd, type TunnelEnd } from './tunnel.ts'
+import { asReceived, decapsulateAt, encapsulateAt, listeningEnd, type TunnelEnd } from './tunnel.ts'
 
 function podSpot(host: NetworkHost, { name, devices }: Pod): Spot {
   return { place: 'pod', host: host.name, pod: name, device: devices[0]!.name }
@@ -140,7 +140,9 @@ function routeDecision({ network, destination }: Trail, row: RouteRow, device: D
   }
   const isOfLease = network.hosts.some((peer) => peer.subnets.includes(subnet) || peer.addresses.includes(via ?? ''))
   const isDefault = subnet.endsWith('/0')
-  return via !== null && isOfLease && !isDefault ? { kind: 'route-direct', ...shared, via } : { kind: 'route-underlay', ...shared }
+  return via !== null && isOfLease && !isDefault
+    ? { kind: 'route-direct', ...shared, via }
+    : { kind: 'route-underlay', ...shared }
 }
 
 export function intoTunnel(trail: Trail, end: TunnelEnd, nextHop: string): WayEnd {

@@ -55,7 +55,9 @@ test('a node reads the config and writes leases, the token only admits, and a st
   ]
   const allowedFor = (user: string) =>
     calls.filter((call) => {
-      const { code, text } = shellLine(`etcdctl --endpoints ${access.endpoints[0]} ${tlsFlagsOf(directory)} ${user} ${call}`)
+      const { code, text } = shellLine(
+        `etcdctl --endpoints ${access.endpoints[0]} ${tlsFlagsOf(directory)} ${user} ${call}`,
+      )
       if (code !== 0) expect(text).toMatch(/permission denied|user name not found/)
       return code === 0
     })
@@ -64,7 +66,8 @@ test('a node reads the config and writes leases, the token only admits, and a st
   expect(allowedFor('')).toEqual([])
   // etcd asks for no login before this call, nor on the port of the members.
   const trust = { host: '127.0.0.1', ca: readFileSync(ca), path: '/version', agent: false }
-  const version = (more: RequestOptions) => once(get({ ...trust, ...more }), 'response').then(([answer]) => answer.resume().statusCode)
+  const version = (more: RequestOptions) =>
+    once(get({ ...trust, ...more }), 'response').then(([answer]) => answer.resume().statusCode)
   const client = { cert: access.certPem, key: access.keyPem }
   const other = clientIdentity('other')
   expect(await version({ port: plan.port, ...client })).toBe(200)

@@ -1,7 +1,7 @@
 // One stop in words: what decides there, what it changes, the row that matched, and the command that shows it.
 import { commandFor } from '../../way/lookup.ts'
 import type { Network } from '../../way/network.ts'
-import { type Death, type StopDecision, type Match, PATH_DEATHS, type Stop, type Way } from '../../way/stop.ts'
+import { type Death, type Match, PATH_DEATHS, type Stop, type StopDecision, type Way } from '../../way/stop.ts'
 import { useIsWhyOff } from '../hooks.ts'
 import { Prose, Reported, useLanguage, useTexts } from '../language.tsx'
 import { compareHeaders, hasNewMacs, ttlChange } from './header-changes.ts'

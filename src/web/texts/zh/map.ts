@@ -72,8 +72,7 @@ export const map: Translation<typeof english> = {
       `\`${destination}\` 属于本机的子网 \`${subnet}\`，所以路由指向 \`${device}\`。`,
     'arp-vtep': ({ address, mac }) =>
       `ARP 表把 IP 映射到 MAC：下一跳 \`${address}\` 就是 VTEP \`${mac}\`，这条信息来自对端宿主机的租约。`,
-    'arp-link': ({ address }) =>
-      `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址保持不变。`,
+    'arp-link': ({ address }) => `通过 ARP 查到下一跳 \`${address}\` 的 MAC 地址；帧发往这个 MAC，IP 地址保持不变。`,
     fdb: ({ mac, peer }) =>
       `FDB 表把 MAC 映射到宿主机：VTEP \`${mac}\` 在 \`${peer}\` 上，于是帧被封装进 VXLAN、UDP 和 IP 头部，发往该地址。`,
     'vxlan-out': ({ device }) => `内核的 VXLAN 设备 \`${device}\` 收下这个从 VTEP 发往 VTEP 的帧。`,

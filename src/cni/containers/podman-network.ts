@@ -55,7 +55,8 @@ export async function setUpPodmanNetwork(host: ContainerHost): Promise<PodmanSet
   }
   await refuseSharedAddresses(share, present?.network_interface ?? null)
   const changes: string[] = []
-  const [before, wanted] = [present && describeNetwork(present), describeShare(share.subnets, share.mtuBytes)]
+  const before = present && describeNetwork(present)
+  const wanted = describeShare(share.subnets, share.mtuBytes)
   if (before !== null && before !== wanted)
     changes.push(await removeNetwork(`has ${before}, and this node needs ${wanted}`))
   const file = rulesFile(host.stateDirectory)

@@ -71,10 +71,10 @@ export function memberIn({ hosts }: Network, text: string): NetworkMember | unde
 
 /** Returns the command that lists the row on a real host. */
 export function commandFor({ table, row }: Match): string | null {
-  const device = shellWord(row.device)
+  const { device } = row
   if (row.holder === 'cloud') return null
   if (row.holder === 'engine') return 'flannelette status -o wide'
-  if (row.holder === 'wireguard') return `wg show ${device} allowed-ips`
+  if (row.holder === 'wireguard') return `wg show ${shellWord(device)} allowed-ips`
   if (table === 'routes') return familyOf(row.subnet) === 'ipv6' ? 'ip -6 route' : 'ip route'
-  return table === 'fdb' ? `bridge fdb show dev ${device}` : `ip neigh show dev ${device}`
+  return table === 'fdb' ? `bridge fdb show dev ${shellWord(device)}` : `ip neigh show dev ${shellWord(device)}`
 }

@@ -31,7 +31,8 @@ function hostWith(subnet: string, more = '') {
 
 test('namespaces get addresses of the lower half and reach each other, and the last detach leaves nothing', async () => {
   const host = hostWith('10.244.7.1/24')
-  const [blue, green] = [ownNamespace(), ownNamespace()]
+  const blue = ownNamespace()
+  const green = ownNamespace()
   const results = await Promise.all([blue, green].map((name) => host.run('attach', name)))
   expect(results.map(({ stdout }) => stdout).sort()).toEqual(['10.244.7.2/25\n', '10.244.7.3/25\n'])
   const address = results[1]!.stdout.trim()
@@ -55,7 +56,8 @@ test('namespaces get addresses of the lower half and reach each other, and the l
 
 test('the address of a deleted namespace is given out again, and a new subnet replaces the address', async () => {
   const host = hostWith('10.244.7.1/29')
-  const [gone, next] = [`${host.namespace}-gone`, ownNamespace()]
+  const gone = `${host.namespace}-gone`
+  const next = ownNamespace()
   ip('netns', 'add', gone)
   const only = await host.run('attach', gone)
   const refused = await host.run('attach', next)

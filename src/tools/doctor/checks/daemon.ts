@@ -183,8 +183,8 @@ function checksums({ view: { alive, status }, laterCounters }: Facts): Finding[]
   const now = laterCounters?.[counter] ?? before
   if (!alive || now === 0) return []
   const message = `${pluralize(now, 'packet')} arrived with a wrong TCP or UDP checksum, which pods discard`
-  const device = shellWord(status?.node?.device ?? 'DEVICE')
-  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ethtool -K ${device} tx-checksum-ip-generic off`
+  const device = status?.node?.device ?? 'DEVICE'
+  const remedy = `flannelette trace shows the sender; turn off its checksum offload: ethtool -K ${shellWord(device)} tx-checksum-ip-generic off`
   return [now > before ? warning(message, remedy) : note(`${message}; none just now`, remedy)]
 }
 

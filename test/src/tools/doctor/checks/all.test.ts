@@ -21,7 +21,8 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const ofWireguard = ['wireguard-program', 'wireguard-ports', 'wireguard-handshakes']
   const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
   // The others run only with --preflight, --ip-masq or --peers.
-  expect(silent).toEqual(['start', 'cloud-routes', ...ofTunnels, 'pods-outside', 'peer-matrix', 'peer-steps'])
+  // `checksums` speaks only of damage.
+  expect(silent).toEqual(['checksums', 'start', 'cloud-routes', ...ofTunnels, 'pods-outside', 'peer-matrix', 'peer-steps'])
 })
 
 test('skips the checks of device and port for a backend without a tunnel', () => {

@@ -22,7 +22,15 @@ test('finds nothing on a healthy host, and looks at everything', () => {
   const ofTunnels = [...ofWireguard, 'ipip-module', 'raw-sockets', 'ipip-devices']
   // The others run only with --preflight, --ip-masq or --peers.
   // `checksums` speaks only of damage.
-  expect(silent).toEqual(['checksums', 'start', 'cloud-routes', ...ofTunnels, 'pods-outside', 'peer-matrix', 'peer-steps'])
+  expect(silent).toEqual([
+    'checksums',
+    'start',
+    'cloud-routes',
+    ...ofTunnels,
+    'pods-outside',
+    'peer-matrix',
+    'peer-steps',
+  ])
 })
 
 test('skips the checks of device and port for a backend without a tunnel', () => {

@@ -6,8 +6,10 @@ const BURST_PACKETS = 40
 export const TRANSFER_GAP_MS = 50
 /** More requests in one turn are a flood, which short turns would only slow down. */
 export const MOST_REQUESTS = 32
-/** How long turns stay short after a request, milliseconds: beyond the second between two pings. */
-export const SHORT_MS = 2000
+/** How long turns stay short after a single request, such as the start of a connection, milliseconds. */
+export const BRIEF_MS = 20
+/** Requests that follow each other within this time are expected to go on, milliseconds: beyond the second between two pings. */
+export const RECURRING_MS = 1500
 
 export class Traffic {
   /** True while pods exchange requests beside a transfer. */
@@ -19,14 +21,16 @@ export class Traffic {
   #nowMs = 0
   #burstMs = Number.NEGATIVE_INFINITY
   #requestMs = Number.NEGATIVE_INFINITY
+  #shortUntilMs = Number.NEGATIVE_INFINITY
 
   /** `requests` have left since the last call. */
   beginTurn(nowMs: number, requests: number): void {
     const isTransfer = nowMs - this.#burstMs < TRANSFER_GAP_MS
     this.#nowMs = nowMs
     this.hasPassedTransfer = isTransfer && requests > 0 && requests <= MOST_REQUESTS
-    if (this.hasPassedTransfer) this.#requestMs = nowMs
-    this.isShort = this.hasPassedTransfer || (this.isShort && isTransfer && nowMs - this.#requestMs < SHORT_MS)
+    if (this.hasPassedTransfer) this.#expectNextRequest(nowMs)
+    if (!isTransfer) this.#requestMs = this.#shortUntilMs = Number.NEGATIVE_INFINITY
+    this.isShort = nowMs < this.#shortUntilMs
   }
 
   /** `hasWork`: a queue still holds packets. */
@@ -34,5 +38,13 @@ export class Traffic {
     const isBurst = movedPackets >= BURST_PACKETS
     if (isBurst) this.#burstMs = this.#nowMs
     this.hasEndedBurst = isBurst && !hasWork && !this.isShort
+  }
+
+  /** Turns stay short for twice the time since the last request, so that the next one finds them so. */
+  #expectNextRequest(nowMs: number): void {
+    const gapMs = nowMs - this.#requestMs
+    const holdMs = gapMs < RECURRING_MS ? Math.max(BRIEF_MS, 2 * gapMs) : BRIEF_MS
+    this.#shortUntilMs = Math.max(this.#shortUntilMs, nowMs + holdMs)
+    this.#requestMs = nowMs
   }
 }

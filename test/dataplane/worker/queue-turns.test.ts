@@ -8,7 +8,7 @@ import { MemoryUnderlay } from '../../../dataplane/io/memory/memory-socket.ts'
 import { PacketMemory } from '../../../dataplane/memory/packet-memory.ts'
 import { FLOW_QUANTA, QueueTurns } from '../../../dataplane/worker/queue-turns.ts'
 import { ScheduledDevice } from '../../../dataplane/worker/scheduled-device.ts'
-import { MOST_REQUESTS, SHORT_MS, TRANSFER_GAP_MS } from '../../../dataplane/worker/traffic.ts'
+import { BRIEF_MS, MOST_REQUESTS, TRANSFER_GAP_MS } from '../../../dataplane/worker/traffic.ts'
 import { entryFor, MemoryNode, NODE_A, NODE_B, PORT, type Written } from '../../support/engine/engine-pair.ts'
 import { countingBytes, fromTun, ip, superFromTun, tcpPacket, viewOf } from '../../support/engine/packets.ts'
 
@@ -152,10 +152,10 @@ describe('the quantum', () => {
     expect([readsOfTurn(), turns.traffic.hasPassedTransfer, turns.traffic.isShort]).toEqual([1, false, true])
   })
 
-  test('is long again two seconds after the last request', () => {
+  test('is long again soon after a single request', () => {
     const { queues, state, turns, readsOfTurn } = transfer()
     queues[2]!.push(data(REQUEST_PORT, 0, 1))
-    for (; state.nowMs < SHORT_MS; state.nowMs += TRANSFER_GAP_MS - 10) expect(readsOfTurn()).toBe(1)
+    for (; state.nowMs < BRIEF_MS; state.nowMs += 5) expect(readsOfTurn()).toBe(1)
     readsOfTurn()
     expect([readsOfTurn(), turns.traffic.isShort]).toEqual([12, false])
   })

@@ -25,6 +25,8 @@ export const KNOWN_BACKENDS = [
   'ali-vpc',
 ] as const
 export type BackendType = (typeof KNOWN_BACKENDS)[number]
+/** The known backends that have no row in decode-backend.ts. */
+const REFUSED_BACKENDS: readonly BackendType[] = ['ipsec', 'tencent-vpc', 'ali-vpc']
 
 export const NETWORK_KEYS = {
   EnableIPv4: 'boolean',
@@ -120,7 +122,7 @@ function readBackend(source: string, node: JsonNode | null) {
   const given = backend.get('Type', 'string') ?? ''
   const backendType = KNOWN_BACKENDS.find((known) => known === given.toLowerCase())
   if (backendType !== undefined) return { backendType, backend, notices: [] } as const
-  const remedy = `known types: ${KNOWN_BACKENDS.join(', ')}`
+  const remedy = `use one of ${KNOWN_BACKENDS.filter((type) => !REFUSED_BACKENDS.includes(type)).join(', ')}`
   if (given === '') throw invalid('Backend', 'has no Type', remedy)
   throw invalid('Backend.Type', `"${sanitize(given)}" is unknown`, remedy)
 }

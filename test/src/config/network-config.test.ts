@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { formatAddress } from '../../../dataplane/index.ts'
 import { formatPrefix, parsePrefix } from '../../../dataplane/wire/prefix.ts'
+import { BACKEND_DECODERS } from '../../../src/config/decode-backend.ts'
 import { KNOWN_BACKENDS, parseNetworkConfig } from '../../../src/config/network-config.ts'
 import { refusalOf, resultOrError } from '../../support/commands/operator-input.ts'
 
@@ -158,9 +159,9 @@ describe('impossible networks are refused', () => {
     expect(error.remedy).not.toBe('')
   })
 
-  test('an unknown backend is answered with the known ones', () => {
+  test('an unknown backend is answered with those that a node runs', () => {
     const error = refusal({ Network: '10.0.0.0/16', Backend: { Type: 'gre' } })
-    for (const type of KNOWN_BACKENDS) expect(error.oneLine).toContain(type)
+    expect(error.remedy).toBe(`use one of ${KNOWN_BACKENDS.filter((type) => type in BACKEND_DECODERS).join(', ')}`)
   })
 
   test('whatever is accepted leaves at least three subnets on their boundaries inside the network', () => {

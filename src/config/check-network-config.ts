@@ -261,7 +261,7 @@ function membersOf(node: JsonNode): readonly JsonMember[] {
 
 function derivedOf({ config, backend }: Decoded): Record<string, string> {
   const { ipv4, ipv6 } = config
-  const { wireguard, ipv6DeviceName, ipv6Port } = backend
+  const { wireguard, plain, ipv6DeviceName, ipv6Port } = backend
   const overIpv6 = backend.underlay === 'ipv6'
   const ownPort = ipv6Port === undefined ? '' : `, UDP ${ipv6Port}`
   return {
@@ -277,6 +277,8 @@ function derivedOf({ config, backend }: Decoded): Record<string, string> {
     MTU: mtuOf(backend, overIpv6),
     ...(ipv6DeviceName === null ? {} : { IPv6: `${ipv6DeviceName}${ownPort}, MTU ${mtuOf(backend, true)}` }),
     ...(wireguard === undefined ? {} : derivedWireguard(wireguard)),
+    ...(plain?.type === 'aws-vpc' ? { RouteTableID: plain.routeTables?.join(', ') ?? 'found by each node' } : {}),
+    ...(backend.directRouting ? { DirectRouting: 'no tunnel to peers on the same link' } : {}),
   }
 }
 

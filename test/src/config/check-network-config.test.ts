@@ -51,6 +51,17 @@ describe('a good config', () => {
     expect(derived).toMatchObject({ backend: 'host-gw', device: 'none', MTU: "the interface's" })
   })
 
+  test.each([
+    [{ Type: 'aws-vpc', RouteTableID: ['rtb-1', 'rtb-2'] }, 'RouteTableID', 'rtb-1, rtb-2'],
+    [{ Type: 'aws-vpc' }, 'RouteTableID', 'found by each node'],
+    [{ Type: 'gce' }, 'RouteTableID', undefined],
+    [{ Type: 'ipip', DirectRouting: true }, 'DirectRouting', 'no tunnel to peers on the same link'],
+    [{ Type: 'ipip' }, 'DirectRouting', undefined],
+  ])('with %j says where its routes go', (Backend, name, value) => {
+    const { derived } = checkNetworkConfig(JSON.stringify({ Network: '10.244.0.0/16', Backend }))
+    expect(derived![name]).toBe(value)
+  })
+
   test('with a tunnel over IPv6 has two devices, each with its MTU, or that one alone', () => {
     const ipv6 = '"EnableIPv6":true,"IPv6Network":"fd00::/48","Backend":{"Type":"vxlan"}'
     expect(checkNetworkConfig(`{"Network":"10.244.0.0/16",${ipv6}}`).derived).toMatchObject({

@@ -2,6 +2,7 @@
 // it is empty, and a lease only if no lease of v3 has its subnet or its node.
 import type { Clock } from '../../../base/clock.ts'
 import { FlanneletteError } from '../../../base/errors.ts'
+import { checkNetworkConfig } from '../../../config/check-network-config.ts'
 import { type EtcdOptions, keyUnder } from '../../../config/etcd-options.ts'
 import { collide } from '../../../model/lease/diff.ts'
 import { holderOf, type Lease, leaseKey, nameOf, sameHolder } from '../../../model/lease/lease.ts'
@@ -23,7 +24,7 @@ export interface KeyCopy {
   /** Seconds that the key had left when it was read; `null` if it never expires. */
   readonly ttlSeconds: number | null
   readonly state: CopyState
-  /** Reason of a conflict or a skip, else empty. */
+  /** Reason of a conflict or a skip; of a config also why a node would not start with it. Else empty. */
   readonly why: string
   /** The keys that must be empty at the instant of the write. */
   readonly empty: KeyRange
@@ -71,8 +72,16 @@ export async function planMigration({ etcd: { prefix }, readV2, v3, clock }: Mig
   const [stored] = (await v3.range(empty)).pairs
   const { value, ttlSeconds } = config
   const isSame = stored?.value.trim() === value.trim()
-  const verdict = stored === undefined ? COPY : isSame ? PRESENT : conflict('v3 has another network config')
+  const own: Verdict = { state: stored === undefined ? 'copy' : 'present', why: objectionTo(value) }
+  const verdict = stored === undefined || isSame ? own : conflict('v3 has another network config')
   return { copies: [...leases, { key: configKey, value, holder: null, ttlSeconds, empty, ...verdict }], readAtMs }
+}
+
+/** Such a config is copied all the same: a later flanneld may run it. */
+function objectionTo(config: string): string {
+  const error = checkNetworkConfig(config).findings.find(({ severity }) => severity === 'error')
+  if (error === undefined) return ''
+  return `no node of flannelette starts with it: ${[error.message, error.remedy].filter(Boolean).join('; ')}`
 }
 
 function planLease(key: string, { value, ttlSeconds }: V2Key, keys: LeaseKeys, table: LeaseTable): KeyCopy {
@@ -112,7 +121,7 @@ async function write(copy: KeyCopy, elapsedSeconds: number, v3: EtcdCalls): Prom
   const { done, pairs } = await v3.commit({ when: [{ ...empty, version: 0 }], puts: [put], readOtherwise: empty })
   // After a first attempt without an answer the second one fails, and finds what the first has written.
   if (done || pairs.some((pair) => pair.key === put.key && pair.value === value && pair.leaseId === leaseId)) {
-    return { state: 'copied', why: '' }
+    return { state: 'copied', why: copy.why }
   }
   if (leaseId !== null) await v3.revoke(leaseId)
   return conflict('another program has just written it in v3')

@@ -71,6 +71,17 @@ test('a subnet that a node takes after the plan stays with that node', async () 
   expect([await stored(keyOf(1)), v3.grants.size]).toEqual([undefined, 0])
 })
 
+test('a config that no node would start with is copied, and each step says why', async () => {
+  const value = '{"Network":"10.244.0.0/16","Backend":{"Type":"ipsec"}}'
+  const { options, stored } = migration([], [{ name: 'config', value, ttlSeconds: null }])
+  const why = expect.stringMatching(/^no node of flannelette starts with it: Backend.Type "ipsec" .*; use "wireguard"/)
+  const plan = await planMigration(options)
+  expect(plan.copies).toMatchObject([{ state: 'copy', why }])
+  expect(await runMigration(plan, options)).toMatchObject([{ state: 'copied', why }])
+  expect((await planMigration(options)).copies).toMatchObject([{ state: 'present', why }])
+  expect(await stored('/net/config')).toMatchObject({ value })
+})
+
 test('a prefix without a config in v2 is an error', async () => {
   await expect(planMigration(migration([leaseOf(1)], []).options)).rejects.toMatchObject({
     code: 'config-missing',

@@ -6,6 +6,7 @@ import { mark, type Terminal } from '../../base/terminal.ts'
 import { formatBitrate, shellWord } from '../../base/text.ts'
 import { paragraph } from '../../base/wrap.ts'
 import { isInstalled } from '../../host/command.ts'
+import { LAB_BACKEND_ROWS } from '../../lab/backends.ts'
 import type { LabCloudReport } from '../../lab/cloud/lab-cloud.ts'
 import { rankedRoutes, vpcTables, whyNotForwarding } from '../../lab/cloud/vpc.ts'
 import { type CountedFault, describeFault } from '../../lab/faults/table.ts'
@@ -20,6 +21,7 @@ import { dropCounts, droppedPackets } from '../../model/status/drop-counts.ts'
 const NUMERIC = { numeric: true }
 
 export function labStatusText(report: LabReport, terminal: Terminal): string {
+  const hasTunnel = LAB_BACKEND_ROWS[report.options.backend].tunnelMatch !== null
   const hosts = table(
     [
       'HOST',
@@ -33,7 +35,7 @@ export function labStatusText(report: LabReport, terminal: Terminal): string {
     ],
     report.hosts.map((host) => [
       host.name,
-      host.status?.dataplane ?? host.dataplane,
+      host.status?.dataplane ?? (hasTunnel ? host.dataplane : '-'),
       driverOf(host),
       daemonText(host, terminal),
       host.underlayAddress,

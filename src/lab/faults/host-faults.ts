@@ -77,7 +77,7 @@ export const HOST_FAULTS: FaultRows<'firewall' | 'rp-filter' | 'spoof' | 'crash'
   crash: {
     usage: '<host>',
     about: "kill a host's daemon (kill -9)",
-    symptom: 'A userspace host stops forwarding. A kernel host continues with its last tables.',
+    symptom: 'A host with the userspace dataplane stops forwarding. Others, also with WireGuard, keep their tables.',
     examples: [['host1', 'kill a daemon; its device and routes stay']],
     layer: 'host',
     parse: ([host = '']) => ({ kind: 'crash', host }),

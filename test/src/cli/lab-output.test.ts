@@ -123,6 +123,16 @@ describe('the status of a lab', () => {
     expect(text(host('host1', {}))).not.toContain('host1:')
   })
 
+  test.each([
+    ['vxlan', 'userspace'],
+    ['host-gw', '-'],
+    ['aws-vpc', '-'],
+  ] as const)('with %s shows the dataplane of a stopped host as %s', (backend, shown) => {
+    const hosts = [{ ...(host('host1', {}) as object), alive: false, status: null } as never]
+    const report = { name: 'lab', options: { ...LAB_DEFAULTS, backend }, hosts, pods: [], faults: [] }
+    expect(labStatusText(report, PLAIN).split('\n')[1]!.split(/ +/)[1]).toBe(shown)
+  })
+
   test('lists why packets were dropped, most frequent first', () => {
     const drops = { 'outbound.dropped.no-route': 2, 'inbound.dropped.too-big': 0, 'outbound.dropped-bytes.no-route': 9 }
     const lines = text(host('host1', drops), host('host2', { 'inbound.dropped.vni-unknown': 12 })).split('\n')

@@ -94,8 +94,13 @@ export function stepSentence(step: Step): string {
       return `segment ${step.index + 1}: ${step.headerLength + step.payloadLength} bytes`
     case 'checksum':
       return `transport checksum ${step.verdict}`
-    case 'encap':
-      return `${step.headerLength} bytes of tunnel header in front${step.outerTos & 3 ? `, outer ECN ${ecnText(step.outerTos)}` : ''}`
+    case 'encap': {
+      const header =
+        step.headerLength === 0
+          ? 'no tunnel header, only the outer ones'
+          : `${step.headerLength} bytes of tunnel header in front`
+      return `${header}${step.outerTos & 3 ? `, outer ECN ${ecnText(step.outerTos)}` : ''}`
+    }
     case 'send':
       return `${pluralize(step.packets, 'packet')}, ${step.bytes} bytes to ${endpointText(step)}${outcome(step.errno)}`
     case 'receive':

@@ -150,8 +150,11 @@ function sentenceOf(step: Step): string {
       return `第 ${step.index + 1} 段：${step.headerLength + step.payloadLength} 字节`
     case 'checksum':
       return `传输层校验和${CHECKSUMS[step.verdict]}`
-    case 'encap':
-      return `在前面加上 ${step.headerLength} 字节的隧道头部${step.outerTos & 3 ? `，外层 ECN 为 ${ecnText(step.outerTos)}` : ''}`
+    case 'encap': {
+      const header =
+        step.headerLength === 0 ? '没有隧道头部，只有外层头部' : `在前面加上 ${step.headerLength} 字节的隧道头部`
+      return `${header}${step.outerTos & 3 ? `，外层 ECN 为 ${ecnText(step.outerTos)}` : ''}`
+    }
     case 'send':
       return `向 ${endpointText(step)} 发送 ${step.packets} 个数据包，共 ${step.bytes} 字节${failure(step)}`
     case 'receive':

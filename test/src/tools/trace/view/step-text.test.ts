@@ -106,6 +106,11 @@ describe('a step in words', () => {
     }
   })
 
+  it('counts no header bytes for udp and ipip, which have none', () => {
+    const bare = { ...EXAMPLES.encap[0], headerLength: 0 }
+    expect(stepSentence(bare)).toBe('no tunnel header, only the outer ones, outer ECN ECT(0)')
+  })
+
   it('says that no lease covers a destination', () => {
     const miss: Step = { kind: 'lookup', id: 1, destination: ip('10.244.9.7'), generation: 3, entry: null }
     expect(explainStep(miss).text).toContain('no lease covers 10.244.9.7')

@@ -35,13 +35,17 @@ export class ProgramDevice implements WireguardDevice {
   }
 
   requireTools(): void {
-    if (!isInstalled(this.#options.program)) throw new MissingProgramError(this.#options.program)
+    const { program } = this.#options
+    if (!isInstalled(program)) {
+      const remedy = program === 'wireguard-go' ? undefined : 'install it, or correct --wireguard-program'
+      throw new MissingProgramError(program, 'is missing', remedy)
+    }
     if (Buffer.byteLength(this.#socket) > MAX_SOCKET_PATH_BYTES) {
       const message = `the socket ${this.#socket} has more than ${MAX_SOCKET_PATH_BYTES} bytes in its path`
       throw usageError(message, 'choose a shorter --wireguard-socket-dir')
     }
     if (existsSync('/dev/net/tun')) return
-    throw new FlanneletteError('tun-unavailable', `${this.#options.program} needs /dev/net/tun, which is missing`, {
+    throw new FlanneletteError('tun-unavailable', `${program} needs /dev/net/tun, which is missing`, {
       remedy: 'load the module with "modprobe tun", and give a container the device',
     })
   }

@@ -1,0 +1,13 @@
+// What a start says when the program of a WireGuard device is missing.
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { ProgramDevice } from '../../../../../src/daemon/backend/wireguard/program-device.ts'
+
+test.each([
+  ['wireguard-go', 'install it: apt-get install wireguard-go'],
+  ['boringtun-cli', 'install it, or correct --wireguard-program'],
+])('a missing %s has a remedy', (program, remedy) => {
+  vi.stubEnv('PATH', '/nonexistent')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const device = new ProgramDevice('flannel-wg', { program, socketDirectory: '/nonexistent' })
+  expect(() => device.requireTools()).toThrow(expect.objectContaining({ program, remedy }))
+})

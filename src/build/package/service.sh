@@ -47,6 +47,15 @@ clean_up() (
   exec "$prefix/bin/flannelette" cleanup --yes --docker-opts-file /run/flannel/docker
 )
 
+# `leave` refuses while containers use the network, and nobody could repeat it after the removal. The containers keep running.
+disconnect_containers() {
+  [ -f /var/lib/flannelette/podman.nft ] && command -v podman >/dev/null || return 0
+  podman network ls --quiet --filter label=flannelette | grep -qx flannelette || return 0
+  for name in $(podman ps --all --filter network=flannelette --format '{{.Names}}'); do
+    ! podman network disconnect flannelette "$name" || echo "flannelette: disconnected the container $name from the pod network"
+  done
+}
+
 # Without the program nothing could undo the changes of `init` or `join`. The store's data stays.
 leave_network() {
   [ ! -f /etc/flannelette/setup.json ] || "$prefix/bin/flannelette" leave --yes --force ||
@@ -76,6 +85,7 @@ case $1 in
     [ -n "${2:-}" ] || echo "flannelette: start a network with flannelette init, or see $prefix/share/doc/flannelette/docs/install.md"
     ;;
   removing)
+    disconnect_containers
     leave_network
     remove_podman_network
     stop_service

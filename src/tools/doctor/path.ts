@@ -1,7 +1,7 @@
 // The paths from pods of this node to pods of a peer, as data: one for each address family that both nodes carry,
 // through a tunnel or along a direct route. A path contains the steps that check it (ping/steps.ts) and all values that
 // differ between families and kinds.
-import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix } from '../../../dataplane/index.ts'
+import { formatAddress, type Prefix, parseIpPrefix, parseIpv6Prefix, prefixBehind } from '../../../dataplane/index.ts'
 import { familyOf, type IpFamily } from '../../base/ip-family.ts'
 import { overheadBytes, smallestOverlayBytes } from '../../config/mtu.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
@@ -185,6 +185,12 @@ function reachOf({ ways }: PeerView, subnet: string, tunnel: TunnelDevice) {
 /** The first addresses of a subnet: those of the VTEP and of the pods' bridge. */
 function addressesIn({ address }: Prefix): [vtep: string, bridge: string] {
   return [formatAddress(address), formatAddress(typeof address === 'number' ? address + 1 : address + 1n)]
+}
+
+/** Returns the address of the bridge that `podman-network` creates in the upper half of a peer's subnet. */
+export function podmanBridgeIp(path: Path): string {
+  const subnet = subnetOf(path.subnet)!
+  return addressesIn(prefixBehind({ ...subnet, length: subnet.length + 1 }))[1]
 }
 
 /** This node as in the daemon's status; `null` if the backend has neither tunnels nor routes to peers. */

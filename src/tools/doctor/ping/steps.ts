@@ -11,7 +11,7 @@ import { tunnelTransport } from '../../../host/tunnel-transport.ts'
 import { FAMILY_TOOLS } from '../family.ts'
 import type { Finding } from '../finding.ts'
 import { firewallObstacles, routeObstacles } from '../obstacles.ts'
-import type { Path, StepKind } from '../path.ts'
+import { type Path, podmanBridgeIp, type StepKind } from '../path.ts'
 import { handshakeInWords, silenceCauses } from '../wireguard-session.ts'
 import { type Outcome, outcome } from './outcome.ts'
 import { type Ask, askSize, askUnderlay, largestTo, type PeerHost, type Probes } from './probes.ts'
@@ -242,6 +242,9 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
     (await lacksBridge(path, run)) ||
     (beside !== null && (await lacksBridge(beside, run)))
   ) {
+    const podmanIp = podmanBridgeIp(path)
+    const ofPodman = await askOnce(run)(podmanIp)
+    if (ofPodman.received > 0) return answered(`${podmanIp}, the bridge of Podman in ${subnet}: `, ofPodman, publicIp)
     return outcome('skipped', `${text}no pod has run there yet`)
   }
   const next = `on ${publicIp}: check that a pod has run there: ip address show to ${bridgeIp}; sysctl ${FAMILY_TOOLS[path.family].forwarding}`

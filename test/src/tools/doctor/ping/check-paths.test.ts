@@ -89,6 +89,13 @@ describe('ping', () => {
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringMatching(text) })
   })
 
+  test('finds the bridge of Podman on a peer that has no other', async () => {
+    const answers = [...ALL.slice(0, 2), '10.244.2.129']
+    const steps = await ping({ answers, limits: LIMITS, refusal: 'Time to live exceeded from 10.244.2.0' })
+    const text = '10.244.2.129, the bridge of Podman in 10.244.2.0/24: answers'
+    expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict: 'good', text })
+  })
+
   test.each([
     ['-j REJECT', 'bad'],
     ['-m set --match-set banned src -j DROP', 'warning'],

@@ -33,7 +33,7 @@ export async function findStatus(location: StatusLocation): Promise<StatusFound>
     }
     if (last !== null) return { isLive: false, status: last }
     const message = `no daemon answers at ${socket}`
-    const remedy = 'start it (flannelette run), or give its directory with --state-dir'
+    const remedy = 'start it (flannelette init, join or run), or give its directory with --state-dir'
     throw new FlanneletteError('daemon-unreachable', message, { remedy, retryable: true, cause: error })
   }
 }

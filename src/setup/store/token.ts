@@ -35,7 +35,7 @@ export function parseToken(text: string): JoinToken {
   const [, body, pin = '', seed = '', secret = '', check] = TOKEN.exec(text) ?? []
   if (body !== undefined && checkOf(body) === check) return { pin, seed, secret }
   if (text.startsWith('FLT1_')) throw usageError('the token is incomplete, or has a wrong character', PRINT_AGAIN)
-  throw usageError('the token is not one of this flannelette: it does not begin with FLT1_', PRINT_AGAIN)
+  throw usageError('the token does not begin with FLT1_', PRINT_AGAIN)
 }
 
 /**

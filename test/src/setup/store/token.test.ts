@@ -26,7 +26,7 @@ test('each wrong or missing character is noticed, and the message does not quote
   for (let at = 0; at < TOKEN.length; at++) {
     for (const put of ['', TOKEN[at] === '0' ? '1' : '0']) {
       const message = refusal(() => parseToken(TOKEN.slice(0, at) + put + TOKEN.slice(at + 1)))
-      expect(message).toMatch(/^the token is (incomplete|not one of)/)
+      expect(message).toMatch(/^the token (is incomplete|does not begin)/)
       expect(message).not.toContain('abab')
     }
   }

@@ -2,6 +2,9 @@
 import { get, type IncomingMessage } from 'node:http'
 import { FlanneletteError } from './errors.ts'
 
+/** Size of sun_path without the final zero, unix(7). */
+export const MAX_SOCKET_PATH_BYTES = 107
+
 /**
  * Sends a GET request on a new connection, and resolves with the response of any status.
  * @param silenceMs longest time without a byte, also within the body

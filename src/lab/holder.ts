@@ -42,7 +42,8 @@ const WRAPPERS = '/run/flannelette/bin'
 
 /**
  * Runs in the user's directory, which is `$0` and may be below /run. The lock on it stops systemd-tmpfiles from removing
- * old files. Without a line on its input, its starter has died before it recorded the holder.
+ * old files. Without a line on its input, its starter has died before it recorded the holder. The machine's CNI files
+ * are covered: they say nothing about a lab, and `doctor` would fail on those that only root may read.
  */
 const HOLD = `set -e
 exec 9<.
@@ -50,6 +51,7 @@ flock --shared 9
 mount -n -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/netns "$0"
 case $0 in /run/*) mount -n --no-canonicalize --bind . "$0" ;; esac
+for cni in /etc/cni /var/lib/cni; do [ ! -d $cni ] || mount -n -t tmpfs -o mode=755 tmpfs $cni; done
 echo ready
 read -r line
 exec sleep infinity </dev/null >/dev/null 2>&1`

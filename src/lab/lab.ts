@@ -7,7 +7,7 @@ import { holdFileLock } from '../base/file-lock.ts'
 import type { IpFamily } from '../base/ip-family.ts'
 import { attempt, type CommandOptions, type CommandResult } from '../host/command.ts'
 import { endProcesses, identify, signal, waitGone } from '../host/process.ts'
-import { hasLostHolder, isRoot } from '../host/user-namespace.ts'
+import { hasLostHolder, isRoot, userDirectory } from '../host/user-namespace.ts'
 import type { DaemonStatus } from '../model/status/daemon-status.ts'
 import { LAB_BACKEND_ROWS } from './backends.ts'
 import { type LabCloudReport, labCloudReport, startStandIn } from './cloud/lab-cloud.ts'
@@ -47,7 +47,7 @@ import { buildLab, claimName, DAEMON_GRACE_MS, type Removed, tearDown, type UpCo
 import { hasFirstLayout, migrateLab, usesSharedStore } from './migration.ts'
 import { type Endpoint, type PingOptions, type PingResult, ping, pingAll } from './ping.ts'
 import { checkLabName, LAB_DEFAULTS, type LabOptions, networkConfigJson, planLab } from './plan.ts'
-import { requireTun } from './user-obstacles.ts'
+import { requireShortPaths, requireTun } from './user-obstacles.ts'
 
 /** Longest wait for another command that changes faults, milliseconds: it may wait for daemons to start. */
 const LOCK_LIMIT_MS = 120_000
@@ -103,6 +103,7 @@ export class Lab {
     }
     await claimWithHolder(() => claimName(state, context.progress))
     try {
+      if (userDirectory() !== null) requireShortPaths(plan, whole.backend)
       const config = { mode: 0o644, durable: false }
       writeFileAtomically(`${labFiles(whole.name).store}/config`, networkConfigJson(plan, whole), config)
       return new Lab(await buildLab(plan, state, context))

@@ -141,7 +141,7 @@ export interface Removed {
 export const DAEMON_GRACE_MS = 2500
 const PROCESS_GRACE_MS = 1500
 
-/** Removes all parts of the lab of that name; does nothing if there are none. */
+/** Removes all parts of the lab of that name; does nothing if there are none. @throws FlanneletteError `usage` */
 export async function tearDown(name: string): Promise<Removed> {
   if (!ownsLabs()) return { daemons: 0, namespaces: 0, files: false }
   const removed = await removeParts(name)
@@ -149,7 +149,17 @@ export async function tearDown(name: string): Promise<Removed> {
   return removed
 }
 
+/** The removal ends every process in the lab, so it would end this one half-way. @throws FlanneletteError `usage` */
+function refuseFromInside(name: string): void {
+  if (!belongsToLab(currentNamespace() ?? '', name)) return
+  throw usageError(
+    `this command runs in the lab "${name}", and cannot remove it`,
+    'repeat it outside; exit ends a lab shell',
+  )
+}
+
 async function removeParts(name: string): Promise<Removed> {
+  refuseFromInside(name)
   const daemons = (readLabState(name)?.hosts ?? []).flatMap((host) => runningDaemon(name, host) ?? [])
   await endProcesses(daemons, DAEMON_GRACE_MS)
   const namespaces = existingNamespaces(name)

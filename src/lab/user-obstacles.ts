@@ -1,8 +1,13 @@
 // Names the setting of the system that forbids a lab without root, and how an administrator changes it.
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
-import { FlanneletteError } from '../base/errors.ts'
+import { FlanneletteError, usageError } from '../base/errors.ts'
+import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
+import { pluralize } from '../base/text.ts'
 import { firstLine } from '../host/command.ts'
 import { userDirectory } from '../host/user-namespace.ts'
+import { API_SOCKET } from '../model/state/file-names.ts'
+import { hostFiles } from './lab-state.ts'
+import type { LabOptions, LabPlan } from './plan.ts'
 
 const TUN = '/dev/net/tun'
 /** A lab needs a few namespaces of each of these kinds for each host; namespaces(7), "The /proc/sys/user directory". */
@@ -64,6 +69,16 @@ export function requireTun(path = TUN): void {
     const remedy = `ask the administrator: modprobe tun, or start the container with --device ${TUN}`
     throw new FlanneletteError('tun-unavailable', `${path} cannot be opened (${code})`, { remedy })
   }
+}
+
+/** @throws FlanneletteError `usage` if TMPDIR makes the path of a socket of the lab's daemons too long */
+export function requireShortPaths({ name, hosts }: LabPlan, backend: LabOptions['backend']): void {
+  const file = backend === 'wireguard' ? 'wireguard/flannel-wg-v6.sock' : `state/${API_SOCKET}`
+  const socket = `${hostFiles(name, hosts.at(-1)!.name).directory}/${file}`
+  const excess = Buffer.byteLength(socket) - MAX_SOCKET_PATH_BYTES
+  if (excess <= 0) return
+  const remedy = 'set TMPDIR to a shorter directory, for all commands of the lab'
+  throw usageError(`the path of the socket ${socket} is ${pluralize(excess, 'byte')} too long`, remedy)
 }
 
 /** Throws an error of nft again, with its cause if the kernel has refused a rule because of the user namespace. */

@@ -10,6 +10,7 @@
 //   GET /trace?steps=200    so many steps as JSON lines (step-lines.ts)
 //   GET /drops              the last dropped packets; with ?follow the next ones
 //   GET /takeover           with an Upgrade header: the protocol of src/daemon/takeover/channel.ts
+
 import { once } from 'node:events'
 import type { Server, ServerResponse } from 'node:http'
 import { connect } from 'node:net'
@@ -17,6 +18,7 @@ import type { Duplex } from 'node:stream'
 import { getSystemErrorMap } from 'node:util'
 import { type UnixStream, unixSockets } from '../../../dataplane/internal.ts'
 import { FlanneletteError } from '../../base/errors.ts'
+import { MAX_SOCKET_PATH_BYTES } from '../../base/local-socket.ts'
 import { fileProblem, kindAt, refuseForeignFile, removeOwnFile } from '../../base/own-file.ts'
 import { SharedDescriptors } from '../../base/shared-descriptors.ts'
 import type { DaemonStatus } from '../../model/status/daemon-status.ts'
@@ -26,8 +28,6 @@ import { TraceServer } from './trace-server.ts'
 
 /** A reader of /trace may wait long for the next step, and its request may hold a filter of 4096 instructions. */
 const LIMITS = { ...HTTP_LIMITS, silenceMs: 0, headerBytes: 256 * 1024 }
-/** Longest path of a socket (unix(7)), without the final zero byte. */
-const MAX_PATH_BYTES = 107
 const PATHS = '/status, /engines, /history, /counters, /health, /trace and /drops'
 const NO_UPGRADE = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nuse HTTP/1.1 without an Upgrade header\n'
 
@@ -106,7 +106,7 @@ export class ApiServer {
 /** Sets the mode by the umask: with a later chmod, another user could connect in between. @throws Error */
 async function bind(path: string): Promise<number> {
   const { bindUnixSocket } = await unixSockets()
-  if (Buffer.byteLength(path) > MAX_PATH_BYTES) throw new Error(`longer than ${MAX_PATH_BYTES} bytes`)
+  if (Buffer.byteLength(path) > MAX_SOCKET_PATH_BYTES) throw new Error(`longer than ${MAX_SOCKET_PATH_BYTES} bytes`)
   refuseForeignFile(path, 'socket')
   if (await isInUse(path)) throw new Error('another process uses it')
   removeOwnFile(path, 'socket')

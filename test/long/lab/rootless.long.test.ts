@@ -16,6 +16,8 @@ const LIMIT = { timeoutMs: 120_000 }
 const POLL = { timeout: 30_000 }
 /** The mode of the machine's device is not the test's to choose, so each command gets a node in a new mount namespace. */
 const OWN_TUN = 'mount -t tmpfs tmpfs /dev/net && mknod -m "$0" /dev/net/tun c 10 200 && exec "$@"'
+/** Podman leaves a directory there that only root may read. */
+const CLOSED_CNI = '[ ! -d /etc/cni ] || mount -t tmpfs -o mode=700 tmpfs /etc/cni'
 
 function sharedTmp(): string {
   const tmp = temporaryDirectory()
@@ -26,7 +28,7 @@ function sharedTmp(): string {
 /** A user whose labs are removed after the test. */
 function user({ uid = NOBODY, tmp = sharedTmp(), tunMode = '666' } = {}) {
   const command = (argv: readonly string[]) => [
-    ...['unshare', '--mount', 'sh', '-c', OWN_TUN, tunMode],
+    ...['unshare', '--mount', 'sh', '-c', `${CLOSED_CNI}; ${OWN_TUN}`, tunMode],
     ...['setpriv', `--reuid=${uid}`, `--regid=${uid}`, '--clear-groups'],
     ...['env', '-i', '-C', tmp, `PATH=${dirname(process.execPath)}:/usr/bin:/bin`, `TMPDIR=${tmp}`, ...argv],
   ]
@@ -78,6 +80,16 @@ test('separate commands use the lab, and down ends all that runs in it', async (
   )
   expect((await tries('lab exec host1 -- sh -c', 'exit 7')).exitCode).toBe(7)
   expect((await tries('why pod1.1 pod2.1')).exitCode).toBe(0)
+  const doctor = await run(command(flannelette('lab', 'shell', 'host1')), {
+    ...LIMIT,
+    input: 'flannelette doctor; true',
+  })
+  expect(doctor).toContain('checks')
+  expect(doctor).not.toContain('/etc/cni')
+  expect(await tries('lab exec pod1.1 --', ...flannelette('lab', 'down'))).toMatchObject({
+    exitCode: 2,
+    stderr: expect.stringContaining('runs in the lab "lab", and cannot remove it'),
+  })
 
   await says('lab exec pod1.1 -- sh -c', 'ping -i 0.1 -w 100 10.244.2.2 >/dev/null 2>&1 &')
   expect(await says('trace -c 1 --nat icmp')).toMatch(/host1.*host2|host2.*host1/s)
@@ -171,6 +183,15 @@ test.each<[string, (path: string) => void]>([
   create(`${tmp}/flannelette-${NOBODY}`)
   expect((await tries('lab up')).stderr).toMatch(/is not a directory that only you can use; set TMPDIR/)
   expect(await leftovers()).toEqual([`flannelette-${NOBODY}`])
+})
+
+test('a TMPDIR that is too long for sockets is named', async () => {
+  const tmp = `${sharedTmp()}/${'x'.repeat(60)}`
+  mkdirSync(tmp)
+  chmodSync(tmp, 0o1777)
+  const { tries, leftovers } = user({ tmp })
+  expect((await tries('lab up')).stderr).toMatch(/api\.sock is \d+ bytes too long; set TMPDIR to a shorter directory/)
+  expect(await leftovers()).toEqual([])
 })
 
 test('the setup of the demo names missing packages, and the command for the administrator', async () => {

@@ -1,8 +1,10 @@
 // A WireGuard device that a userspace program implements. The daemon creates the TUN and makes it persistent: while no
 // program runs, the route of the pod network still ends there, and no packet of a pod takes the default route unencrypted.
+
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
+import { MAX_SOCKET_PATH_BYTES } from '../../../base/local-socket.ts'
 import { isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink } from '../../../host/ip.ts'
 import { isAttached } from '../../../host/overlay-link.ts'
@@ -13,8 +15,6 @@ import { deleteDevice, END_LIMIT_MS, findProgram, type ProgramOptions, startProg
 import { changeProgram, NoAnswerError, readProgram } from './program-socket.ts'
 
 const END_POLL_MS = 50
-/** Size of sun_path without the final zero, unix(7). */
-const MAX_SOCKET_PATH_BYTES = 107
 
 export class ProgramDevice implements WireguardDevice {
   readonly implementation = 'program'

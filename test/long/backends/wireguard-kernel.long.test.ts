@@ -12,6 +12,8 @@ import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../../support/lab/wir
 import { GUEST_LIMIT_MS, QemuGuest, whyNoGuest } from '../../support/qemu/qemu-guest.ts'
 
 const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 1000 }
+/** Node starts four times on the emulated processor, which takes minutes each beside other tests. */
+const FOUR_STARTS_MS = 8 * GUEST_LIMIT_MS
 
 beforeEach((context) => context.skip(whyNoGuest() !== null, whyNoGuest() ?? ''))
 
@@ -44,7 +46,9 @@ async function nodeAndGuest(programs: readonly string[], modules: readonly strin
   return { etcd, host, daemon, guest, flags, expectTraffic }
 }
 
-test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", async () => {
+test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", {
+  timeout: FOUR_STARTS_MS,
+}, async () => {
   const { host, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['wg'])
   const ours = flannelette().join(' ')
   const start = () => guest.run(`${ours} run ${flags} >>/tmp/log 2>&1 & echo $!`)

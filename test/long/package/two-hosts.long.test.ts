@@ -155,4 +155,10 @@ test('containers of two hosts see each other, also after reboots, until the host
   await first.run('podman rm --force --time 0 web; flannelette leave --yes --force --delete-store')
   expect(await Promise.all(hosts.map(stateOf))).toEqual(fresh)
   for (const host of hosts) expect(await host.run('podman network ls --quiet')).toBe('podman')
+
+  // After a removal of the package nobody could repeat `leave`, so a container must not hold it up.
+  await first.run(step('The first host'))
+  expect(await first.run('dpkg --remove flannelette')).toContain('disconnected the container web')
+  expect(await first.run('podman ps --format {{.Names}}; podman network ls --quiet')).toBe('web\npodman')
+  expect(await first.run('ls /etc/flannelette/*.key /etc/systemd/system/flannelette* 2>/dev/null || true')).toBe('')
 })

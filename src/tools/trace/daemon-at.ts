@@ -24,10 +24,11 @@ export async function daemonAt(location: StatusLocation, hostName?: string): Pro
   const name = hostName ?? lease.publicIp
   const { device, mac, vni, port, underlayAddress, underlayInterface, ipv6Device } = node
   if (dataplane !== 'userspace') {
+    const orPeer = dataplane === 'kernel' ? ', or trace a peer with the userspace dataplane' : ''
     const remedy =
       dataplane === 'wireguard'
         ? `capture them before encryption with tcpdump -ni ${shellWord(device)}`
-        : `capture them with tcpdump -ni ${shellWord(underlayInterface)}, or trace a peer with the userspace dataplane`
+        : `capture them with tcpdump -ni ${shellWord(underlayInterface)}${orPeer}`
     throw usageError(`the packets of ${name} do not pass through its daemon (dataplane ${dataplane})`, remedy)
   }
   // Leases of plain UDP have no backend type.

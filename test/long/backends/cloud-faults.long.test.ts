@@ -100,7 +100,7 @@ describe.each(PROVIDERS)('a lab with %s', (backend) => {
     expect((await askDoctor(lab(), 'host1', '--peers')).failed).toEqual([])
     expect((await askPing(lab(), 'host1', 'host3', '-c', '1')).result).toBe('reached')
     const trace = await attempt(flannelette('trace', '--lab', lab().name))
-    expect(trace).toMatchObject({ exitCode: 2, stderr: expect.stringContaining('tcpdump -ni eth0') })
+    expect(trace).toMatchObject({ exitCode: 2, stderr: expect.stringMatching(/tcpdump -ni eth0$/m) })
   })
 
   test('shows the routes of the cloud on its web page', async () => {

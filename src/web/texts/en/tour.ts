@@ -42,7 +42,7 @@ export const tour = {
       title: 'The FDB',
       setting:
         'The frame now has the MAC of `flannel.1` on host2. In a switch, the forwarding database (FDB) maps a MAC to a port. The tunnel has an FDB too.',
-      question: 'To what does it map this MAC?',
+      question: 'To what does the FDB map this MAC?',
       choices: { a: 'To the IP address of host2', b: 'To the IP address of pod2.1', c: 'To the MAC of eth0 on host2' },
       answer: `The FDB maps the MAC of a tunnel end to the underlay address of its host: \`${mac}\` → \`${host}\`. That becomes the outer destination. So three rows lead to a host: route (subnet → next hop), ARP (next hop → MAC), FDB (MAC → host).`,
     },
@@ -55,7 +55,7 @@ export const tour = {
         b: `${podMtuBytes + bytes.ipv4} bytes`,
         c: `${podMtuBytes + bytes.all} bytes`,
       },
-      answer: `The tunnel adds ${bytes.all} bytes: ${bytes.ipv4} for the outer IP header, ${bytes.udp} for UDP, ${bytes.vxlan} for VXLAN and ${bytes.ethernet} for the inner Ethernet header. The underlay has an MTU of ${linkMtuBytes}, not counting its own Ethernet header. That is why pods get ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}.`,
+      answer: `It has ${podMtuBytes + bytes.all} bytes. The tunnel adds ${bytes.all}: ${bytes.ipv4} for the outer IP header, ${bytes.udp} for UDP, ${bytes.vxlan} for VXLAN and ${bytes.ethernet} for the inner Ethernet header. The underlay has an MTU of ${linkMtuBytes}, not counting its own Ethernet header. That is why pods get ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}.`,
     },
     hostGw: {
       title: 'Without a tunnel',

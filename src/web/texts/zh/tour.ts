@@ -29,7 +29,7 @@ export const tour: Translation<typeof english> = {
       title: 'FDB 表',
       setting:
         '现在，这一帧的目的地址是 host2 上 `flannel.1` 的 MAC 地址。在交换机里，转发数据库（FDB）把 MAC 地址映射到端口。隧道也有一张 FDB 表。',
-      question: '它把这个 MAC 地址映射到什么？',
+      question: 'FDB 表把这个 MAC 地址映射到什么？',
       choices: { a: 'host2 的 IP 地址', b: 'pod2.1 的 IP 地址', c: 'host2 上 eth0 的 MAC 地址' },
       answer: `FDB 表把 VTEP 的 MAC 地址映射到它所在宿主机的底层网络地址：\`${mac}\` → \`${host}\`。这就是外层的目的地址。所以通往一台宿主机要三条表项：路由（子网 → 下一跳）、ARP（下一跳 → MAC）、FDB（MAC → 宿主机）。`,
     },
@@ -42,7 +42,7 @@ export const tour: Translation<typeof english> = {
         b: `${podMtuBytes + bytes.ipv4} 字节`,
         c: `${podMtuBytes + bytes.all} 字节`,
       },
-      answer: `隧道增加 ${bytes.all} 字节：外层 IP 头部 ${bytes.ipv4}，UDP ${bytes.udp}，VXLAN ${bytes.vxlan}，内层以太网头部 ${bytes.ethernet}。底层网络的 MTU 是 ${linkMtuBytes}（不含它自己的以太网头部）。所以 Pod 的 MTU 是 ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}。`,
+      answer: `它有 ${podMtuBytes + bytes.all} 字节。隧道增加 ${bytes.all} 字节：外层 IP 头部 ${bytes.ipv4}，UDP ${bytes.udp}，VXLAN ${bytes.vxlan}，内层以太网头部 ${bytes.ethernet}。底层网络的 MTU 是 ${linkMtuBytes}（不含它自己的以太网头部）。所以 Pod 的 MTU 是 ${linkMtuBytes} − ${bytes.all} = ${podMtuBytes}。`,
     },
     hostGw: {
       title: '不用隧道',

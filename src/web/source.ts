@@ -13,6 +13,8 @@ export interface ClusterSource {
   readonly samples?: readonly Sample[]
   /** The first exchange of the traffic that the user sent last, if the source sends traffic. Changes with the snapshot. */
   readonly lastTrip?: Trip | null
+  /** True if the user has changed the cluster since `lastTrip`. */
+  readonly isTripOutdated?: boolean
   /** Tells the present state soon, and then each later one. Time runs backwards where a simulation is rewound. */
   watchCluster(watcher: Watcher<ClusterSnapshot>): () => void
   /** Daemons trace only while this lasts. `filter` is an expression as for `flannelette trace`; empty for all packets. */

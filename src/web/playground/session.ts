@@ -37,6 +37,11 @@ export class Session implements ClusterSource {
     return this.simulation.lastTrip
   }
 
+  get isTripOutdated() {
+    const { lastTrip, scenario, position } = this.simulation
+    return lastTrip !== null && scenario.actions[position - 1]!.kind !== 'send'
+  }
+
   load(scenario: Scenario, position = Infinity): void {
     this.simulation.load(scenario, 0)
     this.generation++

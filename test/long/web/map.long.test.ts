@@ -86,6 +86,24 @@ test('a dropped packet is shown where it dies', async () => {
   await expectAccessible(page)
 })
 
+test('the map says when the cluster has changed since its packet', async () => {
+  const page = await open(PLAYGROUND_URL, STILL)
+  const expectNotes = () => poll(() => page.getByText('before your last change').count())
+  await expectStop(page).toMatch(/^1\//)
+  await expectNotes().toBe(0)
+  await perform(page, { kind: 'configure', host: 'host2', vni: 2 })
+  await expectNotes().toBe(1)
+  await perform(page, PING)
+  await expectNotes().toBe(0)
+})
+
+test("the links of the picture have the names that the router's rows use", async () => {
+  const page = await open(`${PLAYGROUND_URL}#view=tour&stop=5`, STILL)
+  await press(page, 'It is lost')
+  await expectStop(page).toMatch(/192\.168\.56\.0\/24 dev switch\s+192\.168\.57\.0\/24 dev switch2/)
+  expect(await page.locator('.map-link').allTextContents()).toEqual(['switch', 'switch2'])
+})
+
 test('the packet moves while it is played, and a paused page has no timer and no animation', async () => {
   const page = await open(PLAYGROUND_URL)
   await page.addInitScript(`for (const name of ['setTimeout', 'setInterval', 'requestAnimationFrame']) {
@@ -203,4 +221,37 @@ test('the map of a daemon draws its peer as not known', async () => {
   await poll(() => page.locator('.map-drawing').textContent()).toContain('only its lease is known')
   expect((await atEachStop(page, () => shown(page))).at(-1)!.text).toContain('cannot be seen from here')
   await expectAccessible(page)
+})
+
+describe('over a lab with WireGuard and one pod on each host', () => {
+  const lab = labUnderTest({ name: 'mapwg', hosts: 2, pods: 1, backend: 'wireguard' })
+  const openLab = async () => {
+    const server = await serveLabPage(lab().name)
+    onTestFinished(() => server.close())
+    return open(server.url, STILL)
+  }
+
+  test('the trail ends at the packet', async () => {
+    const page = await openLab()
+    await page.locator('.map-trail').waitFor()
+    await page.evaluate(`document.querySelector('.map-trail').style.stroke = '#f0f'`)
+    await stopSlider(page).fill('7')
+    await expectStop(page).toMatch(/^8\/15 underlay/)
+    const rightmost = await page.evaluate<number>(`(async () => {
+      const image = await createImageBitmap(new Blob([Uint8Array.from([${(await page.screenshot()).join()}])]))
+      const canvas = new OffscreenCanvas(image.width, image.height).getContext('2d')
+      canvas.drawImage(image, 0, 0)
+      const pixels = new Uint32Array(canvas.getImageData(0, 0, image.width, image.height).data.buffer)
+      return pixels.reduce((most, pixel, at) => (pixel === 0xffff00ff ? Math.max(most, at % image.width) : most), 0)
+    })()`)
+    const { x, width } = (await page.locator('.map-packet').boundingBox())!
+    expect(rightmost).toBeGreaterThan(x - 10)
+    expect(rightmost).toBeLessThan(x + width)
+  })
+
+  test('the allowed IPs are marked as written in the form of routes', async () => {
+    const page = await openLab()
+    await stopSlider(page).fill('5')
+    await expectStop(page).toMatch(/allowed-ips\s+# its peers, written as routes:\s+10\.244\.2\.0\/24 via/)
+  })
 })

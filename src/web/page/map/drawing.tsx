@@ -79,7 +79,10 @@ function Trail({ track, index }: { track: readonly Stretch[]; index: number }) {
   const pointsOf = (stretches: readonly Stretch[]) => stretches.flatMap(({ points }) => points)
   const lengthOf = (stretches: readonly Stretch[]) => distancesAlong(pointsOf(stretches)).at(-1)!
   const strokeDasharray = `${lengthOf(track.slice(0, index + 1))} ${lengthOf(track) + 1}`
-  return <polyline class="map-trail" points={pointsOf(track).join(' ')} style={{ strokeDasharray }} />
+  // Chromium misplaces the dashes of a line that has the shape of a U. A slanted end, which the dash never reaches, prevents it.
+  const [x, y] = pointsOf(track).at(-1)!
+  const points = [...pointsOf(track), [x + 1, y + 1]].join(' ')
+  return <polyline class="map-trail" points={points} style={{ strokeDasharray }} />
 }
 
 function Underlay({ layout: { links, router, store, others }, lighting }: { layout: Layout; lighting: Lighting }) {
@@ -99,17 +102,12 @@ function Underlay({ layout: { links, router, store, others }, lighting }: { layo
       {stub(store, links[0], true)}
       {others.names.length > 0 && router === null && stub(others.box, links.at(-1), false)}
       {router && links.map((link) => <Wire key={link.name} points={routerWire(link, router)} />)}
-      {links.map((link, at) => {
+      {links.map((link) => {
         const { name, ...rect } = link
         return (
           <g key={name} class="map-link" data-state={lighting(link).state}>
             <rect class="map-face" {...rect} rx={rect.height / 2} />
-            <Label
-              x={rect.x + 11}
-              y={rect.y + 15}
-              room={72}
-              text={links.length > 1 ? parts.link(at + 1) : parts.underlay}
-            />
+            <Label x={rect.x + 11} y={rect.y + 15} room={72} text={links.length > 1 ? name : parts.underlay} />
           </g>
         )
       })}

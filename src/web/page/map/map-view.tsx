@@ -24,7 +24,12 @@ export function MapView({ source, cluster }: ViewProps) {
   const [first] = useState(lastTrip)
   if (lastTrip === undefined) return <LiveMap source={source} cluster={cluster} />
   if (lastTrip === null) return <MapAtRest source={source} cluster={cluster} note={map.nothingSent} />
-  return <TripMap trip={lastTrip} autoplay={lastTrip !== first} />
+  return (
+    <>
+      {source.isTripOutdated && <p class="map-outdated">{map.changedSince}</p>}
+      <TripMap trip={lastTrip} autoplay={lastTrip !== first} />
+    </>
+  )
 }
 
 function MapAtRest({ source, cluster, note }: ViewProps & { note: string }) {

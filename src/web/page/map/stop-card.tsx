@@ -135,7 +135,7 @@ function Terminal({ network, stop }: { network: Network; stop: Stop }) {
           # {map.onKernel} <code>{commandFor({ ...sample, row: { ...sample.row, holder: 'kernel' } } as Match)}</code>
         </div>
       )}
-      {sample?.row.holder === 'engine' && network.backend !== 'vxlan' && (
+      {(sample?.row.holder === 'wireguard' || (sample?.row.holder === 'engine' && network.backend !== 'vxlan')) && (
         <div class="map-comment"># {map.asRoutes}</div>
       )}
       {rows.length > 0 && (

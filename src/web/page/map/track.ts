@@ -41,7 +41,8 @@ export function distancesAlong(points: readonly Point[]): number[] {
 
 /** Returns the wire from a link down to the router. */
 export function routerWire(link: Rect, router: Rect): Point[] {
-  const x = clamp(centreOf(router), link.x + 34, link.x + link.width - 34)
+  // The name of the link stands at its left end.
+  const x = clamp(centreOf(router), link.x + 66, link.x + link.width - 34)
   const port = clamp(x, router.x + 16, router.x + router.width - 16)
   const bend = (bottomOf(link) + router.y) / 2
   return [

@@ -10,8 +10,9 @@ const decisions: Sentences = {
   'pod-neighbour': ({ destination }) =>
     `\`${destination}\` is in the pod’s own subnet, so the pod sends the frame straight to its MAC.`,
   'veth-out': ({ pod, port }) =>
-    `A veth pair is a virtual cable: what ${pod} sends comes out on the host, unchanged, at \`${port}\`.`,
-  'veth-in': ({ pod, port }) => `The frame enters the veth pair at \`${port}\`, and comes out inside ${pod}.`,
+    `A veth pair is a virtual cable: what ${pod} sends comes out on the host, unchanged, at the device \`${port}\`.`,
+  'veth-in': ({ pod, port }) =>
+    `The frame enters the veth pair at the host’s device \`${port}\`, and comes out inside ${pod}.`,
   'bridge-up': ({ bridge }) =>
     `The bridge \`${bridge}\` is the pods’ switch and their gateway: the frame has its MAC, so the host takes the packet and routes it.`,
   'bridge-across': ({ bridge, destination }) =>
@@ -108,7 +109,6 @@ export const map = {
     userspace: 'userspace',
     unknown: 'only its lease is known',
     underlay: 'underlay',
-    link: (number: number) => `link ${number}`,
     router: 'router',
     cloud: 'cloud router',
     routerDetail: 'of the underlay',
@@ -160,6 +160,7 @@ export const map = {
   legs: { request: 'Request', reply: 'Reply' },
   ends: { delivered: '✓ arrives', dropped: '✗ dropped', 'out-of-sight': '→ leaves' },
   nothingSent: 'Send a packet to a pod to see its way.',
+  changedSince: 'The map shows the cluster before your last change. Send a packet to see its effect.',
   chooseEnds: 'Choose where a packet starts and ends.',
   imagined: {
     title: 'An imagined packet',

@@ -13,7 +13,6 @@ export const map: Translation<typeof english> = {
     userspace: '用户态',
     unknown: '只知道它的租约',
     underlay: '底层网络',
-    link: (number) => `二层网络 ${number}`,
     router: '路由器',
     cloud: '云路由器',
     routerDetail: '属于底层网络',
@@ -52,8 +51,9 @@ export const map: Translation<typeof english> = {
     'pod-gateway': ({ destination, gateway }) =>
       `\`${destination}\` 不在 Pod 所在的子网，所以 Pod 把帧发往网关 \`${gateway}\` 的 MAC 地址。`,
     'pod-neighbour': ({ destination }) => `\`${destination}\` 与 Pod 在同一子网，所以 Pod 把帧直接发往它的 MAC 地址。`,
-    'veth-out': ({ pod, port }) => `veth pair 相当于一根虚拟网线：${pod} 发出的帧原样出现在宿主机的 \`${port}\` 上。`,
-    'veth-in': ({ pod, port }) => `帧从 \`${port}\` 进入 veth pair，从 ${pod} 内的另一端出来。`,
+    'veth-out': ({ pod, port }) =>
+      `veth pair 相当于一根虚拟网线：${pod} 发出的帧原样出现在宿主机的 \`${port}\` 设备上。`,
+    'veth-in': ({ pod, port }) => `帧从宿主机的 \`${port}\` 设备进入 veth pair，从 ${pod} 内的另一端出来。`,
     'bridge-up': ({ bridge }) =>
       `网桥 \`${bridge}\` 既是 Pod 的交换机，也是它们的网关：帧的目的 MAC 正是网桥自己，所以宿主机收下数据包并查路由。`,
     'bridge-across': ({ bridge, destination }) =>
@@ -137,6 +137,7 @@ export const map: Translation<typeof english> = {
   legs: { request: '请求', reply: '应答' },
   ends: { delivered: '✓ 到达', dropped: '✗ 被丢弃', 'out-of-sight': '→ 已发出' },
   nothingSent: '向某个 Pod 发送数据包，就能看到它的路径。',
+  changedSince: '图中是你上次修改之前的集群。再发送一个数据包，就能看到修改的效果。',
   chooseEnds: '请选择数据包的起点和终点。',
   imagined: {
     title: '假想的数据包',

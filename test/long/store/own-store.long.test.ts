@@ -1,7 +1,8 @@
 // The steps of docs/store.md with real members and daemons. The test's own namespace is the first host.
 import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { addMemberCommand } from '../../../src/cli/add-member.ts'
 import { isInstalled } from '../../../src/host/command.ts'
 import type { NodeAccess } from '../../../src/setup/store/access.ts'
 import { addMember } from '../../../src/setup/store/add-member.ts'
@@ -103,7 +104,10 @@ test('the store grows to three members, survives the first, and shrinks to one a
   for (const { address, namespace } of [second, third]) {
     const home = `${files}/${address}`
     const add = (target: string) => addMember({ directory, home, address, target })
-    const id = await add(`${home}-mislaid`)
+    const output = { out: vi.fn(), err: vi.fn() }
+    await addMemberCommand(output, directory).parseAsync([address, `${home}-mislaid`, '--json'], { from: 'user' })
+    const { id, ...result } = JSON.parse(output.out.mock.calls[0]![0])
+    expect(result).toEqual({ version: 1, address, directory: `${home}-mislaid` })
     expect(await add(home)).toBe(id)
     expect(etcdctlAsRoot(directory, 'put probe 1').code).toBe(0)
     others.push(new MemberProcess(home, namespace))

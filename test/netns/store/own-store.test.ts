@@ -123,9 +123,10 @@ test('join names what is wrong, and a replaced token leaves the nodes alone', as
   const lease = await store.acquire(request(A))
   const printed: string[] = []
   const output = { out: (text: string) => printed.push(text), err: () => {} }
-  for (const words of [[], ['--replace', '-q']])
+  for (const words of [[], ['--replace', '-q'], ['--json']])
     await tokenCommand(output, directory).parseAsync(words, { from: 'user' })
   expect(printed[0]).toBe(`flannelette join ${address} --token ${token}\n`)
+  expect(JSON.parse(printed[2]!)).toEqual({ version: 1, address, token: printed[1]!.trim() })
   expect(await refusalOf({ address, token })).toMatch(/^store-refused: .* but the token was replaced; /)
   expect(await verifyJoin({ address, token: printed[1]!.trim() })).toMatchObject(access)
   expect((await store.renew(lease)).revision).toBeGreaterThan(lease.revision)

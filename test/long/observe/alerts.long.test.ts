@@ -19,6 +19,7 @@ const MINUTE_MS = 60_000
 /** An alert is due within two minutes; a busy machine gets three times that. */
 const ALERT_LIMIT_MS = 3 * 2 * MINUTE_MS
 const KEEPALIVE = ['--peer-keepalive=25']
+const WIREGUARD_PANELS = ['WireGuard handshakes', 'WireGuard traffic']
 /** Labs start one after another, so that they do not delay each other. */
 const starts = new SerialQueue()
 
@@ -109,9 +110,19 @@ test.concurrent.for([
     expect(await query(lab, 'flannelette_dropped_packets_total{reason!~"link-local-or-multicast|kernel"} > 0')).toEqual(
       [],
     )
-    expect((await emptyPanels(lab)).filter((title) => title !== 'Dropped, by reason')).toEqual(['Path MTU'])
+    const empty = (await emptyPanels(lab)).filter((title) => title !== 'Dropped, by reason')
+    expect(empty).toEqual(['Path MTU', ...WIREGUARD_PANELS])
   },
 )
+
+test.concurrent('a network with WireGuard fills its panels', async (context) => {
+  const lab = await scrapedLab(context, { name: 'encrypted', hosts: 2, kernel: [], backend: 'wireguard' }, [])
+  await lab.pingAll({ count: 1 })
+  await eventually(async () => {
+    await pause(15_000)
+    expect((await emptyPanels(lab)).filter((title) => WIREGUARD_PANELS.includes(title))).toEqual([])
+  }, ALERT_LIMIT_MS)
+})
 
 /** Returns the titles of the dashboard's panels without data. Throws for an invalid query. */
 async function emptyPanels(lab: Lab): Promise<string[]> {

@@ -9,7 +9,7 @@ export const MOST_REQUESTS = 32
 /** How long turns stay short after a single request, such as the start of a connection, milliseconds. */
 export const BRIEF_MS = 20
 /** Requests that follow each other within this time are expected to go on, milliseconds: beyond the second between two pings. */
-export const RECURRING_MS = 1500
+const RECURRING_MS = 1500
 
 export class Traffic {
   /** True while pods exchange requests beside a transfer. */

@@ -12,7 +12,9 @@ export const PORT = 7100
 createServer((socket) => {
   socket.on('error', () => {})
   const send = (message) => socket.write(`${JSON.stringify(message)}\n`)
-  createInterface({ input: socket }).once('line', (line) => {
+  // The reader repeats the errors of its input, such as the reset by a client that was killed.
+  const reader = createInterface({ input: socket }).on('error', () => {})
+  reader.once('line', (line) => {
     const [program, ...args] = JSON.parse(line)
     const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     socket.on('close', () => child.kill('SIGKILL'))

@@ -94,9 +94,14 @@ async function outside() {
 /** Runs the tests in this process and prints the results. */
 async function inside({ leftOut = [] } = {}) {
   const before = { namespaces: namespaces(), processes: new Set(processes().map(({ pid }) => pid)) }
+  const reporter = {
+    onTestCaseResult: printFailure,
+    onTestSuiteResult: printHookFailure,
+    onTestModuleEnd: printHookFailure,
+  }
   const vitest = await startVitest('test', options.filters, {
     watch: false,
-    reporters: ['default', { onTestCaseResult: printFailure }],
+    reporters: ['default', reporter],
     passWithNoTests: true, // report() fails a run without tests
     ...(options.root === undefined
       ? { project: options.projects, config: CONFIG }
@@ -111,8 +116,15 @@ async function inside({ leftOut = [] } = {}) {
 /** Vitest prints the causes at the end, which may be an hour later, and never in a run that is stopped. */
 function printFailure(test) {
   const { state, errors } = test.result()
-  if (state !== 'failed') return
-  for (const { message, stack, diff = '' } of errors) console.log(`${test.fullName}: ${stack ?? message}\n${diff}`)
+  if (state === 'failed') printErrors(test.fullName, errors)
+}
+
+function printHookFailure(suite) {
+  printErrors(suite.fullName ?? suite.relativeModuleId, suite.errors())
+}
+
+function printErrors(name, errors) {
+  for (const { message, stack, diff = '' } of errors) console.log(`${name}: ${stack ?? message}\n${diff}`)
 }
 
 function countTests(vitest) {

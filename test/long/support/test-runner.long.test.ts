@@ -38,6 +38,11 @@ test('a failing test, and a file that does not load, fail the run', () => {
   expect(runSuite(`import './missing.mjs'`).lines.at(-1)).toBe('0 passed, 1 failed, 0 skipped')
 })
 
+test('the cause of a failed hook is printed at once when its suite ends', () => {
+  const hook = `describe('a', () => { beforeAll(() => { throw new Error('planted') }); test('b', () => {}) })`
+  expect(runSuite(hook).lines).toContain('a: Error: planted')
+})
+
 test('a suite without tests fails', () => {
   const { status, lines } = runSuite('')
   expect(lines.at(-1)).toMatch(/^0 passed, \d failed, 0 skipped$/)

@@ -36,7 +36,7 @@ const PROJECTS: Record<string, TestUserConfig> = {
   },
   // Unit tests with a process for each file.
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },
-  // Counts that a busy machine would disturb: garbage collections, wake-ups, lost packets. Alone on the machine.
+  // What a busy machine would disturb: counts of garbage collections, wake-ups and lost packets, and an emulated guest.
   measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
   netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
@@ -66,7 +66,7 @@ class FailuresEarly extends BaseSequencer {
     const rank = ({ moduleId }: TestSpecification) => {
       if (LONGEST.test(moduleId)) return 2
       const source = readFileSync(moduleId, 'utf8')
-      if (moduleId.includes('/test/cluster/') || /support\/(uml|qemu)\//.test(source)) return 0
+      if (moduleId.includes('/test/cluster/') || source.includes('support/uml/')) return 0
       return source.includes('support/scenarios/') ? 3 : 1
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))

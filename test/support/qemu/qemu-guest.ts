@@ -14,7 +14,7 @@ import { ROOT } from '../rules/source-tree.ts'
 /** cloud-kernel.sh unpacks it. */
 const KERNEL_ROOT = '/var/cache/flannelette-test/cloud-kernel'
 const QEMU = 'qemu-system-x86_64'
-/** Longest wait for the boot or for a command: the processor is emulated, and may be shared. */
+/** Longest wait for the boot or for a command: the processor is emulated. */
 export const GUEST_LIMIT_MS = 300_000
 /** Ends the output of the boot and of each command, followed by the exit code. */
 const END = '@@end'

@@ -1,19 +1,18 @@
 // The kernel's WireGuard in a guest talks with wireguard-go of a node on this machine: set up by our daemon, and by flanneld.
+// The emulated processor needs the machine for itself: beside other tests, a start of Node takes it many minutes.
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { isInstalled, run } from '../../../src/host/command.ts'
-import { echo } from '../../../src/host/echo.ts'
-import type { DaemonStatus } from '../../../src/model/status/daemon-status.ts'
-import { PREFIX, startOnEtcd, Underlay } from '../../support/etcd/etcd-network.ts'
-import { untilAnswered } from '../../support/lab/answered.ts'
-import { findingsIn } from '../../support/lab/ask-in-host.ts'
-import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { SteadyPing } from '../../support/lab/steady-ping.ts'
-import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../../support/lab/wireguard-hosts.ts'
-import { GUEST_LIMIT_MS, QemuGuest, whyNoGuest } from '../../support/qemu/qemu-guest.ts'
+import { isInstalled, run } from '../../src/host/command.ts'
+import { echo } from '../../src/host/echo.ts'
+import type { DaemonStatus } from '../../src/model/status/daemon-status.ts'
+import { PREFIX, startOnEtcd, Underlay } from '../support/etcd/etcd-network.ts'
+import { untilAnswered } from '../support/lab/answered.ts'
+import { findingsIn } from '../support/lab/ask-in-host.ts'
+import { flannelette } from '../support/lab/daemon-under-test.ts'
+import { SteadyPing } from '../support/lab/steady-ping.ts'
+import { PRESHARED_KEY, sessionsOf, wireguardFlags } from '../support/lab/wireguard-hosts.ts'
+import { GUEST_LIMIT_MS, QemuGuest, whyNoGuest } from '../support/qemu/qemu-guest.ts'
 
 const IN_GUEST = { timeout: GUEST_LIMIT_MS, interval: 1000 }
-/** Node starts four times on the emulated processor, which takes minutes each beside other tests. */
-const FOUR_STARTS_MS = 8 * GUEST_LIMIT_MS
 
 beforeEach((context) => context.skip(whyNoGuest() !== null, whyNoGuest() ?? ''))
 
@@ -46,9 +45,7 @@ async function nodeAndGuest(programs: readonly string[], modules: readonly strin
   return { etcd, host, daemon, guest, flags, expectTraffic }
 }
 
-test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", {
-  timeout: FOUR_STARTS_MS,
-}, async () => {
+test("our daemon uses the kernel's device, which forwards through a restart and goes with cleanup", async () => {
   const { host, daemon, guest, flags, expectTraffic } = await nodeAndGuest(['wg'])
   const ours = flannelette().join(' ')
   const start = () => guest.run(`${ours} run ${flags} >>/tmp/log 2>&1 & echo $!`)

@@ -32,16 +32,16 @@ export function sampleBursts(source: number | bigint, destination: number | bigi
       [flow.segment(0), flow.segment(0)],
       [flow.segment(mss), flow.segment(mss), flow.segment(1, tcp.FLAG_PSH)],
       [...flows, ...flows].map((each) => each.segment(Math.min(3 * mss, LARGEST_PAYLOAD_BYTES / 4))),
-      Array.from({ length: 8 }, () => flow.datagram(64)),
-      [...flows, ...flows].map((each) => each.datagram(64)),
+      flow.datagrams(8, 64),
+      [...flows, ...flows].flatMap((each) => each.datagrams(1, 64)),
     ]
   })
   const flow = flows[0]!
   const long = [
     Array.from({ length: 14 }, () => flow.segment(LARGEST_PAYLOAD_BYTES - (LARGEST_PAYLOAD_BYTES % flow.mss))),
-    Array.from({ length: 80 }, () => flow.datagram(1000)),
+    flow.datagrams(80, 1000),
     // More than a turn of the engine.
-    Array.from({ length: 1100 }, () => flow.datagram(64)),
+    flow.datagrams(1100, 64),
   ]
   return [...short, ...long, ...short, ...short]
 }
@@ -86,9 +86,10 @@ class Flow {
     return this.#offloaded(packet, ipv4.PROTOCOL_TCP, tcp.CHECKSUM_OFFSET, payloadBytes > this.mss ? this.mss : 0)
   }
 
-  datagram(payloadBytes: number): Uint8Array {
+  /** Returns one array `count` times. */
+  datagrams(count: number, payloadBytes: number): Uint8Array[] {
     const packet = this.#packet('udp', udp.HEADER_LEN + payloadBytes)
-    return this.#offloaded(packet, ipv4.PROTOCOL_UDP, udp.CHECKSUM_OFFSET, 0)
+    return new Array<Uint8Array>(count).fill(this.#offloaded(packet, ipv4.PROTOCOL_UDP, udp.CHECKSUM_OFFSET, 0))
   }
 
   #packet(protocol: 'tcp' | 'udp', transportBytes: number): Uint8Array {

@@ -39,7 +39,8 @@ export function samplePacket(sample: Sample): Uint8Array {
   const { protocol, checksumAt } = emitTransport(sample, buf, at)
   // The pseudo-headers of both families have the same sum for the same numbers.
   const pseudo = sumPseudoHeader6(BigInt(source), BigInt(destination), protocol, sizeBytes - at)
-  const sum = sumWords(buf, at, sizeBytes, protocol === ipv4.PROTOCOL_ICMP ? 0 : pseudo)
+  // Only zeros follow the longest header.
+  const sum = sumWords(buf, at, Math.min(sizeBytes, at + tcp.HEADER_LEN), protocol === ipv4.PROTOCOL_ICMP ? 0 : pseudo)
   if (checksumAt !== null) view.setUint16(at + checksumAt, finish(sum) || 0xffff)
   if (typeof source === 'bigint') {
     const fixed = { version: 6, dscp: 0, ecn: 0, flowLabel: 0, hopLimit: ttl }

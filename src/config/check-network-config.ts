@@ -7,6 +7,7 @@ import { repairJson } from '../base/json-repair.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText, encodingOf } from '../base/text-input.ts'
 import type { BackendConfig, WireguardConfig } from './backend-config.ts'
+import { isRefused } from './backends/refused.ts'
 import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
@@ -216,7 +217,8 @@ function keysOf(backend: JsonNode): FieldKinds | null {
   const type = memberOf(backend, 'Type')
   const name = type?.kind === 'string' ? type.text.toLowerCase() : ''
   const known = KNOWN_BACKENDS.find((one) => one === name)
-  return known === undefined ? VXLAN_KEYS : (BACKEND_DECODERS[known]?.keys ?? null)
+  if (known === undefined) return VXLAN_KEYS
+  return isRefused(known) ? null : BACKEND_DECODERS[known].keys
 }
 
 function unknownKey(field: string, key: string, known: readonly string[]): string {

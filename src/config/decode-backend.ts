@@ -4,7 +4,7 @@ import type { BackendConfig } from './backend-config.ts'
 import { AWS_VPC_KEYS, awsVpcBackend, gceBackend } from './backends/cloud.ts'
 import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
 import { IPIP_KEYS, ipipBackend } from './backends/ipip.ts'
-import { unsupported } from './backends/refused.ts'
+import { isRefused, type RefusedBackend, unsupported } from './backends/refused.ts'
 import { withoutTunnel } from './backends/settings.ts'
 import { UDP_KEYS, udpBackend } from './backends/udp.ts'
 import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
@@ -21,7 +21,7 @@ interface BackendDecoder {
 
 const NO_KEYS = { Type: 'string' } as const
 
-export const BACKEND_DECODERS: Readonly<Partial<Record<BackendType, BackendDecoder>>> = {
+export const BACKEND_DECODERS: Readonly<Record<Exclude<BackendType, RefusedBackend>, BackendDecoder>> = {
   vxlan: { keys: VXLAN_KEYS, decode: vxlanBackend },
   udp: { keys: UDP_KEYS, decode: udpBackend },
   ipip: { keys: IPIP_KEYS, decode: ipipBackend },
@@ -40,7 +40,6 @@ export const BACKEND_DECODERS: Readonly<Partial<Record<BackendType, BackendDecod
 export function decodeBackend(config: NetworkConfig): BackendConfig {
   const { backendType, backend } = config
   if (backend === null) return udpBackend(config)
-  const decoder = BACKEND_DECODERS[backendType]
-  if (decoder === undefined) throw unsupported(backendType)
-  return asConfigError(() => decoder.decode(config, backend), 'Backend')
+  if (isRefused(backendType)) throw unsupported(backendType)
+  return asConfigError(() => BACKEND_DECODERS[backendType].decode(config, backend), 'Backend')
 }

@@ -4,6 +4,7 @@
 import type { Ipv6Prefix } from '../../dataplane/index.ts'
 import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'
 import { sanitize } from '../base/text.ts'
+import { isRefused } from './backends/refused.ts'
 import { asConfigError, ConfigError, invalid } from './config-error.ts'
 import { type JsonNode, parseJson } from './json-document.ts'
 import { type FieldKinds, type FieldValues, JsonFields } from './json-fields.ts'
@@ -25,8 +26,6 @@ export const KNOWN_BACKENDS = [
   'ali-vpc',
 ] as const
 export type BackendType = (typeof KNOWN_BACKENDS)[number]
-/** The known backends that have no row in decode-backend.ts. */
-const REFUSED_BACKENDS: readonly BackendType[] = ['ipsec', 'tencent-vpc', 'ali-vpc']
 
 export const NETWORK_KEYS = {
   EnableIPv4: 'boolean',
@@ -122,7 +121,7 @@ function readBackend(source: string, node: JsonNode | null) {
   const given = backend.get('Type', 'string') ?? ''
   const backendType = KNOWN_BACKENDS.find((known) => known === given.toLowerCase())
   if (backendType !== undefined) return { backendType, backend, notices: [] } as const
-  const remedy = `use one of ${KNOWN_BACKENDS.filter((type) => !REFUSED_BACKENDS.includes(type)).join(', ')}`
+  const remedy = `use one of ${KNOWN_BACKENDS.filter((type) => !isRefused(type)).join(', ')}`
   if (given === '') throw invalid('Backend', 'has no Type', remedy)
   throw invalid('Backend.Type', `"${sanitize(given)}" is unknown`, remedy)
 }

@@ -23,3 +23,8 @@ export function wireguardOptions(values: FlagValues): WireguardOptions {
 export function keyFileOf(subnetFile: string, flagged: string | null = null, variable = ''): string {
   return flagged ?? (variable || join(dirname(subnetFile), 'wgkey'))
 }
+
+/** Returns the path at which the userspace program of a device listens. */
+export function programSocket(socketDirectory: string, device: string): string {
+  return `${socketDirectory}/${device}.sock`
+}

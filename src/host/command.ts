@@ -182,7 +182,8 @@ export class MissingProgramError extends FlanneletteError {
   }
 }
 
-function installRemedy(program: string): string | null {
+/** Returns `null` for a program whose package is not known. */
+export function installRemedy(program: string): string | null {
   const debianPackage = PACKAGES[program]
   return debianPackage === undefined ? null : `install it: apt-get install ${debianPackage}`
 }

@@ -3,6 +3,8 @@ import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { FlanneletteError, usageError } from '../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../base/local-socket.ts'
 import { pluralize } from '../base/text.ts'
+import { WIREGUARD_DEVICES } from '../config/backends/wireguard.ts'
+import { programSocket } from '../config/wireguard-options.ts'
 import { firstLine } from '../host/command.ts'
 import { userDirectory } from '../host/user-namespace.ts'
 import { API_SOCKET } from '../model/state/file-names.ts'
@@ -73,7 +75,7 @@ export function requireTun(path = TUN): void {
 
 /** @throws FlanneletteError `usage` if TMPDIR makes the path of a socket of the lab's daemons too long */
 export function requireShortPaths({ name, hosts }: LabPlan, backend: LabOptions['backend']): void {
-  const file = backend === 'wireguard' ? 'wireguard/flannel-wg-v6.sock' : `state/${API_SOCKET}`
+  const file = backend === 'wireguard' ? programSocket('wireguard', WIREGUARD_DEVICES.ipv6) : `state/${API_SOCKET}`
   const socket = `${hostFiles(name, hosts.at(-1)!.name).directory}/${file}`
   const excess = Buffer.byteLength(socket) - MAX_SOCKET_PATH_BYTES
   if (excess <= 0) return

@@ -4,7 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { systemClock } from '../base/clock.ts'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
+import { WIREGUARD_DEVICES } from '../config/backends/wireguard.ts'
 import type { RunOptions } from '../config/options.ts'
+import { programSocket } from '../config/wireguard-options.ts'
 import { openStore } from '../daemon/daemon.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
@@ -76,8 +78,13 @@ export async function removeNode(options: RunOptions, { netfilter, deletesStore 
   for (const sentence of plan.kept) report.warn(sentence)
   if (plan.failure !== undefined) report.warn(inOneLine(plan.failure))
   if (netfilter !== null) await removeEmptyBuiltIns(netfilter)
-  const socket = `${options.wireguard.socketDirectory}/flannel-wg.sock`
-  for (const end = performance.now() + SOCKET_LIMIT_MS; existsSync(socket) && performance.now() < end; ) await pause(20)
+  await waitForSocketsToGo(options.wireguard.socketDirectory)
+}
+
+async function waitForSocketsToGo(directory: string): Promise<void> {
+  const sockets = Object.values(WIREGUARD_DEVICES).map((device) => programSocket(directory, device))
+  const endMs = performance.now() + SOCKET_LIMIT_MS
+  while (sockets.some((socket) => existsSync(socket)) && performance.now() < endMs) await pause(20)
 }
 
 async function releaseLease(options: RunOptions, changed: Report['changed']): Promise<void> {

@@ -17,7 +17,7 @@ export const WIREGUARD_KEYS = {
 } as const satisfies FieldKinds
 
 const MODES: readonly WireguardMode[] = ['separate', 'auto', 'ipv4', 'ipv6']
-const DEVICES = { ipv4: 'flannel-wg', ipv6: 'flannel-wg-v6' } as const
+export const WIREGUARD_DEVICES = { ipv4: 'flannel-wg', ipv6: 'flannel-wg-v6' } as const
 const DEFAULT_PORTS = { ipv4: 51820, ipv6: 51821 } as const
 /** WireGuard keeps the interval in 16 bits. */
 const MAX_KEEPALIVE_SECONDS = 65535
@@ -60,8 +60,8 @@ export function wireguardBackend(config: NetworkConfig, fields: JsonFields): Bac
     encapsulation: 'wireguard',
     leaseType: 'wireguard',
     underlay,
-    deviceName: isIpv6DeviceAlone ? DEVICES.ipv6 : DEVICES.ipv4,
-    ipv6DeviceName: hasTwoDevices ? DEVICES.ipv6 : null,
+    deviceName: isIpv6DeviceAlone ? WIREGUARD_DEVICES.ipv6 : WIREGUARD_DEVICES.ipv4,
+    ipv6DeviceName: hasTwoDevices ? WIREGUARD_DEVICES.ipv6 : null,
     vni: 0,
     port: isIpv6DeviceAlone ? ipv6Port : port,
     ...(hasTwoDevices ? { ipv6Port } : {}),

@@ -5,7 +5,8 @@ import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { FlanneletteError, usageError } from '../../../base/errors.ts'
 import { MAX_SOCKET_PATH_BYTES } from '../../../base/local-socket.ts'
-import { isInstalled, MissingProgramError } from '../../../host/command.ts'
+import { programSocket } from '../../../config/wireguard-options.ts'
+import { installRemedy, isInstalled, MissingProgramError } from '../../../host/command.ts'
 import { batch, type LinkInfo, readLink } from '../../../host/ip.ts'
 import { isAttached } from '../../../host/overlay-link.ts'
 import { endProcesses, type ProcessIdentity } from '../../../host/process.ts'
@@ -27,7 +28,7 @@ export class ProgramDevice implements WireguardDevice {
   constructor(name: string, options: ProgramOptions) {
     this.#name = name
     this.#options = options
-    this.#socket = `${options.socketDirectory}/${name}.sock`
+    this.#socket = programSocket(options.socketDirectory, name)
   }
 
   get pid(): number | null {
@@ -37,7 +38,7 @@ export class ProgramDevice implements WireguardDevice {
   requireTools(): void {
     const { program } = this.#options
     if (!isInstalled(program)) {
-      const remedy = program === 'wireguard-go' ? undefined : 'install it, or correct --wireguard-program'
+      const remedy = installRemedy(program) ?? 'install it, or correct --wireguard-program'
       throw new MissingProgramError(program, 'is missing', remedy)
     }
     if (Buffer.byteLength(this.#socket) > MAX_SOCKET_PATH_BYTES) {

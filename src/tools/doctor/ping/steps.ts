@@ -237,16 +237,17 @@ async function askBridge(path: Path, run: PingRun): Promise<Outcome> {
   const result = await run.ask(bridgeIp)
   const text = `${bridgeIp}, the bridge of ${subnet}: `
   if (result.received > 0) return answered(text, result, publicIp)
-  if (
+  const hasNoBridge =
     isForwardedByPeer(result, path) ||
     (await lacksBridge(path, run)) ||
     (beside !== null && (await lacksBridge(beside, run)))
-  ) {
+  if (hasNoBridge || result.refusal === '') {
     const podmanIp = podmanBridgeIp(path)
     const ofPodman = await askOnce(run)(podmanIp)
-    if (ofPodman.received > 0) return answered(`${podmanIp}, the bridge of Podman in ${subnet}: `, ofPodman, publicIp)
-    return outcome('skipped', `${text}no pod has run there yet`)
+    const about = `${podmanIp}, the address for Podman's bridge in ${subnet}: `
+    if (ofPodman.received > 0) return answered(about, ofPodman, publicIp)
   }
+  if (hasNoBridge) return outcome('skipped', `${text}no pod has run there yet`)
   const next = `on ${publicIp}: check that a pod has run there: ip address show to ${bridgeIp}; sysctl ${FAMILY_TOOLS[path.family].forwarding}`
   // The VTEP has proven that packets for the subnet arrive. Along a route nothing has: the underlay may drop them.
   if (path.kind === 'tunnel' && result.refusal === '') {

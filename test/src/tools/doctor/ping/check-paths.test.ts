@@ -89,10 +89,12 @@ describe('ping', () => {
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict, text: expect.stringMatching(text) })
   })
 
-  test('finds the bridge of Podman on a peer that has no other', async () => {
-    const answers = [...ALL.slice(0, 2), '10.244.2.129']
-    const steps = await ping({ answers, limits: LIMITS, refusal: 'Time to live exceeded from 10.244.2.0' })
-    const text = '10.244.2.129, the bridge of Podman in 10.244.2.0/24: answers'
+  test.each([
+    ['forwards requests for its other bridge', 'Time to live exceeded from 10.244.2.0'],
+    ['has a blackhole route', ''],
+  ])('finds the bridge of Podman on a peer that %s', async (_, refusal) => {
+    const steps = await ping({ answers: [...ALL.slice(0, 2), '10.244.2.129'], limits: LIMITS, refusal })
+    const text = "10.244.2.129, the address for Podman's bridge in 10.244.2.0/24: answers"
     expect(stepOf(steps, 'pod-side')).toMatchObject({ verdict: 'good', text })
   })
 

@@ -31,7 +31,7 @@ export const CLOUD_CONDITIONS = {
       tables.length === 0
         ? `the cloud is not known to route ${subnet} to this node`
         : `the cloud does not route ${subnet} to this node in ${tables.join(', ')}`,
-    remedy: () => 'the daemon tries again by itself; flannelette status lists what stops it',
+    remedy: () => 'the daemon tries again by itself; the other conditions of this node say what stops it',
   }),
   'cloud-source-check-on': logged<NoData>(
     'cloud-source-check-on',

@@ -231,6 +231,13 @@ describe('over a lab with WireGuard and one pod on each host', () => {
     return open(server.url, STILL)
   }
 
+  test('the map says why it records no packet, and asks for no ping', async () => {
+    const page = await openLab()
+    const card = page.locator('.card', { hasText: 'A real packet' })
+    await card.getByRole('alert').waitFor()
+    expect(await card.textContent()).not.toContain('Ping a pod')
+  })
+
   test('the trail ends at the packet', async () => {
     const page = await openLab()
     await page.locator('.map-trail').waitFor()

@@ -84,7 +84,7 @@ function LiveMap({ source, cluster }: ViewProps) {
             </button>
           </div>
         </Card>
-        <Card title={map.recorded.title} about={map.recorded.about}>
+        <Card title={map.recorded.title} about={!traceProblem && map.recorded.about}>
           <Problem text={traceProblem} />
           {recent.journeys.length > 0 && (
             <PacketList

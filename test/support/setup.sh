@@ -11,7 +11,7 @@ set -euo pipefail
 
 MODE=${1:-}
 NEED_NODE='20.19.0'
-# command or path:Debian package that brings it; the names are the same in Debian 12 and 13
+# command or file:Debian package that brings it; the names are the same in Debian 12 and 13
 LAB_COMMANDS='ip:iproute2 bridge:iproute2 ping:iputils-ping nft:nftables'
 DEMO_COMMANDS="$LAB_COMMANDS iperf3:iperf3 ethtool:ethtool"
 TEST_COMMANDS="$DEMO_COMMANDS tshark:tshark tcpdump:tcpdump iptables:iptables"
@@ -20,8 +20,11 @@ TEST_COMMANDS="$TEST_COMMANDS /usr/lib/cni/bridge:containernetworking-plugins bu
 TEST_COMMANDS="$TEST_COMMANDS wireguard-go:wireguard-go wg:wireguard-tools"
 K8S_COMMANDS='bwrap:bubblewrap faketime:faketime'
 CLUSTER_COMMANDS='git:git containerd:containerd runc:runc buildah:buildah mmdebstrap:mmdebstrap'
+# Without a Chinese font, browsers draw boxes of another width.
+BROWSER_COMMANDS='chromium:chromium /usr/share/fonts/truetype/wqy/wqy-microhei.ttc:fonts-wqy-microhei'
 LONG_COMMANDS='git:git sockperf:sockperf nebula:nebula ovs-vswitchd:openvswitch-switch'
-LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish chromium:chromium firefox-esr:firefox-esr xxd:xxd hexdump:bsdextrautils'
+LONG_COMMANDS+=' prometheus:prometheus promtool:prometheus zsh:zsh fish:fish xxd:xxd hexdump:bsdextrautils'
+LONG_COMMANDS+=" $BROWSER_COMMANDS firefox-esr:firefox-esr"
 PACKAGE_COMMANDS='mmdebstrap:mmdebstrap systemd-nspawn:systemd-container readelf:binutils pgrep:procps'
 # test/support/package/clean-machine.ts boots the roots in this folder and never writes to them.
 CACHE=/var/cache/flannelette-test
@@ -68,7 +71,7 @@ check_machine() {
 missing_packages() { # pairs… → the packages of those commands that are not there, once each
   local pair
   for pair in "$@"; do
-    command -v "${pair%%:*}" >/dev/null || printf '%s\n' "${pair##*:}"
+    command -v "${pair%%:*}" >/dev/null || [[ $pair = /* && -e ${pair%%:*} ]] || printf '%s\n' "${pair##*:}"
   done | sort -u | tr '\n' ' '
 }
 
@@ -235,7 +238,7 @@ case $MODE in
   cluster) commands="$TEST_COMMANDS $CLUSTER_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
-  pictures) commands="$TEST_COMMANDS chromium:chromium pngquant:pngquant" ;;
+  pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
   *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | cluster | compat | package | pictures | all' ;;
 esac

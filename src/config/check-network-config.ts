@@ -7,7 +7,6 @@ import { repairJson } from '../base/json-repair.ts'
 import { nearest, sanitize } from '../base/text.ts'
 import { decodeText, encodingOf } from '../base/text-input.ts'
 import type { BackendConfig, WireguardConfig } from './backend-config.ts'
-import { isRefused } from './backends/refused.ts'
 import { VXLAN_KEYS } from './backends/vxlan.ts'
 import { asConfigError, ConfigError } from './config-error.ts'
 import { BACKEND_DECODERS, decodeBackend } from './decode-backend.ts'
@@ -21,6 +20,7 @@ import {
   parseConfigDocument,
   readNetworkConfig,
 } from './network-config.ts'
+import { isRefused } from './refused-backends.ts'
 import type { SubnetRange } from './subnet-range.ts'
 
 interface ConfigFinding extends TextPosition {

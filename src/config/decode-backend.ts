@@ -4,7 +4,6 @@ import type { BackendConfig } from './backend-config.ts'
 import { AWS_VPC_KEYS, awsVpcBackend, gceBackend } from './backends/cloud.ts'
 import { EXTENSION_KEYS, extensionBackend } from './backends/extension.ts'
 import { IPIP_KEYS, ipipBackend } from './backends/ipip.ts'
-import { isRefused, type RefusedBackend, unsupported } from './backends/refused.ts'
 import { withoutTunnel } from './backends/settings.ts'
 import { UDP_KEYS, udpBackend } from './backends/udp.ts'
 import { VXLAN_KEYS, vxlanBackend } from './backends/vxlan.ts'
@@ -12,6 +11,7 @@ import { WIREGUARD_KEYS, wireguardBackend } from './backends/wireguard.ts'
 import { asConfigError } from './config-error.ts'
 import type { FieldKinds, JsonFields } from './json-fields.ts'
 import type { BackendType, NetworkConfig } from './network-config.ts'
+import { isRefused, type RefusedBackend, unsupported } from './refused-backends.ts'
 
 interface BackendDecoder {
   /** The keys of `Backend` that this type reads. */

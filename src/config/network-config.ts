@@ -4,10 +4,10 @@
 import type { Ipv6Prefix } from '../../dataplane/index.ts'
 import { INPUT_LIMITS, InputTooLargeError } from '../base/input-limits.ts'
 import { sanitize } from '../base/text.ts'
-import { isRefused } from './backends/refused.ts'
 import { asConfigError, ConfigError, invalid } from './config-error.ts'
 import { type JsonNode, parseJson } from './json-document.ts'
 import { type FieldKinds, type FieldValues, JsonFields } from './json-fields.ts'
+import { isRefused } from './refused-backends.ts'
 import { IPV4_RULES, IPV6_RULES, type SubnetRange, subnetRange } from './subnet-range.ts'
 
 /** Every backend that flannel has or had; spelling as in `Backend.Type`, which is matched regardless of case. */

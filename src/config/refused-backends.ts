@@ -1,5 +1,5 @@
 // The types that flannel knows and this version does not run, each with what to use instead.
-import { type ConfigError, invalid } from '../config-error.ts'
+import { type ConfigError, invalid } from './config-error.ts'
 
 const CLOUD_ROUTES =
   'use "alloc" with the cloud controller that writes its routes, use "vxlan", or run flanneld on this network'

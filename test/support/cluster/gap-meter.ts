@@ -1,6 +1,7 @@
 // Measures what two pods notice of a disturbance: a ping every 10 ms and a TCP stream run from one to the other.
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { IpFamily } from '../../../src/base/ip-family.ts'
@@ -12,6 +13,8 @@ import type { Workload } from './workloads.ts'
 export interface Gaps {
   readonly pingsSent: number
   readonly pingsLost: number
+  /** Answers that reached the pod in a burst, and did not fit into the socket of ping. They do not count as lost. */
+  readonly pingsOverflowed: number
   /** The longest time between two answers. Without a lost ping it is a delay, such as that of a busy machine. */
   readonly pingGapMs: number
   /** The longest time in which the receiver got no data. */
@@ -33,6 +36,12 @@ const REORDERING_MS = 500
 const PING = ['ping', '-n', '-D', '-i', '0.01', '-l', '4']
 const STREAM = [process.execPath, `${SCRIPTS}/paced-stream.mjs`]
 
+/** The kernel's lists of the sockets that ping may use, in /proc/PID/net. */
+const SOCKET_TABLES = { ipv4: ['raw', 'icmp'], ipv6: ['raw6', 'icmp6'] }
+const INODE_COLUMN = 9
+
+type Pod = Pick<Workload, 'addresses' | 'enter'>
+
 /** A program in the network of a pod. It ends with this process at the latest. */
 class Probe {
   readonly lines: string[] = []
@@ -40,7 +49,7 @@ class Probe {
   #errors = ''
   #hasEnded = false
 
-  constructor(pod: Workload, argv: readonly string[]) {
+  constructor(pod: Pod, argv: readonly string[]) {
     // With a high priority the probe measures the network, and not its own wait for the CPU.
     const [program, ...words] = endingWithParent(['nice', '-n', '-15', ...pod.enter, ...argv])
     this.#child = spawn(program, words)
@@ -61,6 +70,17 @@ class Probe {
     return Number(this.lines[index])
   }
 
+  /** Packets that the kernel has dropped at the program's ICMP sockets of that family. */
+  socketDrops(family: IpFamily): number {
+    const proc = `/proc/${this.#child.pid}`
+    const open = readdirSync(`${proc}/fd`).map((fd) => readlinkSync(`${proc}/fd/${fd}`))
+    return SOCKET_TABLES[family]
+      .flatMap((table) => readFileSync(`${proc}/net/${table}`, 'utf8').split('\n'))
+      .map((line) => line.trim().split(/\s+/))
+      .filter((columns) => open.includes(`socket:[${columns[INODE_COLUMN]}]`))
+      .reduce((sum, columns) => sum + Number(columns.at(-1)), 0)
+  }
+
   endInput(): void {
     this.#child.stdin.end()
   }
@@ -71,22 +91,24 @@ class Probe {
 }
 
 export class GapMeter {
+  readonly #family: IpFamily
   readonly #ping: Probe
   readonly #sender: Probe
   readonly #receiver: Probe
 
-  private constructor(ping: Probe, sender: Probe, receiver: Probe) {
+  private constructor(family: IpFamily, ping: Probe, sender: Probe, receiver: Probe) {
+    this.#family = family
     this.#ping = ping
     this.#sender = sender
     this.#receiver = receiver
   }
 
   /** Resolves when pings are answered and the stream flows. */
-  static async start(from: Workload, to: Workload, family: IpFamily = 'ipv4'): Promise<GapMeter> {
+  static async start(from: Pod, to: Pod, family: IpFamily = 'ipv4'): Promise<GapMeter> {
     const address = to.addresses[family]
     const receiver = new Probe(to, [...STREAM, 'receive'])
     const sender = new Probe(from, [...STREAM, 'send', address, String(await receiver.number(0))])
-    const meter = new GapMeter(new Probe(from, [...PING, address]), sender, receiver)
+    const meter = new GapMeter(family, new Probe(from, [...PING, address]), sender, receiver)
     try {
       await meter.answered()
       await receiver.number(1)
@@ -108,6 +130,8 @@ export class GapMeter {
   /** Waits until pings are answered again and the stream has arrived whole. Throws if the connection broke. */
   async stop(): Promise<Gaps> {
     try {
+      // Before the last ping is chosen, so that no later answer is among them.
+      const pingsOverflowed = this.#ping.socketDrops(this.#family)
       const last = await this.answered()
       this.#sender.endInput()
       const tcpRetransmits = await this.#sender.number(0)
@@ -118,10 +142,12 @@ export class GapMeter {
       const first = answers[0]!.number
       const counted = answers.filter(({ number }) => number >= first && number <= last)
       const pingsSent = last - first + 1
+      const unanswered = pingsSent - new Set(counted.map(({ number }) => number)).size
       const gapsMs = counted.slice(1).map(({ receivedMs }, index) => receivedMs - counted[index]!.receivedMs)
       return {
         pingsSent,
-        pingsLost: pingsSent - new Set(counted.map(({ number }) => number)).size,
+        pingsLost: Math.max(0, unanswered - pingsOverflowed),
+        pingsOverflowed,
         pingGapMs: Math.round(gapsMs.reduce((longest, gap) => Math.max(longest, gap), 0)),
         tcpStallMs,
         tcpRetransmits,

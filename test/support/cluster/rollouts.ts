@@ -28,8 +28,8 @@ export async function pingsLostDuring(cluster: Cluster, what: string, work: () =
   }
   await work()
   const results = await Promise.all(meters.map((meter) => meter.stop()))
-  for (const [index, { pingsLost, pingsSent, pingGapMs, tcpStallMs }] of results.entries()) {
-    const pings = `${pingsLost} of ${pingsSent} pings lost, longest gap ${pingGapMs} ms`
+  for (const [index, { pingsLost, pingsSent, pingsOverflowed, pingGapMs, tcpStallMs }] of results.entries()) {
+    const pings = `${pingsLost} of ${pingsSent} pings lost, ${pingsOverflowed} beyond the socket of ping, longest gap ${pingGapMs} ms`
     console.log(`${what}, ${cluster.families[index]}: ${pings}; longest TCP stall ${tcpStallMs} ms`)
   }
   return results.reduce((sum, { pingsLost }) => sum + pingsLost, 0)

@@ -1,5 +1,5 @@
 // How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
-// as well: measured (first, while the machine is at its quietest), uml, k8s, cluster, compat and long.
+// as well: measured (first, while the machine is at its quietest), cluster, uml, k8s, compat and long.
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
@@ -40,12 +40,12 @@ const PROJECTS: Record<string, TestUserConfig> = {
   measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
   netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
+  // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
+  cluster: { include: [CLUSTER], maxWorkers: 2, testTimeout: 900_000, hookTimeout: 900_000 },
   // A second kernel as a process, which is slow.
   uml: { ...POOL, include: [UML], testTimeout: 600_000, hookTimeout: 300_000 },
   // A real API server for each file.
   k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
-  // A cluster with real kubelets for each file.
-  cluster: { ...POOL, include: [CLUSTER], testTimeout: 900_000, hookTimeout: 900_000 },
   // Against builds of the released commits.
   compat: { ...POOL, include: [COMPAT], testTimeout: 600_000, hookTimeout: 300_000 },
   // Minutes each: gigabytes, millions of packets, outages, whole matrices.
@@ -60,13 +60,13 @@ const DEFAULTS = { testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: {
 /** Files that take ten minutes or so. One that started late would run on alone at the end. */
 const LONGEST = /\/(reference-\w+|alerts|interop|explain-fuzz)\.long\.test\.ts$/
 
-/** Clusters, guests and short files come first, where most failures are. The scenarios fill the time of the longest files. */
+/** Guests and short files come first, where most failures are. The scenarios fill the time of the longest files. */
 class FailuresEarly extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification) => {
       if (LONGEST.test(moduleId)) return 2
       const source = readFileSync(moduleId, 'utf8')
-      if (moduleId.includes('/test/cluster/') || source.includes('support/uml/')) return 0
+      if (source.includes('support/uml/')) return 0
       return source.includes('support/scenarios/') ? 3 : 1
     }
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))

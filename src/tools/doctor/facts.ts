@@ -54,8 +54,8 @@ export interface Facts {
   readonly kernelRelease: string
   /** `20.19.4` */
   readonly nodeVersion: string
-  /** The reason for which koffi does not load; empty if it does. */
-  readonly koffiProblem: string
+  /** The reason for which koffi does not load; empty if it does, `null` if the attempt took too long. */
+  readonly koffiProblem: string | null
   /** Whether the programs that the daemon runs are in the PATH of doctor. */
   readonly installed: Readonly<Record<'ip' | 'iptables' | 'nft', boolean>>
   /** `null` when /dev/net/tun opens; else the code of the error (`ENOENT`, `EACCES`, …). */

@@ -186,14 +186,15 @@ async function readSystem(daemon: number | null) {
 }
 
 /** Loads koffi in a separate process: an unsuitable library may end the process. */
-async function koffiProblem(): Promise<string> {
+async function koffiProblem(): Promise<string | null> {
+  const signal = AbortSignal.timeout(2 * PROGRAM_MS)
   try {
     const path = createRequire(import.meta.url).resolve('koffi')
-    const result = await attempt([process.execPath, '-e', 'require(process.argv[1])', path], { timeoutMs: 10_000 })
+    const result = await attempt([process.execPath, '-e', 'require(process.argv[1])', path], { signal })
     if (result.exitCode === 0) return ''
     return /^\w*Error: .*$/m.exec(result.stderr)?.[0] ?? (firstLine(result.stderr) || `exit code ${result.exitCode}`)
   } catch (error) {
-    return firstLine((error as Error).message)
+    return signal.aborted ? null : firstLine((error as Error).message)
   }
 }
 

@@ -27,6 +27,7 @@ function nodeVersion({ nodeVersion: version }: Facts): Finding[] {
 
 function koffi({ koffiProblem }: Facts): Finding[] {
   if (koffiProblem === '') return [ok('the koffi library loads')]
+  if (koffiProblem === null) return [unreadable('the koffi library did not load in time: the host may be too busy')]
   const remedy = 'install again, with optional dependencies: npm install --include=optional'
   return [error(`the koffi library, which makes the system calls, does not load: ${koffiProblem}`, remedy)]
 }

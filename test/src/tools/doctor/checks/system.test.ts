@@ -21,6 +21,7 @@ testCheck('node-version', [['an old Node', { nodeVersion: '18.20.1' }, 'error', 
 
 testCheck('koffi', [
   ['no binary of koffi', { koffiProblem: 'Error: no koffi' }, 'error', /does not load: Error: no koffi/],
+  ['a busy host', { koffiProblem: null }, 'unseen', /did not load in time/],
 ])
 
 testCheck('tun-device', [

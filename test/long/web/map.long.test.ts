@@ -201,13 +201,11 @@ describe('over a lab', () => {
 
   test('a recorded packet can be chosen, and has observed stops', async () => {
     const page = await openLab()
-    const recorded = page.getByRole('radio', { name: /echo request.*delivered/ })
-    await poll(() =>
-      lab()
-        .ping('pod2.1', 'pod1.1')
-        .then(() => recorded.count()),
-    ).toBeGreaterThan(0)
-    await recorded.first().click()
+    // A packet that crosses while only one host is traced has half of its stops. A drop is listed when all are traced.
+    const lose = () => lab().exec('pod2.1', ['ping', '-c1', '-W10', '10.244.9.9'])
+    await poll(() => lose().then(() => page.getByRole('radio', { name: 'no-route' }).count())).toBeGreaterThan(0)
+    await lab().ping('pod2.1', 'pod1.1')
+    await page.getByRole('radio', { name: /echo request.*delivered/ }).click()
     await expectStop(page).toContain('host2 · pod2.1')
     const stops = await atEachStop(page, () => shown(page))
     expect(stops.find(({ title }) => title === 'host2 · FDB')!.text).toContain('Observed')

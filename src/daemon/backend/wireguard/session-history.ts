@@ -12,6 +12,8 @@ const FIRST_HANDSHAKE_MS = 10_000
 const UNANSWERED_MS = 14_000
 /** Reject-After-Time: a session ends so long after its handshake. */
 const SESSION_MS = 180_000
+/** A peer repeats an unanswered initiation every 5 s, so one that sent none for this long has stopped. */
+const INITIATING_MS = 10_000
 const KEEPALIVE_BYTES = 32
 const INITIATION_BYTES = 148
 const NEVER = Number.NEGATIVE_INFINITY
@@ -30,7 +32,8 @@ export class SessionHistory {
   /** The last proof that both directions work: a handshake, or a message of a session. */
   #answeredMs = NEVER
   #receivedMs = NEVER
-  /** The first and the last message since then that needs an answer. */
+  #initiationMs = NEVER
+  /** The first and the last message since the last answer that needs an answer. */
   #unanswered: { readonly sinceMs: number; readonly lastMs: number } | null = null
 
   constructor(peer: DevicePeer, now: ReadTime) {
@@ -71,8 +74,11 @@ export class SessionHistory {
     const received = growth(before.receivedBytes, peer.receivedBytes)
     if (received === 0) return
     this.#receivedMs = nowMs
-    // A peer that receives nothing keeps sending initiations.
-    if (!this.hasSession || received === INITIATION_BYTES || received === 2 * INITIATION_BYTES) return
+    // A peer that receives nothing keeps sending initiations, and between them keepalives and data of the old session.
+    const isInitiation = received === INITIATION_BYTES || received === 2 * INITIATION_BYTES
+    if (isInitiation || received === INITIATION_BYTES + KEEPALIVE_BYTES) this.#initiationMs = nowMs
+    const staysSilent = this.state === 'no-answer' && nowMs - this.#initiationMs < INITIATING_MS
+    if (!this.hasSession || isInitiation || staysSilent) return
     this.#answeredMs = nowMs
     this.#unanswered = null
   }

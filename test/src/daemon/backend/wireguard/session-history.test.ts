@@ -54,6 +54,20 @@ test('the initiations of a peer that receives nothing are not answers', () => {
   expect(statesOf(60, (second) => ({ sent: 128, received: initiations(second) }))).toEqual(['active', 'no-answer'])
 })
 
+test.each([
+  ['keepalives', (second) => (second % 25 === 22 ? 32 : 0)],
+  ['keepalives that arrive with an initiation', (second) => (second % 25 === 20 ? 32 : 0)],
+  ['data', (second) => (second % 5 === 2 && second > 20 ? 128 : 0)],
+])('the %s of a silent peer that keeps initiating are not answers', (_, more) => {
+  const traffic = (second: number) => ({ sent: 128, received: initiations(second) + more(second) })
+  expect(statesOf(110, traffic)).toEqual(['active', 'no-answer'])
+})
+
+test('a silent peer that has stopped initiating answers in the old session', () => {
+  const traffic = (second: number) => ({ sent: 128, received: second < 30 ? initiations(second) : 128 })
+  expect(statesOf(40, traffic)).toEqual(['active', 'no-answer', 'active'])
+})
+
 test.each([1, 25])('keepalives every %i s need no answer', (interval) => {
   const traffic = (second: number) => ({ sent: second % interval === 0 ? 32 : 0 })
   expect(statesOf(110, traffic, 0, interval)).toEqual(['active', 'idle'])

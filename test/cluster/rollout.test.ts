@@ -93,7 +93,7 @@ test('a wrong tag, an invalid config and a wrong flag leave the old pods forward
 
 test('a daemon that is killed five times or stopped is replaced without a restart of its container', async () => {
   const pods = await readyPods(cluster())
-  const backOffs = async () => (await logs('kube-flannel')).split('daemon-start-failed').length
+  const backOffs = async () => (await logs('kube-flannel')).match(/.*\n.*daemon-start-failed.*/g) ?? []
   const backOffsBefore = await backOffs()
   const signal = async (name: string) => {
     const { pid } = await statusOn(cluster(), 'node2')
@@ -109,7 +109,7 @@ test('a daemon that is killed five times or stopped is replaced without a restar
   await pingsLostDuring(cluster(), 'SIGSTOP', () => signal('STOP'))
   await until('ready pods', async () => Object.keys(await readyPods(cluster())).length === NODES.length)
   expect(await readyPods(cluster())).toEqual(pods)
-  expect(await backOffs()).toBe(backOffsBefore)
+  expect(await backOffs()).toEqual(backOffsBefore)
 })
 
 test('a changed network config, which cannot be taken over, is applied', async () => {

@@ -275,7 +275,7 @@ export class NodeAgent {
       ...options,
       isReachable: () => this.#store.report().isReachable,
       rawConfig: plan.rawConfig,
-      whyNotStart: (raw) => whyNotStart(raw, { ...plan, underlay: changes.underlay }),
+      whyNotStart: (raw) => whyNotStart(raw, { ...plan, underlay: changes.underlay }, manager.lease),
     })
     const joined: Joined = { name: 'joined', plan, forwarder, manager, configCheck, changes }
     return joined

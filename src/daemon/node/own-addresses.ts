@@ -8,7 +8,8 @@ import type { BackendConfig } from '../../config/backend-config.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { parseNetworkConfig } from '../../config/network-config.ts'
 import { publicAddressFlag, type UnderlayInterface } from '../../host/underlay/choice.ts'
-import { networkOf, type PodNetworks, type PublicAddresses } from '../../model/lease/lease.ts'
+import { refuseSubnetOutside } from '../../model/lease/assignment.ts'
+import { type Lease, networkOf, type PodNetworks, type PublicAddresses } from '../../model/lease/lease.ts'
 import { podNetworks } from './node-plan.ts'
 
 /** The addresses of this host: those of the underlay interface, and those that the operator has set. */
@@ -82,9 +83,10 @@ export function refuseOtherGateway(
 }
 
 /** Why this node would not start with such a config, in one sentence; empty if it would. */
-export function whyNotStart(rawConfig: string, own: OwnAddresses): string {
+export function whyNotStart(rawConfig: string, own: OwnAddresses, { nodeName, tunnels }: Lease): string {
   try {
     const config = parseNetworkConfig(rawConfig)
+    if (nodeName !== undefined) for (const { subnet } of tunnels) refuseSubnetOutside(config, subnet, nodeName)
     refusePodAddresses(podNetworks(config), decodeBackend(config), own)
     return ''
   } catch (error) {

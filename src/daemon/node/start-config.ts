@@ -7,7 +7,7 @@ import { FlanneletteError, inOneLine } from '../../base/errors.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { decodeBackend } from '../../config/decode-backend.ts'
 import { type NetworkConfig, parseNetworkConfig } from '../../config/network-config.ts'
-import type { Assignment } from '../../model/lease/assignment.ts'
+import { type Assignment, assignedSubnets, isAssigned } from '../../model/lease/assignment.ts'
 import { type LeaseStore, type OnStore, withDeadline } from '../../model/lease/lease-store.ts'
 import { withdrawSubnet } from '../../model/state/published-subnet.ts'
 import type { PersistedLease } from '../../model/state/state-directory.ts'
@@ -55,6 +55,8 @@ export async function readConfig(
     try {
       if (store.readAssignment !== undefined) assignment = await withDeadline(clock, store.readAssignment(), store.name)
       const read = decode(await withDeadline(clock, store.readNetworkConfig(), store.name))
+      // A config that has no room for the subnets of the running pods cannot be used.
+      if (assignment && persisted && isAssigned(persisted.lease, assignment)) assignedSubnets(read.config, assignment)
       onStore(true, null)
       return { ...read, assignment }
     } catch (error) {

@@ -1,10 +1,16 @@
 // What a cluster assigns to a node where the daemon does not choose: in Kubernetes the podCIDRs of the Node object, and the
 // addresses that the operator has annotated.
-import { containsPrefix, formatPrefix, type Prefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import {
+  containsPrefix,
+  formatPrefix,
+  type Prefix,
+  samePrefix,
+  type UnderlayAddress,
+} from '../../../dataplane/index.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
-import type { LeaseKey } from './lease.ts'
+import type { Lease, LeaseKey } from './lease.ts'
 
 /** At most one address of each family in each list. */
 export interface AnnotatedAddresses {
@@ -26,24 +32,36 @@ export interface Assignment {
 }
 
 /** Returns the assigned subnet of each pod network. @throws FlanneletteError `config-invalid` if one has none */
-export function assignedSubnets(
-  { ipv4, ipv6 }: NetworkConfig,
-  { nodeName, subnets }: Omit<Assignment, 'addresses'>,
-): LeaseKey {
-  const networks = [ipv4, ipv6].flatMap((range) => range?.network ?? [])
+export function assignedSubnets(config: NetworkConfig, { nodeName, subnets }: Omit<Assignment, 'addresses'>): LeaseKey {
   const subnetOf = (network: Prefix): Prefix => {
     const family = familyOf(network.address)
-    const [key, version] = family === 'ipv4' ? ['Network', 'IPv4'] : ['IPv6Network', 'IPv6']
     const subnet = subnets.find(({ address }) => familyOf(address) === family)
     if (subnet === undefined) {
+      const version = family === 'ipv4' ? 'IPv4' : 'IPv6'
       const remedy = `add ${formatPrefix(network)} to --cluster-cidr of kube-controller-manager and create the Node again, or set Enable${version} to false`
       throw new FlanneletteError('config-invalid', `the Node ${nodeName} has no ${version} podCIDR`, { remedy })
     }
-    if (containsPrefix(network, subnet)) return subnet
-    const message = `the podCIDR ${formatPrefix(subnet)} of the Node ${nodeName} lies outside ${key} ${formatPrefix(network)}`
-    throw new FlanneletteError('config-invalid', message, {
-      remedy: `set ${key} to --cluster-cidr of kube-controller-manager`,
-    })
+    refuseSubnetOutside(config, subnet, nodeName)
+    return subnet
   }
+  const networks = [config.ipv4, config.ipv6].flatMap((range) => range?.network ?? [])
   return networks.map(subnetOf) as [Prefix, ...Prefix[]]
+}
+
+/** @throws FlanneletteError `config-invalid` if the pod network of its family does not contain an assigned subnet */
+export function refuseSubnetOutside(config: NetworkConfig, subnet: Prefix, nodeName: string): void {
+  const family = familyOf(subnet.address)
+  const network = config[family]?.network
+  if (network === undefined || containsPrefix(network, subnet)) return
+  const key = family === 'ipv4' ? 'Network' : 'IPv6Network'
+  const message = `the podCIDR ${formatPrefix(subnet)} of the Node ${nodeName} lies outside ${key} ${formatPrefix(network)}`
+  throw new FlanneletteError('config-invalid', message, {
+    remedy: `set ${key} to --cluster-cidr of kube-controller-manager`,
+  })
+}
+
+/** Returns whether the cluster still assigns all subnets of a lease to its node. */
+export function isAssigned(lease: Lease, { nodeName, subnets }: Assignment): boolean {
+  const isListed = (subnet: Prefix) => subnets.some((one) => samePrefix(one, subnet))
+  return lease.nodeName === nodeName && lease.tunnels.every(({ subnet }) => isListed(subnet))
 }

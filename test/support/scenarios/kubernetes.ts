@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'
-import { KERNEL_OVERLAY, kernelVtepOn, stateOf } from '../etcd/etcd-network.ts'
+import { CONFIG, KERNEL_OVERLAY, kernelVtepOn, stateOf } from '../etcd/etcd-network.ts'
 import { ip } from '../host/own-namespace.ts'
 import type { ApiServer } from '../kubernetes/api-server.ts'
 import { ClusterNetwork, commandOn, expectPing } from '../kubernetes/cluster-network.ts'
@@ -74,6 +74,25 @@ export function nodeLifeScenarios(server: Server): void {
     expect([await one.exited(), existsSync(first.subnetFile)]).toEqual([1, false])
     await network.start(first).ready(1)
     await expectPing(first, two.overlayAddress)
+  })
+
+  test('after a crash, a config that does not fit the podCIDR gives way to the last one', async () => {
+    const network = await ClusterNetwork.around(server())
+    const { first, one, two } = await network.twoNodes()
+    await one.end('SIGKILL')
+    const restartWith = async (fields: object, reason: string) => {
+      writeFileSync(network.netConfigPath, JSON.stringify({ ...JSON.parse(CONFIG), ...fields }))
+      const daemon = network.start(first)
+      await daemon.logged('config-changed')
+      expect(daemon.warnings).toContainEqual(expect.stringMatching(`starting from the persisted lease.*${reason}`))
+      await expectPing(first, two.overlayAddress)
+      expect(readFileSync(first.subnetFile, 'utf8')).toContain('FLANNEL_NETWORK=10.244.0.0/16\n')
+      await daemon.end('SIGKILL')
+      return daemon.output
+    }
+    await restartWith({ EnableIPv6: true, IPv6Network: 'fd00:10:244::/48' }, 'has no IPv6 podCIDR')
+    const output = await restartWith({ Network: '10.200.0.0/16' }, 'lies outside Network')
+    expect(output).toContain('cannot start with it: the podCIDR 10.244.1.0/24 of the Node node1 lies outside Network')
   })
 }
 

@@ -13,8 +13,9 @@ const oldValue = (last: number) =>
   `{"PublicIP":"192.0.2.${last}","BackendType":"vxlan","BackendData":{"VtepMAC":"02:00:00:00:00:0${last}"}}`
 
 function v2Client({ url }: EtcdServer, flags: readonly string[] = [], namespace?: string) {
+  const limits = ['--timeout=10s', '--total-timeout=20s']
   return (...words: string[]) =>
-    run(['env', 'ETCDCTL_API=2', 'etcdctl', '--endpoints', url, ...flags, ...words], { namespace })
+    run(['env', 'ETCDCTL_API=2', 'etcdctl', '--endpoints', url, ...limits, ...flags, ...words], { namespace })
 }
 
 const migrate = (endpoints: string, ...more: string[]) =>

@@ -9,7 +9,7 @@ import { inNamespace } from '../../../src/host/command.ts'
 
 const START_LIMIT_MS = 60_000
 /** Time limits of etcdctl, for a running server and for a probe. */
-const COMMAND_LIMITS = ['--command-timeout=20s', '--dial-timeout=10s']
+export const COMMAND_LIMITS = ['--command-timeout=20s', '--dial-timeout=10s']
 const PROBE_LIMITS = ['--command-timeout=2s', '--dial-timeout=1s']
 /** Ports below those that the kernel gives to connections (ip_local_port_range); each process uses a part of them. */
 const FIRST_FREE_PORT = 10_000

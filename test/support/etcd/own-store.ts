@@ -9,7 +9,7 @@ import { findEtcd, prepareStore } from '../../../src/setup/store/prepare.ts'
 import { provisionStore } from '../../../src/setup/store/provision.ts'
 import { temporaryDirectory } from '../host/temporary-directory.ts'
 import { CONFIG } from './etcd-network.ts'
-import { freePort } from './etcd-server.ts'
+import { COMMAND_LIMITS, freePort } from './etcd-server.ts'
 
 /** The etcd of a store's directory, as its unit runs it. Call inside a test. */
 export class MemberProcess {
@@ -67,13 +67,15 @@ export function shellLine(line: string): { code: number | null; text: string } {
   return { code: status, text: stdout + stderr }
 }
 
-/** Returns the flags with which etcdctl passes the TLS of a store. */
+const LIMITS = COMMAND_LIMITS.join(' ')
+
+/** Returns the flags with which etcdctl passes the TLS of a store, also on a busy machine. */
 export function tlsFlagsOf(directory: string): string {
   const { ca, clientCertificate, clientKey } = storePaths(directory)
-  return `--cacert ${ca} --cert ${clientCertificate} --key ${clientKey}`
+  return `--cacert ${ca} --cert ${clientCertificate} --key ${clientKey} ${LIMITS}`
 }
 
 /** Runs etcdctl as the manual says for the first host. */
 export function etcdctlAsRoot(directory: string, words: string) {
-  return shellLine(`. ${storePaths(directory).etcdctlVariables} && etcdctl ${words}`)
+  return shellLine(`. ${storePaths(directory).etcdctlVariables} && etcdctl ${LIMITS} ${words}`)
 }

@@ -1,11 +1,12 @@
 // How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
-// as well: measured (first, while the machine is at its quietest), cluster, uml, k8s, compat and long.
+// as well: measured (first, while the machine is at its quietest), slow, cluster, uml, k8s, compat and long.
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
 const LONG = ['test/long/**/*.test.ts', 'test/**/*.long.test.ts']
 const NETNS = 'test/netns/**/*.test.ts'
+const SLOW = 'test/netns/**/*.slow.test.ts'
 const UML = 'test/uml/**/*.test.ts'
 const K8S = 'test/k8s/**/*.test.ts'
 const CLUSTER = 'test/cluster/**/*.test.ts'
@@ -25,6 +26,9 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
  */
 const POOL = { maxWorkers: 4, sequence: { groupOrder: 100 } }
 
+/** Tests in network namespaces mostly wait, so three files share two cores. */
+const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 3 } }
+
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
   // Needs no privilege. Files share their process, whose start would take longer than most of them do.
@@ -38,8 +42,10 @@ const PROJECTS: Record<string, TestUserConfig> = {
   isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },
   // What a busy machine would disturb: counts of garbage collections, wake-ups and lost packets, and an emulated guest.
   measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
-  // Real devices and kernel peers in network namespaces. The tests mostly wait, so three files share two cores.
-  netns: { include: [NETNS], exclude: LONG, maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000 },
+  // Real devices and kernel peers in network namespaces.
+  netns: { ...NAMESPACES, include: [NETNS], exclude: [SLOW, ...LONG] },
+  // More of those, for which the ten minutes of `npm test` have no room.
+  slow: { ...NAMESPACES, include: [SLOW] },
   // A cluster with real kubelets for each file. Four at a time leave a daemon without the CPU for seconds.
   cluster: { include: [CLUSTER], maxWorkers: 2, testTimeout: 900_000, hookTimeout: 900_000 },
   // A second kernel as a process, which is slow.

@@ -40,7 +40,7 @@ function parse(argv) {
     },
   })
   const usual = values.all
-    ? [...UNIT, 'measured', 'netns', 'uml', 'k8s', 'cluster', 'compat', 'long']
+    ? [...UNIT, 'measured', 'netns', 'slow', 'uml', 'k8s', 'cluster', 'compat', 'long']
     : [...UNIT, 'netns']
   return {
     filters: positionals,

@@ -1,5 +1,5 @@
 // What every backend reports as pending: the subnets that packets are not sent to, each with its reason. The userspace
-// engine, which needs a device, is tested in test/netns/daemon/device-loss.test.ts.
+// engine, which needs a device, is tested in test/netns/daemon/device-loss.slow.test.ts.
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { Backend } from '../../../../src/daemon/backend/backend.ts'
 import { DirectRouting } from '../../../../src/daemon/backend/direct-routing.ts'

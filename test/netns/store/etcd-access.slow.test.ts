@@ -11,7 +11,7 @@ import { openEtcdStore } from '../../../src/daemon/store/etcd/etcd-store.ts'
 import { type Certificates, makeCertificates, makeChain } from '../../support/etcd/certificates.ts'
 import { etcdOptionsFor } from '../../support/etcd/etcd-harness.ts'
 import { EtcdProxy } from '../../support/etcd/etcd-proxy.ts'
-import { EtcdServer, freePort } from '../../support/etcd/etcd-server.ts'
+import { COMMAND_LIMITS, EtcdServer, freePort } from '../../support/etcd/etcd-server.ts'
 import { request } from '../../support/etcd/store-harness.ts'
 import { RecordingLog } from '../../support/host/recording-log.ts'
 import { VirtualClock } from '../../support/host/virtual-clock.ts'
@@ -142,7 +142,7 @@ describe('users', () => {
     // A change of the password ends the tokens of the user.
     const { url } = server
     const passwd = ['--endpoints', url, '--user', `root:${SECRET}`, 'user', 'passwd', 'flannel', '--interactive=false']
-    execFileSync('etcdctl', passwd, { input: `${SECRET}\n` })
+    execFileSync('etcdctl', [...COMMAND_LIMITS, ...passwd], { input: `${SECRET}\n` })
     expect(await Promise.all([store.readNetworkConfig(), store.readNetworkConfig()])).toEqual([CONFIG, CONFIG])
     expect(proxy.connections).toBe(1)
   })

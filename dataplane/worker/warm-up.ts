@@ -21,8 +21,6 @@ import { PacketLoop } from './packet-loop.ts'
 export const WARM_UP_MEMORY_BYTES = 2 * ENGINE_MEMORY_BYTES
 /** Less than the time that a worker has to stop, milliseconds. */
 const WARM_UP_MS = 1000
-/** On a busy host the sample packets alone can take the whole second. The exchange then still gets this, milliseconds. */
-const LEAST_EXCHANGE_MS = 600
 /** Holds the largest burst. */
 const QUEUE_BYTES = 2 * 1024 * 1024
 /** Locally administered. */
@@ -61,13 +59,12 @@ export function warmUp(settings: DataplaneSettings, memory: PacketMemory, hasFlo
 }
 
 function exchange(near: Endpoint, far: Endpoint, memory: PacketMemory): number {
-  const startMs = performance.now()
+  const endMs = performance.now() + WARM_UP_MS
   const counters = new Counters()
   const setups = structuredClone([setupOf(near, far, counters), setupOf(far, near, counters)]) // as a thread gets them
   const bursts = subnetsOf(near).flatMap(({ address }, family) =>
     sampleBursts(address, subnetsOf(far)[family]!.address, near.settings.mtuBytes),
   )
-  const endMs = Math.max(startMs + WARM_UP_MS, performance.now() + LEAST_EXCHANGE_MS)
   const hasTime = () => performance.now() < endMs
   // New loops again and again, so that the compiled code includes what only a first packet needs.
   for (let rounds = 1; hasTime(); rounds *= 2) {

@@ -6,6 +6,7 @@ import { labUnderTest } from '../../support/lab/lab-under-test.ts'
 import { needCaptureTools, tsharkFields } from '../../support/trace/capture-tools.ts'
 import { browserUnderTest, expectAccessible, showView } from '../../support/web/browser.ts'
 import { servingCommand } from '../../support/web/served-page.ts'
+import { untilAllTraced } from '../../support/web/traced-lab.ts'
 
 const lab = labUnderTest({ name: 'journey', hosts: 2, pods: 1 })
 const open = browserUnderTest()
@@ -32,11 +33,9 @@ async function applyFilter(page: Page, expression: string): Promise<void> {
 async function tracingPage(): Promise<Page> {
   const page = await open(`${(await servingCommand('lab', 'web', '--name', 'journey')).url}#view=journey`)
   await applyFilter(page, 'icmp and src host 10.244.1.2')
-  const listed = (name: string) => page.getByRole('radio', { name }).count()
-  // A packet that crosses while only host1 is traced would be listed late, among those of the test. A drop is listed at
-  // once, and only when both hosts are traced.
-  await expect.poll(() => ping(50, '10.244.9.9').then(() => listed('no-route')), SOON).toBeGreaterThan(0)
-  await expect.poll(() => ping(60).then(() => listed('delivered')), SOON).toBeGreaterThan(0)
+  await untilAllTraced(page, lab(), 'pod1.1')
+  const delivered = page.getByRole('radio', { name: 'delivered' })
+  await expect.poll(() => ping(60).then(() => delivered.count()), SOON).toBeGreaterThan(0)
   return page
 }
 

@@ -9,6 +9,7 @@ import { browserUnderTest, expectAccessible, PLAYGROUND_URL, showView } from '..
 import { atEachStop, stopCard, stopSlider } from '../../support/web/map.ts'
 import { nodeWithPage } from '../../support/web/node-page.ts'
 import { perform, press } from '../../support/web/playground-controls.ts'
+import { untilAllTraced } from '../../support/web/traced-lab.ts'
 
 const open = browserUnderTest()
 const PING: Send = { kind: 'send', protocol: 'icmp', from: 'pod1.1', to: 'pod2.1', sizeBytes: 84 }
@@ -201,9 +202,7 @@ describe('over a lab', () => {
 
   test('a recorded packet can be chosen, and has observed stops', async () => {
     const page = await openLab()
-    // A packet that crosses while only one host is traced has half of its stops. A drop is listed when all are traced.
-    const lose = () => lab().exec('pod2.1', ['ping', '-c1', '-W10', '10.244.9.9'])
-    await poll(() => lose().then(() => page.getByRole('radio', { name: 'no-route' }).count())).toBeGreaterThan(0)
+    await untilAllTraced(page, lab(), 'pod2.1')
     await lab().ping('pod2.1', 'pod1.1')
     await page.getByRole('radio', { name: /echo request.*delivered/ }).click()
     await expectStop(page).toContain('host2 · pod2.1')

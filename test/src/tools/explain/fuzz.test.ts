@@ -1,5 +1,5 @@
-// `explain` on hostile input; test/long/trace runs twenty times as many.
+// `explain` on hostile input; test/long/trace runs a hundred times as many.
 import { test } from 'vitest'
 import { fuzzExplain } from '../../../support/trace/explain-fuzz.ts'
 
-test('explains or refuses 50,000 random and mutated inputs', () => fuzzExplain(50_000, 1), 300_000)
+test('explains or refuses 10,000 random and mutated inputs', () => fuzzExplain(10_000, 1))

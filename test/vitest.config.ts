@@ -26,7 +26,7 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
  */
 const POOL = { maxWorkers: 4, sequence: { groupOrder: 100 } }
 
-/** Tests in network namespaces mostly wait, so three files share two cores. */
+/** Tests in network namespaces mostly wait, so three files share two cores. Their pool follows `measured`. */
 const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 3 } }
 
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */

@@ -1,11 +1,17 @@
 // What a start finds out before it opens the backend: the state directory, the network config, the underlay, and the plan of
 // the node that follows from them.
-import { formatAddress, formatIpv6, type Prefix, samePrefix, type UnderlayAddress } from '../../../dataplane/index.ts'
+import { formatAddress, formatIpv6, type Prefix, type UnderlayAddress } from '../../../dataplane/index.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { BackendConfig } from '../../config/backend-config.ts'
 import { checkNetworkConfig } from '../../config/check-network-config.ts'
 import type { UnderlayInterface } from '../../host/underlay/choice.ts'
-import { type AnnotatedAddresses, assignedSubnets, NO_ANNOTATED_ADDRESSES } from '../../model/lease/assignment.ts'
+import {
+  type AnnotatedAddresses,
+  type Assignment,
+  areAssigned,
+  assignedSubnets,
+  NO_ANNOTATED_ADDRESSES,
+} from '../../model/lease/assignment.ts'
 import { hasKey, identityInWords, type PublicAddresses, tunnelFor } from '../../model/lease/lease.ts'
 import type { OnStore } from '../../model/lease/lease-store.ts'
 import { tryPublishing, withdrawStale } from '../../model/state/published-subnet.ts'
@@ -48,7 +54,7 @@ export function readPreviousRun(options: AgentOptions): PreviousRun {
   const persisted = options.state.readLease()
   // Read before a stale file is removed: a wrong line must not cost the subnet that another line names.
   const file = readSubnetFile(options.subnetFile)
-  const published = [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
+  const published = subnetsIn(file)
   removeStaleFiles(persisted === null ? {} : { subnet: tunnelFor(persisted.lease, 'ipv4')?.subnet ?? null }, options)
   tryPublishing(options)
   return { persisted, file, published }
@@ -97,15 +103,18 @@ export async function planOnHost(start: StartConfig, previous: PreviousRun, opti
  */
 function applyAssignment({ config, assignment }: StartConfig, stored: PersistedLease | null, options: AgentOptions) {
   if (assignment === null) return stored
-  withdrawUnassigned(assignment.subnets, options)
+  withdrawUnassigned(assignment, options)
   const subnets = assignedSubnets(config, assignment)
   return stored?.lease.nodeName === assignment.nodeName && hasKey(stored.lease, subnets) ? stored : null
 }
 
-function withdrawUnassigned(assigned: readonly Prefix[], options: AgentOptions): void {
-  const { subnet = null, ipv6Subnet = null } = readSubnetFile(options.subnetFile) ?? {}
-  const isAssigned = (one: Prefix | null) => one === null || assigned.some((other) => samePrefix(one, other))
-  if (!isAssigned(subnet) || !isAssigned(ipv6Subnet)) removeStaleFiles({ subnet: null, ipv6Subnet: null }, options)
+function withdrawUnassigned(assignment: Assignment, options: AgentOptions): void {
+  const published = subnetsIn(readSubnetFile(options.subnetFile))
+  if (!areAssigned(published, assignment)) removeStaleFiles({ subnet: null, ipv6Subnet: null }, options)
+}
+
+function subnetsIn(file: ReadSubnets | null): Prefix[] {
+  return [file?.subnet, file?.ipv6Subnet].flatMap((subnet) => subnet ?? [])
 }
 
 /** Removes published files that contradict what is known of this node. */

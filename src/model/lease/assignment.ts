@@ -10,7 +10,7 @@ import {
 import { FlanneletteError } from '../../base/errors.ts'
 import { familyOf } from '../../base/ip-family.ts'
 import type { NetworkConfig } from '../../config/network-config.ts'
-import type { Lease, LeaseKey } from './lease.ts'
+import { type Lease, type LeaseKey, leaseKey } from './lease.ts'
 
 /** At most one address of each family in each list. */
 export interface AnnotatedAddresses {
@@ -60,8 +60,11 @@ export function refuseSubnetOutside(config: NetworkConfig, subnet: Prefix, nodeN
   })
 }
 
+export function areAssigned(subnets: readonly Prefix[], assignment: Assignment): boolean {
+  return subnets.every((subnet) => assignment.subnets.some((one) => samePrefix(one, subnet)))
+}
+
 /** Returns whether the cluster still assigns all subnets of a lease to its node. */
-export function isAssigned(lease: Lease, { nodeName, subnets }: Assignment): boolean {
-  const isListed = (subnet: Prefix) => subnets.some((one) => samePrefix(one, subnet))
-  return lease.nodeName === nodeName && lease.tunnels.every(({ subnet }) => isListed(subnet))
+export function isAssigned(lease: Lease, assignment: Assignment): boolean {
+  return lease.nodeName === assignment.nodeName && areAssigned(leaseKey(lease), assignment)
 }

@@ -130,8 +130,7 @@ export function attempt(argv: readonly string[], options: CommandOptions = {}): 
     })
     child.stdin?.on('error', () => {}) // a program that does not read its input is not a failure
     child.on('close', (code, signal) => {
-      if (signal === 'SIGKILL' && child.killed)
-        reject(failure(argv, 'did not end within the time limit', options.namespace))
+      if (signal === 'SIGKILL' && child.killed) reject(new TimeLimitError(argv, options.namespace))
       else if (code !== 0 && BUSYBOX_BANNER.test(stderr) && program in PACKAGES) reject(new BusyBoxAppletError(program))
       else resolve({ exitCode: code ?? 128 + (signal === null ? 0 : constants.signals[signal]), stdout, stderr })
     })
@@ -158,13 +157,24 @@ function failure(argv: readonly string[], cause: string, namespace: string | und
   // The message that `ip netns exec` prints about a missing program.
   const missing = /^exec of "([^"]+)" failed: No such file/.exec(cause)?.[1]
   if (missing !== undefined) return new MissingProgramError(missing)
-  const where = namespace === undefined ? '' : ` (in namespace ${namespace})`
   const notPermitted = /operation not permitted|permission denied/i.test(cause)
   return new FlanneletteError(
     notPermitted ? 'not-permitted' : 'host-command',
-    `\`${argv.join(' ')}\` failed${where}: ${cause}`,
+    failureInWords(argv, cause, namespace),
     notPermitted ? { remedy: 'run as root or with CAP_NET_ADMIN' } : {},
   )
+}
+
+function failureInWords(argv: readonly string[], cause: string, namespace: string | undefined): string {
+  const where = namespace === undefined ? '' : ` (in namespace ${namespace})`
+  return `\`${argv.join(' ')}\` failed${where}: ${cause}`
+}
+
+/** A program was killed at its time limit. */
+export class TimeLimitError extends FlanneletteError {
+  constructor(argv: readonly string[], namespace: string | undefined) {
+    super('host-command', failureInWords(argv, 'did not end within the time limit', namespace))
+  }
 }
 
 function startFailure(program: string, argv: readonly string[], cause: Error): FlanneletteError {

@@ -10,7 +10,7 @@ import type { Prefix } from '../../../dataplane/index.ts'
 import { inOneLine } from '../../base/errors.ts'
 import { readRegularFile } from '../../base/own-file.ts'
 import { isCniConfigName, pluginsIn } from '../../host/cni-config.ts'
-import { attempt, firstLine, isInstalled, MissingProgramError, run } from '../../host/command.ts'
+import { attempt, firstLine, isInstalled, MissingProgramError, run, TimeLimitError } from '../../host/command.ts'
 import { cpuLimitReader } from '../../host/cpu-limits.ts'
 import { readFeatures } from '../../host/interface.ts'
 import { type LinkInfo, type RouteInfo, showJson } from '../../host/ip.ts'
@@ -187,14 +187,15 @@ async function readSystem(daemon: number | null) {
 
 /** Loads koffi in a separate process: an unsuitable library may end the process. */
 async function koffiProblem(): Promise<string | null> {
-  const signal = AbortSignal.timeout(2 * PROGRAM_MS)
   try {
     const path = createRequire(import.meta.url).resolve('koffi')
-    const result = await attempt([process.execPath, '-e', 'require(process.argv[1])', path], { signal })
+    const result = await attempt([process.execPath, '-e', 'require(process.argv[1])', path], {
+      timeoutMs: 2 * PROGRAM_MS,
+    })
     if (result.exitCode === 0) return ''
     return /^\w*Error: .*$/m.exec(result.stderr)?.[0] ?? (firstLine(result.stderr) || `exit code ${result.exitCode}`)
   } catch (error) {
-    return signal.aborted ? null : firstLine((error as Error).message)
+    return error instanceof TimeLimitError ? null : firstLine((error as Error).message)
   }
 }
 

@@ -12,6 +12,7 @@ import {
   inNamespace,
   parseToolJson,
   run,
+  TimeLimitError,
 } from '../../../src/host/command.ts'
 import { showJson } from '../../../src/host/ip.ts'
 import { exhaustFiles, temporaryPath } from '../../support/host/this-process.ts'
@@ -100,7 +101,9 @@ describe('a program', () => {
   })
 
   test('that does not end is killed and reported', async () => {
-    await expect(attempt(['tail', '-f', '/dev/null'], { timeoutMs: 50 })).rejects.toThrow('time limit')
+    const endless = attempt(['tail', '-f', '/dev/null'], { timeoutMs: 50 })
+    await expect(endless).rejects.toThrow('time limit')
+    await expect(endless).rejects.toBeInstanceOf(TimeLimitError)
   })
 })
 

@@ -32,9 +32,10 @@ export class SessionHistory {
   /** The last proof that both directions work: a handshake, or a message of a session. */
   #answeredMs = NEVER
   #receivedMs = NEVER
-  #initiationMs = NEVER
-  /** The first and the last message since the last answer that needs an answer. */
+  /** The first and the last message since then that needs an answer. */
   #unanswered: { readonly sinceMs: number; readonly lastMs: number } | null = null
+  /** When the peer's last initiation arrived. */
+  #initiationMs = NEVER
 
   constructor(peer: DevicePeer, now: ReadTime) {
     this.peer = peer

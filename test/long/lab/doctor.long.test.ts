@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { labUnderTest } from '../../support/lab/lab-under-test.ts'
+import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'doctorlong', hosts: 2, pods: 1, kernel: ['host2'] })
 const ping = (host: string, node: string, ...args: string[]) => askPing(lab(), host, node, ...args)
@@ -24,11 +24,21 @@ describe('ping', () => {
   })
 
   test('lost packets are counted, and fail no step', async () => {
-    onTestFinished(() => lab().heal())
-    await lab().fault({ kind: 'loss', percent: 15 })
+    // The second of every four requests: random loss may spare a whole series, and a lost last request is sent again.
+    const { underlayAddress } = lab().host('host2')
+    const drops = [underlayAddress, '10.244.2.0'].map(
+      (address) => `ip daddr ${address} icmp type echo-request numgen inc mod 4 == 1 drop;`,
+    )
+    const chain = `type filter hook input priority 0; ${drops.join(' ')}`
+    await outputOn(lab(), 'host2', 'nft', `table ip lossy { chain one { ${chain} }; }`)
+    onTestFinished(async () => void (await outputOn(lab(), 'host2', 'nft', 'delete table ip lossy')))
     const { exitCode, steps } = await ping('host1', 'host2', '-c', '20')
-    expect(steps[1]).toMatchObject({ verdict: 'warning', text: expect.stringMatching(/\d+ of 20 answered/) })
-    expect(steps[2]).toMatchObject({ verdict: 'warning', next: expect.stringContaining('packets are lost') })
+    const lossy = {
+      verdict: 'warning',
+      text: expect.stringContaining('15 of 20 answered'),
+      next: expect.stringContaining('packets are lost'),
+    }
+    expect(steps.slice(1, 3)).toMatchObject([lossy, lossy])
     expect(exitCode).toBe(0)
   })
 

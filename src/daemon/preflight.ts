@@ -52,7 +52,7 @@ export async function readStartFacts(request: StartRequest, isRunning: boolean):
 }
 
 /** @throws FlanneletteError of the store */
-async function readStoredConfig(options: RunOptions): Promise<string> {
+export async function readStoredConfig(options: RunOptions): Promise<string> {
   const clock = systemClock()
   const store = await openStore(options, silentLog, clock)
   try {

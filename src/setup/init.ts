@@ -5,12 +5,12 @@ import { formatAddress, formatPrefix } from '../../dataplane/index.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { readRegularFile } from '../base/own-file.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
+import { readStoredConfig } from '../daemon/preflight.ts'
 import { attempt, run } from '../host/command.ts'
 import { selectUnderlay } from '../host/underlay/select.ts'
 import { SECRET_MODE } from './files.ts'
 import { HostSetup, type ReadyNode, type SetupRequest } from './host-setup.ts'
 import type { NodeFlags } from './node-options.ts'
-import { withStore } from './node-removal.ts'
 import { choosePodNetwork, readUsedPrefixes } from './pod-network.ts'
 import { refuseBusyPorts } from './preflight.ts'
 import { exclusively, SETUP_DIRECTORY, setupError } from './record.ts'
@@ -75,7 +75,7 @@ export function initWithEtcd(request: InitRequest, etcd: NodeFlags): Promise<Fir
         throw setupError(`this host is a node of the network in ${previous.join(',')}`, 'run flannelette leave first')
       }
       await preferOnlyInterface(options)
-      const stored = await withStore(options.run, (store) => store.readNetworkConfig()).catch(nullIfMissing)
+      const stored = await readStoredConfig(options.run).catch(nullIfMissing)
       const wanted = stored ?? (await newConfig(request, true))
       await setup.check(wanted)
       const inForce = stored ?? (await putConfigIfAbsent(options.run.etcd, wanted))

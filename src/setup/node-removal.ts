@@ -24,7 +24,7 @@ const STOP_LIMIT_MS = 10_000
 const SOCKET_LIMIT_MS = 2000
 
 /** @throws FlanneletteError of the store */
-export async function withStore<T>(options: RunOptions, use: (store: LeaseStore) => Promise<T>): Promise<T> {
+async function withStore<T>(options: RunOptions, use: (store: LeaseStore) => Promise<T>): Promise<T> {
   const clock = systemClock()
   const store = await openStore(options, silentLog, clock)
   try {

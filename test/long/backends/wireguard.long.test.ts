@@ -158,7 +158,7 @@ describe('a node', () => {
     await expectState(lab(), 'host1', 'ready')
     await steady.end()
     expect(await capture.stop()).toEqual([])
-    expect(statusOf(lab(), 'host1').counters['wireguard.restarts']).toBe(1)
+    await eventually(() => expect(statusOf(lab(), 'host1').counters['wireguard.restarts']).toBe(1), LIMIT_MS)
   })
 
   test('that reboots has a new key, which replaces the old one on its peer', async () => {

@@ -1,5 +1,6 @@
 // The backend ipip on the userspace dataplane: the life of a node, paths, tools, workers and takeover.
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { pingArguments, pingsIn } from '../../support/lab/answered.ts'
 import { askDoctor, askInHost, askPing } from '../../support/lab/ask-in-host.ts'
 import {
   daemonArguments,
@@ -41,11 +42,15 @@ describe('two hosts with two workers each', () => {
   const NAME = 'ipiptools'
   const lab = labUnderTest({ name: NAME, backend: 'ipip', hosts: 2, pods: 1, daemonArguments: ['--workers', '2'] })
   const why = async (...words: string[]) => (await askInHost(lab(), 'host1', 'why', ...words)).json
+  const expectFullSizeAnswered = async (df: 'do' | 'dont') => {
+    const output = await outputOn(lab(), 'pod1.1', ...pingArguments(POD2, 3, ['-M', df, '-s', String(1480 - 28)]))
+    expect(pingsIn(output, 3).lost).toEqual([])
+    expect(output).not.toMatch(/duplicates|corrupted|errors/)
+  }
 
   test('deliver each packet once', async () => {
     for (const [from, to] of BOTH_DIRECTIONS) await expectTransfer(lab().endpoint(from), lab().endpoint(to), 10)
-    const output = await pings(lab(), 'pod1.1', 'pod2.1', 1480, 'do')
-    expect(output).toContain('3 packets transmitted, 3 received, 0% packet loss')
+    await expectFullSizeAnswered('do')
   })
 
   test('doctor, ping, why and status find nothing wrong, and name the protocol', async () => {
@@ -89,7 +94,7 @@ describe('two hosts with two workers each', () => {
   test('over a router with a smaller MTU pods are told the limit, and packets without DF are fragmented', async () => {
     const router = await LabRouter.between(lab())
     router.setMtu(1400)
-    expect(await pings(lab(), 'pod1.1', 'pod2.1', 1480, 'dont')).toContain(' 3 received')
+    await expectFullSizeAnswered('dont')
     const withDf = () => pings(lab(), 'pod1.1', 'pod2.1', 1480, 'do')
     await expect.poll(withDf, { timeout: 20_000 }).toMatch(/mtu ?= ?1380\b/)
     expect(await routeOf(lab(), 'pod1.1', 'pod2.1')).toMatch(/\bmtu 1380\b/)

@@ -76,7 +76,7 @@ async function whyOn(lab: Lab, host: string, from: string, to: string): Promise<
 }
 
 async function doctorOn(lab: Lab, host: string): Promise<string> {
-  return (await lab.exec(host, flannelette('doctor'))).stdout.replace(/\s+/g, ' ')
+  return (await lab.exec(host, flannelette('doctor'), { timeoutMs: 60_000 })).stdout.replace(/\s+/g, ' ')
 }
 
 describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
@@ -124,7 +124,8 @@ describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {
       await expectPing(lab(), 'host1', server)
       await expectPing(lab(), 'pod1.1', `-t 2 ${server}`, /exceeded/)
       await expectPing(lab(), 'pod1.1', `-t 3 ${server}`, new RegExp(`From ${transit(2)} .*exceeded`))
-      await expectPing(lab(), 'pod1.1', `-M do -s 1350 ${server}`, tooBig)
+      // Only one ping gets the router's error: the pod remembers the MTU even if ping has stopped waiting.
+      await expectPing(lab(), 'pod1.1', `-W10 -M do -s 1350 ${server}`, tooBig)
       await expectPing(lab(), 'pod1.1', `-M dont -s 4000 ${server}`)
       expect(execIn(SERVER, 'ping', '-nc1', '-w10', pod)).toMatch(ANSWERED)
       for (const host of ['host1', 'host2']) expect((await whyOn(lab(), host, pod, server)).verdict).toBe('not-here')

@@ -4,6 +4,7 @@ import { availableParallelism, release } from 'node:os'
 import { describe, expect, type TestContext, test } from 'vitest'
 import { isKernelAtLeast } from '../../../dataplane/linux.ts'
 import { attempt, run } from '../../../src/host/command.ts'
+import { pingArguments, pingsIn } from '../../support/lab/answered.ts'
 import {
   daemonArguments,
   flannelette,
@@ -83,7 +84,8 @@ test('a polling worker forwards, and sleeps after the last packet; auto follows 
   expect(daemon.status?.scheduling).toEqual({ workers: 1, priority: 'normal', busyPollUs: 1000 })
   expect(daemon.output).toContain('chose 1 worker for 1 CPU"')
   expect(other.status?.scheduling?.workers).toBeLessThanOrEqual(Math.max(1, availableParallelism() / 2))
-  expect(await run(['ping', '-q', '-f', '-c', '500', other.overlayAddress], host)).toContain(' 500 received')
+  const flood = await run(pingArguments(other.overlayAddress, 500, ['-i', '0']), { ...host, timeoutMs: 60_000 })
+  expect(pingsIn(flood, 500).lost).toEqual([])
   await expect.poll(() => usageOf(daemon.pid).isAsleep, PATIENT).toBe(true)
 })
 

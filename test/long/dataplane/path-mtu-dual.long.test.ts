@@ -1,9 +1,9 @@
 // DF set on a node with a tunnel of each family: each tunnel has its own path MTU, and the status of a peer has the smaller.
 import { expect, onTestFinished, test } from 'vitest'
 import { IP_FAMILIES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
-import { echoHeaderBytes } from '../../../src/host/echo.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { eventually, ipOn, labUnderTest, statusOf } from '../../support/lab/lab-under-test.ts'
+import { onePing } from '../../support/scenarios/size-sweep.ts'
 
 const lab = labUnderTest({ name: 'dualway', hosts: 2, pods: 1, family: 'dual', daemonArguments: ['--outer-df', 'set'] })
 /** Underlay addresses of host2. */
@@ -12,11 +12,11 @@ const PEER = { ipv4: '192.168.56.12', ipv6: 'fd00:192:168:56::12' }
 /** Two pings with DF of whole packets of so many bytes: the first may arrive before the change. */
 async function pings(family: IpFamily, bytes: number): Promise<string> {
   const { address } = lab().endpoint('pod2.1', family)
-  const size = String(bytes - echoHeaderBytes(address))
-  const ping = ['ping', '-nc2', '-i0.2', '-W1', '-M', 'do', '-s', size, address]
-  const { stdout, stderr } = await lab().exec('pod1.1', ping)
-  return stdout + stderr
+  const ping = () => onePing(lab(), 'pod1.1', address, bytes)
+  return (await ping()) + (await ping())
 }
+
+const BOTH_ANSWERED = / 1 received.* 1 received/s
 
 /** Limits the path to host2 in that family by a route, as an operator may do. */
 function limit(family: IpFamily, mtuBytes: number): void {
@@ -57,16 +57,16 @@ test('an MTU black hole of the IPv6 path is measured by ping, and reported by do
 })
 
 test('the IPv4 path and the IPv6 path have separate limits', async () => {
-  for (const family of IP_FAMILIES) expect(await pings(family, 1430)).toContain('2 received')
+  for (const family of IP_FAMILIES) expect(await pings(family, 1430)).toMatch(BOTH_ANSWERED)
   limit('ipv4', 1400)
   expect(await pings('ipv4', 1430)).toMatch(/mtu ?[=:] ?1350\b/)
-  expect(await pings('ipv6', 1430)).toContain('2 received')
+  expect(await pings('ipv6', 1430)).toMatch(BOTH_ANSWERED)
   await eventually(() => expect(pathMtu()).toBe(1350))
   limit('ipv6', 1380)
   expect(await pings('ipv6', 1430)).toMatch(/mtu ?[=:] ?1310\b/)
   await eventually(() => expect(pathMtu()).toBe(1310))
-  expect(await pings('ipv4', 1350)).toContain('2 received')
-  expect(await pings('ipv6', 1310)).toContain('2 received')
+  expect(await pings('ipv4', 1350)).toMatch(BOTH_ANSWERED)
+  expect(await pings('ipv6', 1310)).toMatch(BOTH_ANSWERED)
   expect(await sizeSteps()).toMatchObject([
     {
       verdict: 'warning',

@@ -110,8 +110,9 @@ export async function networkOnEtcd(underlay: Underlay) {
   return { first, second, third, etcd, one, two }
 }
 
-/** Waits for a daemon's state, which is due within `dueMs`; the limit is three times that. */
+/** Waits for a daemon's state, which is due within `dueMs` once it has a status; the limit is three times that. */
 export async function stateOf(daemon: RunningDaemon, state: string, dueMs: number): Promise<void> {
+  await daemon.started()
   await expect.poll(() => daemon.status?.state, { timeout: 3 * dueMs, interval: 20 }).toBe(state)
 }
 

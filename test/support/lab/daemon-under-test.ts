@@ -169,6 +169,11 @@ export class RunningDaemon {
     for (let phase = 0; phase < 2; phase++) await immediate()
   }
 
+  /** Waits for its first status. */
+  async started(): Promise<void> {
+    await expect.poll(() => this.status, { timeout: READY_LIMIT_MS, interval: 20 }).not.toBeNull()
+  }
+
   /** Resolves as soon as it has logged the event. @throws Error when it ends before */
   async logged(event: string): Promise<void> {
     while (!this.#output.includes(`"event":"${event}"`)) {

@@ -37,8 +37,8 @@ const FEWER_MEBIBYTES = 16
 
 const SMALL_PACKETS_PORT = 5555
 const SMALL_PACKETS_SECONDS = 3
-/** The receiver starts before the sender, which is slow in a guest, and ends after it. */
-const RECEIVER_LEAD_SECONDS = 2
+/** Runs a program whose input ends with the process whose ID is the first line of the output. */
+const WITH_HELD_INPUT = ['bash', '-c', 'exec 3>&1; { echo $BASHPID >&3; exec sleep 120; } | "$@"', 'held-input']
 /** Packets per second that even a guest forwards. */
 const LEAST_SMALL_PACKETS = 200
 
@@ -46,8 +46,8 @@ const LEAST_SMALL_PACKETS = 200
 const LEAST_HITS = 50
 
 const BRIDGE = 'br0'
-/** The daemon rewrites its status once a second, less often in a slow guest. */
-const STATUS_LIMIT_MS = 15_000
+/** For the start of a program or the next status, which take many seconds in a busy guest. */
+const LIMIT_MS = 60_000
 
 const host = guestHost()
 
@@ -209,7 +209,7 @@ describe('with another daemon on the same device', () => {
     const speed = await expectIntact(guest, guest.outside, OUTSIDE_OVERLAY, FEWER_MEBIBYTES)
     console.log(`without checksum offload: ${speed.toFixed(1)} MiB/s out`)
     const moved = async () => (await countersIn(guest))['outbound.bytes.passed']! > FEWER_MEBIBYTES * 2 ** 20
-    await vi.waitUntil(moved, { timeout: STATUS_LIMIT_MS, interval: 200 })
+    await vi.waitUntil(moved, { timeout: LIMIT_MS, interval: 200 })
     expect((await countersIn(guest))['outbound.dropped.tx-error']).toBe(0)
     // Since 6.11 the kernel computes the checksums of such sends instead of refusing them.
     const isOn = isKernelAtLeast(await releaseOf(guest), [6, 11, 0])
@@ -232,13 +232,15 @@ async function smallPacketSpeeds(guest: UmlGuest, overlay: string): Promise<numb
 async function smallPackets(from: Place, to: Place, address: string): Promise<number> {
   const blast = [process.execPath, loadProgram('blast')]
   const port = String(SMALL_PACKETS_PORT)
-  const receiver = to.start([...blast, 'receive', address, port, String(SMALL_PACKETS_SECONDS + RECEIVER_LEAD_SECONDS)])
-  const isReady = () => receiver.output.stderr.includes('ready') || receiver.output.exitCode !== null
-  await vi.waitUntil(isReady, { timeout: STATUS_LIMIT_MS, interval: 20 })
+  // The receiver counts until its input ends, however long the sender takes to start.
+  const receiver = to.start([...WITH_HELD_INPUT, ...blast, 'receive', address, port])
+  const isReady = () => receiver.output.stderr !== '' && receiver.output.stdout !== ''
+  await vi.waitUntil(isReady, { timeout: LIMIT_MS, interval: 20 })
   await mustRunIn(from, [...blast, 'send', address, port, '64', String(SMALL_PACKETS_SECONDS)])
+  await mustRunIn(to, ['bash', '-c', `kill ${Number(receiver.output.stdout)}`])
   const { stdout, stderr } = await receiver.ended
   expect(stderr).toBe('ready\n')
-  return (JSON.parse(stdout) as BlastResult).packetsPerSecond
+  return (JSON.parse(stdout.split('\n')[1]!) as BlastResult).packetsPerSecond
 }
 
 async function end(daemon: RunningProgram): Promise<void> {

@@ -22,9 +22,9 @@ const ISOLATED = readdirSync('test', { recursive: true, encoding: 'utf8' })
 
 /**
  * The slow projects share one pool of workers, so that no core waits for the last file of a project. Many of their files
- * wait for timers, so four share two cores.
+ * wait for timers, so four share two cores. Each runs several daemons, and the start of one may take ten seconds.
  */
-const POOL = { maxWorkers: 4, sequence: { groupOrder: 100 } }
+const POOL = { maxWorkers: 4, expect: { poll: { timeout: 60_000 } }, sequence: { groupOrder: 100 } }
 
 /** Tests in network namespaces mostly wait, so three files share two cores. Their pool follows `measured`. */
 const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 3 } }

@@ -149,7 +149,7 @@ describe('two hosts with host-gw and both families', () => {
     expect(misrouted.verdicts).toBe('good good good good good good bad skipped skipped')
     expect(misrouted.steps[6]!.text).toContain(UNUSED)
     // The daemon checks its routes at most every half second.
-    await expect.poll(async () => (await ping()).exitCode, { timeout: CONVERGED_MS }).toBe(0)
+    await expect.poll(async () => (await ping()).exitCode).toBe(0)
     const rule = 'chain in { type filter hook input priority 0; icmpv6 type echo-request drop; }'
     await loadRuleset(replaceTable('inet', 'no-echo', rule), { namespace: lab().namespace('host2') })
     const unanswered = await ping()

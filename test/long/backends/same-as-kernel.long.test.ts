@@ -76,7 +76,7 @@ async function whyOn(lab: Lab, host: string, from: string, to: string): Promise<
 }
 
 async function doctorOn(lab: Lab, host: string): Promise<string> {
-  return (await lab.exec(host, flannelette('doctor'), { timeoutMs: 60_000 })).stdout.replace(/\s+/g, ' ')
+  return (await lab.exec(host, flannelette('doctor'))).stdout.replace(/\s+/g, ' ')
 }
 
 describe.each(['kernel', 'userspace'])('the %s dataplane', (dataplane) => {

@@ -45,7 +45,7 @@ describe('on a host with pods of both families', () => {
     expect(await podsAnswer(passesIpv4 ? 10_000 : 300)).toBe(passesIpv4)
     await expect.poll(faults, POLL).toEqual([code])
     expect(await waitHealthy('0')).toBe(3)
-    const { stdout, exitCode } = await lab().exec('host1', flannelette('doctor'), { timeoutMs: 60_000 })
+    const { stdout, exitCode } = await lab().exec('host1', flannelette('doctor'))
     expect([/#doctor-(.*)/.exec(stdout)?.[1], exitCode]).toEqual([check, 1])
     expect(stdout).toContain(' 0 warnings')
     await shell(/(?:→|->) (.*)/.exec(stdout)![1]!)
@@ -74,7 +74,7 @@ describe('on a host with pods of both families', () => {
     const directory = temporaryDirectory()
     writeFileSync(`${directory}/${program}`, '#!/bin/sh\nexit 139\n', { mode: 0o755 })
     const argv = ['env', `PATH=${directory}:${process.env.PATH}`, ...flannelette('doctor')]
-    const { stdout, exitCode } = await lab().exec('host1', argv, { timeoutMs: 60_000 })
+    const { stdout, exitCode } = await lab().exec('host1', argv)
     expect(stdout).toMatch(new RegExp(`not checked: .*${program}.*\nincomplete: `, 's'))
     expect(exitCode).toBe(1)
   })

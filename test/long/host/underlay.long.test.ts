@@ -99,7 +99,7 @@ describe.each([
     const [daemon, other] = await runDaemons([host, peer], [...flags, '--iface', 'lo'])
     await untilAnswered(host.namespace, other!.overlayAddress, LIMIT.timeout)
     const argv = flannelette('doctor', '--state-dir', host.stateDirectory, '-o', 'json')
-    const findings = async () => (await attempt(argv, where)).stdout
+    const findings = async () => (await attempt(argv, { ...where, timeoutMs: 60_000 })).stdout
     await expect.poll(() => daemon!.status?.peers, LIMIT).toHaveLength(1)
     expect.soft(await findings()).not.toMatch(/rp_filter discards|, not to eth/)
     await on(host, `route replace 203.0.113.2 nexthop via ${peer.address} nexthop via 198.51.100.2`)

@@ -79,8 +79,7 @@ describe('in a dual-stack lab', () => {
       ['', ' -s 128'].map((snap, index) => startTrace(`--lab shark -w ${files[index]}${snap} tcp`)),
     )
     const server = lab().exec('pod2.1', ['iperf3', '-s', '-1'], { timeoutMs: 90_000 })
-    const send = async () =>
-      (await lab().exec('pod1.1', ['iperf3', '-c', '10.244.2.2', '-n', '1M'], { timeoutMs: 60_000 })).exitCode
+    const send = async () => (await lab().exec('pod1.1', ['iperf3', '-c', '10.244.2.2', '-n', '1M'])).exitCode
     await expect.poll(send, { timeout: 60_000 }).toBe(0)
     await server
     const user = userWithProfile()

@@ -88,7 +88,7 @@ describe('in iptables mode', () => {
   test('cleanup removes everything that is ours, and nothing of other programs', async () => {
     const { stateDirectory, subnetFile } = hostFiles('fwipt', 'host1')
     const command = flannelette('cleanup', '--state-dir', stateDirectory, '--subnet-file', subnetFile)
-    const refused = await lab().exec('host1', [...command, '--yes'], { timeoutMs: 60_000 })
+    const refused = await lab().exec('host1', [...command, '--yes'])
     expect(refused.exitCode).toBe(1)
     expect(refused.stderr).toContain(`a daemon (pid ${lab().host('host1').daemonPid}) runs on this host`)
     await killDaemon(lab(), 'host1')
@@ -105,7 +105,7 @@ describe('in iptables mode', () => {
     expect(left).not.toContain('142')
     expect(await onHost('ip', '-br', 'link', 'show')).not.toContain('flannel')
     expect(await onHost('sh', '-c', `ls -A ${stateDirectory} ${subnetFile} 2>/dev/null || echo none`)).toBe('none\n')
-    const again = await lab().exec('host1', withEmptyRegistry([...command, '--yes']), { timeoutMs: 60_000 })
+    const again = await lab().exec('host1', withEmptyRegistry([...command, '--yes']))
     expect(again.stderr).toBe('nothing of flannelette is on this host\n')
   })
 })

@@ -16,6 +16,8 @@ import { DAEMON_FLAGS, isAboutAddedFlag } from './daemon-under-test.ts'
 const STATUS_LIMIT_MS = 15_000
 /** How long an answer to a ping may take on a busy machine. */
 const PING_WAIT_MS = 10_000
+/** Time limit of a command in a host or pod. */
+const COMMAND_LIMIT_MS = 60_000
 
 /** Sender and receiver among the pods of two hosts. */
 export const BOTH_DIRECTIONS = [
@@ -46,9 +48,10 @@ export function downAtEnd(name: string): void {
   onTestFinished(async () => void (await Lab.down(name)))
 }
 
-/** Makes pings of this lab wait longer for their answers by default. */
+/** Gives pings and commands of this lab the time that a busy machine needs, by default. */
 export function withLongWaits(lab: Lab): Lab {
-  const { ping, pingAll } = lab
+  const { exec, ping, pingAll } = lab
+  lab.exec = (name, argv, options) => exec.call(lab, name, argv, { timeoutMs: COMMAND_LIMIT_MS, ...options })
   lab.ping = (from, to, options) => ping.call(lab, from, to, { waitMs: PING_WAIT_MS, ...options })
   lab.pingAll = (options) => pingAll.call(lab, { waitMs: PING_WAIT_MS, ...options })
   return lab
@@ -70,7 +73,7 @@ export function ipOn(lab: Lab, host: string, ...args: string[]): string {
 
 /** The output of a program in a host or pod. Throws with its error text when it fails. */
 export async function outputOn(lab: Lab, member: string, ...argv: string[]): Promise<string> {
-  const { exitCode, stdout, stderr } = await lab.exec(member, argv, { timeoutMs: 60_000 })
+  const { exitCode, stdout, stderr } = await lab.exec(member, argv, { timeoutMs: COMMAND_LIMIT_MS })
   if (exitCode !== 0) throw new Error(`${argv.join(' ')}: ${stderr}`)
   return stdout
 }

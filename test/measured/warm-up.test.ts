@@ -1,7 +1,7 @@
-// --warm-up in running daemons.
+// --warm-up in running daemons. A warm-up lasts one second, which a busy machine would take from it.
 import { expect, test } from 'vitest'
-import { Lab } from '../../../src/lab/lab.ts'
-import type { LabOptions } from '../../../src/lab/plan.ts'
+import { Lab } from '../../src/lab/lab.ts'
+import type { LabOptions } from '../../src/lab/plan.ts'
 import {
   counter,
   countersOf,
@@ -11,8 +11,8 @@ import {
   logOf,
   outputOn,
   withLongWaits,
-} from '../../support/lab/lab-under-test.ts'
-import { pingedNode, replace } from '../../support/scenarios/takeover.ts'
+} from '../support/lab/lab-under-test.ts'
+import { pingedNode, replace } from '../support/scenarios/takeover.ts'
 
 async function labWith(options: Partial<LabOptions>): Promise<Lab> {
   downAtEnd('tuning')

@@ -9,6 +9,14 @@ import { flannelValue, PREFIX } from '../../support/etcd/etcd-network.ts'
 import { EtcdServer } from '../../support/etcd/etcd-server.ts'
 import { subnetsOf } from '../../support/etcd/store-harness.ts'
 
+/** Calls etcd's JSON gateway: on a busy machine a short lease could end before another etcdctl has started. */
+async function call({ url }: EtcdServer, path: string, request: object) {
+  const response = await fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) })
+  const text = await response.text()
+  expect(response.status, text).toBe(200)
+  return JSON.parse(text)
+}
+
 test('a key with an etcd lease of 3 s is reported, and then its expiry', async () => {
   const server = await EtcdServer.inTest()
   const store = openEtcdStore(etcdOptionsFor([server.url], PREFIX), {
@@ -23,13 +31,14 @@ test('a key with an etcd lease of 3 s is reported, and then its expiry', async (
     return subnetsOf(value)
   }
   expect(await next()).toEqual([])
-  const id = /lease (\w+) granted/.exec(server.ctl('lease', 'grant', '3'))![1]!
-  server.ctl('put', '--lease', id, `${PREFIX}/subnets/10.1.5.0-24`, flannelValue('1.2.3.4', '02:00:00:00:00:01'))
+  const key = btoa(`${PREFIX}/subnets/10.1.5.0-24`)
   const start = performance.now()
+  const { ID } = await call(server, 'lease/grant', { TTL: 3 })
+  await call(server, 'kv/put', { key, value: btoa(flannelValue('1.2.3.4', '02:00:00:00:00:01')), lease: ID })
   let seen = await next()
   if (Array.isArray(seen) && seen.length === 0) seen = await next() // the stream was opened meanwhile
   expect(seen).toEqual(['10.1.5.0/24'])
   expect(await next()).toEqual([])
-  expect(performance.now() - start).toBeGreaterThan(2000)
+  expect(performance.now() - start).toBeGreaterThan(3000)
   await watch.return?.()
 })

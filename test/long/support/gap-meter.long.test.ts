@@ -43,7 +43,10 @@ test('answers that arrive in a burst while ping has no CPU are not lost', async 
 test('pings that the underlay drops are lost', async () => {
   const gaps = await gapsDuring(async () => {
     await lab().fault({ kind: 'loss', percent: 100 })
+    const lost = await lab().watchLosses()
     await pause(1000)
+    // A daemon without CPU keeps the pings in its queue, away from the fault.
+    await expect.poll(async () => (await lost())['link from host1'], { timeout: 30_000 }).toBeGreaterThan(100)
     await lab().heal()
   })
   for (const { pingsLost } of gaps) expect(pingsLost).toBeGreaterThan(0)

@@ -14,7 +14,8 @@ import { traceResult } from '../../support/trace/running-trace.ts'
 import { PIPE } from '../../support/trace/traced-pair.ts'
 
 const lab = labUnderTest({ name: 'pages', hosts: 3, pods: 1, kernel: ['host3'], underlay: 'wire' })
-const ping = (from = 'pod1.1') => lab().ping(from, 'pod2.1', { waitMs: 1000 })
+const ping = (from = 'pod1.1') => lab().ping(from, 'pod2.1')
+const lostPing = () => lab().ping('pod1.1', 'pod2.1', { waitMs: 1000 })
 
 const VOLATILE = [
   /(?:[0-9a-f]{2}:){5}[0-9a-f]{2}/g,
@@ -78,12 +79,12 @@ test('the pages show what the commands print', async () => {
     diagram: await traced('--diagram text --until lost icmp', async () => {
       await ping()
       await lab().fault({ kind: 'firewall', host: 'host2' })
-      await ping()
+      await lostPing()
     }),
   }
   await lab().heal()
   await lab().fault({ kind: 'vni', host: 'host2' })
-  await ping()
+  await lostPing()
   outputs.drop = await traced('--last-drops icmp')
   for (const page of ['docs/tracing.md', 'docs/packet-walk.md']) {
     const text = readFileSync(join(ROOT, page), 'utf8')

@@ -107,9 +107,13 @@ describe('in a dual-stack lab with a kernel host', () => {
     const writers = await Promise.all(
       ['host1', 'host2'].map((host) => startTrace('-o json udp port 9', lab().namespace(host))),
     )
-    const send = () => inPod('echo >/dev/udp/10.244.2.2/9')().then(() => pause(4000))
-    const live = await inLab('-c 1 -o json udp port 9', () => whileStopped('host2', send))
-    expect(live.stderr).toContain('the daemon of host2 is stalled')
+    const trace = await startTrace('--lab journeys -c 1 -o json udp port 9')
+    await whileStopped('host2', async () => {
+      await inPod('echo >/dev/udp/10.244.2.2/9')()
+      await pause(4000)
+      await expect.poll(() => trace.output.stderr, { timeout: 30_000 }).toContain('the daemon of host2 is stalled')
+    })
+    const live = await trace.ended
     for (const [index, { child, ended, output }] of writers.entries()) {
       await expect.poll(() => output.stdout, { timeout: 30_000 }).toContain('"packet"')
       child.kill('SIGINT')

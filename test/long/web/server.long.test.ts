@@ -99,7 +99,14 @@ test('a daemon shows its node to the holder of its URL, which survives a takeove
   await ping('-fqc300')
   const packets = () => values.reduce((sum, { journeys, omitted }) => sum + journeys.length + omitted, 0)
   await expect.poll(packets, SOON).toBe(602)
-  expect((await ping('-fqc5000', '-l20')).stdout).toContain('5000 received')
+  // The kernel counts the replies: ping waits for its last ones only twice as long as for the slowest before.
+  const replies = async () => {
+    const counters = await run(['nstat', '-asz', 'IcmpInEchoReps'], { namespace: host.namespace })
+    return Number(/IcmpInEchoReps +(\d+)/.exec(counters)![1])
+  }
+  await expect.poll(replies, SOON).toBe(301)
+  await ping('-fqc5000', '-l20')
+  await expect.poll(replies, SOON).toBe(5301)
   // On a slow machine the flood stays within the budget.
   await expect.poll(() => problems.join().includes('the list has gaps') || packets() === 10_602, SOON).toBe(true)
 

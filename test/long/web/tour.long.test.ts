@@ -142,9 +142,14 @@ describe('with motion', () => {
   })
 
   test('a scene of the lease story comes to rest, and does not move with reduced motion', async () => {
-    const page = await open(`${PLAYGROUND_URL}#view=leases&step=5`)
+    const page = await open(`${PLAYGROUND_URL}#view=tour`)
+    // The page keeps the record, because the scene may be at rest before a busy machine asks.
+    await page.evaluate(
+      `started = []; addEventListener('animationstart', (event) => started.push(event.animationName))`,
+    )
+    await page.goto(`${PLAYGROUND_URL}#view=leases&step=5`)
     const animations = () => page.evaluate('document.getAnimations().length')
-    await expect.poll(animations).toBeGreaterThan(0)
+    await expect.poll(() => page.evaluate('started.join()')).toContain('lease-')
     await expect.poll(animations, { timeout: 20_000 }).toBe(0)
     await page.emulateMedia({ reducedMotion: 'reduce' })
     await page.getByRole('button', { name: 'Next', exact: true }).click()

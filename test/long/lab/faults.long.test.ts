@@ -56,7 +56,8 @@ describe('a lab with both dataplanes', () => {
     const { bitsPerSecond } = await lab().iperf('pod2.1', 'pod1.1', { seconds: 2 })
     expect(bitsPerSecond).toBeGreaterThan(0)
     expect(bitsPerSecond).toBeLessThan(6e6)
-    await pinger(lab(), 'pod2.1')('-c 200 -l 200 -s 1400 -W 2'.split(' '))
+    // Sends 200 requests at once, and ends with the first answer.
+    await pinger(lab(), 'pod2.1')('-c 1 -l 200 -s 1400 -w 30'.split(' '))
     await expect.poll(lost).toHaveProperty(['link to host2'])
   })
 
@@ -65,9 +66,11 @@ describe('a lab with both dataplanes', () => {
     const lost = await lab().watchLosses()
     await lab().ping('pod1.1', 'pod3.1', { count: 6, waitMs: 100 })
     await lab().ping('pod2.1', 'pod3.1', { count: 2, waitMs: 100 })
+    const counts = { 'link from host1': 6, 'link from host2': 2 }
+    await expect.poll(lost).toEqual(counts)
     await lab().fault(faultOf('cut host3'))
     await lab().heal('cut')
-    await expect.poll(lost).toEqual({ 'link from host1': 6, 'link from host2': 2 })
+    await expect.poll(lost).toEqual(counts)
   })
 
   test('without the store all nodes are degraded and forward', async () => {

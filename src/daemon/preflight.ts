@@ -3,20 +3,18 @@
 
 import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { systemClock } from '../base/clock.ts'
 import { FlanneletteError } from '../base/errors.ts'
 import { IP_FAMILIES } from '../base/ip-family.ts'
-import { silentLog } from '../base/log.ts'
 import { withPort } from '../base/text.ts'
 import { decodeBackend } from '../config/decode-backend.ts'
 import { parseNetworkConfig } from '../config/network-config.ts'
 import type { RunOptions } from '../config/options.ts'
 import { isInstalled } from '../host/command.ts'
-import { withDeadline } from '../model/lease/lease-store.ts'
 import type { HostChoice, StartFacts } from '../model/status/start-facts.ts'
 import { openStore } from './daemon.ts'
 import { checkOnHost } from './node/host-check.ts'
 import { listenersOf } from './observe/probe-server.ts'
+import { withStore } from './with-store.ts'
 
 /** The flags of the next start. */
 export interface StartRequest {
@@ -52,15 +50,11 @@ export async function readStartFacts(request: StartRequest, isRunning: boolean):
 }
 
 /** @throws FlanneletteError of the store */
-export async function readStoredConfig(options: RunOptions): Promise<string> {
-  const clock = systemClock()
-  const store = await openStore(options, silentLog, clock)
-  try {
-    if (store.readAssignment !== undefined) await withDeadline(clock, store.readAssignment(), store.name)
-    return await withDeadline(clock, store.readNetworkConfig(), store.name)
-  } finally {
-    await store.close()
-  }
+export function readStoredConfig(options: RunOptions): Promise<string> {
+  return withStore(options, async (store) => {
+    await store.readAssignment?.()
+    return store.readNetworkConfig()
+  })
 }
 
 /** Listens for a moment on each TCP address that the daemon would serve. */

@@ -1,18 +1,17 @@
 // Removes the node of this host: its lease from the store, then what `flannelette cleanup --state` removes.
 import { existsSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
-import { systemClock } from '../base/clock.ts'
 import { inOneLine } from '../base/errors.ts'
 import { silentLog } from '../base/log.ts'
 import { WIREGUARD_DEVICES } from '../config/backends/wireguard.ts'
 import type { RunOptions } from '../config/options.ts'
 import { programSocket } from '../config/wireguard-options.ts'
-import { openStore } from '../daemon/daemon.ts'
 import { planCleanup, runCleanup } from '../daemon/node/cleanup.ts'
+import { withStore } from '../daemon/with-store.ts'
 import { endProcesses, identify, sharesNetwork } from '../host/process.ts'
 import { instanceOf } from '../model/instances/registry.ts'
 import { holderOf, type Lease, sameHolder, subnetsInWords } from '../model/lease/lease.ts'
-import { type LeaseStore, withDeadline } from '../model/lease/lease-store.ts'
+import type { LeaseStore } from '../model/lease/lease-store.ts'
 import { StateDirectory } from '../model/state/state-directory.ts'
 import { removeEmptyBuiltIns } from './netfilter.ts'
 import type { Report } from './report.ts'
@@ -22,17 +21,6 @@ const STORE_LIMIT_MS = 8000
 const STOP_LIMIT_MS = 10_000
 /** wireguard-go removes its socket a moment after its device is gone. */
 const SOCKET_LIMIT_MS = 2000
-
-/** @throws FlanneletteError of the store */
-async function withStore<T>(options: RunOptions, use: (store: LeaseStore) => Promise<T>): Promise<T> {
-  const clock = systemClock()
-  const store = await openStore(options, silentLog, clock)
-  try {
-    return await withDeadline(clock, use(store), store.name, STORE_LIMIT_MS)
-  } finally {
-    await store.close()
-  }
-}
 
 /** Resolves with the other nodes that have a lease; while the store is away, as the daemon last knew them. */
 export async function otherNodes(options: RunOptions): Promise<string[]> {
@@ -46,7 +34,7 @@ export async function otherNodes(options: RunOptions): Promise<string[]> {
     }
     return []
   }
-  const leases = await withStore(options, firstSnapshot).catch(() => state.readLeases())
+  const leases = await withStore(options, firstSnapshot, STORE_LIMIT_MS).catch(() => state.readLeases())
   done.abort()
   return leases.filter((lease) => own === undefined || !sameHolder(lease, own)).map(holderOf)
 }
@@ -90,10 +78,11 @@ async function waitForSocketsToGo(directory: string): Promise<void> {
 async function releaseLease(options: RunOptions, changed: Report['changed']): Promise<void> {
   const own = new StateDirectory(options.stateDirectory, silentLog).readLease()?.lease
   if (own === undefined) return
-  await withStore(options, async (store) => {
+  const release = async (store: LeaseStore): Promise<void> => {
     const stored = await store.read(own)
     if (stored === null || !sameHolder(stored, own)) return
     await store.release(stored)
     changed(`released the lease of ${subnetsInWords(own)}`)
-  })
+  }
+  await withStore(options, release, STORE_LIMIT_MS)
 }

@@ -1,6 +1,5 @@
 // The backend ipip on the userspace dataplane: the life of a node, paths, tools, workers and takeover.
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { pingArguments, pingsIn } from '../../support/lab/answered.ts'
 import { askDoctor, askInHost, askPing } from '../../support/lab/ask-in-host.ts'
 import {
   daemonArguments,
@@ -26,7 +25,7 @@ import {
 } from '../../support/lab/lab-under-test.ts'
 import { expectTransfer } from '../../support/lab/transfer.ts'
 import { testNodeLife } from '../../support/scenarios/node-life.ts'
-import { pings, routeOf } from '../../support/scenarios/path-mtu.ts'
+import { expectAnswered, pings, routeOf } from '../../support/scenarios/path-mtu.ts'
 import { pingedNode, replace } from '../../support/scenarios/takeover.ts'
 
 const IPIP = { Backend: { Type: 'ipip' } }
@@ -42,15 +41,10 @@ describe('two hosts with two workers each', () => {
   const NAME = 'ipiptools'
   const lab = labUnderTest({ name: NAME, backend: 'ipip', hosts: 2, pods: 1, daemonArguments: ['--workers', '2'] })
   const why = async (...words: string[]) => (await askInHost(lab(), 'host1', 'why', ...words)).json
-  const expectFullSizeAnswered = async (df: 'do' | 'dont') => {
-    const output = await outputOn(lab(), 'pod1.1', ...pingArguments(POD2, 3, ['-M', df, '-s', String(1480 - 28)]))
-    expect(pingsIn(output, 3).lost).toEqual([])
-    expect(output).not.toMatch(/duplicates|corrupted|errors/)
-  }
 
   test('deliver each packet once', async () => {
     for (const [from, to] of BOTH_DIRECTIONS) await expectTransfer(lab().endpoint(from), lab().endpoint(to), 10)
-    await expectFullSizeAnswered('do')
+    await expectAnswered(lab(), 'pod1.1', 'pod2.1', 1480, 'do')
   })
 
   test('doctor, ping, why and status find nothing wrong, and name the protocol', async () => {
@@ -94,7 +88,7 @@ describe('two hosts with two workers each', () => {
   test('over a router with a smaller MTU pods are told the limit, and packets without DF are fragmented', async () => {
     const router = await LabRouter.between(lab())
     router.setMtu(1400)
-    await expectFullSizeAnswered('dont')
+    await expectAnswered(lab(), 'pod1.1', 'pod2.1', 1480, 'dont')
     const withDf = () => pings(lab(), 'pod1.1', 'pod2.1', 1480, 'do')
     await expect.poll(withDf, { timeout: 20_000 }).toMatch(/mtu ?= ?1380\b/)
     expect(await routeOf(lab(), 'pod1.1', 'pod2.1')).toMatch(/\bmtu 1380\b/)

@@ -1,9 +1,9 @@
 // DF set on tunnel packets and a router with a smaller MTU: tests that are too slow for the short suite.
 import { expect, test } from 'vitest'
-import { echo } from '../../../src/host/echo.ts'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { BOTH_DIRECTIONS, counter, eventually } from '../../support/lab/lab-under-test.ts'
 import {
+  expectAnswered,
   FORGOTTEN_WITHIN_MS,
   limitedPath,
   OVERLAY_MTU,
@@ -29,9 +29,7 @@ test('a path MTU below the minimum that hosts must support is ignored: packets a
   const [ignored = 0, raised = 0] = ['ignored', 'raised'].map((what) => counter(lab(), 'host1', `path-mtu.${what}`))
   router().setMtu(600)
   for (const [from, to] of BOTH_DIRECTIONS) await pings(lab(), from, to, OVERLAY_MTU, 'do')
-  const fullSize = { count: 3, packetBytes: OVERLAY_MTU, dontFragment: true, waitMs: 10_000 }
-  const fragmented = await echo(lab().endpoint('pod2.1').address, fullSize, { namespace: lab().namespace('pod1.1') })
-  expect(fragmented).toMatchObject({ received: 3, tooBig: null })
+  await expectAnswered(lab(), 'pod1.1', 'pod2.1', OVERLAY_MTU, 'do')
   await eventually(() => expect(counter(lab(), 'host1', 'path-mtu.ignored')).toBe(ignored + 1))
   expect(pathMtu()).toBeNull()
   await reset()

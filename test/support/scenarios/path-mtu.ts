@@ -2,8 +2,9 @@
 // its full MTU again, and no host remembers a smaller one.
 import { beforeAll, beforeEach, expect } from 'vitest'
 import type { Lab } from '../../../src/lab/lab.ts'
+import { pingArguments, pingsIn } from '../lab/answered.ts'
 import { LabRouter } from '../lab/lab-router.ts'
-import { eventually, labUnderTest, statusOf } from '../lab/lab-under-test.ts'
+import { eventually, labUnderTest, outputOn, statusOf } from '../lab/lab-under-test.ts'
 import { startTransfer } from '../lab/transfer.ts'
 
 export const ROUTER_MTU = 1400
@@ -42,11 +43,19 @@ export function limitedPath(name: string): LimitedPath {
   return { lab, router: () => router, pathMtu, reset }
 }
 
-/** The output of pings whose whole packets have so many bytes. */
+/** The output of pings whose whole packets have so many bytes. It may lack a late last answer. */
 export async function pings(lab: Lab, from: string, to: string, bytes: number, df: 'do' | 'dont', count = 3) {
   const options = ['-n', '-c', String(count), '-i', '0.2', '-W', '5', '-M', df, '-s', String(bytes - 28)]
   const { stdout, stderr } = await lab.exec(from, ['ping', ...options, lab.endpoint(to).address])
   return stdout + stderr
+}
+
+/** Three pings whose whole packets have so many bytes each get one answer, however late, and no error. */
+export async function expectAnswered(lab: Lab, from: string, to: string, bytes: number, df: 'do' | 'dont') {
+  const ping = pingArguments(lab.endpoint(to).address, 3, ['-M', df, '-s', String(bytes - 28)])
+  const output = await outputOn(lab, from, ...ping)
+  expect(pingsIn(output, 3).lost).toEqual([])
+  expect(output).not.toMatch(/duplicates|corrupted|errors/)
 }
 
 /** The route from a pod to another, with the MTU that the pod's kernel has learnt. */

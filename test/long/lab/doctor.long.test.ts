@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { askDoctor, askPing } from '../../support/lab/ask-in-host.ts'
 import { flannelette } from '../../support/lab/daemon-under-test.ts'
-import { labUnderTest, outputOn } from '../../support/lab/lab-under-test.ts'
+import { dropInput, labUnderTest } from '../../support/lab/lab-under-test.ts'
 
 const lab = labUnderTest({ name: 'doctorlong', hosts: 2, pods: 1, kernel: ['host2'] })
 const ping = (host: string, node: string, ...args: string[]) => askPing(lab(), host, node, ...args)
@@ -26,12 +26,11 @@ describe('ping', () => {
   test('lost packets are counted, and fail no step', async () => {
     // The second of every four requests: random loss may spare a whole series, and a lost last request is sent again.
     const { underlayAddress } = lab().host('host2')
-    const drops = [underlayAddress, '10.244.2.0'].map(
-      (address) => `ip daddr ${address} icmp type echo-request numgen inc mod 4 == 1 drop;`,
+    const requests = [underlayAddress, '10.244.2.0'].map(
+      (address) => `ip daddr ${address} icmp type echo-request numgen inc mod 4 == 1`,
     )
-    const chain = `type filter hook input priority 0; ${drops.join(' ')}`
-    await outputOn(lab(), 'host2', 'nft', `table ip lossy { chain one { ${chain} }; }`)
-    onTestFinished(async () => void (await outputOn(lab(), 'host2', 'nft', 'delete table ip lossy')))
+    const restore = await dropInput(lab(), 'host2', ...requests)
+    onTestFinished(async () => void (await restore()))
     const { exitCode, steps } = await ping('host1', 'host2', '-c', '20')
     const lossy = {
       verdict: 'warning',

@@ -199,13 +199,9 @@ export async function setStrictReversePathFilter(lab: Lab, host: string): Promis
   await outputOn(lab, host, 'sh', '-c', 'for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 1 >$f; done')
 }
 
-/** Drops the packets to a host that match an expression of nft. Resolves with a function that removes the rule. */
-export async function dropInput(lab: Lab, host: string, match: string): Promise<() => Promise<unknown>> {
-  await outputOn(
-    lab,
-    host,
-    'nft',
-    `table inet block { chain in { type filter hook input priority 0; ${match} drop; }; }`,
-  )
+/** Drops the packets to a host that match any of the nft expressions. Resolves with a function that ends it. */
+export async function dropInput(lab: Lab, host: string, ...matches: string[]): Promise<() => Promise<unknown>> {
+  const rules = matches.map((match) => `${match} drop;`).join(' ')
+  await outputOn(lab, host, 'nft', `table inet block { chain in { type filter hook input priority 0; ${rules} }; }`)
   return () => outputOn(lab, host, 'nft', 'delete table inet block')
 }

@@ -46,7 +46,7 @@ test('pings that the underlay drops are lost', async () => {
     const lost = await lab().watchLosses()
     await pause(1000)
     // A daemon without CPU keeps the pings in its queue, away from the fault.
-    await expect.poll(async () => (await lost())['link from host1'], { timeout: 30_000 }).toBeGreaterThan(100)
+    await expect.poll(async () => (await lost())['link from host1']).toBeGreaterThan(100)
     await lab().heal()
   })
   for (const { pingsLost } of gaps) expect(pingsLost).toBeGreaterThan(0)

@@ -111,11 +111,11 @@ describe('in a dual-stack lab with a kernel host', () => {
     await whileStopped('host2', async () => {
       await inPod('echo >/dev/udp/10.244.2.2/9')()
       await pause(4000)
-      await expect.poll(() => trace.output.stderr, { timeout: 30_000 }).toContain('the daemon of host2 is stalled')
+      await expect.poll(() => trace.output.stderr).toContain('the daemon of host2 is stalled')
     })
     const live = await trace.ended
     for (const [index, { child, ended, output }] of writers.entries()) {
-      await expect.poll(() => output.stdout, { timeout: 30_000 }).toContain('"packet"')
+      await expect.poll(() => output.stdout).toContain('"packet"')
       child.kill('SIGINT')
       writeFileSync(`${directory}/${index}`, (await ended).stdout)
     }

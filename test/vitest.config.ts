@@ -1,5 +1,4 @@
-// How Vitest finds and runs the tests. `npm test` runs the projects unit, isolated and netns, `npm run test:all` the others
-// as well: measured (first, while the machine is at its quietest), slow, cluster, uml, k8s, compat and long.
+// How Vitest finds and runs the tests. support/tiers.mjs says which projects each npm script runs.
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type TestUserConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
@@ -12,7 +11,8 @@ const K8S = 'test/k8s/**/*.test.ts'
 const CLUSTER = 'test/cluster/**/*.test.ts'
 const MEASURED = 'test/measured/**/*.test.ts'
 const COMPAT = 'test/compat/**/*.test.ts'
-const NOT_UNIT = [NETNS, UML, K8S, CLUSTER, COMPAT, MEASURED, ...LONG]
+const FUZZ = 'test/fuzz/**/*.test.ts'
+const NOT_UNIT = [NETNS, UML, K8S, CLUSTER, COMPAT, MEASURED, FUZZ, ...LONG]
 
 /** A file cannot share its process if it replaces modules or timers, or measures memory. */
 const NEEDS_OWN_PROCESS = /\b(vi\.(mock|doMock|resetModules|useFakeTimers)|memoryUsage)\(/
@@ -29,6 +29,9 @@ const POOL = { maxWorkers: 4, expect: { poll: { timeout: 60_000 } }, sequence: {
 /** Tests in network namespaces mostly wait, so three files share two cores. Their pool follows `measured`. */
 const NAMESPACES = { maxWorkers: 3, testTimeout: 180_000, hookTimeout: 180_000, sequence: { groupOrder: 3 } }
 
+const SETUP = 'test/support/equal-bytes.ts'
+const UNIT_SETUP = [SETUP, 'test/support/seed-properties.ts']
+
 /** In the order in which they run. The time limits catch hangs: a busy machine alone never reaches them. */
 const PROJECTS: Record<string, TestUserConfig> = {
   // Needs no privilege. Files share their process, whose start would take longer than most of them do.
@@ -37,9 +40,10 @@ const PROJECTS: Record<string, TestUserConfig> = {
     exclude: [...NOT_UNIT, ...ISOLATED],
     maxWorkers: 2,
     isolate: false,
+    setupFiles: UNIT_SETUP,
   },
   // Unit tests with a process for each file.
-  isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2 },
+  isolated: { include: ISOLATED, exclude: NOT_UNIT, maxWorkers: 2, setupFiles: UNIT_SETUP },
   // What a busy machine would disturb: counts of garbage collections, wake-ups and lost packets, and an emulated guest.
   measured: { include: [MEASURED], maxWorkers: 1, testTimeout: 1_200_000, hookTimeout: 120_000 },
   // Real devices and kernel peers in network namespaces.
@@ -54,14 +58,21 @@ const PROJECTS: Record<string, TestUserConfig> = {
   k8s: { ...POOL, include: [K8S], testTimeout: 600_000, hookTimeout: 300_000 },
   // Against builds of the released commits.
   compat: { ...POOL, include: [COMPAT], testTimeout: 600_000, hookTimeout: 300_000 },
-  // Minutes each: gigabytes, millions of packets, outages, whole matrices.
+  // Up to minutes each: outages, browsers, packages, labs for pairs of settings.
   long: { ...POOL, include: LONG, testTimeout: 1_200_000, hookTimeout: 300_000 },
+  // Millions of random inputs, and gigabytes. Each file has a short form in another project.
+  fuzz: { include: [FUZZ], maxWorkers: 2, testTimeout: 3_600_000, hookTimeout: 300_000 },
   // Writes the pictures and output of the docs. Only `npm run picture` runs it.
   pictures: { include: ['test/pictures/*.ts'], maxWorkers: 1, testTimeout: 120_000, hookTimeout: 60_000 },
 }
 
 /** What a test polls for comes within milliseconds; a busy machine may take seconds. */
-const DEFAULTS = { testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 10_000 } } }
+const DEFAULTS = {
+  testTimeout: 120_000,
+  hookTimeout: 120_000,
+  expect: { poll: { timeout: 10_000 } },
+  setupFiles: [SETUP],
+}
 
 /** Files that take ten minutes or so. One that started late would run on alone at the end. */
 const LONGEST = /\/(reference-\w+|alerts|interop|explain-fuzz)\.long\.test\.ts$/
@@ -83,7 +94,7 @@ export default defineConfig({
   test: {
     sequence: { sequencer: FailuresEarly },
     projects: Object.entries(PROJECTS).map(([name, project], groupOrder) => ({
-      test: { ...DEFAULTS, sequence: { groupOrder }, ...project, name, setupFiles: 'test/support/equal-bytes.ts' },
+      test: { ...DEFAULTS, sequence: { groupOrder }, ...project, name },
     })),
   },
 })

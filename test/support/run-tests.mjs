@@ -1,7 +1,8 @@
 // `npm test`: runs Vitest and ends with the line `N passed, N failed, N skipped`.
 //
-//   node test/support/run-tests.mjs [--all | --project NAME…] [--root DIR] [--minutes N] [FILTER…]
+//   node test/support/run-tests.mjs [--tier NAME] [--project NAME…] [--seed N] [--root DIR] [--minutes N] [FILTER…]
 //
+// A tier of tiers.mjs gives the defaults of the other arguments.
 // `--root` runs the *.test.mjs of another folder with Vitest's globals: test/long/support/test-runner.long.test.ts tests this
 // file so.
 //
@@ -10,21 +11,23 @@
 // remove are found at the end and fail the run. All of them end with the first process of the namespace, also when the
 // time limit is reached. Plain JavaScript: no build is needed to run it.
 import { spawn, spawnSync } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startVitest } from 'vitest/node'
+import { TIERS, UNIT } from './tiers.mjs'
 
 const SELF = fileURLToPath(import.meta.url)
 const CONFIG = fileURLToPath(new URL('../vitest.config.ts', import.meta.url))
 const SWEEP = fileURLToPath(new URL('cluster/sweep.sh', import.meta.url))
 const INSIDE = 'FLANNELETTE_TEST_RUN'
-/** The projects that need no privilege. */
-const UNIT = ['unit', 'isolated']
+const MAX_SEED = 999_999_999
 /** Programs of the run itself, as seen at its end; every other process that still runs was started by a test. */
 const OWN = new Set([1, process.pid])
 
 const options = parse(process.argv.slice(2))
+if (options.seed !== undefined) process.env.FLANNELETTE_TEST_SEED = options.seed
 const done = process.env[INSIDE] === undefined ? await outside() : await inside()
 process.exit(done)
 
@@ -33,21 +36,33 @@ function parse(argv) {
     args: argv,
     allowPositionals: true,
     options: {
-      all: { type: 'boolean', default: false },
+      tier: { type: 'string', default: 'test' },
+      seed: { type: 'string' },
       project: { type: 'string', multiple: true },
       root: { type: 'string' },
       minutes: { type: 'string' },
     },
   })
-  const usual = values.all
-    ? [...UNIT, 'measured', 'netns', 'slow', 'uml', 'k8s', 'cluster', 'compat', 'long']
-    : [...UNIT, 'netns']
-  return {
-    filters: positionals,
-    root: values.root,
-    minutes: Number(values.minutes ?? (values.all ? 180 : 10)),
-    projects: values.project ?? usual,
+  if (!Object.hasOwn(TIERS, values.tier)) refuse(`--tier must be one of ${Object.keys(TIERS).join(', ')}`)
+  const tier = TIERS[values.tier]
+  // The run in the namespaces finds the fresh seed in its environment.
+  let seed = values.seed ?? process.env.FLANNELETTE_TEST_SEED
+  if (seed === undefined && tier.hasFreshSeed) seed = String(randomInt(MAX_SEED))
+  if (seed !== undefined && !(/^\d+$/.test(seed) && Number(seed) <= MAX_SEED)) {
+    refuse(`the seed must be a whole number from 0 to ${MAX_SEED}`)
   }
+  return {
+    filters: positionals.length > 0 ? positionals : (tier.filters ?? []),
+    root: values.root,
+    minutes: Number(values.minutes ?? tier.minutes),
+    projects: values.project ?? tier.projects,
+    seed,
+  }
+}
+
+function refuse(message) {
+  console.error(message)
+  process.exit(2)
 }
 
 /** Starts this file again in new namespaces, enforces the time limit, and returns the exit code. */
@@ -93,6 +108,7 @@ async function outside() {
 
 /** Runs the tests in this process and prints the results. */
 async function inside({ leftOut = [] } = {}) {
+  printSeed()
   const before = { namespaces: namespaces(), processes: new Set(processes().map(({ pid }) => pid)) }
   const reporter = {
     onTestCaseResult: printFailure,
@@ -110,7 +126,12 @@ async function inside({ leftOut = [] } = {}) {
   const outcome = countTests(vitest)
   await vitest.close()
   if (process.env[INSIDE] !== undefined) outcome.failures.push(...leftovers(before))
+  printSeed()
   return report(outcome, leftOut)
+}
+
+function printSeed() {
+  if (options.seed !== undefined) console.log(`seed ${options.seed}; add --seed ${options.seed} to repeat this run`)
 }
 
 /** Vitest prints the causes at the end, which may be an hour later, and never in a run that is stopped. */

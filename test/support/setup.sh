@@ -1,11 +1,17 @@
 #!/usr/bin/env bash
-# Makes a fresh Debian ready: Debian packages, npm packages, build. First step of `npm run demo` (mode demo), of
-# `npm test` and `npm run bench` (mode test), of `npm run test:uml` (mode uml: as test, and insists on user-mode
-# Linux), of `npm run test:package` (mode package: as test, with clean Debian roots) and of `npm run test:all` (mode
-# all: as package, with the large packages that only long tests need). `npm run picture` uses mode pictures,
-# `npm run test:k8s` mode k8s: as test, with Kubernetes and Helm from conda-forge, `npm run test:compat` mode compat: as
-# test, with builds of the released commits, `npm run test:cluster` mode cluster: as both, with a container runtime and images.
-# Mode demo also works without root: it then names the missing Debian packages.
+# Makes a fresh Debian ready: Debian packages, npm packages, build. Each npm script that runs the product starts with it.
+#
+#   demo       what a lab needs. Without root it names the missing Debian packages
+#   test       what `npm test` and the benchmarks need. All further modes include this
+#   uml        insists on user-mode Linux
+#   k8s        Kubernetes and Helm from conda-forge
+#   compat     builds of the released commits, and what k8s has
+#   cluster    a container runtime and images, and what compat has
+#   package    clean Debian roots
+#   ci         one clean Debian root, and what compat has
+#   pictures   a browser with fonts
+#   all        everything, with the large packages that only long tests need
+#
 # Depends on nothing but bash, coreutils and Node; quick when nothing is lacking.
 set -euo pipefail
 
@@ -180,8 +186,7 @@ make_root() { # folder in the cache, suite, options of mmdebstrap…; the packag
   mv -T "$root.$$" "$root"
 }
 
-make_clean_roots() {
-  make_root bookworm bookworm
+make_podman_roots() {
   for suite in bookworm trixie; do make_root "$suite-podman" "$suite" --include="$CONTAINER_HOST_PACKAGES"; done
 }
 
@@ -238,9 +243,10 @@ case $MODE in
   cluster) commands="$TEST_COMMANDS $CLUSTER_COMMANDS" ;;
   package) commands="$TEST_COMMANDS $PACKAGE_COMMANDS" ;;
   compat) commands="$TEST_COMMANDS git:git chromium:chromium" ;;
+  ci) commands="$TEST_COMMANDS $PACKAGE_COMMANDS git:git $BROWSER_COMMANDS" ;;
   pictures) commands="$TEST_COMMANDS $BROWSER_COMMANDS pngquant:pngquant" ;;
   all) commands="$TEST_COMMANDS $PACKAGE_COMMANDS $K8S_COMMANDS $CLUSTER_COMMANDS $LONG_COMMANDS" ;;
-  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | cluster | compat | package | pictures | all' ;;
+  *) fail "unknown mode '$MODE'" 'use: setup.sh demo | test | uml | k8s | cluster | compat | package | ci | pictures | all' ;;
 esac
 if [ "$(uname -m)" = "$UML_MACHINE" ]; then
   [ "$MODE" = demo ] || commands="$commands $UML_COMMANDS"
@@ -256,11 +262,12 @@ flock 9
 if is_root; then install_packages $commands; else name_packages; fi
 install_modules
 [ "$MODE" = demo ] || try_raw_socket
-case $MODE in package | all) make_clean_roots ;; esac
+case $MODE in package | ci | all) make_root bookworm bookworm ;; esac
+case $MODE in package | all) make_podman_roots ;; esac
 case $MODE in package | all) cache_dependencies ;; esac
-case $MODE in compat | cluster | all) bash test/support/compat/build-releases.sh ;; esac
+case $MODE in compat | ci | cluster | all) bash test/support/compat/build-releases.sh ;; esac
 # shellcheck disable=SC2086 — the list is split on purpose
-case $MODE in k8s | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
+case $MODE in k8s | compat | ci | cluster | all) install_from_conda kubernetes kubelet $KUBERNETES ;; esac
 case $MODE in cluster | all) [ ! -x "$CACHE/kubernetes/bin/kubelet" ] || build_images ;; esac
 if [ "$MODE" = all ]; then
   [ "$(uname -m)" != "$UML_MACHINE" ] || bash test/support/qemu/cloud-kernel.sh </dev/null ||

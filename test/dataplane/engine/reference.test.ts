@@ -1,9 +1,9 @@
 // The engine against the reference engine: mutated packets of both families, both directions, both encapsulations. The
-// long form is test/long/dataplane/reference-*.long.test.ts.
+// long form is test/fuzz/reference-*.test.ts.
 import { describe, expect, test } from 'vitest'
 import { compareEngines } from '../../support/reference/random-load.ts'
+import { SEED } from '../../support/seed.ts'
 
-const SEED = Number(process.env.FLANNELETTE_TEST_SEED ?? 30)
 /** Each direction, for each encapsulation: 100,000 in all. */
 const FRAMES = 25_000
 

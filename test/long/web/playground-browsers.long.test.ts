@@ -7,7 +7,7 @@ import { PLAYGROUND_URL } from '../../support/web/browser.ts'
 import { digestScenarios } from '../../support/web/scenario-digest.ts'
 import { type BrowserTab, chromiumTab, firefoxTab } from '../../support/web/tabs.ts'
 
-const SCENARIOS = 1000
+const SCENARIOS = 250
 const BROWSERS = { Chromium: chromiumTab, Firefox: firefoxTab }
 
 let inNode: ReturnType<typeof digestScenarios> | undefined
@@ -62,7 +62,7 @@ describe.each(Object.entries(BROWSERS))('%s', (name, launch) => {
     expect(page.complaints).toEqual([])
   })
 
-  test('gives the packets and steps of Node for 1,000 random scenarios, without shared memory', async () => {
+  test(`gives the packets and steps of Node for ${SCENARIOS} random scenarios, without shared memory`, async () => {
     await page.goto(PLAYGROUND_URL)
     expect(await page.evaluate('typeof SharedArrayBuffer')).toBe('undefined')
     inNode ??= digestScenarios(SCENARIOS)

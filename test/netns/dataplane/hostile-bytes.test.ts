@@ -17,11 +17,10 @@ import {
   statusOf,
   warningsOf,
 } from '../../support/lab/lab-under-test.ts'
+import { SEED } from '../../support/seed.ts'
 import { seededRandom } from '../../support/wire/seeded-random.ts'
 import { vxlanFrame } from '../../support/wire/vxlan-frame.ts'
 
-const SEED = Number(process.env.FLANNELETTE_TEST_SEED ?? 20)
-console.log(`hostile bytes from seed ${SEED}`)
 /** An address without a lease. */
 const UNKNOWN = '192.168.56.99'
 const PORT = 8472

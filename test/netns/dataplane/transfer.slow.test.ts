@@ -1,5 +1,5 @@
 // TCP transfers between pods, compared by digest: without faults, over an underlay that loses and repeats packets, and
-// while a daemon is killed, also with an unreadable store. test/long has the same at full size.
+// while a daemon is killed, also with an unreadable store. test/fuzz has the same at full size.
 import { describeTransfers } from '../../support/scenarios/transfers-under-faults.ts'
 
 describeTransfers({ mebibytes: 64 })

@@ -1,6 +1,7 @@
 // Underlays with faults over which a byte stream must arrive whole, for the short and the long suite.
 import { describe, expect, test } from 'vitest'
 import type { Faults } from '../engine/fault-injector.ts'
+import { SEED } from '../seed.ts'
 import { transfer } from './stream-transfer.ts'
 
 /** `loses`: segments get lost, so that the sender must repeat them. */
@@ -14,7 +15,7 @@ const FAULTY_UNDERLAYS: readonly { readonly name: string; readonly faults: Fault
 export function describeFaultyUnderlays(size: string, bytes: number): void {
   describe(size, () => {
     test.each(FAULTY_UNDERLAYS)('arrive whole over an underlay with $name', ({ faults, loses }) => {
-      const { sent, received, repeated, duplicates, writes, b } = transfer({ bytes, faults, seed: 20_240_607 })
+      const { sent, received, repeated, duplicates, writes, b } = transfer({ bytes, faults, seed: SEED })
       expect(received).toBe(sent)
       expect(repeated > 0).toBe(loses)
       expect(duplicates > 0).toBe((faults.duplicate ?? 0) > 0)

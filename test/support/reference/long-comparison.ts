@@ -1,5 +1,5 @@
 // The long form of the comparison with the reference engine: ten million mutated frames each way in all, half of them for
-// either encapsulation, in parts with separate seeds (`FLANNELETTE_TEST_SEED` changes them).
+// either encapsulation, in parts with separate seeds.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
 import { expect, test } from 'vitest'
 import type { EncapsulationName } from '../engine/engine-pair.ts'
+import { SEED } from '../seed.ts'
 
-const SEED = Number(process.env.FLANNELETTE_TEST_SEED ?? 40)
 const PARTS = 5
 const FRAMES = 1_000_000
 

@@ -1,7 +1,7 @@
 // A capture file of a size that no process should hold in memory.
 import { beforeEach, test } from 'vitest'
-import { needCaptureTools } from '../../support/trace/capture-tools.ts'
-import { expectLargeCapture } from '../../support/trace/large-capture.ts'
+import { needCaptureTools } from '../support/trace/capture-tools.ts'
+import { expectLargeCapture } from '../support/trace/large-capture.ts'
 
 beforeEach(needCaptureTools)
 

@@ -1,9 +1,6 @@
-// `explain` on hostile input.
+// `explain` ends on large inputs that repeat one piece of its syntax.
 import { expect, test } from 'vitest'
 import { runMain } from '../../support/commands/command-line.ts'
-import { fuzzExplain } from '../../support/trace/explain-fuzz.ts'
-
-test('explains or refuses 1,000,000 random and mutated inputs', () => fuzzExplain(1_000_000, 2))
 
 test.each([' ', '\n', '"', '\\', '\\"', '[', '/*', '0', '00 ', '0000: ', '0000: 00\n*\n', 'A', 'Ag', '\x1b[', '8100'])(
   'ends on a megabyte of %j',

@@ -1,4 +1,4 @@
 // Ten million mutated frames: the engine and the reference engine agree on every packet, drop and count (vxlan).
-import { compareAtLength } from '../../support/reference/long-comparison.ts'
+import { compareAtLength } from '../support/reference/long-comparison.ts'
 
 await compareAtLength('vxlan')

@@ -1,0 +1,25 @@
+// What each npm script runs: projects of test/vitest.config.ts, and of these only the files that match a filter, if the tier
+// has filters. A run is stopped after its minutes.
+
+/** The projects that need no privilege. */
+export const UNIT = ['unit', 'isolated']
+
+export const TIERS = {
+  // `npm test`. It has a test of every guard whose failure would harm a user.
+  test: { projects: [...UNIT, 'netns'], minutes: 10 },
+  // `npm run test:ci`: what .ci/run adds to `npm test`.
+  ci: {
+    projects: ['slow', 'compat', 'long'],
+    filters: [
+      '.slow.test.ts',
+      'test/compat/',
+      'test/long/web/server.long.test.ts',
+      'test/long/package/install.long.test.ts',
+    ],
+    minutes: 20,
+  },
+  // `npm run test:all`. The limit only catches a hang, and leaves room for a slow machine.
+  all: { projects: [...UNIT, 'measured', 'netns', 'slow', 'uml', 'k8s', 'cluster', 'compat', 'long'], minutes: 100 },
+  // `npm run test:fuzz`: the randomised tests of `npm test`, and their long forms.
+  fuzz: { projects: [...UNIT, 'netns', 'fuzz'], minutes: 120, hasFreshSeed: true },
+}

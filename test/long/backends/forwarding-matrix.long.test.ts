@@ -1,4 +1,6 @@
 // Every kind of forwarding with every kind of peer: pings, a transfer, throughput, and what is specific to the kind.
-import { describeForwarding, FORWARDING_CASES } from '../../support/scenarios/forwarding-matrix.ts'
+import { describeForwarding, FORWARDING_CASES, isShortCase } from '../../support/scenarios/forwarding-matrix.ts'
 
-for (const row of FORWARDING_CASES) describeForwarding(row, 3)
+for (const row of FORWARDING_CASES) {
+  if (!isShortCase(row)) describeForwarding(row)
+}

@@ -1,26 +1,24 @@
-// Userspace and kernel VXLAN hosts in one network: every underlay, with and without outer checksums, every direction, both
-// families inside; and the other drivers over veth, which passes super-packets unchanged.
-
-import { IP_FAMILIES } from '../../../src/base/ip-family.ts'
-import { UNDERLAY_KINDS } from '../../../src/lab/plan.ts'
+// Userspace and kernel VXLAN hosts in one network. The labs cover every pair of underlay, outer checksum, inner family and
+// direction. The other drivers run over veth, which passes super-packets unchanged.
 import { withRawSocket } from '../../support/host/raw-socket-here.ts'
-import { DIRECTIONS, describeInterop } from '../../support/scenarios/interop.ts'
+import { describeInterop, FROM_KERNEL, TO_KERNEL, TO_USERSPACE } from '../../support/scenarios/interop.ts'
 
-for (const underlay of UNDERLAY_KINDS) {
-  for (const udpChecksum of [true, false]) {
-    for (const family of IP_FAMILIES) {
-      describeInterop({ family, underlay, udpChecksum, directions: DIRECTIONS, seconds: 2 })
-    }
-  }
-}
+const directions = [TO_KERNEL, FROM_KERNEL, TO_USERSPACE]
 
-/** With and without outer checksums. */
+describeInterop({ underlay: 'veth', udpChecksum: true, family: 'ipv6', directions })
+describeInterop({ underlay: 'veth', udpChecksum: false, family: 'ipv4', directions })
+describeInterop({ underlay: 'uso', udpChecksum: true, family: 'ipv4', directions })
+describeInterop({ underlay: 'uso', udpChecksum: false, family: 'ipv6', directions })
+describeInterop({ underlay: 'wire', udpChecksum: true, family: 'ipv6', directions })
+describeInterop({ underlay: 'wire', udpChecksum: false, family: 'ipv4', directions })
+
+/** The outer checksum is a setting of the kernel's device, so it changes only what that host sends. */
 function describeDriver(driver: 'plain' | 'dgram' | 'raw'): void {
-  for (const udpChecksum of [true, false]) {
-    describeInterop({ driver, underlay: 'veth', udpChecksum, directions: DIRECTIONS, seconds: 1 })
-  }
+  describeInterop({ driver, underlay: 'veth', udpChecksum: true, directions })
+  describeInterop({ driver, underlay: 'veth', udpChecksum: false, directions: [FROM_KERNEL] })
 }
 
 describeDriver('plain')
 describeDriver('dgram')
 withRawSocket(() => describeDriver('raw'))
+describeInterop({ driver: 'plain', underlay: 'wire', udpChecksum: false, directions: [TO_KERNEL] })

@@ -1,23 +1,11 @@
-// The drivers besides `offload` in a network with kernel VXLAN hosts, and what a daemon reports about its driver and the
-// kernel's offloads.
+// What a daemon reports about its driver and the kernel's offloads.
 import { describe, expect, test } from 'vitest'
-import { skipWithoutRawSocket, withRawSocket } from '../../support/host/raw-socket-here.ts'
+import { skipWithoutRawSocket } from '../../support/host/raw-socket-here.ts'
 import { type RunningDaemon, readyDaemon, twoHosts } from '../../support/lab/daemon-under-test.ts'
 import { eventually } from '../../support/lab/lab-under-test.ts'
-import { DIRECTIONS, describeInterop } from '../../support/scenarios/interop.ts'
 
-const [toKernel, fromKernel] = DIRECTIONS
 /** A stop must take at most 1.5 s; the limit is three times that. */
 const STOP_LIMIT_MS = 3 * 1500
-
-// Some rows of the matrix of every driver, which test/long tests.
-describeInterop({ driver: 'plain', underlay: 'wire', udpChecksum: false, directions: [toKernel], seconds: 1 })
-describeInterop({ driver: 'dgram', underlay: 'veth', udpChecksum: true, directions: [fromKernel], seconds: 1 })
-
-withRawSocket(() => {
-  const directions = [toKernel] as const
-  describeInterop({ driver: 'raw', underlay: 'veth', udpChecksum: true, directions, seconds: 1 })
-})
 
 /** A ready daemon with these flags, its status, and the names of the features that are on. */
 async function daemonWith(...flags: string[]) {

@@ -1,8 +1,6 @@
-// Userspace and kernel VXLAN hosts in one network: some rows of the matrix that test/long tests.
-import { DIRECTIONS, describeInterop } from '../../support/scenarios/interop.ts'
+// Userspace and kernel VXLAN hosts in one network: one direction on each underlay. test/long has all pairs of settings.
+import { describeInterop, FROM_KERNEL, TO_KERNEL } from '../../support/scenarios/interop.ts'
 
-const [toKernel, fromKernel, , , kernelToOther] = DIRECTIONS
-
-describeInterop({ underlay: 'veth', udpChecksum: true, directions: [fromKernel], seconds: 1 })
-describeInterop({ family: 'ipv6', underlay: 'uso', udpChecksum: false, directions: [kernelToOther], seconds: 1 })
-describeInterop({ underlay: 'wire', udpChecksum: true, directions: [toKernel], seconds: 1 })
+describeInterop({ underlay: 'veth', udpChecksum: true, directions: [FROM_KERNEL] })
+describeInterop({ family: 'ipv6', underlay: 'uso', udpChecksum: false, directions: [FROM_KERNEL] })
+describeInterop({ underlay: 'wire', udpChecksum: true, directions: [TO_KERNEL] })

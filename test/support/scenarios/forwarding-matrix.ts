@@ -1,5 +1,5 @@
 // The kinds of forwarding as rows of one table: a lab, the address family of the pods, the peer, and what must hold for
-// this kind besides what must hold for all. The long suite tests all rows, the short one some of them; a new backend is a
+// this kind besides what must hold for all. `npm test` has the short rows, test/long the others; a new backend is a
 // row.
 import { describe, expect, test } from 'vitest'
 import { FAMILY_NAMES, IP_VERSIONS, type IpFamily } from '../../../src/base/ip-family.ts'
@@ -64,16 +64,17 @@ export const FORWARDING_CASES: readonly ForwardingCase[] = [
   { name: 'direct', lab: { directRouting: true, family: 'dual' }, family: 'ipv6', peer: 'kernel', checks: PLAIN_IPV6 },
 ]
 
+/** Returns whether `npm test` has this row. */
+export function isShortCase({ name, family, peer }: ForwardingCase): boolean {
+  return name === 'udp' || (name === 'dual' && family === 'ipv6' && peer === 'kernel')
+}
+
 const PINGS = 10
 /** TCP survives a tunnel that loses merged packets, or those with partial checksums, by sending most segments twice. */
 const MAX_RETRANSMITTED_SHARE = 0.2
 const SEGMENT_BYTES = 1400
 
-/** `seconds`: length of each measurement. */
-export function describeForwarding(
-  { name, lab: options, family, peer, checks, engine = true }: ForwardingCase,
-  seconds: number,
-): void {
+export function describeForwarding({ name, lab: options, family, peer, checks, engine = true }: ForwardingCase): void {
   describe(`${name}, ${FAMILY_NAMES[family]} inside, from a userspace to a ${peer} node`, () => {
     const kernel = peer === 'kernel' && options.auto === undefined ? ['host2'] : []
     // Frames as they are on a wire: segmented and with complete checksums.
@@ -93,7 +94,7 @@ export function describeForwarding(
       async (from, to) => {
         await expectTransfer(lab().endpoint(from), lab().endpoint(to, family), 1)
         const measure = async () => {
-          const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, { seconds, family })
+          const { bitsPerSecond, bytes, retransmits } = await lab().iperf(from, to, { seconds: 1, family })
           console.log(
             `${name} ${FAMILY_NAMES[family]} ${from} → ${to} (${peer}): TCP ${(bitsPerSecond / 1e6).toFixed(0)} Mbit/s`,
           )

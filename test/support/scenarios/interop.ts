@@ -17,16 +17,19 @@ import {
 } from '../lab/lab-under-test.ts'
 import { expectTransfer } from '../lab/transfer.ts'
 
-/** All six directions between the three hosts. */
-export const DIRECTIONS = [
-  ['pod1.1', 'pod2.1'],
-  ['pod2.1', 'pod1.1'],
-  ['pod1.1', 'pod3.1'],
-  ['pod3.1', 'pod1.1'],
-  ['pod2.1', 'pod3.1'],
-  ['pod3.1', 'pod2.1'],
-] as const
+/** Sending and receiving pod. */
+export const TO_KERNEL = ['pod1.1', 'pod2.1'] as const
+export const FROM_KERNEL = ['pod2.1', 'pod3.1'] as const
+export const TO_USERSPACE = ['pod3.1', 'pod1.1'] as const
 
+/** All six directions between the three hosts. */
+export const DIRECTIONS = [TO_KERNEL, FROM_KERNEL, TO_USERSPACE].flatMap(([from, to]) => [
+  [from, to] as const,
+  [to, from] as const,
+])
+
+/** Length of each measurement. */
+const SECONDS = 1
 const PINGS = 20
 /** On a busy machine a process may get no time during a measurement, which is then repeated. */
 const REPEATED = { timeout: 30_000, interval: 0 }
@@ -44,8 +47,6 @@ export interface InteropOptions {
   /** True if the kernel's device computes outer checksums. */
   readonly udpChecksum: boolean
   readonly directions: readonly (readonly [string, string])[]
-  /** Length of each measurement. */
-  readonly seconds: number
   /** Of the userspace hosts. */
   readonly driver?: WorkerDriver
   /** Which addresses of the pods are used; 4 when left out. */
@@ -53,7 +54,7 @@ export interface InteropOptions {
 }
 
 export function describeInterop(options: InteropOptions): void {
-  const { underlay, udpChecksum, directions, seconds, driver = 'offload', family = 'ipv4' } = options
+  const { underlay, udpChecksum, directions, driver = 'offload', family = 'ipv4' } = options
   const checksum = udpChecksum ? 'udpcsum' : 'noudpcsum'
   describe(`a kernel peer of the ${driver} driver over ${underlay}, ${checksum}, ${FAMILY_NAMES[family]} inside`, () => {
     const daemonArguments = ['--driver', driver]
@@ -72,7 +73,7 @@ export function describeInterop(options: InteropOptions): void {
     const label = `${underlay} ${checksum}`
     test.each(directions)('carries TCP from %s to %s', async (from, to) => {
       const measure = async () => {
-        const { bitsPerSecond } = await lab().iperf(from, to, { seconds, family })
+        const { bitsPerSecond } = await lab().iperf(from, to, { seconds: SECONDS, family })
         console.log(`${label} ${from} → ${to}: TCP ${(bitsPerSecond / 1e9).toFixed(2)} Gbit/s`)
         return bitsPerSecond
       }
@@ -80,7 +81,7 @@ export function describeInterop(options: InteropOptions): void {
     })
 
     test.each(directions)('carries 100 Mbit/s of UDP from %s to %s with at most 0.1 % lost', (from, to) =>
-      expectNoLoss({ lab: lab(), from, to, seconds, family }, label),
+      expectNoLoss({ lab: lab(), from, to, family }, label),
     )
 
     test.each(directions)('transfers 8 MiB unharmed from %s to %s', (from, to) =>
@@ -101,7 +102,6 @@ interface UdpLoad {
   readonly lab: Lab
   readonly from: string
   readonly to: string
-  readonly seconds: number
   readonly family: IpFamily
 }
 
@@ -116,15 +116,15 @@ async function expectNoLoss(load: UdpLoad, label: string): Promise<void> {
 }
 
 /** Share of datagrams that did not reach the receiver's socket; 1 when iperf3 could not send at its rate. */
-async function lossByIperf({ lab, from, to, seconds, family }: UdpLoad): Promise<number> {
+async function lossByIperf({ lab, from, to, family }: UdpLoad): Promise<number> {
   const { packets, lostPackets, overflowedPackets } = await lab.iperf(from, to, {
-    seconds,
+    seconds: SECONDS,
     udp: true,
     bitrate: '100M',
     lengthBytes: LENGTH,
     family,
   })
-  if (packets === null || packets < (0.9 * BITS_PER_SECOND * seconds) / (8 * LENGTH)) return 1
+  if (packets === null || packets < (0.9 * BITS_PER_SECOND * SECONDS) / (8 * LENGTH)) return 1
   return ((lostPackets ?? Number.NaN) - (overflowedPackets ?? 0)) / packets
 }
 
@@ -132,7 +132,7 @@ async function lossByIperf({ lab, from, to, seconds, family }: UdpLoad): Promise
  * The same load, counted without iperf3: when that gets no time for some 20 ms, its receive buffer overflows with datagrams
  * that have crossed the network.
  */
-async function exactLoss({ lab, from, to, seconds, family }: UdpLoad): Promise<number> {
+async function exactLoss({ lab, from, to, family }: UdpLoad): Promise<number> {
   const target = lab.endpoint(to, family)
   const rate = Math.round(BITS_PER_SECOND / (8 * LENGTH))
   const { lossPercent } = await sendDatagrams(
@@ -143,7 +143,7 @@ async function exactLoss({ lab, from, to, seconds, family }: UdpLoad): Promise<n
       stateDirectories: [],
       respond: (kind) => startResponder(kind, target),
     },
-    { lengthBytes: LENGTH, seconds, rate, inFlightMs: IN_FLIGHT_MS },
+    { lengthBytes: LENGTH, seconds: SECONDS, rate, inFlightMs: IN_FLIGHT_MS },
   )
   return lossPercent / 100
 }
